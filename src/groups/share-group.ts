@@ -7,23 +7,30 @@ import type { TopicId, TopicName, TopicPartition } from '../model/ids.ts'
 import { TOPIC_NAME_MAX_CHARACTERS } from '../model/limits.ts'
 import { isRetryTopicOf } from '../model/queues/dead-letter-format.ts'
 import { type QueueConfig, resolveQueuePolicy } from '../model/queues/queue-config.ts'
-import type { QueueOptions, QueuePolicy, QueueStart } from '../model/queues/queue-policy.ts'
+import type {
+  QueueOptions,
+  QueuePolicy,
+  QueuePolicyConflict,
+  QueueStart,
+} from '../model/queues/queue-policy.ts'
 import type { ShareState } from '../model/queues/share-state.ts'
 import { checkTopicName, topicNameValidationError } from '../model/topic-name.ts'
 import type { CoordinatorContext, TopicCatalog, TopicInfo } from './context.ts'
 import type { RetryProgress } from './retry-progress.ts'
+import { findPolicyConflicts } from './share/policy-conflicts.ts'
 import type { ShareMemberMetadata, ShareTopic } from './share/share-records.ts'
 import type { ShareGroupView, ShareTopicView } from './share/share-views.ts'
 import type { StoredShareGroup } from './share/stored-share-group.ts'
 import { type ShareHeartbeatResult, ShareMembership } from './share-membership.ts'
 import {
   fencedStateError,
+  type GrantedPermits,
   type ShareReset,
   type ShareStateLoad,
   ShareStates,
   type ShareStateWrite,
 } from './share-states.ts'
-import { type ShareCaller, ShareTopics, startOf, type TopicSubscription } from './share-topics.ts'
+import { type ShareCaller, ShareTopics, startOf, type TopicSubscription, withLimits } from './share-topics.ts'
 import { checkSubscription, isSameTopicList } from './subscriptions.ts'
 
 interface MemberRequest {
@@ -52,6 +59,11 @@ export interface LoadedShareState {
   readonly policy: QueuePolicy
 }
 
+export interface ShareWriteResult extends GrantedPermits {
+  /** The current policy of the partition's topic. */
+  readonly policy: QueuePolicy
+}
+
 export class ShareGroup {
   readonly groupId: string
   readonly members: ShareMembership
@@ -70,7 +82,7 @@ export class ShareGroup {
     this.#retryProgress = retryProgress
     this.members = new ShareMembership(groupId, stored, ctx)
     this.#topics = new ShareTopics(groupId, stored.topics)
-    this.#states = new ShareStates(groupId, stored.partitions)
+    this.#states = new ShareStates(groupId, stored.partitions, ctx)
     this.#dropStatesOfDeletedTopics(ctx)
   }
 
@@ -106,7 +118,12 @@ export class ShareGroup {
     return this.members.reconcile(request, request.topics !== null, ctx)
   }
 
-  queueHeartbeat(request: QueueHeartbeat, caller: ShareCaller, ctx: CoordinatorContext): void {
+  /** Returns the member's conflicts. One that joins also gets those of the others, which it may just have caused. */
+  queueHeartbeat(
+    request: QueueHeartbeat,
+    caller: ShareCaller,
+    ctx: CoordinatorContext,
+  ): QueuePolicyConflict[] {
     const { memberId, clientId, host, options } = request
     const found = this.members.find(memberId)
     const known = found?.protocol === 'native' ? found : undefined
@@ -123,6 +140,14 @@ export class ShareGroup {
       this.#subscribe({ memberId, topics }, subscriptions, caller, ctx)
     }
     this.members.put(memberId, { protocol: 'native', clientId, host, rack: null, topics }, ctx)
+    const ownTopics = topics.filter((topic) => !isRetryTopicOf(topic, this.groupId, topics))
+    const requested = options === null ? [] : ownTopics.map((topic) => ({ clientId, topic, options }))
+    this.members.setRequestedOptions(memberId, requested)
+    const compared =
+      known === undefined && options !== null
+        ? this.members.requestedOptions().filter(({ topic }) => startByTopic.has(topic))
+        : requested
+    return findPolicyConflicts(compared, this.#topics.all, caller.config)
   }
 
   load(
@@ -146,13 +171,17 @@ export class ShareGroup {
     return { stateEpoch, state, start, policy }
   }
 
-  /** Returns the current policy of the partition's topic. */
-  write(request: ShareStateWrite, config: QueueConfig, ctx: CoordinatorContext): QueuePolicy {
+  write(request: ShareStateWrite, config: QueueConfig, ctx: CoordinatorContext): ShareWriteResult {
     const name = ctx.catalog.byId(request.topicId)?.name ?? ''
     const topic = this.#topics.all.get(name)
     if (topic === undefined) throw fencedStateError(this.groupId, request)
-    this.#states.write(request, ctx)
-    return resolveQueuePolicy(name, topic, config)
+    const policy = resolveQueuePolicy(name, topic, config)
+    const { grant, offered } = this.#states.write(request, policy, ctx)
+    return { policy, grant, offered }
+  }
+
+  skipTime(skippedMs: number): void {
+    this.#states.permitPool.skipTime(skippedMs)
   }
 
   /** Resets all of the partitions or none. */
@@ -183,7 +212,13 @@ export class ShareGroup {
   ): void {
     this.#states.requireSpaceFor(states, ctx)
     const changes = new Map([
-      [name, { ...(this.#topics.all.get(name) ?? topic), startRule: topic.startRule }],
+      [
+        name,
+        {
+          ...(this.#topics.all.get(name) ?? withLimits(topic, this.#topics.limits)),
+          startRule: topic.startRule,
+        },
+      ],
     ])
     this.#topics.validate(changes, caller, () => this.members.subscribedTopics(() => true), ctx)
     this.#topics.apply(changes, ctx)
@@ -240,7 +275,16 @@ export class ShareGroup {
       const info = catalog.byName(name)
       return info === null ? [] : [this.#topicView(info, this.#topics.all.get(name)!, config)]
     })
-    return { groupId, state, groupEpoch, assignmentEpoch, members: members.memberViews(catalog), topics }
+    const conflicts = findPolicyConflicts(members.requestedOptions(), this.#topics.all, config)
+    return {
+      groupId,
+      state,
+      groupEpoch,
+      assignmentEpoch,
+      members: members.memberViews(catalog),
+      topics,
+      conflicts,
+    }
   }
 
   #topicView(

@@ -7,6 +7,7 @@ import type { CoordinatorContext, TopicCatalog } from './context.ts'
 import { groupFullError } from './group-size.ts'
 import { HEAP_BYTES_PER_MEMBER, HEAP_BYTES_PER_PARTITION, subscriptionBytes } from './memory-sizes.ts'
 import { toAssignedTopics } from './partition-sets.ts'
+import type { RequestedOptions } from './share/policy-conflicts.ts'
 import type { ShareMemberMetadata } from './share/share-records.ts'
 import type { ShareAssignment, ShareMemberView } from './share/share-views.ts'
 import { assignShared } from './share/simple-assignor.ts'
@@ -22,6 +23,8 @@ interface Member {
   assigned: readonly PartitionKey[]
   isConnected: boolean
   sessionEndMs: number
+  /** From the last heartbeat of a native member, so they need not be stored. */
+  requested?: readonly RequestedOptions[]
 }
 
 export interface ShareHeartbeatResult {
@@ -128,6 +131,17 @@ export class ShareMembership {
     this.#members.set(memberId, member)
     ctx.records.push({ type: 'share-member', groupId: this.#groupId, memberId, value: metadata })
     if (affectsAssignment) this.#raiseEpoch(ctx)
+  }
+
+  setRequestedOptions(memberId: string, requested: readonly RequestedOptions[]): void {
+    this.#members.get(memberId)!.requested = requested
+  }
+
+  /** Leaves out the members that have lost their connection, such as the predecessor of a restarted worker. */
+  requestedOptions(): RequestedOptions[] {
+    return [...this.#members.values()].flatMap(({ isConnected, requested = [] }) =>
+      isConnected ? requested : [],
+    )
   }
 
   /** Moves a Kafka member to the epoch of the newest assignment. */

@@ -10,9 +10,11 @@ import {
   type TopicPartition,
 } from '../model/ids.ts'
 import { PARTITIONS_PER_GROUP_MAX } from '../model/limits.ts'
+import { hasLimits, type PermitGrant, type PermitReport, type QueueLimits } from '../model/queues/permits.ts'
 import { type ShareState, shareStateAt } from '../model/queues/share-state.ts'
 import type { CoordinatorContext } from './context.ts'
 import { HEAP_BYTES_PER_SHARE_PARTITION } from './memory-sizes.ts'
+import { PermitPool } from './share/permit-pool.ts'
 import type { StoredSharePartition } from './share/share-records.ts'
 import { setOrDelete } from './share/stored-share-group.ts'
 
@@ -27,6 +29,13 @@ export interface ShareStateWrite extends TopicPartition {
   readonly stateEpoch: number
   readonly sequence: number
   readonly state: ShareState | null
+  readonly permits?: PermitReport | undefined
+}
+
+export interface GrantedPermits {
+  readonly grant?: PermitGrant | undefined
+  /** The other partitions whose leaders should write now, to get permits. */
+  readonly offered?: readonly PartitionKey[] | undefined
 }
 
 export interface ShareReset extends TopicPartition {
@@ -35,14 +44,16 @@ export interface ShareReset extends TopicPartition {
   readonly state?: ShareState
 }
 
-const NEVER_LOADED = { leaderEpoch: -1, loadSequence: -1, state: null } as const
+const NEVER_LOADED = { leaderEpoch: -1, loadSequence: -1, state: null, permits: undefined } as const
 
 export class ShareStates {
   readonly #groupId: string
   readonly #partitions: Map<PartitionKey, StoredSharePartition>
+  readonly permitPool: PermitPool
   #memoryBytes = 0
 
-  constructor(groupId: string, stored: Map<PartitionKey, StoredSharePartition>) {
+  constructor(groupId: string, stored: Map<PartitionKey, StoredSharePartition>, ctx: CoordinatorContext) {
+    this.permitPool = new PermitPool(stored, ctx)
     this.#groupId = groupId
     this.#partitions = stored
     for (const value of stored.values()) this.#memoryBytes += partitionBytes(value)
@@ -71,24 +82,36 @@ export class ShareStates {
       )
     this.requireSpaceFor([request], ctx)
     const epochs = { stateEpoch: newStateEpoch(), leaderEpoch, loadSequence: sequence, writeSequence: -1 }
-    const loaded = { ...epochs, state: before.state ?? request.initialState ?? null }
+    // The previous leader can use its permits until its lease ends. The new one waits for that before it reports.
+    const loaded = { ...epochs, state: before.state ?? request.initialState ?? null, permits: before.permits }
     this.#put(request, loaded, ctx)
     return loaded
   }
 
   /** Never refused for lack of memory: the acknowledgements that shrink a state need a write too. */
-  write(request: ShareStateWrite, ctx: CoordinatorContext): void {
+  write(request: ShareStateWrite, limits: QueueLimits, ctx: CoordinatorContext): GrantedPermits {
     const { topicId, partition, stateEpoch, sequence, state } = request
     const key = partitionKey(topicId, partition)
     const before = this.#partitions.get(key)
     if (before?.stateEpoch !== stateEpoch) throw fencedStateError(this.#groupId, request)
-    if (sequence <= before.writeSequence) return
-    if (state === null) this.#partitions.set(key, { ...before, writeSequence: sequence })
-    else {
+    if (sequence <= before.writeSequence) return {}
+    const isLimited = hasLimits(limits)
+    if (!isLimited) this.permitPool.forget(key)
+    const decision =
+      isLimited && request.permits ? this.permitPool.report(key, request.permits, limits, ctx) : null
+    const after = {
+      ...before,
+      writeSequence: sequence,
       // Copy the snapshot, so that it does not pin the buffer of its request.
-      const copy = { ...state, acquiredCount: 0, snapshot: new Uint8Array(state.snapshot) }
-      this.#put(request, { ...before, writeSequence: sequence, state: copy }, ctx)
+      state:
+        state === null
+          ? before.state
+          : { ...state, acquiredCount: 0, snapshot: new Uint8Array(state.snapshot) },
+      permits: isLimited ? (decision?.stored ?? before.permits) : undefined,
     }
+    if (state === null && after.permits === before.permits) this.#partitions.set(key, after)
+    else this.#put(request, after, ctx)
+    return decision ?? {}
   }
 
   /** Call `requireSpaceFor` first. */
@@ -126,6 +149,7 @@ export class ShareStates {
     const key = partitionKey(topicId, partition)
     this.#memoryBytes += partitionBytes(value) - partitionBytes(this.#partitions.get(key) ?? null)
     setOrDelete(this.#partitions, key, value)
+    if (value === null) this.permitPool.forget(key)
     records.push({ type: 'share-partition', groupId: this.#groupId, topicId, partition, value })
   }
 }

@@ -2,10 +2,12 @@
 import { VltavaError } from '../model/errors.ts'
 import type { TopicName, TopicPartition } from '../model/ids.ts'
 import { TOPICS_PER_GROUP_MAX } from '../model/limits.ts'
+import type { QueueLimits } from '../model/queues/permits.ts'
 import {
   configuredQueueStart,
   deadLetterTopicOf,
   NO_QUEUE_OPTIONS,
+  overrideLimits,
   type QueueConfig,
   type QueueProtocol,
 } from '../model/queues/queue-config.ts'
@@ -42,7 +44,11 @@ export interface TopicSubscription {
 export type TopicChanges = Map<TopicName, ShareTopic | null>
 
 const BEGINNING: QueueStart = { type: 'beginning' }
-const OPTION_NAMES = Object.keys(NO_QUEUE_OPTIONS) as readonly (keyof QueueOptions)[]
+const OPTION_NAMES = [
+  ...Object.keys(NO_QUEUE_OPTIONS),
+  'backoffJitterPercent',
+  'ordersByKey',
+] as readonly (keyof QueueOptions)[]
 
 export class ShareTopics {
   readonly #groupId: string
@@ -61,18 +67,31 @@ export class ShareTopics {
     return this.#topics.size * HEAP_BYTES_PER_SHARE_TOPIC
   }
 
+  /** The limits that workers have set, of which every topic has a copy; null without topics. */
+  get limits(): QueueLimits | null {
+    const [first] = this.#topics.values()
+    return first === undefined ? null : overrideLimits(first.options, {})
+  }
+
   subscriptionChanges(
     subscriptions: readonly TopicSubscription[],
     caller: ShareCaller,
     { catalog, wallMs }: CoordinatorContext,
   ): TopicChanges {
     const changes: TopicChanges = new Map()
+    const isPinned = caller.config.pinned !== undefined
+    const requested = isPinned && this.limits !== null ? null : subscriptions[0]?.options
+    const limits = overrideLimits(this.limits ?? {}, requested ?? {})
+    for (const [name, topic] of this.#topics)
+      if (!isSameLimits(topic.options, limits)) changes.set(name, withLimits(topic, limits))
     for (const { topic, from, options, setsDefaults } of subscriptions) {
       const before = this.#topics.get(topic)
       const info = catalog.byName(topic)
+      if (isPinned && before?.startRule) continue
+      const ordersByKey = (options?.ordersByKey ?? before?.options.ordersByKey) || undefined
       const after: ShareTopic = {
         protocol: setsDefaults || !before?.startRule ? caller.protocol : before.protocol,
-        options: options ?? before?.options ?? NO_QUEUE_OPTIONS,
+        options: { ...(options ?? before?.options ?? NO_QUEUE_OPTIONS), ordersByKey, ...limits },
         startRule: before?.startRule ?? {
           topicId: info?.topicId ?? null,
           partitionCount: info?.partitions.length ?? 0,
@@ -86,7 +105,8 @@ export class ShareTopics {
 
   resetChanges(names: Iterable<TopicName>, { protocol }: ShareCaller): TopicChanges {
     const added = [...names].filter((name) => !this.#topics.has(name))
-    return new Map(added.map((name) => [name, { protocol, options: NO_QUEUE_OPTIONS, startRule: null }]))
+    const topic = withLimits({ protocol, options: NO_QUEUE_OPTIONS, startRule: null }, this.limits)
+    return new Map(added.map((name) => [name, topic]))
   }
 
   /**
@@ -158,7 +178,21 @@ export function deadLetterCycleError(groupId: string, topic: TopicName): VltavaE
   )
 }
 
+export function withLimits(topic: ShareTopic, limits: QueueLimits | null): ShareTopic {
+  return { ...topic, options: { ...topic.options, ...limits } }
+}
+
+function isSameLimits(a: QueueLimits, b: QueueLimits): boolean {
+  return (
+    a.concurrencyLimit === b.concurrencyLimit &&
+    a.rateLimit?.max === b.rateLimit?.max &&
+    a.rateLimit?.perMs === b.rateLimit?.perMs
+  )
+}
+
 function isSameTopic(a: ShareTopic, b: ShareTopic): boolean {
   if (a.protocol !== b.protocol || a.startRule !== b.startRule) return false
-  return OPTION_NAMES.every((name) => a.options[name] === b.options[name])
+  return (
+    isSameLimits(a.options, b.options) && OPTION_NAMES.every((name) => a.options[name] === b.options[name])
+  )
 }

@@ -39,6 +39,8 @@ export const MEMORY_BYTES_PER_ITEM = {
   sharePartition: 8 * KIB,
   /** One range of unfinished records in a share partition. */
   shareRange: 160,
+  /** One record whose key an ordered share partition keeps. */
+  orderedRecord: 192,
 } as const
 
 /** In-memory size of a controller's metadata log, as a multiple of the encoded bytes between two snapshots. */

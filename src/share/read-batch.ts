@@ -19,8 +19,10 @@ import {
   writeRecordsCount,
 } from '../record/batch-format.ts'
 import { forEachBatch } from '../record/batch-reader.ts'
+import { murmur2 } from '../record/key-partition.ts'
 import { RecordCursor } from '../record/record-cursor.ts'
-import type { OffsetRun } from './share-partition.ts'
+import { NO_KEY } from './key-order.ts'
+import type { KeyRun, OffsetRun } from './share-partition.ts'
 
 interface OpenedBatch {
   /** The batch, or its decompressed records. */
@@ -65,6 +67,7 @@ export class ReadBatch {
   readonly #hasGaps: boolean
   readonly #opener: BatchOpener
   #opened: OpenedBatch | null = null
+  #keyHashes: Int32Array | null = null
 
   constructor(stored: Uint8Array, isHidden: boolean, opener: BatchOpener) {
     this.stored = stored
@@ -89,6 +92,15 @@ export class ReadBatch {
     let count = 1
     while (count < maxRecords && offsetDeltas[index + count] === delta + count) count++
     return { lastOffset: offset + count - 1, hasRecords: true }
+  }
+
+  /** Like `runAt`, with the hashes of the keys. */
+  keysAt(offset: Offset, maxRecords: number): KeyRun {
+    const { lastOffset, hasRecords } = this.runAt(offset, maxRecords)
+    if (!hasRecords) return { lastOffset, keyHashes: null }
+    this.#keyHashes ??= this.#hashKeys()
+    const index = this.#indexAt(offset)
+    return { lastOffset, keyHashes: this.#keyHashes.subarray(index, index + lastOffset - offset + 1) }
   }
 
   /** How many records of a run fit into `maxBytes` uncompressed, and their size. */
@@ -126,6 +138,18 @@ export class ReadBatch {
     writeBatchSize(batch, 0, batch.length)
     writeRecordsCount(batch, 0, recordsCount)
     return updateCrc(batch, this.#opener.cpu)
+  }
+
+  #hashKeys(): Int32Array {
+    const cursor = new RecordCursor(this.stored, this.#open().bytes)
+    const hashes = new Int32Array(cursor.recordsCount)
+    for (let index = 0; cursor.next(); index++) {
+      const key = cursor.key()
+      // The keys of one partition tend to agree in their lowest bits. Dropping two also keeps the hash a small integer.
+      hashes[index] = key === null ? NO_KEY : murmur2(key) >>> 2
+    }
+    this.#opener.onOpened(hashes.byteLength)
+    return hashes
   }
 
   #isStoredForm([first]: readonly OffsetRange[]): boolean {

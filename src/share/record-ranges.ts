@@ -41,6 +41,8 @@ export function lengthOf({
 }
 
 export class RecordRanges {
+  /** Called by `update` for each part that it changes, before `all` shows the change. */
+  observer: { onRangeChange(before: RecordRange, after: RecordRange | null): void } | null = null
   readonly #recordCounts = { available: 0, acquired: 0, backoff: 0, archiving: 0 }
   readonly #rangeCounts = { available: 0, acquired: 0, backoff: 0, archiving: 0 }
   readonly #weightByMember = new Map<string, number>()
@@ -102,6 +104,7 @@ export class RecordRanges {
         pieces.push(range)
         continue
       }
+      this.observer?.onRangeChange(inside!, changed)
       if (first > range.firstOffset) pieces.push(withOffsets(range, range.firstOffset, first - 1))
       if (changed !== null) pieces.push(changed)
       if (last < range.lastOffset) pieces.push(withOffsets(range, last + 1, range.lastOffset))

@@ -1,7 +1,7 @@
 // Collects the batches for the records that one fetch acquires in one partition.
 import type { Offset } from '../model/ids.ts'
 import type { OffsetRange, ReadBatch } from './read-batch.ts'
-import type { OffsetRun, RecordSource } from './share-partition.ts'
+import type { KeyRun, OffsetRun, RecordSource } from './share-partition.ts'
 
 /**
  * `batch`: stored batches, with `maxRecords` rounded up to the end of one (Kafka's batch_optimized). `exact`: stored batches, of
@@ -52,6 +52,10 @@ export class ResponseBatches implements RecordSource {
     else this.#taken.push({ batch, runs: [taken] })
     this.#sizeBytes += sizeBytes
     return { lastOffset: taken.lastOffset, hasRecords: true }
+  }
+
+  keysAt(offset: Offset, maxRecords: number): KeyRun | null {
+    return this.#options.batchAt(offset)?.keysAt(offset, maxRecords) ?? null
   }
 
   build(): Uint8Array[] {

@@ -5,13 +5,26 @@
 //
 // The state runs ahead of what is stored, and is never rolled back. The shell confirms an acknowledgement once a snapshot of its
 // `revision` or a later one is stored.
+
+import type { Random } from '../base/random.ts'
 import { VltavaError } from '../model/errors.ts'
 import type { Offset } from '../model/ids.ts'
-import { SHARE_DEAD_LETTER_RANGES_MAX, SHARE_LOCKS_MAX, SHARE_STATE_RANGES_MAX } from '../model/limits.ts'
+import {
+  SHARE_DEAD_LETTER_RANGES_MAX,
+  SHARE_LOCKS_MAX,
+  SHARE_ORDERED_RECORDS_MAX,
+  SHARE_STATE_RANGES_MAX,
+} from '../model/limits.ts'
 import type { FailureReason } from '../model/queues/dead-letter-format.ts'
 import type { QueuePolicy } from '../model/queues/queue-policy.ts'
-import type { AbandonedFilter, SharePauseReason, ShareSummary } from '../model/queues/share-state.ts'
+import type {
+  AbandonedFilter,
+  ShareHold,
+  SharePauseReason,
+  ShareSummary,
+} from '../model/queues/share-state.ts'
 import { checkAcknowledgements, type ShareAcknowledgement } from './acknowledgements.ts'
+import { KeyOrder, NO_KEY } from './key-order.ts'
 import { MEMBER_WEIGHT_MAX, passesFilter, weightOf } from './poison-isolation.ts'
 import { lengthOf, type RangeChange, type RecordRange, RecordRanges } from './record-ranges.ts'
 import { abandoned, failed, postponed, released, returned, unlocked } from './record-transitions.ts'
@@ -29,6 +42,12 @@ export interface OffsetRun {
   readonly hasRecords: boolean
 }
 
+export interface KeyRun {
+  readonly lastOffset: Offset
+  /** One for each offset; null if these offsets have no record to deliver. */
+  readonly keyHashes: Int32Array | null
+}
+
 /** The log, as far as one response can hold it. */
 export interface RecordSource {
   /**
@@ -36,6 +55,8 @@ export interface RecordSource {
    * where a response holds whole batches. Returns null if the offset is not readable now, or the response is full.
    */
   take(offset: Offset, count: { readonly wanted: number; readonly max: number }): OffsetRun | null
+  /** Like `take`, but only reads the keys. */
+  keysAt(offset: Offset, maxRecords: number): KeyRun | null
 }
 
 export interface AcquireRequest {
@@ -68,6 +89,14 @@ export interface SharePartitionState {
   readonly ranges: readonly RecordRange[]
 }
 
+interface Candidate {
+  readonly range: RecordRange
+  readonly weight: number
+  /** How many of its records the member may get. */
+  readonly max: number
+}
+
+const KEYS_PER_SCAN_MIN = 64
 const LOCK_EXPIRED: FailureReason = {
   error: 'The lock of the last delivery expired. The worker hung, or needs a longer lock duration.',
   cause: null,
@@ -80,20 +109,48 @@ const RELEASED_ERROR = 'The consumer released the record at the delivery count l
 const REJECTED_ERROR = 'The consumer rejected the record.'
 
 export class SharePartition {
-  policy: QueuePolicy
+  /** How many more records the limits of the whole queue allow. `acquire` counts it down. */
+  permitCount = Number.POSITIVE_INFINITY
+  /** With order by key, the most records whose keys are kept. */
+  lookaheadMax = SHARE_ORDERED_RECORDS_MAX
   /** Set in a test cluster, where a skip of exactly the backoff must end it. Due times are otherwise rounded up. */
   hasExactBackoffs = false
   readonly #ranges = new RecordRanges()
   readonly #counts: RecordCounts
+  readonly #random: Random
+  #policy!: QueuePolicy
+  #order: KeyOrder | null = null
+  #logStartOffset: Offset = 0
   #endOffset: Offset
   #revision = 0
   #nextDueMs = Number.POSITIVE_INFINITY
 
-  constructor({ endOffset, ranges }: SharePartitionState, policy: QueuePolicy, counts: RecordCounts) {
+  constructor(
+    { endOffset, ranges }: SharePartitionState,
+    policy: QueuePolicy,
+    counts: RecordCounts,
+    random: Random,
+  ) {
+    this.#random = random
     this.policy = policy
     this.#counts = counts
     this.#endOffset = endOffset
     for (const range of ranges) this.#ranges.append(this.#scheduled(range)!)
+  }
+
+  get policy(): QueuePolicy {
+    return this.#policy
+  }
+
+  set policy(policy: QueuePolicy) {
+    this.#policy = policy
+    this.#order = policy.ordersByKey ? (this.#order ?? new KeyOrder()) : null
+    this.#ranges.observer = this.#order
+  }
+
+  /** null unless the policy orders by key. The shell reports each write to it. */
+  get order(): Pick<KeyOrder, 'size' | 'onWriteStarted' | 'onWriteConfirmed'> | null {
+    return this.#order
   }
 
   get state(): SharePartitionState {
@@ -121,10 +178,14 @@ export class SharePartition {
   /** Whether an abandoned record could be acquired for its last attempt. */
   get hasLastAttempts(): boolean {
     const { all, rangeCounts } = this.#ranges
-    if (rangeCounts.available === 0 || this.#freeLocks === 0) return false
+    if (rangeCounts.available === 0 || this.#freeLocks === 0 || this.permitCount === 0) return false
     const { deliveryCountLimit } = this.policy
     return all.some(
-      (range) => range.state === 'available' && weightOf(range, deliveryCountLimit) === MEMBER_WEIGHT_MAX,
+      (range) =>
+        range.state === 'available' &&
+        weightOf(range, deliveryCountLimit) === MEMBER_WEIGHT_MAX &&
+        (this.#order === null ||
+          (this.#order.nextReady(range.firstOffset) ?? Number.POSITIVE_INFINITY) <= range.lastOffset),
     )
   }
 
@@ -156,13 +217,35 @@ export class SharePartition {
 
   /** An upper bound of the records that members could acquire now. */
   deliverableCount(readableEndOffset: Offset): number {
+    return Math.min(this.permitCount, this.readyCount(readableEndOffset))
+  }
+
+  /** Like `deliverableCount`, if there were enough permits. */
+  readyCount(readableEndOffset: Offset): number {
     const newCount = this.pauseReason === null ? Math.max(0, readableEndOffset - this.#endOffset) : 0
-    return Math.min(this.#freeLocks, this.#ranges.recordCounts.available + newCount)
+    if (this.#order === null) return Math.min(this.#freeLocks, this.#ranges.recordCounts.available + newCount)
+    const unscannedCount = readableEndOffset - (this.#nextToScan()?.firstOffset ?? readableEndOffset)
+    const scannableCount = Math.min(unscannedCount, this.lookaheadMax - this.#order.size)
+    return Math.min(this.#freeLocks, this.#order.readyCount + Math.max(0, scannableCount))
+  }
+
+  /** Describes the records that wait for their keys; null if none does, or if others are ready. */
+  keyOrderHold(readableEndOffset: Offset): ShareHold | null {
+    const order = this.#order
+    if (order === null || order.readyCount > 0) return null
+    const isLookaheadFull = order.size >= this.lookaheadMax && order.scanOffset < readableEndOffset
+    const longest = order.longestWait()
+    return longest !== null || isLookaheadFull ? { reason: 'key-order', ...longest, isLookaheadFull } : null
   }
 
   /** Where the member's next acquisition would begin, whether or not the log has that offset yet; null if it can get nothing. */
   nextOffsetFor(memberId: string, filter?: AbandonedFilter): Offset | null {
-    return this.#nextCandidate(memberId, 0, filter)?.range.firstOffset ?? null
+    const freeCount = this.#freeCountFor(filter)
+    if (freeCount === 0) return null
+    const range =
+      this.#nextCandidate({ memberId, abandoned: filter }, 0, { freeCount, wanted: 1 })?.range ??
+      this.#nextToScan()
+    return range === null ? null : range.firstOffset
   }
 
   /** Locks records for the member: those that were delivered before, and then new ones. */
@@ -171,9 +254,13 @@ export class SharePartition {
     const acquired: AcquiredRecords[] = []
     const dueMs = nowMs + this.policy.lockDurationMs
     let offset = 0
-    for (let wanted = maxRecords; wanted > 0; ) {
-      const candidate = this.#nextCandidate(memberId, offset, request.abandoned)
-      if (candidate === null) break
+    let freeCount = this.#freeCountFor(request.abandoned)
+    for (let wanted = maxRecords; wanted > 0 && freeCount > 0; ) {
+      const candidate = this.#nextCandidate(request, offset, { freeCount, wanted })
+      if (candidate === null) {
+        if (this.#scanKeys(source, wanted)) continue
+        break
+      }
       const { range, weight, max } = candidate
       const isLastAttempt = weight === MEMBER_WEIGHT_MAX
       if (isLastAttempt && acquired.length > 0) break
@@ -193,6 +280,8 @@ export class SharePartition {
       this.#takeOffsets(firstOffset, lastOffset, this.#scheduled(locked))
       appendAcquired(acquired, { firstOffset, lastOffset, deliveryCount })
       this.#counts.delivered += lengthOf(locked)
+      this.permitCount -= lengthOf(locked)
+      freeCount -= lengthOf(locked)
       wanted = isLastAttempt ? 0 : wanted - lengthOf(locked)
     }
     return acquired
@@ -218,7 +307,11 @@ export class SharePartition {
     for (const acknowledgement of acknowledgements) {
       const change = this.#changeFor(acknowledgement, nowMs)
       const { firstOffset, lastOffset, type } = acknowledgement
-      this.#ranges.update(firstOffset, lastOffset, (range) => this.#scheduled(change(range)))
+      const apply: RangeChange = (range) => this.#scheduled(change(range))
+      if (type === 'release' && this.policy.backoffJitterPercent !== undefined)
+        for (let offset = Math.max(firstOffset, this.#startOffset); offset <= lastOffset; offset++)
+          this.#ranges.update(offset, offset, apply)
+      else this.#ranges.update(firstOffset, lastOffset, apply)
       if (type !== 'renew') this.#revision++
     }
     return null
@@ -266,7 +359,9 @@ export class SharePartition {
   /** Gives up the records that the log has lost. Members keep what they hold, and pending dead letters are still written (Q-12). */
   onLogStart(logStartOffset: Offset): void {
     if (logStartOffset <= this.#startOffset) return
+    this.#logStartOffset = logStartOffset
     let lostCount = Math.max(0, logStartOffset - this.#endOffset)
+    if (lostCount > 0) this.#order?.holdUnscanned()
     this.#endOffset = Math.max(this.#endOffset, logStartOffset)
     this.#ranges.update(0, logStartOffset - 1, (range) => {
       if (range.state === 'acquired' || range.state === 'archiving') return range
@@ -297,51 +392,105 @@ export class SharePartition {
 
   get #freeLocks(): number {
     const { recordCounts, rangeCounts } = this.#ranges
-    if (rangeCounts.archiving >= SHARE_DEAD_LETTER_RANGES_MAX) return 0
+    if (this.policy.isPaused || rangeCounts.archiving >= SHARE_DEAD_LETTER_RANGES_MAX) return 0
     return Math.max(0, this.policy.locksMax - recordCounts.acquired)
   }
 
-  /** The first records at or after the offset that the member may get, and how many of them. */
-  #nextCandidate(
-    memberId: string,
-    offset: Offset,
-    filter: AbandonedFilter = 'all',
-  ): { readonly range: RecordRange; readonly weight: number; readonly max: number } | null {
-    const { all, recordCounts, rangeCounts } = this.#ranges
+  /** A fetch that may not take a last attempt leaves a permit for it, or a backlog would keep it waiting. */
+  #freeCountFor(filter: AbandonedFilter = 'all'): number {
     const freeLocks = this.#freeLocks
-    if (freeLocks === 0) return null
+    if (this.permitCount > freeLocks) return freeLocks
+    return this.permitCount - (!passesFilter(MEMBER_WEIGHT_MAX, filter) && this.hasLastAttempts ? 1 : 0)
+  }
+
+  /** The first records at or after the offset that the member may get. */
+  #nextCandidate(
+    { memberId, abandoned: filter = 'all' }: Pick<AcquireRequest, 'memberId' | 'abandoned'>,
+    offset: Offset,
+    { freeCount, wanted }: { readonly freeCount: number; readonly wanted: number },
+  ): Candidate | null {
+    const { all, recordCounts, rangeCounts } = this.#ranges
     // Each acquired record may end up as a range of its own, and a snapshot must hold them all (Q-08). A range of one record cannot
     // split, so those always go out, which frees room again.
     const freeRanges =
       SHARE_STATE_RANGES_MAX + SHARE_LOCKS_MAX - (all.length - rangeCounts.acquired) - recordCounts.acquired
     const freeWeight = MEMBER_WEIGHT_MAX - this.#ranges.weightHeldBy(memberId)
+    const order = this.#order
     const end = rangeCounts.available === 0 ? 0 : all.length
     for (let i = this.#ranges.indexAt(offset); i < end; i++) {
+      const firstOffset =
+        order === null ? all[i]!.firstOffset : order.nextReady(Math.max(offset, all[i]!.firstOffset))
+      if (firstOffset === null) break
+      if (order !== null) i = this.#ranges.indexAt(firstOffset)
       const range = all[i]!
       if (range.state !== 'available') continue
       const weight = weightOf(range, this.policy.deliveryCountLimit)
       if (!passesFilter(weight, filter)) continue
       const length = lengthOf(range)
       const max = Math.min(
-        freeLocks,
+        freeCount,
         length,
-        length === 1 ? 1 : freeRanges,
+        // Taking records from the middle of a range leaves one more.
+        length === 1 ? 1 : freeRanges - (firstOffset > range.firstOffset ? 1 : 0),
         weight === 0 ? length : Math.floor(freeWeight / weight),
       )
-      if (max > 0) return { range, weight, max }
+      if (max <= 0) continue
+      if (order === null) return { range, weight, max }
+      const maxOffset = Math.min(range.lastOffset, firstOffset + Math.min(max, wanted) - 1)
+      const ready = { ...range, firstOffset, lastOffset: order.lastReadyInRun(firstOffset, maxOffset) }
+      return { range: ready, weight, max: lengthOf(ready) }
     }
-    const max = Math.min(freeLocks, freeRanges)
-    return this.pauseReason === null && max > 0 && passesFilter(0, filter)
+    const max = Math.min(freeCount, freeRanges)
+    return order === null && this.pauseReason === null && max > 0 && passesFilter(0, filter)
       ? { range: newRecords(this.#endOffset), weight: 0, max }
       : null
   }
 
-  /** Replaces the first offsets of a candidate by a locked range, or finishes them. */
-  #takeOffsets(firstOffset: Offset, lastOffset: Offset, locked: RecordRange | null): void {
-    if (firstOffset < this.#endOffset) this.#ranges.update(firstOffset, lastOffset, () => locked)
+  /** The next unfinished records whose keys may be read, whether or not the log has them yet. */
+  #nextToScan(): RecordRange | null {
+    const order = this.#order
+    if (order === null || order.size >= this.lookaheadMax) return null
+    const range = this.#ranges.all[this.#ranges.indexAt(order.scanOffset)]
+    if (range !== undefined) return { ...range, firstOffset: Math.max(range.firstOffset, order.scanOffset) }
+    return this.pauseReason === null ? newRecords(this.#endOffset) : null
+  }
+
+  /** Reads more keys. New records become available ranges without a delivery. Returns whether it made progress. */
+  #scanKeys(source: RecordSource, wanted: number): boolean {
+    const range = this.#nextToScan()
+    if (range === null) return false
+    const order = this.#order!
+    const { firstOffset, state } = range
+    const maxRecords = Math.min(
+      Math.max(wanted, KEYS_PER_SCAN_MIN),
+      this.lookaheadMax - order.size,
+      lengthOf(range),
+    )
+    const run: KeyRun | null =
+      firstOffset < this.#logStartOffset
+        ? { lastOffset: firstOffset, keyHashes: null }
+        : source.keysAt(firstOffset, maxRecords)
+    if (run === null) return false
+    const lastOffset = Math.min(run.lastOffset, range.lastOffset)
+    if (run.keyHashes !== null) {
+      if (firstOffset >= this.#endOffset) this.#takeOffsets(firstOffset, lastOffset, { ...range, lastOffset })
+      order.add(firstOffset, run.keyHashes, state === 'available')
+    } else if (state === 'acquired' || state === 'archiving')
+      order.add(firstOffset, Int32Array.of(NO_KEY), false)
+    else {
+      order.holdUnscanned()
+      this.#takeOffsets(firstOffset, lastOffset, null)
+      this.#revision++
+    }
+    return true
+  }
+
+  /** Replaces unfinished offsets, or the first new ones, by the range. null finishes them. */
+  #takeOffsets(firstOffset: Offset, lastOffset: Offset, next: RecordRange | null): void {
+    if (firstOffset < this.#endOffset) this.#ranges.update(firstOffset, lastOffset, () => next)
     else {
       this.#endOffset = lastOffset + 1
-      if (locked !== null) this.#ranges.append(locked)
+      if (next !== null) this.#ranges.append(next)
     }
   }
 
@@ -367,13 +516,22 @@ export class SharePartition {
         const release = { reason, nowMs, isExact: this.hasExactBackoffs }
         if (delayMs !== undefined)
           return (range) => this.#countFailure('released', range, postponed(range, delayMs, release))
-        return (range) => this.#countFailure('released', range, released(range, release, policy))
+        return (range) =>
+          this.#countFailure(
+            'released',
+            range,
+            released(range, { ...release, jitter: this.#nextJitter() }, policy),
+          )
       }
       case 'reject': {
         const reason = { error: error ?? REJECTED_ERROR, cause }
         return (range) => this.#countFailure('rejected', range, failed(range, reason, policy))
       }
     }
+  }
+
+  #nextJitter(): number {
+    return this.policy.backoffJitterPercent === undefined ? 0 : this.#random.u32() / 2 ** 32
   }
 
   #abandon(range: RecordRange, reason: FailureReason): RecordRange | null {

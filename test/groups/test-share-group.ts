@@ -79,7 +79,7 @@ export class TestShareGroup extends TestGroup {
     const snapshot = new Uint8Array(snapshotBytes).fill(7)
     const state = startOffset === null ? null : { ...shareStateAt(startOffset), snapshot }
     const request = { topicId: this.catalog.byName('t')!.topicId, partition: 0, stateEpoch, sequence, state }
-    return this.run((ctx) => this.share.write(request, this.#caller('native').config, ctx))
+    return this.run((ctx) => this.share.write(request, this.#caller('native').config, ctx)).policy
   }
 
   reset(offsets: Readonly<Record<number, number>>, topic = 't'): void {

@@ -1,4 +1,6 @@
 // Share partitions over a log that is only a number: every offset below it has a record.
+
+import { seededRandom } from '../../src/base/random.ts'
 import type { QueuePolicy } from '../../src/model/queues/queue-policy.ts'
 import type { AcknowledgeType } from '../../src/model/queues/share-state.ts'
 import {
@@ -44,6 +46,8 @@ export class Queue {
   logEndOffset: number
   nowMs = 1
   lastLockId = 0
+  /** The hash of each record's key; null if the offset has no record. */
+  keyAt: (offset: number) => number | null = (offset) => offset
 
   constructor(
     logEndOffset: number,
@@ -51,7 +55,7 @@ export class Queue {
     state: SharePartitionState = { endOffset: 0, ranges: [] },
   ) {
     this.logEndOffset = logEndOffset
-    this.core = new SharePartition(state, { ...POLICY, ...policy }, this.counts)
+    this.core = new SharePartition(state, { ...POLICY, ...policy }, this.counts, seededRandom(1))
   }
 
   acquire(memberId: string, maxRecords: number, source = this.#wholeLog): AcquiredRecords[] {
@@ -89,13 +93,25 @@ export class Queue {
 
   failOver(): void {
     const state = decodeShareState(this.stored(), { cpu, nowMs: this.nowMs, wallMs: this.nowMs })
-    this.core = new SharePartition(state, this.core.policy, this.counts)
+    this.core = new SharePartition(state, this.core.policy, this.counts, seededRandom(1))
   }
 
   readonly #wholeLog: RecordSource = {
-    take: (offset, { wanted }) =>
-      offset < this.logEndOffset
-        ? { lastOffset: Math.min(offset + wanted, this.logEndOffset) - 1, hasRecords: true }
-        : null,
+    take: (offset, { wanted }) => {
+      const run = this.#wholeLog.keysAt(offset, wanted)
+      return run && { lastOffset: run.lastOffset, hasRecords: run.keyHashes !== null }
+    },
+    keysAt: (offset, maxRecords) => {
+      if (offset >= this.logEndOffset) return null
+      const keys: number[] = []
+      for (
+        let at = offset;
+        at < Math.min(offset + maxRecords, this.logEndOffset) && this.keyAt(at) !== null;
+        at++
+      )
+        keys.push(this.keyAt(at)!)
+      if (keys.length === 0) return { lastOffset: offset, keyHashes: null }
+      return { lastOffset: offset + keys.length - 1, keyHashes: Int32Array.from(keys) }
+    },
   }
 }

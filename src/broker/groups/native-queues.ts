@@ -28,13 +28,13 @@ function addMemberHandlers(router: AuthorizingRouter, { shareGroups }: GroupCoor
   router.handle(queueHeartbeat, async ({ body, connection }, permissions) => {
     if (!memberConnections.has(connection))
       memberConnections.set(connection, { onClose: (callback) => connection.onClose(callback) })
-    const heartbeatIntervalMs = await shareGroups.queueHeartbeat(
+    const response = await shareGroups.queueHeartbeat(
       body.groupId,
       { ...body, host: connection.remoteAddress },
       permissions,
       memberConnections.get(connection)!,
     )
-    return { body: { heartbeatIntervalMs } }
+    return { body: response }
   })
   router.handle(leaveQueue, async ({ body }) => {
     await shareGroups.leave(body.groupId, body.memberId)
@@ -83,7 +83,7 @@ function addPeerHandlers(
     }
     const results = body.writes.map((write) =>
       shareGroups.writeState(write.groupId, write).then(
-        (policy) => ({ error: null, policy }),
+        ({ policy, grant }) => ({ error: null, policy, grant }),
         (error: unknown) => {
           if (!(error instanceof VltavaError)) throw error
           return { error: toWireError(error), policy: null }

@@ -4,7 +4,12 @@ import { NEVER, type PeriodicTask } from '../../base/async/task-scope.ts'
 import type { TopicCatalog } from '../../groups/context.ts'
 import type { GroupRecord } from '../../groups/group-records.ts'
 import type { ShareGroupView } from '../../groups/share/share-views.ts'
-import type { LoadedShareState, QueueHeartbeat, ShareHeartbeat } from '../../groups/share-group.ts'
+import type {
+  LoadedShareState,
+  QueueHeartbeat,
+  ShareHeartbeat,
+  ShareWriteResult,
+} from '../../groups/share-group.ts'
 import type { ShareHeartbeatResult } from '../../groups/share-membership.ts'
 import type { ShareReset, ShareStateLoad, ShareStateWrite } from '../../groups/share-states.ts'
 import type { ShareCaller } from '../../groups/share-topics.ts'
@@ -14,11 +19,15 @@ import { throwIfDenied } from '../../guard/acl/native-policy.ts'
 import { type Permissions, UNRESTRICTED } from '../../guard/acl/permissions.ts'
 import { queueConfigOf } from '../../metadata/settings/share-group-configs.ts'
 import { VltavaError } from '../../model/errors.ts'
-import type { TopicId, TopicName } from '../../model/ids.ts'
-import { SHARE_GROUPS_METADATA_VERSION } from '../../model/metadata-format-changes.ts'
-import type { QueueConfig, QueueProtocol } from '../../model/queues/queue-config.ts'
-import type { QueuePolicy } from '../../model/queues/queue-policy.ts'
-import { enableShareGroups } from '../../protocol/queues/share-group-peer-apis.ts'
+import { partitionOfKey, type TopicId, type TopicName } from '../../model/ids.ts'
+import {
+  JOB_CONTROLS_METADATA_VERSION,
+  SHARE_GROUPS_METADATA_VERSION,
+} from '../../model/metadata-format-changes.ts'
+import { needsJobControls, type QueueConfig, type QueueProtocol } from '../../model/queues/queue-config.ts'
+import type { QueuePolicyConflict } from '../../model/queues/queue-policy.ts'
+import { enableJobControls, enableShareGroups } from '../../protocol/queues/share-group-peer-apis.ts'
+import { offerPermits } from '../../protocol/queues/share-peer-apis.ts'
 import { type GatedFeature, VersionGate } from '../cluster/version-gate.ts'
 import type { GroupSettings } from '../common/broker-environment.ts'
 import type { CoordinatorShards } from '../coordinator-runtime/coordinator-shards.ts'
@@ -45,6 +54,13 @@ export const SHARE_GROUPS: GatedFeature = {
   api: enableShareGroups,
 }
 
+const JOB_CONTROLS: GatedFeature = {
+  name: 'Order by key, limits and jitter',
+  metadataVersion: JOB_CONTROLS_METADATA_VERSION,
+  lastReleaseWithout: '0.3.0',
+  api: enableJobControls,
+}
+
 export interface ShareGroupCoordinatorOptions extends Omit<BrokerContext, 'settings'> {
   readonly lagMeter: ShareProgressOptions['lagMeter']
   readonly authorizer: Authorizer
@@ -62,12 +78,20 @@ export class ShareGroupCoordinator {
   readonly #options: ShareGroupCoordinatorOptions
   readonly #shards: CoordinatorShards<GroupShard>
   readonly #gate: VersionGate
+  readonly #jobControlsGate: VersionGate
   readonly #deadLetterReminder: PeriodicTask
 
   constructor(options: ShareGroupCoordinatorOptions) {
     this.#options = options
     this.#shards = options.shards
     this.#gate = new VersionGate(options, SHARE_GROUPS)
+    this.#jobControlsGate = new VersionGate(options, JOB_CONTROLS)
+    options.tasks.listenToSkips({
+      onSkip: (skippedMs) => {
+        for (const { groups } of this.#shards.active())
+          for (const { share } of groups) share?.skipTime(skippedMs)
+      },
+    })
     this.#deadLetterReminder = options.tasks.every(
       { name: 'dead-letter-reminder', onError: 'fatal' },
       () => (this.#gate.isOpen ? DEAD_LETTER_REMINDER_INTERVAL_MS : NEVER),
@@ -109,17 +133,20 @@ export class ShareGroupCoordinator {
     }
   }
 
-  /** A native member's heartbeat. Resolves to the delay until the next one. */
+  /** A native member's heartbeat. */
   async queueHeartbeat(
     groupId: string,
     request: QueueHeartbeat,
     permissions: Permissions,
     connection: MemberConnection,
-  ): Promise<number> {
-    if (!this.#gate.isOpen) await this.#openGate(groupId)
+  ): Promise<{ readonly heartbeatIntervalMs: number; readonly conflicts: readonly QueuePolicyConflict[] }> {
+    const gate =
+      request.options !== null && needsJobControls(request.options) ? this.#jobControlsGate : this.#gate
+    if (!gate.isOpen) await this.#openGate(groupId, gate)
     const caller = this.#callerOf(groupId, { protocol: 'native', permissions })
-    await this.#shards.forKey(groupId).shareGroups.queueHeartbeat(groupId, request, caller, connection)
-    return this.#nextHeartbeatDelayMs(groupId)
+    const { shareGroups } = this.#shards.forKey(groupId)
+    const conflicts = await shareGroups.queueHeartbeat(groupId, request, caller, connection)
+    return { heartbeatIntervalMs: this.#nextHeartbeatDelayMs(groupId), conflicts }
   }
 
   async leave(groupId: string, memberId: string): Promise<void> {
@@ -130,9 +157,12 @@ export class ShareGroupCoordinator {
     return await this.#shards.forKey(groupId).shareGroups.load(groupId, request, this.#configOf(groupId))
   }
 
-  /** Resolves to the current policy of the partition's topic. */
-  async writeState(groupId: string, request: ShareStateWrite): Promise<QueuePolicy> {
-    return await this.#shards.forKey(groupId).shareGroups.write(groupId, request, this.#configOf(groupId))
+  async writeState(groupId: string, request: ShareStateWrite): Promise<ShareWriteResult> {
+    const { shareGroups } = this.#shards.forKey(groupId)
+    return await shareGroups.write(groupId, request, this.#configOf(groupId), (key) => {
+      const target = partitionOfKey(key)
+      this.#options.peers.notifyLeader(target, offerPermits, { groupId, ...target })
+    })
   }
 
   /** The group as it is stored. */
@@ -160,6 +190,10 @@ export class ShareGroupCoordinator {
 
   /** Stores a group's or a queue's progress in a topic that a restore is about to create. The restore has checked the ACLs. */
   async restoreProgress(groupId: string, topicId: TopicId, records: readonly GroupRecord[]): Promise<void> {
+    const hasJobControls = records.some(
+      ({ type, value }) => type === 'share-topic' && value !== null && needsJobControls(value.options),
+    )
+    if (hasJobControls && !this.#jobControlsGate.isOpen) await this.#jobControlsGate.open()
     await this.#shards.waitWhileLoading(groupId, LOAD_WAIT_MS)
     const caller = this.#callerOf(groupId, { protocol: 'native', permissions: UNRESTRICTED })
     await this.#shards.forKey(groupId).shareGroups.restoreProgress(groupId, { topicId, records }, caller)
@@ -173,9 +207,9 @@ export class ShareGroupCoordinator {
   }
 
   /** Only a request that the coordinator might accept may lock older nodes out. */
-  #openGate(groupId: string): Promise<void> {
+  #openGate(groupId: string, gate = this.#gate): Promise<void> {
     this.#shards.forKey(groupId)
-    return this.#gate.open()
+    return gate.open()
   }
 
   #configOf(groupId: string): QueueConfig {

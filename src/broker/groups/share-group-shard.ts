@@ -9,6 +9,7 @@ import type {
   QueueHeartbeat,
   ShareGroup,
   ShareHeartbeat,
+  ShareWriteResult,
 } from '../../groups/share-group.ts'
 import type { ShareHeartbeatResult } from '../../groups/share-membership.ts'
 import {
@@ -18,9 +19,9 @@ import {
   type ShareStateWrite,
 } from '../../groups/share-states.ts'
 import type { ShareCaller } from '../../groups/share-topics.ts'
-import type { TopicId } from '../../model/ids.ts'
+import type { PartitionKey, TopicId } from '../../model/ids.ts'
 import type { QueueConfig } from '../../model/queues/queue-config.ts'
-import type { QueuePolicy } from '../../model/queues/queue-policy.ts'
+import type { QueuePolicyConflict } from '../../model/queues/queue-policy.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
 import type { MemberConnection, MemberConnectionTracker } from './member-connection-tracker.ts'
 
@@ -60,7 +61,7 @@ export class ShareGroupShard {
     request: QueueHeartbeat,
     caller: ShareCaller,
     connection: MemberConnection,
-  ): Promise<void> {
+  ): Promise<QueuePolicyConflict[]> {
     const { find, memberConnections } = this.#options
     const { memberId, topics } = request
     const known = find(groupId)?.share?.members.find(memberId)
@@ -85,10 +86,18 @@ export class ShareGroupShard {
     )
   }
 
-  write(groupId: string, request: ShareStateWrite, config: QueueConfig): Promise<QueuePolicy> {
+  /** @param onOffer called before the commit, since an offer grants nothing */
+  write(
+    groupId: string,
+    request: ShareStateWrite,
+    config: QueueConfig,
+    onOffer: (key: PartitionKey) => void,
+  ): Promise<ShareWriteResult> {
     return this.#options.applyAndConfirm(groupId, ({ share }, ctx) => {
       if (share === null) throw fencedStateError(groupId, request)
-      return share.write(request, config, ctx)
+      const result = share.write(request, config, ctx)
+      result.offered?.forEach(onOffer)
+      return result
     })
   }
 

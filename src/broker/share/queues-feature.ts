@@ -1,3 +1,4 @@
+import { offerPermits } from '../../protocol/queues/share-peer-apis.ts'
 import type { BrokerContext, BrokerFeature } from '../feature/broker-feature.ts'
 import type { GroupCoordinator } from '../groups/group-coordinator.ts'
 import { addQueueHandlers } from '../groups/native-queues.ts'
@@ -16,7 +17,12 @@ export function queuesFeature(
     addHandlers(router) {
       addQueueHandlers(router, parts.groups, context.tasks)
       addShareHandlers(router, shares)
+      router.handle(offerPermits, ({ body }) => {
+        shares.onPermitsOffered(body)
+        return null
+      })
     },
+    onImage: () => shares.onImage(),
     beforeShutdown: () => shares.endWriteDelays(),
     stop: () => shares.stop(),
     memory: () => ({ share_partitions: shares.memory, share_reads: shares.readMemory }),

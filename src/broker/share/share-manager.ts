@@ -146,6 +146,14 @@ export class ShareManager implements ShareSessions {
     this.#sharedWrites.get(groupId)?.startDelayed()
   }
 
+  onPermitsOffered({ groupId, topicId, partition }: SharePartitionId): void {
+    this.#hosts.get(memberKey(groupId, partitionKey(topicId, partition)))?.controls?.onPermitsOffered()
+  }
+
+  onImage(): void {
+    for (const host of this.#hosts.values()) host.controls?.onImage()
+  }
+
   async endWriteDelays(): Promise<void> {
     const stored = [...this.#sharedWrites.values()].flatMap((writes) => writes.endDelays())
     if (stored.length > 0) await settledWithin(this.#options.environment.clock, stored, SHUTDOWN_WAIT_MS)

@@ -8,6 +8,7 @@ import type { RateLimitedLog } from '../../base/rate-limited-log.ts'
 import { type Activity, timeSkipsOf } from '../../base/time-skips.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
+import { SHARE_ORDERED_RECORDS_MAX } from '../../model/limits.ts'
 import { MEMORY_BYTES_PER_ITEM } from '../../model/memory-budgets.ts'
 import type { QueuePolicy, QueueStart } from '../../model/queues/queue-policy.ts'
 import { type AbandonedFilter, type ShareState, shareStateAt } from '../../model/queues/share-state.ts'
@@ -25,10 +26,11 @@ import type { ListOffsetsHandler } from '../requests/list-offsets-flow.ts'
 import { BlockageTracker } from './blockage-tracker.ts'
 import { DeadLetterWriter } from './dead-letter-writer.ts'
 import { FetchTurns } from './fetch-turns.ts'
+import { QueueControls } from './queue-controls.ts'
 import type { RetentionLosses } from './retention-losses.ts'
 import { ShareLogReader, type ShareReadBudget } from './share-log-reader.ts'
 import type { LoadedSharePartition, PartitionBlockage, ShareCounts } from './share-sessions-api.ts'
-import type { SharePartitionId, ShareStateClient } from './share-state-client.ts'
+import type { ConfirmedWrite, SharePartitionId, ShareStateClient } from './share-state-client.ts'
 import { PREDECESSOR_LEASE_MS, ShareStateWriter } from './share-state-writer.ts'
 import type { SharedWrites } from './shared-writes.ts'
 
@@ -37,6 +39,8 @@ const LOAD_RETRY_MS = 100
 const UNLOAD_AFTER_MS = 2_000
 /** While the broker's share partitions exceed their memory budget, each pauses at this many ranges. */
 const RANGES_MAX_UNDER_PRESSURE = 100
+/** Keys may fill half of that budget, so that workers can still join. Each partition may always keep this many. */
+const LOOKAHEAD_MIN = 100
 
 /** What all share partitions of a broker have in common. */
 export interface ShareContext extends BrokerContext {
@@ -64,6 +68,7 @@ interface Loaded {
   readonly core: SharePartition
   readonly stateWriter: ShareStateWriter
   readonly deadLetters: DeadLetterWriter
+  readonly controls: QueueControls
   /** Resolves when no earlier leader can deliver records any more; to false if the host ends first. */
   readonly predecessorStopped: Promise<boolean>
 }
@@ -117,9 +122,12 @@ export class SharePartitionHost implements PartitionWatcher {
     options.highWatermarkWaiters.watch(this)
     this.#tasks.listenToSkips({
       activity: () => this.#activity(),
-      dueInMs: () => this.#firstBackoffEndMs() - clock.monotonicMs(),
+      dueInMs: () =>
+        Math.min(this.#firstBackoffEndMs(), this.controls?.rateDueMs ?? Number.POSITIVE_INFINITY) -
+        clock.monotonicMs(),
       onSkip: (skippedMs) => {
         this.#loaded?.core.skipBackoffs(skippedMs, clock.monotonicMs())
+        this.controls?.onPermitsOffered()
         this.onChange()
       },
     })
@@ -133,6 +141,11 @@ export class SharePartitionHost implements PartitionWatcher {
   /** null until the state is loaded. */
   get policy(): QueuePolicy | null {
     return this.#loaded?.core.policy ?? null
+  }
+
+  /** null until the state is loaded. */
+  get controls(): QueueControls | null {
+    return this.#loaded?.controls ?? null
   }
 
   /** Why the state cannot be loaded or stored at the moment. */
@@ -156,7 +169,8 @@ export class SharePartitionHost implements PartitionWatcher {
   explain(waitsFor: () => FetchWait | null): void {
     if (this.endError !== null) return
     const core = this.#loaded?.core
-    const hasBacklog = core?.hasBacklog(this.#options.role.highWatermark) ?? true
+    const hasBacklog =
+      core === undefined || (!core.policy.isPaused && core.hasBacklog(this.#options.role.highWatermark))
     const cause = hasBacklog ? this.#findCause(waitsFor()) : null
     if (cause !== null) this.#blockage.record(cause)
     else if (!hasBacklog) this.#blockage.clear()
@@ -164,8 +178,14 @@ export class SharePartitionHost implements PartitionWatcher {
 
   describe(): Pick<LoadedSharePartition, 'stateEpoch' | 'status' | 'idleMs'> | null {
     if (this.#loaded === null) return null
-    const { stateEpoch, core, deadLetters } = this.#loaded
-    const status = { ...core.summary, pauseReason: core.pauseReason, deadLetterError: deadLetters.lastError }
+    const { stateEpoch, core, deadLetters, controls } = this.#loaded
+    const status = {
+      ...core.summary,
+      pauseReason: core.pauseReason,
+      deadLetterError: deadLetters.lastError,
+      isPaused: core.policy.isPaused ?? false,
+      hold: controls.hold,
+    }
     const idleMs = Math.floor(this.#context.environment.clock.monotonicMs() - this.#activeAtMs)
     return { stateEpoch, status, idleMs }
   }
@@ -185,6 +205,7 @@ export class SharePartitionHost implements PartitionWatcher {
   /** Returns the number of the first write that begins after the fetch has arrived, for `checkLease`. */
   onFetch(): number {
     this.#loaded?.stateWriter.confirmIfOutdated()
+    this.controls?.onFetch()
     return this.#nextWrite
   }
 
@@ -232,32 +253,40 @@ export class SharePartitionHost implements PartitionWatcher {
     request: AcquireRequest,
     limits: Omit<ResponseBatchesOptions, 'batchAt'>,
   ): { readonly acquired: readonly AcquiredRecords[]; readonly batches: readonly Uint8Array[] } {
-    const { core } = this.#loaded!
+    const { core, controls } = this.#loaded!
     const batches = new ResponseBatches({
       ...limits,
       batchAt: (offset) => this.#reader.batchAt(offset, core.policy.isolation),
     })
-    const { revision } = core
+    const { revision, permitCount } = core
     // Records that are locked already must reach their member, so an error behind them waits for the next fetch.
+    const guarded = <T>(read: () => T): T | null => {
+      try {
+        return read()
+      } catch (error) {
+        if (batches.sizeBytes > 0 && error instanceof VltavaError) return null
+        if (error instanceof VltavaError) this.#readError = error
+        throw error
+      }
+    }
+    const keyCount = core.order?.size
+    if (keyCount !== undefined) this.#accountMemory(core)
     const acquired = core.acquire(request, {
-      take: (offset, count) => {
-        try {
-          return batches.take(offset, count)
-        } catch (error) {
-          if (batches.sizeBytes > 0 && error instanceof VltavaError) return null
-          if (error instanceof VltavaError) this.#readError = error
-          throw error
-        }
-      },
+      take: (offset, count) => guarded(() => batches.take(offset, count)),
+      keysAt: (offset, maxRecords) => guarded(() => batches.keysAt(offset, maxRecords)),
     })
+    controls.onAcquired()
+    if (keyCount !== undefined) this.#accountMemory(core)
+    const isChanged =
+      core.revision !== revision || core.order?.size !== keyCount || core.permitCount !== permitCount
     this.#dueTimer.arm(core.nextDueMs)
     this.turns.onAcquired(acquired.length)
     if (acquired.length > 0) this.#activeAtMs = request.nowMs
-    if (acquired.length > 0 || core.revision !== revision) {
+    if (acquired.length > 0 || isChanged) {
       this.#blockage.clear()
       this.#readError = null
     }
-    if (core.revision !== revision) this.onChange()
+    if (isChanged) this.onChange()
     return { acquired, batches: batches.build() }
   }
 
@@ -268,9 +297,10 @@ export class SharePartitionHost implements PartitionWatcher {
   ): Promise<VltavaError | null> {
     if (this.#options.role.hasEnded) this.#endLeadership()
     if (this.endError !== null || this.#loaded === null) return this.endError ?? noLocksError()
-    const { core, stateWriter, predecessorStopped } = this.#loaded
+    const { core, stateWriter, controls, predecessorStopped } = this.#loaded
     const nowMs = this.#context.environment.clock.monotonicMs()
-    const isDelayed = mayWait && acknowledgements.every(({ type }) => type === 'accept')
+    const isDelayed =
+      mayWait && !controls.needsPromptWrites && acknowledgements.every(({ type }) => type === 'accept')
     if (isDelayed) stateWriter.storeChanges()
     const error = core.acknowledge(memberId, acknowledgements, nowMs)
     if (error !== null || acknowledgements.every(({ type }) => type === 'renew')) return error
@@ -296,6 +326,7 @@ export class SharePartitionHost implements PartitionWatcher {
     this.#dueTimer.cancel()
     this.#unloadTimer.cancel()
     this.#reader.close()
+    this.controls?.stop()
     this.#loaded?.stateWriter.stop(error)
     this.#setMemoryBytes(0)
     this.#options.onEnded()
@@ -324,9 +355,10 @@ export class SharePartitionHost implements PartitionWatcher {
     const { groupId, topicId, partition } = this.id
     if (this.#loaded === null || !this.#loaded.stateWriter.isIdle)
       return { what: `queue ${groupId} waits for its coordinator` }
-    const { core } = this.#loaded
+    const { core, controls } = this.#loaded
     if (core.hasDeadLetters) return { what: `queue ${groupId} has dead letters to write` }
-    const waitingCount = this.#sessionCount > 0 ? core.deliverableCount(this.#readableEndOffset) : 0
+    const waitingCount =
+      this.#sessionCount > 0 && controls.rateDueMs === null ? core.readyCount(this.#readableEndOffset) : 0
     if (core.summary.acquiredCount + waitingCount === 0) return null
     return {
       what: `queue ${groupId} has unfinished jobs`,
@@ -393,9 +425,9 @@ export class SharePartitionHost implements PartitionWatcher {
         from: snapshot.endOffset,
         to: state.endOffset,
       })
-    const core = new SharePartition(state, policy, counts)
+    const core = new SharePartition(state, policy, counts, environment.random)
     core.hasExactBackoffs = timeSkipsOf(environment.clock) !== undefined
-    const stateWriter = new ShareStateWriter({
+    const stateWriter: ShareStateWriter = new ShareStateWriter({
       environment,
       tasks: this.#tasks,
       sharedWrites: this.#context.sharedWritesOf(id.groupId),
@@ -405,33 +437,57 @@ export class SharePartitionHost implements PartitionWatcher {
       send: (sequence, state, mayWait) => {
         counts.stateWrites++
         counts.stateBytes += state?.snapshot.length ?? 0
-        return stateClient.write({ ...id, stateEpoch, sequence, state, mayWait })
+        return stateClient.write({
+          ...id,
+          stateEpoch,
+          sequence,
+          state,
+          mayWait,
+          permits: controls.onWriteStarted(),
+        })
       },
-      onConfirmed: (current) => this.#onStateConfirmed(core, current),
+      onConfirmed: (response) => this.#onStateConfirmed(response),
       onFenced: ({ message }) => this.end(new VltavaError('NOT_LEADER_OR_FOLLOWER', message)),
     })
     const parts = { id, role, core, stateWriter, reader: this.#reader, onWritten: () => this.onChange() }
     const hadOtherLeader = snapshot.leaderEpoch >= 0 && snapshot.leaderEpoch !== leaderEpoch
+    const controls = new QueueControls({
+      ...this.#context,
+      ...parts,
+      groupId: id.groupId,
+      hasPredecessor: hadOtherLeader,
+      readableEndOffset: () => this.#readableEndOffset,
+      hasSessions: () => this.#sessionCount > 0,
+      onExpired: (error) => this.end(error),
+    })
     this.#activeAtMs = environment.clock.monotonicMs()
     this.#loaded = {
       stateEpoch,
       core,
       stateWriter,
+      controls,
       deadLetters: new DeadLetterWriter({ ...this.#context, ...parts, tasks: this.#tasks }),
-      predecessorStopped: hadOtherLeader
-        ? this.#tasks.sleep(PREDECESSOR_LEASE_MS).then(() => !this.#tasks.isStopped)
-        : Promise.resolve(true),
+      predecessorStopped: hadOtherLeader ? this.#waitForPredecessor() : Promise.resolve(true),
     }
     this.#armUnloadTimer()
     this.onChange()
   }
 
-  #onStateConfirmed(core: SharePartition, policy: QueuePolicy): void {
+  async #waitForPredecessor(): Promise<boolean> {
+    await this.#tasks.sleep(PREDECESSOR_LEASE_MS)
+    this.controls?.onPredecessorStopped()
+    this.onChange()
+    return !this.#tasks.isStopped
+  }
+
+  #onStateConfirmed({ policy, grant }: ConfirmedWrite): void {
+    const { core, controls } = this.#loaded!
     const { usedBytes, limitBytes } = this.#context.memory
     core.policy =
       usedBytes > limitBytes
         ? { ...policy, rangesMax: Math.min(policy.rangesMax, RANGES_MAX_UNDER_PRESSURE) }
         : policy
+    controls.onWriteConfirmed(grant)
     this.onChange()
   }
 
@@ -445,14 +501,28 @@ export class SharePartitionHost implements PartitionWatcher {
     const { role } = this.#options
     if (role.hasEnded) this.#endLeadership()
     if (this.endError !== null || this.#loaded === null) return
-    const { core, stateWriter, deadLetters } = this.#loaded
+    const { core, stateWriter, deadLetters, controls } = this.#loaded
     this.#followLogStart(core)
     stateWriter.storeChanges()
     deadLetters.wake()
     this.#dueTimer.arm(core.nextDueMs)
-    const { sharePartition, shareRange } = MEMORY_BYTES_PER_ITEM
-    this.#setMemoryBytes(sharePartition + shareRange * core.state.ranges.length + 2 * core.reasonCharacters)
+    this.#accountMemory(core)
+    controls.update()
     this.turns.serve()
+  }
+
+  #accountMemory(core: SharePartition): void {
+    const { sharePartition, shareRange, orderedRecord } = MEMORY_BYTES_PER_ITEM
+    const keyCount = core.order?.size ?? 0
+    this.#setMemoryBytes(
+      sharePartition +
+        shareRange * core.state.ranges.length +
+        2 * core.reasonCharacters +
+        orderedRecord * keyCount,
+    )
+    const { usedBytes, limitBytes } = this.#context.memory
+    const affordableCount = keyCount + Math.floor((limitBytes / 2 - usedBytes) / orderedRecord)
+    core.lookaheadMax = Math.max(LOOKAHEAD_MIN, Math.min(affordableCount, SHARE_ORDERED_RECORDS_MAX))
   }
 
   #followLogStart(core: SharePartition): void {

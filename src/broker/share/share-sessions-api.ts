@@ -4,6 +4,7 @@ import type { TopicPartition } from '../../model/ids.ts'
 import type {
   AbandonedFilter,
   ShareBlockage,
+  ShareHold,
   SharePauseReason,
   ShareSummary,
 } from '../../model/queues/share-state.ts'
@@ -82,6 +83,8 @@ export interface ShareMember {
 export interface SharePartitionStatus extends ShareSummary {
   readonly pauseReason: SharePauseReason | null
   readonly deadLetterError: string | null
+  readonly isPaused?: boolean | undefined
+  readonly hold?: ShareHold | undefined
 }
 
 /** Since the broker started. */

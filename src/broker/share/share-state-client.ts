@@ -2,6 +2,7 @@
 import { VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, TopicPartition } from '../../model/ids.ts'
 import { HEADER_MAX_BYTES } from '../../model/limits.ts'
+import type { PermitGrant } from '../../model/queues/permits.ts'
 import type { QueuePolicy } from '../../model/queues/queue-policy.ts'
 import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
 import { fromWireError } from '../../protocol/error-schema.ts'
@@ -18,6 +19,12 @@ export interface SharePartitionId extends TopicPartition {
 }
 
 export type ShareStateWrite = RequestOf<typeof writeShareState>['writes'][number]
+
+export interface ConfirmedWrite {
+  /** The group's current policy. */
+  readonly policy: QueuePolicy
+  readonly grant?: PermitGrant | undefined
+}
 
 type WriteResult = ResponseOf<typeof writeShareState>['results'][number]
 
@@ -43,12 +50,12 @@ export class ShareStateClient {
     return (await this.#peers.toCoordinator(group, loadShareState, request, this.#timeout)).body
   }
 
-  /** Resolves to the group's current policy once the write is committed. */
-  async write(write: ShareStateWrite): Promise<QueuePolicy> {
+  /** Resolves once the write is committed. */
+  async write(write: ShareStateWrite): Promise<ConfirmedWrite> {
     const { brokerId } = this.#peers.coordinatorOf(GROUP_COORDINATOR_TOPIC, write.groupId)
-    const { error, policy } = await this.#writes.send(brokerId, write)
+    const { error, policy, grant } = await this.#writes.send(brokerId, write)
     if (error !== null) throw fromWireError(error)
     if (policy === null) throw new VltavaError('PROTOCOL_VIOLATION', 'The coordinator sent no policy.')
-    return policy
+    return { policy, grant }
   }
 }

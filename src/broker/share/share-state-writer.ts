@@ -8,9 +8,9 @@ import { type Deferred, deferred } from '../../base/async/deferred.ts'
 import { NEVER } from '../../base/async/task-scope.ts'
 import type { Backoff } from '../../base/backoff.ts'
 import { VltavaError } from '../../model/errors.ts'
-import type { QueuePolicy } from '../../model/queues/queue-policy.ts'
 import type { ShareState } from '../../model/queues/share-state.ts'
 import type { BrokerContext } from '../feature/broker-feature.ts'
+import type { ConfirmedWrite } from './share-state-client.ts'
 import { LEASE_MS, type PartitionWriter, type SharedWrites } from './shared-writes.ts'
 
 /** The lease and a margin for clocks that run up to a tenth too fast or too slow. */
@@ -32,8 +32,8 @@ export interface ShareStateWriterOptions extends Pick<BrokerContext, 'environmen
   readonly sharedWrites: SharedWrites
   readonly revision: () => number
   readonly snapshot: () => ShareState
-  readonly send: (sequence: number, state: ShareState | null, mayWait: boolean) => Promise<QueuePolicy>
-  readonly onConfirmed: (policy: QueuePolicy) => void
+  readonly send: (sequence: number, state: ShareState | null, mayWait: boolean) => Promise<ConfirmedWrite>
+  readonly onConfirmed: (response: ConfirmedWrite) => void
   readonly onFenced: (error: VltavaError) => void
 }
 
@@ -183,13 +183,13 @@ export class ShareStateWriter implements PartitionWriter {
     this.#sentRevision = revision()
     const state = this.#sentRevision === this.#storedRevision ? null : snapshot()
     sharedWrites.onWrite(this, state !== null, startedAtMs)
-    const policy = await send(sequence, state, waiters.mayWait && this.lastError === null)
+    const response = await send(sequence, state, waiters.mayWait && this.lastError === null)
     if (this.#stopError !== null) return
     this.lastError = null
     this.#storedRevision = this.#sentRevision
     this.#confirmed = { sequence, startedAtMs, atMs: environment.clock.monotonicMs() }
     for (const { result } of this.#inFlight.splice(0)) result.resolve(null)
-    onConfirmed(policy)
+    onConfirmed(response)
     const notBeforeMs = startedAtMs + (state?.snapshot.length ?? 0) / WRITE_BYTES_PER_MS
     const waitMs = notBeforeMs - environment.clock.monotonicMs()
     if (waitMs >= 1) await tasks.sleep(waitMs)

@@ -67,6 +67,11 @@ const TOPIC_VALUE = struct({
   deadLetterTopic: nullable(STRING),
   isolation: int8(),
   startRule: nullable(struct({ topicId: UUID, partitionCount: INT32, timestampMs: INT64 })),
+  backoffJitterPercent: int8({ tag: 0, default: UNSET }),
+  ordersByKey: bool({ tag: 1 }),
+  concurrencyLimit: int32({ tag: 2 }),
+  rateMax: int32({ tag: 3 }),
+  ratePerMs: int32({ tag: 4 }),
 })
 const STATE = struct({
   startOffset: INT64,
@@ -82,6 +87,7 @@ const PARTITION_VALUE = struct({
   loadSequence: INT64,
   writeSequence: INT64,
   state: nullable(STATE),
+  permits: nullable(struct({ lockCount: INT32, unusedCount: INT32, bucketEmptyAtMs: INT64 }, { tag: 0 })),
 })
 
 export function encodeShareKey(record: ShareRecord | RetryProgressRecord): Uint8Array {
@@ -129,6 +135,11 @@ function writeTopic(encoder: Encoder, { protocol, options, startRule }: ShareTop
       partitionCount: startRule.partitionCount,
       timestampMs: toTimestamp(startRule.start),
     },
+    backoffJitterPercent: options.backoffJitterPercent,
+    ordersByKey: options.ordersByKey,
+    concurrencyLimit: options.concurrencyLimit,
+    rateMax: options.rateLimit?.max,
+    ratePerMs: options.rateLimit?.perMs,
   }
   return encoder.write(TOPIC_VALUE, fields, SHARE_VALUE_VERSION, true)
 }
@@ -202,6 +213,10 @@ function readTopic(body: Decoder): ShareTopic {
       backoffMaxMs: orNull(fields.backoffMaxMs),
       deadLetterTopic: fields.deadLetterTopic,
       isolation: ISOLATION_LEVELS[fields.isolation] ?? null,
+      backoffJitterPercent: orNull(fields.backoffJitterPercent) ?? undefined,
+      ordersByKey: fields.ordersByKey || undefined,
+      concurrencyLimit: fields.concurrencyLimit || undefined,
+      rateLimit: fields.rateMax === 0 ? undefined : { max: fields.rateMax, perMs: fields.ratePerMs },
     },
     startRule: startRule && {
       topicId: startRule.topicId === NO_UUID ? null : startRule.topicId,
@@ -212,8 +227,8 @@ function readTopic(body: Decoder): ShareTopic {
 }
 
 function readPartition(body: Decoder): StoredSharePartition {
-  const { state, ...epochs } = body.read(PARTITION_VALUE)
-  return { ...epochs, state: state && toState(state) }
+  const { state, permits, ...epochs } = body.read(PARTITION_VALUE)
+  return { ...epochs, state: state && toState(state), permits: permits ?? undefined }
 }
 
 /** Copies the snapshot, so that it does not pin the whole buffer read from the log. */

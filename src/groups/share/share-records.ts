@@ -24,10 +24,18 @@ export interface StartRule {
 export interface ShareTopic {
   /** Whose defaults apply. */
   readonly protocol: QueueProtocol
-  /** Those of the last native worker that joined. */
+  /** Those of the last native worker that joined. The limits are the same in all topics of the group. */
   readonly options: QueueOptions
   /** null if the topic was only reset so far. */
   readonly startRule: StartRule | null
+}
+
+/** Upper bounds of what the partition's leader holds, which a new coordinator must not grant again. */
+export interface StoredPermits {
+  readonly lockCount: number
+  readonly unusedCount: number
+  /** By the wall clock. The group's rate limit has the tokens that have accrued since the latest such time of any partition. */
+  readonly bucketEmptyAtMs: number
 }
 
 export interface StoredSharePartition {
@@ -38,6 +46,8 @@ export interface StoredSharePartition {
   /** Of the last write in this state epoch; -1 before the first one. */
   readonly writeSequence: number
   readonly state: ShareState | null
+  /** Absent in a group without limits. */
+  readonly permits?: StoredPermits | undefined
 }
 
 /** A null value is a tombstone. The value of `share-group` is the group epoch. */

@@ -1,5 +1,5 @@
 import type { LeaderEpoch, PartitionIndex, TopicId, TopicName } from '../../model/ids.ts'
-import type { QueuePolicy, QueueStart } from '../../model/queues/queue-policy.ts'
+import type { QueuePolicy, QueuePolicyConflict, QueueStart } from '../../model/queues/queue-policy.ts'
 import type { ShareSummary } from '../../model/queues/share-state.ts'
 
 export interface ShareAssignment {
@@ -47,4 +47,5 @@ export interface ShareGroupView<Partition = SharePartitionView> {
   readonly members: readonly ShareMemberView[]
   /** The existing topics that the group has ever subscribed to or been reset in. */
   readonly topics: readonly ShareTopicView<Partition>[]
+  readonly conflicts: readonly QueuePolicyConflict[]
 }

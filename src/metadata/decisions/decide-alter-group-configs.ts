@@ -4,9 +4,10 @@ import type { TopicName } from '../../model/ids.ts'
 import { GROUPS_WITH_CONFIGS_MAX } from '../../model/limits.ts'
 import type { ClusterImage } from '../cluster-image.ts'
 import { checkGroupConfigValue, type GroupConfigBounds } from '../settings/group-configs.ts'
-import { newDeadLetterTopic } from '../settings/share-group-configs.ts'
+import { JOB_CONTROL_CONFIGS, newDeadLetterTopic } from '../settings/share-group-configs.ts'
 import { toConfigList } from '../settings/topic-configs.ts'
 import { type ConfigChange, changedConfigs, describeChanges } from './decide-alter-configs.ts'
+import { jobControlRecords } from './decide-job-controls.ts'
 import {
   causeOf,
   type Decision,
@@ -39,9 +40,13 @@ export function decideAlterGroupConfigs(
       'POLICY_VIOLATION',
       `At most ${GROUPS_WITH_CONFIGS_MAX} groups may have configs. Delete the configs of groups that are no longer used.`,
     )
+  const jobControl = Object.keys(JOB_CONTROL_CONFIGS).find((name) => after.has(name))
+  const enabling =
+    jobControl === undefined ? [] : jobControlRecords(context, `The group config ${jobControl}`)
   if (validateOnly) return decisionOf(context, [])
   const cause = causeOf(context, 'configs-changed', `an operator changed for group ${groupId}: ${detail}`)
   return decisionOf(context, [
+    ...enabling,
     { type: 'group-configs-changed', groupId, configs: toConfigList(after), cause },
   ])
 }

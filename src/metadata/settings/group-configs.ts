@@ -115,7 +115,9 @@ export function checkGroupConfigValue(name: string, given: string, bounds: Group
   const spec = groupConfigSpec(name, bounds)
   const value = given.trim()
   const checked = spec.type === 'text' ? spec.pattern.regex.exec(value)?.[0] : canonicalValue(spec, value)
-  if (typeof checked === 'string' && checked.length <= GROUP_CONFIG_VALUE_MAX_CHARACTERS) return checked
+  const isAccepted = spec.type !== 'text' || spec.pattern.accepts?.(value) !== false
+  if (isAccepted && typeof checked === 'string' && checked.length <= GROUP_CONFIG_VALUE_MAX_CHARACTERS)
+    return checked
   const remedy = isOverridingConfig(name)
     ? ` The controllers' settings ${['min', 'max'].map((end) => `group.${name.replace('.', `.${end}.`)}`).join(' and ')} define the range.`
     : ''

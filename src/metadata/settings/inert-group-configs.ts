@@ -6,7 +6,12 @@ import { NO_LIMIT, type TopicSetting } from './topic-config-values.ts'
 interface TextConfig extends Pick<TopicSetting, 'doc' | 'inert' | 'isHidden'> {
   readonly type: 'text'
   readonly isList?: true
-  readonly pattern: { readonly regex: RegExp; readonly meaning: string }
+  readonly pattern: {
+    readonly regex: RegExp
+    /** A further check of a value that matches. */
+    readonly accepts?: (value: string) => boolean
+    readonly meaning: string
+  }
   readonly default: string
 }
 

@@ -1,17 +1,25 @@
-// Resolves a share group's policy for a topic: a native worker's option, else the group config, else the default.
+// Resolves a share group's policy for a topic: a native worker's option, else the group config, else the default. The group
+// config comes first for order and limits, and in a pinned policy.
 import type { TopicName } from '../ids.ts'
 import type { IsolationLevel } from '../transactions/transaction.ts'
+import type { QueueLimits } from './permits.ts'
 import type { QueueOptions, QueuePolicy, QueueStart } from './queue-policy.ts'
 
 export type QueueProtocol = 'native' | 'kafka'
 
-/** The configs of a share group. A field is null if it is unset and its default depends on the members' protocol. */
-export interface QueueConfig extends Omit<QueuePolicy, 'backoffMs' | 'backoffMaxMs' | 'isolation'> {
+export const QUEUE_PAUSED_CONFIG = 'share.paused'
+export const QUEUE_PINNED_CONFIG = 'share.policy.pinned'
+
+/** The configs of a share group. A field is null if it is unset and its default depends on the members' protocol. A limit of 0 is none. */
+export interface QueueConfig
+  extends Omit<QueuePolicy, 'backoffMs' | 'backoffMaxMs' | 'isolation' | 'isPinned'> {
   readonly backoffMs: number | null
   readonly backoffMaxMs: number | null
   readonly isolation: IsolationLevel | null
   /** A number is the age of the first record to deliver, in milliseconds. */
   readonly offsetReset: 'earliest' | 'latest' | number | null
+  /** Present if the policy is pinned: the configs that are set, which then override the stored options. */
+  readonly pinned?: Partial<QueueOptions> | undefined
 }
 
 export const NO_QUEUE_OPTIONS: QueueOptions = {
@@ -32,10 +40,11 @@ const DEFAULTS_BY_PROTOCOL = {
 
 export function resolveQueuePolicy(
   topic: TopicName,
-  { options, protocol }: { readonly options: QueueOptions; readonly protocol: QueueProtocol },
+  { options: stored, protocol }: { readonly options: QueueOptions; readonly protocol: QueueProtocol },
   config: QueueConfig,
 ): QueuePolicy {
   const defaults = DEFAULTS_BY_PROTOCOL[protocol]
+  const options = config.pinned === undefined ? stored : { ...stored, ...config.pinned }
   const firstBackoffMs = options.backoffMs ?? config.backoffMs ?? defaults.backoffMs
   // The default maximum must not shorten a backoff that somebody chose.
   const backoffMaxMs =
@@ -54,7 +63,28 @@ export function resolveQueuePolicy(
     copiesRecord: config.copiesRecord,
     isolation: options.isolation ?? config.isolation ?? defaults.isolation,
     allowsRenewal: config.allowsRenewal,
+    backoffJitterPercent: (options.backoffJitterPercent ?? config.backoffJitterPercent) || undefined,
+    ordersByKey: (config.ordersByKey ?? options.ordersByKey) || undefined,
+    ...overrideLimits(options, config),
+    isPaused: config.isPaused,
+    isPinned: config.pinned && true,
   }
+}
+
+/** An absent limit keeps the base's, and one of 0 removes it. */
+export function overrideLimits(base: QueueLimits, override: QueueLimits): QueueLimits {
+  const rateLimit = override.rateLimit ?? base.rateLimit
+  return {
+    concurrencyLimit: (override.concurrencyLimit ?? base.concurrencyLimit) || undefined,
+    rateLimit: rateLimit?.max ? rateLimit : undefined,
+  }
+}
+
+/** Whether a node of a release without job controls would ignore one of the options. */
+export function needsJobControls(options: QueueOptions): boolean {
+  return Boolean(
+    options.backoffJitterPercent || options.ordersByKey || options.concurrencyLimit || options.rateLimit?.max,
+  )
 }
 
 export function deadLetterTopicOf(options: QueueOptions, config: QueueConfig): TopicName | null {

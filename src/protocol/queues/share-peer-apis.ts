@@ -87,6 +87,19 @@ export const writeShareState = defineApi({
         state: nullable(shareStateSchema),
         /** If set in all entries, the request waits up to 5 ms for those of other leaders, to share their append. */
         mayWait: optional(boolean()),
+        /** Sent if the group has a rate limit or a concurrency limit, so that each delivery needs a permit. */
+        permits: optional(
+          struct({
+            /** The acquired records, if the group has a concurrency limit. */
+            lockCount: countSchema,
+            /** The permits that the leader keeps. */
+            unusedCount: countSchema,
+            /** At least the permits used since the last write that arrived. Those that are neither used nor kept are given back. */
+            usedCount: countSchema,
+            /** The further permits that the leader could use. */
+            wantedCount: countSchema,
+          }),
+        ),
       }),
       PEER_REQUEST_ITEMS_MAX,
     ),
@@ -98,6 +111,17 @@ export const writeShareState = defineApi({
         error: errorOrNoneSchema,
         /** The group's current policy for the topic; null if `error` is set. */
         policy: nullable(queuePolicySchema),
+        /** The response to `permits`. */
+        grant: optional(
+          struct({
+            /** The new permits. */
+            count: countSchema,
+            /** When a leader that holds or wants permits must write again. */
+            reportAfterMs: countSchema,
+            /** When the rate limit is expected to allow the next permit; 0 if the partition does not wait for that limit. */
+            rateWaitMs: countSchema,
+          }),
+        ),
       }),
       PEER_REQUEST_ITEMS_MAX,
     ),
@@ -150,6 +174,20 @@ export const resumeDeadLetters = defineApi({
   servedBy: 'broker',
   oneWay: true,
   doc: 'Asks a leader to load a share partition whose stored state has pending dead letters, unless it has done so.',
+  request: struct({ groupId: groupIdSchema, topicId: topicIdSchema, partition: partitionIndexSchema }),
+  response: struct({}),
+  errors: [],
+})
+
+export const offerPermits = defineApi({
+  key: 157,
+  name: 'offer-permits',
+  effect: 'change',
+  version: 0,
+  caller: 'peer',
+  servedBy: 'broker',
+  oneWay: true,
+  doc: 'Notifies a leader that the next write of a share partition will be granted permits.',
   request: struct({ groupId: groupIdSchema, topicId: topicIdSchema, partition: partitionIndexSchema }),
   response: struct({}),
   errors: [],

@@ -26,6 +26,7 @@ import { enableJobControls, enableShareGroups, listShareTopics } from '../queues
 import {
   describeSharePartitions,
   loadShareState,
+  offerPermits,
   resumeDeadLetters,
   writeShareState,
 } from '../queues/share-peer-apis.ts'
@@ -180,6 +181,7 @@ export const APIS: readonly AnyApi[] = [
   writeShareState,
   describeSharePartitions,
   resumeDeadLetters,
+  offerPermits,
   enableShareGroups,
   enableJobControls,
   listShareTopics,

@@ -379,10 +379,31 @@ function readWriteShareStateRequestWritesItemState(reader: MsgpackReader): Write
   return value
 }
 
+type WriteShareStateRequestWritesItemPermits = NonNullable<WriteShareStateRequestWritesItem['permits']>
+function writeWriteShareStateRequestWritesItemPermits(writer: MsgpackWriter, value: WriteShareStateRequestWritesItemPermits): void {
+  writer.arrayLength(4)
+  writer.integer(value.lockCount)
+  writer.integer(value.unusedCount)
+  writer.integer(value.usedCount)
+  writer.integer(value.wantedCount)
+}
+function readWriteShareStateRequestWritesItemPermits(reader: MsgpackReader): WriteShareStateRequestWritesItemPermits {
+  const length = reader.arrayLength(4, Infinity)
+  const value: WriteShareStateRequestWritesItemPermits = {
+    lockCount: reader.integer(0, 9007199254740991),
+    unusedCount: reader.integer(0, 9007199254740991),
+    usedCount: reader.integer(0, 9007199254740991),
+    wantedCount: reader.integer(0, 9007199254740991),
+  }
+  if (length > 4) reader.skip(length - 4)
+  return value
+}
+
 type WriteShareStateRequestWritesItem = NonNullable<WriteShareStateRequestWrites[number]>
 function writeWriteShareStateRequestWritesItem(writer: MsgpackWriter, value: WriteShareStateRequestWritesItem): void {
   let length = 6
   if (value.mayWait !== undefined) length = 7
+  if (value.permits !== undefined) length = 8
   writer.arrayLength(length)
   writer.text(value.groupId)
   writer.text(value.topicId)
@@ -394,6 +415,9 @@ function writeWriteShareStateRequestWritesItem(writer: MsgpackWriter, value: Wri
   if (length === 6) return
   if (value.mayWait === undefined) writer.nil()
   else writer.boolean(value.mayWait)
+  if (length === 7) return
+  if (value.permits === undefined) writer.nil()
+  else writeWriteShareStateRequestWritesItemPermits(writer, value.permits)
 }
 function readWriteShareStateRequestWritesItem(reader: MsgpackReader): WriteShareStateRequestWritesItem {
   const length = reader.arrayLength(6, Infinity)
@@ -405,8 +429,9 @@ function readWriteShareStateRequestWritesItem(reader: MsgpackReader): WriteShare
     sequence: reader.integer(0, 9007199254740991),
     state: reader.takeNil() ? null : readWriteShareStateRequestWritesItemState(reader),
     mayWait: length <= 6 ? undefined : reader.takeNil() ? undefined : reader.boolean(),
+    permits: length <= 7 ? undefined : reader.takeNil() ? undefined : readWriteShareStateRequestWritesItemPermits(reader),
   }
-  if (length > 7) reader.skip(length - 7)
+  if (length > 8) reader.skip(length - 8)
   return value
 }
 
@@ -522,21 +547,45 @@ function readWriteShareStateResponseResultsItemPolicy(reader: MsgpackReader): Wr
   return value
 }
 
+type WriteShareStateResponseResultsItemGrant = NonNullable<WriteShareStateResponseResultsItem['grant']>
+function writeWriteShareStateResponseResultsItemGrant(writer: MsgpackWriter, value: WriteShareStateResponseResultsItemGrant): void {
+  writer.arrayLength(3)
+  writer.integer(value.count)
+  writer.integer(value.reportAfterMs)
+  writer.integer(value.rateWaitMs)
+}
+function readWriteShareStateResponseResultsItemGrant(reader: MsgpackReader): WriteShareStateResponseResultsItemGrant {
+  const length = reader.arrayLength(3, Infinity)
+  const value: WriteShareStateResponseResultsItemGrant = {
+    count: reader.integer(0, 9007199254740991),
+    reportAfterMs: reader.integer(0, 9007199254740991),
+    rateWaitMs: reader.integer(0, 9007199254740991),
+  }
+  if (length > 3) reader.skip(length - 3)
+  return value
+}
+
 type WriteShareStateResponseResultsItem = NonNullable<WriteShareStateResponseResults[number]>
 function writeWriteShareStateResponseResultsItem(writer: MsgpackWriter, value: WriteShareStateResponseResultsItem): void {
-  writer.arrayLength(2)
+  let length = 2
+  if (value.grant !== undefined) length = 3
+  writer.arrayLength(length)
   if (value.error === null) writer.nil()
   else writeShareFetchResponsePartitionsItemError(writer, value.error)
   if (value.policy === null) writer.nil()
   else writeWriteShareStateResponseResultsItemPolicy(writer, value.policy)
+  if (length === 2) return
+  if (value.grant === undefined) writer.nil()
+  else writeWriteShareStateResponseResultsItemGrant(writer, value.grant)
 }
 function readWriteShareStateResponseResultsItem(reader: MsgpackReader): WriteShareStateResponseResultsItem {
   const length = reader.arrayLength(2, Infinity)
   const value: WriteShareStateResponseResultsItem = {
     error: reader.takeNil() ? null : readShareFetchResponsePartitionsItemError(reader),
     policy: reader.takeNil() ? null : readWriteShareStateResponseResultsItemPolicy(reader),
+    grant: length <= 2 ? undefined : reader.takeNil() ? undefined : readWriteShareStateResponseResultsItemGrant(reader),
   }
-  if (length > 2) reader.skip(length - 2)
+  if (length > 3) reader.skip(length - 3)
   return value
 }
 

@@ -1,0 +1,39 @@
+// A queue with a rate limit or a concurrency limit needs a permit for each delivery. The coordinator grants permits in its responses
+// to the state writes of the leaders (docs/adr/0087-the-coordinator-grants-permits.md).
+import type { QueuePolicy, QueueRateLimit } from './queue-policy.ts'
+
+/** A leader gives up its locks and permits this long after the start of its last confirmed report. */
+export const PERMIT_REPORT_TIMEOUT_MS = 30_000
+/** The coordinator then frees them. The margin is for clocks that run up to a tenth too fast or too slow. */
+export const PERMIT_EXPIRY_MS = 40_000
+/** A permit must be granted, used and reported within this time, or the queue stays below its rate. */
+const BURST_MS = 250
+
+/** Until it has the response, the leader holds at most `lockCount + unusedCount` locks. */
+export interface PermitReport {
+  readonly lockCount: number
+  /** The permits that the leader keeps. */
+  readonly unusedCount: number
+  /** At least the permits used since the last report that arrived. Those that are neither used nor kept are given back. */
+  readonly usedCount: number
+  readonly wantedCount: number
+}
+
+export interface PermitGrant {
+  readonly count: number
+  /** When a leader that holds or wants permits reports again, unless it has another reason before. */
+  readonly reportAfterMs: number
+  /** When the rate limit is expected to allow the partition's next permit; 0 if it does not wait for that limit. */
+  readonly rateWaitMs: number
+}
+
+export type QueueLimits = Pick<QueuePolicy, 'concurrencyLimit' | 'rateLimit'>
+
+export function hasLimits({ concurrencyLimit, rateLimit }: QueueLimits): boolean {
+  return concurrencyLimit !== undefined || rateLimit !== undefined
+}
+
+/** In any span of time, a queue delivers at most that span's share of the limit, and this many records more. */
+export function burstOf({ max, perMs }: QueueRateLimit): number {
+  return Math.min(max, Math.ceil((max * BURST_MS) / perMs))
+}
