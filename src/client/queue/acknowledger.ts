@@ -153,7 +153,8 @@ export class Acknowledger {
     const error = endedLockError(range.lock, refusal)
     // A failed attempt was reported already.
     for (const delivery of range.deliveries)
-      if (delivery.verdict.type === 'accept') this.#parts.losses.report(delivery, error)
+      if (delivery.verdict.type === 'accept' || delivery.verdict.delayMs !== undefined)
+        this.#parts.losses.report(delivery, error)
     this.#settle(range, { outcome: 'refused', error })
   }
 
@@ -180,5 +181,7 @@ export class Acknowledger {
 }
 
 function haveSameVerdict({ verdict: a }: Delivery, { verdict: b }: Delivery): boolean {
-  return a === b || (a.type === b.type && a.error === b.error && a.cause === b.cause)
+  return (
+    a === b || (a.type === b.type && a.error === b.error && a.cause === b.cause && a.delayMs === b.delayMs)
+  )
 }

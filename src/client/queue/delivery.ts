@@ -14,6 +14,8 @@ export interface Verdict {
   readonly type: 'accept' | 'release' | 'reject' | 'return'
   readonly error: string | null
   readonly cause: string | null
+  /** Makes a release wait this long, and cost no attempt. */
+  readonly delayMs?: number
 }
 
 export const ACCEPT: Verdict = { type: 'accept', error: null, cause: null }
@@ -26,6 +28,8 @@ export interface RecordLock {
   readonly durationMs: number
   readonly deliveryCountLimit: number
   readonly hasDeadLetterTopic: boolean
+  /** Whether the leader honors the `delayMs` of a release. */
+  readonly supportsDelays: boolean
   /** Queues the delivery's acknowledgement at the broker that holds the lock. */
   readonly acknowledge: (delivery: Delivery) => void
   /** Ascending by offset. */
@@ -124,8 +128,8 @@ export type WireAcknowledgement = RequestOf<typeof shareAcknowledge>['acknowledg
 
 export function toWireAcknowledgement(
   { lock, firstOffset, lastOffset }: DeliveryRange,
-  { type, error, cause }: Pick<WireAcknowledgement, 'type' | 'error' | 'cause'>,
+  { type, error, cause, delayMs }: Pick<WireAcknowledgement, 'type' | 'error' | 'cause' | 'delayMs'>,
 ): WireAcknowledgement {
   const { topicId, partition } = lock.partition
-  return { topicId, partition, lockId: lock.lockId, firstOffset, lastOffset, type, error, cause }
+  return { topicId, partition, lockId: lock.lockId, firstOffset, lastOffset, type, error, cause, delayMs }
 }

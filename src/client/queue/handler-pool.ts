@@ -12,6 +12,7 @@ import { isPermanentFailure } from '../group/permanent-error.ts'
 import { ACCEPT, type Delivery, RETURN } from './delivery.ts'
 import { PostponedDeliveries } from './postponed-deliveries.ts'
 import type { FailureAction, QueueContext } from './queue-context.ts'
+import { RetryLater, releaseDelayMs } from './retry-later.ts'
 
 /** After calling handlers for this long, the pool lets the event loop run, so that acknowledgements and renewals get through. */
 const START_SLICE_MS = 20
@@ -185,8 +186,29 @@ export class HandlerPool {
   /** The slot stays taken while the failure is reported, so that a slow callback slows the consumer down. */
   #fail(delivery: Delivery, thrown: unknown): void {
     if (delivery.status !== 'open') this.#freeSlot(delivery)
+    else if (thrown instanceof RetryLater) this.#retryLater(delivery, thrown)
     else if (costsNoAttempt(thrown, delivery)) this.#postpone(delivery, thrown)
     else this.#failAttempt(delivery, thrown).then(() => this.#freeSlot(delivery), this.#context.fail)
+  }
+
+  #retryLater(delivery: Delivery, request: RetryLater): void {
+    const { clock, log, options, fail } = this.#context
+    const { topic, partition, offset } = delivery.record
+    const delayMs = releaseDelayMs(request, clock.wallMs())
+    if (typeof delayMs !== 'number') {
+      this.#fail(delivery, delayMs)
+      return
+    }
+    if (delivery.lock.supportsDelays) {
+      delivery.decide({ type: 'release', error: null, cause: null, delayMs })
+      log.debug('retry-later', { group: options.group, topic, partition, offset, delayMs })
+    } else {
+      // That leader would count a release as a failure. It delivers a returned record at once, so the worker cannot go on.
+      delivery.decide(RETURN)
+      const detail = `A handler threw RetryLater, but the leader of partition ${partition} of "${topic}" runs a release without it. The job stays in the queue. Upgrade all nodes first.`
+      fail(new VltavaError('UNSUPPORTED_VERSION', detail))
+    }
+    this.#freeSlot(delivery)
   }
 
   /** The application's handler was not called, so the delivery counts as not started. */

@@ -369,6 +369,7 @@ export class ShareFetcher {
     if (this.#isClosed || !session.connection.isOpen) return
     const nowMs = this.#context.clock.monotonicMs()
     const failed = new Set<QueuePartition>()
+    const { supportsDelays = false } = body
     let position = 0
     for (const result of body.partitions) {
       const batches = payload.subarray(position, position + result.batchesBytes)
@@ -378,7 +379,7 @@ export class ShareFetcher {
       if (partition?.leader !== session.brokerId) continue
       try {
         if (result.error !== null) throw fromWireError(result.error)
-        this.#offer(fetch, session.hold(partition, result, { batches, sentAtMs, nowMs }))
+        this.#offer(fetch, session.hold(partition, result, { batches, sentAtMs, nowMs, supportsDelays }))
       } catch (thrown) {
         if (!(thrown instanceof VltavaError)) throw thrown
         failed.add(partition)

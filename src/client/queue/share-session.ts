@@ -20,6 +20,12 @@ export interface ShareSessionParts {
   readonly losses: LockLosses
 }
 
+interface Fetched extends Pick<RecordLock, 'supportsDelays'> {
+  readonly batches: Uint8Array
+  readonly sentAtMs: number
+  readonly nowMs: number
+}
+
 export class ShareSession {
   readonly brokerId: NodeId
   readonly connection: Connection
@@ -48,11 +54,7 @@ export class ShareSession {
   hold(
     partition: QueuePartition,
     response: PartitionResponse,
-    {
-      batches,
-      sentAtMs,
-      nowMs,
-    }: { readonly batches: Uint8Array; readonly sentAtMs: number; readonly nowMs: number },
+    { batches, sentAtMs, nowMs, supportsDelays }: Fetched,
   ): readonly Delivery[] {
     const { lockId, lockDurationMs: durationMs, deliveryCountLimit, hasDeadLetterTopic, acquired } = response
     // The lock began after the fetch was sent, but a parked fetch or a blocked event loop hides how much later.
@@ -63,6 +65,7 @@ export class ShareSession {
       durationMs,
       deliveryCountLimit,
       hasDeadLetterTopic,
+      supportsDelays,
       acknowledge: this.#acknowledge,
       deliveries: [],
       heldCount: 0,

@@ -25,6 +25,7 @@ import type { Stall } from '../group/group-options.ts'
 import { RUN_OPTIONS } from '../group/run-options.ts'
 import type { QueueConsumerOptions } from '../queue/queue-context.ts'
 import { type FailureTopics, resolveFailureTopics } from './failure-topics.ts'
+import { LIMIT_OPTIONS, toLimitOptions } from './queue-worker-limits.ts'
 import { requireGroupName, WORKER_OPTIONS } from './worker-options.ts'
 
 /** Describes a failed attempt to the `onError` of a queue worker. */
@@ -57,7 +58,7 @@ export interface QueueAcknowledgement {
   readonly offset: Offset
   /** The attempt, from 1. */
   readonly attempt: number
-  /** `'accept'` if the handler succeeded, `'reject'` if a retry cannot help, and `'release'` after any other error. */
+  /** `'accept'` if the handler succeeded, `'reject'` if a retry cannot help, and `'release'` after `RetryLater` or any other error. */
   readonly type: 'accept' | 'release' | 'reject'
   /**
    * - `'confirmed'`: stored. After a confirmed accept, the record is never delivered again.
@@ -87,6 +88,15 @@ const QUEUE_RETRY_OPTIONS = {
   backoff: durationOption({ min: 0, max: '24h', fallback: null }),
   /** The longest wait between attempts. At most `'24h'`. Default: the group config, or else `'5m'`; never less than `backoff`. */
   maxBackoff: durationOption({ min: 0, max: '24h', fallback: null }),
+  /**
+   * Shortens each backoff by a random part of up to this fraction, so that jobs that failed together are not retried together. 0 to 1,
+   * in steps of 0.01. Default: the group config, or else 0.
+   */
+  jitter: customOption<number | null>({
+    fallback: null,
+    allowed: 'a number from 0 to 1',
+    check: (value) => value === null || (typeof value === 'number' && value >= 0 && value <= 1),
+  }),
 } as const
 
 /** How a queue retries a record whose handler throws. */
@@ -113,15 +123,16 @@ const GROUP_WIDE_OPTIONS = {
   lockDuration: durationOption({ min: '1s', max: '1h', fallback: null }),
   /** `'read_uncommitted'` also delivers records of open and aborted transactions. Default: the group config, or else `'read_committed'`. */
   isolation: choiceOption([...ISOLATION_LEVELS, null], null),
+  ...LIMIT_OPTIONS,
 } as const
 
 const QUEUE_WORKER_OPTIONS = {
-  /** Maximum concurrent handlers. Records run in no particular order. 1 to 10,000, default 1. */
+  /** Maximum concurrent handlers of this worker. Without `orderByKey`, records run in no particular order. 1 to 10,000, default 1. */
   concurrency: RUN_OPTIONS.concurrency,
   ...GROUP_WIDE_OPTIONS,
   /**
-   * Leaves the group's `retry`, `deadLetter`, `lockDuration` and `isolation` as they are, for a script that joins an existing queue.
-   * The worker then creates no topics and gets no replayed records. Default false: the worker that joined last sets them.
+   * Leaves the group's `retry`, `deadLetter`, `lockDuration`, `isolation`, order and limits as they are, for a script that joins an
+   * existing queue. The worker then creates no topics and gets no replayed records. Default false: the worker that joined last sets them.
    */
   keepOptions: booleanOption(false),
   /** Where a new queue starts: `'beginning'`, `'end'` or a `Date`. Default: the group config, or else `'beginning'`. */
@@ -216,11 +227,9 @@ export function resolveQueueWorkerOptions(
   }
 }
 
-function toGroupOptions(
-  { retry, lockDuration, isolation }: Resolved,
-  failureTopics: FailureTopics | null,
-): QueueOptions {
-  const { attempts, backoff, maxBackoff } = resolveOptions(QUEUE_RETRY_OPTIONS, retry, 'work: retry')
+function toGroupOptions(options: Resolved, failureTopics: FailureTopics | null): QueueOptions {
+  const { retry, lockDuration, isolation } = options
+  const { attempts, backoff, maxBackoff, jitter } = resolveOptions(QUEUE_RETRY_OPTIONS, retry, 'work: retry')
   return {
     deliveryCountLimit: attempts,
     lockDurationMs: lockDuration === null ? null : toMs(lockDuration),
@@ -228,6 +237,8 @@ function toGroupOptions(
     backoffMaxMs: maxBackoff === null ? null : toMs(maxBackoff),
     deadLetterTopic: failureTopics?.deadLetter ?? '',
     isolation,
+    ...(jitter !== null && { backoffJitterPercent: Math.round(jitter * 100) }),
+    ...toLimitOptions(options),
   }
 }
 
