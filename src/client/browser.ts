@@ -249,6 +249,7 @@ export type {
   TimerAddress,
 } from './producer/timer-record.ts'
 export type { QueueWorkerHealth } from './queue/queue-health.ts'
+export { RetryLater } from './queue/retry-later.ts'
 export type { ReadFrom } from './reads/replica-choice.ts'
 export type { BlockedPartition } from './reads/transaction-wait.ts'
 export type { ReadResult } from './session/one-shot-reader.ts'
@@ -273,6 +274,7 @@ export type { TopicCreateOptions } from './typed/create-options.ts'
 export { msgpack } from './typed/msgpack-codec.ts'
 export type { QueueWorker, QueueWorkerCloseOptions } from './typed/queue-worker.ts'
 export type { QueueHandler, QueueRecord } from './typed/queue-worker-handler.ts'
+export type { QueueRateLimitOptions } from './typed/queue-worker-limits.ts'
 export type {
   FailedQueueAttempt,
   QueueAcknowledgement,

@@ -21,6 +21,7 @@ export { VltavaError } from '../model/errors.ts'
 // The Node and browser entry points export the same types.
 export type * from './browser.ts'
 export { PermanentError } from './group/permanent-error.ts'
+export { RetryLater } from './queue/retry-later.ts'
 export { bytes } from './typed/codec.ts'
 export { contextualCodec } from './typed/contextual-codec.ts'
 export { msgpack } from './typed/msgpack-codec.ts'
