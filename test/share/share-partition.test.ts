@@ -269,3 +269,37 @@ describe('lost records and members', () => {
     expect(queue.take('a', 1)).toEqual([10])
   })
 })
+
+describe('delays, jitter and permits', () => {
+  it('a release with a delay on the last attempt -> comes back then, also at a new leader, as the same attempt', () => {
+    const queue = new Queue(1, { deliveryCountLimit: 1 })
+    queue.take('a', 1)
+    queue.ack('a', 'release', 0, 0, { delayMs: 3_600_000 })
+    queue.failOver()
+    queue.pass(3_599_999)
+    expect(queue.take('a', 1)).toEqual([])
+    queue.pass(1_001)
+    expect(queue.acquire('a', 1)).toEqual([{ firstOffset: 0, lastOffset: 0, deliveryCount: 1 }])
+  })
+
+  it('a jitter of 50 % and one release of 200 records -> they spread over the second half of the backoff', () => {
+    const queue = new Queue(200, { backoffMs: 8_000, backoffJitterPercent: 50 })
+    queue.take('a', 200)
+    queue.ack('a', 'release', 0, 199)
+    const counts = [3_999, 1_501, 1_500, 1_500].map((ms) => {
+      queue.pass(ms)
+      return queue.take('a', 200).length
+    })
+    expect(counts.map((count) => (count > 40 ? 'many' : count))).toEqual([0, 'many', 'many', 'many'])
+    expect(queue.core.summary.acquiredCount).toBe(200)
+  })
+
+  it('the only permit and a last attempt -> a fetch that may not take that leaves the permit', () => {
+    const queue = new Queue(10, { deliveryCountLimit: 2 })
+    queue.take('a', 1)
+    queue.core.releaseMember('a', 'release')
+    queue.core.permitCount = 1
+    expect(queue.core.nextOffsetFor('b', 'no-last-attempts')).toBeNull()
+    expect(queue.core.nextOffsetFor('b', 'last-attempt')).toBe(0)
+  })
+})
