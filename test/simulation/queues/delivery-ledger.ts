@@ -52,6 +52,7 @@ export interface Acknowledgement {
   readonly leadership: Leadership
   readonly lockId: number
   readonly type: AcknowledgeType
+  readonly delayMs?: number | undefined
   readonly received: Moment
 }
 
@@ -205,11 +206,13 @@ export class DeliveryLedger {
     const { policies, wereClocksRight, onMark } = this.#options
     const { lock, received, leadership } = release
     if (lock === undefined) return
-    const backoffMs = Math.min(
-      ...policies.map((policy) =>
-        Math.min(policy.backoffMs * 2 ** (lock.deliveryCount - 1), policy.backoffMaxMs),
-      ),
-    )
+    const backoffMs =
+      release.delayMs ??
+      Math.min(
+        ...policies.map((policy) =>
+          Math.min(policy.backoffMs * 2 ** (lock.deliveryCount - 1), policy.backoffMaxMs),
+        ),
+      )
     const isSameLeader = isSameLeadership(leadership, delivery.leadership)
     if (!isSameLeader && !wereClocksRight()) return
     const waitedMs = isSameLeader

@@ -61,6 +61,10 @@ export class JobLedger {
     demand(outcome === 'committed', 'ABORTED-READ', () => `${jobName(job)} is delivered, but is ${outcome}`)
   }
 
+  keyOf(job: Job): string {
+    return this.#modelOf(job)!.record(job.offset)!.key
+  }
+
   checkHandled(job: Job, value: string): void {
     const id = this.#modelOf(job)?.record(job.offset)?.id ?? ''
     demand(

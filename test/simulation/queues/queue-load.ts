@@ -16,8 +16,10 @@ import { sleep } from '../run/operator.ts'
 import { REQUEST_TIMEOUT_MS, tolerate } from '../transactions/load-context.ts'
 import { compactOften, moveLeadersTwice } from '../transactions/operators.ts'
 import { ClockErrors } from './clock-errors.ts'
-import { DeliveryLedger, type Job } from './delivery-ledger.ts'
+import { ControlLedger } from './control-ledger.ts'
+import { type Delivery, DeliveryLedger, type Job } from './delivery-ledger.ts'
 import { JobLedger } from './job-ledger.ts'
+import { LockCensus } from './lock-census.ts'
 import type { QueueContext, QueueLoadOptions } from './queue-context.ts'
 import { DEAD_LETTERS, JOBS } from './queue-plan.ts'
 import { JobProducer } from './queue-producers.ts'
@@ -38,7 +40,10 @@ export class QueueLoad implements ModelledLoad {
   readonly #faults: TimedFaults
   readonly #groups: readonly string[]
   /** The deliveries of the current event. The models get its records only after it. */
-  readonly #delivered: Job[] = []
+  readonly #delivered: (readonly [Job, Delivery])[] = []
+  readonly #controls: ControlLedger
+  /** null without limits. */
+  readonly #locks: LockCensus | null
   #isRunning = false
 
   constructor(options: QueueLoadOptions) {
@@ -56,6 +61,9 @@ export class QueueLoad implements ModelledLoad {
       wereClocksRight: () => this.#clocks.wereAllRight,
       onMark,
     })
+    const { controls } = queues
+    this.#controls = new ControlLedger({ controls, wereClocksRight: () => this.#clocks.wereAllRight, onMark })
+    this.#locks = (controls.concurrencyLimit ?? controls.ratePerSecond) === null ? null : new LockCensus()
     const jobs = new JobLedger({
       models: () => this.#logs.models.filter(({ topic }) => topic === JOBS),
       deliveries,
@@ -69,7 +77,7 @@ export class QueueLoad implements ModelledLoad {
     const shares = new ShareTap({
       ...options,
       ledger: deliveries,
-      onDelivered: (job) => this.#delivered.push(job),
+      onDelivered: (job, delivery) => this.#delivered.push([job, delivery]),
       onAccept: (job) => jobs.checkAccept(job),
       onAcceptConfirmed: ({ id }) =>
         this.#faults.onStep('accept', () => [id, ...this.#leadersOf(({ topic }) => topic === OFFSETS_TOPIC)]),
@@ -119,7 +127,8 @@ export class QueueLoad implements ModelledLoad {
   observe(changed: readonly RunningNodeView[]): void {
     this.#clocks.observe()
     for (const node of changed) this.#logs.observe(node)
-    for (const job of this.#delivered.splice(0)) this.#context.jobs.checkDelivered(job)
+    this.#locks?.observe(changed)
+    for (const [job, delivery] of this.#delivered.splice(0)) this.#checkDelivery(job, delivery)
   }
 
   checkFiles(nodes: readonly RunningNodeView[]): void {
@@ -129,6 +138,18 @@ export class QueueLoad implements ModelledLoad {
   async checkAtRest(): Promise<void> {
     await this.#awaitTransactions()
     this.#context.timers.checkAtRest(this.#context.jobs.checkAtRest(this.#groups))
+  }
+
+  #checkDelivery(job: Job, delivery: Delivery): void {
+    const { jobs, cluster } = this.#context
+    jobs.checkDelivered(job)
+    this.#controls.checkOrder(job, jobs.keyOf(job), delivery)
+    if (this.#locks?.isSuperseded(job, delivery.leadership.nodeId) === false)
+      this.#controls.checkLimits(
+        job,
+        delivery.sent.trueMs,
+        this.#locks.count(job.group, cluster.runningNodes()),
+      )
   }
 
   async #produceAndDrain(): Promise<void> {

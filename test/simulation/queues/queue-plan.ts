@@ -39,6 +39,11 @@ export function withQueues(plan: SimulationPlan, random: Random): SimulationPlan
     queues: {
       workerGroups,
       policies: Array.from({ length: randomElement(random, [1, 1, 2]) }, () => randomPolicy(random)),
+      controls: {
+        ordersByKey: random.below(3) === 0,
+        concurrencyLimit: randomElement(random, [null, null, null, null, 2, 8]),
+        ratePerSecond: randomElement(random, [null, null, null, null, 40, 100]),
+      },
       failurePercent: randomElement(random, [5, 25, 50]),
       timerPercent: randomElement(random, [0, 20, 50]),
       hasOperator: random.below(2) === 0,

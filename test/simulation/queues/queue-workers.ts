@@ -1,6 +1,7 @@
 // A worker of a queue. Its handler succeeds, fails, gives up, stalls and blocks its process.
 import type { Random } from '../../../src/base/random.ts'
 import { PermanentError } from '../../../src/client/group/permanent-error.ts'
+import { RetryLater } from '../../../src/client/queue/retry-later.ts'
 import { text } from '../../../src/client/typed/text-codecs.ts'
 import {
   randomChance,
@@ -29,6 +30,7 @@ export async function runQueueWorker(context: QueueContext, options: QueueWorker
   const { queues, jobs, deliveries, onMark, onFailure } = context
   const { process, random, group } = options
   const { attempts, backoffMs, backoffMaxMs, lockMs } = randomElement(random, queues.policies)
+  const { ordersByKey, concurrencyLimit, ratePerSecond } = queues.controls
   let hasStarted = false
   const worker = process.client.topic(JOBS, { value: text() }).work(
     group,
@@ -45,6 +47,9 @@ export async function runQueueWorker(context: QueueContext, options: QueueWorker
       retry: { attempts, backoff: `${backoffMs}ms`, maxBackoff: `${backoffMaxMs}ms` },
       lockDuration: `${lockMs}ms`,
       deadLetter: DEAD_LETTERS,
+      orderByKey: ordersByKey,
+      globalConcurrency: concurrencyLimit ?? false,
+      rateLimit: ratePerSecond !== null && { max: ratePerSecond, per: '1s' },
       ...(randomChance(random, 25) ? { timeout: '500ms' } : {}),
       shutdownTimeout: randomElement(random, ['10ms', '1s'] as const),
       onError: () => {},
@@ -82,6 +87,7 @@ async function handle(
   const stalls = !isCalm() && randomChance(random, 15)
   if (randomChance(random, 70)) await sleep(process.clock, (stalls ? 700 : 10) * randomExponential(random))
   if (!randomChance(random, isCalm() ? 5 : queues.failurePercent)) return
+  if (!isCalm() && randomChance(random, 10)) throw new RetryLater('1s')
   throw randomChance(random, 15) ? new PermanentError('hopeless') : new Error('declined')
 }
 

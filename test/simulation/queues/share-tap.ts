@@ -8,7 +8,14 @@ import { decodeRequestBody, decodeResponseBody } from '../../../src/protocol/wir
 import { decodeFrame, FRAME_KIND, type Frame } from '../../../src/protocol/wire/frame.ts'
 import type { ChannelTap } from '../../../src/testing/network/simulated-channel.ts'
 import type { SimulatedNode } from '../../../src/testing/simulation/simulated-node.ts'
-import type { AcknowledgementOutcome, DeliveryLedger, Job, Leadership, Moment } from './delivery-ledger.ts'
+import type {
+  AcknowledgementOutcome,
+  Delivery,
+  DeliveryLedger,
+  Job,
+  Leadership,
+  Moment,
+} from './delivery-ledger.ts'
 
 type Incarnation = NonNullable<SimulatedNode['currentIncarnation']>
 
@@ -22,7 +29,7 @@ interface Member {
 export interface ShareTapOptions {
   readonly ledger: DeliveryLedger
   readonly nowMs: () => number
-  readonly onDelivered: (job: Job) => void
+  readonly onDelivered: (job: Job, delivery: Delivery) => void
   readonly onAccept: (job: Job) => void
   readonly onAcceptConfirmed: (node: SimulatedNode) => void
   /** A violation must not be thrown into the broker's code. */
@@ -130,7 +137,7 @@ class ConnectionTap implements ChannelTap {
           }
           for (const job of this.#jobsOf(request, { ...part, ...range }, `delivery ${deliveryCount}`)) {
             ledger.addDelivery(job, delivery)
-            onDelivered(job)
+            onDelivered(job, delivery)
           }
         }
       }
@@ -142,11 +149,11 @@ class ConnectionTap implements ChannelTap {
     const holder = this.#memberOf(request)
     const received = this.#now()
     const answers = request.acknowledgements.map((range) => {
-      const { lockId, type } = range
+      const { lockId, type, delayMs } = range
       const leadership = this.#leadershipOf(range)
       return this.#jobsOf(request, range, type).map((job) => {
         if (type === 'accept') onAccept(job)
-        return ledger.addAcknowledgement(job, { holder, leadership, lockId, type, received })
+        return ledger.addAcknowledgement(job, { holder, leadership, lockId, type, delayMs, received })
       })
     })
     return ({ body }) => {

@@ -51,11 +51,19 @@ export interface TimedFault {
   readonly effect: 'kill' | 'isolate'
 }
 
+/** The same for all workers. */
+export interface QueueControls {
+  readonly ordersByKey: boolean
+  readonly concurrencyLimit: number | null
+  readonly ratePerSecond: number | null
+}
+
 export interface QueuesPlan {
   /** The group of each worker. */
   readonly workerGroups: readonly string[]
   /** A worker starts with any of these, and so changes the policy of its group. */
   readonly policies: readonly WorkerPolicy[]
+  readonly controls: QueueControls
   readonly failurePercent: number
   /** How many operations of a producer concern timers. */
   readonly timerPercent: number

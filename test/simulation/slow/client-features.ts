@@ -1,5 +1,5 @@
 // What applications do on a slow cluster. Each function uses one feature from its first request to its stored result.
-import { PermanentError, text } from '../../../src/client/node.ts'
+import { PermanentError, type QueueWorkerOptions, text } from '../../../src/client/node.ts'
 import { demand } from '../invariants/violation.ts'
 import { PARTITIONS, type SlowApplication, valuesOf } from './slow-application.ts'
 
@@ -49,10 +49,14 @@ export async function group(app: SlowApplication): Promise<void> {
   )
 }
 
-export async function queue(app: SlowApplication): Promise<void> {
+export async function queue(app: SlowApplication, options: QueueWorkerOptions = {}): Promise<void> {
   const { topic, name, client } = app
   const done = new Set<string>()
-  const worker = topic.work(name, ({ value }) => done.add(value), { deadLetter: false, concurrency: 10 })
+  const worker = topic.work(name, ({ value }) => done.add(value), {
+    deadLetter: false,
+    concurrency: 10,
+    ...options,
+  })
   await whileRunning(app, worker, async () => {
     for (const round of ['first', 'second']) {
       const jobs = await app.send(round)
@@ -66,6 +70,10 @@ export async function queue(app: SlowApplication): Promise<void> {
       )
     })
   })
+}
+
+export function limitedQueue(app: SlowApplication): Promise<void> {
+  return queue(app, { orderByKey: true, globalConcurrency: 2, rateLimit: { max: 10, per: '1s' } })
 }
 
 export async function replay(app: SlowApplication): Promise<void> {

@@ -6,12 +6,12 @@ import {
   randomIntBetween,
   shuffled,
 } from '../../../src/testing/process/random-choices.ts'
-import { exactlyOnce, group, queue, replay, timers, transactions } from './client-features.ts'
+import { exactlyOnce, group, limitedQueue, queue, replay, timers, transactions } from './client-features.ts'
 import { backup, controllerTransfer, failover, reassignment, tiering, topics } from './operator-features.ts'
 import { randomSlowness, type Slowness } from './slowness.ts'
 
 export const FEATURES = {
-  ...{ group, queue, replay, timers, transactions, exactlyOnce },
+  ...{ group, queue, limitedQueue, replay, timers, transactions, exactlyOnce },
   ...{ topics, reassignment, controllerTransfer, failover, tiering, backup },
 }
 

@@ -90,4 +90,37 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
     },
     killer: { kind: 'simulation', expected: /TIMER-ONCE/ },
   },
+  {
+    id: 'U11',
+    name: 'a key is free before its finished job is stored',
+    item: 'JOB-17',
+    edit: {
+      file: 'src/broker/share/queue-controls.ts',
+      text: 'this.#options.core.order?.onWriteStarted()',
+      replacement: 'this.#options.core.order?.onWriteStarted(); this.#options.core.order?.onWriteConfirmed()',
+    },
+    killer: { kind: 'simulation', expected: /KEY-ORDER/ },
+  },
+  {
+    id: 'U12',
+    name: 'a new coordinator forgets the permits that are in use',
+    item: 'JOB-21',
+    edit: {
+      file: 'src/groups/share/permit-pool.ts',
+      text: 'if (permits === undefined) continue',
+      replacement: 'if (permits === undefined || nowMs >= 0) continue',
+    },
+    killer: { kind: 'simulation', expected: /LIMITS/ },
+  },
+  {
+    id: 'U13',
+    name: 'used permits return to the rate limit',
+    item: 'JOB-21',
+    edit: {
+      file: 'src/groups/share/permit-pool.ts',
+      text: 'before.unusedCount - unusedCount - usedCount',
+      replacement: 'before.unusedCount - unusedCount - Math.min(usedCount, 1)',
+    },
+    killer: { kind: 'simulation', expected: /LIMITS/ },
+  },
 ]
