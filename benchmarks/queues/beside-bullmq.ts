@@ -13,6 +13,7 @@ import type { JobRequest, JobResponse } from './job-client.js'
 import { backlogFor, GRACE_MS, ifInstalled, PARTITIONS, processorNote, type Stage } from './stage.js'
 
 const MANY_PARTITIONS = 100
+const ORDERED_KEYS = 1_000
 /** Long enough for a worker to wait at the server again. */
 const LONE_PAUSE_MS = 20
 
@@ -28,13 +29,15 @@ interface JobSystem {
 export function measureBacklog(stage: Stage): Promise<readonly Row[]> {
   return withSystems(stage, async (vltava, peers) => {
     const partitions = stage.pace.small ? 2 * PARTITIONS : MANY_PARTITIONS
-    const [few, many, ...others] = await takeTurns(stage, { scenario: 'backlog', unit: '/s' }, [
+    const [few, ordered, many, ...others] = await takeTurns(stage, { scenario: 'backlog', unit: '/s' }, [
       contender(stage, vltava, 'drain'),
-      contender(stage, { ...vltava, title: `Vltava, ${partitions} partitions` }, 'drain', partitions),
+      contender(stage, { ...vltava, title: 'Vltava, ordered' }, 'drain', { keys: ORDERED_KEYS }),
+      contender(stage, { ...vltava, title: `Vltava, ${partitions} partitions` }, 'drain', { partitions }),
       ...peers.map((peer) => contender(stage, peer, 'drain')),
     ])
     return [
       ...comparedRows('jobs from a backlog', few!, others).map(asHeadline),
+      ...comparedRows('jobs from a backlog, ordered over 1,000 keys (BullMQ: unordered)', ordered!, others),
       ...comparedRows(`jobs from a backlog on ${partitions} partitions`, many!, []),
     ]
   })
@@ -66,7 +69,7 @@ function contender(
   stage: Stage,
   { title, fsync, client, serverPids }: JobSystem,
   load: Load,
-  partitions = PARTITIONS,
+  { partitions = PARTITIONS, keys = 0 }: { readonly partitions?: number; readonly keys?: number } = {},
 ): Contender {
   const send = (request: JobRequest): Promise<JobResponse> =>
     client.send(request, stage.pace.headlineTurnMs + GRACE_MS)
@@ -81,7 +84,7 @@ function contender(
       // With its pauses, `lone` would take minutes to reach the number of calls at which V8 optimizes.
       const pauseMs = isWarmUp ? 0 : LONE_PAUSE_MS
       const backlog = load === 'drain' ? backlogFor(stage, lastRate, turnMs) : 0
-      await send({ verb: 'create', name: randomUUID(), partitions, jobs: backlog })
+      await send({ verb: 'create', name: randomUUID(), partitions, keys, jobs: backlog })
       const [ofServers, ofClient] = [stopwatch(serverPids), stopwatch([client.pid])]
       const { jobs, figure } = await send({ verb: load, durationMs, pauseMs })
       const note = processorNote(jobs, { servers: ofServers().all, client: ofClient().all })

@@ -11,7 +11,13 @@ const FILL_BULK_JOBS = 1_000
 const FLOW = { senders: 10, bulkJobs: 100, backlogMax: 5_000 } as const
 
 export type JobRequest =
-  | { readonly verb: 'create'; readonly name: string; readonly partitions: number; readonly jobs: number }
+  | {
+      readonly verb: 'create'
+      readonly name: string
+      readonly partitions: number
+      readonly keys: number
+      readonly jobs: number
+    }
   | { readonly verb: 'drain' | 'flow' | 'lone'; readonly durationMs: number; readonly pauseMs: number }
   | { readonly verb: 'remove' }
 
@@ -74,7 +80,7 @@ async function lone(tally: Tally, durationMs: number, pauseMs: number): Promise<
 
 async function execute(request: JobRequest): Promise<number> {
   if (request.verb === 'create') {
-    queue = await driver.create(request.name, request.partitions)
+    queue = await driver.create(request.name, request.partitions, request.keys)
     for (sent = 0; sent < request.jobs; ) await send(Math.min(FILL_BULK_JOBS, request.jobs - sent))
     return 0
   }

@@ -17,5 +17,6 @@ export interface JobQueue {
 }
 
 export interface JobDriver {
-  create(name: string, partitions: number): Promise<JobQueue>
+  /** @param keys the number of keys whose order the queue must keep; 0 for none */
+  create(name: string, partitions: number, keys: number): Promise<JobQueue>
 }

@@ -8,7 +8,9 @@ import type { Row } from '../report/rows.js'
 import { measureBacklog, measureFlow, measureLoneJob } from './beside-bullmq.js'
 import { measureShareConsumer } from './beside-kafka.js'
 import { measureLargeBatch, measureManyWorkers } from './many-workers.js'
+import { measureOneKey } from './one-key.js'
 import { measurePendingTimers } from './pending-timers.js'
+import { measureRateLimit } from './rate-limit.js'
 import { measureRedelivery } from './redelivery.js'
 import type { Stage } from './stage.js'
 
@@ -19,6 +21,8 @@ const SCENARIOS = {
   java: measureShareConsumer,
   workers: measureManyWorkers,
   'large-batch': measureLargeBatch,
+  'rate-limit': measureRateLimit,
+  'one-key': measureOneKey,
   redelivery: measureRedelivery,
   timers: measurePendingTimers,
 } as const

@@ -28,16 +28,32 @@ export async function removeJobTopic(client: Client, name: string): Promise<void
     if (topic.name.includes(name)) await client.admin.deleteTopic(topic.name)
 }
 
+function checkingOrder(keys: number, handler: (job: Job) => Promise<void>): (job: Job) => Promise<void> {
+  const nextIds = Array.from({ length: keys }, (_, key) => key)
+  return (job) => {
+    if (nextIds[job.id % keys] !== job.id)
+      fail(new Error(`job ${job.id} has overtaken job ${nextIds[job.id % keys]}`))
+    nextIds[job.id % keys] = job.id + keys
+    return handler(job)
+  }
+}
+
 export async function connect(bootstrap: string): Promise<JobDriver> {
   const client = createClient({ bootstrap })
   return {
-    async create(name, partitions) {
+    async create(name, partitions, keys) {
       const topic = await createJobTopic(client, name, partitions)
       return {
-        add: (jobs) =>
-          jobs.length === 1 ? topic.send(jobs[0]!) : topic.sendAll(jobs.map((value) => ({ value }))),
+        add(jobs) {
+          if (keys > 0) return topic.sendAll(jobs.map((value) => ({ value, key: `user-${value.id % keys}` })))
+          return jobs.length === 1 ? topic.send(jobs[0]!) : topic.sendAll(jobs.map((value) => ({ value })))
+        },
         async work(concurrency, handler) {
-          const worker = topic.work(GROUP, ({ value }) => handler(value), { concurrency })
+          const handle = keys > 0 ? checkingOrder(keys, handler) : handler
+          const worker = topic.work(GROUP, ({ value }) => handle(value), {
+            concurrency,
+            orderByKey: keys > 0,
+          })
           worker.done.catch(fail)
           await worker.ready()
           return worker
