@@ -140,8 +140,9 @@ export class JobProducer {
   }
 
   #newContent(): JobContent {
-    const { jobs, plan } = this.#context
-    return jobs.newContent(`k${this.#random.below(plan.recordKeys ?? 100)}`, plan.valuePadding)
+    const { jobs, plan, queues } = this.#context
+    const keyCount = plan.recordKeys ?? (queues.controls.ordersByKey ? 12 : 100)
+    return jobs.newContent(`k${this.#random.below(keyCount)}`, plan.valuePadding)
   }
 
   /** Without one the key decides, which reaches added partitions too. */

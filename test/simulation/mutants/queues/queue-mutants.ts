@@ -92,12 +92,12 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
   },
   {
     id: 'U11',
-    name: 'a key is free before its finished job is stored',
-    item: 'JOB-17',
+    name: 'a new leader ignores the keys of jobs in backoff',
+    item: 'JOB-16',
     edit: {
-      file: 'src/broker/share/queue-controls.ts',
-      text: 'this.#options.core.order?.onWriteStarted()',
-      replacement: 'this.#options.core.order?.onWriteStarted(); this.#options.core.order?.onWriteConfirmed()',
+      file: 'src/share/key-order.ts',
+      text: 'if (keyHash !== NO_KEY)',
+      replacement: 'if (keyHash !== NO_KEY && isAvailable)',
     },
     killer: { kind: 'simulation', expected: /KEY-ORDER/ },
   },
