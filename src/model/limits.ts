@@ -356,6 +356,12 @@ export const SHARE_RATE_PERIOD_MAX_MS = 24 * 3_600_000
 export const SHARE_ORDERED_RECORDS_MAX = 10_000
 /** The disagreements among the workers of a queue that one response lists. */
 export const SHARE_POLICY_CONFLICTS_MAX = 100
+/** The jobs that one response lists. With their previews, it stays below 1 MiB. */
+export const JOB_PAGE_MAX = 200
+/** How much of a job's key is shown. */
+export const JOB_KEY_PREVIEW_BYTES = 256
+/** How much of a job's value is shown. */
+export const JOB_VALUE_PREVIEW_BYTES = 4 * 1024
 
 /** The longest delay of a timer: a year, even a leap year. It also catches due times in microseconds. */
 export const TIMER_DELAY_MAX_MS = 366 * 24 * 3_600_000

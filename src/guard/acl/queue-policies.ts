@@ -2,6 +2,7 @@ import { retryTopicName } from '../../model/queues/dead-letter-format.ts'
 import { unfinishedCount } from '../../model/queues/share-state.ts'
 import type { ResponseOf } from '../../protocol/api.ts'
 import { deleteQueue, describeQueue, listQueues, resetQueue } from '../../protocol/queues/queue-admin.ts'
+import { describeQueueJob, listQueueJobs, retryQueueJobs } from '../../protocol/queues/queue-jobs.ts'
 import { leaveQueue, queueHeartbeat } from '../../protocol/queues/queue-membership.ts'
 import { checkReplay } from '../../protocol/security/check-replay.ts'
 import { ACTIONS } from './actions.ts'
@@ -23,15 +24,31 @@ export const QUEUE_POLICIES: readonly Policy[] = [
   })),
   policy(describeQueue, ACTIONS.describeGroup, async ({ body, check, permissions, serve }) => {
     throwIfDenied(check(body.groupId))
-    const { members, topics } = (await serve()).body
+    const { members, topics, conflicts, isPaused, isPinned, isPausing } = (await serve()).body
     const isVisible = (topic: string): boolean => permissions.mayDescribe(topic)
     return {
       body: {
         members: members.map((member) => ({ ...member, topics: member.topics.filter(isVisible) })),
         topics: topics.filter(({ topic }) => isVisible(topic)),
         ...(hidesRecords(body.groupId, topics, isVisible) && { hidesTopics: true }),
+        conflicts: conflicts?.filter(({ topic }) => isVisible(topic)),
+        isPaused,
+        isPinned,
+        isPausing,
       },
     }
+  }),
+  policy(listQueueJobs, ACTIONS.describeGroup, ({ body, check, permissions, serve }) => {
+    throwIfDenied(check(body.groupId) ?? ACTIONS.describeTopic.check(permissions, body))
+    return serve()
+  }),
+  policy(describeQueueJob, ACTIONS.describeGroup, ({ body, check, permissions, serve }) => {
+    throwIfDenied(check(body.groupId) ?? ACTIONS.describeTopic.check(permissions, body))
+    return serve()
+  }),
+  policy(retryQueueJobs, ACTIONS.readTopic, ({ body, check, permissions, serve }) => {
+    throwIfDenied(ACTIONS.consumeInGroup.check(permissions, body.groupId) ?? check(body))
+    return serve()
   }),
   policy(resetQueue, ACTIONS.consumeInGroup, ({ body, check, permissions, serve }) => {
     throwIfDenied(check(body.groupId))

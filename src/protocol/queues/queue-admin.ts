@@ -40,6 +40,8 @@ export const listQueues = defineApi({
         groupId: groupIdSchema,
         /** The number of members. */
         members: integer(0, MEMBERS_PER_GROUP_MAX),
+        /** Sent if the group is paused. */
+        isPaused: optional(boolean()),
       }),
       GROUPS_PER_PARTITION_MAX,
     ),
@@ -98,6 +100,12 @@ export const describeQueue = defineApi({
     hidesTopics: optional(boolean()),
     /** Where the policy differs from the options of the members. */
     conflicts: optional(policyConflictsSchema),
+    /** Whether the coordinator knows the group as paused. Absent only from a release that cannot pause. */
+    isPaused: optional(boolean()),
+    /** Whether the coordinator knows the policy as pinned. Absent only from a release that cannot pin. */
+    isPinned: optional(boolean()),
+    /** Sent if the group is paused, but a leader may still deliver, even in a topic that ACLs hide. */
+    isPausing: optional(boolean()),
   }),
   errors: [...COORDINATOR_ERRORS, 'GROUP_ID_NOT_FOUND', 'INCONSISTENT_GROUP_PROTOCOL'],
 })

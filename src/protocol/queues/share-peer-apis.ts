@@ -5,7 +5,7 @@ import {
   PEER_REQUEST_ITEMS_MAX,
   SHARE_SNAPSHOT_MAX_BYTES,
 } from '../../model/limits.ts'
-import { boolean, bytes, list, nullable, optional, struct } from '../../schema/schema.ts'
+import { boolean, bytes, integer, list, nullable, optional, struct } from '../../schema/schema.ts'
 import { defineApi } from '../api.ts'
 import { errorOrNoneSchema } from '../error-schema.ts'
 import { COORDINATOR_ERRORS, groupIdSchema } from '../groups/group-schemas.ts'
@@ -127,6 +127,31 @@ export const writeShareState = defineApi({
     ),
   }),
   errors: [...COORDINATOR_ERRORS, 'FENCED_STATE_EPOCH'],
+})
+
+export const readShareState = defineApi({
+  key: 208,
+  name: 'read-share-state',
+  effect: 'read',
+  version: 0,
+  caller: 'peer',
+  servedBy: 'broker',
+  oneWay: false,
+  doc: 'Returns the state that a load of the share partition would return, but fences nobody and stores nothing.',
+  request: struct({ groupId: groupIdSchema, topicId: topicIdSchema, partition: partitionIndexSchema }),
+  response: struct({
+    /** null before the first load or reset. */
+    stateEpoch: nullable(countSchema),
+    /** Of the leader that loaded the state last; -1 if none has. */
+    leaderEpoch: integer(-1, 2 ** 31 - 1),
+    /** null if no leader has stored a state yet. */
+    state: nullable(shareStateSchema),
+    /** Where the share partition begins if `state` is null. */
+    start: queueStartSchema,
+    /** How the group treats the records of the topic. */
+    policy: queuePolicySchema,
+  }),
+  errors: [...COORDINATOR_ERRORS, 'GROUP_ID_NOT_FOUND', 'INCONSISTENT_GROUP_PROTOCOL', 'UNKNOWN_TOPIC_ID'],
 })
 
 export const describeSharePartitions = defineApi({

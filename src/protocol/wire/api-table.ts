@@ -20,6 +20,7 @@ import { listOffsets } from '../list-offsets.ts'
 import { readMetadataLog } from '../metadata-log.ts'
 import { allocateProducerIds, initProducerId, produce } from '../produce.ts'
 import { deleteQueue, describeQueue, listQueues, resetQueue } from '../queues/queue-admin.ts'
+import { describeQueueJob, listQueueJobs, retryQueueJobs } from '../queues/queue-jobs.ts'
 import { leaveQueue, queueHeartbeat } from '../queues/queue-membership.ts'
 import { closeShareSession, shareAcknowledge, shareFetch } from '../queues/share-fetch.ts'
 import { enableJobControls, enableShareGroups, listShareTopics } from '../queues/share-group-peer-apis.ts'
@@ -27,6 +28,7 @@ import {
   describeSharePartitions,
   loadShareState,
   offerPermits,
+  readShareState,
   resumeDeadLetters,
   writeShareState,
 } from '../queues/share-peer-apis.ts'
@@ -177,7 +179,11 @@ export const APIS: readonly AnyApi[] = [
   describeQueue,
   resetQueue,
   deleteQueue,
+  listQueueJobs,
+  describeQueueJob,
+  retryQueueJobs,
   loadShareState,
+  readShareState,
   writeShareState,
   describeSharePartitions,
   resumeDeadLetters,

@@ -28,6 +28,8 @@ function queueCases(topicId: string): readonly Case[] {
   const needs = ['read group', 'read topic'] as const
   const member = { groupId, memberId: 'm' }
   const range = { topicId, partition: 0, lockId: 0, firstOffset: 0, lastOffset: 0 }
+  const job = { groupId, topicId, partition: 0, offset: 0 }
+  const describes = ['describe group', 'describe topic'] as const
   const limits = { maxRecords: 0, maxBytes: 1, maxWaitMs: 0, extraWaitMs: 0 }
   return [
     ['share-fetch', needs, { ...member, ...limits, topics: [{ topicId, partitions: [0] }] }],
@@ -36,6 +38,9 @@ function queueCases(topicId: string): readonly Case[] {
       needs,
       { ...member, acknowledgements: [{ ...range, type: 'accept', error: null, cause: null }] },
     ],
+    ['list-queue-jobs', describes, { ...job, state: 'waiting', fromOffset: 0, limit: 1 }],
+    ['describe-queue-job', describes, job],
+    ['retry-queue-jobs', needs, { ...job, timeoutMs }],
     ['reset-queue', needs, { groupId, partitions: [{ topicId, partition: 0, startOffset: 0 }] }],
   ]
 }
