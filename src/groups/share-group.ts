@@ -4,6 +4,7 @@
 import { operand } from '../base/printable.ts'
 import { VltavaError } from '../model/errors.ts'
 import type { TopicId, TopicName, TopicPartition } from '../model/ids.ts'
+import { partitionKey } from '../model/ids.ts'
 import { TOPIC_NAME_MAX_CHARACTERS } from '../model/limits.ts'
 import { isRetryTopicOf } from '../model/queues/dead-letter-format.ts'
 import { type QueueConfig, resolveQueuePolicy } from '../model/queues/queue-config.ts'
@@ -19,7 +20,7 @@ import type { CoordinatorContext, TopicCatalog, TopicInfo } from './context.ts'
 import type { RetryProgress } from './retry-progress.ts'
 import { findPolicyConflicts } from './share/policy-conflicts.ts'
 import type { ShareMemberMetadata, ShareTopic } from './share/share-records.ts'
-import type { ShareGroupView, ShareTopicView } from './share/share-views.ts'
+import type { ShareGroupView, SharePartitionView, ShareTopicView } from './share/share-views.ts'
 import type { StoredShareGroup } from './share/stored-share-group.ts'
 import { type ShareHeartbeatResult, ShareMembership } from './share-membership.ts'
 import {
@@ -63,6 +64,9 @@ export interface ShareWriteResult extends GrantedPermits {
   /** The current policy of the partition's topic. */
   readonly policy: QueuePolicy
 }
+
+export type ReadShareState = Omit<LoadedShareState, 'stateEpoch'> &
+  Pick<SharePartitionView, 'stateEpoch' | 'leaderEpoch'>
 
 export class ShareGroup {
   readonly groupId: string
@@ -155,6 +159,14 @@ export class ShareGroup {
     { config, newStateEpoch }: { readonly config: QueueConfig; readonly newStateEpoch: () => number },
     ctx: CoordinatorContext,
   ): LoadedShareState {
+    const { state: initialState, start, policy } = this.read(request, config, ctx)
+    const { stateEpoch, state } = this.#states.load({ ...request, initialState }, newStateEpoch, ctx)
+    this.#retryProgress.put(request, null, ctx)
+    return { stateEpoch, state, start, policy }
+  }
+
+  /** What a load would return, without a new state epoch. */
+  read(request: TopicPartition, config: QueueConfig, ctx: CoordinatorContext): ReadShareState {
     const { name } = requireTopic(request.topicId, ctx.catalog)
     const topic = this.#topics.all.get(name)
     if (topic === undefined)
@@ -165,10 +177,13 @@ export class ShareGroup {
     const start = startOf(topic, request)
     const resumes = topic.protocol === 'native' && start.type === 'beginning'
     const initialState = resumes ? this.#retryProgress.get(request) : null
-    const { stateEpoch, state } = this.#states.load({ ...request, initialState }, newStateEpoch, ctx)
-    this.#retryProgress.put(request, null, ctx)
+    const {
+      stateEpoch = null,
+      leaderEpoch = -1,
+      state,
+    } = this.#states.get(partitionKey(request.topicId, request.partition)) ?? {}
     const policy = resolveQueuePolicy(name, topic, config)
-    return { stateEpoch, state, start, policy }
+    return { stateEpoch, leaderEpoch, state: state ?? initialState, start, policy }
   }
 
   write(request: ShareStateWrite, config: QueueConfig, ctx: CoordinatorContext): ShareWriteResult {

@@ -6,7 +6,7 @@ import { toWireError } from '../../protocol/error-schema.ts'
 import { deleteQueue, describeQueue, listQueues, resetQueue } from '../../protocol/queues/queue-admin.ts'
 import { leaveQueue, queueHeartbeat } from '../../protocol/queues/queue-membership.ts'
 import { listShareTopics } from '../../protocol/queues/share-group-peer-apis.ts'
-import { loadShareState, writeShareState } from '../../protocol/queues/share-peer-apis.ts'
+import { loadShareState, readShareState, writeShareState } from '../../protocol/queues/share-peer-apis.ts'
 import type { GroupCoordinator } from './group-coordinator.ts'
 import type { MemberConnection } from './member-connection-tracker.ts'
 
@@ -44,12 +44,25 @@ function addMemberHandlers(router: AuthorizingRouter, { shareGroups }: GroupCoor
 
 function addAdminHandlers(router: AuthorizingRouter, groups: GroupCoordinator): void {
   const { shareGroups } = groups
-  router.handle(listQueues, async ({ body }) => ({
-    body: { queues: await groups.listShareGroups(body.partition) },
-  }))
+  router.handle(listQueues, async ({ body }) => {
+    const queues = (await groups.listShareGroups(body.partition)).map((queue) => ({
+      ...queue,
+      isPaused: shareGroups.switchesOf(queue.groupId).isPaused || undefined,
+    }))
+    return { body: { queues } }
+  })
   router.handle(describeQueue, async ({ body: { groupId } }) => {
     groups.refuseConsumerGroup(groupId)
-    return { body: await shareGroups.describeProgress(groupId) }
+    const switches = shareGroups.switchesOf(groupId)
+    const progress = await shareGroups.describeProgress(groupId)
+    const mayDeliver = progress.topics.some(({ partitions }) =>
+      partitions.some(({ status }) => status?.isPaused === false),
+    )
+    return { body: { ...progress, ...switches, isPausing: (switches.isPaused && mayDeliver) || undefined } }
+  })
+  router.handle(readShareState, async ({ body }) => {
+    groups.refuseConsumerGroup(body.groupId)
+    return { body: await shareGroups.readState(body.groupId, body) }
   })
   router.handle(resetQueue, async ({ body }, permissions) => {
     groups.refuseConsumerGroup(body.groupId)

@@ -7,6 +7,7 @@ import type { ShareGroupView } from '../../groups/share/share-views.ts'
 import type {
   LoadedShareState,
   QueueHeartbeat,
+  ReadShareState,
   ShareHeartbeat,
   ShareWriteResult,
 } from '../../groups/share-group.ts'
@@ -19,7 +20,7 @@ import { throwIfDenied } from '../../guard/acl/native-policy.ts'
 import { type Permissions, UNRESTRICTED } from '../../guard/acl/permissions.ts'
 import { queueConfigOf } from '../../metadata/settings/share-group-configs.ts'
 import { VltavaError } from '../../model/errors.ts'
-import { partitionOfKey, type TopicId, type TopicName } from '../../model/ids.ts'
+import { partitionOfKey, type TopicId, type TopicName, type TopicPartition } from '../../model/ids.ts'
 import {
   JOB_CONTROLS_METADATA_VERSION,
   SHARE_GROUPS_METADATA_VERSION,
@@ -163,6 +164,18 @@ export class ShareGroupCoordinator {
       const target = partitionOfKey(key)
       this.#options.peers.notifyLeader(target, offerPermits, { groupId, ...target })
     })
+  }
+
+  async readState(groupId: string, partition: TopicPartition): Promise<ReadShareState> {
+    return await this.#shards
+      .forKey(groupId)
+      .apply(groupId, (group, ctx) => group.requireShare().read(partition, this.#configOf(groupId), ctx))
+  }
+
+  /** What the responses to state writes say from now on. */
+  switchesOf(groupId: string): { readonly isPaused: boolean; readonly isPinned: boolean } {
+    const { isPaused, pinned } = this.#configOf(groupId)
+    return { isPaused: isPaused === true, isPinned: pinned !== undefined }
   }
 
   /** The group as it is stored. */
