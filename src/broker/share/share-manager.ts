@@ -123,6 +123,10 @@ export class ShareManager implements ShareSessions {
     return this.#sessions.get(memberKey(groupId, memberId))
   }
 
+  findHost({ groupId, topicId, partition }: SharePartitionId): SharePartitionHost | undefined {
+    return this.#hosts.get(memberKey(groupId, partitionKey(topicId, partition)))
+  }
+
   *loadedPartitions(): Iterable<LoadedSharePartition> {
     for (const host of this.#hosts.values()) {
       const described = host.describe()

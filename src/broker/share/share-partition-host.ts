@@ -10,7 +10,7 @@ import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
 import { SHARE_ORDERED_RECORDS_MAX } from '../../model/limits.ts'
 import { MEMORY_BYTES_PER_ITEM } from '../../model/memory-budgets.ts'
-import type { QueuePolicy, QueueStart } from '../../model/queues/queue-policy.ts'
+import type { QueuePolicy } from '../../model/queues/queue-policy.ts'
 import { type AbandonedFilter, type ShareState, shareStateAt } from '../../model/queues/share-state.ts'
 import type { ShareAcknowledgement } from '../../share/acknowledgements.ts'
 import { withinLog } from '../../share/log-divergence.ts'
@@ -33,6 +33,7 @@ import type { LoadedSharePartition, PartitionBlockage, ShareCounts } from './sha
 import type { ConfirmedWrite, SharePartitionId, ShareStateClient } from './share-state-client.ts'
 import { PREDECESSOR_LEASE_MS, ShareStateWriter } from './share-state-writer.ts'
 import type { SharedWrites } from './shared-writes.ts'
+import { findStartOffset } from './start-offset.ts'
 
 const LOAD_RETRY_MS = 100
 /** Longer than a predecessor's lease, which a reload in the same leader epoch would not wait for. */
@@ -146,6 +147,11 @@ export class SharePartitionHost implements PartitionWatcher {
   /** null until the state is loaded. */
   get controls(): QueueControls | null {
     return this.#loaded?.controls ?? null
+  }
+
+  /** For operators' requests; null until the state is loaded, and after the end. Call `onChange` after changing the core. */
+  get loaded(): Pick<Loaded, 'stateEpoch' | 'core' | 'stateWriter'> | null {
+    return this.endError === null ? this.#loaded : null
   }
 
   /** Why the state cannot be loaded or stored at the moment. */
@@ -391,7 +397,8 @@ export class SharePartitionHost implements PartitionWatcher {
       this.id,
       role.leaderEpoch,
     )
-    const initial = state ?? shareStateAt(await this.#findStartOffset(start, policy))
+    const initial =
+      state ?? shareStateAt(await findStartOffset(this.#context.listOffsets, this.#options, start, policy))
     if (this.endError === null) this.#install(stateEpoch, initial, policy)
   }
 
@@ -399,17 +406,6 @@ export class SharePartitionHost implements PartitionWatcher {
     this.#loadError = error
     if (error.code === 'FENCED_LEADER_EPOCH') this.#endLeadership()
     else if (!error.retriable) this.end(toConsumerError(error))
-  }
-
-  async #findStartOffset(start: QueueStart, { isolation }: QueuePolicy): Promise<Offset> {
-    const { listOffsets } = this.#context
-    const { role } = this.#options
-    if (start.type === 'beginning') return role.log.logStartOffset
-    const target = { ...this.id, currentLeaderEpoch: role.leaderEpoch }
-    // The end is taken first, or a record that arrives between the two lookups would be skipped.
-    const end = await listOffsets.findOffset(target, { type: 'latest' }, isolation)
-    const found = start.type === 'timestamp' ? await listOffsets.findOffset(target, start, isolation) : null
-    return (found ?? end!).offset
   }
 
   #install(stateEpoch: number, stored: ShareState, policy: QueuePolicy): void {
