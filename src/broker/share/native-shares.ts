@@ -1,15 +1,21 @@
 // The native protocol's handlers for the share partitions that this broker leads.
+
 import type { AuthorizingRouter } from '../../guard/acl/native-authorization.ts'
 import type { Permissions } from '../../guard/acl/permissions.ts'
 import { checkShareFetch } from '../../guard/acl/share-policies.ts'
 import { VltavaError } from '../../model/errors.ts'
+import type { TopicId } from '../../model/ids.ts'
 import { PARTITIONS_PER_REQUEST_MAX, SHARE_REASON_MAX_CHARACTERS } from '../../model/limits.ts'
 import type { RequestOf } from '../../protocol/api.ts'
 import { toWireError, type WireError } from '../../protocol/error-schema.ts'
+import { describeQueueJob, listQueueJobs, retryQueueJobs } from '../../protocol/queues/queue-jobs.ts'
 import { closeShareSession, shareAcknowledge, shareFetch } from '../../protocol/queues/share-fetch.ts'
 import { describeSharePartitions, resumeDeadLetters } from '../../protocol/queues/share-peer-apis.ts'
+import { JobInspector } from './job-inspector.ts'
+import { retryJobs } from './job-retry.ts'
 import type { ShareManager } from './share-manager.ts'
 import { noLocksError } from './share-partition-host.ts'
+import type { JobsContext } from './share-partition-view.ts'
 import type { ShareFetchPartition } from './share-sessions-api.ts'
 
 export function addShareHandlers(router: AuthorizingRouter, shares: ShareManager): void {
@@ -67,6 +73,24 @@ export function addShareHandlers(router: AuthorizingRouter, shares: ShareManager
       partitions: [...shares.loadedPartitions()].filter(({ groupId }) => groupId === body.groupId),
       blockages: shares.blockagesOf(body.groupId),
     },
+  }))
+}
+
+export function addJobHandlers(router: AuthorizingRouter, context: JobsContext): void {
+  const inspector = new JobInspector(context)
+  const mayRead = (permissions: Permissions, topicId: TopicId): boolean => {
+    // `checkById` would log a denial, though the request is allowed.
+    const name = context.image().topics.get(topicId)?.name
+    return name !== undefined && permissions.may('read', 'topic', name)
+  }
+  router.handle(listQueueJobs, async ({ body }, permissions) => ({
+    body: await inspector.list(body, mayRead(permissions, body.topicId)),
+  }))
+  router.handle(describeQueueJob, async ({ body }, permissions) => ({
+    body: await inspector.describe(body, mayRead(permissions, body.topicId)),
+  }))
+  router.handle(retryQueueJobs, async ({ body }) => ({
+    body: { retriedCount: await retryJobs(context, body) },
   }))
 }
 

@@ -2,7 +2,7 @@ import { offerPermits } from '../../protocol/queues/share-peer-apis.ts'
 import type { BrokerContext, BrokerFeature } from '../feature/broker-feature.ts'
 import type { GroupCoordinator } from '../groups/group-coordinator.ts'
 import { addQueueHandlers } from '../groups/native-queues.ts'
-import { addShareHandlers } from './native-shares.ts'
+import { addJobHandlers, addShareHandlers } from './native-shares.ts'
 import { ShareManager, type ShareManagerOptions } from './share-manager.ts'
 
 export function queuesFeature(
@@ -16,6 +16,7 @@ export function queuesFeature(
     shares,
     addHandlers(router) {
       addQueueHandlers(router, parts.groups, context.tasks)
+      addJobHandlers(router, { ...context, listOffsets: parts.listOffsets, shares })
       addShareHandlers(router, shares)
       router.handle(offerPermits, ({ body }) => {
         shares.onPermitsOffered(body)
