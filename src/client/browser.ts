@@ -20,8 +20,9 @@ export { ERRORS, type ErrorName, type ErrorRow } from '../model/error-codes.ts'
 export { type EpochPosition, VltavaError, type VltavaErrorOptions } from '../model/errors.ts'
 export type { ClusterId, LeaderEpoch, NodeId, Offset, PartitionIndex, TopicId } from '../model/ids.ts'
 export type { DeadLetterInfo } from '../model/queues/dead-letter-format.ts'
-export type { QueuePolicy } from '../model/queues/queue-policy.ts'
-export type { SharePauseReason } from '../model/queues/share-state.ts'
+export type { JobState, ListedJobState } from '../model/queues/job-states.ts'
+export type { QueuePolicy, QueuePolicyConflict, QueueRateLimit } from '../model/queues/queue-policy.ts'
+export type { ShareHold, SharePauseReason } from '../model/queues/share-state.ts'
 export type { Quota, QuotaEntity, QuotaName, QuotaValues } from '../model/quotas.ts'
 export type { IsolationLevel, TransactionState } from '../model/transactions/transaction.ts'
 export type { ScramMechanism, UserListing } from '../model/users.ts'
@@ -130,6 +131,16 @@ export type {
   QuorumHealth,
 } from './admin/health/health-report.ts'
 export type { Permissions, PermissionsOptions } from './admin/permissions.ts'
+export type {
+  JobAddress,
+  JobList,
+  JobPreview,
+  ListJobsOptions,
+  QueueJob,
+  RetriedJobs,
+  RetryJobsOptions,
+} from './admin/queues/job-types.ts'
+export type { PinQueueOptions } from './admin/queues/pin-options.ts'
 export type {
   DeleteQueueOptions,
   DescribeQueueOptions,

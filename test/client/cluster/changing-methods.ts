@@ -208,6 +208,11 @@ export const CHANGING_METHODS: readonly Row[] = [
     'reset-queue',
     ({ admin }) => admin.queues.reset({ queue: 'q', to: 'end', topics: ['t'], ...timeout }),
   ],
+  ['admin.queues.retry', 'retry-queue-jobs', ({ admin }) => admin.queues.retry('q', timeout)],
+  ['admin.queues.pause', 'alter-configs', ({ admin }) => admin.queues.pause('q', timeout)],
+  ['admin.queues.resume', 'alter-configs', ({ admin }) => admin.queues.resume('q', timeout)],
+  ['admin.queues.pin', 'alter-configs', ({ admin }) => admin.queues.pin('q', timeout)],
+  ['admin.queues.unpin', 'alter-configs', ({ admin }) => admin.queues.unpin('q', timeout)],
   ['admin.queues.delete', 'delete-queue', ({ admin }) => admin.queues.delete('q', timeout)],
   [
     'consumer.commit',

@@ -142,9 +142,9 @@ export const PAGES: readonly Page[] = [
   {
     file: 'admin-queues.md',
     title: 'Admin for queues',
-    purpose: 'List queues, count their waiting, active, delayed and dead records, and reset them.',
+    purpose: 'List queues and their jobs, retry jobs, and pause, pin or reset a queue.',
     intro: '`client.admin.queues` does from code what `vltava queue` does from a shell.',
-    sources: /^src\/(?:client\/admin\/queues\/|model\/queues\/(?:queue-policy|share-state))/,
+    sources: /^src\/(?:client\/admin\/queues\/|model\/queues\/(?:job-states|queue-policy|share-state))/,
     main: ['QueueAdmin'],
   },
   {

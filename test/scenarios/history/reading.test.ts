@@ -133,6 +133,17 @@ describe('history in the object store', () => {
     expect(await read()).toEqual(ALL.slice(3))
   })
 
+  it('the jobs of a queue -> listed from both tiers, and an error during an outage', async () => {
+    const { queues } = world.client.admin
+    await run(() => queues.reset({ queue: 'listed', topics: [world.topic], to: 'beginning' }))
+    await writeBothTiers()
+    bucket.faults.outage = 'down'
+    await expect(run(() => queues.jobs('listed', { timeoutMs: 3_000 }))).rejects.toThrow(`${world.topic}/0`)
+    bucket.faults.outage = null
+    const { jobs } = await run(() => queues.jobs('listed'))
+    expect(jobs.map(({ preview }) => new TextDecoder().decode(preview!.value!).trimEnd())).toEqual(ALL)
+  })
+
   it('a queue that meets an outage -> each job once, and a dead letter with its record', async () => {
     await writeBothTiers()
     bucket.faults.outage = 'down'

@@ -2,7 +2,8 @@
 // because that broker is a finding anyway.
 import type { Call } from '../../cluster/call.ts'
 import { attemptWithin } from '../admin-call.ts'
-import { fetchQueue, fetchQueues } from '../queues/queue-admin.ts'
+import { fetchQueue } from '../queues/fetch-queue.ts'
+import { fetchQueues } from '../queues/queue-admin.ts'
 import type { StuckQueue } from './observation.ts'
 
 /** Each queue takes a request to its coordinator, and one from there to the leaders. */

@@ -1,6 +1,5 @@
 import { toVltavaError, VltavaError } from '../../../model/errors.ts'
-import type { NodeId } from '../../../model/ids.ts'
-import { deleteQueue, describeQueue, listQueues, resetQueue } from '../../../protocol/queues/queue-admin.ts'
+import { deleteQueue, listQueues, resetQueue } from '../../../protocol/queues/queue-admin.ts'
 import type { Call } from '../../cluster/call.ts'
 import type { ClientContext } from '../../cluster/client-context.ts'
 import { Coordinator } from '../../cluster/coordinator.ts'
@@ -10,18 +9,28 @@ import { queryGroupCoordinators, startCall } from '../admin-call.ts'
 import { TIMEOUT_OPTIONS, type TimeoutOptions } from '../admin-options.ts'
 import { requireGroupId } from '../config-calls.ts'
 import type { MaybeStale } from '../metadata-freshness.ts'
-import { type CountPendingLetters, countDeadLetters, countDelayed, NOT_COUNTED } from './outside-counts.ts'
+import { fetchQueue } from './fetch-queue.ts'
+import { fetchJob, fetchJobs, requireReceipt, retryJobs } from './job-calls.ts'
 import {
-  buildQueueDescription,
-  type DescribeQueueResponse,
-  type QueueDescription,
-} from './queue-description.ts'
+  type JobAddress,
+  type JobList,
+  LIST_JOBS_OPTIONS,
+  type ListJobsOptions,
+  type QueueJob,
+  RETRY_JOBS_OPTIONS,
+  type RetriedJobs,
+  type RetryJobsOptions,
+} from './job-types.ts'
+import { type CountPendingLetters, countDeadLetters, countDelayed, NOT_COUNTED } from './outside-counts.ts'
+import { type PinQueueOptions, resolvePin } from './pin-options.ts'
+import { buildQueueDescription, type QueueDescription } from './queue-description.ts'
 import {
   planQueueReset,
   type QueuePartitionReset,
   type ResetQueueOptions,
   resolveQueueReset,
 } from './queue-reset.ts'
+import { PAUSE, PIN, pauseQueue, switchOff, switchOn } from './queue-switches.ts'
 
 /** A queue, as `queues.list` returns it. */
 export interface QueueListing extends MaybeStale {
@@ -29,6 +38,8 @@ export interface QueueListing extends MaybeStale {
   readonly queue: string
   /** The number of members. */
   readonly members: number
+  /** Present while the queue is paused. */
+  readonly isPaused?: true
 }
 
 const DESCRIBE_OPTIONS = {
@@ -106,6 +117,86 @@ export class QueueAdmin {
   }
 
   /**
+   * Returns the state of one job, by the receipt of its send. It needs no running worker, and changes nothing.
+   * @throws VltavaError OFFSET_OUT_OF_RANGE for an offset beyond the end, or a receipt of another record, as after the topic was
+   * recreated; INVALID_ARGUMENT for the timer id of a delayed send; UNKNOWN_TOPIC_OR_PARTITION if the queue does not read the topic;
+   * GROUP_ID_NOT_FOUND, INCONSISTENT_GROUP_PROTOCOL, UNSUPPORTED_VERSION; the last error if the leader or the coordinator fails
+   * until `timeoutMs`
+   */
+  async status(queue: string, receipt: JobAddress, options: TimeoutOptions = {}): Promise<QueueJob> {
+    const call = startCall(this.#context, options, 'queues.status')
+    return await fetchJob(call, requireGroupId(queue, 'queues.status'), requireReceipt(receipt))
+  }
+
+  /**
+   * Lists a page of the jobs in one state. It needs no running worker, and changes nothing. The list is no snapshot: a job that
+   * changes its state meanwhile may be missing.
+   * @throws VltavaError GROUP_ID_NOT_FOUND, INCONSISTENT_GROUP_PROTOCOL, UNKNOWN_TOPIC_OR_PARTITION, UNSUPPORTED_VERSION; the last
+   * error if a leader or the coordinator fails until `timeoutMs`
+   */
+  async jobs(queue: string, options: ListJobsOptions = {}): Promise<JobList> {
+    const { timeoutMs, signal, ...query } = resolveOptions(LIST_JOBS_OPTIONS, options, 'queues.jobs')
+    const call = startCall(this.#context, { timeoutMs, signal }, 'queues.jobs')
+    return await fetchJobs(call, { queue: requireGroupId(queue, 'queues.jobs'), ...query })
+  }
+
+  /**
+   * Ends the backoff of all jobs, or of one, and resolves once that is stored. They keep their count of attempts. It needs no
+   * running worker. If a partition fails, the jobs of the others are still retried.
+   * @throws VltavaError as `jobs` does, and as `status` does for `job`
+   */
+  async retry(queue: string, options: RetryJobsOptions = {}): Promise<RetriedJobs> {
+    const { job, topic, partition, ...rest } = resolveOptions(RETRY_JOBS_OPTIONS, options, 'queues.retry')
+    return await startCall(this.#context, rest, 'queues.retry').run((call) =>
+      retryJobs(call, { queue: requireGroupId(queue, 'queues.retry'), topic, partition }, job),
+    )
+  }
+
+  /**
+   * Pauses a queue. Once it resolves, after at least 1.25 s, the brokers hand out no more jobs. Workers finish those that they hold.
+   * @throws VltavaError GROUP_ID_NOT_FOUND, INCONSISTENT_GROUP_PROTOCOL, UNSUPPORTED_VERSION; REQUEST_TIMED_OUT if the pause is not
+   * known to be in effect
+   */
+  async pause(queue: string, options: TimeoutOptions = {}): Promise<void> {
+    await startCall(this.#context, options, 'queues.pause').run((call) =>
+      pauseQueue(call, requireGroupId(queue, 'queues.pause')),
+    )
+  }
+
+  /**
+   * Ends a pause, also that of a deleted queue. Jobs go out again within 2 s.
+   * @throws VltavaError as `pause` does
+   */
+  async resume(queue: string, options: TimeoutOptions = {}): Promise<void> {
+    await startCall(this.#context, options, 'queues.resume').run((call) =>
+      switchOff(call, requireGroupId(queue, 'queues.resume'), PAUSE),
+    )
+  }
+
+  /**
+   * Keeps joining workers from changing the policy, and sets the given values in the same step. While it is pinned, every group
+   * config that is set overrides the workers' option, except the dead-letter topic.
+   * @throws VltavaError as `pause` does; INVALID_CONFIG for a value outside the bounds that the brokers set for group configs
+   */
+  async pin(queue: string, options: PinQueueOptions = {}): Promise<void> {
+    const { configs, ...rest } = resolvePin(options)
+    await startCall(this.#context, rest, 'queues.pin').run((call) =>
+      switchOn(call, requireGroupId(queue, 'queues.pin'), PIN, configs),
+    )
+  }
+
+  /**
+   * Lets the options of workers apply again. The configs that `pin` has set stay, and those for order and limits still override
+   * the workers.
+   * @throws VltavaError as `pause` does
+   */
+  async unpin(queue: string, options: TimeoutOptions = {}): Promise<void> {
+    await startCall(this.#context, options, 'queues.unpin').run((call) =>
+      switchOff(call, requireGroupId(queue, 'queues.unpin'), PIN),
+    )
+  }
+
+  /**
    * Makes a queue without members continue at other offsets, in all the partitions or in none. The queue forgets what it knew
    * about their records: acceptances, attempts, backoffs, and dead letters that are not written yet.
    * @throws VltavaError NON_EMPTY_GROUP, GROUP_ID_NOT_FOUND, INCONSISTENT_GROUP_PROTOCOL, OFFSET_OUT_OF_RANGE and
@@ -135,7 +226,8 @@ export class QueueAdmin {
   }
 
   /**
-   * Deletes a queue without members, with its progress. Its topics, dead letters, timers and group configs stay.
+   * Deletes a queue without members, with its progress. Its topics, dead letters, timers and group configs stay. So the next
+   * queue of that name is paused or pinned if this one was, until you call `resume` or `unpin`.
    * @throws VltavaError NON_EMPTY_GROUP, GROUP_ID_NOT_FOUND, INVALID_GROUP_ID; INCONSISTENT_GROUP_PROTOCOL for a consumer group;
    * UNKNOWN_TOPIC_OR_PARTITION if one of `topics` is not the queue's
    */
@@ -168,23 +260,12 @@ export async function fetchQueues(call: Call): Promise<readonly QueueListing[]> 
   )
   return responses
     .flatMap(({ queues }) =>
-      queues.map(({ groupId, members }) => ({ ...staleness, queue: groupId, members })),
+      queues.map(({ groupId, members, isPaused }) => ({
+        ...staleness,
+        queue: groupId,
+        members,
+        ...(isPaused && { isPaused }),
+      })),
     )
     .toSorted((a, b) => (a.queue < b.queue ? -1 : 1))
-}
-
-export async function fetchQueue(
-  call: Call,
-  groupId: string,
-): Promise<{ readonly response: DescribeQueueResponse; readonly coordinator: NodeId }> {
-  const coordinator = new Coordinator(call.context, groupId, { create: false })
-  try {
-    const response = await call.send(describeQueue, { groupId }, coordinator)
-    return { response, coordinator: coordinator.brokerId! }
-  } catch (thrown) {
-    const cause = toVltavaError(thrown)
-    if (cause.code !== 'GROUP_ID_NOT_FOUND') throw cause
-    const detail = `There is no queue "${groupId}". Its first worker creates it; "vltava queue list" shows those that exist.`
-    throw new VltavaError(cause.code, detail, { cause })
-  }
 }

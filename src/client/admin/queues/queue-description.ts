@@ -2,16 +2,16 @@
 import { sumOfLags } from '../../../model/group-lag.ts'
 import type { NodeId, Offset, PartitionIndex } from '../../../model/ids.ts'
 import { retryTopicName } from '../../../model/queues/dead-letter-format.ts'
-import type { QueuePolicy } from '../../../model/queues/queue-policy.ts'
-import { type SharePauseReason, unfinishedCount } from '../../../model/queues/share-state.ts'
+import type { QueuePolicy, QueuePolicyConflict } from '../../../model/queues/queue-policy.ts'
+import { type ShareHold, type SharePauseReason, unfinishedCount } from '../../../model/queues/share-state.ts'
 import type { ResponseOf } from '../../../protocol/api.ts'
 import type { describeQueue } from '../../../protocol/queues/queue-admin.ts'
 
 /** How many records of a queue are in each state. */
 export interface QueueCounts {
   /**
-   * Records that a worker can get: never delivered, or ready for another attempt. null if unknown, as while a leader does not
-   * respond. It is an upper bound in a topic with compaction or transactions.
+   * Records that were never delivered, or are ready for another attempt, even if the policy holds them back. null if unknown, as
+   * while a leader does not respond. It is an upper bound in a topic with compaction or transactions.
    */
   readonly waiting: number | null
   /** Records that workers hold. */
@@ -44,6 +44,8 @@ export interface QueuePartition extends QueueCounts {
   readonly deadLetterError: string | null
   /** Why workers have been getting none of its waiting records, in sentences. Absent if `pauseReason` says why, or no cause is known. */
   readonly blockedReason?: string
+  /** The policy that holds back its waiting records. Absent if none does, or no worker fetches them. */
+  readonly hold?: ShareHold
 }
 
 /** The progress of a queue in one topic. */
@@ -52,7 +54,7 @@ export interface QueueTopic extends QueueTotals {
   readonly topic: string
   /** For a retry topic, the topic whose replayed dead letters it holds, and where they count if they fail again; otherwise null. */
   readonly retryOf: string | null
-  /** The policy in effect: the options of the worker that joined last, else the group configs, else the defaults. */
+  /** The policy in effect, from the options of the workers, the group configs and the defaults. */
   readonly policy: QueuePolicy
   /** All partitions, ascending. */
   readonly partitions: readonly QueuePartition[]
@@ -82,6 +84,12 @@ export interface QueueDescription extends QueueTotals {
   readonly topics: readonly QueueTopic[]
   /** Present if ACLs hide a topic. `waiting`, `delayed` and `dead` are then null, and the other totals cover only `topics`. */
   readonly hidesTopics?: true
+  /** Present while the queue is paused. */
+  readonly isPaused?: true
+  /** Present while joining workers cannot change the policy. */
+  readonly isPinned?: true
+  /** Up to 100 options for which running workers have requested another value than the queue uses. Absent if none is reported. */
+  readonly conflicts?: readonly QueuePolicyConflict[]
   /** Why a total is unknown, in sentences. */
   readonly warnings: readonly string[]
 }
@@ -108,6 +116,7 @@ export function retrySources(queue: string, { topics }: DescribeQueueResponse): 
 
 export function buildQueueDescription(input: QueueDescriptionInput): QueueDescription {
   const { queue, coordinator, response, delayed, dead, warnings } = input
+  const { isPaused, isPinned, conflicts = [] } = response
   const sources = retrySources(queue, response)
   const topics = response.topics
     .map(({ topic, policy, partitions: responses }): QueueTopic => {
@@ -134,6 +143,9 @@ export function buildQueueDescription(input: QueueDescriptionInput): QueueDescri
     members: response.members.toSorted((a, b) => (a.memberId < b.memberId ? -1 : 1)),
     topics,
     warnings,
+    ...(isPaused && { isPaused }),
+    ...(isPinned && { isPinned }),
+    ...(conflicts.length > 0 && { conflicts }),
     ...(response.hidesTopics && {
       hidesTopics: true,
       waiting: null,
@@ -158,6 +170,7 @@ function describePartition(response: TopicResponse['partitions'][number]): Queue
     pauseReason: status?.pauseReason ?? null,
     deadLetterError: status?.deadLetterError ?? null,
     ...(blockage !== undefined && { blockedReason: blockage.detail }),
+    ...(status?.hold !== undefined && { hold: status.hold }),
   }
 }
 

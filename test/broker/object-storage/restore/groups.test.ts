@@ -153,6 +153,24 @@ describe('the groups of a restored topic', () => {
     for (const worker of running) await site.done(worker.close())
   })
 
+  it('a job in backoff -> still listed, and retried by its address', async () => {
+    const site = await Site.start({ url: OLD })
+    const { queues } = site.admin
+    await site.fill('t')
+    const fail = (): Promise<void> => Promise.reject(new Error('later'))
+    await site.done(
+      site.topic('t').work('q', fail, { limit: 1, retry: { backoff: '1h' }, onError: () => {} }).done,
+    )
+    const [job] = (await site.done(queues.jobs('q', { state: 'backoff' }))).jobs
+    await site.backUp()
+    await site.done(site.admin.deleteTopic('t'))
+    await site.restore({ topic: 't' })
+    expect((await site.done(queues.jobs('q', { state: 'backoff' }))).jobs).toMatchObject([
+      { offset: 0, attempt: 2 },
+    ])
+    expect(await site.done(queues.retry('q', { job: job! }))).toMatchObject({ retried: 1 })
+  })
+
   it('a new name in another cluster, and a power loss before the topic exists -> restored only on request, and never rewound', async () => {
     const old = await Site.start({ url: OLD })
     await old.fill('t')

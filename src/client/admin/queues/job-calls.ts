@@ -1,0 +1,231 @@
+// Looks up, lists and retries jobs at the leaders of their partitions. A leader that does not respond fails the call, because the
+// stored state alone would show its active jobs as waiting.
+import { toVltavaError, VltavaError } from '../../../model/errors.ts'
+import type { Offset, PartitionIndex, TopicId } from '../../../model/ids.ts'
+import { JOB_PAGE_MAX } from '../../../model/limits.ts'
+import type { ListedJobState } from '../../../model/queues/job-states.ts'
+import type { ResponseOf } from '../../../protocol/api.ts'
+import { describeQueueJob, listQueueJobs, retryQueueJobs } from '../../../protocol/queues/queue-jobs.ts'
+import type { Attempt, Call } from '../../cluster/call.ts'
+import { fetchTopic, toLeader } from '../../cluster/routes.ts'
+import { requirePartitionExists } from '../../cluster/start-position.ts'
+import { showValue } from '../../common/options.ts'
+import { parseToken } from '../../common/token.ts'
+import type { TopicPartition } from '../../common/topic-partition.ts'
+import { unlessCallEnded } from '../admin-call.ts'
+import { fetchQueue, olderNodeError } from './fetch-queue.ts'
+import { isJobAddress, type JobAddress, type JobList, type QueueJob, type RetriedJobs } from './job-types.ts'
+import type { QueueMember } from './queue-description.ts'
+
+const CONCURRENT_PARTITIONS_MAX = 16
+
+interface JobScope {
+  readonly queue: string
+  readonly topic: string | null
+  readonly partition: PartitionIndex | null
+}
+
+interface JobQuery extends JobScope {
+  readonly state: ListedJobState
+  readonly limit: number
+  readonly from: JobAddress | null
+}
+
+interface SharePartitionId {
+  readonly groupId: string
+  readonly topicId: TopicId
+  readonly partition: PartitionIndex
+}
+
+type JobResponse = ResponseOf<typeof describeQueueJob>
+
+export function requireReceipt(receipt: unknown): JobAddress {
+  if (isJobAddress(receipt)) return receipt
+  const advice =
+    typeof receipt === 'string'
+      ? 'A delayed send returns a timer id, and its job has no offset until it is due. Look it up with admin.timers.list({ topic, timerId }).'
+      : 'A send with acks: 0 does not learn its offset.'
+  throw new VltavaError(
+    'INVALID_ARGUMENT',
+    `queues.status: needs a receipt, or an object with topic, partition and offset, got ${showValue(receipt)}. ${advice}`,
+  )
+}
+
+export async function fetchJob(call: Call, queue: string, address: JobAddress): Promise<QueueJob> {
+  const { topic, partition, offset, timestampMs = null } = address
+  const otherRecordError = (why: string): VltavaError =>
+    new VltavaError(
+      'OFFSET_OUT_OF_RANGE',
+      `The receipt does not match offset ${offset}: ${why}. To see the job that has this offset now, pass only topic, partition and offset.`,
+    )
+  const sentTo = topicIdOf(address)
+  const job = await atLeader(call, queue, address, async (send, id) => {
+    if (sentTo !== null && sentTo !== id.topicId)
+      throw otherRecordError('the topic was recreated or restored')
+    const found = await send(describeQueueJob, { ...id, offset })
+    if (timestampMs === null || found.timestampMs === null || found.timestampMs === timestampMs) return found
+    throw otherRecordError(
+      'that record has another timestamp, so the topic was recreated or has lost records',
+    )
+  })
+  const members = job.memberId === null ? [] : (await fetchQueue(call, queue)).response.members
+  return toQueueJob({ topic, partition }, job, members)
+}
+
+/** A receipt that went through JSON has no token. */
+function topicIdOf(address: JobAddress): TopicId | null {
+  const token = 'token' in address ? address.token : null
+  return typeof token === 'string' ? (parseToken(token)[0]?.topic.topicId ?? null) : null
+}
+
+export async function fetchJobs(call: Call, query: JobQuery): Promise<JobList> {
+  const { queue, state, limit, from } = query
+  const { partitions, members, warnings } = await resolveScope(call, query, 'queues.jobs')
+  const pending = partitions.flatMap((one): JobAddress[] => {
+    if (from === null) return [{ ...one, offset: 0 }]
+    const order = comparePartitions(one, from)
+    return order < 0 ? [] : [{ ...one, offset: order === 0 ? from.offset : 0 }]
+  })
+  const jobs: QueueJob[] = []
+  // The first partition of a backlog fills the page alone. Where jobs are rare, more and more partitions are asked at once.
+  for (
+    let width = 1;
+    pending.length > 0 && jobs.length <= limit;
+    width = Math.min(2 * width, CONCURRENT_PARTITIONS_MAX)
+  ) {
+    const starts = pending.splice(0, width)
+    const wanted = limit + 1 - jobs.length
+    const firstPages = await Promise.all(starts.map((start) => fetchPage(start, wanted)))
+    for (const [i, start] of starts.entries())
+      for (let page = firstPages[i]!; jobs.length <= limit; ) {
+        jobs.push(...page.jobs.map((job) => toQueueJob(start, job, members)))
+        if (state === 'waiting' && page.nextOffset === null && page.heldBackOffset !== null)
+          warnings.push(
+            `An open transaction holds back the records of ${start.topic}/${start.partition} from offset ${page.heldBackOffset} on. They are not listed.`,
+          )
+        if (page.nextOffset === null || jobs.length > limit) break
+        page = await fetchPage({ ...start, offset: page.nextOffset }, limit + 1 - jobs.length)
+      }
+  }
+  const [next] = jobs.splice(limit)
+  return {
+    jobs,
+    next: next ? { topic: next.topic, partition: next.partition, offset: next.offset } : null,
+    warnings,
+  }
+
+  function fetchPage(start: JobAddress, wanted: number): Promise<ResponseOf<typeof listQueueJobs>> {
+    const page = { state, fromOffset: start.offset, limit: Math.min(wanted, JOB_PAGE_MAX) }
+    return atLeader(call, queue, start, (send, id) => send(listQueueJobs, { ...id, ...page }))
+  }
+}
+
+export async function retryJobs(call: Call, scope: JobScope, job: JobAddress | null): Promise<RetriedJobs> {
+  const { queue } = scope
+  const retry = async (partition: TopicPartition, offset: Offset | null): Promise<number> =>
+    (await atLeader(call, queue, partition, (send, id) => send(retryQueueJobs, { ...id, offset })))
+      .retriedCount
+  if (job !== null) {
+    if ((scope.topic ?? scope.partition) !== null)
+      throw new VltavaError(
+        'INVALID_ARGUMENT',
+        'queues.retry: option "job" excludes "topic" and "partition".',
+      )
+    // Refuses a receipt that names no record, or another one.
+    await fetchJob(call, queue, job)
+    return { retried: await retry(job, job.offset), warnings: [] }
+  }
+  const { partitions, warnings } = await resolveScope(call, scope, 'queues.retry')
+  const counts: number[] = []
+  const errors: unknown[] = []
+  const remaining = partitions.values()
+  // A partition that fails does not keep the jobs of the others waiting.
+  const work = async (): Promise<void> => {
+    for (const partition of remaining)
+      await retry(partition, null).then(
+        (count) => counts.push(count),
+        (thrown: unknown) => errors.push(unlessCallEnded(thrown)),
+      )
+  }
+  await Promise.all(Array.from({ length: CONCURRENT_PARTITIONS_MAX }, work))
+  const retried = counts.reduce((sum, count) => sum + count, 0)
+  if (errors.length === 0) return { retried, warnings }
+  const error = toVltavaError(errors[0])
+  throw reworded(
+    error,
+    `${error.message} ${errors.length} of ${partitions.length} partitions failed. Jobs retried in the others: ${retried}.`,
+  )
+}
+
+async function resolveScope(
+  call: Call,
+  { queue, topic, partition }: JobScope,
+  method: string,
+): Promise<{ partitions: readonly TopicPartition[]; members: readonly QueueMember[]; warnings: string[] }> {
+  if (topic === null && partition !== null)
+    throw new VltavaError('INVALID_ARGUMENT', `${method}: option "partition" needs "topic".`)
+  const { topics, members, hidesTopics } = (await fetchQueue(call, queue)).response
+  const chosen = topics.filter((one) => topic === null || one.topic === topic)
+  if (topic !== null && chosen.length === 0) {
+    // The broker refuses a topic that ACLs hide.
+    if (hidesTopics) await fetchTopic(call, topic)
+    throw foreignTopicError(queue, topic)
+  }
+  if (topic !== null && partition !== null)
+    requirePartitionExists(topic, partition, chosen[0]!.partitions.length)
+  const partitions = chosen
+    .flatMap((one) => one.partitions.map((each) => ({ topic: one.topic, partition: each.partition })))
+    .filter((one) => partition === null || one.partition === partition)
+    .toSorted(comparePartitions)
+  const warnings =
+    hidesTopics && topic === null ? ['ACLs hide topics of this queue, so their jobs are left out.'] : []
+  return { partitions, members, warnings }
+}
+
+async function atLeader<Result>(
+  call: Call,
+  queue: string,
+  { topic, partition }: TopicPartition,
+  exchange: (send: Attempt['send'], id: SharePartitionId) => Promise<Result>,
+): Promise<Result> {
+  try {
+    if (call.isExpired)
+      throw new VltavaError('REQUEST_TIMED_OUT', 'The call ran out of time. Raise its timeout.')
+    return await call.exchange(toLeader(topic, partition), ({ connection, send, target }) => {
+      if (!connection.supports(describeQueueJob)) throw new VltavaError('UNSUPPORTED_VERSION')
+      return exchange(send, { groupId: queue, topicId: target.topicId, partition })
+    })
+  } catch (thrown) {
+    const error = unlessCallEnded(thrown)
+    if (error.code === 'UNSUPPORTED_VERSION') throw olderNodeError('Showing or retrying jobs')
+    // A leader reports a missing queue and a topic that is not the queue's alike.
+    if (error.code === 'GROUP_ID_NOT_FOUND') {
+      const { topics } = (await fetchQueue(call, queue)).response
+      if (!topics.some((one) => one.topic === topic)) throw foreignTopicError(queue, topic)
+    }
+    throw reworded(error, `${topic}/${partition}: ${error.message}`)
+  }
+}
+
+function toQueueJob(
+  { topic, partition }: TopicPartition,
+  job: JobResponse,
+  members: readonly QueueMember[],
+): QueueJob {
+  const member = job.memberId === null ? undefined : members.find(({ memberId }) => memberId === job.memberId)
+  return { topic, partition, ...job, clientId: member?.clientId ?? null }
+}
+
+function comparePartitions(a: TopicPartition, b: TopicPartition): number {
+  if (a.topic === b.topic) return a.partition - b.partition
+  return a.topic < b.topic ? -1 : 1
+}
+
+function reworded(cause: VltavaError, detail: string): VltavaError {
+  return new VltavaError(cause.code, detail, { definite: cause.definite, retriable: cause.retriable, cause })
+}
+
+function foreignTopicError(queue: string, topic: string): VltavaError {
+  const detail = `Queue "${queue}" does not read the topic ${JSON.stringify(topic)}. "vltava queue describe" shows its topics.`
+  return new VltavaError('UNKNOWN_TOPIC_OR_PARTITION', detail, { retriable: false })
+}

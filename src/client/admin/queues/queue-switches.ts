@@ -1,0 +1,95 @@
+// Pauses and pins a queue. Both are group configs, which reach the coordinator with the metadata, and each partition's leader with
+// the response to its next state write.
+import { toVltavaError, VltavaError } from '../../../model/errors.ts'
+import { QUEUE_PAUSED_CONFIG, QUEUE_PINNED_CONFIG } from '../../../model/queues/queue-config.ts'
+import type { Call } from '../../cluster/call.ts'
+import { unlessCallEnded } from '../admin-call.ts'
+import { changeConfigs, fetchConfigs } from '../config-calls.ts'
+import { fetchQueue, olderNodeError } from './fetch-queue.ts'
+import type { DescribeQueueResponse } from './queue-description.ts'
+
+/** A leader delivers for 1 s after a state write began. The rest is a margin for its clock. */
+const LEASE_WAIT_MS = 1_250
+const POLL_MS = 100
+
+export const PAUSE = { config: QUEUE_PAUSED_CONFIG, field: 'isPaused', feature: 'Pausing a queue' } as const
+export const PIN = { config: QUEUE_PINNED_CONFIG, field: 'isPinned', feature: 'Pinning a policy' } as const
+
+type Switch = typeof PAUSE | typeof PIN
+
+export interface ConfigChange {
+  readonly name: string
+  readonly value: string | null
+}
+
+export async function pauseQueue(call: Call, queue: string): Promise<void> {
+  await switchOn(call, queue, PAUSE)
+  // After the lease, even a leader that does not respond has stopped. The client's sleeper may wake early.
+  const lease = call.renewed(LEASE_WAIT_MS)
+  while (!lease.isExpired && !call.isExpired) await call.pause(Math.min(lease.remainingMs, call.remainingMs))
+  await awaitEffect(
+    call,
+    queue,
+    ({ isPaused, isPausing }) => lease.isExpired && isPaused === true && !isPausing,
+  )
+}
+
+/** @param others configs to set in the same change */
+export async function switchOn(
+  call: Call,
+  queue: string,
+  { config, field, feature }: Switch,
+  others: readonly ConfigChange[] = [],
+): Promise<void> {
+  // Any name can have configs, so a misspelt one would succeed.
+  if ((await fetchQueue(call, queue)).response[field] === undefined) throw olderNodeError(feature)
+  await alter(call, queue, [{ name: config, value: 'true' }, ...others]).catch((thrown: unknown) => {
+    const { code, message } = toVltavaError(thrown)
+    throw code === 'INVALID_CONFIG' && message.includes(`"${config}"`) ? olderNodeError(feature) : thrown
+  })
+  await awaitEffect(call, queue, (response) => response[field] === true)
+}
+
+export async function switchOff(
+  call: Call,
+  queue: string,
+  { config, field, feature }: Switch,
+): Promise<void> {
+  const found = await fetchQueue(call, queue).catch(async (thrown: unknown) => {
+    // The config outlives a deleted queue, and would apply to the next one of that name.
+    if (toVltavaError(thrown).code === 'GROUP_ID_NOT_FOUND' && (await isSet(call, queue, config))) return null
+    throw thrown
+  })
+  if (found !== null && found.response[field] === undefined) throw olderNodeError(feature)
+  await alter(call, queue, [{ name: config, value: null }])
+  if (found !== null) await awaitEffect(call, queue, (response) => response[field] === false)
+}
+
+function alter(call: Call, queue: string, changes: readonly ConfigChange[]): Promise<void> {
+  return changeConfigs(call, { resource: 'group', name: queue, changes, validateOnly: false })
+}
+
+async function isSet(call: Call, queue: string, config: string): Promise<boolean> {
+  const configs = await fetchConfigs(call, { resource: 'group', name: queue })
+  return configs.some(({ name, isDefault }) => name === config && !isDefault)
+}
+
+async function awaitEffect(
+  call: Call,
+  queue: string,
+  isInEffect: (response: DescribeQueueResponse) => boolean,
+): Promise<void> {
+  const unconfirmed = `The change of queue "${queue}" is stored, but is not known to be in effect.`
+  while (!call.isExpired) {
+    const { response } = await fetchQueue(call, queue).catch((thrown: unknown) => {
+      const cause = unlessCallEnded(thrown)
+      throw new VltavaError(cause.code, `${unconfirmed} ${cause.message}`, { cause })
+    })
+    if (isInEffect(response)) return
+    await call.pause(Math.min(POLL_MS, call.remainingMs))
+  }
+  throw new VltavaError(
+    'REQUEST_TIMED_OUT',
+    `${unconfirmed} The timeout is too short, a broker is slow, or someone has undone the change. Repeat the call.`,
+  )
+}
