@@ -134,14 +134,14 @@ groups:
           summary: "The lag of group {{ $labels.group }} keeps growing."
           description: "Add members, or make the handler faster. `vltava group describe` shows the rate."
       - alert: VltavaQueueBehind
-        expr: max by (job, group, topic) (vltava_queue_oldest_unfinished_seconds{job=~"vltava.*"}) > 900
+        expr: max by (job, group, topic) (vltava_queue_oldest_unfinished_seconds{job=~"vltava.*"}) > 900 unless on (job, group) vltava_queue_paused{job=~"vltava.*"} == 1
         for: 5m
         labels: { severity: warning }
         annotations:
           summary: "Queue {{ $labels.group }} has not finished a record of {{ $labels.topic }} that is {{ $value | humanizeDuration }} old."
           description: "`vltava queue describe` shows its workers, and whether records are waiting, active or in backoff."
       - alert: VltavaQueuePaused
-        expr: count by (job, group, topic, reason) (vltava_queue_partition_paused{job=~"vltava.*"}) > 0
+        expr: count by (job, group, topic, reason) (vltava_queue_partition_paused{job=~"vltava.*"}) > 0 unless on (job, group) vltava_queue_paused{job=~"vltava.*"} == 1
         for: 10m
         labels: { severity: warning, code: queue-at-limit }
         annotations:

@@ -56,7 +56,7 @@ function counter(suffix: string, count: keyof ShareCounts, help: string): Metric
 }
 
 function needsAttention(status: SharePartitionStatus): boolean {
-  return unfinishedCount(status) > 0 || status.pauseReason !== null
+  return unfinishedCount(status) > 0 || status.pauseReason !== null || status.hold !== undefined
 }
 
 function leavesOutPartitions({ services }: BrokerNode): boolean {
@@ -68,9 +68,15 @@ function leavesOutPartitions({ services }: BrokerNode): boolean {
 
 export const QUEUE_METRICS: readonly MetricDefinition[] = [
   queueGauge('members', 'Members of the share group that subscribe to the topic.', 'members'),
+  queueGauge('paused', '1 while an operator has paused the queue, else 0.', 'paused'),
+  queueGauge(
+    'policy_conflicts',
+    'Values of options that running workers have requested, and that the queue does not use.',
+    'conflicts',
+  ),
   queueGauge(
     'waiting_records',
-    'Records that are ready for a worker, for their first attempt or another.',
+    'Records that are due for their first attempt or another, including those that the policy holds back.',
     'waiting',
   ),
   queueGauge('active_records', 'Records that workers hold.', 'active'),
@@ -96,6 +102,12 @@ export const QUEUE_METRICS: readonly MetricDefinition[] = [
     '1 while the partition delivers no new records, because it is at the limit that `reason` names. No sample otherwise.',
     ['reason'],
     ({ pauseReason }) => (pauseReason === null ? null : { labels: { reason: pauseReason }, value: 1 }),
+  ),
+  partitionGauge(
+    'partition_held',
+    '1 while the policy holds back waiting records. `reason` is paused, concurrency-limit, rate-limit or key-order. No sample otherwise.',
+    ['reason'],
+    ({ hold }) => (hold === undefined ? null : { labels: { reason: hold.reason }, value: 1 }),
   ),
   partitionGauge(
     'stuck_dead_letters',

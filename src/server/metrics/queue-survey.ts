@@ -10,6 +10,8 @@ export interface QueueFigures {
   readonly group: string
   readonly topic: TopicName
   readonly members: number
+  readonly paused: number
+  readonly conflicts: number
   readonly waiting: number | null
   readonly active: number | null
   readonly backoff: number | null
@@ -29,14 +31,16 @@ export async function measureQueues(broker: BrokerNode | null): Promise<QueueRep
     topics.reduce((sum, { partitions }) => sum + partitions.length, 0),
   )
   const [measured, ages] = await Promise.all([shareGroups.measure(chosen), measureAges(broker, chosen)])
-  const queues = measured.flatMap(({ groupId, members, topics }, groupIndex) =>
-    topics.map(({ topic, partitions }, topicIndex): QueueFigures => {
+  const queues = measured.flatMap(({ groupId, members, topics, conflicts }, groupIndex) =>
+    topics.map(({ topic, policy, partitions }, topicIndex): QueueFigures => {
       const sum = (count: (partition: (typeof partitions)[number]) => number | null): number | null =>
         sumOfLags(partitions.map(count))
       return {
         group: groupId,
         topic,
         members: members.filter(({ topics: subscribed }) => subscribed.includes(topic)).length,
+        paused: policy.isPaused ? 1 : 0,
+        conflicts: conflicts.filter((one) => one.topic === topic).length,
         waiting: sum(({ status, undeliveredCount }) =>
           undeliveredCount === null ? null : undeliveredCount + (status?.availableCount ?? 0),
         ),

@@ -1,9 +1,11 @@
 // The problems of queues, from what their coordinator has measured. They are an application's faults, and so never hold up a
 // rolling restart. No I/O.
+
 import { plural } from '../../base/number-text.ts'
 import type { SharePartitionProgress } from '../../broker/groups/share-progress.ts'
 import { losingQueueFinding } from '../../broker/share/retention-losses.ts'
 import { queueCommand, stuckQueueRemedy } from '../../client/admin/health/conditions.ts'
+import { describeConflict, describeHold } from '../../client/admin/queues/policy-text.ts'
 import { describePauseReason } from '../../client/admin/queues/queue-description.ts'
 import type { ShareGroupView, ShareTopicView } from '../../groups/share/share-views.ts'
 import type { NodeFinding } from '../../model/problems.ts'
@@ -23,9 +25,18 @@ export type MeasuredQueue = ShareGroupView<SharePartitionProgress>
 type MeasuredTopic = ShareTopicView<SharePartitionProgress>
 
 export function* queueProblems(queue: MeasuredQueue): Iterable<NodeFinding> {
+  if (queue.topics.some(({ policy }) => policy.isPaused))
+    yield {
+      code: 'queue-paused',
+      message: `Queue ${JSON.stringify(queue.groupId)} is paused`,
+      advice: 'Its jobs wait until someone runs "vltava queue resume".',
+      groups: [queue.groupId],
+      command: queueCommand(queue.groupId),
+    }
   for (const topic of queue.topics) {
     const names = { groups: [queue.groupId], topics: [topic.topic], command: queueCommand(queue.groupId) }
-    for (const finding of topicProblems(queue, topic)) yield { ...names, ...finding }
+    for (const finding of [...topicProblems(queue, topic), ...policyProblems(queue, topic)])
+      yield { ...names, ...finding }
   }
 }
 
@@ -37,6 +48,29 @@ export function isPartlyMeasured({ topics }: MeasuredQueue): boolean {
         undeliveredCount === null && (status !== null || start.type === 'beginning'),
     ),
   )
+}
+
+function* policyProblems(
+  { groupId, conflicts }: MeasuredQueue,
+  { topic, policy, partitions }: MeasuredTopic,
+): Iterable<NodeFinding> {
+  const name = `Queue ${JSON.stringify(groupId)}`
+  const conflict = conflicts.find((one) => one.topic === topic)
+  // A pin is the operator's decision of the conflict.
+  if (conflict !== undefined && !policy.isPinned)
+    yield {
+      code: 'queue-policy-conflict',
+      message: `${name} has workers that disagree with its policy: ${describeConflict(conflict)}`,
+      advice: 'Give all workers the same options, or settle the policy with "vltava queue pin".',
+    }
+  const full = partitions.find(({ status }) => status?.hold?.isLookaheadFull)
+  if (full !== undefined && !policy.isPaused)
+    yield {
+      code: 'queue-key-backlog',
+      message: `${name} has jobs waiting in ${topic}/${full.partition}, because ${describeHold(full.status!.hold!)}`,
+      advice:
+        'Check that job with "vltava queue status". If it is neither failing nor slow, use more distinct keys.',
+    }
 }
 
 function* topicProblems(queue: MeasuredQueue, measured: MeasuredTopic): Iterable<NodeFinding> {
@@ -54,9 +88,10 @@ function* topicProblems(queue: MeasuredQueue, measured: MeasuredTopic): Iterable
   }
   if (partitions.some(hasLostRecords)) yield losingQueueFinding(groupId, topic)
   const waiting = partitions.filter((partition) => waitingCount(partition) > 0)
-  if (waiting.length === 0) return
+  if (waiting.length === 0 || policy.isPaused) return
+  const unheld = waiting.filter(({ status }) => status?.hold === undefined)
   const [pauseReason] = waiting.flatMap(({ status }) => status?.pauseReason ?? [])
-  const blocked = waiting.find(({ blockage }) => (blockage?.forMs ?? 0) >= STALLED_AFTER_MIN_MS)
+  const blocked = unheld.find(({ blockage }) => (blockage?.forMs ?? 0) >= STALLED_AFTER_MIN_MS)
   if (!members.some(({ topics }) => topics.includes(topic))) {
     const count = waiting.reduce((sum, partition) => sum + waitingCount(partition), 0)
     yield {
@@ -76,8 +111,8 @@ function* topicProblems(queue: MeasuredQueue, measured: MeasuredTopic): Iterable
       message: `${name} gets none of the records that wait in ${topic}/${blocked.partition}`,
       advice: blocked.blockage!.detail,
     }
-  } else if (isStalled(queue, measured)) {
-    const isBlocked = waiting.every(({ backlog }) => backlog?.openTransaction !== undefined)
+  } else if (isStalled(queue, { ...measured, partitions: unheld })) {
+    const isBlocked = unheld.every(({ backlog }) => backlog?.openTransaction !== undefined)
     yield isBlocked && policy.isolation === 'read_committed'
       ? {
           code: 'queue-stalled',

@@ -31,6 +31,21 @@ async function startQueue(brokers: number) {
 }
 
 describe('metrics of queues', () => {
+  it('a paused queue whose workers disagree -> the pause, the hold and the conflict, until each ends', async () => {
+    const { client, jobs, scrape } = await startQueue(1)
+    await client.admin.groups.alterConfigs({ group: 'g', set: { 'share.paused': 'true' } })
+    await jobs.send('held')
+    const workers = [3, 4].map((attempts) => jobs.work('g', () => {}, { retry: { attempts } }))
+    await expect.poll(scrape, POLL).toMatchObject({
+      [`paused${QUEUE}`]: 1,
+      [`policy_conflicts${QUEUE}`]: 1,
+      'partition_held{group="g",topic="jobs",partition="0",reason="paused"}': 1,
+    })
+    await Promise.all(workers.map((worker) => worker.close()))
+    await client.admin.queues.resume('g')
+    await expect.poll(scrape, POLL).toMatchObject({ [`paused${QUEUE}`]: 0, [`policy_conflicts${QUEUE}`]: 0 })
+  })
+
   it('records in every state on three brokers -> each counted once, also without a worker, until the queue is deleted', async () => {
     const { client, jobs, scrape } = await startQueue(3)
     await jobs.send('done', { partition: 0, timestamp: Date.now() - 7_200_000 })
@@ -107,7 +122,9 @@ describe('metrics of queues', () => {
       positions.map(() => null),
     )
     expect(Object.keys(await scrape()).filter((series) => series.endsWith(QUEUE))).toEqual(
-      ['members', 'backoff_records', 'pending_dead_letters'].map((name) => name + QUEUE),
+      ['members', 'paused', 'policy_conflicts', 'backoff_records', 'pending_dead_letters'].map(
+        (name) => name + QUEUE,
+      ),
     )
   })
 
