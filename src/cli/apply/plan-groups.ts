@@ -1,7 +1,8 @@
 import type { Permissions } from '../../client/admin/permissions.ts'
 import { DEAD_LETTER_TOPIC_CONFIG } from '../../metadata/settings/share-group-configs.ts'
+import { QUEUE_PAUSED_CONFIG, QUEUE_PINNED_CONFIG } from '../../model/queues/queue-config.ts'
 import type { Configs } from './actual-state.ts'
-import { diffValues, type Plan } from './changes.ts'
+import { diffValues, type Plan, type ValueChange } from './changes.ts'
 import { type DesiredGroup, plainConfigs } from './desired-state.ts'
 
 /** Plans only configs. The groups themselves, with their offsets, are neither created nor deleted. */
@@ -29,9 +30,19 @@ export function planGroups(
         line: wanted?.line ?? null,
         message: `${permissions.principal} lacks the permission "alter-configs" on group ${group}. Ask an administrator for it, or skip the section with --only.`,
       })
-    const warnings = changed.some(({ name, to }) => name === DEAD_LETTER_TOPIC_CONFIG && !to)
-      ? ['Records that fail for good may be discarded instead of becoming dead letters.']
-      : []
+    const warnings = changed.flatMap((change) => warningOf(change) ?? [])
     plan.changes.push({ action: 'alter-group-configs', group, configs: changed, warnings })
   }
+}
+
+/** An operator may have paused or pinned the queue since the file was written, or before it was exported. */
+function warningOf({ name, from, to }: ValueChange<string>): string | null {
+  if (name === DEAD_LETTER_TOPIC_CONFIG && !to)
+    return 'Records that fail for good may be discarded instead of becoming dead letters.'
+  if (name === QUEUE_PAUSED_CONFIG && to === 'true')
+    return 'This pauses the queue: its workers get no more jobs.'
+  if (name === QUEUE_PAUSED_CONFIG && from === 'true') return 'The queue is paused, and this resumes it.'
+  if (name === QUEUE_PINNED_CONFIG && from === 'true')
+    return 'This unpins the policy: the options of the workers apply again.'
+  return null
 }

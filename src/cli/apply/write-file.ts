@@ -1,10 +1,12 @@
 // Writes a cluster's state as an apply file. The same state always gives the same text, so that exports can be compared.
+
 import { Document, isScalar, visit } from 'yaml'
 import { starredPrefix, toPrincipal } from '../../client/common/acl-shorthands.ts'
 import { builtInReplicationFactor } from '../../metadata/settings/topic-default-settings.ts'
 import { defaultReplicationFactor } from '../../metadata/settings/topic-defaults.ts'
 import { ACL_OPERATIONS, ACL_WILDCARD, type Acl } from '../../model/acls.ts'
 import { userNameOf } from '../../model/login.ts'
+import { QUEUE_PAUSED_CONFIG } from '../../model/queues/queue-config.ts'
 import { QUOTA_ENTITY_FIELDS, type Quota, quotaKey, toQuotaValueList } from '../../model/quotas.ts'
 import { THROTTLE_SETTINGS } from '../../model/reassignment-throttle.ts'
 import {
@@ -58,7 +60,10 @@ export function writeApplyFile(
         configEntries(new Map([...settings].filter(([name]) => !THROTTLE_SETTINGS.includes(name)))),
       ),
     topics: () => topicEntries(actual, { omissions, warnings }),
-    groups: () => readable('groups', actual.groups, groupEntries),
+    groups: () =>
+      readable('groups', actual.groups, (groups: ReadonlyMap<string, Configs>) =>
+        groupEntries(groups, warnings),
+      ),
     acls: () => readable('acls', actual.acls, aclEntries),
     quotas: () => readable('quotas', actual.quotas, quotaEntries),
   }
@@ -149,7 +154,12 @@ function topicEntry(
   }
 }
 
-function groupEntries(groups: ReadonlyMap<string, Configs>): readonly object[] {
+function groupEntries(groups: ReadonlyMap<string, Configs>, warnings: string[]): readonly object[] {
+  for (const [name, configs] of groups)
+    if (configs.get(QUEUE_PAUSED_CONFIG) === 'true')
+      warnings.push(
+        `Queue ${JSON.stringify(name)} is paused. Applying the file pauses it again, unless you remove ${QUEUE_PAUSED_CONFIG}.`,
+      )
   return sortedBy([...groups], ([name]) => name).map(([name, configs]) => ({
     name,
     configs: configEntries(configs),
