@@ -59,8 +59,7 @@ export const COMMAND_GROUPS: readonly CommandGroup[] = [
       },
       {
         usage: 'queue',
-        summary:
-          'list queues, count their waiting, active, delayed and dead records, reset them, and delete them',
+        summary: 'list queues and their jobs, retry jobs, and pause, pin, reset or delete a queue',
         load: async () => (await import('./queue.ts')).addQueueCommands,
       },
       {

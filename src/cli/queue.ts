@@ -3,6 +3,8 @@ import { printableLine } from '../base/printable.ts'
 import { unlessCallEnded } from '../client/admin/admin-call.ts'
 import type { QueueAdmin, QueueListing } from '../client/admin/queues/queue-admin.ts'
 import type { QueueDescription } from '../client/admin/queues/queue-description.ts'
+import { addJobCommands } from './queues/job-commands.ts'
+import { addPolicyCommands } from './queues/policy-commands.ts'
 import { formatQueue, queueTotalsRow, resetNotes, TOTALS_HEADER } from './queues/queue-text.ts'
 import {
   type CommonOptions,
@@ -44,13 +46,13 @@ const COUNT_TIMEOUT_MS = 5_000
 
 const STATES_HELP = `
 States:
-  waiting  ready for a worker
+  waiting  ready for a worker, or held back by the policy
   active   held by a worker
   backoff  failed, and waiting for the next attempt
   delayed  in a timer that is not due yet
   dead     in the dead-letter topic, and not yet replayed or skipped
 
-A count that is unknown shows as -. To change the policy, change the options of the workers, or use vltava config alter --group.`
+A count that is unknown shows as -. To change the policy, change the options of the workers, or use vltava queue pin.`
 
 const RESET_HELP = `
 The queue delivers every record from the new offset on, including those that were accepted, and none below it. Attempts and backoffs
@@ -68,6 +70,8 @@ export function addQueueCommands(queue: Command, terminal: Terminal, run: RunAct
     .option('--json', 'print one JSON object')
     .addHelpText('after', STATES_HELP)
     .action((name: string, options: CommonOptions) => run(() => describe(name, options, terminal)))
+  addJobCommands(named, terminal, run)
+  addPolicyCommands(named, terminal, run)
   named('reset')
     .description('make a queue that has no members skip records, or deliver them again')
     .option(
@@ -111,7 +115,7 @@ async function list(options: CommonOptions, terminal: Terminal): Promise<number>
     else if (showsCounts && queues.length <= COUNTED_QUEUES_MAX)
       await printCounts(admin.queues, queues, terminal)
     else {
-      terminal.stdout.write(table('QUEUE MEMBERS', queues.map(listRow)))
+      terminal.stdout.write(listTable('QUEUE MEMBERS', queues, queues.map(listRow)))
       if (showsCounts)
         printToStderr(terminal, 'There are too many queues to count. "vltava queue describe" counts one.')
     }
@@ -121,6 +125,19 @@ async function list(options: CommonOptions, terminal: Terminal): Promise<number>
 
 function listRow({ queue, members }: QueueListing): readonly (string | number)[] {
   return [queue, members]
+}
+
+/** The extra column comes last and only with a paused queue, because scripts read this table. */
+function listTable(
+  header: string,
+  queues: readonly QueueListing[],
+  rows: Parameters<typeof table>[1],
+): string {
+  if (!queues.some(({ isPaused }) => isPaused)) return table(header, rows)
+  return table(
+    `${header} PAUSED`,
+    rows.map((row, i) => [...row, queues[i]!.isPaused ? 'yes' : 'no']),
+  )
 }
 
 /** The counts are only an addition, so a queue that may not be described, or was deleted meanwhile, is no error. */
@@ -142,7 +159,7 @@ async function printCounts(
     queueTotalsRow(one?.topics.length && !one.hidesTopics ? one : null),
   )
   const rows = queues.map((listing, i) => [...listRow(listing), ...totals[i]!])
-  terminal.stdout.write(table(`QUEUE MEMBERS ${TOTALS_HEADER}`, rows))
+  terminal.stdout.write(listTable(`QUEUE MEMBERS ${TOTALS_HEADER}`, queues, rows))
   if (totals.flat().includes(null))
     printToStderr(terminal, 'Some counts are unknown. "vltava queue describe" says why.')
 }
@@ -183,8 +200,22 @@ async function remove(queue: string, options: DeleteOptions, terminal: Terminal)
   const { topic: topics = null } = options
   const subject = `${topics === null ? '' : `${topics.join(', ')} from `}queue ${JSON.stringify(queue)}`
   requireYes(options, terminal, `deleting ${subject} forgets which records are finished`)
-  await withClient(options, terminal, ({ admin }) => admin.queues.delete(queue, { topics }))
+  const { isPaused, isPinned } = await withClient(options, terminal, async ({ admin }) => {
+    const description = await admin.queues.describe(queue, { countDelayedAndDead: false })
+    await admin.queues.delete(queue, { topics })
+    return description
+  })
   if (options.json === true) terminal.stdout.write(jsonLine({ queue, topics, deleted: true }))
   else printToStderr(terminal, `Deleted ${subject}.`)
+  if (topics === null && isPaused)
+    printToStderr(
+      terminal,
+      'A new queue of this name will be paused too, unless you run "vltava queue resume".',
+    )
+  if (topics === null && isPinned)
+    printToStderr(
+      terminal,
+      'A new queue of this name will be pinned too, unless you run "vltava queue unpin".',
+    )
   return EXIT.done
 }

@@ -13,13 +13,14 @@ interface Run {
   readonly cut?: 'Ctrl-C' | 'closed pipe'
   readonly isTty?: boolean
   readonly user?: string
+  readonly input?: string
 }
 
 const PASSWORD = 'a long password'
 
 async function vltava(
   line: string,
-  { cut, isTty = false, user = 'root' }: Run = {},
+  { cut, isTty = false, user = 'root', input }: Run = {},
 ): Promise<{ code: number; out: string; said: string }> {
   const stop = new AbortController()
   let out = ''
@@ -33,7 +34,7 @@ async function vltava(
   }).on('error', () => stop.abort())
   const stderr = new PassThrough({ encoding: 'utf8' })
   const code = await runCommand([...line.split(' '), '-b', cluster.bootstrap], {
-    ...{ stdin: new PassThrough(), stdout: Object.assign(stdout, { isTTY: isTty }), stderr },
+    ...{ stdin: new PassThrough().end(input), stdout: Object.assign(stdout, { isTTY: isTty }), stderr },
     ...{ isErrorTty: false, isInputTty: false, env: { VLTAVA_USER: user, VLTAVA_PASSWORD: PASSWORD } },
     ...{ interrupted: stop.signal, requireGracefulStop: () => {}, isOutputClosed: () => stdout.destroyed },
   })
@@ -181,5 +182,117 @@ describe('queue', () => {
       said: 'Deleted queue "again".\n',
     })
     expect(await vltava('queue describe again')).toMatchObject({ code: EXIT.failed })
+  })
+})
+
+describe('jobs and policies', () => {
+  beforeAll(async () => {
+    const mail = client.topic('mail', { value: text() })
+    await mail.create()
+    await mail.sendAll(
+      ['fails', '\u001b[2J', `x${'é'.repeat(3_000)}`].map((value) => ({ value, key: 'ada' })),
+    )
+    const fail = (): Promise<void> => Promise.reject(new Error('later'))
+    await mail.work('post', fail, {
+      limit: 1,
+      deadLetter: false,
+      retry: { backoff: '1h' },
+      onError: () => {},
+    }).done
+  })
+
+  it('jobs, status and retry -> printable tables, pages and exit codes', async () => {
+    expect(await vltava('queue jobs post --limit 1')).toEqual({
+      code: EXIT.done,
+      out: 'JOB STATE ATTEMPT DUE-IN WORKER KEY VALUE\nmail/0@1 waiting 1 - - ada \\u001b[2J\n',
+      said: 'There are more jobs. Continue with --from mail/0@2\n',
+    })
+    expect((await vltava('queue jobs post --from mail/0@2 -t mail/0')).out).toContain(
+      `ada x${'é'.repeat(39)}...`,
+    )
+    expect(JSON.parse((await vltava('queue jobs post --state backoff --json')).out)).toMatchObject({
+      jobs: [{ offset: 0, attempt: 2, preview: { key: 'ada', value: 'fails' } }],
+      next: null,
+    })
+    expect(await vltava('queue retry post mail/0@1')).toMatchObject({
+      code: EXIT.failed,
+      said: expect.stringContaining('not in backoff'),
+    })
+    expect((await vltava('queue retry post')).said).toBe('Ended the backoff of 1 job.\n')
+    expect((await vltava('queue status post mail/0@0')).out).toContain('mail/0@0 waiting 2')
+  })
+
+  it.each([
+    ['status post reminder-42', 'topic/partition@offset'],
+    ['jobs post --state done', '--state'],
+    ['retry post mail/0@0 -t mail', 'not both'],
+    ['pin post --global-concurrency 0', 'queue pause'],
+    ['pin post --rate-limit 100', '100/1s'],
+    ['pin post --jitter 50', '0 to 1'],
+  ])('queue %s -> a usage error with %j', async (line, hint) => {
+    expect(await vltava(`queue ${line}`)).toMatchObject({
+      code: EXIT.usage,
+      said: expect.stringContaining(hint),
+    })
+  })
+
+  it('ACLs -> hidden topics and their conflicts are left out; content needs read; a pin needs no topic', async () => {
+    await client.admin.users.create({ name: 'ops', password: PASSWORD })
+    const asOps = (line: string): ReturnType<typeof vltava> => vltava(`queue ${line}`, { user: 'ops' })
+    const allow = (
+      operation: 'describe' | 'read' | 'alter-configs',
+      resource: 'group' | 'topic',
+    ): Promise<unknown> =>
+      client.admin.acls.add([
+        { principal: 'User:ops', operation, resource, name: resource === 'group' ? 'rivals' : 'mail' },
+      ])
+    const workers = [3, 4].map((attempts) =>
+      client
+        .topic('mail', { value: text() })
+        .work('rivals', () => {}, { deadLetter: false, retry: { attempts } }),
+    )
+    await Promise.all(workers.map((worker) => worker.ready()))
+    await allow('describe', 'group')
+    expect((await vltava('queue describe rivals')).out).toMatch(
+      /1 worker .* requested retry.attempts \d for mail/,
+    )
+    expect((await asOps('describe rivals --json')).out).not.toContain('mail')
+    expect((await asOps('jobs rivals')).said).toContain('ACLs hide topics')
+    expect((await asOps('pause rivals')).said).toContain('alter-configs')
+    await allow('alter-configs', 'group')
+    for (const verb of ['pin', 'unpin']) expect((await asOps(`${verb} rivals`)).code).toBe(EXIT.done)
+    await allow('describe', 'topic')
+    expect((await asOps('status rivals mail/0@0 --json')).out).toContain('"preview":null')
+    await allow('read', 'topic')
+    expect((await asOps('status rivals mail/0@0')).out).toContain('ada fails')
+    await Promise.all(workers.map((worker) => worker.close()))
+  })
+
+  it('pin and pause -> shown, exported, pruned and applied with warnings, and kept by a deletion', async () => {
+    const flags =
+      '--attempts 9 --backoff 2s --max-backoff 1m --jitter 0.5 --lock-duration 20s --order-by-key true --global-concurrency 7 --rate-limit 100/1m'
+    const { out: policy } = await vltava(`queue pin post ${flags}`)
+    expect(policy).toMatch(/mail 9 2s..1min 20s.*mail by key 7 100\/1m 50%/s)
+    expect((await vltava('queue pause post --json')).out).toBe('{"queue":"post","isPaused":true}\n')
+    expect((await vltava('queue list')).out).toMatch(/^QUEUE MEMBERS PAUSED\n.*post 0 yes/s)
+    const { out: described } = await vltava('queue describe post')
+    expect(described).toMatch(/The queue is paused.*The policy is pinned/s)
+
+    const exported = await vltava('export --only groups --json')
+    expect(exported.said).toContain('Queue "post" is paused')
+    const apply = async (input: string): Promise<string> =>
+      Object.values(
+        await vltava('apply -f - --prune group-configs --allow-mass-delete --yes', { input }),
+      ).join(' ')
+    expect(await apply('groups: [{ name: post }]\n')).toMatch(/^0 .*this resumes it.*unpins the policy/s)
+    expect((await vltava('queue describe post')).out).not.toMatch(/paused|pinned|by key/)
+    expect(await apply(exported.out)).toMatch(/^0 .*This pauses the queue/s)
+    expect((await vltava('queue describe post')).out).toBe(described)
+
+    expect((await vltava('queue pin post --global-concurrency none --rate-limit none')).out).toContain(
+      'mail by key none none 50%',
+    )
+    expect((await vltava('queue delete post --yes')).said).toMatch(/will be paused too.*will be pinned too/s)
+    for (const verb of ['resume', 'unpin']) expect((await vltava(`queue ${verb} post`)).code).toBe(EXIT.done)
   })
 })

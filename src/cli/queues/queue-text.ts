@@ -3,6 +3,12 @@
 import { duration } from '../../base/number-text.ts'
 import { printableLine } from '../../base/printable.ts'
 import {
+  describeConflict,
+  describeHold,
+  hasJobControls,
+  jobControlTexts,
+} from '../../client/admin/queues/policy-text.ts'
+import {
   describePauseReason,
   type QueueDescription,
   type QueueTopic,
@@ -32,8 +38,7 @@ export function formatQueue(queue: QueueDescription): string {
   )
   return [
     `${headline(queue)}\n`,
-    topics
-      .flatMap(problems)
+    [...policyNotes(queue), ...topics.flatMap(problems), ...topics.flatMap(holds)]
       .map((line) => `${printableLine(line)}\n`)
       .join(''),
     table(
@@ -41,7 +46,7 @@ export function formatQueue(queue: QueueDescription): string {
       topics.map((one) => [one.topic, ...queueTotalsRow(one)]),
     ),
     table('TOPIC PARTITION WAITING ACTIVE BACKOFF OLDEST-UNFINISHED', partitions),
-    table('TOPIC ATTEMPTS BACKOFF LOCK ISOLATION DEAD-LETTER-TOPIC', topics.map(policyRow)),
+    formatPolicies(topics),
     table(
       'MEMBER CLIENT HOST TOPICS',
       members.map((one) => [one.memberId, one.clientId, one.host, one.topics.join(',')]),
@@ -49,6 +54,36 @@ export function formatQueue(queue: QueueDescription): string {
   ]
     .filter((part) => part !== '')
     .join('\n')
+}
+
+export function formatPolicies(topics: readonly QueueTopic[]): string {
+  const policies = table('TOPIC ATTEMPTS BACKOFF LOCK ISOLATION DEAD-LETTER-TOPIC', topics.map(policyRow))
+  if (!topics.some(({ policy }) => hasJobControls(policy))) return policies
+  const rows = topics.map(({ topic, policy }) => {
+    const { order, concurrency, rate, jitter } = jobControlTexts(policy)
+    return [topic, order, concurrency, rate, jitter]
+  })
+  return `${policies}\n${table('TOPIC ORDER CONCURRENCY-LIMIT RATE-LIMIT JITTER', rows)}`
+}
+
+function policyNotes({ isPaused, isPinned, conflicts = [] }: QueueDescription): readonly string[] {
+  const lines: string[] = []
+  if (isPaused) lines.push('The queue is paused. "vltava queue resume" lets its jobs go out again.')
+  if (isPinned) lines.push('The policy is pinned, so workers cannot change it.')
+  for (const conflict of conflicts) lines.push(`${describeConflict(conflict)}.`)
+  if (conflicts.length > 0 && !isPinned)
+    lines.push('Give all workers the same options, or settle the policy with "vltava queue pin".')
+  return lines
+}
+
+/** A limit holds all partitions alike, so each gets one line for the topic. A pause has its own line. */
+function holds({ topic, partitions }: QueueTopic): readonly string[] {
+  const lines = partitions.flatMap(({ partition, hold }) => {
+    if (hold === undefined || hold.reason === 'paused') return []
+    const place = hold.reason === 'key-order' ? `${topic}/${partition}` : topic
+    return [`Jobs wait in ${place}, because ${describeHold(hold)}.`]
+  })
+  return [...new Set(lines)]
 }
 
 function headline(queue: QueueDescription): string {

@@ -1,0 +1,180 @@
+// `vltava queue jobs`, `status` and `retry`.
+import type { Command } from 'commander'
+import { duration } from '../../base/number-text.ts'
+import { JOB_STATE_TEXTS, jobName, parseJobName } from '../../client/admin/queues/job-text.ts'
+import {
+  JOB_LIST_MAX,
+  type JobAddress,
+  type ListJobsOptions,
+  type QueueJob,
+} from '../../client/admin/queues/job-types.ts'
+import { LISTED_JOB_STATES } from '../../model/queues/job-states.ts'
+import { encodeBytes } from '../records/record-json.ts'
+import { type CommonOptions, withClient } from '../terminal/client-options.ts'
+import { examples } from '../terminal/help-text.ts'
+import { jsonLine, plural, table } from '../terminal/output.ts'
+import { parsePartitionName } from '../terminal/partition-name.ts'
+import {
+  EXIT,
+  printToStderr,
+  type RunAction,
+  type Terminal,
+  UsageError,
+  wallMs,
+  write,
+} from '../terminal/terminal.ts'
+import { parseChoice, parseInteger } from '../terminal/text-options.ts'
+
+const CELL_MAX_CHARACTERS = 40
+const JOB_HELP = 'topic/partition@offset, such as emails/0@41'
+const TOPIC_OPTION = ['-t, --topic <topic[/partition]>', 'only this topic or partition'] as const
+
+interface ScopeOptions extends CommonOptions {
+  readonly topic?: string
+}
+
+interface JobsOptions extends ScopeOptions {
+  readonly state: string
+  readonly limit: string
+  readonly from?: string
+}
+
+export function addJobCommands(named: (name: string) => Command, terminal: Terminal, run: RunAction): void {
+  named('jobs')
+    .description('list the jobs that are waiting, active or in backoff, without taking them')
+    .option('--state <state>', LISTED_JOB_STATES.join(', '), 'waiting')
+    .option(...TOPIC_OPTION)
+    .option('--limit <count>', 'at most this many jobs', '100')
+    .option('--from <job>', `begin at this job: ${JOB_HELP}`)
+    .option('--json', 'print one JSON object')
+    .addHelpText('after', examples('vltava queue jobs senders', 'vltava queue jobs senders --state backoff'))
+    .action((queue: string, options: JobsOptions) => run(() => list(queue, options, terminal)))
+  named('status')
+    .argument('<job>', JOB_HELP)
+    .description('show the state of one job')
+    .option('--json', 'print one JSON object')
+    .addHelpText('after', examples('vltava queue status senders emails/0@41'))
+    .action((queue: string, job: string, options: CommonOptions) =>
+      run(() => status(queue, job, options, terminal)),
+    )
+  named('retry')
+    .argument('[job]', `only this job: ${JOB_HELP}`)
+    .description('retry the jobs in backoff now; for dead letters, use vltava dlq replay')
+    .option(...TOPIC_OPTION)
+    .option('--json', 'print one JSON object')
+    .addHelpText('after', '\nExits with 1 if the given job was not in backoff.')
+    .addHelpText('after', examples('vltava queue retry senders', 'vltava queue retry senders emails/0@41'))
+    .action((queue: string, job: string | undefined, options: ScopeOptions) =>
+      run(() => retry(queue, job, options, terminal)),
+    )
+}
+
+async function list(queue: string, options: JobsOptions, terminal: Terminal): Promise<number> {
+  const query = {
+    state: parseChoice(options.state, LISTED_JOB_STATES, '--state'),
+    limit: parseInteger(options.limit, { option: '--limit', min: 1, max: JOB_LIST_MAX }),
+    from: options.from === undefined ? null : parseJob(options.from),
+    ...parseScope(options),
+  }
+  const { jobs, next, warnings } = await withClient(options, terminal, ({ admin }) =>
+    admin.queues.jobs(queue, query),
+  )
+  const isJson = options.json === true
+  await write(
+    terminal.stdout,
+    isJson ? jsonLine({ queue, jobs: jobs.map(jobToJson), next, warnings }) : jobTable(jobs),
+  )
+  if (jobs.length === 0 && !isJson) printToStderr(terminal, `Found no job in the state ${query.state}.`)
+  for (const note of [...warnings, ...hiddenContentNote(jobs)]) printToStderr(terminal, note)
+  if (next !== null) printToStderr(terminal, `There are more jobs. Continue with --from ${jobName(next)}`)
+  return EXIT.done
+}
+
+async function status(
+  queue: string,
+  name: string,
+  options: CommonOptions,
+  terminal: Terminal,
+): Promise<number> {
+  const address = parseJob(name)
+  const job = await withClient(options, terminal, ({ admin }) => admin.queues.status(queue, address))
+  terminal.stdout.write(options.json === true ? jsonLine(jobToJson(job)) : jobTable([job]))
+  if (options.json !== true)
+    for (const note of [JOB_STATE_TEXTS[job.state], ...hiddenContentNote([job])])
+      printToStderr(terminal, note)
+  return EXIT.done
+}
+
+async function retry(
+  queue: string,
+  name: string | undefined,
+  options: ScopeOptions,
+  terminal: Terminal,
+): Promise<number> {
+  if (name !== undefined && options.topic !== undefined)
+    throw new UsageError('give a job or --topic, not both')
+  const scope = { job: name === undefined ? null : parseJob(name), ...parseScope(options) }
+  const { retried, warnings } = await withClient(options, terminal, ({ admin }) =>
+    admin.queues.retry(queue, scope),
+  )
+  const isMissed = name !== undefined && retried === 0
+  if (options.json === true) terminal.stdout.write(jsonLine({ queue, retried, warnings }))
+  else if (isMissed)
+    printToStderr(terminal, `${name} is not in backoff. "vltava queue status" shows its state.`)
+  else printToStderr(terminal, `Ended the backoff of ${plural(retried, 'job')}.`)
+  for (const warning of warnings) printToStderr(terminal, warning)
+  return isMissed ? EXIT.failed : EXIT.done
+}
+
+function parseJob(name: string): JobAddress {
+  const address = parseJobName(name)
+  if (address !== null) return address
+  throw new UsageError(
+    `name the job as ${JOB_HELP}, got ${JSON.stringify(name)}; "vltava timer list" finds a delayed job`,
+  )
+}
+
+function parseScope({ topic }: ScopeOptions): Pick<ListJobsOptions, 'topic' | 'partition'> {
+  return topic?.includes('/') ? parsePartitionName(topic) : { topic }
+}
+
+function hiddenContentNote(jobs: readonly QueueJob[]): readonly string[] {
+  const isHidden = jobs.some(({ preview, timestampMs }) => preview === null && timestampMs !== null)
+  return isHidden ? ['To see keys and values, you need read on the topic.'] : []
+}
+
+function jobTable(jobs: readonly QueueJob[]): string {
+  const rows = jobs.map(({ preview, dueMs, ...job }) => [
+    jobName(job),
+    job.state,
+    job.attempt,
+    dueMs === null ? null : duration(Math.max(0, dueMs - wallMs())),
+    job.memberId === null ? null : `${job.clientId ?? 'unknown'} (${job.memberId.slice(-6)})`,
+    preview && cell(preview.key, preview.keyBytes),
+    preview && cell(preview.value, preview.valueBytes),
+  ])
+  return table('JOB STATE ATTEMPT DUE-IN WORKER KEY VALUE', rows)
+}
+
+function cell(bytes: Uint8Array | null, wholeBytes: number): string | null {
+  if (bytes === null) return null
+  // A preview may end inside a character, which would make text look binary.
+  const end = bytes.length < wholeBytes ? bytes.findLastIndex((byte) => (byte & 0xc0) !== 0x80) : bytes.length
+  const { text, encoding } = encodeBytes(bytes.subarray(0, end))
+  const characters = Array.from(encoding === 'base64' ? `base64:${text}` : (text ?? ''))
+  const isCut = characters.length > CELL_MAX_CHARACTERS || end < wholeBytes
+  return characters.slice(0, CELL_MAX_CHARACTERS).join('') + (isCut ? '...' : '')
+}
+
+function jobToJson(job: QueueJob): object {
+  if (job.preview === null) return job
+  const [key, value] = [encodeBytes(job.preview.key), encodeBytes(job.preview.value)]
+  const preview = {
+    ...job.preview,
+    key: key.text,
+    value: value.text,
+    ...(key.encoding === 'base64' && { keyEncoding: key.encoding }),
+    ...(value.encoding === 'base64' && { valueEncoding: value.encoding }),
+  }
+  return { ...job, preview }
+}
