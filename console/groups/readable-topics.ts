@@ -9,7 +9,7 @@ import { usePoll } from '../app/poll.ts'
  * Returns the topics that the user may read. An offset reset needs `read` on each topic but its dry run does not, so without this
  * check a reset could partially fail.
  */
-export function useReadableTopics(partitions: readonly GroupPartition[]): readonly string[] {
+export function useReadableTopics(partitions: readonly Pick<GroupPartition, 'topic'>[]): readonly string[] {
   const { admin } = useClient()
   const { isEnforced } = usePermissions()
   const topics = [...new Set(partitions.map(({ topic }) => topic))]

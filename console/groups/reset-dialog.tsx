@@ -113,12 +113,14 @@ function Preview({ plan }: { readonly plan: readonly ResetEffect[] }): VNode {
   )
 }
 
-function ChoiceFields({
+export function ChoiceFields({
   choice,
+  targets = TARGETS,
   topics,
   onChange,
 }: {
   readonly choice: ResetChoice
+  readonly targets?: Readonly<Record<string, string>>
   readonly topics: readonly string[]
   readonly onChange: (choice: ResetChoice) => void
 }): VNode {
@@ -129,7 +131,7 @@ function ChoiceFields({
   })
   return (
     <div class="reset-choice">
-      <SelectField<string> label="Move to" choices={TARGETS} {...bindField('target')} />
+      <SelectField<string> label="Move to" choices={targets} {...bindField('target')} />
       {target === 'time' && <TimeField label="Time" {...bindField('time')} />}
       {target === 'offset' && <IntegerField label="Offset" {...bindField('offset')} />}
       {(target === 'back' || target === 'forward') && (
