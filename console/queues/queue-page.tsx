@@ -1,6 +1,7 @@
 import type { VNode } from 'preact'
-import { useCallback } from 'preact/hooks'
+import { useCallback, useState } from 'preact/hooks'
 import { printableLine } from '../../src/base/printable.ts'
+import { describeConflict } from '../../src/client/admin/queues/policy-text.ts'
 import { describePauseReason } from '../../src/client/admin/queues/queue-description.ts'
 import { type QueueDescription, VltavaError } from '../../src/client/browser.ts'
 import { SHORT_TIMEOUT } from '../app/client.ts'
@@ -8,29 +9,56 @@ import { useIsAllowed } from '../app/permissions.ts'
 import { pollIntervalMs, usePoll } from '../app/poll.ts'
 import { href } from '../app/route.ts'
 import { GroupConfigs } from '../groups/group-configs.tsx'
+import { useReadableTopics } from '../groups/readable-topics.ts'
 import { count, plural } from '../ui/format.ts'
 import { Page, Stat } from '../ui/page.tsx'
 import { Empty, Loaded } from '../ui/states.tsx'
+import { QueueActions } from './queue-actions.tsx'
+import { QueueJobs } from './queue-jobs.tsx'
 import { STATES, totalOf } from './queue-states.ts'
 import { Members, type PartitionRow, Partitions, Policies, partitionRows, Topics } from './queue-tables.tsx'
 import { QUEUE_POLL_MS, useQueueAdmin } from './use-queue-admin.ts'
+
+const pollMsOf = (queue: QueueDescription): number =>
+  Math.max(QUEUE_POLL_MS, pollIntervalMs(partitionRows(queue).length))
 
 export function QueuePage({ queue }: { readonly queue: string }): VNode {
   const admin = useQueueAdmin()
   const may = useIsAllowed('group', queue)
   const polled = usePoll(
     useCallback(() => admin.describe(queue, SHORT_TIMEOUT), [admin, queue]),
-    (description) => Math.max(QUEUE_POLL_MS, pollIntervalMs(partitionRows(description).length)),
+    pollMsOf,
   )
   const isMissing = polled.error instanceof VltavaError && polled.error.code === 'GROUP_ID_NOT_FOUND'
+  const readable = useReadableTopics(polled.value?.topics ?? [])
+  const [done, setDone] = useState({ count: 0, outcome: null as string | null })
+  const onDone = (outcome: string | null): void => {
+    setDone((last) => ({ count: last.count + 1, outcome }))
+    polled.refresh()
+  }
+  const changes = { topics: may('read') ? readable : [], onDone }
+  const actions = polled.value && !isMissing && (
+    <QueueActions description={polled.value} may={may} {...changes} />
+  )
   return (
-    <Page title={queue} parent={{ label: 'Queues', href: href(['queues']) }}>
+    <Page title={queue} parent={{ label: 'Queues', href: href(['queues']) }} actions={actions}>
+      {done.outcome && (
+        <div class="notice good" role="alert">
+          {done.outcome}
+        </div>
+      )}
       {isMissing ? (
         <Empty title="There is no such queue">
           It appears here when a worker joins it. <a href={href(['queues'])}>Show all queues</a>
         </Empty>
       ) : (
-        <Loaded polled={polled}>{(description) => <Details {...description} />}</Loaded>
+        <Loaded polled={polled}>
+          {(description) => (
+            <Details queue={description}>
+              <QueueJobs key={done.count} queue={queue} pollMs={pollMsOf(description)} {...changes} />
+            </Details>
+          )}
+        </Loaded>
       )}
       {polled.value && !isMissing && may('describe-configs') && (
         <GroupConfigs group={queue} isQueue mayAlter={may('alter-configs')} />
@@ -39,11 +67,12 @@ export function QueuePage({ queue }: { readonly queue: string }): VNode {
   )
 }
 
-function Details(queue: QueueDescription): VNode {
+function Details({ queue, children }: { readonly queue: QueueDescription; readonly children: VNode }): VNode {
   const { topics, members, warnings } = queue
   const partitions = partitionRows(queue)
   return (
     <>
+      <PolicyNotices {...queue} />
       <Problems partitions={partitions} />
       {warnings.length > 0 && <div class="notice warn">{printableLine(warnings.join(' '))}</div>}
       <dl class="stats">
@@ -58,11 +87,33 @@ function Details(queue: QueueDescription): VNode {
       ) : (
         <>
           <Topics topics={topics} />
-          <Policies topics={topics} />
+          {children}
+          <Policies {...queue} />
           <Partitions partitions={partitions} />
         </>
       )}
       <Members members={members} />
+    </>
+  )
+}
+
+function PolicyNotices({ isPaused, isPinned, conflicts }: QueueDescription): VNode {
+  return (
+    <>
+      {isPaused && (
+        <div class="notice warn">
+          <strong>The queue is paused.</strong> Its workers get no jobs until it is resumed.
+        </div>
+      )}
+      {conflicts && (
+        <div class="notice warn">
+          <strong>Workers disagree with the {isPinned && 'pinned '}policy.</strong>
+          {conflicts.map(describeConflict).map((text) => (
+            <div key={text}>{printableLine(text)}.</div>
+          ))}
+          {!isPinned && 'Give all workers the same options, or settle the policy with “vltava queue pin”.'}
+        </div>
+      )}
     </>
   )
 }

@@ -1,5 +1,6 @@
 import type { VNode } from 'preact'
 import { printableLine } from '../../src/base/printable.ts'
+import { describeHold, hasJobControls, jobControlTexts } from '../../src/client/admin/queues/policy-text.ts'
 import { describePauseReason } from '../../src/client/admin/queues/queue-description.ts'
 import type { QueueDescription, QueueMember, QueuePartition, QueueTopic } from '../../src/client/browser.ts'
 import { useIsAllowed } from '../app/permissions.ts'
@@ -104,13 +105,24 @@ const POLICY_COLUMNS: readonly Column<QueueTopic>[] = [
   },
 ]
 
-export function Policies({ topics }: Pick<QueueDescription, 'topics'>): VNode {
+const CONTROL_COLUMNS: readonly Column<QueueTopic>[] = [
+  { title: 'Order', cell: ({ policy }) => jobControlTexts(policy).order },
+  { title: 'Concurrency', cell: ({ policy }) => jobControlTexts(policy).concurrency },
+  { title: 'Rate', cell: ({ policy }) => jobControlTexts(policy).rate },
+  { title: 'Jitter', cell: ({ policy }) => jobControlTexts(policy).jitter },
+]
+
+export function Policies({ topics, isPinned }: QueueDescription): VNode {
+  const hasControls = topics.some(({ policy }) => hasJobControls(policy))
+  const note = isPinned
+    ? 'Pinned: workers cannot change it.'
+    : 'The options of workers override the configs, except for order and limits.'
   return (
-    <Card title="Policy" actions={<small>The options of workers override the configs.</small>}>
+    <Card title="Policy" actions={<small>{note}</small>}>
       <Table
         label="Policy"
         prefix="policy-"
-        columns={POLICY_COLUMNS}
+        columns={hasControls ? [...POLICY_COLUMNS, ...CONTROL_COLUMNS] : POLICY_COLUMNS}
         rows={topics}
         keyOf={({ topic }) => topic}
       />
@@ -123,16 +135,24 @@ function partitionState({
   policy,
   deadLetterError,
   blockedReason,
+  hold,
   waiting,
 }: PartitionRow): VNode {
   const reason = deadLetterError ?? blockedReason ?? (pauseReason && describePauseReason(pauseReason, policy))
+  if (reason === null && policy.isPaused) return <Badge tone="warn">paused</Badge>
+  if (reason === null && hold !== undefined)
+    return (
+      <div class="prose">
+        <Badge tone={hold.isLookaheadFull ? 'warn' : 'plain'}>held</Badge> {describeHold(hold)}
+      </div>
+    )
   if (reason === null)
     return <Badge tone={waiting === null ? 'plain' : 'good'}>{waiting === null ? 'unknown' : 'ok'}</Badge>
   const label = deadLetterError === null ? 'blocked' : 'dead letters stuck'
   return (
     <div class="prose">
       <Badge tone={deadLetterError === null ? 'warn' : 'bad'}>
-        {pauseReason === null ? label : 'paused'}
+        {pauseReason === null ? label : 'at a limit'}
       </Badge>{' '}
       {printableLine(reason)}
     </div>
@@ -151,7 +171,7 @@ const PARTITION_COLUMNS: readonly Column<PartitionRow>[] = [
   { title: 'Oldest unfinished', isNumber: true, cell: (row) => row.oldestUnfinishedOffset ?? count(null) },
   {
     title: 'State',
-    sortBy: (row) => row.deadLetterError ?? row.pauseReason ?? row.blockedReason ?? '~',
+    sortBy: (row) => row.deadLetterError ?? row.pauseReason ?? row.blockedReason ?? row.hold?.reason ?? '~',
     cell: partitionState,
   },
 ]
@@ -165,7 +185,7 @@ export function Partitions({ partitions }: { readonly partitions: readonly Parti
 }
 
 /** Members often share a client id, so append the end of the member id. */
-const memberName = ({ clientId, memberId }: QueueMember): string =>
+export const memberName = ({ clientId, memberId }: Pick<QueueMember, 'clientId' | 'memberId'>): string =>
   printableLine(`${clientId} (${memberId.slice(-6)})`)
 
 const MEMBER_COLUMNS: readonly Column<QueueMember>[] = [

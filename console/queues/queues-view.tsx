@@ -27,12 +27,12 @@ const COLUMNS: readonly Column<Row>[] = [
   {
     title: 'Queue',
     sortBy: ({ queue }) => queue,
-    cell: ({ queue, description }) => (
+    cell: ({ queue, isPaused, description }) => (
       <>
         <a class="name" href={href(['queues', queue])}>
           {printableLine(queue)}
         </a>{' '}
-        {description && <Problem {...description} />}
+        {isPaused && <Badge tone="warn">paused</Badge>} {description && <Problem {...description} />}
       </>
     ),
   },
@@ -52,17 +52,18 @@ const COLUMNS: readonly Column<Row>[] = [
   },
 ]
 
-function Problem({ topics }: QueueDescription): VNode | null {
+function Problem({ topics, conflicts, isPinned }: QueueDescription): VNode | null {
   const partitions = topics.flatMap((topic) => topic.partitions)
   if (partitions.some((one) => one.deadLetterError !== null))
     return <Badge tone="bad">dead letters stuck</Badge>
   if (partitions.some((one) => one.blockedReason !== undefined)) return <Badge tone="warn">blocked</Badge>
-  return partitions.some((one) => one.pauseReason !== null) ? <Badge tone="warn">paused</Badge> : null
+  if (partitions.some((one) => one.pauseReason !== null)) return <Badge tone="warn">at a limit</Badge>
+  return conflicts && !isPinned ? <Badge tone="warn">workers disagree</Badge> : null
 }
 
 export function QueuesView(): VNode {
   const [, queue] = useRoute().path
-  return queue === undefined ? <AllQueues /> : <QueuePage queue={queue} />
+  return queue === undefined ? <AllQueues /> : <QueuePage key={queue} queue={queue} />
 }
 
 function AllQueues(): VNode {

@@ -64,6 +64,59 @@ describeInChromium('console: queues and timers', (open) => {
     await worker.close()
   })
 
+  it('a queue on a phone -> its jobs are paged, found and retried; it is paused, resumed, reset and deleted', async () => {
+    const { cluster, client, admin } = await start({ settings: SETTINGS })
+    const emails = client.topic('emails', { value: text() })
+    await emails.create()
+    await emails.sendAll(
+      Array.from({ length: 14 }, (_, i) => ({
+        key: 'ada',
+        value: `<b>${i}</b>${'x'.repeat(i === 5 ? 500 : 0)}`,
+      })),
+    )
+    const fail = (): Promise<void> => Promise.reject(new Error('busy'))
+    await emails.work('senders', fail, { limit: 3, retry: { backoff: '1h' }, onError: () => {} }).done
+    await admin.queues.pin('senders', { orderByKey: true, rateLimit: { max: 10, per: '1s' } })
+    const page = await open(consoleUrl(cluster, '/queues/senders'), PHONE)
+    const click = async (...names: readonly string[]): Promise<void> => {
+      for (const name of names) await button(page, name).first().click()
+    }
+    await eventually(async () => (await rows(page, 'Jobs'))[0]).toEqual([
+      'emails/0@3',
+      '1',
+      'ada',
+      '<b>3</b>',
+    ])
+    expect([(await rows(page, 'Policy'))[0]!.slice(-4), await overflowOf(page)]).toEqual([
+      ['by key', 'none', '10/1s', 'none'],
+      0,
+    ])
+    await click('Pause…', 'Pause')
+    await shows(page, 'The queue is paused.')
+    await click('Next jobs')
+    await eventually(() => column(page, 'Jobs', 0)).toEqual(['emails/0@13'])
+    await page.getByLabel('State of the jobs').selectOption('backoff')
+    await click('Retry')
+    await eventually(() => column(page, 'Jobs', 0)).toEqual(['emails/0@1', 'emails/0@2'])
+    await click('Retry all…', 'Retry now')
+    await shows(page, 'Ended the backoff of 2 jobs.')
+    await click('Resume…', 'Resume')
+    await button(page, 'Pause…').waitFor()
+
+    await page.getByLabel('Find topic/partition@offset').fill('emails/0@2')
+    await shows(page, 'It waits for a worker')
+    await click('Reset…')
+    await page.getByLabel('Move to').selectOption('end')
+    await eventually(() => rows(page, 'Preview')).toEqual([['emails/0', '0', '14', '0']])
+    await click('Reset')
+    await shows(page, 'It succeeded, failed for good or was skipped.')
+    await click('Delete…')
+    expect(await button(page, 'Delete').isDisabled()).toBe(true)
+    await page.getByLabel('Type senders to confirm').fill('senders')
+    await click('Delete')
+    await eventually(() => admin.queues.list()).toEqual([])
+  })
+
   it('a topic with a queue and an open transaction -> its list, records, activity and deletion show them', async () => {
     const { cluster, client, admin } = await start({ settings: SETTINGS })
     const emails = client.topic('emails', { value: text() })
@@ -120,6 +173,8 @@ describeInChromium('console: queues and timers', (open) => {
     const page = await open(consoleUrl(cluster, '/queues/senders'))
     await logIn(page, 'eve', 'a long password')
     await shows(page, 'emails/0 is paused, because workers hold 100 of its records')
+    await eventually(() => rows(page, 'Jobs')).toEqual([['emails/0@100', '1', '–', '–']])
+    expect(await page.getByRole('button', { name: /Pause|Retry|Reset|Delete/ }).count()).toBe(0)
     expect(await page.getByRole('link', { name: 'dlq.emails.senders' }).count()).toBe(0)
     await page.getByTitle('Timers of emails').click()
     await shows(page, 'To list the timers, you need read on the topic.')
