@@ -22,6 +22,10 @@ export function queueStepsOf(run: Run): Readonly<Record<string, () => Promise<vo
       await Promise.all([settle, renew, limitRecords, delay].map((step) => step(run)))
       await run.driver.leave()
     },
+    'order by key, pause, concurrency limit, rate limit': async () => {
+      await Promise.all([orderByKey, pause, limitConcurrency, limitRate].map((step) => step(run)))
+      await run.driver.leave()
+    },
     [SHARE_STEP]: () => failOver(run),
   }
 }
@@ -140,6 +144,77 @@ async function delay({ stage, driver }: Run): Promise<void> {
   await whenDelivered(stage, 'delay', deliveries, 1)
   assert.equal(deliveries[0]!.value, 'later')
   assert.ok(deliveries[0]!.atMs >= dueMs, 'a delayed record came early')
+}
+
+/** The records share a batch. The first fails twice, which holds up its key and no other. */
+async function orderByKey({ stage, driver }: Run): Promise<void> {
+  const topic = 'ordered'
+  const configs = {
+    'share.order.by.key': 'true',
+    'share.delivery.count.limit': '2',
+    'share.retry.backoff.ms': String(BACKOFF_MS),
+  }
+  await createQueue(stage, topic, { configs })
+  const jobs = [
+    ['a', 'release'],
+    ['a', 'accept'],
+    ['b', 'reject'],
+    ['a', 'accept'],
+  ] as const
+  const producer = stage.client.producer()
+  await Promise.all(jobs.map(([key, value]) => producer.send({ topic, key, value })))
+  await producer.close()
+  const deliveries = await startMembers(driver, topic, 'explicit')
+  await whenDelivered(stage, topic, deliveries, 5)
+  assert.deepEqual(
+    deliveries.map(({ value, pollSize }) => `${value} of ${pollSize}`),
+    ['release of 2', 'reject of 2', 'release of 1', 'accept of 1', 'accept of 1'],
+  )
+}
+
+async function pause({ stage, driver }: Run): Promise<void> {
+  const name = 'paused'
+  await createQueue(stage, name)
+  await sendJobs(stage, name, ['before'])
+  const deliveries = await startMembers(driver, name, 'implicit')
+  await whenDelivered(stage, name, deliveries, 1)
+  await stage.admin.queues.pause(name)
+  await sendJobs(stage, name, ['during'])
+  // The member keeps fetching until the delayed record has arrived too.
+  await driver.schedule!(name, Date.now() + DELAY_MS, 'later')
+  await stage.until('two records wait', async () => (await stage.admin.queues.describe(name)).waiting === 2)
+  assert.equal(deliveries.length, 1)
+  await stage.admin.queues.resume(name)
+  await whenDelivered(stage, name, deliveries, 3)
+}
+
+/** The member holds all records of a poll at once. */
+async function limitConcurrency({ stage, driver }: Run): Promise<void> {
+  const name = 'two-at-once'
+  await createQueue(stage, name, { partitions: PARTITIONS, configs: { 'share.concurrency.limit': '2' } })
+  await sendJobs(stage, name, numbered('job', 4 * PARTITIONS))
+  const deliveries = await startMembers(driver, name, 'implicit')
+  await whenDelivered(stage, name, deliveries, 4 * PARTITIONS)
+  assert.ok(
+    deliveries.every(({ pollSize }) => pollSize <= 2),
+    'a poll exceeded the concurrency limit',
+  )
+}
+
+async function limitRate({ stage, driver }: Run): Promise<void> {
+  const name = 'ten-a-second'
+  await createQueue(stage, name, { partitions: PARTITIONS, configs: { 'share.rate.limit': '10/1s' } })
+  await sendJobs(stage, name, ['first'])
+  const deliveries = await startMembers(driver, name, 'implicit', 2)
+  await whenDelivered(stage, name, deliveries, 1)
+  const sentMs = Date.now()
+  await sendJobs(stage, name, numbered('job', 33))
+  await whenDelivered(stage, name, deliveries, 34)
+  // Three are the burst. The margin is for the client's wall clock.
+  assert.ok(
+    Math.max(...deliveries.map(({ atMs }) => atMs)) - sentMs >= 2_900,
+    'records exceeded the rate limit',
+  )
 }
 
 /** No record is lost with the coordinator and a third of the leaders, and none comes again once its accept is stored. */
