@@ -9,8 +9,8 @@ const FILES: Readonly<Record<string, Readonly<Record<string, readonly string[]>>
   group: { 'groups/positions.ts': ['commitPositions'], 'groups/membership.ts': ['groupHeartbeat'] },
   queue: {
     'queues/share-fetch.ts': ['shareFetch', 'shareAcknowledge'],
-    'queues/share-peer-apis.ts': ['writeShareState'],
   },
+  share: { 'queues/share-peer-apis.ts': ['writeShareState'] },
   cluster: { 'broker-lifecycle.ts': ['brokerHeartbeat'] },
 }
 

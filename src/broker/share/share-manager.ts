@@ -150,8 +150,8 @@ export class ShareManager implements ShareSessions {
     this.#sharedWrites.get(groupId)?.startDelayed()
   }
 
-  onPermitsOffered({ groupId, topicId, partition }: SharePartitionId): void {
-    this.#hosts.get(memberKey(groupId, partitionKey(topicId, partition)))?.controls?.onPermitsOffered()
+  onPermitsOffered(id: SharePartitionId): void {
+    this.findHost(id)?.controls?.onPermitsOffered()
   }
 
   onImage(): void {

@@ -12,7 +12,7 @@ export interface RequestedOptions {
 }
 
 /** By the names that the options have in `work()`. */
-const OPTION_TEXTS = Object.entries<(policy: QueuePolicy) => string>({
+const OPTION_TEXTS: Readonly<Record<string, (policy: QueuePolicy) => string>> = {
   'retry.attempts': ({ deliveryCountLimit }) => `${deliveryCountLimit}`,
   'retry.backoff': ({ backoffMs }) => `${backoffMs}ms`,
   'retry.maxBackoff': ({ backoffMaxMs }) => `${backoffMaxMs}ms`,
@@ -23,7 +23,7 @@ const OPTION_TEXTS = Object.entries<(policy: QueuePolicy) => string>({
   orderByKey: ({ ordersByKey = false }) => `${ordersByKey}`,
   globalConcurrency: ({ concurrencyLimit }) => `${concurrencyLimit ?? false}`,
   rateLimit: ({ rateLimit }) => (rateLimit === undefined ? 'false' : `${rateLimit.max}/${rateLimit.perMs}ms`),
-})
+}
 
 export function findPolicyConflicts(
   requests: Iterable<RequestedOptions>,
@@ -41,7 +41,7 @@ export function findPolicyConflicts(
       ordersByKey: options.ordersByKey ?? current.ordersByKey,
       ...overrideLimits(current, options),
     }
-    for (const [option, toText] of OPTION_TEXTS) {
+    for (const [option, toText] of Object.entries(OPTION_TEXTS)) {
       const [requested, effective] = [toText(wanted), toText(current)]
       if (requested === effective) continue
       const key = `${topic} ${option} ${requested}`

@@ -8,14 +8,19 @@ import { GROUP_CODECS } from './generated/group.ts'
 import { QUEUE_CODECS } from './generated/queue.ts'
 import { RECORD_CODECS } from './generated/record.ts'
 import { REPLICA_CODECS } from './generated/replica.ts'
+import { SHARE_CODECS } from './generated/share.ts'
 import { MsgpackReader } from './msgpack-reader.ts'
 import { MsgpackWriter } from './msgpack-writer.ts'
 
 export const CODEC_BY_SCHEMA: ReadonlyMap<Schema<unknown>, BodyCodec> = new Map(
-  [...RECORD_CODECS, ...REPLICA_CODECS, ...GROUP_CODECS, ...QUEUE_CODECS, ...CLUSTER_CODECS].map((codec) => [
-    codec.schema,
-    codec,
-  ]),
+  [
+    ...RECORD_CODECS,
+    ...REPLICA_CODECS,
+    ...GROUP_CODECS,
+    ...QUEUE_CODECS,
+    ...SHARE_CODECS,
+    ...CLUSTER_CODECS,
+  ].map((codec) => [codec.schema, codec]),
 )
 
 /** Many connections may share an instance. */
