@@ -2,9 +2,10 @@ import { VltavaError } from '../../model/errors.ts'
 import { checkGroupId } from '../../model/group-names.ts'
 import type { TopicName } from '../../model/ids.ts'
 import { GROUPS_WITH_CONFIGS_MAX } from '../../model/limits.ts'
+import { QUEUE_PINNED_CONFIG } from '../../model/queues/queue-config.ts'
 import type { ClusterImage } from '../cluster-image.ts'
 import { checkGroupConfigValue, type GroupConfigBounds } from '../settings/group-configs.ts'
-import { JOB_CONTROL_CONFIGS, newDeadLetterTopic } from '../settings/share-group-configs.ts'
+import { JOB_CONTROL_CONFIGS, newDeadLetterTopic, PINNED_OPTIONS } from '../settings/share-group-configs.ts'
 import { toConfigList } from '../settings/topic-configs.ts'
 import { type ConfigChange, changedConfigs, describeChanges } from './decide-alter-configs.ts'
 import { jobControlRecords } from './decide-job-controls.ts'
@@ -30,7 +31,16 @@ export function decideAlterGroupConfigs(
 ): Decision<MetadataChangeResponse> {
   const { groupConfigs } = context.image
   const before = groupConfigs.get(checkGroupId(groupId)) ?? new Map<string, string>()
-  const after = changedConfigs(before, changes, (name, value) => checkGroupConfigValue(name, value, bounds))
+  const pinChanges = changes.filter(({ name }) => name === QUEUE_PINNED_CONFIG)
+  const isPinned =
+    changedConfigs(before, pinChanges, (name, value) => checkGroupConfigValue(name, value, bounds)).get(
+      QUEUE_PINNED_CONFIG,
+    ) === 'true'
+  const after = changedConfigs(before, changes, (name, value) => {
+    // Such a config stands in for a worker's option, which Kafka's bounds do not limit either.
+    const replacesOption = isPinned && PINNED_OPTIONS.some(([config]) => config === name)
+    return checkGroupConfigValue(name, value, replacesOption ? null : bounds)
+  })
   const deadLetterTopic = newDeadLetterTopic({ resource: 'group', changes })
   if (deadLetterTopic !== null) checkDeadLetterTopic(context.image, deadLetterTopic)
   const detail = describeChanges(before, after, 'the default')

@@ -138,7 +138,7 @@ export const SHARE_GROUP_CONFIGS = {
 type ShareGroupConfigName = keyof typeof SHARE_GROUP_CONFIGS
 
 /** The dead-letter topic is left out: a topic that was subscribed with its own was never authorized for that of the config. */
-const PINNED_OPTIONS = [
+export const PINNED_OPTIONS = [
   ['share.delivery.count.limit', 'deliveryCountLimit'],
   ['share.record.lock.duration.ms', 'lockDurationMs'],
   ['share.retry.backoff.ms', 'backoffMs'],

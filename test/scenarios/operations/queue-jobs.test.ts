@@ -369,10 +369,10 @@ describe('queues.pause and queues.pin', () => {
       clientId: 'mailer',
     })
     expect(await problems()).toEqual(['queue-policy-conflict'])
-    await done(queues.pin('q', { attempts: 9 }))
+    await done(queues.pin('q', { attempts: 90 }))
     await work({ retry: { attempts: 3 } })
     await virtual.pass(15_000)
-    expect([await policy(), await problems()]).toMatchObject([{ deliveryCountLimit: 9, isPinned: true }, []])
+    expect([await policy(), await problems()]).toMatchObject([{ deliveryCountLimit: 90, isPinned: true }, []])
     await done(queues.unpin('q'))
     await work({ retry: { attempts: 4 } })
     expect((await policy()).deliveryCountLimit).toBe(4)

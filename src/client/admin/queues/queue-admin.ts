@@ -176,7 +176,7 @@ export class QueueAdmin {
   /**
    * Keeps joining workers from changing the policy, and sets the given values in the same step. While it is pinned, every group
    * config that is set overrides the workers' option, except the dead-letter topic.
-   * @throws VltavaError as `pause` does; INVALID_CONFIG for a value outside the bounds that the brokers set for group configs
+   * @throws VltavaError as `pause` does
    */
   async pin(queue: string, options: PinQueueOptions = {}): Promise<void> {
     const { configs, ...rest } = resolvePin(options)
