@@ -31,11 +31,9 @@ export function decideAlterGroupConfigs(
 ): Decision<MetadataChangeResponse> {
   const { groupConfigs } = context.image
   const before = groupConfigs.get(checkGroupId(groupId)) ?? new Map<string, string>()
-  const pinChanges = changes.filter(({ name }) => name === QUEUE_PINNED_CONFIG)
-  const isPinned =
-    changedConfigs(before, pinChanges, (name, value) => checkGroupConfigValue(name, value, bounds)).get(
-      QUEUE_PINNED_CONFIG,
-    ) === 'true'
+  const pinChange = changes.find(({ name }) => name === QUEUE_PINNED_CONFIG)
+  const pin = pinChange === undefined ? before.get(QUEUE_PINNED_CONFIG) : pinChange.value
+  const isPinned = pin?.trim().toLowerCase() === 'true'
   const after = changedConfigs(before, changes, (name, value) => {
     // Such a config stands in for a worker's option, which Kafka's bounds do not limit either.
     const replacesOption = isPinned && PINNED_OPTIONS.some(([config]) => config === name)
