@@ -3,7 +3,8 @@
 
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
 import { VltavaError } from '../../model/errors.ts'
-import type { enableShareGroups } from '../../protocol/queues/share-group-peer-apis.ts'
+import { JOB_CONTROLS_METADATA_VERSION } from '../../model/metadata-format-changes.ts'
+import { enableJobControls, type enableShareGroups } from '../../protocol/queues/share-group-peer-apis.ts'
 import type { ControllerChannel } from './controller-channel.ts'
 
 const ENABLE_TIMEOUT_MS = 2_000
@@ -19,6 +20,15 @@ export interface GatedFeature {
   readonly metadataVersion: number
   readonly lastReleaseWithout: string
   readonly api: typeof enableShareGroups
+}
+
+export function jobControl(name: string): GatedFeature {
+  return {
+    name,
+    metadataVersion: JOB_CONTROLS_METADATA_VERSION,
+    lastReleaseWithout: '0.3.0',
+    api: enableJobControls,
+  }
 }
 
 export class VersionGate {

@@ -21,15 +21,12 @@ import { type Permissions, UNRESTRICTED } from '../../guard/acl/permissions.ts'
 import { queueConfigOf } from '../../metadata/settings/share-group-configs.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { partitionOfKey, type TopicId, type TopicName, type TopicPartition } from '../../model/ids.ts'
-import {
-  JOB_CONTROLS_METADATA_VERSION,
-  SHARE_GROUPS_METADATA_VERSION,
-} from '../../model/metadata-format-changes.ts'
+import { SHARE_GROUPS_METADATA_VERSION } from '../../model/metadata-format-changes.ts'
 import { needsJobControls, type QueueConfig, type QueueProtocol } from '../../model/queues/queue-config.ts'
 import type { QueuePolicyConflict } from '../../model/queues/queue-policy.ts'
-import { enableJobControls, enableShareGroups } from '../../protocol/queues/share-group-peer-apis.ts'
+import { enableShareGroups } from '../../protocol/queues/share-group-peer-apis.ts'
 import { offerPermits } from '../../protocol/queues/share-peer-apis.ts'
-import { type GatedFeature, VersionGate } from '../cluster/version-gate.ts'
+import { type GatedFeature, jobControl, VersionGate } from '../cluster/version-gate.ts'
 import type { GroupSettings } from '../common/broker-environment.ts'
 import type { CoordinatorShards } from '../coordinator-runtime/coordinator-shards.ts'
 import type { BrokerContext } from '../feature/broker-feature.ts'
@@ -53,13 +50,6 @@ export const SHARE_GROUPS: GatedFeature = {
   metadataVersion: SHARE_GROUPS_METADATA_VERSION,
   lastReleaseWithout: '0.2.0',
   api: enableShareGroups,
-}
-
-const JOB_CONTROLS: GatedFeature = {
-  name: 'Order by key, limits and jitter',
-  metadataVersion: JOB_CONTROLS_METADATA_VERSION,
-  lastReleaseWithout: '0.3.0',
-  api: enableJobControls,
 }
 
 export interface ShareGroupCoordinatorOptions extends Omit<BrokerContext, 'settings'> {
@@ -86,7 +76,7 @@ export class ShareGroupCoordinator {
     this.#options = options
     this.#shards = options.shards
     this.#gate = new VersionGate(options, SHARE_GROUPS)
-    this.#jobControlsGate = new VersionGate(options, JOB_CONTROLS)
+    this.#jobControlsGate = new VersionGate(options, jobControl('Order by key, limits and jitter'))
     options.tasks.listenToSkips({
       onSkip: (skippedMs) => {
         for (const { groups } of this.#shards.active())

@@ -61,6 +61,23 @@ describe('advanceTime', () => {
     },
   )
 
+  it('a queue with a rate limit, then paused -> its jobs run at their times, then not at all', async () => {
+    await using cluster = await startCluster({ brokers: 1 })
+    const client = cluster.client()
+    const jobs = await createTopic(client)
+    await jobs.sendAll(Array.from('abcdef', (value) => ({ value })))
+    const startMs = cluster.now()
+    const hours: number[] = []
+    jobs.work('mailer', () => hours.push(Math.round((cluster.now() - startMs) / HOUR_MS)), {
+      rateLimit: { max: 1, per: '1h' },
+    })
+    await cluster.advanceTime('150m')
+    expect(hours).toEqual([0, 1, 2])
+    await client.admin.queues.pause('mailer')
+    await cluster.advanceTime('1d')
+    expect(hours).toHaveLength(3)
+  })
+
   it('invalid arguments, or a stopped cluster -> rejects, and time stays', async () => {
     await using cluster = await startCluster({ brokers: 1 })
     for (const bad of [undefined, null, -1, 0.5, Number.NaN, '', '5', '-1h', 'soon', new Date(), Date.now()])

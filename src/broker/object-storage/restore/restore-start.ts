@@ -28,6 +28,7 @@ import type { RequestOf } from '../../../protocol/api.ts'
 import { checkRestoreSource, type startRestore } from '../../../protocol/tiering/restore-apis.ts'
 import type { BackupCatalog } from '../../../remote/backups/backup-catalog.ts'
 import type { BackupContents } from '../../../remote/backups/backup-format.ts'
+import { jobControl, VersionGate } from '../../cluster/version-gate.ts'
 import { gapWarnings } from './backup-gaps.ts'
 import {
   activeBrokerIds,
@@ -94,6 +95,10 @@ export async function beginRestore(
   const progress = await planProgress(context, { ...request, clusterId, topic, contents }, permissions)
   const parts = steps.flatMap((step) => (step.type === 'topics' ? step.topics : []))
   const partitions = parts.flatMap((part) => part.partitions)
+  // The internal topics arrive as they are, with any schedules and queue policies.
+  const controls = jobControl('The schedules and queue policies that this backup may have')
+  if (topic === null && contents.image.metadataVersion >= controls.metadataVersion)
+    await new VersionGate(context, controls).open()
   const startedAtMs = environment.clock.wallMs()
   await pinAndCommit(context, manifest, {
     type: 'begin',

@@ -3,6 +3,7 @@ import { UNRESTRICTED } from '../../../../src/guard/acl/permissions.ts'
 import { encodeAssignment, encodeSubscription } from '../../../../src/kafka-wire/apis/consumer-protocol.ts'
 import { topicNamed } from '../../../../src/metadata/cluster-image.ts'
 import { VltavaError } from '../../../../src/model/errors.ts'
+import { JOB_CONTROLS_METADATA_VERSION } from '../../../../src/model/metadata-format-changes.ts'
 import { PROFILE } from '../../../groups/test-group.ts'
 import { NEW, OLD, Site } from './site.ts'
 
@@ -50,6 +51,38 @@ async function joinClassic(site: Site, groupId: string) {
 }
 
 describe('the groups of a restored cluster', () => {
+  it('a paused queue with order and limits -> all are in force, and older nodes are locked out', async () => {
+    const old = await Site.start({ url: OLD })
+    await old.fill('t')
+    const options = {
+      orderByKey: true,
+      globalConcurrency: 3,
+      rateLimit: { max: 1, per: '1m' },
+      retry: { jitter: 0.25 },
+    } as const
+    await old.done(old.topic('t').work('q', () => {}, { ...options, deadLetter: false, limit: 1 }).done)
+    await old.done(old.admin.queues.pause('q'))
+    await old.backUp()
+    const site = await Site.start({ url: NEW, after: old })
+    await site.restore({ from: OLD })
+    expect(site.image.metadataVersion).toBeGreaterThanOrEqual(JOB_CONTROLS_METADATA_VERSION)
+    const { topics } = await site.done(site.admin.queues.describe('q'))
+    expect(topics.find(({ topic }) => topic === 't')!.policy).toMatchObject({
+      ordersByKey: true,
+      concurrencyLimit: 3,
+      rateLimit: { max: 1, perMs: 60_000 },
+      backoffJitterPercent: 25,
+      isPaused: true,
+    })
+    const offsets: number[] = []
+    site.topic('t').work('q', ({ offset }) => offsets.push(offset))
+    await site.virtual.pass(70_000)
+    expect(offsets).toEqual([])
+    await site.done(site.admin.queues.resume('q'))
+    await site.virtual.pass(30_000)
+    expect(offsets).toEqual([1])
+  })
+
   it('members of every kind -> unknown, and their commits are refused; one that has rejoined survives a restart', async () => {
     const old = await Site.start({ url: OLD, settings: NO_DELAY })
     await old.fill('t')
