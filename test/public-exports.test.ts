@@ -28,6 +28,7 @@ interface Manifest {
 const DEPENDENCIES = [
   'aws4fetch',
   'commander',
+  'croner',
   'fflate',
   'jose',
   'msgpackr',

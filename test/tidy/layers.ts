@@ -247,6 +247,7 @@ export const PACKAGE_TABLE: ReadonlyMap<string, readonly string[]> = new Map([
   ['jose', ['src/server/security/jwt-check.ts', 'src/server/security/provider-keys.ts']],
   ['yaml', ['src/server/', 'src/cli/apply/']],
   ['re2js', ['src/kafka/serving/regex.ts']],
+  ['croner', ['src/broker/timers/cron-times.ts']],
   ['commander', ['src/cli/']],
   ['fflate', ['src/platform/web/']],
   ['@aws-sdk/credential-provider-node', ['src/platform/node/aws-environment.ts']],
