@@ -2,9 +2,10 @@
 import type { ChecksumsAndCodecs } from '../base/cpu.ts'
 import type { PartitionIndex, TopicId } from '../model/ids.ts'
 import { BatchBuilder } from '../record/batch-builder.ts'
+import type { ProducerHeaderFields } from '../record/batch-sequence.ts'
 import { partitionForKey } from '../record/key-partition.ts'
 import { quoted } from './due-time.ts'
-import { idOf, type Timer, toPublishedRecord } from './stored-timer.ts'
+import { idOf, packTimers, type Timer, toPublishedRecord } from './stored-timer.ts'
 import { refusalBy, type TargetTopic } from './target-topic.ts'
 import type { IndexedTimer } from './timer-table.ts'
 
@@ -12,6 +13,9 @@ import type { IndexedTimer } from './timer-table.ts'
 export interface DueTimer {
   readonly entry: IndexedTimer
   readonly timer: Timer
+  /** Of a schedule: the timer of its next run, and how many runs it leaves out. */
+  readonly successor?: Timer
+  readonly skippedCount?: number
 }
 
 export interface Destination extends TargetTopic {
@@ -49,7 +53,7 @@ export function planPublication(
     const reason =
       refusal === null
         ? destination.unavailableReason(partition)
-        : `The timer ${quoted(cpu.decodeUtf8(idOf(timer)))} ${refusal.problem}.`
+        : describeProblem(timer, refusal.problem, cpu)
     if (reason !== null) {
       blocked.push({ timer: due, reason })
       continue
@@ -71,6 +75,31 @@ export function fillBatch(
   const builder = new BatchBuilder({ cpu, maxBytes })
   for (const { timer } of timers) if (!builder.tryAppend(toPublishedRecord(timer, timestampMs, cpu))) break
   return { builder, timers: timers.slice(0, builder.recordsCount) }
+}
+
+/** The next timers of the schedules. With `publisher`, they follow the tombstones of all these timers in its transaction. */
+export function buildSuccessors(
+  timers: readonly DueTimer[],
+  timestampMs: number,
+  cpu: ChecksumsAndCodecs,
+  publisher?: Pick<ProducerHeaderFields, 'producerId' | 'producerEpoch'>,
+): Uint8Array[] {
+  const successors = timers
+    .filter(({ successor }) => successor !== undefined)
+    .map(({ successor }) => ({ timer: successor!, timestampMs }))
+  let nextSequence = timers.length
+  return packTimers(successors, cpu).map((builder) => {
+    if (publisher === undefined) return builder.build()
+    const { producerId, producerEpoch } = publisher
+    const baseSequence = nextSequence
+    nextSequence += builder.recordsCount
+    return builder.build({ producerId, producerEpoch, baseSequence, isTransactional: true })
+  })
+}
+
+export function describeProblem(timer: Timer, problem: string, cpu: ChecksumsAndCodecs): string {
+  const kind = timer.schedule === undefined ? 'timer' : 'schedule'
+  return `The ${kind} ${quoted(cpu.decodeUtf8(idOf(timer)))} ${problem}.`
 }
 
 function choosePartition({ partition, key }: Timer, destination: Destination): PartitionIndex {

@@ -2,11 +2,13 @@
 //   key:   the target's topic id (22 characters), then the timer id. So compaction keeps the latest record of each timer.
 //   value: version (1 byte), due time (6), target partition or -1 (4), length of the target's key or -1 (4), whether there is a
 //          value (1), the key, the value. A null value ends the timer: it was cancelled, published or dropped.
+//          A schedule has version 1, and before the key: `doneUntilMs` (6), the length of its definition (4), the definition.
 import { concatBytes } from '../base/bytes.ts'
 import type { ChecksumsAndCodecs } from '../base/cpu.ts'
 import { VltavaError } from '../model/errors.ts'
 import type { PartitionIndex } from '../model/ids.ts'
-import { BATCH_ABSOLUTE_MAX_BYTES } from '../model/limits.ts'
+import { BATCH_ABSOLUTE_MAX_BYTES, TIMER_BATCH_BYTES } from '../model/limits.ts'
+import type { TimerSchedule } from '../model/timers/schedule.ts'
 import { PUBLISHED_TIMER_HEADERS } from '../model/timers/timer-headers.ts'
 import { BatchBuilder, type RecordHeader, type RecordInput } from '../record/batch-builder.ts'
 import type { ProducerHeaderFields } from '../record/batch-sequence.ts'
@@ -16,12 +18,22 @@ export const TOPIC_ID_BYTES = 22
 /** On the first tombstone of a publishing transaction: the number of its transactional id, in decimal. */
 export const PUBLISHER_HEADER = 'publisher'
 
-const VERSION = 0
+const TIMER_VERSION = 0
+const SCHEDULE_VERSION = 1
 const DUE_POSITION = 1
 const PARTITION_POSITION = 7
 const KEY_LENGTH_POSITION = 11
 const HAS_VALUE_POSITION = 15
 const FIXED_BYTES = 16
+const DONE_UNTIL_POSITION = 16
+const DEFINITION_LENGTH_POSITION = 22
+const DEFINITION_POSITION = 26
+
+export interface StoredSchedule {
+  readonly doneUntilMs: number
+  /** The result of `encodeSchedule`, which each successor copies. */
+  readonly definition: Uint8Array
+}
 
 export interface Timer {
   /** The stored key. */
@@ -32,6 +44,17 @@ export interface Timer {
   readonly key: Uint8Array | null
   readonly value: Uint8Array | null
   readonly headers: readonly RecordHeader[]
+  readonly schedule?: StoredSchedule | undefined
+}
+
+export function encodeSchedule(schedule: TimerSchedule, cpu: ChecksumsAndCodecs): Uint8Array {
+  const { cron, timeZone, everyMs, skipIfLateMs, principal } = schedule
+  return cpu.encodeUtf8(JSON.stringify([cron, timeZone, everyMs, skipIfLateMs, principal]))
+}
+
+export function decodeSchedule(definition: Uint8Array, cpu: ChecksumsAndCodecs): TimerSchedule {
+  const [cron, timeZone, everyMs, skipIfLateMs, principal] = JSON.parse(cpu.decodeUtf8(definition))
+  return { cron, timeZone, everyMs, skipIfLateMs, principal }
 }
 
 export function storedKeyOf(topicId: Uint8Array, id: Uint8Array): Uint8Array {
@@ -44,34 +67,43 @@ export function idOf({ storedKey }: Pick<Timer, 'storedKey'>): Uint8Array {
 
 /** @param scratch gets the value if it fits, which saves an allocation. The record is then valid only until its next use. */
 export function toStoredRecord(timer: Timer, timestampMs: number, scratch?: Uint8Array): RecordInput {
-  const { storedKey, dueMs, partition, key, value, headers } = timer
-  const valuePosition = FIXED_BYTES + (key?.length ?? 0)
+  const { storedKey, dueMs, partition, key, value, headers, schedule } = timer
+  const keyPosition = keyPositionAfter(schedule)
+  const valuePosition = keyPosition + (key?.length ?? 0)
   const sizeBytes = valuePosition + (value?.length ?? 0)
   const bytes =
     scratch !== undefined && sizeBytes <= scratch.length
       ? scratch.subarray(0, sizeBytes)
       : new Uint8Array(sizeBytes)
-  bytes[0] = VERSION
-  // The high 16 bits come first, so that the low 32 overwrite the rest of them.
-  writeInt32(bytes, DUE_POSITION, Math.floor(dueMs / 2 ** 32) << 16)
-  writeInt32(bytes, DUE_POSITION + 2, dueMs)
+  bytes[0] = schedule === undefined ? TIMER_VERSION : SCHEDULE_VERSION
+  writeTime(bytes, DUE_POSITION, dueMs)
   writeInt32(bytes, PARTITION_POSITION, partition ?? -1)
   writeInt32(bytes, KEY_LENGTH_POSITION, key?.length ?? -1)
   bytes[HAS_VALUE_POSITION] = value === null ? 0 : 1
-  if (key !== null) bytes.set(key, FIXED_BYTES)
+  if (schedule !== undefined) {
+    writeTime(bytes, DONE_UNTIL_POSITION, schedule.doneUntilMs)
+    writeInt32(bytes, DEFINITION_LENGTH_POSITION, schedule.definition.length)
+    bytes.set(schedule.definition, DEFINITION_POSITION)
+  }
+  if (key !== null) bytes.set(key, keyPosition)
   if (value !== null) bytes.set(value, valuePosition)
   return { key: storedKey, value: bytes, headers, timestampMs }
 }
 
 /** Throws for a format of a later release: skipping the record would lose its timer. */
 export function storedDueMs({ bytes, valuePosition, valueBytes, offset }: RecordCursor): number {
-  if (valueBytes < FIXED_BYTES || bytes[valuePosition] !== VERSION)
+  if (valueBytes < FIXED_BYTES || bytes[valuePosition]! > SCHEDULE_VERSION)
     throw new VltavaError(
       'INVALID_RECORD',
       `The timer at offset ${offset} has a format that this release cannot read.`,
     )
-  const at = valuePosition + DUE_POSITION
-  return (readInt32(bytes, at) >>> 16) * 2 ** 32 + (readInt32(bytes, at + 2) >>> 0)
+  return readTime(bytes, valuePosition + DUE_POSITION)
+}
+
+/** null unless the record is a schedule. */
+export function storedDoneUntilMs({ bytes, valuePosition, valueBytes }: RecordCursor): number | null {
+  const isSchedule = valueBytes > 0 && bytes[valuePosition] === SCHEDULE_VERSION
+  return isSchedule ? readTime(bytes, valuePosition + DONE_UNTIL_POSITION) : null
 }
 
 /** Copies the timer at the cursor, so that it does not keep its batch in memory. */
@@ -80,14 +112,17 @@ export function readTimer(cursor: RecordCursor, cpu: ChecksumsAndCodecs): Timer 
   const bytes = new Uint8Array(cursor.value()!)
   const partition = readInt32(bytes, PARTITION_POSITION)
   const keyBytes = readInt32(bytes, KEY_LENGTH_POSITION)
-  const valuePosition = FIXED_BYTES + Math.max(0, keyBytes)
+  const schedule = bytes[0] === SCHEDULE_VERSION ? readStoredSchedule(bytes) : undefined
+  const keyPosition = keyPositionAfter(schedule)
+  const valuePosition = keyPosition + Math.max(0, keyBytes)
   return {
     storedKey: new Uint8Array(cursor.key()!),
     dueMs,
     partition: partition < 0 ? null : partition,
-    key: keyBytes < 0 ? null : bytes.subarray(FIXED_BYTES, valuePosition),
+    key: keyBytes < 0 ? null : bytes.subarray(keyPosition, valuePosition),
     value: bytes[HAS_VALUE_POSITION] === 0 ? null : bytes.subarray(valuePosition),
     headers: cursor.headers(cpu).map(({ key, value }) => ({ key, value: value && new Uint8Array(value) })),
+    schedule,
   }
 }
 
@@ -117,6 +152,43 @@ export function buildTombstones(
   if (publisher === undefined) return builder.build()
   const { producerId, producerEpoch } = publisher
   return builder.build({ producerId, producerEpoch, baseSequence: 0, isTransactional: true })
+}
+
+/** Fills small batches by due time, because publishing a timer reads its whole batch. */
+export function packTimers(
+  timers: readonly { readonly timer: Timer; readonly timestampMs: number }[],
+  cpu: ChecksumsAndCodecs,
+): BatchBuilder[] {
+  const builders: BatchBuilder[] = []
+  const limits = { maxBytes: TIMER_BATCH_BYTES, singleRecordMaxBytes: BATCH_ABSOLUTE_MAX_BYTES }
+  for (const { timer, timestampMs } of [...timers].sort((a, b) => a.timer.dueMs - b.timer.dueMs)) {
+    const record = toStoredRecord(timer, timestampMs)
+    while (builders.at(-1)?.tryAppend(record) !== true)
+      builders.push(new BatchBuilder({ cpu, ...limits, expectedBytes: TIMER_BATCH_BYTES }))
+  }
+  return builders
+}
+
+function readStoredSchedule(bytes: Uint8Array): StoredSchedule {
+  const end = DEFINITION_POSITION + readInt32(bytes, DEFINITION_LENGTH_POSITION)
+  return {
+    doneUntilMs: readTime(bytes, DONE_UNTIL_POSITION),
+    definition: bytes.subarray(DEFINITION_POSITION, end),
+  }
+}
+
+function keyPositionAfter(schedule: StoredSchedule | undefined): number {
+  return schedule === undefined ? FIXED_BYTES : DEFINITION_POSITION + schedule.definition.length
+}
+
+function writeTime(bytes: Uint8Array, at: number, timeMs: number): void {
+  // The high 16 bits come first, so that the low 32 overwrite the rest of them.
+  writeInt32(bytes, at, Math.floor(timeMs / 2 ** 32) << 16)
+  writeInt32(bytes, at + 2, timeMs)
+}
+
+function readTime(bytes: Uint8Array, at: number): number {
+  return (readInt32(bytes, at) >>> 16) * 2 ** 32 + (readInt32(bytes, at + 2) >>> 0)
 }
 
 function writeInt32(bytes: Uint8Array, at: number, value: number): void {

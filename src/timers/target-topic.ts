@@ -18,7 +18,12 @@ export interface TargetTopic {
 }
 
 export interface Refusal {
-  readonly code: 'INVALID_RECORD' | 'MESSAGE_TOO_LARGE' | 'TOPIC_AUTHORIZATION_FAILED' | 'POLICY_VIOLATION'
+  readonly code:
+    | 'INVALID_RECORD'
+    | 'MESSAGE_TOO_LARGE'
+    | 'TOPIC_AUTHORIZATION_FAILED'
+    | 'POLICY_VIOLATION'
+    | 'UNSUPPORTED_VERSION'
   /** Worded to follow "Record 0 of the batch" or "The timer". */
   readonly problem: string
 }

@@ -16,7 +16,9 @@ import {
 } from '../record/batch-format.ts'
 import { RecordCursor } from '../record/record-cursor.ts'
 import { readMarker } from '../record/transaction-marker.ts'
-import { PUBLISHER_HEADER, storedDueMs, TOPIC_ID_BYTES } from './stored-timer.ts'
+import type { ScheduleProgress } from './schedule-runs.ts'
+import { ScheduleTable } from './schedule-table.ts'
+import { PUBLISHER_HEADER, storedDoneUntilMs, storedDueMs, TOPIC_ID_BYTES } from './stored-timer.ts'
 import { HELD, type IdHash, type IndexedTimer, TimerTable } from './timer-table.ts'
 
 /** A batch above this size, whose due times are further apart than this, would be read many times for a few timers each. */
@@ -31,6 +33,8 @@ interface Change extends IdHash {
   readonly offset: Offset
   /** null ends the timer. */
   readonly dueMs: number | null
+  /** null unless it is a schedule. */
+  readonly doneUntilMs: number | null
   /** null outside a transaction. */
   readonly producerId: number | null
 }
@@ -44,6 +48,8 @@ interface OpenTransaction {
 export class TimerIndex {
   /** The targets with pending timers. */
   readonly tables = new Map<TopicId, TimerTable>()
+  /** The targets with schedules, which are in `tables` too. */
+  readonly schedules = new Map<TopicId, ScheduleTable>()
   /** The base offsets of large batches with scattered due times, in log order. Whoever rewrites one removes it. */
   readonly scatteredBatches: Offset[] = []
   /** The offset after the last batch. */
@@ -77,6 +83,18 @@ export class TimerIndex {
 
   find(topicId: TopicId, id: Uint8Array): IndexedTimer | null {
     return this.tables.get(topicId)?.get(this.#hash({ bytes: id, position: 0, length: id.length })) ?? null
+  }
+
+  findSchedule(topicId: TopicId, id: Uint8Array): ScheduleProgress | null {
+    return this.schedules.get(topicId)?.get(this.#hash({ bytes: id, position: 0, length: id.length })) ?? null
+  }
+
+  /** Whether a broker's transaction has ended the timer, and may still commit or abort. */
+  isBeingPublished(timer: IndexedTimer): boolean {
+    return (this.#uncommitted.get(timer.high) ?? []).some(
+      (change) =>
+        isSameTimer(change, timer) && this.#transactions.get(change.producerId!)!.publisher !== null,
+    )
   }
 
   /** Whether the log has no later record for the timer, so that a record appended now overrides nothing that a client wrote. */
@@ -152,6 +170,7 @@ export class TimerIndex {
   #commit(change: Change): void {
     const { topicId, offset, dueMs } = change
     const isHeld = this.#uncommitted.size > 0 && this.#release(change, (other) => other.offset <= offset)
+    if (change.doneUntilMs !== null || this.schedules.has(topicId)) this.#commitSchedule(change)
     let table = this.tables.get(topicId)
     if (table === undefined) {
       if (dueMs === null) return
@@ -163,6 +182,17 @@ export class TimerIndex {
     else table.set(change, offset, dueMs, isHeld ? HELD : 0)
     if (table.size === 0) this.tables.delete(topicId)
     else this.#tablesBytes += table.sizeBytes
+  }
+
+  #commitSchedule(change: Change): void {
+    const { topicId, offset, dueMs, doneUntilMs } = change
+    const table = this.schedules.get(topicId) ?? new ScheduleTable(topicId)
+    this.#tablesBytes -= table.sizeBytes
+    if (dueMs === null || doneUntilMs === null) table.delete(change)
+    else table.set(change, offset, { dueMs, doneUntilMs })
+    this.#tablesBytes += table.sizeBytes
+    if (table.timers.size === 0) this.schedules.delete(topicId)
+    else this.schedules.set(topicId, table)
   }
 
   /** Forgets the matching uncommitted records of the timer, and returns whether it has others. */
@@ -181,7 +211,8 @@ export class TimerIndex {
     const id = { bytes, position: keyPosition + TOPIC_ID_BYTES, length: keyBytes - TOPIC_ID_BYTES }
     const { high, middle, low } = this.#hash(id)
     const dueMs = valueBytes < 0 ? null : storedDueMs(cursor)
-    return { high, middle, low, topicId: this.#topicIdAt(bytes, keyPosition), offset, dueMs, producerId }
+    const topicId = this.#topicIdAt(bytes, keyPosition)
+    return { high, middle, low, topicId, offset, dueMs, doneUntilMs: storedDoneUntilMs(cursor), producerId }
   }
 
   /** Neighbouring records usually have the same target, and comparing is cheaper than decoding. */
@@ -204,6 +235,6 @@ export class TimerIndex {
   }
 }
 
-function isSameTimer(a: Change, b: Change): boolean {
+function isSameTimer(a: Change, b: Change | IndexedTimer): boolean {
   return a.middle === b.middle && a.low === b.low && a.topicId === b.topicId
 }

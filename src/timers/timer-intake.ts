@@ -4,6 +4,7 @@ import type { ChecksumsAndCodecs } from '../base/cpu.ts'
 import { VltavaError } from '../model/errors.ts'
 import type { Offset, PartitionIndex, TopicId } from '../model/ids.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES, RECORD_ERRORS_MAX } from '../model/limits.ts'
+import type { TimerSchedule } from '../model/timers/schedule.ts'
 import {
   PUBLISHED_TIMER_HEADERS,
   TIMER_HEADERS,
@@ -22,7 +23,9 @@ import { partitionForKey } from '../record/key-partition.ts'
 import { RecordCursor } from '../record/record-cursor.ts'
 import { type RecordError, RefusedRecords } from '../record/record-rules.ts'
 import { quoted, readDueTime } from './due-time.ts'
-import { storedKeyOf, toStoredRecord } from './stored-timer.ts'
+import { readSchedule } from './schedule-headers.ts'
+import type { ScheduleProgress } from './schedule-runs.ts'
+import { encodeSchedule, storedKeyOf, type Timer, toStoredRecord } from './stored-timer.ts'
 import { invalid, type Refusal, refusalBy, type TargetTopic } from './target-topic.ts'
 
 const CONTROL_HEADERS: ReadonlySet<string> = new Set(Object.values(TIMER_HEADERS))
@@ -30,7 +33,16 @@ const CONTROL_HEADERS: ReadonlySet<string> = new Set(Object.values(TIMER_HEADERS
 const REPLACED_HEADERS: ReadonlySet<string> = new Set(Object.values(PUBLISHED_TIMER_HEADERS))
 const SCRATCH_BYTES = 1024
 
+export interface ScheduleUpsert {
+  readonly recordIndex: number
+  readonly topicId: TopicId
+  readonly id: Uint8Array
+  readonly schedule: TimerSchedule
+}
+
 export interface IntakeContext {
+  /** The sender. */
+  readonly principal: string
   readonly cpu: ChecksumsAndCodecs
   /** The time from which delays count. */
   readonly nowMs: number
@@ -45,7 +57,8 @@ export interface IntakeContext {
   denialOf(name: string): string | null
   findTarget(name: string): TargetTopic | null
   /** Why there is no room for the timer; null if there is. */
-  shortageFor(topicId: TopicId, id: Uint8Array): string | null
+  shortageFor(topicId: TopicId, id: Uint8Array, isSchedule: boolean): string | null
+  firstRunOf(upsert: ScheduleUpsert): ScheduleProgress | Refusal
 }
 
 /**
@@ -86,6 +99,8 @@ interface Target extends TargetTopic {
   readonly encodedId: Uint8Array
 }
 
+type Timing = Pick<Timer, 'dueMs' | 'schedule'>
+
 interface SplitHeaders {
   readonly control: ReadonlyMap<string, Uint8Array | null>
   /** For the target. */
@@ -102,7 +117,7 @@ class RecordConverter {
   }
 
   convert(cursor: RecordCursor, index: number): RecordInput | Refusal {
-    const { cpu, nowMs } = this.#context
+    const { cpu, principal } = this.#context
     const headers = splitHeaders(cursor.headers(cpu))
     if ('problem' in headers) return headers
     const text = (name: string): string | null => {
@@ -127,13 +142,17 @@ class RecordConverter {
         `has a null value, which cancels a timer, but no key with its id. To publish a null value, set ${TIMER_HEADERS.tombstone}=true`,
       )
     }
-    const dueMs = readDueTime(text(TIMER_HEADERS.deliverAt), text(TIMER_HEADERS.delay), nowMs)
-    if (typeof dueMs === 'string') return invalid(dueMs)
-    if (!this.#context.isTimeConfirmed && text(TIMER_HEADERS.delay) !== null)
-      throw new VltavaError(
-        'NOT_ENOUGH_REPLICAS',
-        'A delay cannot begin until most controllers agree on the time. Try again, and check that they run and that their clocks are right.',
+    const schedule = readSchedule(text, principal)
+    if (typeof schedule === 'string') return invalid(schedule)
+    if (schedule !== null && cursor.keyBytes < 0)
+      return invalid(
+        'is a schedule without a key. Give its id as the key, so that sending it again replaces it',
       )
+    const timing =
+      schedule === null
+        ? this.#dueTime(text)
+        : this.#firstRun({ recordIndex: index, topicId: target.topicId, id, schedule })
+    if ('problem' in timing) return timing
     const partition = text(TIMER_HEADERS.partition)
     if (partition !== null && !/^\d{1,9}$/.test(partition))
       return invalid(
@@ -141,17 +160,36 @@ class RecordConverter {
       )
     const timer = {
       storedKey,
-      dueMs,
+      dueMs: timing.dueMs,
       partition: partition === null ? null : Number(partition),
       key: headers.control.get(TIMER_HEADERS.key) ?? null,
       value,
       headers: headers.passed,
+      schedule: timing.schedule,
     }
     const refusal = refusalBy(target, timer, cpu)
     if (refusal !== null) return refusal
-    const shortage = this.#context.shortageFor(target.topicId, id)
+    const shortage = this.#context.shortageFor(target.topicId, id, schedule !== null)
     if (shortage !== null) return { code: 'POLICY_VIOLATION', problem: `cannot be stored: ${shortage}` }
     return toStoredRecord(timer, timestampMs, this.#scratch)
+  }
+
+  #dueTime(text: (name: string) => string | null): Timing | Refusal {
+    const dueMs = readDueTime(text(TIMER_HEADERS.deliverAt), text(TIMER_HEADERS.delay), this.#context.nowMs)
+    if (typeof dueMs === 'string') return invalid(dueMs)
+    if (!this.#context.isTimeConfirmed && text(TIMER_HEADERS.delay) !== null)
+      throw new VltavaError(
+        'NOT_ENOUGH_REPLICAS',
+        'A delay cannot begin until most controllers agree on the time. Try again, and check that they run and that their clocks are right.',
+      )
+    return { dueMs }
+  }
+
+  #firstRun(upsert: ScheduleUpsert): Timing | Refusal {
+    const run = this.#context.firstRunOf(upsert)
+    if ('problem' in run) return run
+    const definition = encodeSchedule(upsert.schedule, this.#context.cpu)
+    return { dueMs: run.dueMs, schedule: { doneUntilMs: run.doneUntilMs, definition } }
   }
 
   #target(name: string | null): Target | Refusal {

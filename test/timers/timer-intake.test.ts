@@ -6,7 +6,13 @@ import { readBatchHeader, visitRecords } from '../../src/record/batch-reader.ts'
 import { partitionForKey } from '../../src/record/key-partition.ts'
 import { refusedRecordsOf } from '../../src/record/record-rules.ts'
 import { readDueTime } from '../../src/timers/due-time.ts'
-import { idOf, readTimer, type Timer, toPublishedRecord } from '../../src/timers/stored-timer.ts'
+import {
+  decodeSchedule,
+  idOf,
+  readTimer,
+  type Timer,
+  toPublishedRecord,
+} from '../../src/timers/stored-timer.ts'
 import { type IntakeContext, toStoredBatch } from '../../src/timers/timer-intake.ts'
 import { cpu, type TimerInput, timerBatch } from './timer-batches.ts'
 
@@ -23,6 +29,8 @@ const CONTEXT: IntakeContext = {
   findTarget: (name) =>
     name.includes('missing') ? null : { ...TARGET, name, needsKeys: name === 'compacted' },
   shortageFor: () => null,
+  principal: 'User:ada',
+  firstRunOf: () => ({ dueMs: NOW_MS + 7, doneUntilMs: NOW_MS - 7 }),
 }
 
 function store(timers: readonly TimerInput[], context: Partial<IntakeContext> = {}): Timer[] {
@@ -149,5 +157,44 @@ describe('a batch for the timer topic', () => {
     const fittingBytes = 500 + TARGET.batchMaxBytes - builder.sizeBytes
     expect(store(withValue(fittingBytes))).toHaveLength(1)
     expect(errorOf(withValue(fittingBytes + 1)).code).toBe('MESSAGE_TOO_LARGE')
+  })
+})
+
+describe('a schedule', () => {
+  it('is stored with its definition, its progress and its sender', () => {
+    const { schedule, ...timer } = store([
+      { id: 's', key: 'k', value: 'v', cron: ' 0  9 * * * ', skipIfLate: '1m' },
+    ])[0]!
+    expect([timer.dueMs, schedule!.doneUntilMs, timer.headers]).toEqual([NOW_MS + 7, NOW_MS - 7, []])
+    expect([timer.key!, timer.value!].map((bytes) => cpu.decodeUtf8(bytes))).toEqual(['k', 'v'])
+    expect(cpu.decodeUtf8(schedule!.definition)).toBe('["0 9 * * *","UTC",null,60000,"User:ada"]')
+    expect(decodeSchedule(schedule!.definition, cpu)).toMatchObject({
+      skipIfLateMs: 60_000,
+      principal: 'User:ada',
+    })
+  })
+
+  it.each<[TimerInput, string]>([
+    [{ every: '1h' }, 'without a key'],
+    [{ cron: '* * * *' }, 'five or six fields'],
+    [{ cron: '0 0 0 1 1 * 2040' }, 'five or six fields'],
+    [{ cron: '2040-01-01T00:00:00' }, 'five or six fields'],
+    [{ cron: '0 0 1 * +1#5' }, 'five or six fields'],
+    [{ cron: `${'0,'.repeat(200)}0 * * * *` }, 'more than 256'],
+    [{ cron: '@daily', timeZone: '' }, 'IANA name'],
+    [{ cron: '@daily', timeZone: 'BST' }, 'IANA name'],
+    [{ cron: '@daily', timeZone: '+01:00' }, 'IANA name'],
+    [{ cron: '@daily', every: '1h' }, 'both vltava-cron and vltava-every'],
+    [{ every: '1h', delay: '1h' }, 'both vltava-every and vltava-delay'],
+    [{ every: '1h', timeZone: 'UTC' }, 'needs vltava-cron'],
+    [{ delay: '1h', skipIfLate: '1h' }, 'needs vltava-cron or vltava-every'],
+    [{ every: '999ms' }, 'from 1s to 366d'],
+    [{ every: '367d' }, 'from 1s to 366d'],
+    [{ every: '1h', skipIfLate: '600' }, 'with a unit'],
+  ])('%j -> refused: %s', (timer, problem) => {
+    expect(errorOf([timer])).toMatchObject({
+      code: 'INVALID_RECORD',
+      message: expect.stringContaining(problem),
+    })
   })
 })

@@ -63,6 +63,12 @@ export class TimerClock {
     return Math.ceil(Math.max(clock.wallMs(), clock.monotonicMs() + this.#lastReading.upperOffsetMs))
   }
 
+  /** Like `delayStartMs`, but without the fallback: by a local clock that is ahead, a schedule would miss its first runs. */
+  scheduleStartMs(): number | null {
+    const isKnown = this.hasReading || timeSkipsOf(this.#options.environment.clock) !== undefined
+    return isKnown ? this.delayStartMs() : null
+  }
+
   /** Whether `delayStartMs` rests on a recent reading. */
   get hasReading(): boolean {
     return this.#currentReadings().length > 0

@@ -2,16 +2,20 @@
 // its timers, and publishes them when they are due. Without that topic, nothing here runs.
 import { VltavaError } from '../../model/errors.ts'
 import { budgetBytes, type MemoryUse } from '../../model/memory-budgets.ts'
+import { JOB_CONTROLS_METADATA_VERSION } from '../../model/metadata-format-changes.ts'
 import { TIMERS_TOPIC } from '../../model/topic-name.ts'
 import type { TransactionMarker } from '../../model/transactions/transaction.ts'
 import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
+import { enableJobControls } from '../../protocol/queues/share-group-peer-apis.ts'
 import type { countTimers, listTimers, prepareTimers } from '../../protocol/timers/timers.ts'
 import type { LeaderAppendResult } from '../../storage/append/append-queue.ts'
 import { TIMER_COORDINATOR_TOPIC } from '../cluster/coordinator-topic.ts'
+import { type GatedFeature, VersionGate } from '../cluster/version-gate.ts'
 import { CoordinatorFinder } from '../coordinator-runtime/coordinator-finder.ts'
 import { CoordinatorShards } from '../coordinator-runtime/coordinator-shards.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
 import type { TimerAppend, TimerAppends } from '../requests/timer-append.ts'
+import { ScheduleCalculator } from './schedule-calculator.ts'
 import { TimerClock, type TimerClockOptions } from './timer-clock.ts'
 import type { TimerCounts } from './timer-dispatcher.ts'
 import { type TargetCount, TimerShard, type TimerShardOptions } from './timer-shard.ts'
@@ -19,11 +23,21 @@ import { type TargetCount, TimerShard, type TimerShardOptions } from './timer-sh
 /** How long a listing waits for a loading shard. */
 const HOLD_MAX_MS = 2_000
 
-export type TimerCoordinatorOptions = Omit<TimerShardOptions, 'timerClock' | 'counts' | 'memory'> &
+const SCHEDULES: GatedFeature = {
+  name: 'Schedules',
+  metadataVersion: JOB_CONTROLS_METADATA_VERSION,
+  lastReleaseWithout: '0.3.0',
+  api: enableJobControls,
+}
+
+export type TimerCoordinatorOptions = Omit<
+  TimerShardOptions,
+  'timerClock' | 'counts' | 'memory' | 'calculator' | 'scheduleGate'
+> &
   TimerClockOptions
 
 export class TimerCoordinator implements TimerAppends {
-  readonly counts: TimerCounts = { published: 0, latenessMs: 0, dropped: 0 }
+  readonly counts: TimerCounts = { published: 0, latenessMs: 0, dropped: 0, publishedRuns: 0, skippedRuns: 0 }
   readonly #options: TimerCoordinatorOptions
   readonly #finder: CoordinatorFinder
   readonly #shards: CoordinatorShards<TimerShard>
@@ -33,6 +47,8 @@ export class TimerCoordinator implements TimerAppends {
     const shardOptions = {
       ...options,
       timerClock: new TimerClock(options),
+      calculator: new ScheduleCalculator(options.environment.clock),
+      scheduleGate: new VersionGate(options, SCHEDULES),
       counts: this.counts,
       memory: () => this.memory,
     }

@@ -10,10 +10,19 @@ import type { TopicImage } from '../../metadata/cluster-image.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { TopicId } from '../../model/ids.ts'
 import { TIMER_ROUND_MAX } from '../../model/limits.ts'
-import { type Destination, planPublication } from '../../timers/publication.ts'
+import { SCHEDULES_PER_ROUND_MAX } from '../../model/timers/schedule.ts'
+import {
+  buildSuccessors,
+  type Destination,
+  type DueTimer,
+  planPublication,
+} from '../../timers/publication.ts'
+import { idOf } from '../../timers/stored-timer.ts'
 import { TargetBackoff } from '../../timers/target-backoff.ts'
 import { BLOCKED, type IndexedTimer, TimerSelection } from '../../timers/timer-table.ts'
+import { planSuccessors } from './due-schedules.ts'
 import { type Publisher, PublisherPool, type PublisherPoolOptions } from './publisher-pool.ts'
+import type { ScheduleCalculator } from './schedule-calculator.ts'
 import { toTargetTopic, unavailableReason } from './target-topics.ts'
 import type { TimerClock } from './timer-clock.ts'
 import type { TimerLog } from './timer-log.ts'
@@ -37,11 +46,15 @@ export interface TimerCounts {
   /** The sum over the published timers. */
   latenessMs: number
   dropped: number
+  /** The runs of schedules; the published ones are part of `published`. */
+  publishedRuns: number
+  skippedRuns: number
 }
 
 export interface TimerDispatcherOptions extends PublisherPoolOptions, TimerTransactionOptions {
   readonly timerClock: TimerClock
   readonly counts: TimerCounts
+  readonly calculator: ScheduleCalculator
 }
 
 interface TroubledTarget {
@@ -209,7 +222,11 @@ export class TimerDispatcher {
       const publishedAtMs = timerClock.nowMs() ?? nowMs
       for (const { timers } of results) {
         counts.published += timers.length
-        for (const { entry } of timers) counts.latenessMs += Math.max(0, publishedAtMs - entry.dueMs)
+        for (const due of timers) {
+          counts.latenessMs += Math.max(0, publishedAtMs - due.timer.dueMs)
+          if (due.successor !== undefined) counts.publishedRuns++
+          this.#countSkipped(due)
+        }
       }
     } catch (error) {
       if (!(error instanceof VltavaError)) throw error
@@ -228,9 +245,7 @@ export class TimerDispatcher {
     nowMs: number,
   ): Promise<readonly WriteResult[] | null> {
     const { environment, timerClock, newestImage } = this.#options
-    const { timers, unreadable } = await this.#log.readTimers(this.#select(topicIds, nowMs))
-    for (const { entry, error } of unreadable)
-      this.#block(entry, `The timer cannot be read: ${error.message}`)
+    const timers = await this.#prepare(this.#select(topicIds, nowMs), nowMs)
     const { topics } = newestImage()
     const destinations = new Map<TopicId, Destination>()
     for (const topicId of topicIds)
@@ -260,6 +275,31 @@ export class TimerDispatcher {
     return results
   }
 
+  /** Reads the timers, and returns those to publish. A schedule that is too late writes to no target, so it needs no transaction. */
+  async #prepare(entries: readonly IndexedTimer[], nowMs: number): Promise<readonly DueTimer[]> {
+    const { environment, calculator } = this.#options
+    const { timers, unreadable } = await this.#log.readTimers(entries)
+    for (const { entry, error } of unreadable)
+      this.#block(entry, `The timer cannot be read: ${error.message}`)
+    const { ready, tooLate, blocked } = await planSuccessors(timers, nowMs, calculator, environment.cpu)
+    for (const { timer, reason } of blocked) this.#block(timer.entry, reason)
+    const skipped = tooLate.filter(({ entry }) => this.#log.mayPublish(entry))
+    await this.#log.commit(buildSuccessors(skipped, nowMs, environment.cpu))
+    for (const due of skipped) this.#countSkipped(due)
+    return ready
+  }
+
+  #countSkipped({ entry, timer, skippedCount = 0 }: DueTimer): void {
+    if (skippedCount === 0) return
+    const { environment, counts, newestImage } = this.#options
+    counts.skippedRuns += skippedCount
+    this.#warnings.warn('schedule-runs-skipped', {
+      topic: newestImage().topics.get(entry.topicId)?.name,
+      timerId: environment.cpu.decodeUtf8(idOf(timer)),
+      runs: skippedCount,
+    })
+  }
+
   /** The targets take turns, so that each gets its share if the round cannot read them all. */
   #select(topicIds: readonly TopicId[], nowMs: number): IndexedTimer[] {
     const limit = Math.ceil(TIMER_ROUND_MAX / topicIds.length)
@@ -268,7 +308,14 @@ export class TimerDispatcher {
       this.#log.index.tables.get(topicId)?.select(selection)
       return selection.earliest().map((entry, rank) => ({ entry, rank }))
     })
-    return ranked.sort((a, b) => a.rank - b.rank).map(({ entry }) => entry)
+    const entries = ranked.sort((a, b) => a.rank - b.rank).map(({ entry }) => entry)
+    const { schedules } = this.#log.index
+    let schedulesCount = 0
+    const end = entries.findIndex(
+      (entry) =>
+        schedules.get(entry.topicId)?.timers.get(entry) && ++schedulesCount > SCHEDULES_PER_ROUND_MAX,
+    )
+    return end < 0 ? entries : entries.slice(0, end)
   }
 
   #destination(topic: TopicImage): Destination {

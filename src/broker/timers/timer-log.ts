@@ -41,6 +41,8 @@ export class TimerLog {
   readonly #environment: BrokerEnvironment
   readonly #loader: ShardLoader
   readonly #onAppended: AppendListener
+  /** The hashes of the timers that the writer is about to replace. A collision only makes another timer wait with them. */
+  readonly #reserved = new Set<number>()
   #lastWrite: Promise<unknown> = Promise.resolve()
 
   constructor(
@@ -60,6 +62,21 @@ export class TimerLog {
     return this.#loader.hasEnded
   }
 
+  /** Whether the broker may end or advance the timer with an append in this turn of the event loop. */
+  mayPublish(entry: IndexedTimer): boolean {
+    return this.index.isLatest(entry) && !this.#reserved.has(entry.high)
+  }
+
+  /** No publication of these timers begins during the task. Only one task may run at a time. */
+  async whileReserved<T>(entries: readonly IndexedTimer[], task: () => Promise<T>): Promise<T> {
+    for (const { high } of entries) this.#reserved.add(high)
+    try {
+      return await task()
+    } finally {
+      this.#reserved.clear()
+    }
+  }
+
   /** Appends one batch in the stored form. */
   append(batch: Uint8Array, acks: -1 | 0 | 1, isPipelined: boolean, version?: 1 | 2): LeaderAppendResult {
     if (this.hasEnded) throw new VltavaError('NOT_LEADER_OR_FOLLOWER', undefined, { definite: true })
@@ -72,9 +89,10 @@ export class TimerLog {
 
   /** Appends the broker's own batches before it returns, and resolves once they are committed. */
   async commit(batches: readonly Uint8Array[]): Promise<void> {
-    const last = batches.map((batch) => this.append(batch, -1, false, 2)).at(-1)
+    const appended = batches.map((batch) => this.append(batch, -1, false, 2))
+    const last = appended.at(-1)
     if (last === undefined) return
-    await last.written
+    await Promise.all(appended.map(({ written }) => written))
     if (!(await whenOffsetCommitted(this.role, last.endOffset)) || this.hasEnded)
       throw new VltavaError('NOT_LEADER_OR_FOLLOWER')
   }

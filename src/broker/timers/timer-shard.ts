@@ -8,7 +8,7 @@ import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
 import { DETAIL_MAX_CHARACTERS } from '../../protocol/error-schema.ts'
 import type { countTimers, listTimers } from '../../protocol/timers/timers.ts'
 import type { LeaderAppendResult } from '../../storage/append/append-queue.ts'
-import { idOf } from '../../timers/stored-timer.ts'
+import { decodeSchedule, idOf } from '../../timers/stored-timer.ts'
 import { TimerIndex } from '../../timers/timer-index.ts'
 import { type IndexedTimer, TimerSelection } from '../../timers/timer-table.ts'
 import type { Shard } from '../coordinator-runtime/coordinator-shards.ts'
@@ -70,7 +70,7 @@ export class TimerShard implements Shard {
   }
 
   onMetadataChanged(): void {
-    this.writer.onMetadataChanged()
+    this.writer.wake()
     this.#loaded?.dispatcher.onMetadataChanged()
     this.#loaded?.upkeep.wake()
   }
@@ -84,9 +84,10 @@ export class TimerShard implements Shard {
       const topic = topics.get(topicId)?.name
       const reason = blockedCount === 0 ? null : dispatcher.blockedReason(topicId)
       const blockedReason = reason?.slice(0, DETAIL_MAX_CHARACTERS) ?? null
+      const schedules = log.index.schedules.get(topicId)?.timers.size
       return topic === undefined
         ? []
-        : { topic, pending: size, blocked: blockedCount, blockedReason, nextDueMs: firstDueMs }
+        : { topic, pending: size, blocked: blockedCount, blockedReason, nextDueMs: firstDueMs, schedules }
     })
     // Transactions that were open at the same time can exceed the limit a little.
     return counts.slice(0, TIMER_TARGETS_PER_PARTITION_MAX)
@@ -120,6 +121,7 @@ export class TimerShard implements Shard {
         partition: timer.partition,
         key: timer.key?.subarray(0, TIMER_LISTED_KEY_MAX_BYTES) ?? null,
         valueBytes: timer.value?.length ?? null,
+        schedule: timer.schedule && decodeSchedule(timer.schedule.definition, cpu),
       })),
       next: last && { dueMs: last.dueMs, offset: last.offset },
     }
@@ -129,14 +131,17 @@ export class TimerShard implements Shard {
   #select(
     index: TimerIndex,
     topicIds: readonly TopicId[],
-    { id, after, limit }: RequestOf<typeof listTimers>,
+    { id, after, limit, schedulesOnly }: RequestOf<typeof listTimers>,
   ): readonly IndexedTimer[] {
     const selection = new TimerSelection({ limit: limit + 1, after })
     const encodedId = id === null ? null : this.#options.environment.cpu.encodeUtf8(id)
     for (const topicId of topicIds) {
+      const table = schedulesOnly ? index.schedules.get(topicId)?.timers : index.tables.get(topicId)
+      if (table === undefined) continue
       const found = encodedId && index.find(topicId, encodedId)
-      if (encodedId === null) index.tables.get(topicId)!.select(selection)
-      else if (found !== null && selection.wants(found.dueMs, found.offset)) selection.add(found)
+      if (encodedId === null) table.select(selection)
+      else if (found !== null && table.get(found) !== null && selection.wants(found.dueMs, found.offset))
+        selection.add(found)
     }
     return selection.earliest()
   }
@@ -164,6 +169,7 @@ export class TimerShard implements Shard {
     const { log, dispatcher } = this.#loaded
     log.index.endOffset = endOffset
     dispatcher.wake(log.index.addMarker(marker))
+    this.writer.wake()
     this.#wakeUpkeepIfNeeded()
   }
 

@@ -1,9 +1,10 @@
 // Publishes due timers in one transaction. Their tombstones are committed in the timer topic before any target is written, which
 // proves that this broker still leads it. The marker then ends the timers, or releases them: the index needs no other outcome.
+// The next timer of a schedule follows the tombstones, so it exists exactly if the run was published.
 
 import { AdaptiveTimeout } from '../../base/async/adaptive-timeout.ts'
 import type { VltavaError } from '../../model/errors.ts'
-import { fillBatch, type PartitionWrite } from '../../timers/publication.ts'
+import { buildSuccessors, fillBatch, type PartitionWrite } from '../../timers/publication.ts'
 import { buildTombstones } from '../../timers/stored-timer.ts'
 import type { BrokerContext } from '../feature/broker-feature.ts'
 import type { TransactionVerification } from '../partition/verification-guards.ts'
@@ -46,17 +47,22 @@ export async function writeTransaction(
   // From here to the append there is no await: a cancellation either is in the index by now, or comes after the tombstone.
   const timestampMs = readTime()
   const built = writes.flatMap(({ topicId, partition, maxBytes, timers: planned }): BuiltWrite[] => {
-    const current = planned.filter(({ entry }) => log.index.isLatest(entry))
+    const current = planned.filter(({ entry }) => log.mayPublish(entry))
     if (current.length === 0) return []
     const { builder, timers } = fillBatch(current, { maxBytes, timestampMs, cpu })
     const batch = builder.build({ producerId, producerEpoch, baseSequence: 0, isTransactional: true })
     return [{ topicId, partition, timers, batch }]
   })
   if (built.length === 0) return []
-  const storedKeys = built.flatMap(({ timers }) => timers.map(({ timer }) => timer.storedKey))
+  const published = built.flatMap(({ timers }) => timers)
+  const storedKeys = published.map(({ timer }) => timer.storedKey)
+  const batches = [
+    buildTombstones(storedKeys, timestampMs, cpu, publisher),
+    ...buildSuccessors(published, timestampMs, cpu, publisher),
+  ]
   // If the timer topic is slow, the targets probably are too, and a timeout would waste the whole transaction.
   const timeout = new AdaptiveTimeout(clock)
-  await timeout.run(0, () => log.commit([buildTombstones(storedKeys, timestampMs, cpu, publisher)]))
+  await timeout.run(0, () => log.commit(batches))
   const errors = await options.peers.produce(built, {
     transactionalId,
     timeoutMs: timeout.atLeast(timeoutMs),

@@ -4,10 +4,10 @@ import { NEVER, type TaskLoop } from '../../base/async/task-scope.ts'
 import { RateLimitedLog } from '../../base/rate-limited-log.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { TopicId } from '../../model/ids.ts'
-import { BATCH_ABSOLUTE_MAX_BYTES, TIMER_BATCH_BYTES, TIMER_ROUND_MAX } from '../../model/limits.ts'
-import { BatchBuilder } from '../../record/batch-builder.ts'
-import { buildTombstones, toStoredRecord } from '../../timers/stored-timer.ts'
+import { TIMER_ROUND_MAX } from '../../model/limits.ts'
+import { buildTombstones, packTimers } from '../../timers/stored-timer.ts'
 import { TimerSelection } from '../../timers/timer-table.ts'
+import type { VersionGate } from '../cluster/version-gate.ts'
 import type { BrokerContext } from '../feature/broker-feature.ts'
 import type { TimerClock } from './timer-clock.ts'
 import type { TimerCounts } from './timer-dispatcher.ts'
@@ -23,6 +23,7 @@ const CLOCK_RECORD_KEY = 'clock'
 export interface TimerUpkeepOptions extends BrokerContext {
   readonly timerClock: TimerClock
   readonly counts: TimerCounts
+  readonly scheduleGate: VersionGate
 }
 
 export class TimerUpkeep {
@@ -70,6 +71,9 @@ export class TimerUpkeep {
     }
     if (hasWorked) return 1
     await this.#keepClockTrusted()
+    // A restore brings schedules into a cluster that has not locked out the releases which cannot read them.
+    const { scheduleGate } = this.#options
+    if (index.schedules.size > 0 && !scheduleGate.isOpen) await scheduleGate.open()
     const hasChanged = topics !== this.#options.newestImage().topics
     if (index.scatteredBatches.length > 0) return COMMIT_POLL_MS
     return hasChanged || deleted.length > 0 ? RETRY_MS : IDLE_MS
@@ -104,17 +108,10 @@ export class TimerUpkeep {
   /** Copies the pending timers of a large batch into small ones, by due time. Compaction then removes the original. */
   async #rewriteBatch(baseOffset: number): Promise<void> {
     const { cpu } = this.#options.environment
-    const timers = (await this.#log.readBatch(baseOffset))
-      .filter(({ entry }) => this.#log.index.isLatest(entry))
-      .sort((a, b) => a.entry.dueMs - b.entry.dueMs)
-    const builders: BatchBuilder[] = []
-    const limits = { maxBytes: TIMER_BATCH_BYTES, singleRecordMaxBytes: BATCH_ABSOLUTE_MAX_BYTES }
-    for (const { timer, timestampMs } of timers) {
-      const record = toStoredRecord(timer, timestampMs)
-      while (builders.at(-1)?.tryAppend(record) !== true)
-        builders.push(new BatchBuilder({ cpu, ...limits, expectedBytes: TIMER_BATCH_BYTES }))
-    }
-    await this.#log.commit(builders.map((builder) => builder.build()))
+    const timers = (await this.#log.readBatch(baseOffset)).filter(({ entry }) =>
+      this.#log.index.isLatest(entry),
+    )
+    await this.#log.commit(packTimers(timers, cpu).map((builder) => builder.build()))
   }
 
   /** A broker distrusts a clock that is far ahead of its newest record, so on an idle cluster a far timer would never be due. */

@@ -1,33 +1,45 @@
 // Appends what clients produce to one partition of the timer topic, in the order of arrival. A batch may wait briefly: for the
 // index to load, for the time from which delays count, or for the metadata of a target that was created a moment ago.
+// A batch with schedules is converted twice: to find and check them, and again once their first runs are computed.
 import { settledWithin } from '../../base/async/settled-within.ts'
 import type { TaskScope } from '../../base/async/task-scope.ts'
 import { RateLimitedLog } from '../../base/rate-limited-log.ts'
 import { ACTIONS } from '../../guard/acl/actions.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { TopicId } from '../../model/ids.ts'
-import { TIMER_TARGETS_PER_PARTITION_MAX, TIMER_UNCOMMITTED_MAX } from '../../model/limits.ts'
+import {
+  PRINCIPAL_MAX_CHARACTERS,
+  TIMER_TARGETS_PER_PARTITION_MAX,
+  TIMER_UNCOMMITTED_MAX,
+} from '../../model/limits.ts'
 import type { MemoryUse } from '../../model/memory-budgets.ts'
+import { SCHEDULES_PER_BATCH_MAX } from '../../model/timers/schedule.ts'
 import { TIMERS_TOPIC } from '../../model/topic-name.ts'
 import { batchSizeOf, isTransactional, recordsCountOf } from '../../record/batch-format.ts'
 import { refusedRecordsOf } from '../../record/record-rules.ts'
 import type { LeaderAppendResult } from '../../storage/append/append-queue.ts'
 import type { TimerIndex } from '../../timers/timer-index.ts'
-import { toStoredBatch } from '../../timers/timer-intake.ts'
+import { type IntakeContext, type ScheduleUpsert, toStoredBatch } from '../../timers/timer-intake.ts'
 import type { ShardLoader } from '../coordinator-runtime/shard-loader.ts'
 import type { BrokerContext } from '../feature/broker-feature.ts'
 import type { TimerAppend } from '../requests/timer-append.ts'
+import { type FirstRuns, planFirstRuns, type ScheduleUpsertOptions } from './schedule-upserts.ts'
 import { toTargetTopic } from './target-topics.ts'
-import type { TimerClock } from './timer-clock.ts'
 import type { TimerLog } from './timer-log.ts'
 
 // Each wait counts from the arrival of the batch, so the waits of a queue do not add up.
 const LOAD_WAIT_MAX_MS = 2_000
 const CLOCK_WAIT_MAX_MS = 500
 const TARGET_WAIT_MAX_MS = 250
+const PUBLICATION_WAIT_MAX_MS = 2_000
 
-export interface TimerWriterOptions extends BrokerContext {
-  readonly timerClock: TimerClock
+/** What a conversion lacked. */
+interface Needs {
+  readonly missingTargets: string[]
+  readonly upserts: ScheduleUpsert[]
+}
+
+export interface TimerWriterOptions extends BrokerContext, ScheduleUpsertOptions {
   readonly memory: () => MemoryUse
 }
 
@@ -52,7 +64,8 @@ export class TimerWriter {
     this.#waits.wake()
   }
 
-  onMetadataChanged(): void {
+  /** Call when the metadata has changed, and after a marker. */
+  wake(): void {
     this.#waits.wake()
   }
 
@@ -61,7 +74,7 @@ export class TimerWriter {
     const knowsTime = timerClock.refresh() === null || timerClock.hasReading
     const isReady = knowsTime && this.#queue === null && this.#log !== null
     const appended = isReady ? this.#tryAppend(append, true) : null
-    if (appended !== null && typeof appended !== 'string') return appended
+    if (appended !== null && 'written' in appended) return appended
     const arrivedAtMs = environment.clock.monotonicMs()
     const result = (this.#queue ?? Promise.resolve()).then(() => this.#appendLater(append, arrivedAtMs))
     // The event loop runs between two batches, which may take long to decompress.
@@ -83,10 +96,35 @@ export class TimerWriter {
     if (refreshed !== null && !timerClock.hasReading && clockWaitMs > 0)
       await settledWithin(environment.clock, [refreshed], clockWaitMs)
     const deadlineMs = arrivedAtMs + TARGET_WAIT_MAX_MS
-    const first = this.#tryAppend(append, environment.clock.monotonicMs() < deadlineMs)
-    if (typeof first !== 'string') return first
-    await this.#waitUntil(() => registry.appliedImage.topicIds.has(first), deadlineMs)
-    return this.#tryAppend(append, false) as LeaderAppendResult
+    let outcome = this.#tryAppend(append, environment.clock.monotonicMs() < deadlineMs)
+    if ('written' in outcome) return outcome
+    const [missing] = outcome.missingTargets
+    if (missing !== undefined) {
+      await this.#waitUntil(() => registry.appliedImage.topicIds.has(missing), deadlineMs)
+      outcome = this.#tryAppend(append, false)
+    }
+    return 'written' in outcome ? outcome : await this.#appendSchedules(append, outcome.upserts, arrivedAtMs)
+  }
+
+  /** Whether a schedule still owes the run that is being published is known only from the marker (JOB-08). */
+  #appendSchedules(
+    append: TimerAppend,
+    upserts: readonly ScheduleUpsert[],
+    arrivedAtMs: number,
+  ): Promise<LeaderAppendResult> {
+    const log = this.#requireLog()
+    const replaced = upserts.flatMap(({ topicId, id }) => log.index.find(topicId, id) ?? [])
+    const isSettled = (): boolean => !replaced.some((entry) => log.index.isBeingPublished(entry))
+    return log.whileReserved(replaced, async () => {
+      await this.#waitUntil(isSettled, arrivedAtMs + PUBLICATION_WAIT_MAX_MS)
+      if (!isSettled())
+        throw new VltavaError(
+          'NOT_ENOUGH_REPLICAS',
+          'A schedule cannot be replaced while one of its runs is being published. Try again.',
+        )
+      const firstRuns = await planFirstRuns(this.#options, log.index, upserts)
+      return this.#tryAppend(append, false, firstRuns) as LeaderAppendResult
+    })
   }
 
   async #waitUntil(isDone: () => boolean, deadlineMs: number): Promise<void> {
@@ -95,8 +133,8 @@ export class TimerWriter {
       await this.#waits.sleep(Math.ceil(deadlineMs - clock.monotonicMs()))
   }
 
-  /** @returns if `mayWait`, possibly the name of a target that is missing, instead of refusing the batch for it. */
-  #tryAppend(append: TimerAppend, mayWait: boolean): LeaderAppendResult | string {
+  /** @returns without `firstRuns`, the schedules of the batch; if `mayWait`, the missing targets instead of refusing the batch. */
+  #tryAppend(append: TimerAppend, mayWait: boolean, firstRuns?: FirstRuns): LeaderAppendResult | Needs {
     const { batches, acks, isPipelined, transactionVersion } = append
     append.requireWritable()
     const log = this.#requireLog()
@@ -112,16 +150,12 @@ export class TimerWriter {
     // The log does not store a retry, which must not fail because the target or an ACL has changed since.
     if (log.role.log.producers.state.isDuplicate(batches))
       return log.append(batches, acks, isPipelined, transactionVersion)
-    const missing: string[] = []
+    const needs: Needs = { missingTargets: [], upserts: [] }
     try {
-      return log.append(
-        this.#convert(log, append, decompressed, missing),
-        acks,
-        isPipelined,
-        transactionVersion,
-      )
+      const stored = this.#convert(log, append, decompressed, { needs, firstRuns })
+      return needs.upserts.length > 0 ? needs : log.append(stored, acks, isPipelined, transactionVersion)
     } catch (error) {
-      if (mayWait && missing.length > 0) return missing[0]!
+      if (mayWait && needs.missingTargets.length > 0) return needs
       // Most of Kafka's clients show only the error code.
       if (refusedRecordsOf(error) !== null)
         this.#warnings.warn('timer-refused', { reason: (error as Error).message })
@@ -133,7 +167,7 @@ export class TimerWriter {
     { index, role }: TimerLog,
     { batches, permissions }: TimerAppend,
     decompressed: Uint8Array | undefined,
-    missing: string[],
+    { needs, firstRuns }: { readonly needs: Needs; readonly firstRuns: FirstRuns | undefined },
   ): Uint8Array {
     const { environment, registry, timerClock } = this.#options
     const { topics, topicIds } = registry.appliedImage
@@ -148,6 +182,7 @@ export class TimerWriter {
     const confirmedMs = timerClock.delayStartMs()
     return toStoredBatch(batches, decompressed, {
       cpu: environment.cpu,
+      principal: permissions.principal.slice(0, PRINCIPAL_MAX_CHARACTERS),
       nowMs: confirmedMs ?? Math.ceil(environment.clock.wallMs()),
       isTimeConfirmed: confirmedMs !== null,
       partition: role.partition,
@@ -156,19 +191,32 @@ export class TimerWriter {
       denialOf: (name) => ACTIONS.produce.check(permissions, name)?.detail ?? null,
       findTarget(name) {
         const topic = topics.get(topicIds.get(name) ?? '')
-        if (topic === undefined) missing.push(name)
+        if (topic === undefined) needs.missingTargets.push(name)
         return topic === undefined ? null : toTargetTopic(topic)
       },
       shortageFor: this.#admission(index),
+      firstRunOf(upsert) {
+        const run = firstRuns?.get(upsert.recordIndex)
+        if (run !== undefined) return run
+        // A batch with such a placeholder is not appended.
+        if (needs.upserts.push(upsert) <= SCHEDULES_PER_BATCH_MAX) return { dueMs: 0, doneUntilMs: 0 }
+        throw new VltavaError(
+          'MESSAGE_TOO_LARGE',
+          `A batch may hold ${SCHEDULES_PER_BATCH_MAX} schedules. Send smaller batches.`,
+        )
+      },
     })
   }
 
   /** The budget only refuses new timers: stored ones always load, and can always be replaced or cancelled. */
-  #admission(index: TimerIndex): (topicId: TopicId, id: Uint8Array) => string | null {
+  #admission(index: TimerIndex): IntakeContext['shortageFor'] {
     const { usedBytes, limitBytes } = this.#options.memory()
     const newTargets = new Set<TopicId>()
-    return (topicId, id) => {
-      if (usedBytes >= limitBytes && index.find(topicId, id) === null)
+    return (topicId, id, isSchedule) => {
+      if (
+        usedBytes >= limitBytes &&
+        (isSchedule ? index.findSchedule(topicId, id) : index.find(topicId, id)) === null
+      )
         return `the pending timers use up the broker's memory budget of ${limitBytes} bytes. Cancel some, or give the brokers more memory`
       if (index.tables.has(topicId) || newTargets.has(topicId)) return null
       if (index.tables.size + newTargets.size >= TIMER_TARGETS_PER_PARTITION_MAX)

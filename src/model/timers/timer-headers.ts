@@ -14,6 +14,12 @@ export const TIMER_HEADERS = {
   deliverAt: 'vltava-deliver-at',
   /** A duration with a unit, such as `600000ms` or `10m`, from the moment at which the broker gets the record. */
   delay: 'vltava-delay',
+  /** In place of a due time: a cron pattern, which makes the timer a schedule. */
+  cron: 'vltava-cron',
+  timeZone: 'vltava-time-zone',
+  /** In place of a pattern: a duration with a unit. */
+  every: 'vltava-every',
+  skipIfLate: 'vltava-skip-if-late',
 } as const
 
 /** The headers that the broker adds to a published record. */

@@ -8,6 +8,7 @@ import {
 import {
   BATCH_ABSOLUTE_MAX_BYTES,
   PARTITIONS_PER_TOPIC_MAX,
+  PRINCIPAL_MAX_CHARACTERS,
   REPLICAS_MAX,
   TIMER_ID_MAX_BYTES,
   TIMER_LISTED_KEY_MAX_BYTES,
@@ -15,7 +16,8 @@ import {
   TIMER_TARGETS_PER_PARTITION_MAX,
   TOPIC_NAME_MAX_CHARACTERS,
 } from '../../model/limits.ts'
-import { bytes, integer, list, nullable, struct, text } from '../../schema/schema.ts'
+import { CRON_MAX_CHARACTERS, TIME_ZONE_MAX_CHARACTERS } from '../../model/timers/schedule.ts'
+import { boolean, bytes, integer, list, nullable, optional, struct, text } from '../../schema/schema.ts'
 import { defineApi } from '../api.ts'
 import { DETAIL_MAX_CHARACTERS } from '../error-schema.ts'
 
@@ -34,6 +36,18 @@ const cursorSchema = struct({
   dueMs: wholeNumberSchema,
   /** Its offset in the timer topic. */
   offset: offsetSchema,
+})
+const scheduleSchema = struct({
+  /** The cron pattern; null with an interval. */
+  cron: nullable(text(CRON_MAX_CHARACTERS)),
+  /** The time zone of the pattern. */
+  timeZone: nullable(text(TIME_ZONE_MAX_CHARACTERS)),
+  /** The interval; null with a pattern. */
+  everyMs: nullable(wholeNumberSchema),
+  /** A run that is later than this is not published; null without a limit. */
+  skipIfLateMs: nullable(wholeNumberSchema),
+  /** Who created or last replaced the schedule. */
+  principal: text(PRINCIPAL_MAX_CHARACTERS),
 })
 
 export const prepareTimers = defineApi({
@@ -74,6 +88,8 @@ export const listTimers = defineApi({
     after: nullable(cursorSchema),
     /** The most timers to return. */
     limit: integer(1, TIMER_PAGE_MAX),
+    /** Leaves out the timers that do not repeat. A release without schedules ignores it. */
+    schedulesOnly: optional(boolean()),
   }),
   response: struct({
     /** By due time, earliest first. A page can be short, or empty, although more follow. */
@@ -91,6 +107,8 @@ export const listTimers = defineApi({
         key: nullable(bytes(0, TIMER_LISTED_KEY_MAX_BYTES)),
         /** The size of the record's value; null for a null value. */
         valueBytes: nullable(integer(0, BATCH_ABSOLUTE_MAX_BYTES)),
+        /** Sent if the timer repeats. `dueMs` is then its next run. */
+        schedule: optional(scheduleSchema),
       }),
       TIMER_PAGE_MAX,
     ),
@@ -124,6 +142,8 @@ export const countTimers = defineApi({
         blockedReason: nullable(text(DETAIL_MAX_CHARACTERS)),
         /** The earliest due time, in milliseconds since 1970. */
         nextDueMs: wholeNumberSchema,
+        /** How many of the pending timers are schedules. Sent if there are any. */
+        schedules: optional(wholeNumberSchema),
       }),
       TIMER_TARGETS_PER_PARTITION_MAX,
     ),

@@ -6,7 +6,7 @@ import type { MetricDefinition } from './metric-row.ts'
 function targetGauge(
   name: string,
   help: string,
-  field: keyof TargetCount & ('pending' | 'blocked'),
+  field: keyof TargetCount & ('pending' | 'blocked' | 'schedules'),
 ): MetricDefinition {
   return {
     name,
@@ -16,7 +16,7 @@ function targetGauge(
     samples({ broker }) {
       const sums = new Map<string, number>()
       for (const count of broker?.timers.localCounts() ?? [])
-        sums.set(count.topic, (sums.get(count.topic) ?? 0) + count[field])
+        sums.set(count.topic, (sums.get(count.topic) ?? 0) + (count[field] ?? 0))
       return [...sums].map(([topic, value]) => ({ labels: { topic }, value }))
     },
   }
@@ -57,5 +57,20 @@ export const TIMER_METRICS: readonly MetricDefinition[] = [
     'vltava_timers_dropped_total',
     'Delayed records that this broker dropped because their target topic was deleted.',
     ({ timers }) => timers.counts.dropped,
+  ),
+  targetGauge(
+    'vltava_schedules',
+    'The pending timers of this broker that are schedules, by target topic.',
+    'schedules',
+  ),
+  brokerCounter(
+    'vltava_schedule_runs_published_total',
+    'Runs of schedules that this broker has published. They also count as published timers.',
+    ({ timers }) => timers.counts.publishedRuns,
+  ),
+  brokerCounter(
+    'vltava_schedule_runs_skipped_total',
+    'Runs of schedules that were left out after an outage, or by skipIfLate. A lower bound if a cron pattern missed several in a row.',
+    ({ timers }) => timers.counts.skippedRuns,
   ),
 ]

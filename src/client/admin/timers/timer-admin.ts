@@ -19,7 +19,7 @@ import {
 } from './timer-types.ts'
 
 /**
- * Lists and counts delayed records that are not published yet: `client.admin.timers`. To cancel one, call `cancelTimer` of a
+ * Lists and counts schedules, and delayed records that are not published yet: `client.admin.timers`. To cancel one, call `cancelTimer` of a
  * typed topic or a producer.
  * @example
  * ```ts
@@ -44,10 +44,18 @@ export class TimerAdmin {
    */
   async list(options: ListTimersOptions = {}): Promise<TimerList> {
     const name = 'timers.list'
-    const { topic, timerId, limit, ...rest } = resolveOptions(LIST_TIMERS_OPTIONS, options, name)
+    const { topic, timerId, schedulesOnly, limit, ...rest } = resolveOptions(
+      LIST_TIMERS_OPTIONS,
+      options,
+      name,
+    )
     const call = startCall(this.#context, rest, name)
     const timers: PendingTimer[] = []
-    for await (const timer of this.#read(() => call, { topic, timerId, limit: limit + 1 }, name)) {
+    for await (const timer of this.#read(
+      () => call,
+      { topic, timerId, schedulesOnly, limit: limit + 1 },
+      name,
+    )) {
       if (timers.length === limit) return { timers, hasMore: true }
       timers.push(timer)
     }
@@ -60,9 +68,9 @@ export class TimerAdmin {
    */
   async *stream(options: StreamTimersOptions = {}): AsyncGenerator<PendingTimer, void> {
     const name = 'timers.stream'
-    const { topic, timerId, ...rest } = resolveOptions(STREAM_TIMERS_OPTIONS, options, name)
+    const { topic, timerId, schedulesOnly, ...rest } = resolveOptions(STREAM_TIMERS_OPTIONS, options, name)
     const nextCall = (): Call => startCall(this.#context, rest, name)
-    yield* this.#read(nextCall, { topic, timerId, limit: TIMER_PAGE_MAX }, name)
+    yield* this.#read(nextCall, { topic, timerId, schedulesOnly, limit: TIMER_PAGE_MAX }, name)
   }
 
   /**
@@ -78,14 +86,20 @@ export class TimerAdmin {
 
   #read(
     nextCall: () => Call,
-    query: { readonly topic: string | null; readonly timerId: string | null; readonly limit: number },
+    query: {
+      readonly topic: string | null
+      readonly timerId: string | null
+      readonly schedulesOnly: boolean
+      readonly limit: number
+    },
     name: string,
   ): AsyncGenerator<PendingTimer, void> {
-    const { topic, timerId, limit } = query
+    const { topic, timerId, schedulesOnly, limit } = query
     return readPendingTimers(nextCall, {
       topic: topic === null ? null : checkTopicName(topic),
       id: timerId === null ? null : requireTimerId(timerId, this.#context.environment, name),
       limit: Math.min(limit, TIMER_PAGE_MAX),
+      ...(schedulesOnly && { schedulesOnly }),
     })
   }
 }

@@ -39,12 +39,14 @@ export async function countPendingTimers(call: Call, target: string | null = nul
   for (const one of responses.flatMap(({ targets }) => targets)) {
     if (target !== null && one.topic !== target) continue
     const sum = counts.get(one.topic)
+    const schedules = (one.schedules ?? 0) + (sum?.schedules ?? 0)
     counts.set(one.topic, {
       topic: one.topic,
       pending: one.pending + (sum?.pending ?? 0),
       blocked: one.blocked + (sum?.blocked ?? 0),
       blockedReason: one.blockedReason ?? sum?.blockedReason ?? null,
       nextDueMs: Math.min(one.nextDueMs, sum?.nextDueMs ?? one.nextDueMs),
+      ...(schedules > 0 && { schedules }),
     })
   }
   return [...counts.values()].sort((a, b) => (a.topic < b.topic ? -1 : 1))
@@ -85,7 +87,11 @@ async function* readPartition(
   do {
     const body: RequestOf<typeof listTimers> = { ...request, after }
     const { timers, next } = await askLeader(nextCall(), listTimers, body)
-    for (const { topic, id, ...rest } of timers) yield { topic, timerId: id, ...rest }
+    for (const { topic, id, schedule, ...rest } of timers) {
+      // Only a leader of an older release ignores the filter, and it has no schedules.
+      if (request.schedulesOnly && schedule === undefined) return
+      yield { topic, timerId: id, ...rest, ...(schedule && { schedule }) }
+    }
     after = next
   } while (after !== null)
 }

@@ -1,9 +1,16 @@
 // The options and results of `admin.timers`.
 import type { PartitionIndex } from '../../../model/ids.ts'
-import { customOption, integerOption, type Option, type OptionsInput } from '../../common/options.ts'
+import type { TimerSchedule } from '../../../model/timers/schedule.ts'
+import {
+  booleanOption,
+  customOption,
+  integerOption,
+  type Option,
+  type OptionsInput,
+} from '../../common/options.ts'
 import { TIMEOUT_OPTIONS } from '../admin-options.ts'
 
-/** A delayed record that is not published yet. */
+/** A delayed record that is not published yet, or the next run of a schedule. */
 export interface PendingTimer {
   /** The topic that the record will be published to. */
   readonly topic: string
@@ -17,6 +24,8 @@ export interface PendingTimer {
   readonly key: Uint8Array | null
   /** The size of the record's value; null for a tombstone. */
   readonly valueBytes: number | null
+  /** Present if the timer is a schedule. */
+  readonly schedule?: TimerSchedule
 }
 
 /** The result of `timers.list`. */
@@ -39,6 +48,8 @@ export interface TimerCount {
   readonly blockedReason: string | null
   /** The earliest due time, in milliseconds since 1970. */
   readonly nextDueMs: number
+  /** How many of the pending timers are schedules. Absent if none is. */
+  readonly schedules?: number
 }
 
 const filterOption = (): Option<string | null> =>
@@ -57,6 +68,8 @@ export const COUNT_TIMERS_OPTIONS = {
 export const STREAM_TIMERS_OPTIONS = {
   /** Only the timers with this id. Default (null): all. */
   timerId: filterOption(),
+  /** Only the schedules. Default: false. */
+  schedulesOnly: booleanOption(false),
   ...COUNT_TIMERS_OPTIONS,
 } as const
 

@@ -1,0 +1,59 @@
+// Computes the first runs of the schedules in a client's batch.
+import { VltavaError } from '../../model/errors.ts'
+import { planUpsert, type ScheduleProgress } from '../../timers/schedule-runs.ts'
+import { invalid, type Refusal } from '../../timers/target-topic.ts'
+import type { TimerIndex } from '../../timers/timer-index.ts'
+import type { ScheduleUpsert } from '../../timers/timer-intake.ts'
+import type { VersionGate } from '../cluster/version-gate.ts'
+import type { ScheduleCalculator, TimeCache } from './schedule-calculator.ts'
+import type { TimerClock } from './timer-clock.ts'
+
+export interface ScheduleUpsertOptions {
+  readonly timerClock: TimerClock
+  readonly calculator: ScheduleCalculator
+  readonly scheduleGate: VersionGate
+}
+
+/** By the index of the record. A refusal fails the whole batch, so the others may then be missing. */
+export type FirstRuns = ReadonlyMap<number, ScheduleProgress | Refusal>
+
+/**
+ * The schedules that are replaced must not run until the batch is appended.
+ * @throws VltavaError NOT_ENOUGH_REPLICAS, which producers retry
+ */
+export async function planFirstRuns(
+  { timerClock, calculator, scheduleGate }: ScheduleUpsertOptions,
+  index: TimerIndex,
+  upserts: readonly ScheduleUpsert[],
+): Promise<FirstRuns> {
+  const nowMs = timerClock.scheduleStartMs()
+  if (nowMs === null)
+    throw new VltavaError(
+      'NOT_ENOUGH_REPLICAS',
+      'A schedule cannot begin until most controllers agree on the time. Try again, and check that they run and that their clocks are right.',
+    )
+  const runs = new Map<number, ScheduleProgress>()
+  const cache: TimeCache = new Map()
+  for (const { recordIndex, topicId, id, schedule } of upserts) {
+    const run = await calculator.calculate(schedule, cache, (nextTime) =>
+      planUpsert(nextTime, index.findSchedule(topicId, id), nowMs),
+    )
+    if (typeof run === 'string') return new Map([[recordIndex, invalid(run)]])
+    runs.set(recordIndex, run)
+  }
+  // Last, because it cannot be undone: an invalid pattern must not rule out a downgrade.
+  const refusal = scheduleGate.isOpen ? null : await openGate(scheduleGate)
+  return refusal === null ? runs : new Map(upserts.map(({ recordIndex }) => [recordIndex, refusal]))
+}
+
+async function openGate(gate: VersionGate): Promise<Refusal | null> {
+  try {
+    await gate.open()
+    return null
+  } catch (error) {
+    if (!(error instanceof VltavaError)) throw error
+    const { code, message } = error
+    if (code !== 'UNSUPPORTED_VERSION') throw new VltavaError('NOT_ENOUGH_REPLICAS', message)
+    return { code, problem: `cannot be stored. ${message.replace(/\.$/, '')}` }
+  }
+}
