@@ -99,6 +99,7 @@ const GROUPS: readonly Group[] = [
       'broker/fetch/recycled-buffers',
       'broker/share/share-manager',
       'broker/timers/faults',
+      'broker/timers/schedules',
       'controller/{crash-sweep,formation,raft-log-store,voter-changes}',
       'raft/simulation',
       'scenarios/faults/{cluster-recovery,controller-link,damaged-logs,dropped-tails,flips-above-high-watermark,gray-failures}',

@@ -64,7 +64,7 @@ export type TimerEnvironment = Pick<ClientEnvironment, 'clock' | 'random' | 'cpu
 
 export interface Schedule {
   readonly timerId: string
-  readonly dueHeader: ProducerHeader
+  readonly dueHeaders: readonly ProducerHeader[]
 }
 
 /** March 1973. As seconds it would be the year 5138, so every smaller time is a mistake. */
@@ -93,10 +93,11 @@ export function resolveSchedule(
     throw invalidError(call, 'a timer needs "delay" or "at". To publish at once, give delay: 0')
   if (at !== undefined) warnIfSkipped(at, environment)
   return {
-    dueHeader:
+    dueHeaders: [
       at === undefined
         ? { key: TIMER_HEADERS.delay, value: `${resolveDelayMs(delay!, call)}ms` }
         : { key: TIMER_HEADERS.deliverAt, value: String(resolveDueMs(at, environment.clock.wallMs(), call)) },
+    ],
     timerId:
       timerId === undefined ? randomTimerId(environment.random) : requireTimerId(timerId, environment, call),
   }
@@ -156,11 +157,11 @@ function randomTimerId(random: Random): string {
 }
 
 /** @throws VltavaError INVALID_ARGUMENT, INVALID_TOPIC */
-export function toTimerRecord(record: ProducerRecord, { timerId, dueHeader }: Schedule): ProducerRecord {
+export function toTimerRecord(record: ProducerRecord, { timerId, dueHeaders }: Schedule): ProducerRecord {
   const { topic, key = null, value, partition, timestampMs, dependsOn } = requireObject(record, 'a record')
   if (timestampMs !== undefined)
     throw invalidError('send', 'a delayed record gets its timestamp when it is published, so leave that out')
-  const headers = [targetHeader(topic, 'send'), dueHeader]
+  const headers = [targetHeader(topic, 'send'), ...dueHeaders]
   if (key !== null) {
     if (typeof key !== 'string' && !isUint8Array(key))
       throw invalidFieldError('key', 'text, a Uint8Array or null', key)

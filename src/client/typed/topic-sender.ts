@@ -11,6 +11,7 @@ import type { Producer } from '../producer/producer.ts'
 import {
   type DelayOptions,
   hasDelayOptions,
+  requireTimerId,
   resolveSchedule,
   type Schedule,
   sendDelayed,
@@ -22,6 +23,7 @@ import { trackIn } from '../transactions/pending-writes.ts'
 import { BulkDelivery } from './bulk-delivery.ts'
 import { isPromiseLike, type MaybeAsync, mayBeUnawaited } from './maybe-async.ts'
 import { encodeRecord, type OutgoingRecord, type RecordOptions } from './record-encoder.ts'
+import { type ScheduleOptions, toScheduleError, toScheduleRecord } from './schedule-record.ts'
 import type { TopicFormat } from './topic-codecs.ts'
 import type { SendSpan, Tracing } from './tracing.ts'
 
@@ -93,15 +95,35 @@ export class TopicSender {
     return schedules === null ? receipts : timerIdsOf(schedules)
   }
 
-  /** Waits for the earlier calls like a send, so that it cannot overtake the timer that it cancels. */
+  /** Adds no trace context, which would put all runs into the trace of this call. */
+  schedule(id: string, value: unknown, options: ScheduleOptions<unknown>): Promise<void> {
+    const { format, environment } = this.#options
+    const writing = this.#writeTimer('schedule', options, () =>
+      toScheduleRecord(format, requireTimerId(id, environment, 'schedule'), value, options),
+    ).catch((thrown: unknown) => {
+      throw toScheduleError(thrown, id)
+    })
+    // A transaction reports the failure of a write that nobody awaits.
+    return options?.tx === undefined ? writing : mayBeUnawaited(writing)
+  }
+
   cancelTimer(timerId: string, options: AbortOptions & { readonly tx?: unknown }): Promise<void> {
     const { format, environment } = this.#options
-    const call = 'cancelTimer'
-    const toRecord = (): ProducerRecord => toCancellationRecord({ topic: format.topic, timerId }, environment)
-    const cancel = async (): Promise<void> => {
+    return this.#writeTimer('cancelTimer', options, () =>
+      toCancellationRecord({ topic: format.topic, timerId }, environment),
+    )
+  }
+
+  /** Waits for the earlier calls like a send, so that it cannot overtake the timer that it cancels or replaces. */
+  #writeTimer(
+    call: string,
+    options: AbortOptions & { readonly tx?: unknown },
+    toRecord: () => MaybeAsync<ProducerRecord>,
+  ): Promise<void> {
+    const send = async (): Promise<void> => {
       await this.#sendInOrder(toRecord(), { signal: resolveSignal(options, call) }, undefined)
     }
-    if (options?.tx === undefined) return cancel()
+    if (options?.tx === undefined) return send()
     return trackIn(options.tx, call, async (writer) => {
       const signal = resolveSignal(options, call)
       await this.#writeInOrder(toRecord(), { signal, call }, (record) => writer.write(record))

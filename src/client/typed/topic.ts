@@ -31,6 +31,7 @@ import { RecordDecoder } from './record-decoder.ts'
 import type { OutgoingRecord, RecordOptions, SendAllOptions, SendOptions } from './record-encoder.ts'
 import { RecordStream, type RecordsOptions } from './record-stream.ts'
 import { warnIfRetentionIsShorter } from './retention-mismatch.ts'
+import type { ScheduleOptions } from './schedule-record.ts'
 import { CODEC_OPTIONS, type TopicCodecs, type TopicFormat, topicFormat } from './topic-codecs.ts'
 import { TopicSender } from './topic-sender.ts'
 import type { Tracing } from './tracing.ts'
@@ -254,7 +255,21 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key> {
   }
 
   /**
-   * Cancels a delayed record of this topic. It also succeeds if there is no such timer, as when the record is already published.
+   * Makes the cluster publish the value again and again, by a cron pattern or at an interval, until `cancelTimer(id)`. It replaces
+   * the topic's timer with this id without losing or repeating a run, so a service can call it at each start.
+   * @throws VltavaError INVALID_RECORD for an invalid or impossible pattern, or an unknown time zone; UNSUPPORTED_VERSION if a node
+   * is too old; otherwise as a delayed `send` does
+   */
+  schedule(
+    id: string,
+    value: ValueInput,
+    options: ScheduleOptions<KeyInput> & ({ readonly cron: string } | { readonly every: Duration }),
+  ): Promise<void> {
+    return this.#sender.schedule(id, value, options)
+  }
+
+  /**
+   * Cancels a delayed record or a schedule of this topic. It also succeeds if there is no such timer, as when the record is already published.
    * @throws VltavaError as `Producer.cancelTimer` does
    */
   cancelTimer(timerId: string, options: TimerCallOptions = {}): Promise<void> {
@@ -262,7 +277,7 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key> {
   }
 
   /**
-   * Lists the delayed records of this topic that are due first.
+   * Lists the delayed records and schedules of this topic that are due first.
    * @throws VltavaError as `admin.timers.list` does
    */
   async listTimers(options: TopicListTimersOptions = {}): Promise<TimerList> {

@@ -280,6 +280,7 @@ export const CHANGING_METHODS: readonly Row[] = [
     ({ client }) => client.producer(producer).cancelTimer({ topic: 't', timerId: 'a' }),
   ],
   ['topic.cancelTimer', 'produce', ({ client }) => topicOf(client, 't').cancelTimer('a')],
+  ['topic.schedule', 'produce', ({ client }) => topicOf(client, 't').schedule('a', 'v', { every: '1d' })],
 ]
 
 async function lastReplica(admin: Stage['admin']): Promise<Parameters<Stage['admin']['demoteReplica']>[0]> {

@@ -28,7 +28,7 @@ describe('the options of a delay', () => {
     [{ at: NOW_MS - 0.5 }, 'vltava-deliver-at', String(NOW_MS)],
   ])('%j -> %s: %s', (options, key, value) => {
     expect(schedule(options)).toEqual({
-      dueHeader: { key, value },
+      dueHeaders: [{ key, value }],
       timerId: expect.stringMatching(/^[\da-f]{24}$/),
     })
   })

@@ -54,4 +54,10 @@ it('kafkajs schedules, replaces and cancels timers, compressed and in a transact
   await expect
     .poll(async () => (await client.admin.timers.list()).timers.map(({ timerId }) => timerId))
     .toEqual(['c'])
+
+  const weekdays = { 'vltava-cron': '0 9 * * 1-5', 'vltava-time-zone': 'Europe/Prague' }
+  await producers[0].send({ topic, messages: [timer('c', 'digest', weekdays)] })
+  expect((await client.admin.timers.list()).timers).toMatchObject([
+    { timerId: 'c', schedule: { cron: '0 9 * * 1-5', timeZone: 'Europe/Prague' } },
+  ])
 })

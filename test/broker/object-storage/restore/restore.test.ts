@@ -1,6 +1,8 @@
 import { describe, expect, it } from 'vitest'
 import { topicNamed } from '../../../../src/metadata/cluster-image.ts'
 import { restoringPartitions } from '../../../../src/metadata/tiering/decide-restore.ts'
+import { JOB_CONTROLS_METADATA_VERSION } from '../../../../src/model/metadata-format-changes.ts'
+import { toArray } from '../../../client/typed/stage.ts'
 import { NEW, OLD, Site, TIERED, writeTransactions } from './site.ts'
 
 const COMPACTED = { 'cleanup.policy': 'compact' }
@@ -117,6 +119,24 @@ describe('the restore of a cluster', () => {
       'delayed',
     ])
     expect(site.image.producerIdBase).toBeGreaterThan(between.image.producerIdBase)
+  })
+
+  it('JOB-10: a schedule -> one run for the time since the backup, then as before; older nodes are locked out', async () => {
+    const old = await Site.start({ url: OLD })
+    await old.fill('jobs')
+    await old.done(old.topic('jobs').schedule('s', 'run', { every: '5s' }))
+    await old.virtual.pass(6_000)
+    await old.backUp()
+    await old.virtual.pass(30_000)
+    const site = await Site.start({ url: NEW, after: old })
+    await site.restore({ from: OLD })
+    await site.virtual.pass(12_000)
+    const records = await site.done(toArray(site.topic('jobs').records({ follow: false })))
+    const runs = records.slice(12).map(({ headers }) => Number(headers['vltava-timer-due']))
+    const gaps = runs.slice(1).map((dueMs, i) => dueMs - runs[i]!)
+    expect(gaps.filter((ms) => ms !== 5_000)).toEqual([expect.toSatisfy((ms: number) => ms >= 25_000)])
+    expect([gaps[0], gaps.at(-1)]).toEqual([5_000, 5_000])
+    expect(site.image.metadataVersion).toBeGreaterThanOrEqual(JOB_CONTROLS_METADATA_VERSION)
   })
 
   it('users and ACLs -> in force; current passwords stay, and a caller who would be locked out is refused', async () => {
