@@ -64,7 +64,7 @@ export const COMMAND_GROUPS: readonly CommandGroup[] = [
       },
       {
         usage: 'timer',
-        summary: 'list and cancel delayed records',
+        summary: 'create schedules; list and cancel them and delayed records',
         load: async () => (await import('./timer.ts')).addTimerCommands,
       },
       {

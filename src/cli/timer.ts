@@ -4,6 +4,7 @@ import type { PendingTimer, TimerCount } from '../client/admin/timers/timer-type
 import type { Client } from '../client/client.ts'
 import type { Producer } from '../client/producer/producer.ts'
 import { toVltavaError } from '../model/errors.ts'
+import { describeSchedule } from '../model/timers/schedule.ts'
 import { checkTimerId } from './records/delay-options.ts'
 import { encodeBytes } from './records/record-json.ts'
 import { type CommonOptions, withClient, withConnectionOptions } from './terminal/client-options.ts'
@@ -12,6 +13,7 @@ import { confirmNothingHidden } from './terminal/hidden-note.ts'
 import { jsonLine, plural, table } from './terminal/output.ts'
 import { EXIT, printToStderr, type RunAction, type Terminal, wallMs, write } from './terminal/terminal.ts'
 import { parseOptionalInteger } from './terminal/text-options.ts'
+import { addScheduleCommand } from './timer-schedule.ts'
 
 /** Rows that share their column widths. A longer listing is printed as several tables, so that it needs no more memory. */
 const ROWS_PER_TABLE = 1_000
@@ -21,6 +23,7 @@ const KEY_MAX_CHARACTERS = 40
 interface ListOptions extends CommonOptions {
   readonly id?: string
   readonly limit?: string
+  readonly schedules?: boolean
 }
 
 /** `too-late`: the timer was due, so the broker may have begun to publish it. `sent`: ACLs hide whether it existed. */
@@ -36,22 +39,24 @@ const CANCEL_TEXTS: Readonly<Record<CancelOutcome, string>> = {
 export function addTimerCommands(timer: Command, terminal: Terminal, run: RunAction): void {
   withConnectionOptions(timer.command('list').alias('ls').argument('[topic]', 'the topic of the records'))
     .description(
-      'list the delayed records of a topic by due time; without a topic, count them for each topic',
+      'list the delayed records and schedules of a topic by due time; without a topic, count them for each topic',
     )
     .option('--id <id>', 'only the timers with this id')
+    .option('--schedules', 'only the schedules; without a topic, those of all topics')
     .option('--limit <count>', `at most this many timers (default ${DEFAULT_TABLE_LIMIT}; with --json, all)`)
     .option('--json', 'print each timer as a line of JSON; the counts as one array')
     .addHelpText('after', examples('vltava timer list', 'vltava timer list emails --limit 10'))
     .action((topic: string | undefined, options: ListOptions) => run(() => list(topic, options, terminal)))
+  addScheduleCommand(timer, terminal, run)
   withConnectionOptions(
     timer
       .command('cancel')
       .argument('<topic>', 'the topic of the records')
       .argument('<ids...>', 'the ids of the timers, as "produce --delay" and "timer list" print them'),
   )
-    .description('cancel delayed records, so that they are never published')
+    .description('cancel delayed records, so that they are never published, and end schedules')
     .option('--json', 'print one JSON array')
-    .addHelpText('after', '\nExits with 1 if a timer was not pending, or was already due.')
+    .addHelpText('after', '\nExits with 1 if a timer was not pending, or a delayed record was already due.')
     .addHelpText('after', examples('vltava timer cancel emails reminder-42'))
     .action((topic: string, ids: readonly string[], options: CommonOptions) =>
       run(() => cancel({ topic, ids }, options, terminal)),
@@ -59,7 +64,7 @@ export function addTimerCommands(timer: Command, terminal: Terminal, run: RunAct
 }
 
 async function list(topic: string | undefined, options: ListOptions, terminal: Terminal): Promise<number> {
-  const { id: timerId, json = false } = options
+  const { id: timerId, schedules: schedulesOnly = false, json = false } = options
   const given = parseOptionalInteger(options.limit, {
     option: '--limit',
     min: 1,
@@ -67,7 +72,7 @@ async function list(topic: string | undefined, options: ListOptions, terminal: T
   })
   if (timerId !== undefined) checkTimerId(timerId)
   await withClient(options, terminal, async ({ admin }) => {
-    if ((topic ?? timerId ?? given) === null) {
+    if ((topic ?? timerId ?? given) === null && !schedulesOnly) {
       const counts = await admin.timers.count()
       const isComplete = await confirmNothingHidden(admin, 'topics with timers', terminal)
       if (counts.length === 0 && isComplete && !json)
@@ -77,7 +82,7 @@ async function list(topic: string | undefined, options: ListOptions, terminal: T
     // A misspelled topic would look like one without timers.
     if (topic !== undefined) await admin.describeTopic(topic)
     const limit = given ?? (json ? null : DEFAULT_TABLE_LIMIT)
-    await printTimers(admin.timers.stream({ topic, timerId }), { json, limit }, terminal)
+    await printTimers(admin.timers.stream({ topic, timerId, schedulesOnly }), { json, limit }, terminal)
     if (topic !== undefined) printBlocked(await admin.timers.count({ topic }), terminal)
     else await confirmNothingHidden(admin, 'timers', terminal)
   })
@@ -105,15 +110,14 @@ async function printTimers(
   terminal: Terminal,
 ): Promise<void> {
   const { stdout } = terminal
-  const rows: (string | number | null)[][] = []
-  const flush = (): Promise<void> =>
-    write(stdout, table('TOPIC ID DUE IN PARTITION BYTES KEY', rows.splice(0)))
+  const rows: PendingTimer[] = []
+  const flush = (): Promise<void> => write(stdout, timerTable(rows.splice(0)))
   let count = 0
   try {
     for await (const timer of timers) {
       if (count++ === limit) break
       if (json) await write(stdout, jsonLine(timerToJson(timer)))
-      else if (rows.push(timerRow(timer)) === ROWS_PER_TABLE) await flush()
+      else if (rows.push(timer) === ROWS_PER_TABLE) await flush()
     }
   } finally {
     await flush()
@@ -121,6 +125,17 @@ async function printTimers(
   if (count === 0) printToStderr(terminal, 'No pending timer was found.')
   if (limit !== null && count > limit)
     printToStderr(terminal, `Stopped after ${plural(limit, 'timer')}; raise --limit to see more.`)
+}
+
+function timerTable(timers: readonly PendingTimer[]): string {
+  const columns = 'TOPIC ID DUE IN PARTITION BYTES KEY'
+  if (timers.every(({ schedule }) => schedule === undefined)) return table(columns, timers.map(timerRow))
+  const scheduleCells = ({ schedule }: PendingTimer): (string | null)[] =>
+    schedule === undefined ? [null, null] : [schedule.principal, describeSchedule(schedule)]
+  return table(
+    `${columns} PRINCIPAL SCHEDULE`,
+    timers.map((timer) => [...timerRow(timer), ...scheduleCells(timer)]),
+  )
 }
 
 function timerToJson(timer: PendingTimer): object {
@@ -184,5 +199,6 @@ async function cancelOne(
   if (found !== null && pending === undefined) return 'not-found'
   await producer.cancelTimer(timer)
   if (pending === undefined) return 'sent'
-  return pending.dueMs > wallMs() ? 'cancelled' : 'too-late'
+  // A schedule has ended even if one last run follows.
+  return pending.schedule !== undefined || pending.dueMs > wallMs() ? 'cancelled' : 'too-late'
 }

@@ -58,7 +58,27 @@ describe('vltava produce --delay, and vltava timer', () => {
     expect(record).toMatchObject({ value: 'v', timestamp: expect.toSatisfy((ms: number) => ms > 5) })
   })
 
+  it('timer schedule -> listed with its pattern, next run and principal until it is cancelled', async () => {
+    const created = await vltava(
+      'timer schedule v s hi --cron @yearly --time-zone Asia/Tokyo --skip-if-late 100s -k ada -H a=b --json',
+    )
+    expect(jsonLines(created.text)).toEqual([
+      { topic: 'v', timerId: 's', dueMs: (await listed('v'))[0]!['dueMs'] },
+    ])
+    expect((await vltava('timer list --schedules')).text).toMatch(
+      /\nv +s +\d+-12-31T15:00:00Z .* ada +User:\w+ +@yearly \(Asia\/Tokyo\), unless 100s late\n/,
+    )
+    expect((await vltava('timer cancel v s')).code).toBe(EXIT.done)
+    expect(await listed('--schedules')).toEqual([])
+  })
+
   it.each([
+    ['timer schedule v s a', EXIT.usage, 'either --cron or --every'],
+    ['timer schedule v s a --every 5', EXIT.usage, 'from 1s to 366d'],
+    ['timer schedule v s a --every 1d --time-zone UTC', EXIT.usage, 'needs --cron'],
+    ['timer schedule v s a --every 1d -H a=1 -H a=2', EXIT.usage, 'given twice'],
+    ['timer schedule v s a --cron daily', EXIT.failed, 'invalid cron pattern'],
+    ['timer schedule nope s a --every 1d', EXIT.failed, 'does not exist'],
     ['produce v --delay 600 a', EXIT.usage, 'a duration such as'],
     ['produce v --delay 400d a', EXIT.usage, 'at most 366 d'],
     ['produce v --at 10m a', EXIT.usage, 'use --delay'],
