@@ -1,9 +1,9 @@
-// The tab of a topic that shows its delayed records, and cancels them.
+// The tab of a topic that shows its schedules and delayed records, and cancels them.
 import type { VNode } from 'preact'
 import { useCallback, useMemo, useState } from 'preact/hooks'
 import { operand, printableLine } from '../../src/base/printable.ts'
 import { TimerAdmin } from '../../src/client/admin/timers/timer-admin.ts'
-import type { PendingTimer, TimerCount } from '../../src/client/browser.ts'
+import type { PendingTimer, TimerCount, TimerList } from '../../src/client/browser.ts'
 import { SHORT_TIMEOUT, useClient } from '../app/client.ts'
 import { useOperations } from '../app/permissions.ts'
 import { usePoll } from '../app/poll.ts'
@@ -13,18 +13,17 @@ import { useClientParts } from '../app/use-client-parts.ts'
 import { preview } from '../records/record-table.tsx'
 import { Command } from '../ui/copy.tsx'
 import { FormDialog } from '../ui/dialog.tsx'
-import { byteSize, count, duration, plural, timeFormat } from '../ui/format.ts'
+import { byteSize, count, plural, timeFormat } from '../ui/format.ts'
 import { Stat } from '../ui/page.tsx'
 import { Empty, Loaded } from '../ui/states.tsx'
 import { type Column, SearchBox, Table } from '../ui/table.tsx'
-
-const LISTED_TIMERS_MAX = 100
-/** Longer than elsewhere, because the brokers read each listed timer from the log. */
-const POLL_MS = 5_000
+import { LISTED_TIMERS_MAX, NO_TIMERS, ScheduleTable, TIMERS_POLL_MS, timeLeft } from './schedule-table.tsx'
 
 interface Snapshot {
   /** undefined if no timer is pending. */
   readonly counts: TimerCount | undefined
+  /** Listed by themselves, or the delayed records that are due earlier would hide them. */
+  readonly schedules: TimerList
   readonly timers: readonly PendingTimer[]
   readonly hasMore: boolean
 }
@@ -39,29 +38,38 @@ export function TimersView({ topic }: { readonly topic: string }): VNode {
     // The page's client is built without `admin.timers`.
     const admin = new TimerAdmin(context)
     const [counts] = await admin.count({ topic, ...SHORT_TIMEOUT })
-    if (counts === undefined || !mayRead) return { counts, timers: [], hasMore: false }
-    return { counts, ...(await admin.list({ topic, timerId, limit: LISTED_TIMERS_MAX, ...SHORT_TIMEOUT })) }
+    if (counts === undefined || !mayRead) return { counts, schedules: NO_TIMERS, ...NO_TIMERS }
+    const query = { topic, timerId, limit: LISTED_TIMERS_MAX, ...SHORT_TIMEOUT }
+    const [schedules, { timers, hasMore }] = await Promise.all([
+      counts.schedules === undefined ? NO_TIMERS : admin.list({ ...query, schedulesOnly: true }),
+      counts.schedules === counts.pending ? NO_TIMERS : admin.list(query),
+    ])
+    return { counts, schedules, timers: timers.filter(({ schedule }) => schedule === undefined), hasMore }
   }, [context, topic, timerId, mayRead])
-  const polled = usePoll(load, POLL_MS)
+  const polled = usePoll(load, TIMERS_POLL_MS)
   const timeZone = useTimeZone()
   const mayWrite = allowed?.includes('write') === true
-  const columns = useMemo(() => timerColumns(timeZone, mayWrite ? setCancelling : null), [timeZone, mayWrite])
-  const content = ({ counts, timers, hasMore }: Snapshot): VNode =>
+  const actions = useMemo(() => (mayWrite ? [cancelColumn(setCancelling)] : []), [mayWrite])
+  const columns = useMemo(() => [...timerColumns(timeZone), ...actions], [timeZone, actions])
+  const content = ({ counts, schedules, timers, hasMore }: Snapshot): VNode =>
     counts === undefined ? (
       <Empty title="No pending timers">
-        A delayed record appears here until it is published.
+        A delayed record appears here until it is published, and a schedule until it is cancelled.
         <Command text={`vltava produce ${operand(topic)} --delay 10m hello`} />
       </Empty>
     ) : (
       <>
         <Counts {...counts} />
+        <ScheduleTable title="Schedules" list={schedules} actions={actions} />
         {timers.length > 0 && (
           <Table label="Timers" columns={columns} rows={timers} keyOf={(one) => one.timerId} />
         )}
-        {timers.length === 0 && mayRead && <Empty title="No timer matches">Search for the whole id.</Empty>}
+        {timers.length + schedules.timers.length === 0 && mayRead && (
+          <Empty title="No timer matches">Search for the whole id.</Empty>
+        )}
         {allowed !== null && !mayRead && <small>To list the timers, you need read on the topic.</small>}
         {hasMore && (
-          <small>These are the first {count(timers.length)}. “vltava timer list” shows more.</small>
+          <small>These are the first {count(LISTED_TIMERS_MAX)}. “vltava timer list” shows more.</small>
         )}
       </>
     )
@@ -78,11 +86,6 @@ export function TimersView({ topic }: { readonly topic: string }): VNode {
       )}
     </>
   )
-}
-
-function timeLeft(dueMs: number): string {
-  const leftMs = dueMs - Date.now()
-  return leftMs > 0 ? duration(leftMs) : 'due'
 }
 
 function Counts({ pending, blocked, blockedReason, nextDueMs }: TimerCount): VNode {
@@ -102,12 +105,9 @@ function Counts({ pending, blocked, blockedReason, nextDueMs }: TimerCount): VNo
   )
 }
 
-function timerColumns(
-  timeZone: string,
-  onCancel: ((timer: PendingTimer) => void) | null,
-): readonly Column<PendingTimer>[] {
+function timerColumns(timeZone: string): readonly Column<PendingTimer>[] {
   const time = timeFormat(timeZone)
-  const columns: Column<PendingTimer>[] = [
+  return [
     { title: 'Id', cell: ({ timerId }) => <span class="name mono">{printableLine(timerId)}</span> },
     { title: `Due (${timeZone})`, cell: ({ dueMs }) => <span class="name">{time(dueMs)}</span> },
     { title: 'In', isNumber: true, cell: ({ dueMs }) => timeLeft(dueMs) },
@@ -118,13 +118,15 @@ function timerColumns(
       cell: ({ valueBytes }) => (valueBytes === null ? 'tombstone' : byteSize(valueBytes)),
     },
   ]
-  if (onCancel === null) return columns
+}
+
+function cancelColumn(onCancel: (timer: PendingTimer) => void): Column<PendingTimer> {
   const cancelButton = (timer: PendingTimer): VNode => (
     <button type="button" class="small" onClick={() => onCancel(timer)}>
       Cancel…
     </button>
   )
-  return [...columns, { title: 'Action', cell: cancelButton }]
+  return { title: 'Action', cell: cancelButton }
 }
 
 function CancelDialog(props: {
@@ -133,6 +135,8 @@ function CancelDialog(props: {
   readonly onClose: () => void
 }): VNode {
   const client = useClient()
+  const isSchedule = props.timer.schedule !== undefined
+  const id = <code class="name">{printableLine(props.timer.timerId)}</code>
   const cancel = async (): Promise<void> => {
     const producer = client.producer({ deliveryTimeoutMs: SHORT_TIMEOUT.timeoutMs })
     try {
@@ -144,16 +148,20 @@ function CancelDialog(props: {
   }
   return (
     <FormDialog
-      title="Cancel the timer"
-      submit="Discard the record"
+      title={isSchedule ? 'Cancel the schedule' : 'Cancel the timer'}
+      submit={isSchedule ? 'End the schedule' : 'Discard the record'}
       isDangerous
       onSubmit={cancel}
       onClose={props.onClose}
     >
-      <p>
-        The record of the timer <code class="name">{printableLine(props.timer.timerId)}</code> will never be
-        published, unless it is already due.
-      </p>
+      {isSchedule ? (
+        <p>
+          The schedule {id} will not run again, unless a run is already due. A service that writes it at each
+          start will bring it back.
+        </p>
+      ) : (
+        <p>The record of the timer {id} will never be published, unless it is already due.</p>
+      )}
     </FormDialog>
   )
 }
