@@ -10,6 +10,7 @@ import { pollIntervalMs, usePoll } from '../app/poll.ts'
 import { href } from '../app/route.ts'
 import { GroupConfigs } from '../groups/group-configs.tsx'
 import { useReadableTopics } from '../groups/readable-topics.ts'
+import { QueueSchedules } from '../timers/schedule-table.tsx'
 import { count, plural } from '../ui/format.ts'
 import { Page, Stat } from '../ui/page.tsx'
 import { Empty, Loaded } from '../ui/states.tsx'
@@ -88,6 +89,7 @@ function Details({ queue, children }: { readonly queue: QueueDescription; readon
         <>
           <Topics topics={topics} />
           {children}
+          <QueueSchedules topics={topics} />
           <Policies {...queue} />
           <Partitions partitions={partitions} />
         </>
