@@ -143,6 +143,7 @@ const QUEUE_MARKS: readonly string[] = [
   'kill at publication',
   'isolate at publication',
   'Q-26 publication aborted',
+  'JOB-06 schedule ran again',
   'log log-compacted',
   'fault clock',
 ]

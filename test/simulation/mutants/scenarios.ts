@@ -49,6 +49,7 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
   U6: scenario('share/share-partition', /a failover during a backoff/),
   U7: scenario('broker/timers/faults', /no timer is early/),
   U8: scenario('broker/timers/faults', /at each step of the transaction/),
+  U10: scenario('broker/timers/schedules', /is killed at each step of a run/),
   W1: scenario('client/group/positions', /TXN-12/),
   W2: scenario('broker/groups/group-coordinator', /a coordinator that is cut off/),
   W3: scenario('groups/group', /TXN-15/),

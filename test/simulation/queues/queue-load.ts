@@ -24,6 +24,7 @@ import type { QueueContext, QueueLoadOptions } from './queue-context.ts'
 import { DEAD_LETTERS, JOBS } from './queue-plan.ts'
 import { JobProducer } from './queue-producers.ts'
 import { runQueueWorker } from './queue-workers.ts'
+import { ScheduleLoad } from './schedule-load.ts'
 import { ShareTap } from './share-tap.ts'
 import { TimedFaults } from './timed-faults.ts'
 import { TimerLedger } from './timer-ledger.ts'
@@ -38,6 +39,7 @@ export class QueueLoad implements ModelledLoad {
   readonly #logs: LogObserver
   readonly #clocks: ClockErrors
   readonly #faults: TimedFaults
+  readonly #schedules: ScheduleLoad
   readonly #groups: readonly string[]
   /** The deliveries of the current event. The models get its records only after it. */
   readonly #delivered: (readonly [Job, Delivery])[] = []
@@ -52,6 +54,7 @@ export class QueueLoad implements ModelledLoad {
     this.#faults = new TimedFaults(options, this.#driver)
     this.#groups = [...new Set(queues.workerGroups)]
     this.#clocks = new ClockErrors(options, this.#driver.process.clock)
+    this.#schedules = new ScheduleLoad(options, this.#driver, this.#clocks)
     this.#logs = new LogObserver({
       onMark,
       onRecord: (model, record) => this.#onRecord(model, record),
@@ -138,6 +141,7 @@ export class QueueLoad implements ModelledLoad {
   async checkAtRest(): Promise<void> {
     await this.#awaitTransactions()
     this.#context.timers.checkAtRest(this.#context.jobs.checkAtRest(this.#groups))
+    this.#schedules.checkAtRest()
   }
 
   #checkDelivery(job: Job, delivery: Delivery): void {
@@ -157,9 +161,12 @@ export class QueueLoad implements ModelledLoad {
     const driver = this.#driver
     await Promise.all(
       PRODUCERS.map((name) =>
-        driver.supervise({ role: 'producer', name, isDone: context.isCalm }, (process, random) =>
-          new JobProducer(context, process, random).run(),
-        ),
+        driver.supervise({ role: 'producer', name, isDone: context.isCalm }, async (process, random) => {
+          await Promise.all([
+            new JobProducer(context, process, random).run(),
+            this.#schedules.upsert(process, random),
+          ])
+        }),
       ),
     )
     while (!context.isStopping()) await sleep(driver.process.clock, POLL_MS)
@@ -167,6 +174,7 @@ export class QueueLoad implements ModelledLoad {
     const aheadMs = this.#clocks.synchronize()
     if (aheadMs > CLOCK_JUMP_THRESHOLD_MS)
       await driver.settle('DRAIN', () => this.#asking(() => this.#confirmTime(aheadMs)))
+    await this.#schedules.finish()
     await this.#awaitTransactions()
     await driver.settle('DRAIN', () => this.#asking(() => this.#whyTimers()))
     await this.#awaitTransactions()
@@ -266,6 +274,7 @@ export class QueueLoad implements ModelledLoad {
   #onRecord(model: PartitionModel, record: RecordView): void {
     const { topic } = model
     const { jobs, timers } = this.#context
+    this.#schedules.onRecord(model, record)
     if (topic === DEAD_LETTERS) jobs.addDeadLetter(record)
     // A publication begins with the tombstones of its timers. Cancellations look the same.
     if (topic === TIMERS_TOPIC && record.value === null && this.#isRunning)

@@ -14,6 +14,8 @@ import {
 export const JOBS = 'tq-jobs'
 /** Of all groups. */
 export const DEAD_LETTERS = 'tq-failed'
+/** The target of the schedules. */
+export const RUNS = 'tq-runs'
 /** Of JOBS, before an operator adds some. */
 export const PARTITIONS = 2
 
@@ -86,7 +88,7 @@ function topicsOf(plan: SimulationPlan, groups: readonly string[]): readonly Top
       partitions: PARTITIONS,
       configs: isCleaned ? { ...first.configs, ...TINY_SEGMENTS } : keepsAll,
     },
-    ...[DEAD_LETTERS, ...groups.map((group) => retryTopicName(JOBS, group))].map((name) => ({
+    ...[DEAD_LETTERS, RUNS, ...groups.map((group) => retryTopicName(JOBS, group))].map((name) => ({
       ...first,
       name,
       partitions: 1,

@@ -8,10 +8,11 @@ import {
 } from '../../../src/testing/process/random-choices.ts'
 import { exactlyOnce, group, limitedQueue, queue, replay, timers, transactions } from './client-features.ts'
 import { backup, controllerTransfer, failover, reassignment, tiering, topics } from './operator-features.ts'
+import { schedules } from './schedule-feature.ts'
 import { randomSlowness, type Slowness } from './slowness.ts'
 
 export const FEATURES = {
-  ...{ group, queue, limitedQueue, replay, timers, transactions, exactlyOnce },
+  ...{ group, queue, limitedQueue, replay, timers, schedules, transactions, exactlyOnce },
   ...{ topics, reassignment, controllerTransfer, failover, tiering, backup },
 }
 

@@ -88,7 +88,18 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
       text: 'buildTombstones(storedKeys, timestampMs, cpu, publisher)',
       replacement: 'buildTombstones(storedKeys, timestampMs, cpu)',
     },
-    killer: { kind: 'simulation', expected: /TIMER-ONCE/ },
+    killer: { kind: 'simulation', expected: /TIMER-ONCE|SCHEDULE/ },
+  },
+  {
+    id: 'U10',
+    name: 'a schedule moves on outside of the transaction that publishes its run',
+    item: 'JOB-06',
+    edit: {
+      file: 'src/broker/timers/timer-transaction.ts',
+      text: 'buildSuccessors(published, timestampMs, cpu, publisher)',
+      replacement: 'buildSuccessors(published, timestampMs, cpu)',
+    },
+    killer: { kind: 'simulation', expected: /SCHEDULE/ },
   },
   {
     id: 'U11',
