@@ -7,6 +7,7 @@ import { rowsReport, saveScenario } from '../report/publish.js'
 import type { Row } from '../report/rows.js'
 import { measureBacklog, measureFlow, measureLoneJob } from './beside-bullmq.js'
 import { measureShareConsumer } from './beside-kafka.js'
+import { measureDueSchedules } from './due-schedules.js'
 import { measureLargeBatch, measureManyWorkers } from './many-workers.js'
 import { measureOneKey } from './one-key.js'
 import { measurePendingTimers } from './pending-timers.js'
@@ -24,6 +25,7 @@ const SCENARIOS = {
   'rate-limit': measureRateLimit,
   'one-key': measureOneKey,
   redelivery: measureRedelivery,
+  schedules: measureDueSchedules,
   timers: measurePendingTimers,
 } as const
 
