@@ -138,6 +138,7 @@ const PAGES: Readonly<Record<string, Readonly<Record<string, Check>>>> = {
     'Delay many records': leavesTimers({ digests: 6 }),
     'Delay a record in a transaction': leavesTimers({ 'overdue-invoices': 1 }),
   },
+  'docs/guides/schedules.md': { 'Run a job on a schedule': leavesTimers({ reports: 1 }) },
   'docs/reference/timers.md': {
     'Delay a record from a Kafka producer': async (run) => {
       await run.client.admin.createTopic({ name: 'reminders' })
