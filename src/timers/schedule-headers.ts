@@ -12,7 +12,7 @@ import { TIMER_HEADERS } from '../model/timers/timer-headers.ts'
 import { quoted } from './due-time.ts'
 
 const { cron: CRON, every: EVERY, timeZone: TIME_ZONE, skipIfLate: SKIP_IF_LATE } = TIMER_HEADERS
-const DUE_HEADERS = [CRON, EVERY, TIMER_HEADERS.deliverAt, TIMER_HEADERS.delay]
+const DUE_HEADERS: readonly string[] = [CRON, EVERY, TIMER_HEADERS.deliverAt, TIMER_HEADERS.delay]
 /** Leaves out two extensions of croner: a date, which runs once, and `+`, with which one search can take 300 ms. */
 const CRON_SYNTAX = /^(?:@[a-z]+|[\w*,/#?-]+(?: [\w*,/#?-]+){4,5})$/i
 /** Leaves out offsets, which only some versions of Node know, and abbreviations: to ICU, BST is Bangladesh. */

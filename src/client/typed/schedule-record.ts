@@ -30,7 +30,7 @@ export interface ScheduleOptions<Key = string>
   readonly tx?: AnyTransaction | undefined
 }
 
-const OPTION_NAMES = [
+const OPTION_NAMES: readonly string[] = [
   'cron',
   'timeZone',
   'every',

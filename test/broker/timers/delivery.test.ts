@@ -185,7 +185,7 @@ describe('pending timers', () => {
 
   it('show in the metrics', async () => {
     const stage = await new TimerStage({ nodes: 1 }).start()
-    await stage.send({ id: 'a', deliverAt: stage.nowMs - 3_000 }, { id: 'b', delay: '1h' })
+    await stage.send({ id: 'a', deliverAt: stage.nowMs - 3_000 }, { id: 'b', every: '300d' })
     await stage.virtual.pass(500)
     const source = { broker: stage.leader.server!.broker, controller: null }
     const samples = await Promise.all(
@@ -201,6 +201,9 @@ describe('pending timers', () => {
       vltava_timers_published_total: [{ value: 1 }],
       vltava_timer_lateness_seconds_total: [{ value: expect.closeTo(3, 0) }],
       vltava_timers_dropped_total: [{ value: 0 }],
+      vltava_schedules: [{ labels: { topic: 'jobs' }, value: 1 }],
+      vltava_schedule_runs_published_total: [{ value: 0 }],
+      vltava_schedule_runs_skipped_total: [{ value: 0 }],
     })
   })
 
@@ -211,6 +214,7 @@ describe('pending timers', () => {
     expect(await stage.trySend([{ id: 'new', delay: '1h' }])).toMatch(
       /^POLICY_VIOLATION: .*memory budget of 20000 bytes/,
     )
+    expect(await stage.trySend([{ id: 't0', every: '1h' }])).toMatch(/^POLICY_VIOLATION/)
     await stage.send({ id: 't0', delay: '2h' }, ...Array.from({ length: 500 }, (_, i) => cancel(`t${i + 1}`)))
     await stage.send({ id: 'new', delay: '1h' })
   })
