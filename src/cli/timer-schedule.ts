@@ -38,7 +38,7 @@ export function addScheduleCommand(timer: Command, terminal: Terminal, run: RunA
     .option(
       '-H, --header <name=value>',
       'a header of each record; may be repeated',
-      (pair: string, earlier: readonly string[] = []) => [...earlier, pair],
+      (pair: string, earlier: readonly string[] | undefined) => [...(earlier ?? []), pair],
     )
     .option('--json', 'print one JSON object')
     .addHelpText(
