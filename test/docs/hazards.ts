@@ -294,6 +294,13 @@ export const HAZARDS: ReadonlyMap<string, string> = new Map([
   ['JOB-12', 'A new leader does not know the time zone of a schedule.'],
   ['JOB-13', 'Many, large or impossible schedules stall the broker.'],
   ['JOB-14', "A schedule outlives its creator's ACL."],
+  ['JOB-15', 'A paused queue delivers a job, or a resumed one is slow to go on.'],
+  ['JOB-16', 'A retry is overtaken by a later job of its key.'],
+  ['JOB-17', 'After a failover, a job runs again after the next one of its key.'],
+  ['JOB-18', 'A key stays blocked by a job that is aborted, compacted, deleted or dead.'],
+  ['JOB-19', 'The backlog of one key takes unbounded memory or CPU.'],
+  ['JOB-20', 'A worker without the option turns off the order or the limits of a queue.'],
+  ['JOB-21', 'Permits leak, are granted twice, or never reach a partition.'],
   // Object storage.
   ['OBJ-01', 'Two leaders write the same key in the object store.'],
   ['OBJ-02', 'A repeated commit enters an object twice.'],

@@ -2,15 +2,13 @@
 // its timers, and publishes them when they are due. Without that topic, nothing here runs.
 import { VltavaError } from '../../model/errors.ts'
 import { budgetBytes, type MemoryUse } from '../../model/memory-budgets.ts'
-import { JOB_CONTROLS_METADATA_VERSION } from '../../model/metadata-format-changes.ts'
 import { TIMERS_TOPIC } from '../../model/topic-name.ts'
 import type { TransactionMarker } from '../../model/transactions/transaction.ts'
 import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
-import { enableJobControls } from '../../protocol/queues/share-group-peer-apis.ts'
 import type { countTimers, listTimers, prepareTimers } from '../../protocol/timers/timers.ts'
 import type { LeaderAppendResult } from '../../storage/append/append-queue.ts'
 import { TIMER_COORDINATOR_TOPIC } from '../cluster/coordinator-topic.ts'
-import { type GatedFeature, VersionGate } from '../cluster/version-gate.ts'
+import { jobControl, VersionGate } from '../cluster/version-gate.ts'
 import { CoordinatorFinder } from '../coordinator-runtime/coordinator-finder.ts'
 import { CoordinatorShards } from '../coordinator-runtime/coordinator-shards.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
@@ -22,13 +20,6 @@ import { type TargetCount, TimerShard, type TimerShardOptions } from './timer-sh
 
 /** How long a listing waits for a loading shard. */
 const HOLD_MAX_MS = 2_000
-
-const SCHEDULES: GatedFeature = {
-  name: 'Schedules',
-  metadataVersion: JOB_CONTROLS_METADATA_VERSION,
-  lastReleaseWithout: '0.3.0',
-  api: enableJobControls,
-}
 
 export type TimerCoordinatorOptions = Omit<
   TimerShardOptions,
@@ -48,7 +39,7 @@ export class TimerCoordinator implements TimerAppends {
       ...options,
       timerClock: new TimerClock(options),
       calculator: new ScheduleCalculator(options.environment.clock),
-      scheduleGate: new VersionGate(options, SCHEDULES),
+      scheduleGate: new VersionGate(options, jobControl('Schedules')),
       counts: this.counts,
       memory: () => this.memory,
     }
