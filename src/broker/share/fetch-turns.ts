@@ -2,6 +2,7 @@
 // there are records, so one new record does not wake a hundred members.
 import { WakeTimer } from '../../base/async/wake-timer.ts'
 import type { Clock } from '../../base/clock.ts'
+import type { MemberDemand } from './fair-share.ts'
 
 /** A member that has heard of a record may have become busy, or gone. After this long, the next one hears of it. */
 const NOTIFICATION_TIMEOUT_MS = 50
@@ -18,8 +19,10 @@ export interface ParkedShareFetch {
 }
 
 export class FetchTurns {
+  /** The members with a session at the partition. */
+  readonly members: Set<MemberDemand> = new Set()
+  readonly deliverableCount: () => number
   readonly #clock: Clock
-  readonly #deliverableCount: () => number
   readonly #parked = new Set<ParkedShareFetch>()
   readonly #notificationTimer: WakeTimer
   /** The watching fetches that have completed, and whose members are expected to acquire. */
@@ -27,7 +30,7 @@ export class FetchTurns {
 
   constructor(clock: Clock, deliverableCount: () => number) {
     this.#clock = clock
-    this.#deliverableCount = deliverableCount
+    this.deliverableCount = deliverableCount
     this.#notificationTimer = new WakeTimer(clock, () => {
       this.#notifiedCount = 0
       this.serve()
@@ -44,16 +47,16 @@ export class FetchTurns {
 
   onAcquired(rangeCount: number): void {
     if (rangeCount === 0 || this.#notifiedCount === 0) return
-    this.#notifiedCount = this.#deliverableCount() === 0 ? 0 : this.#notifiedCount - 1
+    this.#notifiedCount = this.deliverableCount() === 0 ? 0 : this.#notifiedCount - 1
   }
 
   serve(): void {
     if (this.#parked.size === 0) return
-    let deliverableCount = this.#deliverableCount()
+    let deliverableCount = this.deliverableCount()
     for (const fetch of this.#parked) {
       if (!fetch.isExpired && deliverableCount <= (fetch.yieldsToNotified ? this.#notifiedCount : 0)) continue
       if (!fetch.tryComplete()) continue
-      deliverableCount = this.#deliverableCount()
+      deliverableCount = this.deliverableCount()
       if (!fetch.isWatching || deliverableCount === 0) continue
       this.#notifiedCount++
       this.#notificationTimer.arm(this.#clock.monotonicMs() + NOTIFICATION_TIMEOUT_MS)

@@ -8,6 +8,7 @@ import type { PendingResponse } from '../../net/pending-response.ts'
 import type { ShareAcknowledgement } from '../../share/acknowledgements.ts'
 import { toPartitionError } from '../common/partition-error.ts'
 import type { FetchConnection, ResponseMemoryBudget } from '../fetch/response-memory-budget.ts'
+import { MemberDemand } from './fair-share.ts'
 import { type FetchTarget, failedPartition, ShareFetch } from './share-fetch.ts'
 import { noLocksError, type ShareContext, type SharePartitionHost } from './share-partition-host.ts'
 import type {
@@ -38,6 +39,7 @@ export class MemberSession implements ShareSession {
   readonly #attachments = new PartitionMap<Attachment>()
   readonly #hosts = new Set<SharePartitionHost>()
   readonly #fetches = new Set<ShareFetch>()
+  readonly #demand = new MemberDemand()
   #removeCloseListener: () => void = () => {}
   #fetchCount = 0
   #isClosed = false
@@ -92,6 +94,7 @@ export class MemberSession implements ShareSession {
         connection,
         response,
         memberId,
+        demand: this.#demand,
         request,
         targets,
         failed,
@@ -154,6 +157,7 @@ export class MemberSession implements ShareSession {
     const attachment = { host, sessionWrite: host.attachSession() }
     this.#attachments.set(host.id, attachment)
     this.#hosts.add(host)
+    host.turns.members.add(this.#demand)
     this.#options.memory.usedBytes += MEMORY_BYTES_PER_ITEM.sessionPartition
     return attachment
   }
@@ -161,6 +165,7 @@ export class MemberSession implements ShareSession {
   #detach(host: SharePartitionHost, how: 'release' | 'return' | null): void {
     this.#attachments.delete(host.id)
     this.#hosts.delete(host)
+    host.turns.members.delete(this.#demand)
     this.#options.memory.usedBytes -= MEMORY_BYTES_PER_ITEM.sessionPartition
     host.detachSession(this.#options.memberId, how)
   }

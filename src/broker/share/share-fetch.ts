@@ -9,6 +9,7 @@ import { toPartitionError } from '../common/partition-error.ts'
 import type { FetchConnection, ResponseMemoryBudget } from '../fetch/response-memory-budget.ts'
 import { type ResponseMemoryReservation, retainedBytes } from '../fetch/response-memory-reservation.ts'
 import { isStoreUnavailable, toConsumerError } from '../object-storage/reads/read-errors.ts'
+import { fairShare, type MemberDemand } from './fair-share.ts'
 import type { ParkedShareFetch } from './fetch-turns.ts'
 import type { FetchWait, SharePartitionHost } from './share-partition-host.ts'
 import type {
@@ -37,6 +38,7 @@ export interface ShareFetchOptions {
   readonly connection: FetchConnection
   readonly response: PendingResponse | null
   readonly memberId: string
+  readonly demand: MemberDemand
   readonly request: ShareFetchRequest
   readonly targets: readonly FetchTarget[]
   /** The partitions that have no host. */
@@ -55,6 +57,7 @@ export class ShareFetch implements ParkedShareFetch {
   readonly #arrivedAtMs: number
   #timer: Timer | null = null
   #endMemoryWait: (() => void) | null = null
+  #isParked = false
   #isDone = false
   /** Releasing memory resumes other fetches synchronously, and they can lead back to this one. */
   #isAcquiring = false
@@ -76,6 +79,8 @@ export class ShareFetch implements ParkedShareFetch {
     if (request.maxBytes <= 0) this.complete()
     if (this.tryComplete()) return
     for (const { host } of targets) host.turns.add(this)
+    this.#isParked = true
+    this.#options.demand.onParked()
     this.#explain()
     this.#armTimer(
       this.isExpired ? PREPARATION_WAIT_MS : Math.min(request.maxWaitMs, SHARE_FETCH_WAIT_MAX_MS),
@@ -112,13 +117,14 @@ export class ShareFetch implements ParkedShareFetch {
   /** Responds with what there is. */
   complete(): void {
     if (this.#isDone) return
-    const { targets, request, onComplete } = this.#options
+    const { clock, demand, targets, request, onComplete } = this.#options
     if (this.isWatching && request.maxWaitMs <= 0) this.#failUnconfirmed()
     this.#isDone = true
     const blockage = this.#explain()
     this.#timer?.cancel()
     this.#endMemoryWait?.()
     for (const { host } of targets) host.turns.remove(this)
+    if (this.#isParked) demand.onUnparked(clock.monotonicMs())
     onComplete({
       partitions: this.#results,
       blockage,
@@ -185,7 +191,8 @@ export class ShareFetch implements ParkedShareFetch {
     const { mode } = request
     const nowMs = clock.monotonicMs()
     const maxBytes = Math.min(request.maxBytes, reservation.maxBytes)
-    let { maxRecords } = request
+    const share = this.#share(ready, nowMs)
+    let maxRecords = share
     let sizeBytes = 0
     let heldBytes = 0
     for (const target of ready) {
@@ -212,7 +219,20 @@ export class ShareFetch implements ParkedShareFetch {
           this.#fail(target, toPartitionError(toConsumerError(error)))
       }
     }
+    this.#options.demand.onAcquired(share - maxRecords, nowMs)
     reservation.resize(heldBytes)
+  }
+
+  #share(ready: readonly FetchTarget[], nowMs: number): number {
+    const { demand, request } = this.#options
+    const { maxRecords, mode } = request
+    const { members } = ready[0]!.host.turns
+    // Kafka's consumers are sent whole batches, so each smaller share would be another copy.
+    if (mode !== 'cut' || maxRecords === 1 || members.size === 1) return maxRecords
+    let waitingCount = 0
+    for (const { host } of ready) waitingCount += host.turns.deliverableCount()
+    if (waitingCount <= 1 || waitingCount >= maxRecords * members.size) return maxRecords
+    return Math.min(maxRecords, fairShare(demand, members, waitingCount, nowMs))
   }
 
   #armTimer(delayMs: number): void {

@@ -1,0 +1,54 @@
+// Spreads a burst of records over the idle members of a queue. It only makes a fetch smaller and never holds one back, so a member
+// that does not come for its share costs the others some round trips at most.
+
+/** A member whose wait has just ended is expected back within this time. Records that it takes this close together are one burst. */
+const BURST_MS = 50
+
+/** Whether a member is waiting for records at this broker, and how many it has just got. */
+export class MemberDemand {
+  #parkedCount = 0
+  #expectedUntilMs = Number.NEGATIVE_INFINITY
+  #burstEndMs = Number.NEGATIVE_INFINITY
+  #burstCount = 0
+
+  isIdle(nowMs: number): boolean {
+    return this.#parkedCount > 0 || nowMs < this.#expectedUntilMs
+  }
+
+  burstCount(nowMs: number): number {
+    return nowMs < this.#burstEndMs ? this.#burstCount : 0
+  }
+
+  onParked(): void {
+    this.#parkedCount++
+  }
+
+  onUnparked(nowMs: number): void {
+    this.#parkedCount--
+    this.#expectedUntilMs = nowMs + BURST_MS
+  }
+
+  onAcquired(count: number, nowMs: number): void {
+    if (count === 0) return
+    this.#burstCount = this.burstCount(nowMs) + count
+    if (nowMs >= this.#burstEndMs) this.#burstEndMs = nowMs + BURST_MS
+  }
+}
+
+/** How many of the waiting records `member` may take: enough to draw level with the idle members, and at least an equal part. */
+export function fairShare(
+  member: MemberDemand,
+  members: Iterable<MemberDemand>,
+  waitingCount: number,
+  nowMs: number,
+): number {
+  let memberCount = 0
+  let total = waitingCount
+  for (const one of members) {
+    if (one !== member && !one.isIdle(nowMs)) continue
+    memberCount++
+    total += one.burstCount(nowMs)
+  }
+  if (memberCount <= 1) return Number.POSITIVE_INFINITY
+  return Math.ceil(Math.max(total / memberCount - member.burstCount(nowMs), waitingCount / memberCount, 1))
+}
