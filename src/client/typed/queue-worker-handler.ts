@@ -37,7 +37,7 @@ export function toQueueCallbacks(
 ): Pick<QueueConsumerOptions, 'handler' | 'onFailure' | 'onAcknowledged'> {
   const { options, log } = parts
   const { group, onAcknowledged } = options
-  const deliver = createDeliver(parts)
+  const deliver = createDeliver(parts, { isQueue: true })
   const logCallbackError = (thrown: unknown): void =>
     log.warn('on-acknowledged-failed', { group, error: describeThrown(thrown) })
   return {

@@ -6,6 +6,7 @@ import { VltavaError } from '../../model/errors.ts'
 import type { OpenTelemetryApi, Span, SpanAttributes, Tracer } from '../common/open-telemetry.ts'
 import { showValue } from '../common/options.ts'
 import type { ConsumerRecord, ProducerRecord, Receipt } from '../common/records.ts'
+import { RetryLater } from '../queue/retry-later.ts'
 
 const SPAN_KIND_PRODUCER = 3
 const SPAN_KIND_CONSUMER = 4
@@ -56,7 +57,11 @@ export class Tracing {
   /** Runs one attempt of a handler in a span that continues the trace of the record's producer. Requires `isEnabled`. */
   async process(
     record: Pick<ConsumerRecord, 'topic' | 'partition' | 'offset'> & { readonly headers: unknown },
-    { group, attempt }: { readonly group: string; readonly attempt: number },
+    {
+      group,
+      attempt,
+      isQueue,
+    }: { readonly group: string; readonly attempt: number; readonly isQueue: boolean },
     run: () => unknown,
   ): Promise<void> {
     const api = this.#api!
@@ -75,7 +80,7 @@ export class Tracing {
       { kind: SPAN_KIND_CONSUMER, attributes, links },
       parent,
     )
-    await endAfter(span, () => api.context.with(api.trace.setSpan(parent, span), run))
+    await endAfter(span, () => api.context.with(api.trace.setSpan(parent, span), run), isQueue)
   }
 
   #startSend(api: OpenTelemetryApi, topic: string, batchCount: number | null): SendSpan {
@@ -137,10 +142,14 @@ function locationAttributes({ partition, offset }: Pick<Receipt, 'partition' | '
   return { 'messaging.destination.partition.id': String(partition), 'messaging.vltava.offset': offset }
 }
 
-async function endAfter<T>(span: Span, run: () => T): Promise<Awaited<T>> {
+async function endAfter<T>(span: Span, run: () => T, honorsRetryLater = false): Promise<Awaited<T>> {
   try {
     return await run()
   } catch (thrown) {
+    if (honorsRetryLater && thrown instanceof RetryLater) {
+      span.setAttributes({ 'messaging.vltava.outcome': 'retry-later' })
+      throw thrown
+    }
     const error = isError(thrown) ? thrown : null
     const message = error?.message ?? showValue(thrown)
     span.setAttributes({

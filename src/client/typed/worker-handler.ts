@@ -62,7 +62,10 @@ export function requireHandler(handler: unknown, call: string): WorkerHandler<un
 /** Calls the typed handler once. `source` is what `originalRecord` returns for `raw`. */
 export type Deliver = (source: ConsumerRecord, raw: ConsumerRecord, context: HandlerContext) => unknown
 
-export function createDeliver({ handler, options, decoder, tracing }: DeliveryParts): Deliver {
+export function createDeliver(
+  { handler, options, decoder, tracing }: DeliveryParts,
+  { isQueue = false } = {},
+): Deliver {
   const { group, retryDecodeErrors } = options
   const call = (
     record: TypedRecord<unknown, unknown>,
@@ -83,7 +86,9 @@ export function createDeliver({ handler, options, decoder, tracing }: DeliveryPa
   const deliverTraced: Deliver = (source, raw, context) => {
     const { partition, offset } = source
     const traced = { topic: source.topic, partition, offset, headers: decoder.decodeHeaders(source) }
-    return tracing.process(traced, { group, attempt: context.attempt }, () => deliver(source, raw, context))
+    return tracing.process(traced, { group, attempt: context.attempt, isQueue }, () =>
+      deliver(source, raw, context),
+    )
   }
   return (source, raw, context) => (tracing.isEnabled ? deliverTraced : deliver)(source, raw, context)
 }
