@@ -6,6 +6,7 @@ import { leaveQueue, queueHeartbeat } from '../../protocol/queues/queue-membersh
 import { COORDINATOR_TIMEOUT_MS } from '../cluster/coordinator.ts'
 import { HeartbeatLoop } from '../cluster/heartbeat-loop.ts'
 import { nextRetryState, type RetryState } from '../group/group-context.ts'
+import { PolicyChecks } from './policy-checks.ts'
 import type { QueueContext, QueueMember } from './queue-context.ts'
 
 /** How long the coordinator may take to learn of a dead-letter topic that the worker has just created. */
@@ -15,6 +16,7 @@ export class QueueMembership {
   readonly member: QueueMember
   readonly #context: QueueContext
   readonly #heartbeats: HeartbeatLoop<ResponseOf<typeof queueHeartbeat>>
+  readonly #policyChecks: PolicyChecks
   #isStarted = false
   #hasJoined = false
   #retryState: RetryState | null = null
@@ -23,12 +25,13 @@ export class QueueMembership {
   constructor(context: QueueContext) {
     const { client, options } = context
     this.#context = context
+    this.#policyChecks = new PolicyChecks(context)
     this.#heartbeats = new HeartbeatLoop(client, options.group, {
       timeoutMs: () => COORDINATOR_TIMEOUT_MS,
       hasJoined: () => this.#hasJoined,
       heartbeat: (connection, timeoutMs) => this.#heartbeat(connection, timeoutMs),
       leave: ({ send }) => send(leaveQueue, this.member),
-      onResponse: () => this.#handleResponse(),
+      onResponse: (response) => this.#handleResponse(response),
       onFailure: (error) => this.#handleFailure(error),
     })
     this.member = { groupId: options.group, memberId: this.#heartbeats.memberId }
@@ -70,7 +73,8 @@ export class QueueMembership {
     return (await connection.request(queueHeartbeat, request, { timeoutMs })).body
   }
 
-  #handleResponse(): void {
+  #handleResponse({ conflicts }: ResponseOf<typeof queueHeartbeat>): void {
+    this.#policyChecks.check(conflicts)
     this.#hasJoined = true
     this.#retryState = null
     this.#topicMissingSinceMs = null

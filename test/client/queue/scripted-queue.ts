@@ -3,6 +3,7 @@ import { deferred } from '../../../src/base/async/deferred.ts'
 import { type QueueRecord, type QueueWorker, type QueueWorkerOptions, text } from '../../../src/index.ts'
 import type { ErrorName } from '../../../src/model/error-codes.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
+import type { QueuePolicyConflict } from '../../../src/model/queues/queue-policy.ts'
 import type { Router } from '../../../src/net/router.ts'
 import type { RequestOf } from '../../../src/protocol/api.ts'
 import { wireError } from '../../../src/protocol/error-schema.ts'
@@ -53,6 +54,9 @@ export class ScriptedQueue {
   readonly outcomes: string[] = []
   onAcknowledge: (one: Acknowledgement) => ErrorName | null | Promise<ErrorName | null> = () => null
   heartbeatError: ErrorName | null = null
+  /** Whether the brokers run a release without job controls. */
+  isOlder = false
+  conflicts: readonly QueuePolicyConflict[] = []
   worker!: QueueWorker
   done!: Watched<void>
   #lockId = 0
@@ -125,7 +129,7 @@ export class ScriptedQueue {
     router.handle(queueHeartbeat, ({ body }) => {
       this.heartbeats.push(body)
       if (this.heartbeatError !== null) throw new VltavaError(this.heartbeatError)
-      return { body: { heartbeatIntervalMs: 5_000 } }
+      return { body: { heartbeatIntervalMs: 5_000, conflicts: this.isOlder ? undefined : this.conflicts } }
     })
     for (const api of [leaveQueue, closeShareSession])
       router.handle(api, () => {
@@ -169,7 +173,11 @@ export class ScriptedQueue {
       acquired: count === 0 ? [] : [{ firstOffset, lastOffset: firstOffset + count - 1, deliveryCount }],
       batchesBytes: batches[0]?.length ?? 0,
     }
-    return { body: { partitions: count > 0 || error ? [partition] : [], hasMore }, payload: batches }
+    const supportsDelays = this.isOlder ? undefined : true
+    return {
+      body: { partitions: count > 0 || error ? [partition] : [], hasMore, supportsDelays },
+      payload: batches,
+    }
   }
 }
 

@@ -70,6 +70,14 @@ describe('the options of work()', () => {
     ['g', { timeout: 'soon' }, /"timeout" must be/],
     ['g', { deadLetter: 'jobs' }, /would get its own dead letters/],
     ['g', { deadLetter: '__consumer_offsets' }, /__consumer_offsets/],
+    ['g', { orderByKey: 1 }, /"orderByKey" must be true or false/],
+    ['g', { globalConcurrency: 0 }, /"globalConcurrency" must be false or .* "vltava queue pause"/],
+    ['g', { rateLimit: { max: 0, per: '1s' } }, /rateLimit: option "max" .* "vltava queue pause"/],
+    ['g', { rateLimit: { max: 5 } }, /"per" must be .* got undefined/],
+    ['g', { rateLimit: { max: 5, duration: 1_000 } }, /no option "duration"; there are max, per/],
+    ['g', { rateLimit: 10 }, /"rateLimit" must be false or an object/],
+    ['g', { retry: { jitter: 50 } }, /"jitter" must be a number from 0 to 1/],
+    ['g', { keepOptions: true, orderByKey: false }, /"orderByKey" changes the group's options/],
     ['g', { keepOptions: true, deadLetter: false }, /"deadLetter" changes the group's options/],
   ])('group %j with %j -> throws at once', async (group, options, message) => {
     const { client, cluster, clock } = await makeHarness({ brokers: 1 })

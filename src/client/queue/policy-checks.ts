@@ -1,0 +1,49 @@
+// Checks in each heartbeat's response that the queue does what the worker has requested.
+import { VltavaError } from '../../model/errors.ts'
+import { SHARE_POLICY_CONFLICTS_MAX } from '../../model/limits.ts'
+import type { QueuePolicyConflict } from '../../model/queues/queue-policy.ts'
+import type { QueueConsumerOptions, QueueContext } from './queue-context.ts'
+
+/** Beyond this many conflicts the oldest is forgotten, and may be logged again. */
+const REMEMBERED_MAX = 10 * SHARE_POLICY_CONFLICTS_MAX
+
+export class PolicyChecks {
+  readonly #context: QueueContext
+  readonly #logged = new Set<string>()
+
+  constructor(context: QueueContext) {
+    this.#context = context
+  }
+
+  /** @throws VltavaError UNSUPPORTED_VERSION if the coordinator ignores an option of the worker */
+  check(conflicts: readonly QueuePolicyConflict[] | undefined): void {
+    const { options } = this.#context
+    for (const conflict of conflicts ?? []) this.#warnOnce(conflict)
+    const ignored = conflicts === undefined ? ignoredByOlderNodes(options) : null
+    if (ignored === null) return
+    const detail = `work: the coordinator of queue ${options.group} runs a release without ${ignored}. Upgrade all nodes first.`
+    throw new VltavaError('UNSUPPORTED_VERSION', detail)
+  }
+
+  #warnOnce({ topic, option, requested, effective, clientId }: QueuePolicyConflict): void {
+    const { log, options } = this.#context
+    // Without the topic, because a worker requests the same for all of its topics and their retry topics.
+    const key = JSON.stringify([option, requested, effective])
+    if (this.#logged.has(key)) return
+    this.#logged.add(key)
+    for (const oldest of this.#logged) if (this.#logged.size > REMEMBERED_MAX) this.#logged.delete(oldest)
+    const detail =
+      `A worker of client "${clientId}" has requested ${requested} for ${option}, but the queue uses ${effective}. Give all workers the ` +
+      'same options, start scripts with keepOptions, or keep workers from changing the policy with "vltava queue pin".'
+    log.warn('queue-options-conflict', { group: options.group, topic, option, requested, effective, detail })
+  }
+}
+
+/** An option that is turned off needs no support. */
+function ignoredByOlderNodes({ groupOptions }: QueueConsumerOptions): string | null {
+  if (groupOptions?.ordersByKey) return 'the option orderByKey'
+  if (groupOptions?.concurrencyLimit) return 'the option globalConcurrency'
+  if (groupOptions?.rateLimit?.max) return 'the option rateLimit'
+  if (groupOptions?.backoffJitterPercent) return 'the option retry.jitter'
+  return null
+}
