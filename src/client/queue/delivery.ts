@@ -40,7 +40,7 @@ export interface RecordLock {
   unconfirmedCount: number
   /** The newest leader epoch that the lock was granted or checked in. */
   leaderEpoch: LeaderEpoch
-  /** Whether it may have expired before it arrived. No handler starts until a renewal has settled that. */
+  /** Whether it may have expired, as before it arrived. No handler starts until a renewal has settled that. */
   isInDoubt: boolean
   expiresAtMs: number
   renewAtMs: number

@@ -30,6 +30,9 @@ export class HandlerPool {
   #abandonedCount = 0
   #isPaused = false
   #isYielding = false
+  /** Whether a microtask is about to start the next handler. */
+  #isStarting = false
+  #sliceEndMs = 0
   #afterIo: Timer | null = null
 
   constructor(context: QueueContext) {
@@ -112,20 +115,11 @@ export class HandlerPool {
 
   /** Starts the waiting deliveries, and fails those that have run for too long. */
   run(startMs: number): void {
-    const { clock, options, wakeAt } = this.#context
+    const { options, wakeAt } = this.#context
     this.#postponed.run(startMs, this.#isDecoding)
-    for (let nowMs = startMs; !this.#isYielding && this.#waitingCount > 0; nowMs = clock.monotonicMs()) {
-      if (nowMs - startMs >= START_SLICE_MS) {
-        this.#isYielding = true
-        this.#wakeAfterIo()
-        break
-      }
-      const delivery = this.#waiting.first!.value
-      if (delivery.lock.isInDoubt && delivery.status === 'open') break
-      this.#waiting.delete(delivery.node)
-      this.#waitingCount--
-      if (delivery.status === 'open') this.#start(delivery, nowMs)
-      else if (delivery.mayBeAbandoned) this.#abandonedCount--
+    if (!this.#isStarting) {
+      this.#sliceEndMs = startMs + START_SLICE_MS
+      this.#startWaiting(startMs)
     }
     for (let oldest = this.#running.first; oldest !== null; oldest = this.#running.first) {
       const deadlineMs = oldest.value.startedAtMs! + options.handlerTimeoutMs
@@ -158,8 +152,42 @@ export class HandlerPool {
     this.#afterIo?.cancel()
   }
 
+  /**
+   * Asynchronous handlers start one microtask apart. If they started together and computed after an `await` that needs no I/O, they
+   * would all run before the pool could notice the time or the end of the first.
+   */
+  #startWaiting(startMs: number): void {
+    const { clock } = this.#context
+    for (let nowMs = startMs; !this.#isYielding && this.#waitingCount > 0; nowMs = clock.monotonicMs()) {
+      if (nowMs >= this.#sliceEndMs) {
+        this.#isYielding = true
+        this.#wakeAfterIo()
+        return
+      }
+      const delivery = this.#waiting.first!.value
+      if (delivery.lock.isInDoubt && delivery.status === 'open') return
+      this.#waiting.delete(delivery.node)
+      this.#waitingCount--
+      if (delivery.status === 'open') this.#start(delivery, nowMs)
+      else if (delivery.mayBeAbandoned) this.#abandonedCount--
+      if (delivery.node.isQueued && this.#waitingCount > 0) {
+        this.#isStarting = true
+        // Cheaper than Node's queueMicrotask, which creates an AsyncResource.
+        Promise.resolve().then(this.#startNext, this.#context.fail)
+        return
+      }
+    }
+  }
+
+  readonly #startNext = (): void => {
+    this.#isStarting = false
+    this.#startWaiting(this.#context.clock.monotonicMs())
+    this.#wakeLoop()
+  }
+
   #start(delivery: Delivery, nowMs: number): void {
-    const { handler } = this.#context.options
+    const { options, renewDueLocks } = this.#context
+    const { handler } = options
     delivery.startedAtMs = nowMs
     this.#running.add(delivery.node)
     this.#runningCount++
@@ -169,8 +197,14 @@ export class HandlerPool {
       if (result === undefined) this.#accept(delivery)
       else
         Promise.resolve(result).then(
-          () => this.#accept(delivery),
-          (thrown: unknown) => this.#fail(delivery, thrown),
+          () => {
+            this.#accept(delivery)
+            renewDueLocks()
+          },
+          (thrown: unknown) => {
+            this.#fail(delivery, thrown)
+            renewDueLocks()
+          },
         )
     } catch (thrown) {
       this.#fail(delivery, thrown)
@@ -255,7 +289,14 @@ export class HandlerPool {
     if (!node.isQueued) return
     this.#running.delete(node)
     if (mayBeAbandoned) this.#abandonedCount--
-    if (--this.#runningCount === 0) this.#context.wake()
+    this.#runningCount--
+    this.#wakeLoop()
+  }
+
+  #wakeLoop(): void {
+    // The loop runs after the last start.
+    if (this.#isStarting) return
+    if (this.#runningCount === 0) this.#context.wake()
     else this.#wakeAfterIo()
   }
 

@@ -39,11 +39,18 @@ export class LockKeeper {
   readonly #locks = new Set<RecordLock>()
   /** No lock needs attention before this time. */
   #dueMs = Number.POSITIVE_INFINITY
+  /** The responses that arrived before this time have been read. */
+  #polledAtMs = Number.NEGATIVE_INFINITY
+  #isPolling = false
 
   constructor(context: QueueContext, losses: LockLosses, send: SendAcknowledgements) {
     this.#context = context
     this.#losses = losses
     this.#send = send
+  }
+
+  get dueMs(): number {
+    return this.#dueMs
   }
 
   add(lock: RecordLock): void {
@@ -64,7 +71,11 @@ export class LockKeeper {
       const due: RecordLock[] = []
       for (const lock of this.#locks) {
         lock.lateMs = Math.max(lock.lateMs, nowMs - lock.renewAtMs)
-        if (nowMs >= lock.expiresAtMs) {
+        if (nowMs < lock.expiresAtMs) this.#dueMs = Math.min(this.#dueMs, lock.expiresAtMs)
+        else if (this.#mayBeRenewed(lock, nowMs)) {
+          lock.isInDoubt = true
+          this.#checkAfterIo(nowMs)
+        } else {
           this.#loseLock(lock, endedLockError(lock, null))
           continue
         }
@@ -74,7 +85,7 @@ export class LockKeeper {
           lock.renewAtMs = nowMs + intervalMs
           due.push(lock)
         }
-        this.#dueMs = Math.min(this.#dueMs, lock.renewAtMs, lock.expiresAtMs)
+        this.#dueMs = Math.min(this.#dueMs, lock.renewAtMs)
       }
       const held = due.flatMap(({ deliveries }) => deliveries.filter(({ status }) => status !== 'ended'))
       const ranges = toRanges(held, () => true)
@@ -109,6 +120,26 @@ export class LockKeeper {
     }
   }
 
+  /** A renewal can go out between two handlers, but its response stays unread until the event loop gets its turn. */
+  #mayBeRenewed({ expiresAtMs, renewAtMs, durationMs }: RecordLock, nowMs: number): boolean {
+    const lastSentAtMs = renewAtMs - durationMs / RENEWALS_PER_LOCK
+    return this.#polledAtMs < expiresAtMs && nowMs < lastSentAtMs + durationMs
+  }
+
+  #checkAfterIo(nowMs: number): void {
+    if (this.#isPolling) return
+    this.#isPolling = true
+    const { clock, wake } = this.#context
+    const check = (): void => {
+      this.#isPolling = false
+      this.#polledAtMs = nowMs
+      this.#dueMs = nowMs
+      wake()
+    }
+    // Twice, because a broker in this process needs a turn of its own to respond.
+    clock.afterPendingIo(() => clock.afterPendingIo(check))
+  }
+
   async #renew(ranges: readonly DeliveryRange[], sentAtMs: number): Promise<void> {
     const timeoutMs = ranges.reduce((max, { lock }) => Math.max(max, lock.durationMs), 0)
     const errors = await this.#send(
@@ -128,6 +159,7 @@ export class LockKeeper {
     for (const [i, { lock }] of ranges.entries()) {
       if (errors[i] !== null || notRenewed.has(lock)) continue
       lock.expiresAtMs = Math.max(lock.expiresAtMs, sentAtMs + lock.durationMs)
+      this.#dueMs = Math.min(this.#dueMs, lock.expiresAtMs)
       lock.isInDoubt = false
       lock.lateMs = 0
       lock.renewalError = null

@@ -25,7 +25,8 @@ export function endedLockError(lock: RecordLock, refusal: VltavaError | null): V
   if (lateMs >= durationMs / 3) {
     return lockLostError(
       `the event loop was blocked or the process was suspended for at least ${Math.round(lateMs)} ms, so the lock of ${durationMs} ms ` +
-        'was not renewed in time. Move long synchronous work to a worker thread, or raise the option lockDuration',
+        'was not renewed in time. Handlers that compute one after another add up. Move long synchronous work to a worker thread, ' +
+        'lower the option concurrency, or raise the option lockDuration',
     )
   }
   if (refusal !== null) return lockLostError(refusal.message, refusal)

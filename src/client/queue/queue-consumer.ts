@@ -73,6 +73,7 @@ export class QueueConsumer {
       cpu,
       wake: () => this.#loop.wake(),
       wakeAt: (dueMs) => this.#loop.wakeAt(dueMs),
+      renewDueLocks: () => this.#fetcher.renewDueLocks(),
       fail: (error) => this.#fail(error),
     }
     this.#changes = new ChangeNotifier(clock)

@@ -50,6 +50,8 @@ export interface QueueContext extends Pick<ClientEnvironment, 'clock' | 'log' | 
   readonly wake: () => void
   /** Schedules a run no later than this monotonic time. */
   readonly wakeAt: (dueMs: number) => void
+  /** Sends the renewals that are due, without waiting for a timer, which cannot fire while handlers compute one after another. */
+  readonly renewDueLocks: () => void
   /** Closes the consumer with a fatal error. */
   readonly fail: (error: unknown) => void
 }

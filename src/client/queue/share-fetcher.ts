@@ -149,6 +149,12 @@ export class ShareFetcher {
     }
   }
 
+  renewDueLocks(): void {
+    if (this.#isClosed) return
+    const nowMs = this.#context.clock.monotonicMs()
+    for (const { session } of this.#leaders.values()) session.maintainIfDue(nowMs)
+  }
+
   /** Call before `fetch`, and also while the consumer closes, because other consumers may be waiting for it. */
   serveLastAttempts(nowMs: number): void {
     const { partitions, pool, gate } = this.#parts

@@ -92,6 +92,10 @@ export class ShareSession {
     this.#locks.renewOrExpire(nowMs)
   }
 
+  maintainIfDue(nowMs: number): void {
+    if (nowMs >= this.#locks.dueMs && this.connection.isOpen) this.maintain(nowMs)
+  }
+
   /** Ends the session after its connection has closed. */
   disconnected(): void {
     const reason = `the connection to broker ${this.brokerId} was lost`

@@ -1,6 +1,7 @@
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { deferred } from '../../../src/base/async/deferred.ts'
 import { PermanentError } from '../../../src/index.ts'
+import { Connection } from '../../../src/net/connection.ts'
 import { never } from '../fake-cluster.ts'
 import { expectCleanClose, watch } from '../harness.ts'
 import { LOCK_MS, type ScriptedQueue, scriptedQueue } from './scripted-queue.ts'
@@ -144,6 +145,71 @@ describe('the locks of a queue worker', () => {
     await queue.harness.clock.rest()
     expect(queue.outcomes.filter((outcome) => outcome.endsWith('confirmed'))).toHaveLength(10)
     expect(queue.failures).toEqual([])
+  })
+})
+
+describe('twenty handlers that each compute for 0.4 s under a lock of 3 s', () => {
+  /** Time passes without timers or I/O, as in a blocked event loop. */
+  async function compute(before: (offset: number) => unknown) {
+    const queue = await scriptedQueue()
+    const { clock } = queue.harness
+    const monotonicMs = clock.monotonicMs.bind(clock)
+    let computedMs = 0
+    vi.spyOn(clock, 'monotonicMs').mockImplementation(() => monotonicMs() + computedMs)
+    const request = Connection.prototype.request
+    const sentAtMs = [0]
+    const spy = vi.spyOn(Connection.prototype, 'request').mockImplementation(function (
+      this: Connection,
+      ...args
+    ) {
+      if (JSON.stringify(args[1]).includes('"renew"')) sentAtMs.push(computedMs)
+      return request.apply(this, args)
+    })
+    onTestFinished(() => spy.mockRestore())
+    const hasExpired = () =>
+      [...sentAtMs.slice(1), computedMs].some((atMs, i) => atMs - sentAtMs[i]! >= LOCK_MS)
+    queue.onAcknowledge = () => (hasExpired() ? 'INVALID_RECORD_STATE' : null)
+    await queue.start({ concurrency: 20 }, async ({ offset }) => {
+      await before(offset)
+      computedMs += 400
+    })
+    ;[...queue.fetches][0]!.respond({ records: [0, 20] })
+    await clock.rest()
+    return queue
+  }
+
+  async function microtasks(count: number): Promise<void> {
+    for (let i = 0; i < count; i++) await Promise.resolve()
+  }
+
+  const ALL_ACCEPTED = Array.from({ length: 20 }, (_, offset) => `accept ${offset} confirmed`)
+
+  it.each([0, 5, 50])('after %i awaits without I/O -> no lock is lost', async (count) => {
+    const queue = await compute(() => microtasks(count))
+    expect([queue.outcomes, queue.failures]).toEqual([ALL_ACCEPTED, []])
+  })
+
+  it('after I/O that completes in one turn of the event loop -> no lock is lost', async () => {
+    const reads = Array.from({ length: 20 }, () => deferred<void>())
+    const queue = await compute((offset) => reads[offset]!.promise)
+    for (const { resolve } of reads) {
+      resolve()
+      await microtasks(20)
+    }
+    await queue.harness.clock.rest()
+    expect([queue.outcomes, queue.failures]).toEqual([ALL_ACCEPTED, []])
+  })
+
+  it('after one shared promise, so that nothing can run between them -> the error says why', async () => {
+    const shared = deferred<void>()
+    const queue = await compute(() => shared.promise)
+    shared.resolve()
+    await queue.harness.clock.rest()
+    expect(queue.failures.map(({ error }) => error.message)).toEqual(
+      Array(20).fill(
+        expect.stringMatching(/event loop was blocked .* add up.* lower the option concurrency/),
+      ),
+    )
   })
 })
 
