@@ -48,7 +48,11 @@ export interface ShareHeartbeat extends MemberRequest {
 }
 
 export interface QueueHeartbeat extends MemberRequest {
-  readonly topics: readonly { readonly topic: TopicName; readonly from: QueueStart | null }[]
+  readonly topics: readonly {
+    readonly topic: TopicName
+    readonly from: QueueStart | null
+    readonly deadLetterTopic?: TopicName | undefined
+  }[]
   /** null leaves the group's policy as it is. */
   readonly options: QueueOptions | null
 }
@@ -132,23 +136,29 @@ export class ShareGroup {
     const found = this.members.find(memberId)
     const known = found?.protocol === 'native' ? found : undefined
     const startByTopic = new Map(request.topics.map(({ topic, from }) => [topic, from]))
+    const optionsByTopic = topicOptionsOf(request)
     const topics = sortedDistinct(startByTopic.keys())
-    if (known === undefined || !isSameTopicList(known.topics, topics)) {
-      if (options?.deadLetterTopic) requireDeadLetterTopic(options.deadLetterTopic, ctx.catalog)
+    const subscribes = known === undefined || !isSameTopicList(known.topics, topics)
+    if (subscribes) {
+      for (const { deadLetterTopic } of optionsByTopic.values())
+        if (deadLetterTopic) requireDeadLetterTopic(deadLetterTopic, ctx.catalog)
       const subscriptions = addedTopics(known, topics).map((topic) => ({
         topic: checkTopicName(topic),
         from: startByTopic.get(topic) ?? null,
-        options,
+        options: optionsByTopic.get(topic) ?? null,
         setsDefaults: options !== null,
       }))
       this.#subscribe({ memberId, topics }, subscriptions, caller, ctx)
     }
     this.members.put(memberId, { protocol: 'native', clientId, host, rack: null, topics }, ctx)
     const ownTopics = topics.filter((topic) => !isRetryTopicOf(topic, this.groupId, topics))
-    const requested = options === null ? [] : ownTopics.map((topic) => ({ clientId, topic, options }))
+    const requested =
+      options === null
+        ? []
+        : ownTopics.map((topic) => ({ clientId, topic, options: optionsByTopic.get(topic)! }))
     this.members.setRequestedOptions(memberId, requested)
     const compared =
-      known === undefined && options !== null
+      subscribes && options !== null
         ? this.members.requestedOptions().filter(({ topic }) => startByTopic.has(topic))
         : requested
     return findPolicyConflicts(compared, this.#topics.all, caller.config)
@@ -354,6 +364,16 @@ function addedTopics(known: ShareMemberMetadata | undefined, topics: readonly To
 }
 
 /** The error is retriable, because a topic that the worker has just created may not be in this broker's metadata yet. */
+function topicOptionsOf({ topics, options }: QueueHeartbeat): ReadonlyMap<TopicName, QueueOptions> {
+  if (options === null) return new Map()
+  return new Map(
+    topics.map(({ topic, deadLetterTopic }) => [
+      topic,
+      deadLetterTopic === undefined ? options : { ...options, deadLetterTopic },
+    ]),
+  )
+}
+
 function requireDeadLetterTopic(name: TopicName, catalog: TopicCatalog): void {
   if (catalog.byName(checkTopicName(name)) !== null) return
   const detail = `The dead-letter topic ${name} does not exist. Create it: vltava topic create ${operand(name)}`

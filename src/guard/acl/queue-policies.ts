@@ -13,8 +13,8 @@ export const QUEUE_POLICIES: readonly Policy[] = [
   policy(queueHeartbeat, ACTIONS.consumeInGroup, ({ body, check, permissions, serve }) => {
     throwIfDenied(check(body.groupId))
     for (const { topic } of body.topics) throwIfDenied(ACTIONS.readTopic.check(permissions, topic))
-    const deadLetterTopic = body.options?.deadLetterTopic
-    if (deadLetterTopic) throwIfDenied(ACTIONS.produce.check(permissions, deadLetterTopic))
+    for (const deadLetterTopic of [body.options, ...body.topics].map((one) => one?.deadLetterTopic))
+      if (deadLetterTopic) throwIfDenied(ACTIONS.produce.check(permissions, deadLetterTopic))
     return serve()
   }),
   authorizeRequest(leaveQueue, ACTIONS.consumeInGroup, ({ groupId }) => groupId),

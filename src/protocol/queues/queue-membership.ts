@@ -32,6 +32,8 @@ export const queueHeartbeat = defineApi({
         topic: queueTopicSchema,
         /** Where the group begins if it is new to the topic. null: as its config says, or else at the log start. */
         from: nullable(queueStartSchema),
+        /** Replaces the `deadLetterTopic` of `options` for this topic. A coordinator that sends no `conflicts` ignores it. */
+        deadLetterTopic: optional(queueTopicSchema),
       }),
       TOPICS_PER_GROUP_MAX,
     ),
