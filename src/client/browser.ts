@@ -299,7 +299,7 @@ export type { RecordStream, RecordsOptions } from './typed/record-stream.ts'
 export type { ScheduleOptions } from './typed/schedule-record.ts'
 export { type SchemaIssue, type StandardSchema, ValidationError } from './typed/standard-schema.ts'
 export { json, text } from './typed/text-codecs.ts'
-export type { TimerCallOptions, Topic, TopicOptions } from './typed/topic.ts'
+export type { TimerCallOptions, Topic, TopicKey, TopicOptions, TopicValue } from './typed/topic.ts'
 export type { Worker } from './typed/worker.ts'
 export type {
   ExactlyOnceHandler,

@@ -29,7 +29,11 @@ import { Session, type SessionOptions } from './session/session.ts'
 import type { TransactionCallback } from './transactions/transaction.ts'
 import type { TransactionOptions } from './transactions/transaction-options.ts'
 import { TransactionPool } from './transactions/transaction-pool.ts'
-import { Topic, type TopicClient, type TopicOptions } from './typed/topic.ts'
+import type { QueueWorker } from './typed/queue-worker.ts'
+import type { QueueHandler } from './typed/queue-worker-handler.ts'
+import type { QueueWorkerOptions } from './typed/queue-worker-options.ts'
+import { startQueueWorker } from './typed/queue-worker-start.ts'
+import { Topic, type TopicClient, type TopicKey, type TopicOptions, type TopicValue } from './typed/topic.ts'
 import type { WithTombstones } from './typed/topic-codecs.ts'
 import { Tracing, type TracingOptions } from './typed/tracing.ts'
 
@@ -104,6 +108,30 @@ export class Client {
     options: TopicOptions<Value, Key, ValueInput, KeyInput, Tombstones>,
   ): Topic<WithTombstones<Value, Tombstones>, Key, WithTombstones<ValueInput, Tombstones>, KeyInput> {
     return new Topic(this.#topicClient, checkExistingTopicName(requireTopicName(name, 'topic')), options)
+  }
+
+  /**
+   * Starts one queue worker for up to 8 topics, the most urgent first. A free slot goes to the first topic that has records, and every
+   * tenth to the others in turn. Each topic has its own codecs, dead-letter topic and retry topic, as with `topic.work()`.
+   * @throws VltavaError INVALID_ARGUMENT, INVALID_GROUP_ID, INVALID_TOPIC, CLOSED. Later errors reject `worker.done`.
+   * @example
+   * ```ts
+   * import { createClient, text } from 'vltava/client'
+   *
+   * const client = createClient({ bootstrap: '127.0.0.1:7101' })
+   * const resets = client.topic('password-resets', { value: text() })
+   * const newsletters = client.topic('newsletters', { value: text() })
+   * await client.work([resets, newsletters], 'senders', ({ topic, value }) => console.log(topic, value)).done
+   * ```
+   */
+  work<T extends Topic<unknown, unknown, never, never>>(
+    topics: readonly T[],
+    group: string,
+    handler: QueueHandler<TopicValue<T>, TopicKey<T>>,
+    options: QueueWorkerOptions<TopicValue<T>, TopicKey<T>> = {},
+  ): QueueWorker {
+    const client = this.#topicClient
+    return startQueueWorker(client, Topic.formatsOf(client, topics), { group, handler, options })
   }
 
   /**

@@ -341,6 +341,10 @@ export const SHARE_REASON_MAX_CHARACTERS = 1_000
 export const SHARE_DEAD_LETTER_RANGES_MAX = 1_000
 /** The parked fetches of one member at one broker. Another one completes the oldest. */
 export const SHARE_FETCHES_PER_SESSION_MAX = 8
+/** The topics of one worker. It parks a fetch for each at every leader. */
+export const SHARE_PRIORITIES_MAX: number = SHARE_FETCHES_PER_SESSION_MAX
+/** The records of the most urgent topic for each one of the others, so that those never starve. */
+export const SHARE_PRIORITY_RATIO = 9
 /** How long a share fetch may be parked. */
 export const SHARE_FETCH_WAIT_MAX_MS = 30_000
 /** How much longer it may wait for a slow lease, which can take several commits of the coordinator. */

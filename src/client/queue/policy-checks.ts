@@ -40,10 +40,12 @@ export class PolicyChecks {
 }
 
 /** An option that is turned off needs no support. */
-function ignoredByOlderNodes({ groupOptions }: QueueConsumerOptions): string | null {
+function ignoredByOlderNodes({ groupOptions, topics }: QueueConsumerOptions): string | null {
   if (groupOptions?.ordersByKey) return 'the option orderByKey'
   if (groupOptions?.concurrencyLimit) return 'the option globalConcurrency'
   if (groupOptions?.rateLimit?.max) return 'the option rateLimit'
   if (groupOptions?.backoffJitterPercent) return 'the option retry.jitter'
-  return null
+  return topics.some(({ deadLetterTopic }) => deadLetterTopic !== undefined)
+    ? 'a dead-letter topic for each topic of a worker'
+    : null
 }

@@ -21,9 +21,18 @@ export interface AcknowledgementResult {
   readonly error: VltavaError | null
 }
 
+export interface QueueSubscription {
+  readonly topic: string
+  readonly from: QueueStart | null
+  /** 0 is the most urgent. A retry topic has the priority of its source. */
+  readonly priority: number
+  /** Set if it is not the one of `groupOptions`. */
+  readonly deadLetterTopic?: string | undefined
+}
+
 export interface QueueConsumerOptions {
   readonly group: string
-  readonly topics: readonly { readonly topic: string; readonly from: QueueStart | null }[]
+  readonly topics: readonly QueueSubscription[]
   /** null keeps the options that the group has. */
   readonly groupOptions: QueueOptions | null
   readonly concurrency: number

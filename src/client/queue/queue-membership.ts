@@ -7,7 +7,7 @@ import { COORDINATOR_TIMEOUT_MS } from '../cluster/coordinator.ts'
 import { HeartbeatLoop } from '../cluster/heartbeat-loop.ts'
 import { nextRetryState, type RetryState } from '../group/group-context.ts'
 import { PolicyChecks } from './policy-checks.ts'
-import type { QueueContext, QueueMember } from './queue-context.ts'
+import type { QueueContext, QueueMember, QueueSubscription } from './queue-context.ts'
 
 /** How long the coordinator may take to learn of a dead-letter topic that the worker has just created. */
 const DEAD_LETTER_TOPIC_WAIT_MS = 5_000
@@ -17,6 +17,8 @@ export class QueueMembership {
   readonly #context: QueueContext
   readonly #heartbeats: HeartbeatLoop<ResponseOf<typeof queueHeartbeat>>
   readonly #policyChecks: PolicyChecks
+  /** At first without those that have their own dead-letter topic, for which an older coordinator would store the wrong one. */
+  #topics: readonly QueueSubscription[]
   #isStarted = false
   #hasJoined = false
   #retryState: RetryState | null = null
@@ -25,6 +27,7 @@ export class QueueMembership {
   constructor(context: QueueContext) {
     const { client, options } = context
     this.#context = context
+    this.#topics = options.topics.filter(({ deadLetterTopic }) => deadLetterTopic === undefined)
     this.#policyChecks = new PolicyChecks(context)
     this.#heartbeats = new HeartbeatLoop(client, options.group, {
       timeoutMs: () => COORDINATOR_TIMEOUT_MS,
@@ -68,14 +71,18 @@ export class QueueMembership {
       const detail = `The broker at ${connection.remoteAddress} runs a release without queues. Upgrade all nodes first.`
       throw new VltavaError('UNSUPPORTED_VERSION', detail)
     }
-    const { topics, groupOptions } = options
+    const { groupOptions } = options
+    const topics = this.#topics.map(({ topic, from, deadLetterTopic }) => ({ topic, from, deadLetterTopic }))
     const request = { ...this.member, clientId: client.settings.clientId, topics, options: groupOptions }
     return (await connection.request(queueHeartbeat, request, { timeoutMs })).body
   }
 
   #handleResponse({ conflicts }: ResponseOf<typeof queueHeartbeat>): void {
     this.#policyChecks.check(conflicts)
-    this.#hasJoined = true
+    const { topics } = this.#context.options
+    this.#hasJoined = this.#topics.length === topics.length
+    this.#topics = topics
+    if (!this.#hasJoined) this.heartbeatNow()
     this.#retryState = null
     this.#topicMissingSinceMs = null
     this.#context.wake()

@@ -1,7 +1,8 @@
-// The partitions of a queue consumer's topics, grouped by leader. It follows leader changes, added partitions and re-created topics,
+// The partitions of a queue consumer's topics, grouped by leader and priority. It follows leader changes, added partitions and re-created topics,
 // and leaves out a partition while it backs off after an error.
 import type { VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, NodeId, PartitionIndex, TopicId } from '../../model/ids.ts'
+import { SHARE_PRIORITIES_MAX } from '../../model/limits.ts'
 import {
   type BrokerView,
   noLeaderError,
@@ -18,6 +19,7 @@ export interface QueuePartition {
   readonly topic: string
   readonly topicId: TopicId
   readonly partition: PartitionIndex
+  readonly priority: number
   /** null without a leader, and once the topic is deleted. */
   leader: NodeId | null
   leaderEpoch: LeaderEpoch
@@ -31,9 +33,12 @@ export interface QueuePartition {
   notBeforeMs: number
 }
 
-/** The partitions to fetch from one broker. It is replaced when they change. */
+/** The partitions of one priority to fetch from one broker. It is replaced when they change. */
 export interface FetchTarget {
+  /** Equal for targets with the same broker and priority. */
+  readonly id: number
   readonly broker: BrokerView
+  readonly priority: number
   readonly partitions: ReadonlyMap<TopicId, ReadonlyMap<PartitionIndex, QueuePartition>>
   /** The partitions as a request lists them. */
   readonly topics: readonly { readonly topicId: TopicId; readonly partitions: readonly PartitionIndex[] }[]
@@ -44,6 +49,7 @@ export interface FetchTarget {
 
 interface SubscribedTopic {
   readonly name: string
+  readonly priority: number
   /** null until the first metadata. */
   topicId: TopicId | null
   partitions: QueuePartition[]
@@ -73,8 +79,9 @@ export class QueuePartitions {
 
   constructor(context: QueueContext) {
     this.#context = context
-    this.#topics = context.options.topics.map(({ topic }) => ({
+    this.#topics = context.options.topics.map(({ topic, priority }) => ({
       name: topic,
+      priority,
       topicId: null,
       partitions: [],
       missing: null,
@@ -85,7 +92,7 @@ export class QueuePartitions {
     return this.#targets
   }
 
-  /** Whether one broker serves every partition, and none is backing off. */
+  /** Whether one target has every partition, and none is backing off. */
   get hasSingleLeader(): boolean {
     return this.#hasSingleLeader
   }
@@ -199,6 +206,7 @@ export class QueuePartitions {
       const known = topic.partitions[partition]
       if (known === undefined) {
         const state = {
+          priority: topic.priority,
           hasStarted: false,
           needsProbe: true,
           retryState: null,
@@ -239,8 +247,16 @@ export class QueuePartitions {
       }
       isComplete = false
     }
-    this.#targets = [...byLeader].map(([broker, partitions]) => toTarget(broker, partitions))
-    this.#hasSingleLeader = isComplete && byLeader.size === 1
+    this.#targets = [...byLeader].flatMap(([broker, partitions]) =>
+      [...new Set(partitions.map(({ priority }) => priority))].map((priority) =>
+        toTarget(
+          broker,
+          priority,
+          partitions.filter((one) => one.priority === priority),
+        ),
+      ),
+    )
+    this.#hasSingleLeader = isComplete && this.#targets.length === 1
   }
 }
 
@@ -259,13 +275,15 @@ function markFailed(partition: QueuePartition, error: VltavaError, nowMs: number
   return partition.retryState
 }
 
-function toTarget(broker: BrokerView, all: readonly QueuePartition[]): FetchTarget {
+function toTarget(broker: BrokerView, priority: number, all: readonly QueuePartition[]): FetchTarget {
   const partitions = new Map<TopicId, Map<PartitionIndex, QueuePartition>>()
   for (const one of all)
     partitions.set(one.topicId, (partitions.get(one.topicId) ?? new Map()).set(one.partition, one))
   const topics = [...partitions].map(([topicId, byIndex]) => ({ topicId, partitions: [...byIndex.keys()] }))
   return {
+    id: broker.brokerId * SHARE_PRIORITIES_MAX + priority,
     broker,
+    priority,
     partitions,
     topics,
     key: JSON.stringify([topics, all.map(({ leaderEpoch }) => leaderEpoch)]),

@@ -5,6 +5,8 @@
 // While there are more free slots than leaders, a watch acquires one record, which saves that job a round trip. The other fetches
 // leave a slot for it, unless waiting records need that slot. The watch's record may then find none, and is returned uncounted.
 //
+// With priorities, each has its own fetches at each leader, and PriorityTurns divides the slots. Watches then acquire nothing.
+//
 // A new or failed partition first gets a probe, which neither acquires nor waits. So it fixes the start offset and shows a recovery
 // even while the consumer is busy or paused.
 //
@@ -25,6 +27,7 @@ import type { Delivery } from './delivery.ts'
 import type { HandlerPool } from './handler-pool.ts'
 import type { GateMember, LastAttemptGate } from './last-attempt-gate.ts'
 import { LockLosses } from './lock-losses.ts'
+import { type PriorityTurn, PriorityTurns } from './priority-turns.ts'
 import type { QueueContext } from './queue-context.ts'
 import type { Wait } from './queue-health.ts'
 import type { QueueMembership } from './queue-membership.ts'
@@ -39,9 +42,9 @@ import { ShareSession } from './share-session.ts'
 const PARKED_WAIT_MS = 5_000
 /** A running record keeps its whole response in memory, so responses are smaller than a consumer's. */
 const FETCH_MAX_BYTES = 4 * 1024 * 1024
-/** Per broker. Several let slots that become free be filled without waiting for the previous response. */
+/** Per target. Several let slots that become free be filled without waiting for the previous response. */
 const ACQUIRING_FETCHES_MAX = 4
-/** Per broker, including parked fetches for an outdated set of partitions, which cannot be cancelled. */
+/** Per target, including parked fetches for an outdated set of partitions, which cannot be cancelled. */
 const FETCHES_MAX = 16
 /** A fetch that is this late loses its slots, so that an unresponsive broker does not idle the consumer. */
 const RESERVATION_MS = 1_000
@@ -55,8 +58,10 @@ interface Fetch {
   readonly abandoned: AbandonedFilter
   readonly sentAtMs: number
   reservedSlots: number
+  turn: PriorityTurn | null
 }
 
+/** A broker as the leader of one target. The priorities share its session. */
 interface Leader {
   readonly session: ShareSession
   readonly fetches: Set<Fetch>
@@ -75,6 +80,11 @@ interface Leader {
   lastTurn: number
 }
 
+interface Candidate {
+  readonly leader: Leader
+  readonly target: FetchTarget
+}
+
 export interface ShareFetcherParts {
   readonly membership: QueueMembership
   readonly partitions: QueuePartitions
@@ -87,13 +97,18 @@ export class ShareFetcher {
   readonly #context: QueueContext
   readonly #parts: ShareFetcherParts
   readonly #losses: LockLosses
-  readonly #leaders = new Map<NodeId, Leader>()
+  readonly #sessions = new Map<NodeId, ShareSession>()
+  /** By the id of the target. */
+  readonly #leaders = new Map<number, Leader>()
+  /** null with one topic. */
+  readonly #priorities: PriorityTurns | null
   readonly #gateMember: GateMember
   /** Set during this consumer's turn at the gate, from its fetch on. */
   #lastAttempt: { readonly leader: Leader; readonly fetch: Fetch; delivery?: Delivery | undefined } | null =
     null
   /** Set while a slot is free and records wait, but no handler starts. */
   #starved: { readonly sinceMs: number; readonly startedCount: number } | null = null
+  #firstFetchAtMs: number | null = null
   #turn = 0
   #isClosed = false
 
@@ -101,13 +116,16 @@ export class ShareFetcher {
     this.#context = context
     this.#parts = parts
     this.#losses = new LockLosses(context)
+    this.#priorities = context.options.topics.some(({ priority }) => priority > 0)
+      ? new PriorityTurns()
+      : null
     this.#gateMember = { pool: parts.pool, wake: context.wake, wakeAt: context.wakeAt }
     parts.gate.add(this.#gateMember)
   }
 
   get unconfirmedCount(): number {
     let count = 0
-    for (const { session } of this.#leaders.values()) count += session.acknowledger.unconfirmedCount
+    for (const session of this.#sessions.values()) count += session.acknowledger.unconfirmedCount
     return count
   }
 
@@ -119,8 +137,8 @@ export class ShareFetcher {
   waits(): readonly Wait[] {
     const blockages: Wait[] = []
     const waits: Wait[] = []
-    for (const { broker } of this.#parts.partitions.targets) {
-      const leader = this.#leaders.get(broker.brokerId)
+    for (const { id, broker } of this.#parts.partitions.targets) {
+      const leader = this.#leaders.get(id)
       if (leader?.blockage) blockages.push(leader.blockage)
       const detail = `Broker ${broker.brokerId} is late with its response to a fetch. "vltava queue describe" shows what it waits for; otherwise check the network and the client's quota.`
       for (const { sentAtMs, maxWaitMs } of leader?.fetches ?? [])
@@ -138,12 +156,13 @@ export class ShareFetcher {
 
   /** Sends the acknowledgements and renewals that are due, and ends the locks that are lost. */
   maintainSessions(nowMs: number, leadersChanged: boolean): void {
-    for (const { session } of this.#leaders.values()) {
+    for (const session of this.#sessions.values()) {
       if (session.connection.isOpen) {
         if (leadersChanged) session.checkLeaders(nowMs)
         session.maintain(nowMs)
       } else {
-        this.#leaders.delete(session.brokerId)
+        this.#sessions.delete(session.brokerId)
+        for (const [id, leader] of this.#leaders) if (leader.session === session) this.#leaders.delete(id)
         session.disconnected()
       }
     }
@@ -152,7 +171,7 @@ export class ShareFetcher {
   renewDueLocks(): void {
     if (this.#isClosed) return
     const nowMs = this.#context.clock.monotonicMs()
-    for (const { session } of this.#leaders.values()) session.maintainIfDue(nowMs)
+    for (const session of this.#sessions.values()) session.maintainIfDue(nowMs)
   }
 
   /** Call before `fetch`, and also while the consumer closes, because other consumers may be waiting for it. */
@@ -169,9 +188,9 @@ export class ShareFetcher {
       if (isInProgress) return
       this.#lastAttempt = null
     }
-    let next: { readonly leader: Leader; readonly target: FetchTarget } | null = null
+    let next: Candidate | null = null
     for (const target of partitions.targets) {
-      const leader = this.#leaders.get(target.broker.brokerId)
+      const leader = this.#leaders.get(target.id)
       if (leader?.hasLastAttempts && (next === null || leader.lastTurn < next.leader.lastTurn))
         next = { leader, target }
     }
@@ -189,7 +208,8 @@ export class ShareFetcher {
     const { targets, hasSingleLeader } = partitions
     this.#trackStarvation(nowMs)
     const freeSlots = gate.pausesOthers ? 0 : pool.freeSlots - this.#reservedSlots(nowMs)
-    let next: { readonly leader: Leader; readonly target: FetchTarget } | null = null
+    const candidates: Candidate[] = []
+    let busyPriority = Number.POSITIVE_INFINITY
     for (const target of targets) {
       const leader = this.#leaderOf(target)
       if (leader === null || !this.#canFetch(leader, nowMs)) continue
@@ -198,36 +218,69 @@ export class ShareFetcher {
         if (!current.some(({ maxWaitMs }) => maxWaitMs === 0)) this.#send(leader, target, 0, 0)
         continue
       }
-      if (freeSlots <= 0) continue
-      if (leader.hasMore || (hasSingleLeader && current.length === 0)) {
-        if (canAcquire(current) && (next === null || leader.lastTurn < next.leader.lastTurn))
-          next = { leader, target }
+      if (freeSlots <= 0) {
+        // Nothing reports the records that arrive from now on, so a less urgent target must not get the next slot unasked.
+        if (this.#priorities !== null && current.length === 0) leader.hasMore = true
+      } else if (leader.hasMore || (hasSingleLeader && current.length === 0)) {
+        if (isLate(current)) continue
+        if (canAcquire(current)) candidates.push({ leader, target })
+        else busyPriority = Math.min(busyPriority, target.priority)
       } else if (current.length === 0) {
-        const hasSpareSlot = freeSlots > targets.length && !this.#hasBacklog()
+        const hasSpareSlot = this.#priorities === null && freeSlots > targets.length && !this.#hasBacklog()
         this.#send(leader, target, hasSpareSlot ? 1 : 0, PARKED_WAIT_MS).reservedSlots = 0
       }
     }
-    if (next === null) return
-    const maxRecords = hasSingleLeader ? freeSlots : freeSlots - this.#slotsLeftToWatches()
-    if (maxRecords <= 0) return
-    next.leader.lastTurn = ++this.#turn
-    this.#send(next.leader, next.target, maxRecords, hasSingleLeader ? PARKED_WAIT_MS : 0)
+    if (candidates.length === 0) return
+    if (this.#priorities === null) {
+      const maxRecords = hasSingleLeader ? freeSlots : freeSlots - this.#slotsLeftToWatches()
+      if (maxRecords > 0) this.#acquire(candidates, maxRecords)
+    } else if (!this.#awaitsFirstProbes(nowMs)) {
+      const turn = this.#priorities.next(
+        candidates.map(({ target }) => target.priority),
+        busyPriority,
+        freeSlots,
+      )
+      if (turn === null) return
+      this.#acquire(
+        candidates.filter(({ target }) => target.priority === turn.priority),
+        turn.maxRecords,
+      ).turn = turn
+      if (turn.maxRecords < freeSlots) this.#context.wake()
+    }
   }
 
   dialFailed({ brokerId }: BrokerView, error: VltavaError): void {
-    const target = this.#parts.partitions.targets.find(({ broker }) => broker.brokerId === brokerId)
-    if (target !== undefined) this.#parts.partitions.recordFailure(partitionsOf(target), brokerId, error)
+    const { partitions } = this.#parts
+    const failed = partitions.targets
+      .filter(({ broker }) => broker.brokerId === brokerId)
+      .flatMap(partitionsOf)
+    if (failed.length > 0) partitions.recordFailure(failed, brokerId, error)
   }
 
   endAcknowledgementDelays(): void {
-    for (const { session } of this.#leaders.values()) session.acknowledger.endDelays()
+    for (const session of this.#sessions.values()) session.acknowledger.endDelays()
   }
 
   /** Never rejects. */
   async close(): Promise<void> {
     this.#isClosed = true
     this.#parts.gate.remove(this.#gateMember, this.#context.clock.monotonicMs())
-    await Promise.all([...this.#leaders.values()].map(({ session }) => session.close()))
+    await Promise.all([...this.#sessions.values()].map((session) => session.close()))
+  }
+
+  #acquire(candidates: readonly Candidate[], maxRecords: number): Fetch {
+    const { leader, target } = candidates.reduce((a, b) => (b.leader.lastTurn < a.leader.lastTurn ? b : a))
+    leader.lastTurn = ++this.#turn
+    return this.#send(leader, target, maxRecords, this.#parts.partitions.hasSingleLeader ? PARKED_WAIT_MS : 0)
+  }
+
+  /** Otherwise the topic whose leader responds first would get all slots of a new worker. */
+  #awaitsFirstProbes(nowMs: number): boolean {
+    this.#firstFetchAtMs ??= nowMs
+    const endMs = this.#firstFetchAtMs + RESERVATION_MS
+    if (nowMs >= endMs || this.#parts.partitions.haveAllStarted) return false
+    this.#context.wakeAt(endMs)
+    return true
   }
 
   /** Needs no cause, so it also covers those that a broker does not report. */
@@ -237,7 +290,7 @@ export class ShareFetcher {
     const wantsRecords = freeSlots + waitingCount > 0 && !gate.pausesOthers
     // Without fetches, nothing would report the end of a blockage.
     if (!wantsRecords) for (const leader of this.#leaders.values()) leader.blockage = null
-    const hasMore = ({ broker }: FetchTarget): boolean => this.#leaders.get(broker.brokerId)?.hasMore === true
+    const hasMore = ({ id }: FetchTarget): boolean => this.#leaders.get(id)?.hasMore === true
     if (!wantsRecords || !(waitingCount > 0 || partitions.targets.some(hasMore))) this.#starved = null
     else if (this.#starved?.startedCount !== startedCount) this.#starved = { sinceMs: nowMs, startedCount }
   }
@@ -264,7 +317,7 @@ export class ShareFetcher {
   }
 
   #hasBacklog(): boolean {
-    return this.#parts.partitions.targets.some(({ broker }) => this.#leaders.get(broker.brokerId)?.hasBacklog)
+    return this.#parts.partitions.targets.some(({ id }) => this.#leaders.get(id)?.hasBacklog)
   }
 
   /** Jobs often arrive at several leaders together, and those of the other watches are then on their way. */
@@ -277,17 +330,25 @@ export class ShareFetcher {
   }
 
   /** Returns null while connecting. */
-  #leaderOf({ broker, key }: FetchTarget): Leader | null {
+  #openSession(broker: BrokerView): ShareSession | null {
     const { brokerId } = broker
-    let leader = this.#leaders.get(brokerId)
+    const connection = this.#context.client.connections.connectedTo(broker)
+    if (connection === null) {
+      this.#parts.dial(broker)
+      return null
+    }
+    const { member } = this.#parts.membership
+    const session = new ShareSession(this.#context, { brokerId, connection, member, losses: this.#losses })
+    this.#sessions.set(brokerId, session)
+    return session
+  }
+
+  /** Returns null while connecting. */
+  #leaderOf({ id, broker, key }: FetchTarget): Leader | null {
+    let leader = this.#leaders.get(id)
     if (leader === undefined) {
-      const connection = this.#context.client.connections.connectedTo(broker)
-      if (connection === null) {
-        this.#parts.dial(broker)
-        return null
-      }
-      const { member } = this.#parts.membership
-      const session = new ShareSession(this.#context, { brokerId, connection, member, losses: this.#losses })
+      const session = this.#sessions.get(broker.brokerId) ?? this.#openSession(broker)
+      if (session === null) return null
       const extraWait = new AdaptiveTimeout(this.#context.clock)
       leader = {
         session,
@@ -301,7 +362,7 @@ export class ShareFetcher {
         notBeforeMs: 0,
         lastTurn: 0,
       }
-      this.#leaders.set(brokerId, leader)
+      this.#leaders.set(id, leader)
     }
     if (leader.targetKey !== key) leader.hasMore = true
     leader.targetKey = key
@@ -329,6 +390,7 @@ export class ShareFetcher {
       abandoned,
       sentAtMs: clock.monotonicMs(),
       reservedSlots: maxRecords,
+      turn: null,
     }
     const { requestTimeoutMs } = client.settings
     const marginMs = Math.floor(requestTimeoutMs / 2)
@@ -377,6 +439,7 @@ export class ShareFetcher {
     const failed = new Set<QueuePartition>()
     const { supportsDelays = false } = body
     let position = 0
+    let recordCount = 0
     for (const result of body.partitions) {
       const batches = payload.subarray(position, position + result.batchesBytes)
       position += result.batchesBytes
@@ -385,20 +448,24 @@ export class ShareFetcher {
       if (partition?.leader !== session.brokerId) continue
       try {
         if (result.error !== null) throw fromWireError(result.error)
-        this.#offer(fetch, session.hold(partition, result, { batches, sentAtMs, nowMs, supportsDelays }))
+        const deliveries = session.hold(partition, result, { batches, sentAtMs, nowMs, supportsDelays })
+        recordCount += deliveries.length
+        this.#offer(fetch, deliveries)
       } catch (thrown) {
         if (!(thrown instanceof VltavaError)) throw thrown
         failed.add(partition)
         this.#recordFailure(leader, [partition], thrown, sentAtMs + maxWaitMs)
       }
     }
+    fetch.turn?.settle(recordCount)
     if (target.needsProbe) partitions.recordProbe(target, failed, body.hasMore)
     if (body.hasMore || target.key === leader.targetKey) leader.hasMore = body.hasMore
     leader.hasBacklog = leader.hasMore && (leader.hasBacklog || (maxRecords > 0 && maxWaitMs === 0))
     if (body.hasLastAttempts || target.key === leader.targetKey)
       leader.hasLastAttempts = body.hasLastAttempts ?? false
     if (target.key === leader.targetKey) leader.blockage = toWait(body, target, nowMs)
-    const isInVain = maxRecords > 0 || (maxWaitMs > 0 && !body.hasMore)
+    // A fetch that finds a leader drained is followed by a watch, which must not miss the next record.
+    const isInVain = body.hasMore || fetch.abandoned === 'last-attempt' ? maxRecords > 0 : maxWaitMs > 0
     if (isInVain && payload.length === 0 && nowMs - sentAtMs < PARKED_WAIT_MS)
       leader.notBeforeMs = nowMs + EMPTY_RESPONSE_BACKOFF_MS
   }
@@ -432,12 +499,14 @@ export class ShareFetcher {
 }
 
 /** A broker that owes the response to a fetch without a reservation gets no more. */
-function canAcquire(fetches: readonly Fetch[]): boolean {
-  const acquiring = fetches.filter(({ maxRecords }) => maxRecords > 0)
-  return (
-    acquiring.length < ACQUIRING_FETCHES_MAX &&
-    acquiring.every(({ reservedSlots, maxWaitMs }) => reservedSlots > 0 || maxWaitMs > 0)
+function isLate(fetches: readonly Fetch[]): boolean {
+  return fetches.some(
+    ({ maxRecords, reservedSlots, maxWaitMs }) => maxRecords > 0 && reservedSlots === 0 && maxWaitMs === 0,
   )
+}
+
+function canAcquire(fetches: readonly Fetch[]): boolean {
+  return fetches.filter(({ maxRecords }) => maxRecords > 0).length < ACQUIRING_FETCHES_MAX
 }
 
 function toWait(

@@ -27,7 +27,9 @@ export interface QueueRecord<Value, Key = string> extends WorkerRecord<Value, Ke
 /** Processes one record of a queue. Returning accepts the record, and throwing fails the attempt. */
 export type QueueHandler<Value, Key = string> = (record: QueueRecord<Value, Key>) => unknown
 
-export interface QueueHandlerParts extends DeliveryParts {
+export interface QueueHandlerParts extends Omit<DeliveryParts, 'decoder'> {
+  /** By priority. */
+  readonly decoders: readonly DeliveryParts['decoder'][]
   readonly options: ResolvedQueueWorkerOptions
   readonly log: Log
 }
@@ -37,13 +39,21 @@ export function toQueueCallbacks(
 ): Pick<QueueConsumerOptions, 'handler' | 'onFailure' | 'onAcknowledged'> {
   const { options, log } = parts
   const { group, onAcknowledged } = options
-  const deliver = createDeliver(parts, { isQueue: true })
+  const routes = new Map(
+    options.consumer.topics.map(({ topic, priority }) => {
+      const deliver = createDeliver({ ...parts, decoder: parts.decoders[priority]! }, { isQueue: true })
+      return [topic, { source: options.sources[priority]!.topic, deliver }]
+    }),
+  )
   const logCallbackError = (thrown: unknown): void =>
     log.warn('on-acknowledged-failed', { group, error: describeThrown(thrown) })
   return {
-    handler: (raw, context) => deliver(originalRecord(raw, options.topic), raw, context),
+    handler: (raw, context) => {
+      const { source, deliver } = routes.get(raw.topic)!
+      return deliver(originalRecord(raw, source), raw, context)
+    },
     onFailure: ({ record: raw, attempt, decoded }, thrown, action) => {
-      const { topic, partition, offset } = originalRecord(raw, options.topic)
+      const { topic, partition, offset } = originalRecord(raw, routes.get(raw.topic)!.source)
       return reportFailure(parts, thrown, {
         topic,
         partition,
@@ -57,7 +67,7 @@ export function toQueueCallbacks(
     onAcknowledged:
       onAcknowledged &&
       (({ record: raw, attempt }, { type, outcome, error }) => {
-        const { topic, partition, offset } = originalRecord(raw, options.topic)
+        const { topic, partition, offset } = originalRecord(raw, routes.get(raw.topic)!.source)
         try {
           const result = onAcknowledged({ topic, partition, offset, attempt, type, outcome, error, raw })
           if (isPromiseLike(result)) result.then(undefined, logCallbackError)

@@ -26,6 +26,7 @@ import { RUN_OPTIONS } from '../group/run-options.ts'
 import type { QueueConsumerOptions } from '../queue/queue-context.ts'
 import { type FailureTopics, resolveFailureTopics } from './failure-topics.ts'
 import { LIMIT_OPTIONS, toLimitOptions } from './queue-worker-limits.ts'
+import { type QueueSource, toSubscriptions } from './queue-worker-topics.ts'
 import { requireGroupName, WORKER_OPTIONS } from './worker-options.ts'
 
 /** Describes a failed attempt to the `onError` of a queue worker. */
@@ -165,7 +166,7 @@ const QUEUE_WORKER_OPTIONS = {
   signal: SIGNAL_OPTION,
 } as const
 
-/** The options of `topic.work()`. All are optional. */
+/** The options of `topic.work()` and `client.work()`. All are optional. */
 export type QueueWorkerOptions<Value = unknown, Key = unknown> = Omit<
   OptionsInput<typeof QUEUE_WORKER_OPTIONS>,
   'onError'
@@ -178,14 +179,14 @@ type Resolved = ResolvedOptions<typeof QUEUE_WORKER_OPTIONS>
 
 export interface ResolvedQueueWorkerOptions
   extends Pick<Resolved, 'retryDecodeErrors' | 'onError' | 'onAcknowledged'> {
-  readonly topic: string
   readonly group: string
-  readonly failureTopics: FailureTopics | null
+  /** By priority. */
+  readonly sources: readonly QueueSource[]
   readonly consumer: Omit<QueueConsumerOptions, 'prepare' | 'handler' | 'onFailure' | 'onAcknowledged'>
 }
 
 export function resolveQueueWorkerOptions(
-  topic: string,
+  topics: readonly string[],
   group: string,
   given: QueueWorkerOptions,
 ): ResolvedQueueWorkerOptions {
@@ -199,16 +200,15 @@ export function resolveQueueWorkerOptions(
     const detail = `work: option "${conflicting}" changes the group's options, and keepOptions keeps them. Leave one of the two out.`
     throw new VltavaError('INVALID_ARGUMENT', detail)
   }
-  const failureTopics = resolveFailureTopics(
-    { call: 'work', topic, group },
-    !keepOptions && options.deadLetter,
-  )
-  const retryTopics =
-    failureTopics === null ? [] : [{ topic: failureTopics.retry, from: toQueueStart('beginning') }]
+  const deadLetter = !keepOptions && options.deadLetter
+  const sources = topics.map((topic) => ({
+    topic,
+    failureTopics: resolveFailureTopics({ call: 'work', topic, group }, deadLetter),
+  }))
   const consumer = {
     group,
-    topics: [{ topic, from: toQueueStart(options.from) }, ...retryTopics],
-    groupOptions: keepOptions ? null : toGroupOptions(options, failureTopics),
+    topics: toSubscriptions(sources, toQueueStart(options.from)),
+    groupOptions: keepOptions ? null : toGroupOptions(options, sources[0]!.failureTopics),
     concurrency,
     limit: limit ?? Number.POSITIVE_INFINITY,
     handlerTimeoutMs: timeout === null ? Number.POSITIVE_INFINITY : toMs(timeout),
@@ -217,9 +217,8 @@ export function resolveQueueWorkerOptions(
     signal,
   }
   return {
-    topic,
     group,
-    failureTopics,
+    sources,
     consumer,
     onError,
     onAcknowledged,

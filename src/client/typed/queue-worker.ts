@@ -15,7 +15,7 @@ const CLOSE_OPTIONS = {
 export type QueueWorkerCloseOptions = OptionsInput<typeof CLOSE_OPTIONS>
 
 /**
- * A running member of a queue, created by `topic.work()`. It takes as many records as it can start, keeps them locked while its
+ * A running member of a queue, created by `topic.work()` or `client.work()`. It takes as many records as it can start, keeps them locked while its
  * handler runs, and acknowledges each by itself.
  * @example
  * ```ts

@@ -1,11 +1,11 @@
 import type { Duration } from '../../base/units.ts'
+import { VltavaError } from '../../model/errors.ts'
 import type { Admin } from '../admin/admin.ts'
 import type { CreatedTopic } from '../admin/create-topic.ts'
 import { LIST_TIMERS_OPTIONS, type ListTimersOptions, type TimerList } from '../admin/timers/timer-types.ts'
-import type { ClientContext } from '../cluster/client-context.ts'
 import type { AbortOptions } from '../common/abort.ts'
 import { resolveWithDurations } from '../common/duration-names.ts'
-import { customOption, type OptionsInput, resolveOptions } from '../common/options.ts'
+import { customOption, type OptionsInput, resolveOptions, showValue } from '../common/options.ts'
 import type { Receipt } from '../common/records.ts'
 import type { Consumer } from '../consumer/consumer.ts'
 import { CONSUMER_OPTIONS, type ConsumerOptions } from '../consumer/consumer-options.ts'
@@ -19,14 +19,13 @@ import {
 } from '../group-wait/wait-arguments.ts'
 import { Producer } from '../producer/producer.ts'
 import type { Delayed, DelayOptions, MaybeDelayed, NotDelayed } from '../producer/timer-record.ts'
-import type { LastAttemptGate } from '../queue/last-attempt-gate.ts'
-import { QueueConsumer } from '../queue/queue-consumer.ts'
 import type { AnyTransaction, WorkerTransaction } from '../transactions/transaction.ts'
 import { type TopicCreateOptions, toCreateTopicOptions } from './create-options.ts'
 import { createFailureTopics } from './failure-topics.ts'
-import { QueueWorker } from './queue-worker.ts'
-import { type QueueHandler, toQueueCallbacks } from './queue-worker-handler.ts'
-import { type QueueWorkerOptions, resolveQueueWorkerOptions } from './queue-worker-options.ts'
+import type { QueueWorker } from './queue-worker.ts'
+import type { QueueHandler } from './queue-worker-handler.ts'
+import type { QueueWorkerOptions } from './queue-worker-options.ts'
+import { type QueueWorkerClient, startQueueWorker } from './queue-worker-start.ts'
 import { RecordDecoder } from './record-decoder.ts'
 import type { OutgoingRecord, RecordOptions, SendAllOptions, SendOptions } from './record-encoder.ts'
 import { RecordStream, type RecordsOptions } from './record-stream.ts'
@@ -34,7 +33,6 @@ import { warnIfRetentionIsShorter } from './retention-mismatch.ts'
 import type { ScheduleOptions } from './schedule-record.ts'
 import { CODEC_OPTIONS, type TopicCodecs, type TopicFormat, topicFormat } from './topic-codecs.ts'
 import { TopicSender } from './topic-sender.ts'
-import type { Tracing } from './tracing.ts'
 import { Worker } from './worker.ts'
 import {
   type ExactlyOnceHandler,
@@ -83,17 +81,18 @@ interface TopicListTimersOptions extends Omit<ListTimersOptions, 'topic'> {
   readonly timeoutMs?: number | undefined
 }
 
+/** The type of the values that the consumers of a topic get. */
+export type TopicValue<T> = T extends Topic<infer Value, unknown, never, never> ? Value : never
+
+/** The type of the keys that the consumers of a topic get. */
+export type TopicKey<T> = T extends Topic<unknown, infer Key, never, never> ? Key : never
+
 /** What a topic needs of its client. */
-export interface TopicClient {
-  readonly context: ClientContext
+export interface TopicClient extends QueueWorkerClient {
   readonly admin: Admin
-  readonly tracing: Tracing
   readonly sharedProducer: () => Producer
   readonly createConsumer: (options: ConsumerOptions) => Consumer
   readonly createGroupConsumer: (options: ResolvedGroupOptions, onClosed: () => void) => GroupConsumer
-  /** Creates the consumer unless the client is closing, and closes it with the client. */
-  readonly addQueueConsumer: (create: () => QueueConsumer) => QueueConsumer
-  readonly lastAttemptGate: LastAttemptGate
   readonly groupWaits: GroupWaits
 }
 
@@ -344,7 +343,7 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key> {
 
   /**
    * Starts a queue worker, which calls the handler for each record. The workers of one group share the records, so there can be more
-   * workers than partitions, and a slow or failing record holds up no other. Records run in no particular order.
+   * workers than partitions, and a slow or failing record holds up no other. Without `orderByKey`, records run in no particular order.
    * @throws VltavaError INVALID_ARGUMENT, INVALID_GROUP_ID, INVALID_TOPIC, CLOSED. Later errors reject `worker.done`.
    */
   work(
@@ -352,23 +351,15 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key> {
     handler: QueueHandler<Value, Key>,
     options: QueueWorkerOptions<Value, Key> = {},
   ): QueueWorker {
-    const client = this.#client
-    const { context, tracing } = client
-    const resolved = resolveQueueWorkerOptions(this.name, group, options as QueueWorkerOptions)
-    const callbacks = toQueueCallbacks({
-      handler: requireHandler(handler, 'work'),
-      options: resolved,
-      decoder: new RecordDecoder(this.#format),
-      tracing,
-      log: context.environment.log,
-    })
-    const prepare = (signal: AbortSignal): Promise<void> =>
-      createFailureTopics(context, resolved.failureTopics, { signal })
-    const consumer = client.addQueueConsumer(
-      () =>
-        new QueueConsumer(context, { ...resolved.consumer, ...callbacks, prepare }, client.lastAttemptGate),
-    )
-    return new QueueWorker(consumer, context.abortListeners)
+    return startQueueWorker(this.#client, [this.#format], { group, handler, options })
+  }
+
+  /** Internal. Checks the topics of `client.work()`. */
+  static formatsOf(client: TopicClient, topics: unknown): readonly TopicFormat[] {
+    if (Array.isArray(topics) && [...topics].every((one) => one instanceof Topic && one.#client === client))
+      return topics.map((one: Topic<unknown>) => one.#format)
+    const detail = `work: the first argument must be an array of topics from this client's topic(), got ${showValue(topics)}.`
+    throw new VltavaError('INVALID_ARGUMENT', detail)
   }
 
   /**

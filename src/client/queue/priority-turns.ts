@@ -1,0 +1,41 @@
+// Decides which priority gets a worker's free slots: the first that has records, except that every tenth slot goes to the others in
+// turn (JOB-23). A slot counts once it is filled.
+import { SHARE_PRIORITY_RATIO } from '../../model/limits.ts'
+
+export interface PriorityTurn {
+  /** 0 is the most urgent. */
+  readonly priority: number
+  readonly maxRecords: number
+  /** Call with the number of records that the turn's fetch has brought. */
+  readonly settle: (recordCount: number) => void
+}
+
+export class PriorityTurns {
+  /** The records that went ahead of waiting ones, and are not made up for yet. */
+  #overtakenCount = 0
+  #lastOther = 0
+
+  /**
+   * @param ready the priorities that have records and can be fetched now
+   * @param busy the most urgent priority that can be fetched again after a response; Infinity if there is none
+   */
+  next(ready: readonly number[], busy: number, freeSlots: number): PriorityTurn | null {
+    const first = Math.min(busy, ...ready)
+    const others = ready.filter((priority) => priority > first).sort((a, b) => a - b)
+    if (others.length === 0) this.#overtakenCount = 0
+    const owedSlots = Math.min(freeSlots, Math.floor(this.#overtakenCount / SHARE_PRIORITY_RATIO))
+    if (owedSlots > 0) {
+      this.#lastOther = others.find((priority) => priority > this.#lastOther) ?? others[0]!
+      this.#overtakenCount -= owedSlots * SHARE_PRIORITY_RATIO
+      const settle = (recordCount: number): void => {
+        this.#overtakenCount += (owedSlots - recordCount) * SHARE_PRIORITY_RATIO
+      }
+      return { priority: this.#lastOther, maxRecords: owedSlots, settle }
+    }
+    if (!ready.includes(first)) return null
+    const settle = (recordCount: number): void => {
+      if (others.length > 0) this.#overtakenCount += recordCount
+    }
+    return { priority: first, maxRecords: freeSlots, settle }
+  }
+}

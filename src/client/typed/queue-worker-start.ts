@@ -1,0 +1,54 @@
+// Assembles the queue worker of `topic.work()` and `client.work()`.
+import type { ClientContext } from '../cluster/client-context.ts'
+import type { LastAttemptGate } from '../queue/last-attempt-gate.ts'
+import { QueueConsumer } from '../queue/queue-consumer.ts'
+import { createFailureTopics } from './failure-topics.ts'
+import { QueueWorker } from './queue-worker.ts'
+import { toQueueCallbacks } from './queue-worker-handler.ts'
+import { type QueueWorkerOptions, resolveQueueWorkerOptions } from './queue-worker-options.ts'
+import { RecordDecoder } from './record-decoder.ts'
+import type { TopicFormat } from './topic-codecs.ts'
+import type { Tracing } from './tracing.ts'
+import { requireHandler } from './worker-handler.ts'
+
+/** What a queue worker needs of its client. */
+export interface QueueWorkerClient {
+  readonly context: ClientContext
+  readonly tracing: Tracing
+  /** Creates the consumer unless the client is closing, and closes it with the client. */
+  readonly addQueueConsumer: (create: () => QueueConsumer) => QueueConsumer
+  readonly lastAttemptGate: LastAttemptGate
+}
+
+/** @param formats the most urgent topic first */
+export function startQueueWorker(
+  client: QueueWorkerClient,
+  formats: readonly TopicFormat[],
+  {
+    group,
+    handler,
+    options,
+  }: { readonly group: string; readonly handler: unknown; readonly options: object },
+): QueueWorker {
+  const { context, tracing } = client
+  const resolved = resolveQueueWorkerOptions(
+    formats.map(({ topic }) => topic),
+    group,
+    options as QueueWorkerOptions,
+  )
+  const callbacks = toQueueCallbacks({
+    handler: requireHandler(handler, 'work'),
+    options: resolved,
+    decoders: formats.map((format) => new RecordDecoder(format)),
+    tracing,
+    log: context.environment.log,
+  })
+  const prepare = async (signal: AbortSignal): Promise<void> => {
+    for (const { failureTopics } of resolved.sources)
+      await createFailureTopics(context, failureTopics, { signal })
+  }
+  const consumer = client.addQueueConsumer(
+    () => new QueueConsumer(context, { ...resolved.consumer, ...callbacks, prepare }, client.lastAttemptGate),
+  )
+  return new QueueWorker(consumer, context.abortListeners)
+}
