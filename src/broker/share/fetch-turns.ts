@@ -46,8 +46,10 @@ export class FetchTurns {
   }
 
   onAcquired(rangeCount: number): void {
-    if (rangeCount === 0 || this.#notifiedCount === 0) return
-    this.#notifiedCount = this.deliverableCount() === 0 ? 0 : this.#notifiedCount - 1
+    if (this.#notifiedCount === 0) return
+    // Also without a record: those that the member had heard of may have turned out to wait for their keys.
+    if (this.deliverableCount() === 0) this.#notifiedCount = 0
+    else if (rangeCount > 0) this.#notifiedCount--
   }
 
   serve(): void {
