@@ -76,7 +76,7 @@ export class MemberSession implements ShareSession {
       const partition = partitions[(first + i) % partitions.length]!
       try {
         const { host, sessionWrite } = this.#attachmentFor(partition)
-        targets.push({ request: partition, host, sessionWrite, fetchWrite: host.onFetch() })
+        targets.push({ request: partition, host, sessionWrite, fetchWrite: host.onFetch(request.priority) })
       } catch (thrown) {
         failed.push(failedPartition(partition, toPartitionError(thrown)))
       }

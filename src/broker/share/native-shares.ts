@@ -28,6 +28,7 @@ export function addShareHandlers(router: AuthorizingRouter, shares: ShareManager
       maxWaitMs,
       extraWaitMs,
       abandoned,
+      priority: body.priority,
       mode: 'cut' as const,
     }
     // A member that has reconnected has given up its locks, though the broker may not have seen its old connection close.

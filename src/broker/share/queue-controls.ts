@@ -39,6 +39,7 @@ export class QueueControls {
   #configs: ConfigMap | undefined
   #hasPredecessor: boolean
   #confirmedAtMs = 0
+  #priority: number | undefined
   #isStopped = false
 
   constructor(options: QueueControlsOptions) {
@@ -99,7 +100,7 @@ export class QueueControls {
     this.#options.core.order?.onWriteStarted()
     const report = this.#isStopped ? undefined : this.#permits?.report(this.#demand, this.#nowMs)
     this.#followPolicy()
-    return report
+    return report && { ...report, priority: this.#priority }
   }
 
   /** Call once the core has the policy of the response. */
@@ -116,7 +117,8 @@ export class QueueControls {
     if (permits !== null && permitCount < permits.count) permits.use(permits.count - permitCount)
   }
 
-  onFetch(): void {
+  onFetch(priority: number | undefined): void {
+    this.#priority = priority
     if (this.#permits?.onFetch(this.#nowMs)) this.update()
   }
 

@@ -209,9 +209,9 @@ export class SharePartitionHost implements PartitionWatcher {
   }
 
   /** Returns the number of the first write that begins after the fetch has arrived, for `checkLease`. */
-  onFetch(): number {
+  onFetch(priority?: number): number {
     this.#loaded?.stateWriter.confirmIfOutdated()
-    this.controls?.onFetch()
+    this.controls?.onFetch(priority)
     return this.#nextWrite
   }
 

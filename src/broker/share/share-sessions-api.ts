@@ -27,6 +27,8 @@ export interface ShareFetchRequest {
   readonly maxWaitMs: number
   /** How much longer to wait for records that only lack a lease or a read. Records acquired after the client's timeout lose an attempt. */
   readonly extraWaitMs: number
+  /** Under a limit of the group, the partitions with the lowest get permits first. Default 0. */
+  readonly priority?: number | undefined
   readonly mode: AcquireMode
   /** Default: all. */
   readonly abandoned?: AbandonedFilter | undefined

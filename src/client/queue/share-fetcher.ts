@@ -404,6 +404,7 @@ export class ShareFetcher {
       abandoned,
       maxWaitMs,
       extraWaitMs,
+      priority: target.priority || undefined,
     }
     leader.fetches.add(fetch)
     if (maxRecords > 0) wakeAt(fetch.sentAtMs + maxWaitMs + RESERVATION_MS)

@@ -11,6 +11,7 @@ import {
   type QueueLimits,
 } from '../../model/queues/permits.ts'
 import type { QueueRateLimit } from '../../model/queues/queue-policy.ts'
+import { PermitPriorities } from './permit-priorities.ts'
 import type { StoredPermits, StoredSharePartition } from './share-records.ts'
 
 /** A partition whose turn has come is passed over after this time. It doubles with each miss, so that a slow leader gets a turn too. */
@@ -31,6 +32,7 @@ interface Account {
   lockCount: number
   unusedCount: number
   wantedCount: number
+  priority: number
   reportedAtMs: number
   /** Until when permits are set aside for the partition; null if it has had no offer since its last report. */
   offerEndMs: number | null
@@ -53,6 +55,7 @@ export interface PermitDecision {
 export class PermitPool {
   /** The partitions that hold or want permits, in the order of their turns. */
   readonly #accounts = new Map<PartitionKey, Account>()
+  readonly #priorities = new PermitPriorities()
   /** The bucket has the tokens that have accrued since this time. */
   #emptyAtMs = Number.NEGATIVE_INFINITY
 
@@ -77,7 +80,7 @@ export class PermitPool {
     { nowMs, wallMs }: Times,
   ): PermitDecision {
     const { rateLimit } = limits
-    const { lockCount, unusedCount, usedCount, wantedCount } = report
+    const { lockCount, unusedCount, usedCount, wantedCount, priority = 0 } = report
     let tokens = rateLimit === undefined ? UNLIMITED : this.#tokensAt(nowMs, rateLimit)
     for (const [other, { reportedAtMs }] of this.#accounts)
       if (other !== key && nowMs - reportedAtMs >= PERMIT_EXPIRY_MS) this.#accounts.delete(other)
@@ -86,7 +89,7 @@ export class PermitPool {
     const offerMs = hasMissedOffer(before, nowMs)
       ? Math.min(2 * before.offerMs, OFFER_MAX_MS)
       : before.offerMs
-    const account = { ...newAccount(nowMs), lockCount, unusedCount, wantedCount, offerMs }
+    const account = { ...newAccount(nowMs), lockCount, unusedCount, wantedCount, offerMs, priority }
     if (before.wantedCount === 0) this.#accounts.delete(key)
     this.#accounts.set(key, account)
 
@@ -94,7 +97,8 @@ export class PermitPool {
     if (count > 0 || lockCount + unusedCount + wantedCount === 0) this.#accounts.delete(key)
     if (count > 0) {
       const counts = { lockCount, unusedCount: unusedCount + count, wantedCount: wantedCount - count }
-      this.#accounts.set(key, { ...newAccount(nowMs), ...counts })
+      this.#accounts.set(key, { ...newAccount(nowMs), ...counts, priority })
+      this.#priorities.onGranted(priority, count)
     }
     const msPerToken = rateLimit === undefined ? 0 : rateLimit.perMs / rateLimit.max
     if (rateLimit !== undefined) this.#emptyAtMs = nowMs - (tokens - count) * msPerToken
@@ -145,25 +149,27 @@ export class PermitPool {
     )
     const burst = rateLimit === undefined ? UNLIMITED : burstOf(rateLimit)
     const grantMin = rateLimit === undefined ? 1 : Math.ceil(burst / GRANTS_PER_BURST)
-    // A partition whose members are slow must not collect the permits of the others.
-    const unusedMax = Math.ceil(Math.min(concurrencyLimit, burst) / waiting.length)
     const turns = { count: 0, offered: [] as PartitionKey[], missingTokens: 0 }
     let freeTokens = tokens + ROUNDING_ERROR
-    for (const [index, [key, account]] of waiting.entries()) {
-      const countMax = Math.min(account.wantedCount, unusedMax - account.unusedCount, freeLocks)
-      if (countMax <= 0) continue
-      const share = Math.ceil(Math.min(freeLocks, Math.floor(freeTokens)) / (waiting.length - index))
-      const count = Math.min(countMax, Math.max(share, grantMin))
-      freeTokens -= count
-      if (freeTokens < 0) {
-        if (key === caller) turns.missingTokens = -freeTokens
-        continue
-      }
-      freeLocks -= count
-      if (key === caller) turns.count = count
-      else if (account.offerEndMs === null) {
-        account.offerEndMs = nowMs + account.offerMs
-        turns.offered.push(key)
+    for (const peers of this.#priorities.rank(waiting, ([, { priority }]) => priority)) {
+      // A partition whose members are slow must not collect the permits of the others.
+      const unusedMax = Math.ceil(Math.min(concurrencyLimit, burst) / peers.length)
+      for (const [index, [key, account]] of peers.entries()) {
+        const countMax = Math.min(account.wantedCount, unusedMax - account.unusedCount, freeLocks)
+        if (countMax <= 0) continue
+        const share = Math.ceil(Math.min(freeLocks, Math.floor(freeTokens)) / (peers.length - index))
+        const count = Math.min(countMax, Math.max(share, grantMin))
+        freeTokens -= count
+        if (freeTokens < 0) {
+          if (key === caller) turns.missingTokens = -freeTokens
+          continue
+        }
+        freeLocks -= count
+        if (key === caller) turns.count = count
+        else if (account.offerEndMs === null) {
+          account.offerEndMs = nowMs + account.offerMs
+          turns.offered.push(key)
+        }
       }
     }
     return turns
@@ -175,6 +181,7 @@ function newAccount(reportedAtMs: number): Account {
     lockCount: 0,
     unusedCount: 0,
     wantedCount: 0,
+    priority: 0,
     reportedAtMs,
     offerEndMs: null,
     offerMs: OFFER_MIN_MS,

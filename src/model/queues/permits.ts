@@ -17,6 +17,8 @@ export interface PermitReport {
   /** At least the permits used since the last report that arrived. Those that are neither used nor kept are given back. */
   readonly usedCount: number
   readonly wantedCount: number
+  /** From the partition's latest fetch. 0, the most urgent, if absent. */
+  readonly priority?: number | undefined
 }
 
 export interface PermitGrant {

@@ -60,6 +60,8 @@ export const shareFetch = defineApi({
     abandoned: optional(oneOf(ABANDONED_FILTERS)),
     /** How much longer the fetch may wait for a slow write or read that its records need. The client's timeout must cover it. */
     extraWaitMs: withFallback(integer(0, SHARE_FETCH_EXTRA_WAIT_MAX_MS), 0),
+    /** The place of these topics among the member's, from 0 or absent. Under a limit of the group, the lowest is served first. */
+    priority: optional(countSchema),
   }),
   response: struct({
     /** Only the partitions with records or an error. */

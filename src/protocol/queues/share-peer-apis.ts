@@ -98,6 +98,8 @@ export const writeShareState = defineApi({
             usedCount: countSchema,
             /** The further permits that the leader could use. */
             wantedCount: countSchema,
+            /** The `priority` of the partition's latest fetch. */
+            priority: optional(countSchema),
           }),
         ),
       }),

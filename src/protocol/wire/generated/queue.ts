@@ -66,7 +66,9 @@ function readShareFetchRequestTopics(reader: MsgpackReader): ShareFetchRequestTo
 
 type ShareFetchRequest = Infer<typeof shareFetch.request>
 function writeShareFetchRequest(writer: MsgpackWriter, value: ShareFetchRequest): void {
-  writer.arrayLength(8)
+  let length = 8
+  if (value.priority !== undefined) length = 9
+  writer.arrayLength(length)
   writer.text(value.groupId)
   writer.text(value.memberId)
   writeShareFetchRequestTopics(writer, value.topics)
@@ -76,6 +78,9 @@ function writeShareFetchRequest(writer: MsgpackWriter, value: ShareFetchRequest)
   if (value.abandoned === undefined) writer.nil()
   else writer.integer(NAMES_1.indexOf(value.abandoned))
   writer.integer(value.extraWaitMs)
+  if (length === 8) return
+  if (value.priority === undefined) writer.nil()
+  else writer.integer(value.priority)
 }
 function readShareFetchRequest(reader: MsgpackReader): ShareFetchRequest {
   const length = reader.arrayLength(6, Infinity)
@@ -88,8 +93,9 @@ function readShareFetchRequest(reader: MsgpackReader): ShareFetchRequest {
     maxWaitMs: reader.integer(0, 30000),
     abandoned: length <= 6 ? undefined : reader.takeNil() ? undefined : NAMES_1[reader.integer<number>(0, 3)]!,
     extraWaitMs: length <= 7 ? 0 : reader.integer(0, 60000),
+    priority: length <= 8 ? undefined : reader.takeNil() ? undefined : reader.integer(0, 9007199254740991),
   }
-  if (length > 8) reader.skip(length - 8)
+  if (length > 9) reader.skip(length - 9)
   return value
 }
 

@@ -40,11 +40,16 @@ function readWriteShareStateRequestWritesItemState(reader: MsgpackReader): Write
 
 type WriteShareStateRequestWritesItemPermits = NonNullable<WriteShareStateRequestWritesItem['permits']>
 function writeWriteShareStateRequestWritesItemPermits(writer: MsgpackWriter, value: WriteShareStateRequestWritesItemPermits): void {
-  writer.arrayLength(4)
+  let length = 4
+  if (value.priority !== undefined) length = 5
+  writer.arrayLength(length)
   writer.integer(value.lockCount)
   writer.integer(value.unusedCount)
   writer.integer(value.usedCount)
   writer.integer(value.wantedCount)
+  if (length === 4) return
+  if (value.priority === undefined) writer.nil()
+  else writer.integer(value.priority)
 }
 function readWriteShareStateRequestWritesItemPermits(reader: MsgpackReader): WriteShareStateRequestWritesItemPermits {
   const length = reader.arrayLength(4, Infinity)
@@ -53,8 +58,9 @@ function readWriteShareStateRequestWritesItemPermits(reader: MsgpackReader): Wri
     unusedCount: reader.integer(0, 9007199254740991),
     usedCount: reader.integer(0, 9007199254740991),
     wantedCount: reader.integer(0, 9007199254740991),
+    priority: length <= 4 ? undefined : reader.takeNil() ? undefined : reader.integer(0, 9007199254740991),
   }
-  if (length > 4) reader.skip(length - 4)
+  if (length > 5) reader.skip(length - 5)
   return value
 }
 
