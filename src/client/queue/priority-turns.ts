@@ -15,6 +15,11 @@ export class PriorityTurns {
   #overtakenCount = 0
   #lastOther = 0
 
+  /** Call while only one priority has records, so that an old debt does not delay the next urgent ones. */
+  reset(): void {
+    this.#overtakenCount = 0
+  }
+
   /**
    * @param ready the priorities that have records and can be fetched now
    * @param busy the most urgent priority that can be fetched again after a response; Infinity if there is none
@@ -22,9 +27,8 @@ export class PriorityTurns {
   next(ready: readonly number[], busy: number, freeSlots: number): PriorityTurn | null {
     const first = Math.min(busy, ...ready)
     const others = ready.filter((priority) => priority > first).sort((a, b) => a - b)
-    if (others.length === 0) this.#overtakenCount = 0
     const owedSlots = Math.min(freeSlots, Math.floor(this.#overtakenCount / SHARE_PRIORITY_RATIO))
-    if (owedSlots > 0) {
+    if (owedSlots > 0 && others.length > 0) {
       this.#lastOther = others.find((priority) => priority > this.#lastOther) ?? others[0]!
       this.#overtakenCount -= owedSlots * SHARE_PRIORITY_RATIO
       const settle = (recordCount: number): void => {

@@ -235,6 +235,8 @@ export class ShareFetcher {
       const maxRecords = hasSingleLeader ? freeSlots : freeSlots - this.#slotsLeftToWatches()
       if (maxRecords > 0) this.#acquire(candidates, maxRecords)
     } else if (!this.#awaitsFirstProbes(nowMs)) {
+      const waiting = targets.filter(({ id }) => this.#leaders.get(id)?.hasMore)
+      if (waiting.every(({ priority }) => priority === waiting[0]!.priority)) this.#priorities.reset()
       const turn = this.#priorities.next(
         candidates.map(({ target }) => target.priority),
         busyPriority,
