@@ -21,8 +21,8 @@ export interface ParkedShareFetch {
 export class FetchTurns {
   /** The members with a session at the partition. */
   readonly members: Set<MemberDemand> = new Set()
-  readonly deliverableCount: () => number
   readonly #clock: Clock
+  readonly #deliverableCount: () => number
   readonly #parked = new Set<ParkedShareFetch>()
   readonly #notificationTimer: WakeTimer
   /** The watching fetches that have completed, and whose members are expected to acquire. */
@@ -30,7 +30,7 @@ export class FetchTurns {
 
   constructor(clock: Clock, deliverableCount: () => number) {
     this.#clock = clock
-    this.deliverableCount = deliverableCount
+    this.#deliverableCount = deliverableCount
     this.#notificationTimer = new WakeTimer(clock, () => {
       this.#notifiedCount = 0
       this.serve()
@@ -48,17 +48,17 @@ export class FetchTurns {
   onAcquired(rangeCount: number): void {
     if (this.#notifiedCount === 0) return
     // Also without a record: those that the member had heard of may have turned out to wait for their keys.
-    if (this.deliverableCount() === 0) this.#notifiedCount = 0
+    if (this.#deliverableCount() === 0) this.#notifiedCount = 0
     else if (rangeCount > 0) this.#notifiedCount--
   }
 
   serve(): void {
     if (this.#parked.size === 0) return
-    let deliverableCount = this.deliverableCount()
+    let deliverableCount = this.#deliverableCount()
     for (const fetch of this.#parked) {
       if (!fetch.isExpired && deliverableCount <= (fetch.yieldsToNotified ? this.#notifiedCount : 0)) continue
       if (!fetch.tryComplete()) continue
-      deliverableCount = this.deliverableCount()
+      deliverableCount = this.#deliverableCount()
       if (!fetch.isWatching || deliverableCount === 0) continue
       this.#notifiedCount++
       this.#notificationTimer.arm(this.#clock.monotonicMs() + NOTIFICATION_TIMEOUT_MS)

@@ -230,7 +230,7 @@ export class ShareFetch implements ParkedShareFetch {
     // Kafka's consumers are sent whole batches, so each smaller share would be another copy.
     if (mode !== 'cut' || maxRecords === 1 || members.size === 1) return maxRecords
     let waitingCount = 0
-    for (const { host } of ready) waitingCount += host.turns.deliverableCount()
+    for (const { host } of ready) waitingCount += host.burstCount
     if (waitingCount <= 1 || waitingCount >= maxRecords * members.size) return maxRecords
     return Math.min(maxRecords, fairShare(demand, members, waitingCount, nowMs))
   }

@@ -159,6 +159,13 @@ export class SharePartitionHost implements PartitionWatcher {
     return this.#loaded === null ? this.#loadError : this.#loaded.stateWriter.lastError
   }
 
+  /** The records to divide among idle members. Infinity if they would use up the locks, because a backlog is not divided. */
+  get burstCount(): number {
+    const { core } = this.#loaded!
+    const count = core.deliverableCount(this.#readableEndOffset)
+    return count + core.summary.acquiredCount < core.policy.locksMax ? count : Number.POSITIVE_INFINITY
+  }
+
   get hasLastAttempts(): boolean {
     return this.endError === null && this.#loaded?.core.hasLastAttempts === true
   }
