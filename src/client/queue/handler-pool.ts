@@ -68,6 +68,11 @@ export class HandlerPool {
     return this.#abandonedCount > 0
   }
 
+  /** The pool wakes the loop when this ends. */
+  get isStarting(): boolean {
+    return this.#isStarting
+  }
+
   get isPaused(): boolean {
     return this.#isPaused
   }
@@ -296,8 +301,14 @@ export class HandlerPool {
   #wakeLoop(): void {
     // The loop runs after the last start.
     if (this.#isStarting) return
-    if (this.#runningCount === 0) this.#context.wake()
-    else this.#wakeAfterIo()
+    if (this.#runningCount > 0) {
+      this.#wakeAfterIo()
+      return
+    }
+    this.#context.wake()
+    if (this.#isYielding) return
+    this.#afterIo?.cancel()
+    this.#afterIo = null
   }
 
   /** Handlers that end in the same turn of the event loop share one acknowledgement and one fetch. */

@@ -71,7 +71,10 @@ export class QueueConsumer {
       clock,
       log,
       cpu,
-      wake: () => this.#loop.wake(),
+      wake: () => {
+        // A run between two starts would split the acknowledgement and the fetch of quick handlers.
+        if (!this.#pool.isStarting) this.#loop.wake()
+      },
       wakeAt: (dueMs) => this.#loop.wakeAt(dueMs),
       renewDueLocks: () => this.#fetcher.renewDueLocks(),
       fail: (error) => this.#fail(error),
