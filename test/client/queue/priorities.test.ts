@@ -1,6 +1,8 @@
 import { describe, expect, expectTypeOf, it } from 'vitest'
 import { type Client, json, PermanentError, type QueueWorkerOptions, text } from '../../../src/index.ts'
-import { logOfWarnings, type Stage, staged } from '../group/stage.ts'
+import { simulate } from '../../../src/testing/index.ts'
+import { PASSWORD } from '../../guard/acl/ruled-cluster.ts'
+import { errorOf, logOfWarnings, type Stage, staged } from '../group/stage.ts'
 import { makeHarness, watch } from '../harness.ts'
 import { scriptedQueue } from './scripted-queue.ts'
 
@@ -23,18 +25,20 @@ describe.each([
   { brokers: 3, concurrency: 1 },
   { brokers: 3, concurrency: 10 },
 ])('priorities with $brokers brokers and a concurrency of $concurrency', ({ brokers, concurrency }) => {
-  it.each([1_000, 7_000])(
+  it.each([4_000, 8_000])(
     'JOB-23: urgent jobs arrive during jobs of %i ms -> they get the next free slots',
     (jobMs) =>
-      staged({ brokers }, async (stage, sim) => {
-        const leaderOf = async (name: string) =>
-          (await stage.client.admin.describeTopic(name)).partitions[0]!.leader
-        expect((await leaderOf('orders')) === (await leaderOf('refunds'))).toBe(brokers === 1)
+      staged({ brokers, partitions: brokers }, async (stage, sim) => {
+        const leadersOf = async (name: string) =>
+          (await stage.client.admin.describeTopic(name)).partitions.map(({ leader }) => leader)
+        const [busyLeader] = await leadersOf('orders')
+        const partition =
+          brokers === 1 ? 0 : (await leadersOf('refunds')).findIndex((one) => one !== busyLeader)
         await stage.fill(50)
         const started = work(stage, jobMs, { concurrency })
         await sim.until(() => started.length === concurrency)
         await sim.sleep(jobMs * 0.8)
-        await stage.fill(2, { topic: 'refunds' })
+        await stage.fill(2, { topic: 'refunds', partition })
         await sim.until(() => started.length >= concurrency + 3)
         expect(started.slice(concurrency, concurrency + 3)).toEqual(['refunds', 'refunds', 'orders'])
       })(),
@@ -46,13 +50,32 @@ describe.each([
       const names = ['refunds', 'orders', 'reports']
       await stage.client.admin.createTopic({ name: 'reports' })
       for (const topic of names) await stage.fill(200, { topic })
-      const started = work(stage, 1, { concurrency }, names)
+      const started = work(stage, 30, { concurrency }, names)
       await sim.until(() => started.length >= 200)
       expect(countOf(started.slice(0, 9), 'refunds')).toBe(9)
       for (const topic of names.slice(1)) expect(countOf(started.slice(0, 200), topic)).toBeOneOf([9, 10, 11])
     }),
   )
 })
+
+it.each<QueueWorkerOptions>([
+  { globalConcurrency: 1 },
+  { globalConcurrency: 8 },
+  { rateLimit: { max: 10, per: '1s' } },
+  { rateLimit: { max: 100, per: '1s' } },
+])(
+  'JOB-23: %j leaves slots free -> the urgent topic gets most of the limit, and the other its part',
+  (limit) =>
+    staged({ brokers: 3, partitions: 3 }, async (stage, sim) => {
+      await stage.fill(200, { topic: 'refunds' })
+      for (const partition of [0, 1, 2]) await stage.fill(100, { partition })
+      const started = work(stage, 50, { concurrency: 50, ...limit })
+      await sim.until(() => started.length >= 130)
+      const count = countOf(started.slice(30, 130), 'orders')
+      expect(count).toBeGreaterThanOrEqual(5)
+      expect(count).toBeLessThanOrEqual(20)
+    })(),
+)
 
 describe('client.work()', () => {
   it(
@@ -87,6 +110,36 @@ describe('client.work()', () => {
       expect(warnings).not.toContain('queue-options-conflict')
     }),
   )
+
+  it('no permission to write the dead letters of the second topic -> the worker stops, although the queue already uses that topic', async () => {
+    const settings = {
+      authorizer: 'on',
+      'super.users': 'User:root',
+      login: 'required',
+      'offsets.topic.num.partitions': 1,
+    }
+    await simulate(
+      { seed: 1, brokers: 1, faults: [], settings, topics: [{ name: 'a' }, { name: 'b' }] },
+      async (sim) => {
+        const start = (client: Client) => client.work(topicsOf(client, ['a', 'b']), 'g', () => {})
+        const root = sim.client()
+        await start(root).ready()
+        await root.admin.users.create({ name: 'ada', password: PASSWORD, iterations: 4_096 })
+        for (const [operation, resource, name] of [
+          ['read', 'group', 'g'],
+          ['read', 'topic', '*'],
+          ['write', 'topic', 'dlq.a.g'],
+        ] as const)
+          await root.admin.acls.add({ principal: 'User:ada', operation, resource, name })
+        expect(
+          await errorOf(start(sim.client({ auth: { user: 'ada', password: PASSWORD } })).done),
+        ).toMatchObject({
+          code: 'TOPIC_AUTHORIZATION_FAILED',
+          message: expect.stringContaining('dlq.b.g'),
+        })
+      },
+    )
+  })
 
   async function scripted(isOlder: boolean) {
     const queue = await scriptedQueue()

@@ -3,6 +3,7 @@ import * as api from '@opentelemetry/api'
 import { InMemorySpanExporter, NodeTracerProvider, SimpleSpanProcessor } from '@opentelemetry/sdk-trace-node'
 import { afterEach, describe, expect, it, onTestFinished } from 'vitest'
 import { silentLog } from '../../../src/base/log.ts'
+import { RetryLater } from '../../../src/client/queue/retry-later.ts'
 import { Tracing } from '../../../src/client/typed/tracing.ts'
 import { isTracingSdkRegistered as isSdkRegistered } from '../../../src/platform/web/open-telemetry-sdk.ts'
 import { startCluster } from '../../../src/testing/index.ts'
@@ -78,6 +79,26 @@ describe('tracing', () => {
     ).toEqual([
       [traceId, 1, api.SpanStatusCode.ERROR],
       [traceId, 2, api.SpanStatusCode.UNSET],
+    ])
+  })
+
+  it('RetryLater -> no error in a queue, and one in a consumer group', async () => {
+    const { orders } = await start()
+    const spans = startSdk()
+    await orders.send({ id: 1 })
+    const handler = () => Promise.reject(new RetryLater('1m'))
+    await orders.work('senders', handler, { limit: 1, deadLetter: false }).done
+    await expect(
+      orders.consume('billing', handler, { from: 'beginning', retry: { attempts: 1 } }).done,
+    ).rejects.toThrow(/RetryLater/)
+    expect(
+      spans('process orders').map(({ status, attributes }) => [
+        status.code,
+        attributes['messaging.vltava.outcome'],
+      ]),
+    ).toEqual([
+      [api.SpanStatusCode.UNSET, 'retry-later'],
+      [api.SpanStatusCode.ERROR, undefined],
     ])
   })
 
