@@ -16,6 +16,8 @@ import { RetryLater, releaseDelayMs } from './retry-later.ts'
 
 /** After calling handlers for this long, the pool lets the event loop run, so that acknowledgements and renewals get through. */
 const START_SLICE_MS = 20
+/** Handlers start together if as many have started and ended within this time. Only for such quick ones does a microtask matter. */
+const QUICK_BATCH_MS = 100
 
 export class HandlerPool {
   readonly #context: QueueContext
@@ -32,7 +34,7 @@ export class HandlerPool {
   #isYielding = false
   /** Whether a microtask is about to start the next handler. */
   #isStarting = false
-  #sliceEndMs = 0
+  #slice = { startMs: 0, startedBefore: 0, isQuick: false }
   #afterIo: Timer | null = null
 
   constructor(context: QueueContext) {
@@ -122,8 +124,10 @@ export class HandlerPool {
   run(startMs: number): void {
     const { options, wakeAt } = this.#context
     this.#postponed.run(startMs, this.#isDecoding)
-    if (!this.#isStarting) {
-      this.#sliceEndMs = startMs + START_SLICE_MS
+    if (!this.#isStarting && this.#waitingCount > 0) {
+      const endedCount = this.#startedCount - this.#slice.startedBefore - this.#runningCount
+      const isQuick = endedCount >= this.#waitingCount && startMs - this.#slice.startMs < QUICK_BATCH_MS
+      this.#slice = { startMs, startedBefore: this.#startedCount, isQuick }
       this.#startWaiting(startMs)
     }
     for (let oldest = this.#running.first; oldest !== null; oldest = this.#running.first) {
@@ -164,7 +168,7 @@ export class HandlerPool {
   #startWaiting(startMs: number): void {
     const { clock } = this.#context
     for (let nowMs = startMs; !this.#isYielding && this.#waitingCount > 0; nowMs = clock.monotonicMs()) {
-      if (nowMs >= this.#sliceEndMs) {
+      if (nowMs - this.#slice.startMs >= START_SLICE_MS) {
         this.#isYielding = true
         this.#wakeAfterIo()
         return
@@ -175,7 +179,7 @@ export class HandlerPool {
       this.#waitingCount--
       if (delivery.status === 'open') this.#start(delivery, nowMs)
       else if (delivery.mayBeAbandoned) this.#abandonedCount--
-      if (delivery.node.isQueued && this.#waitingCount > 0) {
+      if (!this.#slice.isQuick && delivery.node.isQueued && this.#waitingCount > 0) {
         this.#isStarting = true
         // Cheaper than Node's queueMicrotask, which creates an AsyncResource.
         Promise.resolve().then(this.#startNext, this.#context.fail)

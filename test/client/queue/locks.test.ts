@@ -156,7 +156,7 @@ describe('twenty handlers that each compute for 0.4 s under a lock of 3 s', () =
     const monotonicMs = clock.monotonicMs.bind(clock)
     let computedMs = 0
     vi.spyOn(clock, 'monotonicMs').mockImplementation(() => monotonicMs() + computedMs)
-    const request = Connection.prototype.request
+    const request = Reflect.get(Connection.prototype, 'request')
     const sentAtMs = [0]
     const spy = vi.spyOn(Connection.prototype, 'request').mockImplementation(function (
       this: Connection,
