@@ -19,6 +19,7 @@ import {
 } from '../settings/topic-configs.ts'
 import { configResolver, topicDefaultsOf } from '../settings/topic-defaults.ts'
 import { enableKafkaTopicsRecords } from './decide-kafka-topics.ts'
+import { queueRetentionRecords } from './decide-queue-retention.ts'
 import { tieringRecords } from './decide-tiering.ts'
 import {
   causeOf,
@@ -50,12 +51,14 @@ export function decideAlterTopicConfigs(
   const detail = describeChanges(topic.overrides, overrides, 'the default')
   const configs = configResolver(topicDefaultsOf(context.image))({ name: topic.name, overrides })
   const tiering = tieringRecords(context, topic, configs)
+  const queueRetention = queueRetentionRecords(context, topic.name, configs)
   const enabling = enableKafkaTopicsRecords(context, { configs: overrides })
   if (detail === '' || request.validateOnly) return decisionOf(context, [])
   const cause = causeOf(context, 'configs-changed', `an operator changed ${detail}`)
   return decisionOf(context, [
     ...enabling,
     ...tiering,
+    ...queueRetention,
     { type: 'topic-configs-changed', topicId: topic.topicId, configs: toConfigList(overrides), cause },
     ...reconfigurePartitions({ before: topic, after: { ...topic, overrides, configs }, cause }),
   ])

@@ -27,6 +27,7 @@ import {
   topicDefaultsOf,
 } from '../settings/topic-defaults.ts'
 import { enableKafkaTopicsRecords } from './decide-kafka-topics.ts'
+import { queueRetentionRecords } from './decide-queue-retention.ts'
 import { tieringRecords } from './decide-tiering.ts'
 import { causeOf, type Decision, type DecisionContext, type MetadataChangeResponse } from './decision.ts'
 
@@ -63,12 +64,20 @@ export function decideCreateTopic(context: PlacementContext, request: CreateTopi
   checkTopicName(request.name)
   const { records, response } = createWithoutNameCheck(context, request)
   const topic = { name: request.name, configs: checkTopicConfigs(request.configs) }
+  const configs = configResolver(topicDefaultsOf(context.image))({
+    name: topic.name,
+    overrides: topic.configs,
+  })
+  const queueRetention = queueRetentionRecords(context, topic.name, configs)
   const tiering = tieringRecords(
     context,
     { topicId: response.topicId, name: topic.name, configs: new Map(), partitions: [] },
-    configResolver(topicDefaultsOf(context.image))({ name: topic.name, overrides: topic.configs }),
+    configs,
   )
-  return { records: [...enableKafkaTopicsRecords(context, topic), ...tiering, ...records], response }
+  return {
+    records: [...enableKafkaTopicsRecords(context, topic), ...tiering, ...queueRetention, ...records],
+    response,
+  }
 }
 
 /** For internal topics, whose names `decideCreateTopic` rejects. */

@@ -22,6 +22,7 @@ import {
   topicDefaultsOf,
 } from '../settings/topic-defaults.ts'
 import { describeChanges, reconfigurePartitions } from './decide-alter-configs.ts'
+import { checkQueueNotCompacted } from './decide-queue-retention.ts'
 import { checkNotCompacted } from './decide-tiering.ts'
 import { causeOf, type Decision, type DecisionContext } from './decision.ts'
 
@@ -31,7 +32,7 @@ const GATE: MetadataRecord = { type: 'topic-defaults-enabled' }
 /**
  * The records that must accompany a change of the defaults to `after`.
  * @throws VltavaError UNSUPPORTED_VERSION while an older node is in the cluster; INVALID_CONFIG if one batch cannot hold them,
- *   or if they would compact a tiered topic
+ *   or if they would compact a tiered topic or one that waits for queues
  */
 export function recordsForNewDefaults(
   context: DecisionContext,
@@ -52,6 +53,7 @@ export function recordsForNewDefaults(
     const configs = resolve(before)
     if (isSameConfigs(configs, before.configs)) continue
     checkNotCompacted(before, configs)
+    checkQueueNotCompacted(before.name, configs)
     changes.push(...reconfigurePartitions({ before, after: { ...before, configs }, cause }))
     if (changes.length > PARTITIONS_PER_DEFAULT_CHANGE_MAX)
       throw new VltavaError(

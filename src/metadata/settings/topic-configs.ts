@@ -60,6 +60,10 @@ export const TOPIC_SETTINGS = {
     default: -1,
     doc: 'With `delete`: the oldest segments of a partition are deleted as long as the remaining ones hold at least this many bytes. -1 means no limit.',
   },
+  'retention.wait.for.queues': {
+    ...OFF_BY_DEFAULT,
+    doc: 'Whether `retention.ms` and `retention.bytes` stop at the first record that a queue of the topic has not finished. While the topic has no queue, they delete nothing. It cannot be combined with `compact`.',
+  },
   'segment.bytes': {
     type: 'integer',
     unit: 'bytes',
@@ -241,6 +245,7 @@ export interface TopicConfig {
   readonly retentionMs: number | null
   /** retention.bytes; null means no limit. */
   readonly retentionBytes: number | null
+  readonly retentionWaitsForQueues: boolean
   readonly segmentBytes: number
   readonly segmentMs: number
   readonly indexIntervalBytes: number
@@ -294,6 +299,7 @@ export function topicConfigOf(configs: ConfigMap): TopicConfig {
     cleanupCompacts: policies.includes('compact'),
     retentionMs: limit('retention.ms'),
     retentionBytes: limit('retention.bytes'),
+    retentionWaitsForQueues: text('retention.wait.for.queues') === 'true',
     segmentBytes: Math.max(value('segment.bytes'), SEGMENT_MIN_BYTES),
     segmentMs: value('segment.ms'),
     indexIntervalBytes: value('index.interval.bytes'),

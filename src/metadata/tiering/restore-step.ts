@@ -14,6 +14,7 @@ import {
   type PlacementContext,
   partitionCreatedRecord,
 } from '../decisions/decide-create-topic.ts'
+import { queueRetentionRecords } from '../decisions/decide-queue-retention.ts'
 import { recordsForNewDefaults } from '../decisions/decide-topic-defaults.ts'
 import { causeOf } from '../decisions/decision.ts'
 import type { MetadataRecord } from '../metadata-records.ts'
@@ -102,7 +103,7 @@ export function wasTiered(part: RestoredTopicPart): boolean {
   return isTiered(originalConfigs(part))
 }
 
-function originalConfigs({ inherited, overrides }: RestoredTopicPart): ConfigMap {
+export function originalConfigs({ inherited, overrides }: RestoredTopicPart): ConfigMap {
   return toConfigMap([...inherited, ...overrides])
 }
 
@@ -119,7 +120,7 @@ function topicRecords(
   if (firstPartition === 0) {
     checkTopicIsNew(image, part)
     const { requestedReplicationFactor } = part
-    records.push({
+    records.push(...queueRetentionRecords(context, name, overrides), {
       type: 'topic-created',
       topicId,
       name,

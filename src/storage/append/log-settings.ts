@@ -25,6 +25,8 @@ export interface LogSettings {
   readonly retentionMs: number | null
   /** `retention.bytes`; null, the default: no limit. */
   readonly retentionBytes: number | null
+  /** `retention.wait.for.queues`. Default false. */
+  readonly retentionWaitsForQueues: boolean
   /** `file.delete.delay.ms`: how long the files of a deleted segment stay on disk. 0 or more, default 60 s. */
   readonly fileDeleteDelayMs: number
   /** `min.cleanable.dirty.ratio`, 0 to 1, default 0.5. */
@@ -50,6 +52,7 @@ export const LOG_SETTINGS_DEFAULT: LogSettings = {
   cleanupCompacts: false,
   retentionMs: 7 * DAY_MS,
   retentionBytes: null,
+  retentionWaitsForQueues: false,
   fileDeleteDelayMs: 60_000,
   minCleanableDirtyRatio: 0.5,
   minCompactionLagMs: 0,

@@ -81,9 +81,8 @@ describe('topic configs of Kafka', () => {
     expect(
       await create('all', Object.fromEntries(KAFKA_CONFIGS.map(({ name, value }) => [name, value]))),
     ).toBe(0)
-    expect(await described('all')).toMatchObject(
-      KAFKA_CONFIGS.map((config) => ({ ...config, configSource: 1 })),
-    )
+    const ofKafka = (await described('all')).filter(({ name }) => name !== 'retention.wait.for.queues')
+    expect(ofKafka).toMatchObject(KAFKA_CONFIGS.map((config) => ({ ...config, configSource: 1 })))
   })
 
   it('configs of Kafka 3, and a very long list of replicas -> stored', async () => {

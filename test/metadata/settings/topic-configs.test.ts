@@ -18,6 +18,7 @@ describe('topic settings', () => {
       cleanupCompacts: false,
       retentionMs: 604_800_000,
       retentionBytes: null,
+      retentionWaitsForQueues: false,
       segmentBytes: 1_073_741_824,
       segmentMs: 604_800_000,
       indexIntervalBytes: 4_096,

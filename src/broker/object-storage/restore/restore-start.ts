@@ -3,6 +3,7 @@ import type { Random } from '../../../base/random.ts'
 import type { Permissions } from '../../../guard/acl/permissions.ts'
 import type { ClusterImage } from '../../../metadata/cluster-image.ts'
 import { newTopicId } from '../../../metadata/decisions/decide-create-topic.ts'
+import { checkQueueNotCompacted } from '../../../metadata/decisions/decide-queue-retention.ts'
 import {
   type ConfigEntry,
   checkTopicConfigs,
@@ -13,7 +14,7 @@ import {
 } from '../../../metadata/settings/topic-configs.ts'
 import { isSameConfigs } from '../../../metadata/settings/topic-defaults.ts'
 import { checkRestoreTarget, nameList } from '../../../metadata/tiering/decide-restore.ts'
-import { checkTopicIsNew } from '../../../metadata/tiering/restore-step.ts'
+import { checkTopicIsNew, originalConfigs } from '../../../metadata/tiering/restore-step.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import type { BackupManifest } from '../../../model/tiering/backup-state.ts'
 import type { RestoreChange } from '../../../model/tiering/restore-change.ts'
@@ -94,6 +95,7 @@ export async function beginRestore(
   await checkRequiredSpace(context, steps, { download, hasStore })
   const progress = await planProgress(context, { ...request, clusterId, topic, contents }, permissions)
   const parts = steps.flatMap((step) => (step.type === 'topics' ? step.topics : []))
+  for (const part of parts) checkQueueNotCompacted(part.name, originalConfigs(part))
   const partitions = parts.flatMap((part) => part.partitions)
   // The internal topics arrive as they are, with any schedules and queue policies.
   const controls = jobControl('The schedules and queue policies that this backup may have')
