@@ -47,6 +47,7 @@ export interface LeaderLogSnapshot extends LeaderLogEnd {
   readonly highWatermark: Offset
   readonly leaderEpochStartOffset: Offset
   readonly logStartOffset: Offset
+  readonly isBelowMinIsr: boolean
 }
 
 /** Invariants: the ISR contains the leader, and at most one proposal is in flight. */
@@ -239,11 +240,14 @@ export class IsrManager {
       : null
   }
 
-  /** Whether the follower may join the ISR. One with a full disk may not, because it would be removed again immediately. */
+  /**
+   * Whether the follower may join the ISR. One with a full disk would be removed again immediately, unless the ISR needs it. It
+   * then joins if it has the whole log, so that the writes which may use the disk reserve can be committed (JOB-04).
+   */
   #mayJoin(follower: FollowerProgress, leader: LeaderLogSnapshot): boolean {
-    return (
-      this.#joinEligibility.mayJoin(follower, leader) && !this.#followerHealth.isDiskFull(follower.replicaId)
-    )
+    if (!this.#joinEligibility.mayJoin(follower, leader)) return false
+    if (!this.#followerHealth.isDiskFull(follower.replicaId)) return true
+    return leader.isBelowMinIsr && follower.replicatedOffset >= leader.logEndOffset
   }
 
   /** Proposes an ISR change; null while the metadata has not yet delivered the broker epoch of every member. */

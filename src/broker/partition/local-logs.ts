@@ -12,6 +12,7 @@ import {
 } from '../../metadata/cluster-image.ts'
 import { type TopicConfig, topicConfigOf } from '../../metadata/settings/topic-configs.ts'
 import { type PartitionKey, partitionKey, partitionOfKey, type TopicPartition } from '../../model/ids.ts'
+import { isWrittenOnlyByBrokers } from '../../model/topic-name.ts'
 import { LOG_SETTINGS_DEFAULT, type LogSettings } from '../../storage/append/log-settings.ts'
 import type { LogDirectory } from '../../storage/log-directory.ts'
 import { CorruptLogError } from '../../storage/segment/batch-scan.ts'
@@ -170,6 +171,8 @@ export class LocalLogs {
           },
         },
       })
+      // A queue drains only if its progress is stored, and the transactions that block it can end (JOB-04).
+      if (isWrittenOnlyByBrokers(topic.name)) log.grantDiskReserve('coordinator')
       const stored = Math.min(directory.highWatermark(target) ?? 0, log.logEndOffset)
       // Only committed records are deleted, so the log start offset is a lower bound if the checkpointed high watermark is stale.
       const highWatermark = Math.max(stored, log.localLogStartOffset)

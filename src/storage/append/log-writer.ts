@@ -12,7 +12,7 @@ import type { Clock } from '../../base/clock.ts'
 import { isError } from '../../base/type-checks.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, Offset } from '../../model/ids.ts'
-import type { DiskSpaceLimit } from '../files/disk-space-monitor.ts'
+import type { DiskSpaceLimit, ReserveUser } from '../files/disk-space-monitor.ts'
 import { fileErrorCodeOf, isOutOfSpace } from '../files/file-system.ts'
 import type { StorageFailure } from '../files/storage-failure.ts'
 import type { Journal } from '../journal/journal.ts'
@@ -57,6 +57,7 @@ export class LogWriter {
   readonly #roller: SegmentRoller
   #settings: LogSettings
   #endOffsetWithQueued: Offset
+  #reserveGrant: { readonly user: ReserveUser; readonly untilMs: number } | null = null
   #latestEpochWithQueued: LeaderEpoch
   /** The end of the readable records. The active segment may be ahead by journaled ones whose write is in flight. */
   #endOffset: Offset
@@ -112,7 +113,14 @@ export class LogWriter {
     this.#options.failure.throwIfFailed()
     this.#requireQueueCapacity(batches.length)
     // Markers may use the reserved disk space: they are tiny, and read_committed consumers wait for them.
-    if (!hasOnlyMarkers(batches)) this.#options.diskSpace.reserve(batches.length)
+    if (hasOnlyMarkers(batches)) return
+    if (this.#reserveGrant !== null && this.#reserveGrant.untilMs <= this.#options.clock.monotonicMs())
+      this.#reserveGrant = null
+    this.#options.diskSpace.reserve(batches.length, this.#reserveGrant?.user)
+  }
+
+  grantDiskReserve(user: ReserveUser, forMs: number): void {
+    this.#reserveGrant = { user, untilMs: this.#options.clock.monotonicMs() + forMs }
   }
 
   #requireQueueCapacity(bytes: number): void {

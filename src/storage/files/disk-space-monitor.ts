@@ -26,11 +26,19 @@ export const DISK_SPACE_SETTINGS_DEFAULT: DiskSpaceSettings = {
   checkIntervalMs: 1_000,
 }
 
+/**
+ * The writes that a queue needs to drain a full disk, and the share of the reserve that each must leave free. Dead letters stop
+ * first, so that they cannot crowd out acknowledgements.
+ */
+const RESERVE_KEPT_FREE = { 'dead-letters': 1 / 2, coordinator: 1 / 4 } as const
+
+export type ReserveUser = keyof typeof RESERVE_KEPT_FREE
+
 export interface DiskSpaceLimit {
   /** Why appends are rejected; null while they are accepted. */
   readonly rejectionReason: string | null
   /** Counts the bytes as used. Throws DISK_FULL (definite, retriable) if the disk is too full. */
-  reserve(bytes: number): void
+  reserve(bytes: number, user?: ReserveUser): void
   /** Reports a failed write. Only ENOSPC and EDQUOT have an effect. */
   writeFailed(thrown: unknown): void
 }
@@ -109,7 +117,7 @@ export class DiskSpaceMonitor implements DiskSpaceLimit {
     return this.#currentUsageLevel === 'full' ? this.#rejectionMessage() : null
   }
 
-  reserve(bytes: number): void {
+  reserve(bytes: number, user?: ReserveUser): void {
     const bytesReservedSinceCheck = this.#bytesReservedSinceCheck + bytes
     const space = this.#space
     // Between checks, estimate the free space from the bytes reserved since the last one.
@@ -117,7 +125,7 @@ export class DiskSpaceMonitor implements DiskSpaceLimit {
       space !== null &&
       space.availableBytes - bytesReservedSinceCheck < this.#minFreeBytesForWrites(space.totalBytes)
     if (isUsedUp && this.#currentUsageLevel !== 'full') this.#checkSoon()
-    if (this.#currentUsageLevel === 'full' || isUsedUp)
+    if ((this.#currentUsageLevel === 'full' || isUsedUp) && !this.#fitsReserve(bytesReservedSinceCheck, user))
       throw new VltavaError('DISK_FULL', this.#rejectionMessage())
     this.#bytesReservedSinceCheck = bytesReservedSinceCheck
   }
@@ -128,6 +136,12 @@ export class DiskSpaceMonitor implements DiskSpaceLimit {
     this.#writesBlockedUntilMs = clock.monotonicMs() + WRITE_BLOCK_CHECK_INTERVALS * settings.checkIntervalMs
     this.#setUsageLevel('full')
     this.#checkSoon()
+  }
+
+  #fitsReserve(bytes: number, user: ReserveUser | undefined): boolean {
+    if (user === undefined || this.#space === null || this.#areWritesBlocked()) return false
+    const { availableBytes, totalBytes } = this.#space
+    return availableBytes - bytes >= RESERVE_KEPT_FREE[user] * this.#minFreeBytesForWrites(totalBytes)
   }
 
   #checkSoon(): void {

@@ -32,6 +32,7 @@ import type { LogProducers } from '../append/log-producers.ts'
 import type { LogObserver, LogSettings } from '../append/log-settings.ts'
 import { type LogComponents, LogWriter } from '../append/log-writer.ts'
 import type { TimestampAndOffset, TimestampSearch } from '../append/timestamp-lookup.ts'
+import type { ReserveUser } from '../files/disk-space-monitor.ts'
 import { type DiskSpaceLimit, NO_SPACE_LIMIT } from '../files/disk-space-monitor.ts'
 import { type StorageFailure, storageError } from '../files/storage-failure.ts'
 import type { Journal } from '../journal/journal.ts'
@@ -259,6 +260,11 @@ export class PartitionLog {
 
   get epochs(): ReadonlyEpochHistory {
     return this.#epochs.view
+  }
+
+  /** Lets appends go on while the disk counts as full, within the user's share of the reserve. */
+  grantDiskReserve(user: ReserveUser, forMs = Number.POSITIVE_INFINITY): void {
+    this.#writer.grantDiskReserve(user, forMs)
   }
 
   /** Delays the next write until pending socket reads are handled, so that their appends share it. */

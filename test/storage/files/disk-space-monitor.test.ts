@@ -200,3 +200,22 @@ describe('disk room', () => {
     expect(clock.pendingTimers).toBe(0)
   })
 })
+
+describe('the reserve', () => {
+  it('JOB-04: a full disk -> dead letters get half of it, and coordinators a further quarter', async () => {
+    used(96)
+    const monitor = await started()
+    expect(() => monitor.reserve(1)).toThrow('takes no records')
+    monitor.reserve(1.5 * GIB, 'dead-letters')
+    expect(() => monitor.reserve(1, 'dead-letters')).toThrow('takes no records')
+    monitor.reserve(1.25 * GIB, 'coordinator')
+    expect(() => monitor.reserve(1, 'coordinator')).toThrow('takes no records')
+  })
+
+  it('a write has failed for lack of space -> nobody gets it', async () => {
+    used(50)
+    const monitor = await started()
+    monitor.writeFailed(ENOSPC)
+    expect(() => monitor.reserve(1, 'coordinator')).toThrow('takes no records')
+  })
+})
