@@ -3,8 +3,7 @@
 
 import { operand } from '../base/printable.ts'
 import { VltavaError } from '../model/errors.ts'
-import type { TopicId, TopicName, TopicPartition } from '../model/ids.ts'
-import { partitionKey } from '../model/ids.ts'
+import { partitionKey, type TopicId, type TopicName, type TopicPartition } from '../model/ids.ts'
 import { TOPIC_NAME_MAX_CHARACTERS } from '../model/limits.ts'
 import { isRetryTopicOf } from '../model/queues/dead-letter-format.ts'
 import { type QueueConfig, resolveQueuePolicy } from '../model/queues/queue-config.ts'
@@ -102,6 +101,10 @@ export class ShareGroup {
   /** Includes the topics that do not exist. */
   get topicNames(): readonly TopicName[] {
     return [...this.#topics.all.keys()]
+  }
+
+  storedState({ topicId, partition }: TopicPartition): ShareState | null {
+    return this.#states.get(partitionKey(topicId, partition))?.state ?? null
   }
 
   heartbeat(request: ShareHeartbeat, caller: ShareCaller, ctx: CoordinatorContext): ShareHeartbeatResult {

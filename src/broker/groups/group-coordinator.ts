@@ -374,6 +374,11 @@ export class GroupCoordinator {
     return this.#shards.loadedPartitions()
   }
 
+  /** Throws unless this broker leads the `__consumer_offsets` partition and has loaded it. */
+  requireShard(partition: PartitionIndex): GroupShard {
+    return this.#shards.forPartition(partition)
+  }
+
   /** Throws unless this broker coordinates the group and has loaded it. */
   requireCoordinator(groupId: string): void {
     this.#shards.forKey(groupId)

@@ -139,6 +139,10 @@ export class GroupShard {
     return this.#groups.values()
   }
 
+  get deletedGroups(): Iterable<Group> {
+    return this.#deletedGroups.values()
+  }
+
   find(groupId: string): Group | undefined {
     return this.#groups.get(groupId)
   }
