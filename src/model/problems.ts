@@ -102,6 +102,7 @@ export const PROBLEMS = {
   'queue-stalled': kind('warning', 'A queue is stalled'),
   'queue-at-limit': kind('warning', 'A queue is at a limit, and gets no new records'),
   'queue-losing-records': kind('warning', 'Records were deleted before a queue had finished them'),
+  'queue-holding-records': kind('warning', 'A topic keeps records past its retention for its queues'),
   'queue-without-workers': kind('notice', 'A queue has a backlog and no worker'),
   'queue-paused': kind('notice', 'A queue is paused'),
   'queue-policy-conflict': kind('warning', 'Workers disagree with the policy of their queue'),

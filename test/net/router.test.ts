@@ -411,6 +411,8 @@ describe('router', () => {
         'enable-share-groups': peer,
         'enable-job-controls': peer,
         'list-share-topics': peer,
+        'find-slowest-queues': peer,
+        'expect-dead-letters': peer,
         'create-timers-topic': peer,
         'change-topic': peer,
         authenticate: client,

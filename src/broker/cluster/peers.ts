@@ -130,8 +130,13 @@ export class Peers {
   /** Sends a one-way message, which may be lost. */
   notifyLeader<A extends AnyApi>(target: TopicPartition, api: A, body: RequestOf<A>): void {
     const leader = this.#leaderOf(target)
-    if (leader === null || this.#isClosed) return
-    this.connect(leader).then(
+    if (leader !== null) this.notifyBroker(leader, api, body)
+  }
+
+  /** As `notifyLeader`. */
+  notifyBroker<A extends AnyApi>(brokerId: NodeId, api: A, body: RequestOf<A>): void {
+    if (this.#isClosed) return
+    this.connect(brokerId).then(
       (connection) => connection.notify(api, body),
       () => {},
     )

@@ -2,6 +2,7 @@
 
 import { concatBytes } from '../../base/bytes.ts'
 import { readsHiddenTopic } from '../../model/group-lag.ts'
+import { WAIT_FOR_QUEUES } from '../../model/queues/queue-retention.ts'
 import type { AnyApi } from '../../protocol/api.ts'
 import { cordonBroker, unregisterBroker } from '../../protocol/broker-removal.ts'
 import { clusterMetadata, PRODUCER_CONFIGS } from '../../protocol/cluster-metadata.ts'
@@ -122,8 +123,13 @@ const TOPIC_POLICIES: readonly Policy[] = [
       if (!permissions.maySeeLeaders(name))
         return { error: check(name), name, topicId: null, configs: [], partitions: [] }
       if (permissions.may('describe-configs', 'topic', name)) return topic
-      // Producers need some configs, so `describe` permission is enough to see them.
-      return { ...topic, configs: configs.filter((config) => PRODUCER_CONFIGS.includes(config.name)) }
+      // Producers and queue workers need some configs, so `describe` permission is enough to see them.
+      return {
+        ...topic,
+        configs: configs.filter(
+          (config) => PRODUCER_CONFIGS.includes(config.name) || config.name === WAIT_FOR_QUEUES,
+        ),
+      }
     })
     const hidesTopics = listed.length < served.topics.length && permissions.may('describe', 'cluster')
     return { body: { ...served, topics, hidesTopics } }

@@ -22,6 +22,7 @@ import { allocateProducerIds, initProducerId, produce } from '../produce.ts'
 import { deleteQueue, describeQueue, listQueues, resetQueue } from '../queues/queue-admin.ts'
 import { describeQueueJob, listQueueJobs, retryQueueJobs } from '../queues/queue-jobs.ts'
 import { leaveQueue, queueHeartbeat } from '../queues/queue-membership.ts'
+import { expectDeadLetters, findSlowestQueues } from '../queues/queue-retention-apis.ts'
 import { closeShareSession, shareAcknowledge, shareFetch } from '../queues/share-fetch.ts'
 import { enableJobControls, enableShareGroups, listShareTopics } from '../queues/share-group-peer-apis.ts'
 import {
@@ -191,6 +192,8 @@ export const APIS: readonly AnyApi[] = [
   enableShareGroups,
   enableJobControls,
   listShareTopics,
+  findSlowestQueues,
+  expectDeadLetters,
   describeLogEnds,
   planUncleanElections,
   electUncleanLeaders,
