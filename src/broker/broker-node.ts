@@ -59,6 +59,7 @@ import { LagMeter } from './requests/lag-meter.ts'
 import { ListOffsetsHandler } from './requests/list-offsets-flow.ts'
 import { ProduceHandler } from './requests/produce-flow.ts'
 import { ProducerIdAllocator } from './requests/producer-id-flow.ts'
+import type { QueueRetention } from './share/queue-retention.ts'
 import { queuesFeature } from './share/queues-feature.ts'
 import type { TimerCoordinator } from './timers/timer-coordinator.ts'
 import { timersFeature } from './timers/timers-feature.ts'
@@ -98,6 +99,7 @@ export class BrokerNode {
   readonly groups: GroupCoordinator
   readonly transactions: TransactionCoordinator
   readonly timers: TimerCoordinator
+  readonly queueRetention: QueueRetention
   readonly remote: RemoteStorage
   readonly services: BrokerServices
   readonly #options: BrokerNodeOptions
@@ -236,6 +238,7 @@ export class BrokerNode {
       peers,
       remoteReads,
       tasks: tasks.child(),
+      queueRetention: () => this.queueRetention,
       requestTieredRetention: (partition) => this.remote.tiering.requestRetention(partition),
     })
     const metadataFollower = new MetadataFollower({
@@ -302,7 +305,7 @@ export class BrokerNode {
     const { transactions, markers, abortHangingTransaction } = this.#add(
       transactionsFeature(context(), { producerIds, groups, onAppended }),
     )
-    const { shares } = this.#add(queuesFeature(context(), { groups, budget, listOffsets, counters }))
+    const queues = this.#add(queuesFeature(context(), { groups, budget, listOffsets, counters }))
     const { timers } = this.#add(timersFeature(context(), { transactions, verifier, voterClockReader }))
     const location = { dataPath: directory.path, advertisedUrl: identity.url }
     this.remote = this.#add(
@@ -310,6 +313,7 @@ export class BrokerNode {
         ...context(),
         ...remoteReaders,
         groups,
+        queueRetention: queues.retention,
         spareBytes: () => directory.spareBytes,
         transactions,
         location,
@@ -320,6 +324,7 @@ export class BrokerNode {
     this.lagTrends = lagTrends
     this.transactions = transactions
     this.timers = timers
+    this.queueRetention = queues.retention
 
     this.services = {
       nodeId,
@@ -337,7 +342,7 @@ export class BrokerNode {
       peers,
       groups,
       transactions,
-      shares,
+      shares: queues.shares,
       timers,
       markers,
       abortHangingTransaction,

@@ -24,7 +24,7 @@ import { addTakeoverHandlers, type TakeoverContext } from './takeover/takeover-h
 import { LogUploader } from './tiering/log-uploader.ts'
 import { ObjectCollector } from './tiering/object-collector.ts'
 import { StoreProbe, type StoreProbeOptions } from './tiering/store-probe.ts'
-import { TieringManager } from './tiering/tiering-manager.ts'
+import { TieringManager, type TieringManagerOptions } from './tiering/tiering-manager.ts'
 
 /** The components that partitions read through, which must therefore exist before them. */
 export interface RemoteReaders {
@@ -76,6 +76,7 @@ export interface RemoteStorageOptions
   extends BrokerContext,
     RemoteReaders,
     Pick<StoreProbeOptions, 'location'>,
+    Pick<TieringManagerOptions, 'queueRetention'>,
     Pick<RestoreContext, 'groups' | 'spareBytes'>,
     Pick<BackupsOptions, 'transactions'> {}
 

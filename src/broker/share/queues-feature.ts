@@ -1,8 +1,13 @@
+import { expectDeadLetters, findSlowestQueues } from '../../protocol/queues/queue-retention-apis.ts'
 import { offerPermits } from '../../protocol/queues/share-peer-apis.ts'
 import type { BrokerContext, BrokerFeature } from '../feature/broker-feature.ts'
 import type { GroupCoordinator } from '../groups/group-coordinator.ts'
 import { addQueueHandlers } from '../groups/native-queues.ts'
+import { readSlowestQueues } from '../groups/slowest-queues.ts'
+import { onDeadLettersAnnounced } from './dead-letter-space.ts'
 import { addJobHandlers, addShareHandlers } from './native-shares.ts'
+import { QueueRetention } from './queue-retention.ts'
+import { holdFinding } from './retention-holds.ts'
 import { ShareManager, type ShareManagerOptions } from './share-manager.ts'
 
 export function queuesFeature(
@@ -10,10 +15,12 @@ export function queuesFeature(
   parts: Pick<ShareManagerOptions, 'budget' | 'listOffsets' | 'counters'> & {
     readonly groups: GroupCoordinator
   },
-): BrokerFeature & { readonly shares: ShareManager } {
+): BrokerFeature & { readonly shares: ShareManager; readonly retention: QueueRetention } {
   const shares = new ShareManager({ ...context, ...parts })
+  const retention = new QueueRetention(context, shares)
   return {
     shares,
+    retention,
     addHandlers(router) {
       addQueueHandlers(router, parts.groups, context.tasks)
       addJobHandlers(router, { ...context, listOffsets: parts.listOffsets, shares })
@@ -22,11 +29,18 @@ export function queuesFeature(
         shares.onPermitsOffered(body)
         return null
       })
+      router.handle(findSlowestQueues, async ({ body }) => ({
+        body: { queues: await readSlowestQueues(parts.groups, body, context.environment) },
+      }))
+      router.handle(expectDeadLetters, ({ body }) => {
+        onDeadLettersAnnounced(context, body)
+        return null
+      })
     },
     onImage: () => shares.onImage(),
     beforeShutdown: () => shares.endWriteDelays(),
     stop: () => shares.stop(),
     memory: () => ({ share_partitions: shares.memory, share_reads: shares.readMemory }),
-    problems: () => shares.losses.problems(),
+    problems: () => [...shares.losses.problems(), ...retention.holds.map(holdFinding)],
   }
 }

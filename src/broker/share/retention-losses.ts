@@ -12,7 +12,7 @@ export function losingQueueFinding(groupId: string, topic: string): NodeFinding 
     code: 'queue-losing-records',
     message: `Records of topic ${topic} were deleted before queue ${JSON.stringify(groupId)} had finished them`,
     advice:
-      'Raise retention.ms and retention.bytes of the topic, or add workers. Produce the lost jobs again. If the queue no longer needs the topic, delete its progress there.',
+      'Set retention.wait.for.queues=true on the topic, so that retention keeps unfinished jobs. Produce the lost jobs again. If the queue no longer needs the topic, delete its progress there.',
     command: `topic describe ${operand(shellQuote(topic))}`,
     groups: [groupId],
     topics: [topic],

@@ -17,7 +17,7 @@ import { RetentionCheck, type RetentionCheckOptions } from './retention-check.ts
 
 export interface LogMaintenanceOptions
   extends ReplicaRepairerOptions,
-    Pick<RetentionCheckOptions, 'requestTieredRetention'> {
+    Pick<RetentionCheckOptions, 'requestTieredRetention' | 'queueRetention'> {
   readonly settings: BrokerSettings
   readonly connectPeer: ConnectPeer
   readonly directory: LogDirectory

@@ -4,11 +4,21 @@
 import type { TaskRun } from '../../base/async/task-monitor.ts'
 import type { PeriodicTask, TaskScope } from '../../base/async/task-scope.ts'
 import { isExpired, planRetention, type RetentionClockReading } from '../../log/retention-plan.ts'
+import type { Offset } from '../../model/ids.ts'
 import { SegmentRemovedError } from '../../storage/segment/pooled-file.ts'
 import type { BrokerEnvironment, BrokerSettings } from '../common/broker-environment.ts'
+import type { LeaderRole } from '../partition/leader-role.ts'
 import type { Partition } from '../partition/partition.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
 import type { ClockCheck } from './clock-check.ts'
+
+/** What limits the retention of a topic with `retention.wait.for.queues`. A failed request means that nothing may be deleted. */
+export interface QueueRetentionLimit {
+  /** Fetches the progress of the queues for many logs at once. */
+  poll(roles: readonly LeaderRole[]): Promise<void>
+  /** Lowers the offset to the first unfinished job. Use the result at once. */
+  deletableBelow(role: LeaderRole, expiredBelow: Offset): Promise<Offset>
+}
 
 export interface RetentionCheckOptions {
   readonly environment: BrokerEnvironment
@@ -16,6 +26,7 @@ export interface RetentionCheckOptions {
   readonly settings: Pick<BrokerSettings, 'retentionCheckIntervalMs'>
   readonly registry: Pick<PartitionRegistry, 'hostedPartitions'>
   readonly clockCheck: Pick<ClockCheck, 'now'>
+  readonly queueRetention: () => QueueRetentionLimit
   /** While it returns true, nothing is deleted. */
   readonly isHeld?: () => boolean
   /** Returns true if tiering applies retention to this partition instead. */
@@ -47,6 +58,23 @@ export class RetentionCheck {
   async #check(run: TaskRun): Promise<void> {
     const partitions = [...this.#options.registry.hostedPartitions]
     const time = await this.#options.clockCheck.now()
+    const waiting = new Set(partitions.filter(waitsForQueues))
+    // The other topics go first, so that a coordinator that does not respond cannot delay them.
+    await this.#checkPartitions(
+      partitions.filter((partition) => !waiting.has(partition)),
+      time,
+      run,
+    )
+    const roles = [...waiting].flatMap(({ leader }) => leader ?? [])
+    if (roles.length > 0 && !this.#options.tasks.isStopped) await this.#options.queueRetention().poll(roles)
+    await this.#checkPartitions(waiting, time, run)
+  }
+
+  async #checkPartitions(
+    partitions: Iterable<Partition>,
+    time: RetentionClockReading,
+    run: TaskRun,
+  ): Promise<void> {
     for (const partition of partitions) {
       if (this.#options.tasks.isStopped) return
       await this.#runAndLogFailure(partition, run, async () => {
@@ -58,23 +86,30 @@ export class RetentionCheck {
 
   async #applyRetention(partition: Partition, time: RetentionClockReading): Promise<void> {
     const { log, leader } = partition
-    const { cleanupDeletes, retentionMs, retentionBytes } = log.settings
+    const { settings } = log
+    const { cleanupDeletes, retentionMs, retentionBytes } = settings
     if (leader === null || !cleanupDeletes || (retentionMs === null && retentionBytes === null)) return
-    const { requestTieredRetention } = this.#options
+    const { requestTieredRetention, queueRetention } = this.#options
     if (requestTieredRetention?.(partition)) return
     const segments = await log.retentionStats.list({
       sizes: retentionBytes !== null,
       needsNext: (segment) => isExpired(segment, { retentionMs, time }),
     })
-    if (partition.leader !== leader || requestTieredRetention?.(partition)) return
+    if (partition.leader !== leader) return
     const { deletableBelow } = leader
     const { logStartOffset } = log
     const limits = { retentionMs, retentionBytes, time }
     const plan = planRetention({ segments, logStartOffset, deletableBelow }, limits)
     if (plan === null) return
+    const offset = settings.retentionWaitsForQueues
+      ? await queueRetention().deletableBelow(leader, plan.logStartOffset)
+      : plan.logStartOffset
+    if (partition.leader !== leader || requestTieredRetention?.(partition)) return
+    if (log.settings !== settings || offset <= log.logStartOffset) return
+    const deleted = offset === plan.logStartOffset ? plan : { logStartOffset: offset, cause: plan.cause }
     const { topicId, partition: index } = partition
-    this.#options.environment.log.info('log-retention', { topicId, partition: index, ...plan })
-    await log.deleteRecordsBefore(plan.logStartOffset)
+    this.#options.environment.log.info('log-retention', { topicId, partition: index, ...deleted })
+    await log.deleteRecordsBefore(offset)
   }
 
   /** A failure in one log, such as a corrupt file, must not stop retention for the others. */
@@ -89,4 +124,8 @@ export class RetentionCheck {
       this.#options.environment.log.warn('retention-failed', { topicId, partition: index, error })
     }
   }
+}
+
+function waitsForQueues({ leader, log }: Partition): boolean {
+  return leader !== null && log.settings.retentionWaitsForQueues && log.logStartOffset < log.logEndOffset
 }

@@ -40,6 +40,17 @@ export const DISK_METRICS: readonly MetricDefinition[] = [
     Number(services.directory.readOnlyReason !== null),
   ),
   {
+    name: 'vltava_retention_held_records',
+    help: 'Records past their retention that this leader keeps because of retention.wait.for.queues. With the reason "unfinished", the group is the slowest queue. The other reasons are "no-queue", and "unknown" if a coordinator or the controller did not respond.',
+    type: 'gauge',
+    labels: ['topic', 'group', 'reason'],
+    samples: ({ broker }) =>
+      (broker?.queueRetention.holds ?? []).map(({ topic, groupId, reason, recordCount }) => ({
+        labels: { topic, group: groupId ?? '', reason },
+        value: recordCount,
+      })),
+  },
+  {
     name: 'vltava_compaction_held_back_partitions',
     help: 'Partitions whose expired tombstones or transaction markers stay, because that replica has not compacted past them. The reason "behind" is routine; "unavailable" is a replica that is down, unreachable or not upgraded.',
     type: 'gauge',

@@ -34,7 +34,14 @@ describe('a setting changes while something waits by it', () => {
         return []
       },
     }
-    const retention = new RetentionCheck({ tasks, environment: of, settings, registry, clockCheck })
+    const retention = new RetentionCheck({
+      tasks,
+      environment: of,
+      settings,
+      registry,
+      clockCheck,
+      queueRetention: () => expect.unreachable(),
+    })
     retention.start()
     clock.advance(1_000)
     retention.settingsChanged()

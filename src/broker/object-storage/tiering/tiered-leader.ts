@@ -16,6 +16,7 @@ import { type KnownObjects, updateKnownObjects } from '../../../tiering/remote-r
 import { UploadBacklog, type UploadPolicy } from '../../../tiering/upload-backlog.ts'
 import type { LeaderRole } from '../../partition/leader-role.ts'
 import type { Partition } from '../../partition/partition.ts'
+import type { QueueRetentionLimit } from '../../upkeep/retention-check.ts'
 import { RemoteLogRepair } from './remote-log-repair.ts'
 import { type RemoteLogServices, RemoteLogWriter } from './remote-log-writer.ts'
 import { planTieredRetention } from './tiered-retention.ts'
@@ -30,6 +31,7 @@ export interface UploadCounters {
 
 export interface TieredLeaderServices extends RemoteLogServices {
   readonly counters: UploadCounters
+  readonly queueRetention: QueueRetentionLimit
   readonly warnings: RateLimitedLog
 }
 
@@ -191,11 +193,11 @@ export class TieredLeader {
   }
 
   async #applyRetention(): Promise<void> {
-    const { environment, reader, clockCheck } = this.#services
+    const { environment, reader, clockCheck, queueRetention } = this.#services
     const { topicId, partition, log } = this.role
     this.#isRetentionDue = false
     const time = await clockCheck.now()
-    const { cleanupDeletes, retentionMs, retentionBytes } = log.settings
+    const { cleanupDeletes, retentionMs, retentionBytes, retentionWaitsForQueues } = log.settings
     if (this.role.hasEnded || !cleanupDeletes) return
     const { range } = this.#writer.current
     const known = updateKnownObjects(this.#knownObjects, range, environment.clock.monotonicMs())
@@ -206,18 +208,25 @@ export class TieredLeader {
       { range, dataObjects, known },
       { retentionMs, retentionBytes, time },
     )
+    if (plan === null) return
+    const offset = retentionWaitsForQueues
+      ? await queueRetention.deletableBelow(this.role, plan.logStartOffset)
+      : plan.logStartOffset
+    const isHeld = offset < plan.logStartOffset
+    if (isHeld && offset <= log.logStartOffset) return
     // The store may have been slow enough for an operator to raise the limits.
     const now = log.settings
     if (
-      plan === null ||
+      now.retentionWaitsForQueues !== retentionWaitsForQueues ||
       !now.cleanupDeletes ||
       now.retentionMs !== retentionMs ||
       now.retentionBytes !== retentionBytes
     )
       return
-    await this.#writer.advanceStart(plan.logStartOffset)
-    environment.log.info('log-retention', { topicId, partition, ...plan })
-    this.#isRetentionDue ||= plan.objects === RETENTION_OBJECTS_MAX
+    await this.#writer.advanceStart(offset)
+    const deleted = isHeld ? { logStartOffset: offset, cause: plan.cause } : plan
+    environment.log.info('log-retention', { topicId, partition, ...deleted })
+    this.#isRetentionDue ||= !isHeld && plan.objects === RETENTION_OBJECTS_MAX
   }
 
   #report(

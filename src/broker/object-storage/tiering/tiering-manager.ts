@@ -18,7 +18,9 @@ import type { RemoteLogServices } from './remote-log-writer.ts'
 import { TieredLeader, type TieredLeaderServices, type UploadCounters } from './tiered-leader.ts'
 import { planLocalRetention } from './tiered-retention.ts'
 
-export interface TieringManagerOptions extends Omit<RemoteLogServices, 'commit'> {
+export interface TieringManagerOptions
+  extends Omit<RemoteLogServices, 'commit'>,
+    Pick<TieredLeaderServices, 'queueRetention'> {
   readonly guard: Pick<LocalCopyGuard, 'deletableBelow'>
 }
 

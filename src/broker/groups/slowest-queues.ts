@@ -1,0 +1,56 @@
+// The coordinator's side of retention that waits for queues (ADR 84). It writes nothing, so it also works on a full disk.
+import { groupBy } from '../../base/group-by.ts'
+import type { Group } from '../../groups/group.ts'
+import { VltavaError } from '../../model/errors.ts'
+import { OFFSETS_TOPIC } from '../../model/group-names.ts'
+import { isRetryTopicOf } from '../../model/queues/dead-letter-format.ts'
+import type { RequestOf } from '../../protocol/api.ts'
+import type { findSlowestQueues } from '../../protocol/queues/queue-retention-apis.ts'
+import { firstUnfinishedOffset, type QueueProgress, slowerQueue } from '../../share/queue-progress.ts'
+import type { BrokerEnvironment } from '../common/broker-environment.ts'
+import type { GroupCoordinator } from './group-coordinator.ts'
+
+type Request = RequestOf<typeof findSlowestQueues>
+type RequestedLog = Request['logs'][number]
+
+/** Rejects while a shard is loading, which would seem to have no queue (JOB-02). */
+export async function readSlowestQueues(
+  coordinator: GroupCoordinator,
+  request: Request,
+  { cpu }: BrokerEnvironment,
+): Promise<(QueueProgress | null)[]> {
+  const shards = request.shards.map(({ partition, leaderEpoch }) => {
+    const shard = coordinator.requireShard(partition)
+    if (shard.role.leaderEpoch >= leaderEpoch) return shard
+    const detail = `This broker has yet to learn of leader epoch ${leaderEpoch} of ${OFFSETS_TOPIC}/${partition}.`
+    throw new VltavaError('NOT_COORDINATOR', detail)
+  })
+  const logsByTopic = groupBy(request.logs, ({ topic }) => topic)
+  const retryLogs = request.logs.filter(({ topic }) => topic.startsWith('retry.'))
+  const slowest = new Map<RequestedLog, QueueProgress | null>()
+  const read = (group: Group): void => {
+    const { groupId, share } = group
+    const add = (log: RequestedLog, finishedBelow: number): void => {
+      slowest.set(log, slowerQueue(slowest.get(log) ?? null, { groupId, finishedBelow }))
+    }
+    for (const topic of share?.topicNames ?? [])
+      for (const log of logsByTopic.get(topic) ?? [])
+        add(log, firstUnfinishedOffset(share!.storedState(log), log, cpu))
+    for (const log of retryLogs) if (isFormerQueueOf(group, log)) add(log, log.logEndOffset)
+  }
+  for (const shard of shards) for (const group of shard.deletedGroups) read(group)
+  // `list` reads at once, and resolves when what it has read is committed.
+  await Promise.all(shards.map((shard) => shard.list(read)))
+  return request.logs.map((log) => slowest.get(log) ?? null)
+}
+
+/** A retry topic has one owner. Once that is deleted or has become a consumer group, there is no queue to wait for. */
+function isFormerQueueOf({ groupId, offsets, retryProgress }: Group, log: RequestedLog): boolean {
+  if (retryProgress.get(log) !== null) return true
+  if (!offsets.includes(log.topic, log.partition)) return false
+  return isRetryTopicOf(
+    log.topic,
+    groupId,
+    offsets.all().map(({ topic }) => topic),
+  )
+}
