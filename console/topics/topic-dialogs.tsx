@@ -28,6 +28,7 @@ export function CreateTopic({ onClose }: Pick<TopicDialogProps, 'onClose'>): VNo
         name,
         partitions: Number(field('partitions')),
         replicationFactor: field('replicas') === '' ? null : Number(field('replicas')),
+        queue: field('queue') !== '',
         configs: parseConfigs(field('settings')),
       })
       .catch(throwWithReadableRange)
@@ -51,6 +52,9 @@ export function CreateTopic({ onClose }: Pick<TopicDialogProps, 'onClose'>): VNo
       <Field label="Replicas">
         <input name="replicas" type="number" min={1} placeholder="3, or as many as there are brokers" />
       </Field>
+      <label class="check">
+        <input type="checkbox" name="queue" /> Job queue: retention waits for unfinished jobs
+      </label>
       <Field
         label="Settings"
         hint="Optional, one on each line. Durations and sizes take units: retention.ms=7d."

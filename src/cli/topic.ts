@@ -49,6 +49,7 @@ interface CreateOptions extends CommonOptions, TopicOption {
   readonly replicationFactor?: string
   readonly observers: string
   readonly config: readonly string[]
+  readonly queue?: boolean
   readonly ifNotExists?: boolean
 }
 
@@ -127,12 +128,14 @@ function addCreateCommand(command: Command, terminal: Terminal, run: RunAction):
     )
     .option('--observers <count>', 'the number of additional, asynchronous replicas of each partition', '0')
     .option(...CONFIG_OPTION)
+    .option('--queue', 'make retention wait for unfinished jobs; sets retention.wait.for.queues=true')
     .option('--if-not-exists', 'succeed without a change if the topic exists')
     .option('--json', 'print one JSON object for each topic, one per line')
     .addHelpText(
       'after',
       examples(
         'vltava topic create orders --partitions 6',
+        'vltava topic create emails --queue',
         'vltava topic create clicks views -c retention.ms=7d -c segment.bytes=64MiB',
         'vltava topic create profiles -c cleanup.policy=compact --if-not-exists',
       ),
@@ -186,13 +189,13 @@ async function create(names: readonly string[], options: CreateOptions, terminal
   })
   const observers = parseInteger(options.observers, { option: '--observers', min: 0, max: INT32_RANGE.max })
   const configs = parseConfigs(options.config, '--config')
-  const { ifNotExists = false, json = false } = options
+  const { queue = false, ifNotExists = false, json = false } = options
   const size = { partitions, observers, ...(replicationFactor === null ? {} : { replicationFactor }) }
   await withClient(options, terminal, async ({ admin }) => {
     let replicasCount = 0
     const batch = { names, operation: 'create', isConditional: ifNotExists } as const
     await changeEachTopic(batch, { admin, terminal }, async (name) => {
-      const { topicId: id, ...made } = await admin.createTopic({ name, configs, ifNotExists, ...size })
+      const { topicId: id, ...made } = await admin.createTopic({ name, configs, queue, ifNotExists, ...size })
       replicasCount = Math.max(replicasCount, made.replicationFactor + observers)
       if (json) printJson(terminal, { name, id, ...made })
       else {

@@ -83,9 +83,13 @@ describeInChromium('console: overview, topics and login', (open) => {
     await page.getByLabel('Settings').fill('retention.ms = 2h\nretention.bytes=no limit\nflush.ms=no limit')
     await submit(page, 'Name', 'no good')
     await eventually(() => page.getByRole('dialog').getByRole('alert').textContent()).toContain('no good')
+    await page.getByLabel('Job queue').check()
     await submit(page, 'Name', 'orders')
 
     await follow(page, 'Settings')
+    expect(await admin.describeConfigs('orders')).toContainEqual(
+      expect.objectContaining({ name: 'retention.wait.for.queues', value: 'true' }),
+    )
     const retention = async () =>
       (await rows(page, 'Settings')).find(([name]) => name === 'retention.ms')?.slice(1, 3)
     await eventually(retention).toEqual(['2 h', 'topic'])

@@ -1,5 +1,6 @@
 import { VltavaError } from '../../model/errors.ts'
 import type { NodeId, Offset, PartitionIndex } from '../../model/ids.ts'
+import { WAIT_FOR_QUEUES } from '../../model/queues/queue-retention.ts'
 import type { RequestOf } from '../../protocol/api.ts'
 import type { changeReplicaRole } from '../../protocol/replica-role.ts'
 import type { OffsetSpec } from '../cluster/start-position.ts'
@@ -63,6 +64,11 @@ export const CREATE_TOPIC_OPTIONS = {
   }),
   /** Asynchronous replicas per partition, in addition to the replication factor. Default 0. */
   observers: integerOption({ min: 0, max: INT32_MAX, fallback: 0 }),
+  /**
+   * Makes retention wait for the topic's queues, so that it deletes no unfinished job. Sets `retention.wait.for.queues`, and excludes
+   * compaction. With `ifNotExists`, an existing topic without that config fails with INVALID_CONFIG. Default false.
+   */
+  queue: booleanOption(false),
   /** Return an existing topic of this name, whatever its partitions and configs, instead of failing. Default false. */
   ifNotExists: booleanOption(false),
   /** Topic configs by their Kafka names, such as `{ 'segment.bytes': '67108864' }`. Default: none. */
@@ -87,7 +93,14 @@ export function resolveCreateTopic(input: CreateTopicOptions) {
   if (typeof name !== 'string') {
     throw new VltavaError('INVALID_ARGUMENT', `createTopic: the name must be text, got ${showValue(name)}.`)
   }
-  return { name, ...resolveOptions(CREATE_TOPIC_OPTIONS, rest, CREATE_TOPIC_SIGNATURE) }
+  const topic = { name, ...resolveOptions(CREATE_TOPIC_OPTIONS, rest, CREATE_TOPIC_SIGNATURE) }
+  if (!topic.queue) return topic
+  if (WAIT_FOR_QUEUES in topic.configs)
+    throw new VltavaError(
+      'INVALID_ARGUMENT',
+      `createTopic: the option queue already sets "${WAIT_FOR_QUEUES}". Remove it from the configs.`,
+    )
+  return { ...topic, configs: { ...topic.configs, [WAIT_FOR_QUEUES]: 'true' } }
 }
 
 const LIST_TOPICS_OPTIONS = {

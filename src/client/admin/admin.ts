@@ -253,7 +253,7 @@ export class Admin {
   /**
    * Creates a topic, and waits up to 5 s until every reachable broker knows it and its leaders.
    * @throws VltavaError TOPIC_ALREADY_EXISTS (not `definite` if an earlier attempt of this call may have created it),
-   * INVALID_TOPIC, INVALID_PARTITIONS, INVALID_REPLICATION_FACTOR, INVALID_CONFIG, INVALID_ARGUMENT
+   * INVALID_TOPIC, INVALID_PARTITIONS, INVALID_REPLICATION_FACTOR, INVALID_CONFIG, INVALID_ARGUMENT, UNSUPPORTED_VERSION
    */
   async createTopic(options: CreateTopicOptions): Promise<CreatedTopic> {
     const { timeoutMs, signal, ...topic } = resolveCreateTopic(options)

@@ -1,5 +1,6 @@
-import { toVltavaError } from '../../model/errors.ts'
+import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { TopicId } from '../../model/ids.ts'
+import { WAIT_FOR_QUEUES, waitForQueuesCommand, waitsForQueues } from '../../model/queues/queue-retention.ts'
 import { createTopic } from '../../protocol/topics.ts'
 import type { Call } from '../cluster/call.ts'
 import { CONTROLLER, fetchTopic } from '../cluster/routes.ts'
@@ -19,7 +20,7 @@ export interface CreatedTopic {
 
 type NewTopic = Omit<ReturnType<typeof resolveCreateTopic>, keyof TimeoutOptions>
 
-export async function requestTopicCreation(call: Call, topic: NewTopic): Promise<CreatedTopic> {
+export async function requestTopicCreation(call: Call, { queue, ...topic }: NewTopic): Promise<CreatedTopic> {
   const configs = Object.entries(withPlainNumbers(topic.configs)).map(([name, value]) => ({ name, value }))
   try {
     const response = await call.send(createTopic, { ...topic, configs, isAutomatic: false }, CONTROLLER)
@@ -28,8 +29,18 @@ export async function requestTopicCreation(call: Call, topic: NewTopic): Promise
     await awaitPropagation(call, metadataOffset, topic.name)
     return { topicId, partitions, replicationFactor }
   } catch (error) {
-    if (!(topic.ifNotExists && toVltavaError(error).code === 'TOPIC_ALREADY_EXISTS')) throw error
-    const { topicId, partitions } = (await fetchTopic(call, topic.name)).topic
+    const { code, message } = toVltavaError(error)
+    if (message.includes(`Unknown topic setting "${WAIT_FOR_QUEUES}"`)) {
+      const detail = `${WAIT_FOR_QUEUES} needs a newer release on every node. The active controller is not upgraded yet.`
+      throw new VltavaError('UNSUPPORTED_VERSION', detail, { cause: error })
+    }
+    if (!(topic.ifNotExists && code === 'TOPIC_ALREADY_EXISTS')) throw error
+    const { topicId, partitions, configs: existing } = (await fetchTopic(call, topic.name)).topic
+    if (queue && !waitsForQueues(existing))
+      throw new VltavaError(
+        'INVALID_CONFIG',
+        `Topic ${topic.name} exists already, and its retention does not wait for queues. To change that, run: ${waitForQueuesCommand(topic.name)}`,
+      )
     const [first] = partitions
     const replicationFactor = first === undefined ? 0 : first.replicas.length - first.observers.length
     return { topicId, partitions: partitions.length, replicationFactor }

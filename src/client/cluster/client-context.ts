@@ -23,6 +23,8 @@ export interface ClientContext {
   readonly backoffSleeper: InterruptibleSleep
   readonly fetchSessionIds: FetchSessionIds
   readonly abortListeners: SharedAbortListeners
+  /** The topics that `work()` has warned about. */
+  readonly topicsWithExpiringJobs: Set<string>
   readonly groupMemberListeners: Map<string, MemberListener>
   /** Notified of leader changes, so that a request to a deposed coordinator does not wait for its timeout. */
   readonly transactionCoordinators: Set<Pick<MemberListener, 'applyMetadataChange'>>

@@ -46,6 +46,7 @@ export function createClientContext(init: ClientInit, pool?: ConnectionPool): Cl
     abortListeners: new SharedAbortListeners(),
     groupMemberListeners: new Map(),
     transactionCoordinators: new Set(),
+    topicsWithExpiringJobs: new Set(),
   }
   return context
 }

@@ -24,6 +24,11 @@ const CREATE_OPTIONS = {
    * limit. Default false.
    */
   compact: booleanOption(false),
+  /**
+   * Makes retention wait for the topic's queues, so that it deletes no unfinished job. Sets `retention.wait.for.queues`, and excludes
+   * compaction. With `ifNotExists`, an existing topic without that config fails with INVALID_CONFIG. Default false.
+   */
+  queue: CREATE_TOPIC_OPTIONS.queue,
   /** Other topic configs by their Kafka names, such as `{ 'min.insync.replicas': '2' }`. Default: none. */
   configs: CREATE_TOPIC_OPTIONS.configs,
   /** Accepts an existing topic of this name, and leaves its partitions and configs as they are. Default false. */
@@ -43,6 +48,11 @@ export function toCreateTopicOptions(name: string, given: TopicCreateOptions): C
     given,
     'create',
   )
+  if (compact && same.queue)
+    throw new VltavaError(
+      'INVALID_ARGUMENT',
+      'create: queue and compact exclude each other, because compaction deletes unfinished jobs. Remove one of them.',
+    )
   const derived: Record<string, string> = {}
   if (retention !== null) derived['retention.ms'] = retention === 'forever' ? '-1' : String(toMs(retention))
   if (retentionSize !== null) derived['retention.bytes'] = String(toBytes(retentionSize))

@@ -2,6 +2,7 @@
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES } from '../../model/limits.ts'
 import { deadLetterTopicName, retryTopicName } from '../../model/queues/dead-letter-format.ts'
+import { WAIT_FOR_QUEUES } from '../../model/queues/queue-retention.ts'
 import { checkTopicName } from '../../model/topic-name.ts'
 import { startCall } from '../admin/admin-call.ts'
 import { resolveCreateTopic } from '../admin/admin-options.ts'
@@ -49,11 +50,12 @@ export async function createFailureTopics(
     readonly signal: AbortSignal
     readonly requestTimeoutMs?: number
     readonly waitForTopics?: boolean
+    readonly isQueue?: boolean
   },
 ): Promise<void> {
   if (failureTopics === null) return
   const { call, source } = failureTopics
-  const { signal, requestTimeoutMs, waitForTopics = false } = options
+  const { signal, requestTimeoutMs, waitForTopics = false, isQueue = false } = options
   const names = [failureTopics.deadLetter, failureTopics.retry]
   const lookup = new Call(context, requestTimeoutMs)
   const { topics } = await fetchMetadata(lookup, names)
@@ -64,7 +66,9 @@ export async function createFailureTopics(
   const creation = startCall(context, { signal }, call)
   const create = async (name: string): Promise<void> => {
     try {
-      await requestTopicCreation(creation, resolveCreateTopic({ name, configs: CONFIGS, ifNotExists: true }))
+      await (isQueue && name === failureTopics.retry
+        ? createQueueRetryTopic(creation, name)
+        : createIfMissing(creation, name, CONFIGS))
       // The permission to create a topic does not include the permission to use it.
       await fetchTopic(creation, name)
     } catch (thrown) {
@@ -81,4 +85,22 @@ export async function createFailureTopics(
     for (const result of await Promise.allSettled(missing.map(create)))
       if (result.status === 'rejected') throw result.reason
   })
+}
+
+/** A worker must also start in a cluster with an older node, where the retry topic gets the ordinary retention. */
+async function createQueueRetryTopic(call: Call, name: string): Promise<void> {
+  try {
+    await createIfMissing(call, name, { ...CONFIGS, [WAIT_FOR_QUEUES]: 'true' })
+  } catch (thrown) {
+    if (toVltavaError(thrown).code !== 'UNSUPPORTED_VERSION') throw thrown
+    await createIfMissing(call, name, CONFIGS)
+  }
+}
+
+async function createIfMissing(
+  call: Call,
+  name: string,
+  configs: Readonly<Record<string, string>>,
+): Promise<void> {
+  await requestTopicCreation(call, resolveCreateTopic({ name, configs, ifNotExists: true }))
 }

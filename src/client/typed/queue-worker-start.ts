@@ -2,7 +2,7 @@
 import type { ClientContext } from '../cluster/client-context.ts'
 import type { LastAttemptGate } from '../queue/last-attempt-gate.ts'
 import { QueueConsumer } from '../queue/queue-consumer.ts'
-import { createFailureTopics } from './failure-topics.ts'
+import { prepareQueueTopics } from './queue-topics.ts'
 import { QueueWorker } from './queue-worker.ts'
 import { toQueueCallbacks } from './queue-worker-handler.ts'
 import { type QueueWorkerOptions, resolveQueueWorkerOptions } from './queue-worker-options.ts'
@@ -44,8 +44,8 @@ export function startQueueWorker(
     log: context.environment.log,
   })
   const prepare = async (signal: AbortSignal): Promise<void> => {
-    for (const { failureTopics } of resolved.sources)
-      await createFailureTopics(context, failureTopics, { signal })
+    for (const { topic, failureTopics } of resolved.sources)
+      await prepareQueueTopics(context, topic, failureTopics, signal)
   }
   const consumer = client.addQueueConsumer(
     () => new QueueConsumer(context, { ...resolved.consumer, ...callbacks, prepare }, client.lastAttemptGate),
