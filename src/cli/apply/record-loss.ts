@@ -15,6 +15,9 @@ export function recordLossWarnings(beforeConfigs: Configs, afterConfigs: Configs
       `Records older than ${configText('retention.ms', String(after.retentionMs)).replace(/^\d+$/, '$& ms')} will be deleted.`,
     isTighter('retentionBytes') &&
       `The oldest records beyond ${configText('retention.bytes', String(after.retentionBytes)).replace(/^\d+$/, '$& bytes')} in a partition will be deleted.`,
+    before.retentionWaitsForQueues &&
+      !after.retentionWaitsForQueues &&
+      'Retention will no longer wait for queues, and can delete unfinished jobs.',
     after.cleanupCompacts &&
       !before.cleanupCompacts &&
       'Compaction will delete all but the latest record of each key, and new records need a key.',

@@ -265,6 +265,17 @@ describe('vltava export', () => {
   })
 })
 
+describe('a topic of jobs', () => {
+  it('created with --queue -> exported, and a file that turns it off warns', async () => {
+    await vltava('topic create emails --queue')
+    const { text } = await vltava('export')
+    expect(text).toMatch(/retention.wait.for.queues: "?true/)
+    expect(await apply(text.replace(/(queues: "?)true/, '$1false'))).toEqual(
+      ends(0, /can delete unfinished jobs/),
+    )
+  })
+})
+
 describe('group configs', () => {
   const GROUPS = `
 topics: [{ name: 1e-3, configs: { errors.deadletterqueue.group.enable: true } }]
