@@ -109,6 +109,7 @@ const QUEUE_MARKS: readonly string[] = [
   'job accepted',
   'job dead-lettered',
   'job removed',
+  'finished job expired',
   'aborted job',
   'dead letter repeated',
   'accept refused',

@@ -2,6 +2,7 @@
 import type { FaultName } from '../../src/testing/cluster/faults.ts'
 import type { RandomStreams } from '../../src/testing/simulation/random-streams.ts'
 import { withQueues } from './queues/queue-plan.ts'
+import { withWaitingRetention } from './queues/waiting-retention.ts'
 import { planOf, type SimulationPlan } from './run/simulation-plan.ts'
 import { faultedKindOf, loadKindOf } from './seed-ranges.ts'
 import { randomSlowness } from './slow/slowness.ts'
@@ -20,7 +21,8 @@ export function planOfSeed(
   const kind = range === 'slow' ? faultedKindOf(seed) : range
   if (kind === 'operations' || kind === null) throw new Error(`Seed ${seed} needs runKindOfSeed.`)
   const base = planOf(streams, faults)
-  const plan = kind === 'plain' ? base : WITH_LOAD[kind](base, streams.stream(kind))
+  const loaded = kind === 'plain' ? base : WITH_LOAD[kind](base, streams.stream(kind))
+  const plan = withWaitingRetention(loaded, streams.stream('waiting-retention'))
   if (range !== 'slow') return plan
   return {
     ...plan,

@@ -49,6 +49,7 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
   U6: scenario('share/share-partition', /a failover during a backoff/),
   U7: scenario('broker/timers/faults', /no timer is early/),
   U8: scenario('broker/timers/faults', /at each step of the transaction/),
+  U9: scenario('broker/share/retention/retention', /a forgotten queue/),
   U10: scenario('broker/timers/schedules', /is killed at each step of a run/),
   U11: scenario('share/key-order', /random histories/),
   U12: scenario('groups/permit-pool', /a silent leader/),

@@ -108,6 +108,10 @@ export class JobLedger {
     this.#deadLetters.add(name)
   }
 
+  mayBeFinished(job: Job): boolean {
+    return this.#options.deliveries.mayBeAccepted(job) || this.#deadLetters.has(jobName(job))
+  }
+
   /** The first committed record that is neither accepted, a dead letter nor removed; null without one. */
   whyUnfinished(groups: readonly string[]): string | null {
     for (const [job, id, fate] of this.#fates(groups))

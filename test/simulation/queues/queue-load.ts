@@ -28,6 +28,7 @@ import { ScheduleLoad } from './schedule-load.ts'
 import { ShareTap } from './share-tap.ts'
 import { TimedFaults } from './timed-faults.ts'
 import { TimerLedger } from './timer-ledger.ts'
+import { RetentionLedger } from './waiting-retention.ts'
 
 const PRODUCERS = ['producer-1', 'producer-2']
 const LIMIT = { timeoutMs: REQUEST_TIMEOUT_MS }
@@ -37,6 +38,7 @@ export class QueueLoad implements ModelledLoad {
   readonly #context: QueueContext
   readonly #driver: LoadDriver
   readonly #logs: LogObserver
+  readonly #retention: RetentionLedger
   readonly #clocks: ClockErrors
   readonly #faults: TimedFaults
   readonly #schedules: ScheduleLoad
@@ -71,6 +73,11 @@ export class QueueLoad implements ModelledLoad {
       models: () => this.#logs.models.filter(({ topic }) => topic === JOBS),
       deliveries,
       onMark,
+    })
+    this.#retention = new RetentionLedger({
+      ...options,
+      models: () => this.#logs.models,
+      mayBeFinished: (job) => jobs.mayBeFinished(job),
     })
     const timers = new TimerLedger({
       clockErrorMs: ({ isDelay }) => this.#clocks.timerErrorMs(isDelay),
@@ -130,6 +137,7 @@ export class QueueLoad implements ModelledLoad {
   observe(changed: readonly RunningNodeView[]): void {
     this.#clocks.observe()
     for (const node of changed) this.#logs.observe(node)
+    this.#retention.observe(this.#delivered.map(([job]) => job))
     this.#locks?.observe(changed)
     for (const [job, delivery] of this.#delivered.splice(0)) this.#checkDelivery(job, delivery)
   }

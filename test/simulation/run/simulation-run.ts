@@ -23,6 +23,7 @@ import type {
 } from '../../../src/testing/simulation/simulation-kernel.ts'
 import { ClusterInvariants } from '../invariants/cluster-invariants.ts'
 import { planOfSeed } from '../plan-of-seed.ts'
+import { hasWaitingRetention } from '../queues/waiting-retention.ts'
 import { slowDown } from '../slow/slowness.ts'
 import { storeSettings } from '../tiering/tiering-plan.ts'
 import { accessSettings, loginOf } from './access.ts'
@@ -359,7 +360,8 @@ class SimulationRun {
   }
 
   #noteLogStarts(nodes: readonly RunningNodeView[]): void {
-    if (!this.#plan.deletesRecords && this.#plan.tiering === undefined) return
+    if (!this.#plan.deletesRecords && this.#plan.tiering === undefined && !hasWaitingRetention(this.#plan))
+      return
     for (const { server } of nodes) {
       for (const { log, topicId, partition } of server.broker?.registry.hostedPartitions ?? []) {
         if (log.logStartOffset === 0) continue

@@ -50,6 +50,17 @@ export async function group(app: SlowApplication): Promise<void> {
 }
 
 export async function queue(app: SlowApplication, options: QueueWorkerOptions = {}): Promise<void> {
+  const { name: topic, client } = app
+  const set = { 'retention.wait.for.queues': 'true', 'retention.bytes': '0' }
+  await app.retry('lets finished jobs expire', () => client.admin.alterConfigs({ topic, set }))
+  await runJobs(app, options)
+  await app.until('deletes the finished jobs', async () => {
+    const offsets = await client.admin.listOffsets({ topic })
+    return [...offsets.values()].every(({ logStartOffset }) => logStartOffset >= 2)
+  })
+}
+
+export async function runJobs(app: SlowApplication, options: QueueWorkerOptions = {}): Promise<void> {
   const { topic, name, client } = app
   const done = new Set<string>()
   const worker = topic.work(name, ({ value }) => done.add(value), {

@@ -1,6 +1,6 @@
 // What operators do on a slow cluster.
 import { activeControllerImage, unhealthyReason } from '../../../src/testing/simulation/cluster-health.ts'
-import { queue } from './client-features.ts'
+import { runJobs } from './client-features.ts'
 import type { SlowApplication } from './slow-application.ts'
 
 export async function topics(app: SlowApplication): Promise<void> {
@@ -68,7 +68,7 @@ export async function tiering(app: SlowApplication): Promise<void> {
         ),
       ),
   )
-  await queue(app)
+  await runJobs(app)
   await app.read(values)
 }
 

@@ -102,6 +102,17 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
     killer: { kind: 'simulation', expected: /SCHEDULE/ },
   },
   {
+    id: 'U9',
+    name: 'retention waits only for the queues that the leader has loaded',
+    item: 'JOB-01',
+    edit: {
+      file: 'src/broker/share/queue-retention.ts',
+      text: 'Math.min(expiredBelow, slowest?.finishedBelow ?? 0)',
+      replacement: 'Math.min(expiredBelow, this.#slowestLoadedQueue(role)?.finishedBelow ?? expiredBelow)',
+    },
+    killer: { kind: 'simulation', expected: /RETENTION/ },
+  },
+  {
     id: 'U11',
     name: 'a new leader ignores the keys of jobs in backoff',
     item: 'JOB-16',
