@@ -113,7 +113,7 @@ describe('hazards', () => {
 
   it('numbers that src cites: each has a row on the page', () => {
     const numbersIn = (text: string) =>
-      text.match(/\b(?:CHK|INV|JEP|OBJ|Q|RAFT|REP|SEC|SIM|STO|TXN?)-\d+/g) ?? []
+      text.match(/\b(?:CHK|INV|JEP|JOB|OBJ|Q|RAFT|REP|SEC|SIM|STO|TXN?)-\d+/g) ?? []
     const firstCells = readDocument(PAGE).match(/^\|[^|]+/gm)!
     const explained = new Set(firstCells.flatMap(numbersIn))
     const cited = tree.files.flatMap(({ path, text }) => (path.startsWith('src/') ? numbersIn(text) : []))

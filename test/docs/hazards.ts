@@ -285,6 +285,12 @@ export const HAZARDS: ReadonlyMap<string, string> = new Map([
   ['Q-27', 'Timers are deleted before they are due, or too many are due at once.'],
   ['Q-28', 'Daylight saving time skips or doubles the run of a schedule.'],
   ['Q-29', 'A blocked event loop loses the locks of its worker.'],
+  // Jobs.
+  ['JOB-01', 'Jobs expire while nobody works on them.'],
+  ['JOB-02', 'A coordinator that is loading reports no queue, and retention deletes its jobs.'],
+  ['JOB-03', 'The stored progress is ahead of a truncated log, and retention deletes the new jobs.'],
+  ['JOB-04', 'A backlog fills the disk, and then cannot drain.'],
+  ['JOB-05', 'A forgotten queue keeps records unnoticed.'],
   ['JOB-06', 'A schedule stops, or publishes a run twice.'],
   ['JOB-07', 'The next timer of a schedule undoes its cancellation or replacement.'],
   ['JOB-08', 'Replacing a schedule around its due time loses or repeats a run.'],

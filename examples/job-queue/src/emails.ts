@@ -8,7 +8,7 @@ export interface Email {
 
 export async function openEmails(client: Client): Promise<Topic<Email>> {
   const emails = client.topic('emails', { value: json<Email>() })
-  await emails.create({ ifNotExists: true })
+  await emails.create({ queue: true, ifNotExists: true })
   return emails
 }
 
