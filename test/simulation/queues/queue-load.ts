@@ -28,7 +28,7 @@ import { ScheduleLoad } from './schedule-load.ts'
 import { ShareTap } from './share-tap.ts'
 import { TimedFaults } from './timed-faults.ts'
 import { TimerLedger } from './timer-ledger.ts'
-import { RetentionLedger } from './waiting-retention.ts'
+import { RetentionLedger, type WorkerBreak, workerBreakOf } from './waiting-retention.ts'
 
 const PRODUCERS = ['producer-1', 'producer-2']
 const LIMIT = { timeoutMs: REQUEST_TIMEOUT_MS }
@@ -39,6 +39,7 @@ export class QueueLoad implements ModelledLoad {
   readonly #driver: LoadDriver
   readonly #logs: LogObserver
   readonly #retention: RetentionLedger
+  readonly #workerBreak: WorkerBreak | null
   readonly #clocks: ClockErrors
   readonly #faults: TimedFaults
   readonly #schedules: ScheduleLoad
@@ -55,6 +56,7 @@ export class QueueLoad implements ModelledLoad {
     this.#driver = new LoadDriver(options)
     this.#faults = new TimedFaults(options, this.#driver)
     this.#groups = [...new Set(queues.workerGroups)]
+    this.#workerBreak = workerBreakOf(options.plan, options.random('worker-break'))
     this.#clocks = new ClockErrors(options, this.#driver.process.clock)
     this.#schedules = new ScheduleLoad(options, this.#driver, this.#clocks)
     this.#logs = new LogObserver({
@@ -123,11 +125,7 @@ export class QueueLoad implements ModelledLoad {
         isDrained = true
       }),
       ...context.queues.workerGroups.map((group, i) =>
-        driver.supervise(
-          { role: 'queue worker', name: `worker-${i + 1}`, isDone: () => isDrained },
-          (process, random) =>
-            runQueueWorker(context, { process, random, group, block: (ms) => this.#block(process, ms) }),
-        ),
+        this.#runWorker(`worker-${i + 1}`, group, () => isDrained),
       ),
       context.queues.hasOperator && this.#moveLeaders(),
     ])
@@ -162,6 +160,20 @@ export class QueueLoad implements ModelledLoad {
         delivery.sent.trueMs,
         this.#locks.count(job.group, cluster.runningNodes()),
       )
+  }
+
+  async #runWorker(name: string, group: string, isDrained: () => boolean): Promise<void> {
+    const { clock } = this.#driver.process
+    const workUntil = (isDone: () => boolean): Promise<void> =>
+      this.#driver.supervise({ role: 'queue worker', name, isDone }, (process, random) =>
+        runQueueWorker(this.#context, { process, random, group, block: (ms) => this.#block(process, ms) }),
+      )
+    if (this.#workerBreak?.group === group) {
+      const breakAtMs = clock.monotonicMs() + this.#workerBreak.afterMs
+      await workUntil(() => clock.monotonicMs() >= breakAtMs)
+      await sleep(clock, this.#workerBreak.forMs)
+    }
+    await workUntil(isDrained)
   }
 
   async #produceAndDrain(): Promise<void> {

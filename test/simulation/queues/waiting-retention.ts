@@ -1,7 +1,7 @@
 // Runs whose jobs expire at once, in a topic that waits for its queues. It checks the rule RETENTION.
 import type { Random } from '../../../src/base/random.ts'
 import { WAIT_FOR_QUEUES } from '../../../src/model/queues/queue-retention.ts'
-import { randomChance, randomElement } from '../../../src/testing/process/random-choices.ts'
+import { randomChance, randomElement, randomIntBetween } from '../../../src/testing/process/random-choices.ts'
 import { demand } from '../invariants/violation.ts'
 import { outcomeOf, type PartitionModel } from '../modelled/partition-model.ts'
 import type { SimulationPlan } from '../run/simulation-plan.ts'
@@ -24,6 +24,19 @@ export function withWaitingRetention(plan: SimulationPlan, random: Random): Simu
 
 export function hasWaitingRetention({ topics }: SimulationPlan): boolean {
   return topics.some(({ configs }) => WAIT_FOR_QUEUES in configs)
+}
+
+/** A time in which a group has no worker. Its leaders then unload it, and only its stored state protects its jobs. */
+export interface WorkerBreak {
+  readonly group: string
+  readonly afterMs: number
+  readonly forMs: number
+}
+
+export function workerBreakOf(plan: SimulationPlan, random: Random): WorkerBreak | null {
+  if (!hasWaitingRetention(plan) || randomChance(random, 30)) return null
+  const group = randomElement(random, plan.queues!.workerGroups)
+  return { group, afterMs: randomIntBetween(random, 0, 3_000), forMs: 4_000 }
 }
 
 export interface RetentionLedgerOptions {
