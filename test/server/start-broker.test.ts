@@ -61,7 +61,7 @@ describe('startBroker', () => {
     const first = await start(options)
     expect(first.kafka).toEqual([])
     const client = first.client()
-    await topicOf(client).create({ partitions: 2 })
+    await topicOf(client).create({ partitions: 2, queue: true })
     await client.transaction((tx) => tx.send({ topic: 'events', value: 'committed' }))
     await topicOf(client).send('delayed', { delay: '200ms' })
     await first.stop()

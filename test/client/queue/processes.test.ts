@@ -17,7 +17,7 @@ afterAll(() => cluster.stop())
 /** Creates a topic with one record, and starts a process that calls `work` with these arguments. */
 async function startWorker(topic: string, handlerAndOptions: string) {
   const jobs = cluster.client().topic(topic, { value: text() })
-  await jobs.create()
+  await jobs.create({ queue: true })
   await jobs.send('job')
   const program = `
     import { createClient, text } from '${new URL('../../../dist/index.js', import.meta.url).href}'

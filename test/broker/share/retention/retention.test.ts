@@ -32,19 +32,22 @@ describe('retention that waits for queues', () => {
     },
   )
 
-  it('JOB-01: an added partition, and a paused worker -> kept until it resumes', async () => {
+  it('JOB-01: an added partition, and a paused queue -> kept until it resumes', async () => {
     const stage = await Stage.start()
     const { site } = stage
     await stage.drain('a')
     await site.done(site.admin.createPartitions('jobs', 2))
     await stage.send(JOBS, 1)
     expect(await stage.starts(1)).toEqual([0])
-    const worker = await stage.work('a')
+    await stage.work('a')
     expect(await stage.starts(1)).toEqual([4])
-    worker.pause()
+    const setPaused = (value: string) =>
+      site.done(site.admin.groups.alterConfigs({ group: 'a', set: { 'share.paused': value } }))
+    await setPaused('true')
+    await site.virtual.pass(2_000)
     await stage.send(JOBS, 1)
     expect(await stage.starts(1)).toEqual([4])
-    worker.resume()
+    await setPaused('false')
     expect(await stage.starts(1)).toEqual([8])
   })
 
