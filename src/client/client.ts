@@ -121,6 +121,7 @@ export class Client {
    * const client = createClient({ bootstrap: '127.0.0.1:7101' })
    * const resets = client.topic('password-resets', { value: text() })
    * const newsletters = client.topic('newsletters', { value: text() })
+   * for (const topic of [resets, newsletters]) await topic.create({ queue: true, ifNotExists: true })
    * await client.work([resets, newsletters], 'senders', ({ topic, value }) => console.log(topic, value)).done
    * ```
    */

@@ -366,7 +366,6 @@ function addedTopics(known: ShareMemberMetadata | undefined, topics: readonly To
   return topics.filter((topic) => !before.has(topic))
 }
 
-/** The error is retriable, because a topic that the worker has just created may not be in this broker's metadata yet. */
 function topicOptionsOf({ topics, options }: QueueHeartbeat): ReadonlyMap<TopicName, QueueOptions> {
   if (options === null) return new Map()
   return new Map(
@@ -377,6 +376,7 @@ function topicOptionsOf({ topics, options }: QueueHeartbeat): ReadonlyMap<TopicN
   )
 }
 
+/** The error is retriable, because a topic that the worker has just created may not be in this broker's metadata yet. */
 function requireDeadLetterTopic(name: TopicName, catalog: TopicCatalog): void {
   if (catalog.byName(checkTopicName(name)) !== null) return
   const detail = `The dead-letter topic ${name} does not exist. Create it: vltava topic create ${operand(name)}`

@@ -307,6 +307,7 @@ export const HAZARDS: ReadonlyMap<string, string> = new Map([
   ['JOB-19', 'The backlog of one key takes unbounded memory or CPU.'],
   ['JOB-20', 'A worker without the option turns off the order or the limits of a queue.'],
   ['JOB-21', 'Permits leak, are granted twice, or never reach a partition.'],
+  ['JOB-23', 'Urgent jobs wait behind a parked fetch or a limit, or the others starve.'],
   // Object storage.
   ['OBJ-01', 'Two leaders write the same key in the object store.'],
   ['OBJ-02', 'A repeated commit enters an object twice.'],

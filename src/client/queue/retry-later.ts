@@ -14,7 +14,9 @@ import { toMs } from '../common/unit-options.ts'
  * import { createClient, RetryLater, text } from 'vltava/client'
  *
  * const client = createClient({ bootstrap: '127.0.0.1:7101' })
- * const worker = client.topic('webhooks', { value: text() }).work('callers', async ({ value }) => {
+ * const webhooks = client.topic('webhooks', { value: text() })
+ * await webhooks.create({ queue: true, ifNotExists: true })
+ * const worker = webhooks.work('callers', async ({ value }) => {
  *   const { ok, status, headers } = await fetch('https://example.com/hook', { method: 'POST', body: value })
  *   if (status === 429) throw new RetryLater(1000 * Number(headers.get('retry-after')) || '30s')
  *   if (!ok) throw new Error(`HTTP ${status}`)

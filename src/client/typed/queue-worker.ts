@@ -23,6 +23,7 @@ export type QueueWorkerCloseOptions = OptionsInput<typeof CLOSE_OPTIONS>
  *
  * const client = createClient({ bootstrap: '127.0.0.1:7101' })
  * const emails = client.topic('emails', { value: json<{ to: string }>() })
+ * await emails.create({ queue: true, ifNotExists: true })
  * const worker = emails.work('senders', ({ value }) => console.log(value.to), { concurrency: 50 })
  * process.once('SIGTERM', () => worker.close())
  * await worker.done

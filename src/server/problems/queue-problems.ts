@@ -97,7 +97,7 @@ function* topicProblems(queue: MeasuredQueue, measured: MeasuredTopic): Iterable
     yield {
       code: 'queue-without-workers',
       message: `${name} has ${plural(count, 'record')} waiting in topic ${topic}, and no worker`,
-      advice: 'Start a worker before retention deletes the records.',
+      advice: 'Start a worker. Unless the topic waits for its queues, retention will delete the records.',
     }
   } else if (pauseReason !== undefined) {
     yield {

@@ -34,7 +34,7 @@ it('the recipe: waits out a failing registry, and makes dead letters only of bad
   const cluster = await startCluster({ brokers: 1, sockets: true })
   onTestFinished(() => cluster.stop())
   const client = cluster.client()
-  await client.admin.createTopic({ name: 'payments', partitions: 1 })
+  await client.admin.createTopic({ name: 'payments', partitions: 1, queue: true })
   const producer = client.producer()
   const sevenCents = (schemaId: number) => Uint8Array.of(0, 0, 0, 0, schemaId, 14)
   for (const value of [sevenCents(2), sevenCents(9), 'not Avro'])
