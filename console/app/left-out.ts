@@ -111,6 +111,7 @@ export {
   leftOut as resolveGroupOptions,
   leftOut as countPendingLetters,
   leftOut as Session,
+  leftOut as startQueueWorker,
   leftOut as Topic,
   WithoutCalls as Tracing,
   WithoutCalls as AclAdmin,
