@@ -23,5 +23,5 @@ it.each(['--help', 'help'])(
 )
 
 it('--help of a command -> its own subcommands', async () => {
-  expect(namesIn(await commandSection('timer', '--help'))).toEqual(['list', 'cancel', 'help'])
+  expect(namesIn(await commandSection('timer', '--help'))).toEqual(['list', 'schedule', 'cancel', 'help'])
 })

@@ -24,7 +24,7 @@ const BACKGROUND_APIS = [
 
 /** The methods outside `admin` that only read, wait, or start and stop a loop. */
 const OTHER_METHODS = [
-  ['client', Client, 'topic producer consumer read session close'],
+  ['client', Client, 'topic producer consumer read session work close'],
   ['producer', Producer, 'health writable flush close'],
   ['topic', Topic, 'listTimers consume waitForGroup work records'],
   [

@@ -199,6 +199,7 @@ describe('admin options', () => {
     expect(resolveCreateTopic({ name: 't' })).toEqual({
       name: 't',
       partitions: 1,
+      queue: false,
       replicationFactor: null,
       ifNotExists: false,
       observers: 0,

@@ -95,7 +95,7 @@ describe('GroupConsumer: members', () => {
       await sim.until(() => stage.committed['orders/0'] === 5)
       gate.resolve()
       sim.cluster.heal()
-      await sim.until(() => told.length >= 2)
+      await sim.until(() => told.length >= 2 && told.includes(true))
       await successor.consumer.close()
       await sim.until(() => holds(members[0]!) === 1)
       expect(new Set(told.map((one) => (typeof one === 'boolean' ? one : one?.code)))).toEqual(

@@ -53,7 +53,7 @@ it("Kafka's config APIs -> set, replace and describe them as Kafka does", async 
         includeSynonyms: true,
       })
     ).results[0]!.configs
-  expect(await describe(null)).toHaveLength(25)
+  expect(await describe(null)).toHaveLength(31)
   expect([
     await alter(SESSION, '50000'),
     await alter('streams.num.warmup.replicas', '3'),
