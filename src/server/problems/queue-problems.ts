@@ -91,7 +91,7 @@ function* topicProblems(queue: MeasuredQueue, measured: MeasuredTopic): Iterable
   if (waiting.length === 0 || policy.isPaused) return
   const unheld = waiting.filter(({ status }) => status?.hold === undefined)
   const [pauseReason] = waiting.flatMap(({ status }) => status?.pauseReason ?? [])
-  const blocked = unheld.find(({ blockage }) => (blockage?.forMs ?? 0) >= STALLED_AFTER_MIN_MS)
+  const blocked = waiting.find(({ blockage }) => (blockage?.forMs ?? 0) >= STALLED_AFTER_MIN_MS)
   if (!members.some(({ topics }) => topics.includes(topic))) {
     const count = waiting.reduce((sum, partition) => sum + waitingCount(partition), 0)
     yield {
