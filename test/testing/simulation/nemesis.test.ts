@@ -104,6 +104,8 @@ class Afflicted {
 
   /** Starts the nodes that are down, as an operator would, until all are there. */
   async becomeWhole(): Promise<void> {
+    // If all are down, no event would ever check the condition.
+    for (const node of this.cluster.nodes) node.start()
     await this.until(() => {
       for (const node of this.cluster.nodes) node.start()
       return this.areAllReady
