@@ -99,8 +99,10 @@ export class ShareStates {
     if (!isLimited) this.permitPool.forget(key)
     const decision =
       isLimited && request.permits ? this.permitPool.report(key, request.permits, limits, ctx) : null
-    const after = {
-      ...before,
+    const after: StoredSharePartition = {
+      stateEpoch,
+      leaderEpoch: before.leaderEpoch,
+      loadSequence: before.loadSequence,
       writeSequence: sequence,
       // Copy the snapshot, so that it does not pin the buffer of its request.
       state:

@@ -441,7 +441,9 @@ export class SharePartitionHost implements PartitionWatcher {
         counts.stateWrites++
         counts.stateBytes += state?.snapshot.length ?? 0
         return stateClient.write({
-          ...id,
+          groupId: id.groupId,
+          topicId: id.topicId,
+          partition: id.partition,
           stateEpoch,
           sequence,
           state,

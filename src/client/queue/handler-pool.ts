@@ -34,6 +34,8 @@ export class HandlerPool {
   #isYielding = false
   /** Whether a microtask is about to start the next handler. */
   #isStarting = false
+  /** Set until the microtask after a batch of starts. The handlers that end meanwhile have never awaited, so their time is known. */
+  #hasJustStarted = false
   #slice = { startMs: 0, startedBefore: 0, isQuick: false }
   #afterIo: Timer | null = null
 
@@ -129,6 +131,12 @@ export class HandlerPool {
       const isQuick = endedCount >= this.#waitingCount && startMs - this.#slice.startMs < QUICK_BATCH_MS
       this.#slice = { startMs, startedBefore: this.#startedCount, isQuick }
       this.#startWaiting(startMs)
+      if (isQuick && this.#startedCount > this.#slice.startedBefore + 1) {
+        this.#hasJustStarted = true
+        Promise.resolve().then(() => {
+          this.#hasJustStarted = false
+        }, this.#context.fail)
+      }
     }
     for (let oldest = this.#running.first; oldest !== null; oldest = this.#running.first) {
       const deadlineMs = oldest.value.startedAtMs! + options.handlerTimeoutMs
@@ -208,7 +216,7 @@ export class HandlerPool {
         Promise.resolve(result).then(
           () => {
             this.#accept(delivery)
-            renewDueLocks()
+            if (!this.#hasJustStarted) renewDueLocks()
           },
           (thrown: unknown) => {
             this.#fail(delivery, thrown)

@@ -50,6 +50,7 @@ export function resolveQueuePolicy(
   const backoffMaxMs =
     options.backoffMaxMs ?? config.backoffMaxMs ?? Math.max(firstBackoffMs, QUEUE_BACKOFF_MAX_DEFAULT_MS)
   const deadLetterTopic = deadLetterTopicOf(options, config)
+  const { concurrencyLimit, rateLimit } = overrideLimits(options, config)
   return {
     deliveryCountLimit: options.deliveryCountLimit ?? config.deliveryCountLimit,
     lockDurationMs: options.lockDurationMs ?? config.lockDurationMs,
@@ -65,7 +66,8 @@ export function resolveQueuePolicy(
     allowsRenewal: config.allowsRenewal,
     backoffJitterPercent: (options.backoffJitterPercent ?? config.backoffJitterPercent) || undefined,
     ordersByKey: (config.ordersByKey ?? options.ordersByKey) || undefined,
-    ...overrideLimits(options, config),
+    concurrencyLimit,
+    rateLimit,
     isPaused: config.isPaused,
     isPinned: config.pinned && true,
   }
