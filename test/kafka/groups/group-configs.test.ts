@@ -63,7 +63,7 @@ it("Kafka's config APIs -> set, replace and describe them as Kafka does", async 
     await alter(SESSION, '1', 2),
     await alter(SESSION, '50000', 0, ''),
   ]).toEqual([0, 0, 0, 40, 40, 40, 42])
-  expect(await describe(null)).toHaveLength(26)
+  expect(await describe(null)).toHaveLength(32)
   expect(await describe([SESSION])).toMatchObject([
     {
       value: '50000',
