@@ -164,6 +164,8 @@ export class ReplicaFetcher {
 
   /** The first read sends a fetch at once, which makes the leader respond to the parked one with the high watermarks it holds. */
   onConsumerRead(): void {
+    // A read can still arrive after `stop`, and nothing would cancel its timer.
+    if (this.isIdle) return
     const isFirst = this.#consumerReadAtMs === null
     this.#consumerReadAtMs = this.#lastSentAtMs
     if (!isFirst || this.#fetchesInFlight.length === 0 || !this.#sessionReader.isOpen) return

@@ -127,6 +127,14 @@ describe('the partitions of a response share a write', () => {
 })
 
 describe('late high watermarks', () => {
+  it('the first consumer reads after the fetcher has stopped -> no timer is left', async () => {
+    const { fetcher, clock, partitions } = await following()
+    fetcher.stop()
+    const { pendingTimers } = clock
+    partitions[0]!.readableReplica(true)
+    expect([clock.pendingTimers, fetcher.delayedHighWatermarks]).toEqual([pendingTimers, null])
+  })
+
   it('a consumer begins to read from a follower -> one fetch at once withdraws the permission', async () => {
     const { partitions, fetches } = await following()
     partitions[0]!.readableReplica(false)
