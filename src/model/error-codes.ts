@@ -256,6 +256,10 @@ export const ERRORS = {
   BACKUP_NOT_FOUND: row(1032, false, true, 'The backup does not exist.'),
   BACKUP_FAILED: row(1033, false, true, 'The backup could not be created or deleted.'),
   RESTORE_REFUSED: row(1034, false, true, 'The backup cannot be restored.'),
+  CONDITION_FAILED: row(1040, false, true, 'The key or the partition has changed, so nothing was appended.'),
+  KEY_INDEX_REQUIRED: row(1041, false, true, 'The topic has no key index.'),
+  KEY_INDEX_LOADING: row(1042, true, true, 'The key index has not caught up with the log yet.'),
+  KEY_IN_TRANSACTION: row(1043, true, true, 'The latest record of the key waits for a transaction to end.'),
   LOGIN_UNAVAILABLE: row(1210, true, true, 'The login cannot be checked at the moment.'),
   // Client-side errors, never sent over the wire.
   CONNECTION_FAILED: row(1100, true, true, 'No connection could be made.'),

@@ -117,7 +117,7 @@ export const fetch = defineApi({
   ],
 })
 
-const logPositionSchema = /* @__PURE__ */ struct({
+export const logPositionSchema = /* @__PURE__ */ struct({
   /** The offset after a record. */
   offset: offsetSchema,
   /** The leader epoch of that record; -1 if unknown. */

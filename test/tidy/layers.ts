@@ -85,7 +85,10 @@ export const SUBDIRECTORY_ORDER: ReadonlyMap<string, readonly string[]> = new Ma
   ['platform', ['node', 'web']],
   ['groups', ['share', '.']],
   ['controller', ['defaults', 'tiering', '.']],
-  ['protocol', ['.', 'transactions', 'groups', 'queues', 'timers', 'security', 'tiering', 'surveys', 'wire']],
+  [
+    'protocol',
+    ['.', 'transactions', 'groups', 'queues', 'timers', 'keys', 'security', 'tiering', 'surveys', 'wire'],
+  ],
   ['metadata', ['settings', '.', 'placement', 'decisions', 'security', 'tiering', 'recovery']],
   [
     'storage',

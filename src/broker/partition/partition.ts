@@ -29,6 +29,7 @@ import type { BrokerSettings } from '../common/broker-environment.ts'
 import type { PartitionHistory } from '../object-storage/reads/partition-history.ts'
 import { ParkedFetches } from './delayed-requests.ts'
 import { FollowerRole } from './follower-role.ts'
+import type { KeyHistory } from './key-history.ts'
 import type { Tickable } from './lag-check.ts'
 import { LeaderRole, type LeaderRoleOptions } from './leader-role.ts'
 import { LocalStartLoader } from './local-start-loader.ts'
@@ -82,6 +83,8 @@ export class Partition implements TopicPartition, Tickable {
   readonly highWatermarkWaiters = new ParkedFetches(() => this.#services.lagCheck.tickUntilIdle(this))
   /** Follower fetches that wait for new records. */
   readonly logEndWaiters = new ParkedFetches()
+  /** Null unless the topic has `key.index`. */
+  keyIndex: KeyHistory | null = null
   #role: LeaderRole | FollowerRole | null = null
   #highWatermark: Offset
   /** The leader epoch of the last applied metadata; -1 before the first. */

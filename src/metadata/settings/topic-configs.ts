@@ -64,6 +64,10 @@ export const TOPIC_SETTINGS = {
     ...OFF_BY_DEFAULT,
     doc: 'Whether `retention.ms` and `retention.bytes` stop at the first record that a queue of the topic has not finished. While the topic has no queue, they delete nothing. It cannot be combined with `compact`.',
   },
+  'key.index': {
+    ...OFF_BY_DEFAULT,
+    doc: 'Whether every replica indexes the keys and ids of the records, for `get`, `ifVersion` and `id`. It can be set only when the topic is created. Such a topic cannot be tiered or get more partitions.',
+  },
   'segment.bytes': {
     type: 'integer',
     unit: 'bytes',
@@ -246,6 +250,7 @@ export interface TopicConfig {
   /** retention.bytes; null means no limit. */
   readonly retentionBytes: number | null
   readonly retentionWaitsForQueues: boolean
+  readonly hasKeyIndex: boolean
   readonly segmentBytes: number
   readonly segmentMs: number
   readonly indexIntervalBytes: number
@@ -300,6 +305,7 @@ export function topicConfigOf(configs: ConfigMap): TopicConfig {
     retentionMs: limit('retention.ms'),
     retentionBytes: limit('retention.bytes'),
     retentionWaitsForQueues: text('retention.wait.for.queues') === 'true',
+    hasKeyIndex: text('key.index') === 'true',
     segmentBytes: Math.max(value('segment.bytes'), SEGMENT_MIN_BYTES),
     segmentMs: value('segment.ms'),
     indexIntervalBytes: value('index.interval.bytes'),

@@ -16,6 +16,7 @@ import { measureLag } from '../groups/measure-lag.ts'
 import { findCoordinator, groupChanged, groupHeartbeat, leaveGroup } from '../groups/membership.ts'
 import { commitPositions, fetchPositions } from '../groups/positions.ts'
 import { authenticate, hello } from '../hello.ts'
+import { append, getKeys } from '../keys/key-apis.ts'
 import { listOffsets } from '../list-offsets.ts'
 import { readMetadataLog } from '../metadata-log.ts'
 import { allocateProducerIds, initProducerId, produce } from '../produce.ts'
@@ -192,6 +193,8 @@ export const APIS: readonly AnyApi[] = [
   enableShareGroups,
   enableJobControls,
   listShareTopics,
+  append,
+  getKeys,
   findSlowestQueues,
   expectDeadLetters,
   describeLogEnds,

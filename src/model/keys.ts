@@ -1,0 +1,25 @@
+// Names and limits of conditional appends, ids and reads by key (ADR 88).
+
+export const KEY_INDEX = 'key.index'
+
+/** The header of an item's first record that holds the item's id. */
+export const ID_HEADER = 'vltava-id'
+
+/** Ids are UUIDs or the event ids of other services. */
+export const ID_MAX_BYTES = 1024
+
+/** The longest key that a request can name. Requests carry these keys in their header, which is decoded in one step. */
+export const LOOKUP_KEY_MAX_BYTES = 4096
+
+/** Items of one append request, or keys of one get request, in all its partitions. Each can cost a file read. */
+export const KEYS_PER_REQUEST_MAX = 1024
+
+/** How long a client may retry an append. */
+export const APPEND_TIMEOUT_MAX_MS = 300_000
+
+/** The lowest min.compaction.lag.ms with a key index: a retry must still find its original. */
+export const KEY_INDEX_COMPACTION_LAG_MIN_MS = 2 * APPEND_TIMEOUT_MAX_MS
+
+export function hasKeyIndex(configs: ReadonlyMap<string, string>): boolean {
+  return configs.get(KEY_INDEX) === 'true'
+}
