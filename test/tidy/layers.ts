@@ -11,6 +11,7 @@ const CORES = [
   'transactions',
   'share',
   'timers',
+  'keys',
   'tiering',
   'history',
   'access',
@@ -37,11 +38,12 @@ export const IMPORT_TABLE: ReadonlyMap<string, readonly string[]> = new Map<stri
   ['transactions', ['base', 'model', 'kafka-wire']],
   ['share', ['base', 'model', 'record', 'log']],
   ['timers', ['base', 'model', 'record', 'log']],
+  ['keys', ['base', 'model', 'record', 'log']],
   ['tiering', ['base', 'schema', 'model', 'record', 'log']],
   ['history', ['base', 'model']],
   ['access', ['base', 'schema', 'model']],
   // The purity line: from here on, base/async may be imported as well.
-  ['storage', ['base', 'base/async', 'model', 'record', 'log']],
+  ['storage', ['base', 'base/async', 'model', 'record', 'log', 'keys']],
   ['net', ['base', 'base/async', 'schema', 'model', 'protocol', 'platform']],
   ['platform', ['base', 'base/async', 'compression']],
   ['guard', ['base/async', ...FOUNDATION, 'protocol', 'metadata', 'access', 'net']],
@@ -92,7 +94,7 @@ export const SUBDIRECTORY_ORDER: ReadonlyMap<string, readonly string[]> = new Ma
   ['metadata', ['settings', '.', 'placement', 'decisions', 'security', 'tiering', 'recovery']],
   [
     'storage',
-    ['files', 'segment', 'journal', 'append', 'upkeep', 'partition-log', 'directory', 'inspect', '.'],
+    ['files', 'segment', 'journal', 'append', 'upkeep', 'partition-log', 'keys', 'directory', 'inspect', '.'],
   ],
   ['guard', ['common', 'acl', 'authentication', 'quotas', '.']],
   [
@@ -132,6 +134,7 @@ export const SUBDIRECTORY_ORDER: ReadonlyMap<string, readonly string[]> = new Ma
       'transactions',
       'share',
       'timers',
+      'keys',
       'object-storage/ownership',
       'object-storage/damage',
       'object-storage/tiering',

@@ -50,8 +50,17 @@ interface LogWriterOptions extends LogComponents {
   readonly onQueuedAppendsRejected: () => void
 }
 
+/** Follows the end of a log, including its queued appends. Called synchronously; must not throw. */
+export interface AppendListener {
+  onAppend(append: Append): void
+  onReadable(endOffset: Offset): void
+  /** A truncation or a failed write has set the end of the log to this offset. */
+  onTruncate(endOffset: Offset): void
+}
+
 export class LogWriter {
   readonly journalAppender: JournalAppender
+  listener: AppendListener | null = null
   readonly #options: LogWriterOptions
   readonly #queue = new AppendQueue()
   readonly #roller: SegmentRoller
@@ -142,6 +151,7 @@ export class LogWriter {
     this.#coalescesNextAppend = false
     this.#endOffsetWithQueued = endOffset
     if (newEpochs.length > 0) this.#latestEpochWithQueued = newEpochs.at(-1)!.epoch
+    this.listener?.onAppend(append)
     const mustQueue =
       (this.#isDraining && !(this.#isTaskConcurrent && this.#queue.isEmpty)) ||
       newEpochs.length > 0 ||
@@ -203,6 +213,7 @@ export class LogWriter {
     assert(this.#endOffsetWithQueued === this.#endOffset, 'a log is cut while appends wait')
     this.#endOffset = endOffset
     this.#endOffsetWithQueued = endOffset
+    this.listener?.onTruncate(endOffset)
   }
 
   /** Rolls the active segment unless it is empty. Call inside `runBetweenWrites`. */
@@ -315,6 +326,7 @@ export class LogWriter {
   #makeReadable(endOffset: Offset): void {
     if (endOffset <= this.#endOffset) return
     this.#endOffset = endOffset
+    this.listener?.onReadable(endOffset)
     this.#options.observer.onWritten?.(endOffset)
   }
 
@@ -345,6 +357,7 @@ export class LogWriter {
     // Drop the leader epochs of the failed appends: another leader's records may get these offsets.
     epochs.discardBeyond(this.#endOffsetWithQueued)
     this.#latestEpochWithQueued = epochs.view.latestEpoch
+    this.listener?.onTruncate(this.#endOffsetWithQueued)
     for (const group of groups) {
       this.#queue.markDone(group)
       group.written.reject(error)

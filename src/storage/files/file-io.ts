@@ -16,8 +16,13 @@ class NothingWrittenError extends Error {
 }
 
 /** Reads until `target` is full or the file ends. Returns the number of bytes read. */
-export async function readFully(handle: ReadableFile, target: Uint8Array, position: number): Promise<number> {
-  let filled = await handle.read(target, position)
+export async function readFully(
+  handle: ReadableFile,
+  target: Uint8Array,
+  position: number,
+  isLookup = false,
+): Promise<number> {
+  let filled = await handle.read(target, position, isLookup)
   while (filled < target.length) {
     const read = await handle.read(target.subarray(filled), position + filled)
     if (read === 0) break

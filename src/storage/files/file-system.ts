@@ -22,8 +22,11 @@ export const SECTOR_BYTES = 512
 
 /** Calls after `close` reject with EBADF. */
 export interface FileHandle {
-  /** Like pread(2). Returns the bytes read: a short read is always possible, 0 only at the end of the file. */
-  read(target: Uint8Array, position: number): Promise<number>
+  /**
+   * Like pread(2). Returns the bytes read: a short read is always possible, 0 only at the end of the file.
+   * @param isLookup marks a small read that the page cache will probably serve. It may run on the calling thread.
+   */
+  read(target: Uint8Array, position: number, isLookup?: boolean): Promise<number>
   /**
    * Like pwritev(2). The buffers must not change until the call has returned.
    * @param position if beyond the end of the file, the gap reads as zeros.

@@ -52,7 +52,7 @@ function guardHandleFsyncs(
   guardedSync: (sync: () => Promise<void>) => Promise<void>,
 ): FsyncGuardedFileHandle {
   return {
-    read: (target, position) => handle.read(target, position),
+    read: (target, position, isLookup) => handle.read(target, position, isLookup),
     write: (parts, position) => handle.write(parts, position),
     sync: () => guardedSync(() => handle.sync()),
     syncWithConcurrencyLimit: (onStart) =>

@@ -16,6 +16,7 @@ import {
   open,
   read,
   readdir,
+  readSync,
   rename,
   rmdir,
   statfs,
@@ -25,6 +26,7 @@ import {
 } from 'node:fs'
 import { stat } from 'node:fs/promises'
 import { resolve as absolute } from 'node:path'
+import { performance } from 'node:perf_hooks'
 import { promisify } from 'node:util'
 import type {
   DirectoryEntry,
@@ -35,6 +37,7 @@ import type {
   FileSystem,
   OpenMode,
 } from './file-system.ts'
+import { InlineReads } from './inline-reads.ts'
 import { retryWhileBusy } from './node-busy-files.ts'
 import { NODE_FILE_HOLDS } from './node-file-holds.ts'
 
@@ -66,16 +69,25 @@ function promiseCallback(resolve: (bytes: number) => void, reject: (error: Error
 }
 
 class NodeFileHandle implements FileHandle {
+  readonly #inlineReads: InlineReads
   #fd: number
 
-  constructor(fd: number) {
+  constructor(fd: number, inlineReads: InlineReads) {
+    this.#inlineReads = inlineReads
     this.#fd = fd
   }
 
-  read(target: Uint8Array, position: number): Promise<number> {
+  read(target: Uint8Array, position: number, isLookup = false): Promise<number> {
     return new Promise((resolve, reject) => {
       const length = Math.min(target.length, IO_SYSCALL_MAX_BYTES)
-      read(this.#descriptor(), target, 0, length, position, promiseCallback(resolve, reject))
+      const startMs = isLookup ? performance.now() : null
+      if (startMs !== null && this.#inlineReads.isAllowed(startMs)) {
+        try {
+          resolve(readSync(this.#descriptor(), target, 0, length, position))
+        } finally {
+          this.#inlineReads.onRead(startMs, performance.now())
+        }
+      } else read(this.#descriptor(), target, 0, length, position, promiseCallback(resolve, reject))
     })
   }
 
@@ -119,6 +131,7 @@ class NodeFileHandle implements FileHandle {
 export class NodeFileSystem implements FileSystem {
   readonly holds: FileHolds | undefined = NODE_FILE_HOLDS
   readonly #blockSizes: BlockSizeCache
+  readonly #inlineReads = new InlineReads()
 
   constructor(
     blockSizes = new BlockSizeCache(
@@ -130,14 +143,17 @@ export class NodeFileSystem implements FileSystem {
 
   async open(path: string, mode: OpenMode): Promise<FileHandle> {
     // The files hold records and user credentials. Group read access is for backups (SEC-24).
-    return new NodeFileHandle(await retryWhileBusy(() => openAsync(path, OPEN_FLAGS[mode], 0o640)))
+    return new NodeFileHandle(
+      await retryWhileBusy(() => openAsync(path, OPEN_FLAGS[mode], 0o640)),
+      this.#inlineReads,
+    )
   }
 
   /** Linux only: on macOS, O_DSYNC leaves the bytes in the drive's cache. */
   readonly openWriteThrough =
     process.platform === 'linux'
       ? async (path: string): Promise<FileHandle> =>
-          new NodeFileHandle(await openAsync(path, constants.O_RDWR | constants.O_DSYNC))
+          new NodeFileHandle(await openAsync(path, constants.O_RDWR | constants.O_DSYNC), this.#inlineReads)
       : undefined
 
   list(directory: string): Promise<readonly DirectoryEntry[]> {

@@ -30,13 +30,14 @@ import { Flusher } from '../append/flusher.ts'
 import type { LeaderEpochsFile } from '../append/leader-epochs-file.ts'
 import type { LogProducers } from '../append/log-producers.ts'
 import type { LogObserver, LogSettings } from '../append/log-settings.ts'
-import { type LogComponents, LogWriter } from '../append/log-writer.ts'
+import { type AppendListener, type LogComponents, LogWriter } from '../append/log-writer.ts'
 import type { TimestampAndOffset, TimestampSearch } from '../append/timestamp-lookup.ts'
 import type { ReserveUser } from '../files/disk-space-monitor.ts'
 import { type DiskSpaceLimit, NO_SPACE_LIMIT } from '../files/disk-space-monitor.ts'
 import { type StorageFailure, storageError } from '../files/storage-failure.ts'
 import type { Journal } from '../journal/journal.ts'
 import type { LocalLog, LocalLogContext } from '../segment/local-log.ts'
+import type { LogSegments } from '../segment/log-segment.ts'
 import { RELATIVE_OFFSET_MAX } from '../segment/offset-index.ts'
 import type { ReadBuffers } from '../segment/read-buffers.ts'
 import type { RecoveryTruncation } from '../segment/segment-recovery.ts'
@@ -106,6 +107,12 @@ export class PartitionLog {
   /** Tracks the corrupt ranges of this log, and whether its last records may be lost. */
   readonly health: LogCorruptionTracker
   readonly repair: LogRepair
+  /** For the key index, which keeps its files beside the segments and reads single records from them. */
+  readonly files: {
+    readonly segments: LogSegments & Pick<LocalLog, 'context'>
+    readonly diskSpace: DiskSpaceLimit
+    readonly readBuffers: ReadBuffers
+  }
   readonly #localLog: LocalLog
   readonly #epochs: LeaderEpochsFile
   readonly #failure: StorageFailure
@@ -173,6 +180,7 @@ export class PartitionLog {
     this.retentionStats = new SegmentRetentionStats(localLog, clock)
     this.health = corruptionTracker
     this.repair = new LogRepair(components)
+    this.files = components
     this.#localLog = localLog
     this.#epochs = epochs
     this.#failure = failure
@@ -236,6 +244,11 @@ export class PartitionLog {
     return this.#writer.endOffset
   }
 
+  /** The offset of the next append. */
+  get endOffsetWithQueued(): Offset {
+    return this.#writer.endOffsetWithQueued
+  }
+
   /** All records below this offset are fsynced, in their segment or in the journal. */
   get flushedOffset(): Offset {
     return this.#flusher.flushedOffset
@@ -265,6 +278,15 @@ export class PartitionLog {
   /** Lets appends go on while the disk counts as full, within the user's share of the reserve. */
   grantDiskReserve(user: ReserveUser, forMs = Number.POSITIVE_INFINITY): void {
     this.#writer.grantDiskReserve(user, forMs)
+  }
+
+  setAppendListener(listener: AppendListener | null): void {
+    this.#writer.listener = listener
+  }
+
+  /** Rejects if a queued append fails, after which other records get its offsets. */
+  whenWritten(endOffset: Offset): Promise<void> {
+    return this.#writer.whenWritten(endOffset)
   }
 
   /** Delays the next write until pending socket reads are handled, so that their appends share it. */

@@ -77,10 +77,10 @@ export class OpenSegment implements SegmentView, ReadableFile {
   }
 
   /** Reads from the file or from the write buffer; a read that spans both is short. */
-  read(target: Uint8Array, position: number): Promise<number> {
-    if (this.writeBuffer.length === 0) return this.file.read(target, position)
+  read(target: Uint8Array, position: number, isLookup?: boolean): Promise<number> {
+    if (this.writeBuffer.length === 0) return this.file.read(target, position, isLookup)
     const at = position - this.fileSizeBytes
-    if (at < 0) return this.file.read(target.subarray(0, -at), position)
+    if (at < 0) return this.file.read(target.subarray(0, -at), position, isLookup)
     const buffered = this.writeBuffer.bytes.subarray(at, at + target.length)
     target.set(buffered)
     return Promise.resolve(buffered.length)

@@ -58,8 +58,8 @@ export class PooledFile implements FsyncGuardedFileHandle {
     return this.#withOpenHandle(work)
   }
 
-  read(target: Uint8Array, position: number): Promise<number> {
-    return this.#withOpenHandle((handle) => handle.read(target, position))
+  read(target: Uint8Array, position: number, isLookup?: boolean): Promise<number> {
+    return this.#withOpenHandle((handle) => handle.read(target, position, isLookup))
   }
 
   write(parts: readonly Uint8Array[], position: number): Promise<number> {

@@ -1,0 +1,38 @@
+// The memory of all tails of a broker's key indexes.
+import { type KeyTail, TAIL_BYTES_PER_ENTRY } from '../../keys/key-tail.ts'
+
+/** Sorting this many entries blocks the event loop for some 15 ms. */
+const TAIL_ENTRIES_MAX = 128 * 1024
+/** Every tail may have these, so that each index makes progress whatever the others hold. They are part of a replica's memory. */
+const GUARANTEED_ENTRIES = 32
+
+export class TailBudget {
+  readonly limitBytes: number
+  /** The size at which a tail becomes a run. It leaves space for the records that arrive during the write. */
+  readonly runEntries: number
+  usedBytes = 0
+  readonly #tailEntriesMax: number
+
+  constructor(limitBytes: number) {
+    this.limitBytes = limitBytes
+    this.#tailEntriesMax = Math.min(TAIL_ENTRIES_MAX, capacityWithin(limitBytes / 4))
+    this.runEntries = (3 * this.#tailEntriesMax) / 8
+  }
+
+  /** Whether the largest tails must become runs, whatever their size. */
+  get isLow(): boolean {
+    return this.usedBytes > (3 * this.limitBytes) / 4
+  }
+
+  entriesMaxOf({ sizeBytes }: KeyTail): number {
+    return Math.min(
+      this.#tailEntriesMax,
+      capacityWithin(sizeBytes + Math.max(0, this.limitBytes - this.usedBytes)),
+    )
+  }
+}
+
+/** A tail grows by doubling. */
+function capacityWithin(sizeBytes: number): number {
+  return 1 << (31 - Math.clz32(Math.max(GUARANTEED_ENTRIES, sizeBytes / TAIL_BYTES_PER_ENTRY)))
+}
