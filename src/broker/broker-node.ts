@@ -16,6 +16,7 @@ import type { NodeFinding } from '../model/problems.ts'
 import { NO_METADATA_YET_MESSAGE } from '../model/stale-metadata.ts'
 import { type InternalTopicFactors, internalTopicFactorsOf } from '../model/topic-replication.ts'
 import { describeQuorum } from '../protocol/quorum-admin.ts'
+import { KeyIndexes } from '../storage/keys/key-indexes.ts'
 import type { LogDirectory } from '../storage/log-directory.ts'
 import type { BrokerServices } from './broker-flows.ts'
 import { BrokerLifecycle } from './cluster/broker-lifecycle.ts'
@@ -45,6 +46,7 @@ import { ReplicaFetchers } from './following/replica-fetchers.ts'
 import type { GroupCoordinator } from './groups/group-coordinator.ts'
 import { groupsFeature } from './groups/groups-feature.ts'
 import type { LagTrends } from './groups/lag-trends.ts'
+import { type KeysFeature, keysFeature } from './keys/keys-feature.ts'
 import { addNativeHandlers } from './native-handlers.ts'
 import { createRemoteReaders, RemoteStorage } from './object-storage/remote-storage.ts'
 import { IsrProposer } from './partition/isr-proposer.ts'
@@ -100,6 +102,7 @@ export class BrokerNode {
   readonly transactions: TransactionCoordinator
   readonly timers: TimerCoordinator
   readonly queueRetention: QueueRetention
+  readonly keys: KeysFeature
   readonly remote: RemoteStorage
   readonly services: BrokerServices
   readonly #options: BrokerNodeOptions
@@ -193,6 +196,7 @@ export class BrokerNode {
       },
     )
     const { remoteReads, history } = remoteReaders
+    const keyIndexes = new KeyIndexes({ environment, tasks, maxBytes: settings.keyIndexMaxBytes })
     const registry = new PartitionRegistry({
       tasks,
       nodeId,
@@ -211,6 +215,7 @@ export class BrokerNode {
       followerNotifier: new FollowerNotifier({ clock, connect }),
       fetchers: this.fetchers,
       lagCheck: this.#lagCheck,
+      keyIndexes,
       remoteReads,
       historyOf: (image, partition) => history.of(image, partition),
       onImagePublished: (before, after) => this.#onImagePublished(before, after),
@@ -307,6 +312,7 @@ export class BrokerNode {
     )
     const queues = this.#add(queuesFeature(context(), { groups, budget, listOffsets, counters }))
     const { timers } = this.#add(timersFeature(context(), { transactions, verifier, voterClockReader }))
+    this.keys = this.#add(keysFeature(context(), { counters, budget, indexes: keyIndexes }))
     const location = { dataPath: directory.path, advertisedUrl: identity.url }
     this.remote = this.#add(
       new RemoteStorage({

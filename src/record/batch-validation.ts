@@ -178,7 +178,7 @@ export function validateBatches(
     } catch (thrown) {
       throw options.origin === 'producer' ? withMalformedRecord(thrown, batch, decompressed) : thrown
     }
-    if (needsKeys || timestampBounds !== null)
+    if (needsKeys || timestampBounds !== null || options.keyPartition)
       checkRecordRules(new RecordCursor(batch, decompressed), options)
     if (options.origin === 'producer') correctMaxTimestamp(batch, maxTimestampMs, cpu)
     options.onValidBatch?.(batch, decompressed)

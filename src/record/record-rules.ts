@@ -2,6 +2,7 @@
 // client can tell them from those that only shared their batch (KIP-467).
 import { VltavaError } from '../model/errors.ts'
 import { RECORD_ERRORS_MAX } from '../model/limits.ts'
+import { partitionForKey } from './key-partition.ts'
 import { RecordCursor } from './record-cursor.ts'
 
 /** How far a record's timestamp may be from the leader's time `nowMs`; null means no limit. */
@@ -11,10 +12,17 @@ export interface TimestampBounds {
   readonly afterMaxMs: number | null
 }
 
+export interface KeyPartition {
+  readonly partition: number
+  readonly partitionsCount: number
+}
+
 export interface RecordRules {
   /** Whether the topic is compacted. */
   readonly needsKeys?: boolean
   readonly timestampBounds?: TimestampBounds | null
+  /** With a key index: the partition to which every key must belong. Otherwise a key could have two latest values. */
+  readonly keyPartition?: KeyPartition | null
 }
 
 export interface RecordError {
@@ -45,32 +53,47 @@ const MISSING_KEY =
 
 /**
  * Checks the well-formed records of one batch.
- * @throws VltavaError INVALID_TIMESTAMP if a timestamp is out of bounds, else INVALID_RECORD if a key is missing, as Kafka does.
+ * @throws VltavaError INVALID_TIMESTAMP if a timestamp is out of bounds, else INVALID_RECORD if a key is missing or misplaced.
  */
 export function checkRecordRules(cursor: RecordCursor, rules: RecordRules): void {
-  const { needsKeys = false, timestampBounds = null } = rules
+  const { needsKeys = false, timestampBounds = null, keyPartition = null } = rules
   const errors: RecordError[] = []
-  let keylessCount = 0
+  let wrongKeyCount = 0
   let outOfBoundsCount = 0
   let firstOutOfBounds: string | undefined
   for (let index = 0; cursor.next(); index++) {
-    const lacksKey = needsKeys && cursor.keyBytes < 0
-    const problem = lacksKey ? MISSING_KEY : timestampProblem(cursor.timestampMs, timestampBounds)
+    const keyProblem =
+      needsKeys && cursor.keyBytes < 0
+        ? MISSING_KEY
+        : keyPartition && partitionProblem(cursor.key(), keyPartition)
+    const problem = keyProblem ?? timestampProblem(cursor.timestampMs, timestampBounds)
     if (problem === null) continue
     const message = `Record ${index} of the batch ${problem}.`
     if (errors.length < RECORD_ERRORS_MAX) errors.push({ index, message })
-    if (lacksKey) keylessCount++
+    if (keyProblem !== null) wrongKeyCount++
     else if (outOfBoundsCount++ === 0) firstOutOfBounds = message
   }
   if (errors.length === 0) return
   const { recordsCount } = cursor
-  const refusedCount = keylessCount + outOfBoundsCount
+  const refusedCount = wrongKeyCount + outOfBoundsCount
   const total =
     refusedCount === 1 ? '' : ` In all, ${refusedCount} of its ${recordsCount} records are invalid.`
   throw new VltavaError(
     outOfBoundsCount > 0 ? 'INVALID_TIMESTAMP' : 'INVALID_RECORD',
     `${firstOutOfBounds ?? errors[0]!.message}${total}`,
-    { cause: new RefusedRecords(errors, Math.max(keylessCount, outOfBoundsCount) === recordsCount) },
+    { cause: new RefusedRecords(errors, Math.max(wrongKeyCount, outOfBoundsCount) === recordsCount) },
+  )
+}
+
+function partitionProblem(
+  key: Uint8Array | null,
+  { partition, partitionsCount }: KeyPartition,
+): string | null {
+  const expected = key === null ? partition : partitionForKey(key, partitionsCount)
+  if (expected === partition) return null
+  return (
+    `has a key of partition ${expected}, but was sent to partition ${partition}; with key.index, each key stays in its murmur2 ` +
+    'partition. Do not set the partition, and with librdkafka set partitioner=murmur2_random'
   )
 }
 

@@ -11,6 +11,7 @@ export function withMemoryDefaults(config: NodeConfig, memoryMaxBytes: number): 
     ['log.tail.cache.bytes', budgetBytes('tail_cache', memoryMaxBytes)],
     ['log.journal.buffer.bytes', budgetBytes('journal', memoryMaxBytes)],
     ['log.producer.state.bytes', budgetBytes('producer_state', memoryMaxBytes)],
+    ['key.index.max.bytes', budgetBytes('key_indexes', memoryMaxBytes)],
     ['queued.max.response.bytes', budgetBytes('fetch_responses', memoryMaxBytes)],
     ['remote.log.cache.bytes', budgetBytes('remote_reads', memoryMaxBytes)],
     ['log.cleaner.dedupe.buffer.size', budgetBytes('compaction', memoryMaxBytes)],

@@ -1,5 +1,6 @@
 // One partition of a broker with a real log and real cores, without the broker around it.
 
+import { expect } from 'vitest'
 import { TaskScope } from '../../src/base/async/task-scope.ts'
 import { silentLog } from '../../src/base/log.ts'
 import { FollowerLivenessTracker } from '../../src/broker/cluster/follower-liveness-tracker.ts'
@@ -90,6 +91,7 @@ export async function hostedPartition(
     environment,
     settings: { replicaLagTimeMaxMs: 30_000 } as unknown as BrokerSettings,
     tasks: new TaskScope(environment),
+    keyIndexes: { open: () => expect.unreachable(), close: async () => {} },
     isrProposer: { propose: ignore },
     followerLiveness: contacts,
     followerNotifier: { notify: ignore },

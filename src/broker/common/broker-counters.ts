@@ -17,6 +17,12 @@ export class TopicCounters {
   replicationBytesOut = 0
   /** Records that local followers truncated because the leader does not have them. */
   truncatedRecords = 0
+  /** The items of append requests, by outcome. */
+  storedItems = 0
+  duplicateItems = 0
+  conflictingItems = 0
+  /** The keys of get requests. */
+  keyLookups = 0
   /** This and the following request counters count a request once for each of its partitions. */
   produceRequests = 0
   fetchRequests = 0

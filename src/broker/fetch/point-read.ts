@@ -1,17 +1,14 @@
 // Handles the `read` API: waits until this replica has the records that the client's consistency token requires, then reads.
 
-import { settledWithin } from '../../base/async/settled-within.ts'
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import { hasTransactionalBatch } from '../../log/aborted-batches.ts'
-import { type EpochPosition, VltavaError } from '../../model/errors.ts'
+import { VltavaError } from '../../model/errors.ts'
 import { type Offset, partitionKey } from '../../model/ids.ts'
-import { OUTPUT_BUFFER_MAX_BYTES } from '../../model/limits.ts'
 import type { Connection, OutgoingMessage } from '../../net/connection.ts'
 import type { PendingResponse } from '../../net/pending-response.ts'
 import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
 import type { read } from '../../protocol/fetch.ts'
 import { baseOffsetOf, batchSizeOf, nextOffsetOf, recordsCountOf } from '../../record/batch-format.ts'
-import { type ConsistencyTokenStatus, checkTokenPosition } from '../../replication/token-check.ts'
 import { offsetAfter } from '../../storage/partition-log/read-ahead.ts'
 import { toConsumerError } from '../object-storage/reads/read-errors.ts'
 import { HIDDEN_SCAN_MAX_BYTES, offsetOfLastRecords } from '../partition/hidden-offsets.ts'
@@ -19,7 +16,6 @@ import type { Partition } from '../partition/partition.ts'
 import type { ReadableReplica } from '../partition/readable-replica.ts'
 import {
   consumerBound,
-  describeBounds,
   hasOnlyRemoteFrom,
   type ReadRequest,
   requireRemoteReads,
@@ -28,30 +24,20 @@ import { findTimestamp } from '../partition/timestamp-search.ts'
 import { readWithinBudget } from './budgeted-read.ts'
 import type { ConsumerFetchOptions } from './consumer-fetch.ts'
 import { toConsumerView } from './consumer-view.ts'
-import { DelayedFetch } from './delayed-fetch.ts'
 import { countRecords, totalBytes } from './partition-data.ts'
+import { ConnectionReads, requireReadyReplica, whenReplicaReady } from './read-readiness.ts'
 import type { ReadPriority } from './response-memory-budget.ts'
 
 type Request = RequestOf<typeof read> & Pick<ReadRequest, 'waitsForStore'>
 
 type PointReadResponse = Required<OutgoingMessage<ResponseOf<typeof read>>>
 
-interface ReadyReplica {
-  readonly replica: ReadableReplica
-  readonly tokenCheckResults: readonly ConsistencyTokenStatus[]
-  readonly divergence: EpochPosition | null
-}
-
 /** Most point reads want only a few records, so the first read of the log is small. */
 const FIRST_READ_BYTES = 32 * 1024
 
-/** Reads get SERVER_BUSY above this many unsent bytes, because an output buffer overflow would close the connection. */
-const UNSENT_MAX_BYTES = OUTPUT_BUFFER_MAX_BYTES / 4
-
 export class PointRead {
   readonly #options: ConsumerFetchOptions
-  /** The reads of one connection run one at a time, which bounds their memory. */
-  readonly #lastReadByConnection = new WeakMap<Connection, Promise<void>>()
+  readonly #connectionReads = new ConnectionReads()
 
   constructor(options: ConsumerFetchOptions) {
     this.#options = options
@@ -67,14 +53,14 @@ export class PointRead {
     const topicCounters = counters.topic(request.topicId)
     topicCounters.fetchRequests++
     try {
-      // A token says how fresh the result must be. Without one, a delayed high watermark must not make it staler.
-      const refreshed = request.after.length === 0 ? partition.follower?.replica.refreshHighWatermark() : null
-      if (refreshed) await settledWithin(environment.clock, [refreshed], request.maxWaitMs)
-      await this.#whenReady(partition, request, connection)
+      await whenReplicaReady(partition, request, { clock: environment.clock, connection })
       const priority = pointReadPriority(request)
       const options = { budget, connection, response, priority, maxBytes: request.maxBytes }
       const inTurn = (read: () => Promise<PointReadResponse>): Promise<PointReadResponse> =>
-        this.#enqueue(connection, request.limit === 0 ? read : () => readWithinBudget(options, read))
+        this.#connectionReads.enqueue(
+          connection,
+          request.limit === 0 ? read : () => readWithinBudget(options, read),
+        )
       let result: PointReadResponse
       try {
         result = await inTurn(() => readNow(partition, request, environment.cpu))
@@ -95,79 +81,11 @@ export class PointRead {
       throw toConsumerError(error)
     }
   }
-
-  /** Parks the request until the replica can serve it, or `maxWaitMs` is over. Returns null if it need not wait. */
-  #whenReady(partition: Partition, request: Request, connection: Connection): Promise<null> | null {
-    const isReady = (): boolean => typeof checkReplicaReady(partition, request) !== 'string'
-    if (isReady()) return null
-    const { clock } = this.#options.environment
-    const options = {
-      clock,
-      connection,
-      maxWaitMs: request.maxWaitMs,
-      waitLists: [partition.highWatermarkWaiters],
-    }
-    return new DelayedFetch<null>(options, (delayed) => {
-      if (isReady() || delayed.isExpired) delayed.complete(() => null)
-    }).result
-  }
-
-  #enqueue(connection: Connection, task: () => Promise<PointReadResponse>): Promise<PointReadResponse> {
-    const result = (this.#lastReadByConnection.get(connection) ?? Promise.resolve()).then(() => {
-      if (connection.isOpen && connection.bufferedBytes <= UNSENT_MAX_BYTES) return task()
-      throw new VltavaError('SERVER_BUSY', 'Earlier answers still wait to be sent; read less at a time.')
-    })
-    const ignore = (): void => {}
-    this.#lastReadByConnection.set(connection, result.then(ignore, ignore))
-    return result
-  }
 }
 
 /** Reads of the latest records or of the client's own writes get priority, because a user is probably waiting. */
 function pointReadPriority({ from, after }: Request): ReadPriority {
   return from.type === 'last' || after.length > 0 ? 'tailing' : 'backlog'
-}
-
-/** Returns the replica, or the reason why it cannot serve the read yet. Throws if waiting would not help. */
-function checkReplicaReady(
-  partition: Partition,
-  { currentLeaderEpoch, after, from, isolation }: Request,
-): ReadyReplica | string {
-  const replica = partition.readableReplica(true) ?? partition.requireLeader()
-  const { log, bounds, leaderEpoch } = replica
-  const positions = from.type === 'place' ? [...after, from] : after
-  const newestEpoch = Math.max(currentLeaderEpoch, ...positions.map((position) => position.leaderEpoch))
-  if (newestEpoch > leaderEpoch) return `It has not heard of leader epoch ${newestEpoch}.`
-  replica.checkEpoch(currentLeaderEpoch)
-  const { logStartOffset, highWatermark, logEndOffset } = bounds
-  const start = from.type === 'place' ? from : { offset: logStartOffset, leaderEpoch: -1 }
-  // The response reports the log's committed end, which a follower does not know if it has lost contact with its leader.
-  const unavailable = partition.follower?.replica.unavailableError(highWatermark) ?? null
-  if (unavailable !== null) return unavailable.message
-  const leader = partition.leader?.stateMachine ?? null
-  const state = { logStartOffset, logEndOffset, epochs: log.epochs, highWatermark, leaderEpoch, leader }
-  const tokenCheckResults = after.map((position) => checkTokenPosition(position, state))
-  const ready = { replica, tokenCheckResults, divergence: null }
-  if (tokenCheckResults.includes('lost') || tokenCheckResults.includes('unwritten')) return ready
-  if (tokenCheckResults.includes('behind'))
-    return partition.leader === null
-      ? 'It waits for its leader.'
-      : `It leads, and ${partition.leader.describeIsr()}.`
-  const endOffset = bounds[consumerBound(isolation)]
-  if (after.some(({ offset }) => offset > Math.max(endOffset, logStartOffset)))
-    return `A transaction that is open at offset ${endOffset} holds back the token's record. Wait for its end, or use read_uncommitted.`
-  // The high watermark of a new leader may still be below acknowledged records (REP-32).
-  if (leader?.isHighWatermarkCurrent === false && (from.type === 'last' || from.type === 'timestamp'))
-    return 'It is a new leader, and has yet to learn how much is committed.'
-  const check = replica.checkPosition({ fetchOffset: start.offset, lastFetchedEpoch: start.leaderEpoch })
-  if (check === null) return ready
-  if (check === 'OFFSET_OUT_OF_RANGE')
-    throw new VltavaError(check, `Offset ${start.offset} cannot be read: ${describeBounds(bounds)}.`)
-  if (typeof check === 'string') return `The read begins at offset ${start.offset}.`
-  return {
-    ...ready,
-    divergence: { offset: Math.min(check.endOffset, start.offset), leaderEpoch: check.epoch },
-  }
 }
 
 /** Checks readiness again, because the role may have changed while the request was queued. */
@@ -176,9 +94,7 @@ async function readNow(
   request: Request,
   cpu: ChecksumsAndCodecs,
 ): Promise<PointReadResponse> {
-  const ready = checkReplicaReady(partition, request)
-  if (typeof ready === 'string') throw replicaBehindError(partition, request, ready)
-  const { replica, tokenCheckResults, divergence } = ready
+  const { replica, tokenCheckResults, divergence } = requireReadyReplica(partition, request)
   const { log, bounds, truncations } = replica
   const endOffset = bounds[consumerBound(request.isolation)]
   const committed = { offset: endOffset, leaderEpoch: log.epochs.epochAt(endOffset - 1) }
@@ -200,15 +116,6 @@ async function readNow(
     if (error instanceof VltavaError) requireSameLog()
     throw error
   }
-}
-
-function replicaBehindError({ highWatermark }: Partition, { after }: Request, reason: string): VltavaError {
-  const needed = Math.max(0, ...after.map(({ offset }) => offset))
-  const gap = needed > highWatermark ? `, ${needed - highWatermark} behind the token's ${needed}` : ''
-  return new VltavaError(
-    'REPLICA_BEHIND',
-    `The replica has committed up to offset ${highWatermark}${gap}. ${reason}`,
-  )
 }
 
 function resolveStartOffset(

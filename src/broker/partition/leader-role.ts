@@ -185,6 +185,7 @@ export class LeaderRole implements ReadableReplica, TopicPartition {
         maxBytes: this.#limits.maxMessageBytes,
         origin: 'producer',
         needsKeys: this.#limits.cleanupCompacts,
+        keyPartition: this.#limits.keyPartition ?? null,
         timestampBounds: timestampBoundsOf(this.#limits, clock),
         onValidBatch,
       })

@@ -400,6 +400,9 @@ export class PartitionRegistry {
       // The leader gives a timer without a key one.
       cleanupCompacts: config.cleanupCompacts && topic.name !== TIMERS_TOPIC,
       isInternal: isWrittenOnlyByBrokers(topic.name),
+      keyPartition: config.hasKeyIndex
+        ? { partition: log.partition, partitionsCount: topic.partitions.length }
+        : null,
     }
     // Clear the outdated flag before the update, so that metadata that arrives meanwhile sets it again.
     this.#outdatedPartitions.delete(key)

@@ -23,13 +23,14 @@ import { UNKNOWN } from '../../replication/follower-progress.ts'
 import type { BrokerStates } from '../../replication/join-eligibility.ts'
 import { PartitionFollower } from '../../replication/partition-follower.ts'
 import { PartitionLeader } from '../../replication/partition-leader.ts'
+import type { KeyIndex } from '../../storage/keys/key-index.ts'
+import type { KeyIndexes } from '../../storage/keys/key-indexes.ts'
 import type { PartitionLog } from '../../storage/partition-log/partition-log.ts'
 import type { FollowerNotifier } from '../cluster/follower-notifier.ts'
 import type { BrokerSettings } from '../common/broker-environment.ts'
 import type { PartitionHistory } from '../object-storage/reads/partition-history.ts'
 import { ParkedFetches } from './delayed-requests.ts'
 import { FollowerRole } from './follower-role.ts'
-import type { KeyHistory } from './key-history.ts'
 import type { Tickable } from './lag-check.ts'
 import { LeaderRole, type LeaderRoleOptions } from './leader-role.ts'
 import { LocalStartLoader } from './local-start-loader.ts'
@@ -72,6 +73,7 @@ export interface PartitionServices
   readonly settings: BrokerSettings
   readonly followerNotifier: Pick<FollowerNotifier, 'notify'>
   readonly fetchers: LeaderFetchers
+  readonly keyIndexes: Pick<KeyIndexes, 'open' | 'close'>
   readonly tasks: TaskScope
 }
 
@@ -84,7 +86,7 @@ export class Partition implements TopicPartition, Tickable {
   /** Follower fetches that wait for new records. */
   readonly logEndWaiters = new ParkedFetches()
   /** Null unless the topic has `key.index`. */
-  keyIndex: KeyHistory | null = null
+  keyIndex: KeyIndex | null = null
   #role: LeaderRole | FollowerRole | null = null
   #highWatermark: Offset
   /** The leader epoch of the last applied metadata; -1 before the first. */
@@ -256,6 +258,8 @@ export class Partition implements TopicPartition, Tickable {
   async update(target: PartitionTargetState): Promise<void> {
     if (this.#isClosed) return
     const { image } = target
+    if (target.limits.keyPartition)
+      this.keyIndex ??= this.#services.keyIndexes.open(this.log, () => this.highWatermark)
     if (this.#isRoleUnchanged(image)) {
       this.#applyRemoteLog(target)
       this.#updateCurrentRole(target)
@@ -287,7 +291,11 @@ export class Partition implements TopicPartition, Tickable {
   async end(): Promise<void> {
     this.#isClosed = true
     this.#epochWaiters?.close()
-    await this.#endRole()
+    try {
+      await this.#endRole()
+    } finally {
+      if (this.keyIndex !== null) await this.#services.keyIndexes.close(this.keyIndex)
+    }
   }
 
   /** While the partition's first commit waits for ISR members that have never fetched, asks them to create their logs now. */

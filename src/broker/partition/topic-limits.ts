@@ -1,5 +1,5 @@
 import type { TopicConfig } from '../../metadata/settings/topic-configs.ts'
-import type { TimestampBounds } from '../../record/record-rules.ts'
+import type { KeyPartition, TimestampBounds } from '../../record/record-rules.ts'
 
 /** The configs by which a leader changes or refuses batches. Without them, it stores what producers send. */
 type BatchConfigs = Pick<
@@ -23,6 +23,8 @@ export interface TopicLimits extends Partial<BatchConfigs> {
   readonly cleanupCompacts: boolean
   /** Whether only brokers may write to the topic. Its batches are stored as they are, whatever the cluster's defaults say. */
   readonly isInternal?: boolean
+  /** Set if the topic has a key index. */
+  readonly keyPartition?: KeyPartition | null
 }
 
 export function usesLogAppendTime({ timestampType, isInternal }: TopicLimits): boolean {

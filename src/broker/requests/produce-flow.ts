@@ -43,7 +43,7 @@ type Response = { readonly partitions: readonly PartitionResponse[] }
  * How long a batch may wait for this broker to learn its leader epoch. The broker's metadata is usually only milliseconds behind
  * the client's. A broker that has lost the controller must not keep the batch from the next leader.
  */
-const LEADER_EPOCH_WAIT_MAX_MS = 500
+export const LEADER_EPOCH_WAIT_MAX_MS = 500
 
 const REJECTED_RECORD_ERRORS: ReadonlySet<ErrorName> = new Set([
   'CORRUPT_MESSAGE',

@@ -11,6 +11,7 @@ import { BACKUP_SETTINGS } from './backup-settings.ts'
 import { COLLECTOR_SETTINGS } from './collector-settings.ts'
 import { CONNECTION_SETTINGS } from './connection-settings.ts'
 import { GROUP_SETTINGS } from './group-settings.ts'
+import { KEY_INDEX_SETTINGS } from './key-index-settings.ts'
 import { LISTENER_SETTINGS } from './listener-settings.ts'
 import { LOGIN_SETTINGS } from './login-settings.ts'
 import { RECOVERY_SETTINGS } from './recovery-settings.ts'
@@ -414,6 +415,7 @@ export const NODE_SETTINGS = {
   ...SHARE_GROUP_SETTINGS,
   ...TRANSACTION_SETTINGS,
   ...TIMER_SETTINGS,
+  ...KEY_INDEX_SETTINGS,
   ...RECOVERY_SETTINGS,
   ...BACKUP_SETTINGS,
   ...REMOTE_STORAGE_SETTINGS,

@@ -1,0 +1,95 @@
+// One item of an append request: its validation, and its result.
+import { idHeaderOf } from '../../keys/index-batches.ts'
+import { VltavaError } from '../../model/errors.ts'
+import { ID_HEADER, ID_MAX_BYTES } from '../../model/keys.ts'
+import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
+import type { append } from '../../protocol/keys/key-apis.ts'
+import {
+  baseOffsetOf,
+  compressionOf,
+  leaderEpochOf,
+  maxTimestampOf,
+  nextOffsetOf,
+  producerIdOf,
+} from '../../record/batch-format.ts'
+import { validateBatch } from '../../record/batch-validation.ts'
+import { RecordCursor } from '../../record/record-cursor.ts'
+import { checkRecordRules } from '../../record/record-rules.ts'
+import type { LeaderRole } from '../partition/leader-role.ts'
+import { hasKey } from './key-lookup.ts'
+import { indexRequiredError, type KeyServices, requireKeyPartition, toLookupError } from './key-requests.ts'
+
+export type ItemRequest = RequestOf<typeof append>['partitions'][number]['items'][number]
+export type ItemResult = ResponseOf<typeof append>['partitions'][number]['items'][number]
+
+/**
+ * Returns the item's id.
+ * @throws VltavaError KEY_INDEX_REQUIRED, INVALID_RECORD, CORRUPT_MESSAGE, MESSAGE_TOO_LARGE
+ */
+export function validateItem(
+  services: KeyServices,
+  role: LeaderRole,
+  request: ItemRequest,
+  batch: Uint8Array,
+): Uint8Array {
+  const { key, condition, isIdGenerated } = request
+  const { maxMessageBytes: maxBytes, cleanupCompacts, keyPartition } = role.limits
+  if (!keyPartition && (condition !== 'end-offset' || !isIdGenerated)) {
+    const feature = namesVersion(request)
+      ? 'ifVersion'
+      : isIdGenerated
+        ? 'An append without ifEndOffset'
+        : 'An id'
+    throw indexRequiredError(services, role, feature)
+  }
+  if (key === null && namesVersion(request)) throw invalidItem('needs a key for a condition on its version')
+  const sizeBytes = validateBatch(batch, 0, { cpu: services.environment.cpu, maxBytes, origin: 'producer' })
+  if (sizeBytes !== batch.length || compressionOf(batch, 0) !== 'none' || producerIdOf(batch, 0) >= 0)
+    throw invalidItem('must be one uncompressed batch without a producer id')
+  const cursor = new RecordCursor(batch)
+  const id = cursor.next() ? idHeaderOf(cursor) : null
+  if (id === null || id.length === 0 || id.length > ID_MAX_BYTES)
+    throw invalidItem(`needs 1 to ${ID_MAX_BYTES} bytes in the header ${ID_HEADER} of its first record`)
+  // Key-scoped tokens are checked against the key in the request.
+  do if (!hasKey(cursor, key)) throw invalidItem('has a record with another key than the one that it names')
+  while (cursor.next())
+  if (key === null && cleanupCompacts) checkRecordRules(new RecordCursor(batch), { needsKeys: true })
+  if (key !== null || !isIdGenerated) requireKeyPartition(services, role, key ?? id)
+  return id
+}
+
+export function namesVersion({ condition }: ItemRequest): boolean {
+  return condition === 'version' || condition === 'absent'
+}
+
+export function batchResult(outcome: 'stored' | 'duplicate', batches: Uint8Array, at: number): ItemResult {
+  return {
+    error: null,
+    outcome,
+    baseOffset: baseOffsetOf(batches, at),
+    nextOffset: nextOffsetOf(batches, at),
+    leaderEpoch: leaderEpochOf(batches, at),
+    timestampMs: maxTimestampOf(batches, at),
+    isFinal: false,
+  }
+}
+
+export function blankResult(outcome: ItemResult['outcome']): ItemResult {
+  return {
+    error: null,
+    outcome,
+    baseOffset: 0,
+    nextOffset: 0,
+    leaderEpoch: -1,
+    timestampMs: -1,
+    isFinal: false,
+  }
+}
+
+export function errorResult(outcome: 'refused' | 'unknown', thrown: unknown): ItemResult {
+  return { ...blankResult(outcome), error: toLookupError(thrown) }
+}
+
+function invalidItem(problem: string): VltavaError {
+  return new VltavaError('INVALID_RECORD', `An item ${problem}.`)
+}

@@ -1,0 +1,190 @@
+// Handles the `get-keys` API: waits as `read` does, then looks up the latest record of each key below the high watermark.
+import { forEachConcurrently } from '../../base/async/for-each-concurrently.ts'
+import { concatBytes } from '../../base/bytes.ts'
+import type { OffsetRange } from '../../keys/key-entry.ts'
+import { VltavaError } from '../../model/errors.ts'
+import { BATCH_ABSOLUTE_MAX_BYTES } from '../../model/limits.ts'
+import type { Connection, OutgoingMessage } from '../../net/connection.ts'
+import type { PendingResponse } from '../../net/pending-response.ts'
+import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
+import type { getKeys } from '../../protocol/keys/key-apis.ts'
+import { updateCrc } from '../../record/batch-format.ts'
+import type { TopicCounters } from '../common/broker-counters.ts'
+import { readWithinBudget } from '../fetch/budgeted-read.ts'
+import { ConnectionReads, requireReadyReplica, whenReplicaReady } from '../fetch/read-readiness.ts'
+import { requireSameLog } from '../partition/replica-read.ts'
+import type { IndexedReplica } from './key-lookup.ts'
+import {
+  INDEX_WAIT_MAX_MS,
+  indexRequiredError,
+  type KeyServices,
+  LOOKUPS_IN_FLIGHT_MAX,
+  logChangedError,
+  requireKeyCount,
+  requireKeyPartition,
+  toLookupError,
+} from './key-requests.ts'
+
+type Request = RequestOf<typeof getKeys>
+type Response = Required<OutgoingMessage<ResponseOf<typeof getKeys>>>
+type PartitionResponse = ResponseOf<typeof getKeys>['partitions'][number]
+type KeyResult = PartitionResponse['keys'][number]
+
+/** A larger first record is still returned. */
+const RESPONSE_MAX_BYTES = 1024 * 1024
+const RESERVED_BYTES_PER_KEY = 32 * 1024
+const DEFERRED: KeyResult = { error: null, batchBytes: -1 }
+
+/** A replica at the high watermark at which its keys are read. */
+interface Snapshot extends IndexedReplica, OffsetRange {
+  readonly counters: TopicCounters
+  /** Throws if the log has changed so that a lookup may have missed a record. */
+  requireIntact(): void
+}
+
+interface KeyRead {
+  readonly snapshot: Snapshot
+  readonly key: Uint8Array
+  result: KeyResult
+  batch: Uint8Array | null
+}
+
+interface PreparedPartition extends Omit<PartitionResponse, 'keys'> {
+  readonly reads: readonly KeyRead[]
+}
+
+export class GetHandler {
+  readonly #services: KeyServices
+  readonly #connectionReads = new ConnectionReads()
+
+  constructor(services: KeyServices) {
+    this.#services = services
+  }
+
+  async handle(
+    { partitions, maxWaitMs }: Request,
+    connection: Connection,
+    response: PendingResponse,
+  ): Promise<Response> {
+    const keyCount = partitions.reduce((sum, { keys }) => sum + keys.length, 0)
+    requireKeyCount(keyCount)
+    const prepared = await Promise.all(
+      partitions.map((target) => this.#prepare(target, maxWaitMs, connection).catch(failedPartition)),
+    )
+    const maxBytes = Math.min(RESPONSE_MAX_BYTES, (keyCount + 1) * RESERVED_BYTES_PER_KEY)
+    const options = {
+      budget: this.#services.budget,
+      connection,
+      response,
+      priority: 'tailing',
+      maxBytes,
+    } as const
+    return await this.#connectionReads.enqueue(connection, () =>
+      readWithinBudget(options, () => this.#readAll(prepared, maxBytes)),
+    )
+  }
+
+  async #prepare(
+    target: Request['partitions'][number],
+    maxWaitMs: number,
+    connection: Connection,
+  ): Promise<PreparedPartition> {
+    const { registry, indexes, environment } = this.#services
+    const { currentLeaderEpoch, after } = target
+    const partition = registry.require(registry.keyOf(target.topicId, target.partition))
+    // As a read of the last record, it waits until a new leader knows how much is committed.
+    const request = {
+      currentLeaderEpoch,
+      after,
+      maxWaitMs,
+      from: { type: 'last', count: 1 },
+      isolation: 'read_uncommitted',
+    } as const
+    await whenReplicaReady(partition, request, { clock: environment.clock, connection })
+    const index = partition.keyIndex
+    const deadlineMs = environment.clock.monotonicMs() + INDEX_WAIT_MAX_MS
+    if (index !== null)
+      while (index.coveredBelow < partition.highWatermark) await indexes.whenAdvanced(index, deadlineMs)
+    const { replica, tokenCheckResults: verdicts } = requireReadyReplica(partition, request)
+    if (index === null) throw indexRequiredError(this.#services, target, 'get')
+    const { log, bounds, truncations } = replica
+    const endOffset = bounds.highWatermark
+    const committed = { offset: endOffset, leaderEpoch: log.epochs.epochAt(endOffset - 1) }
+    if (verdicts.some((verdict) => verdict !== 'met')) return { error: null, verdicts, committed, reads: [] }
+    const { revision } = index
+    const { compactedBelow } = log.compaction
+    // Compaction removes a record in favor of a later one, so a key would look absent to a lookup that ends between the two.
+    if (partition.leader === null && compactedBelow > endOffset)
+      throw new VltavaError('REPLICA_BEHIND', 'The replica has not yet copied the compacted part of the log.')
+    const requireIntact = (): void => {
+      requireSameLog(replica, { truncations })
+      if (revision !== index.revision || log.compaction.compactedBelow > Math.max(endOffset, compactedBelow))
+        throw logChangedError()
+    }
+    const snapshot = {
+      replica,
+      index,
+      startOffset: bounds.logStartOffset,
+      endOffset,
+      requireIntact,
+      counters: this.#services.counters.topic(target.topicId),
+    }
+    return {
+      error: null,
+      verdicts,
+      committed,
+      reads: target.keys.map((key) => ({ snapshot, key, result: DEFERRED, batch: null })),
+    }
+  }
+
+  async #readAll(prepared: readonly PreparedPartition[], maxBytes: number): Promise<Response> {
+    const { lookup, environment } = this.#services
+    const allReads = prepared.flatMap(({ reads }) => reads)
+    let sizeBytes = 0
+    let isFull = false
+    await forEachConcurrently(allReads, LOOKUPS_IN_FLIGHT_MAX, async (read) => {
+      if (isFull) return
+      const { snapshot, key } = read
+      const { log } = snapshot.replica
+      try {
+        requireKeyPartition(this.#services, log, key)
+        const found = await lookup.latestRecord(snapshot, key, snapshot.endOffset)
+        snapshot.requireIntact()
+        // Retention may have deleted the record after a newer one arrived.
+        if (found === null && log.logStartOffset > snapshot.startOffset) throw logChangedError()
+        const batch = found === null || found.cursor.valueBytes < 0 ? null : found.batch
+        const batchBytes = batch?.length ?? 0
+        if (batchBytes > BATCH_ABSOLUTE_MAX_BYTES) throw tooLargeError(batchBytes)
+        isFull ||= sizeBytes > 0 && sizeBytes + batchBytes > maxBytes
+        if (isFull) return
+        sizeBytes += batchBytes
+        read.batch = batch && updateCrc(batch, environment.cpu)
+        read.result = { error: null, batchBytes }
+        snapshot.counters.keyLookups++
+        snapshot.counters.messagesOut += batch === null ? 0 : 1
+        snapshot.counters.bytesOut += batchBytes
+      } catch (thrown) {
+        read.result = { error: toLookupError(thrown), batchBytes: -1 }
+      }
+    })
+    const partitions = prepared.map(({ error, verdicts, committed, reads }) => ({
+      error,
+      verdicts,
+      committed,
+      keys: reads.map(({ result }) => result),
+    }))
+    const batches = allReads.map(({ batch }) => batch).filter((batch) => batch !== null)
+    return { body: { partitions }, payload: batches.length === 0 ? [] : [concatBytes(batches)] }
+  }
+}
+
+function failedPartition(thrown: unknown): PreparedPartition {
+  return { error: toLookupError(thrown), verdicts: [], committed: { offset: 0, leaderEpoch: -1 }, reads: [] }
+}
+
+function tooLargeError(sizeBytes: number): VltavaError {
+  return new VltavaError(
+    'MESSAGE_TOO_LARGE',
+    `The key's record has ${sizeBytes} bytes uncompressed; get returns at most ${BATCH_ABSOLUTE_MAX_BYTES}. Read it with a consumer.`,
+  )
+}

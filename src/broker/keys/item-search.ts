@@ -1,0 +1,69 @@
+// What the key index holds for one item: the latest record of its key, and the record with its id. Most of the search needs files.
+// Its last part, the records that arrived meanwhile, is synchronous, so that nothing comes between it and the append (KEY-02).
+import { type KeyEntry, type KeyHash, sliceOf } from '../../keys/key-entry.ts'
+import type { Offset } from '../../model/ids.ts'
+import { type ItemRequest, namesVersion } from './append-item.ts'
+import { type IndexedReplica, isTransactional, type KeyLookup, type LatestEntry } from './key-lookup.ts'
+
+export class ItemSearch {
+  /** Searched only for a condition on the version. It may be a tombstone. */
+  latest: LatestEntry | null = null
+  original: KeyEntry | null = null
+  /** Items that can affect each other have the same one. */
+  readonly scope: number
+  readonly #source: IndexedReplica
+  readonly #request: ItemRequest
+  readonly #keyHash: KeyHash | null
+  readonly #idHash: KeyHash
+  #searchedBelow: Offset = 0
+  #revision: number
+
+  constructor(source: IndexedReplica, request: ItemRequest, id: Uint8Array) {
+    const { hasher, revision } = source.index
+    const keyHash = request.key && hasher.ofKey(sliceOf(request.key))
+    this.#source = source
+    this.#request = request
+    this.#keyHash = namesVersion(request) ? keyHash : null
+    this.#idHash = hasher.ofId(keyHash, sliceOf(id))
+    this.#revision = revision
+    this.scope = (keyHash ?? this.#idHash).high
+  }
+
+  /** Searches up to the end of the index. A repeated call searches only what is new, so a busy partition cannot starve it. */
+  async advance(lookup: KeyLookup): Promise<void> {
+    const source = this.#source
+    const { index } = source
+    if (this.#revision !== index.revision) {
+      this.#revision = index.revision
+      this.#searchedBelow = 0
+      this.latest = null
+      this.original = null
+    }
+    const range = { startOffset: this.#searchedBelow, endOffset: index.tail.endOffset }
+    if (this.#keyHash !== null)
+      this.latest = (await lookup.latestEntry(source, this.#keyHash, range)) ?? this.latest
+    if (this.#mayHaveOriginal()) this.original ??= await lookup.latestEntry(source, this.#idHash, range)
+    this.#searchedBelow = range.endOffset
+  }
+
+  /** Completes the search from the tail. Returns false if it must `advance` first. */
+  finish(): boolean {
+    const { tail, log, revision, isCurrent } = this.#source.index
+    if (!isCurrent || revision !== this.#revision || tail.startOffset > this.#searchedBelow) return false
+    const range = { startOffset: this.#searchedBelow, endOffset: tail.endOffset }
+    const newer = this.#keyHash && tail.latest(this.#keyHash, range)
+    if (newer !== null) this.latest = { ...newer, isUnstable: isTransactional(newer) }
+    this.original ??= tail.latest(this.#idHash, range)
+    if (this.latest !== null && this.latest.offset < log.logStartOffset) this.latest = null
+    if (this.original !== null && this.original.offset < log.logStartOffset) this.original = null
+    return true
+  }
+
+  /** An original has the item's key. With a generated id, it also follows the expected version. */
+  #mayHaveOriginal(): boolean {
+    const { condition, expectedOffset, isIdGenerated } = this.#request
+    if (this.#keyHash === null) return true
+    if (this.latest === null) return false
+    return !(isIdGenerated && condition === 'version' && this.latest.offset + 1 === expectedOffset)
+  }
+}

@@ -1,0 +1,163 @@
+// Turns the entries of a key index into records that count: those that are still in the log, and were not aborted.
+import { concatBytes, equalBytes } from '../../base/bytes.ts'
+import {
+  type KeyEntry,
+  type KeyHash,
+  type OffsetRange,
+  sliceOf,
+  TRANSACTIONAL_FLAG,
+} from '../../keys/key-entry.ts'
+import { toSingleRecordBatch } from '../../keys/record-extent.ts'
+import { AbortedBatches } from '../../log/aborted-batches.ts'
+import { VltavaError } from '../../model/errors.ts'
+import type { Offset } from '../../model/ids.ts'
+import { decompressRecords } from '../../record/batch-compression.ts'
+import { baseOffsetOf, batchSizeOf, HEADER_BYTES } from '../../record/batch-format.ts'
+import { RecordCursor } from '../../record/record-cursor.ts'
+import { readExtent } from '../../storage/keys/extent-read.ts'
+import type { KeyIndex } from '../../storage/keys/key-index.ts'
+import type { BrokerEnvironment } from '../common/broker-environment.ts'
+import { blockingTransaction, type Replica, requireSameLog } from '../partition/replica-read.ts'
+
+/** Reads of whole batches in flight on a broker. Each holds up to 8 MiB. */
+const BATCH_READS_MAX = 4
+
+export interface FoundRecord {
+  /** Only this record, under the header of its batch, whose CRC is stale. */
+  readonly batch: Uint8Array
+  readonly cursor: RecordCursor
+}
+
+/** A number means that no record counts from that offset up to the requested one. */
+type RecordRead = FoundRecord | Offset
+
+export interface IndexedReplica {
+  readonly replica: Replica
+  readonly index: KeyIndex
+}
+
+export interface LatestEntry extends KeyEntry {
+  /** Whether the record is transactional, and it is not known yet whether it counts. */
+  readonly isUnstable?: boolean
+}
+
+export class KeyLookup {
+  /** Lookups that had to read a whole batch. */
+  batchReadCount = 0
+  readonly #environment: BrokerEnvironment
+  readonly #lastBatchReads: Promise<unknown>[] = Array.from({ length: BATCH_READS_MAX }, () =>
+    Promise.resolve(),
+  )
+
+  constructor(environment: BrokerEnvironment) {
+    this.#environment = environment
+  }
+
+  /** The newest entry whose record counts. It trusts the hash, and reads the log only where the entry may be obsolete. */
+  async latestEntry(source: IndexedReplica, hash: KeyHash, range: OffsetRange): Promise<LatestEntry | null> {
+    const { replica, index } = source
+    for (let { endOffset } = range; ; ) {
+      const entry = await index.latest(hash, { startOffset: range.startOffset, endOffset })
+      if (entry === null || entry.offset < replica.log.logStartOffset) return null
+      if (isUnstable(replica, entry)) return { ...entry, isUnstable: true }
+      const { compaction, logEndOffset } = replica.log
+      if (!isTransactional(entry) && entry.offset >= Math.min(compaction.compactedBelow, logEndOffset))
+        return entry
+      const read = await this.readEntry(source, entry)
+      if (typeof read !== 'number') return entry
+      endOffset = read
+    }
+  }
+
+  /**
+   * The key's newest record below the offset, which may be a tombstone.
+   * @throws VltavaError KEY_IN_TRANSACTION, KEY_INDEX_LOADING, and the errors of a read
+   */
+  async latestRecord(
+    source: IndexedReplica,
+    key: Uint8Array,
+    belowOffset: Offset,
+  ): Promise<FoundRecord | null> {
+    const { replica, index } = source
+    if (!index.isOpen) throw index.loadingError()
+    const hash = index.hasher.ofKey(sliceOf(key))
+    for (let endOffset = belowOffset; ; ) {
+      const entry = await index.latest(hash, { startOffset: replica.log.logStartOffset, endOffset })
+      if (entry === null) return null
+      if (isUnstable(replica, entry)) throw this.transactionError(replica, entry)
+      const read = await this.readEntry(source, entry)
+      if (typeof read !== 'number' && hasKey(read.cursor, key)) return read
+      endOffset = typeof read === 'number' ? read : entry.offset
+    }
+  }
+
+  async readEntry({ replica, index }: IndexedReplica, entry: KeyEntry): Promise<RecordRead> {
+    const batch = isTransactional(entry) ? null : await readExtent(index, entry)
+    return batch === null
+      ? await this.readOffset(replica, entry.offset, isTransactional(entry))
+      : found(batch)
+  }
+
+  /** @param checksAborted requires an offset below the last stable offset */
+  readOffset(replica: Replica, offset: Offset, checksAborted: boolean): Promise<RecordRead> {
+    const slot = this.batchReadCount++ % BATCH_READS_MAX
+    const read = this.#lastBatchReads[slot]!.then(() => this.#readFromBatch(replica, offset, checksAborted))
+    const ignore = (): void => {}
+    this.#lastBatchReads[slot] = read.then(ignore, ignore)
+    return read
+  }
+
+  transactionError({ log, bounds }: Replica, { offset }: KeyEntry): VltavaError {
+    const open = blockingTransaction(log, bounds, this.#environment.clock.wallMs())
+    const which =
+      open === undefined
+        ? 'a transaction'
+        : `the transaction of producer ${open.producerId}, which began ${open.ageMs} ms ago at offset ${open.firstOffset}`
+    return new VltavaError(
+      'KEY_IN_TRANSACTION',
+      `The key's record at offset ${offset} of partition ${log.partition} waits for the end of ${which}. See vltava transaction list.`,
+    )
+  }
+
+  async #readFromBatch(replica: Replica, offset: Offset, checksAborted: boolean): Promise<RecordRead> {
+    const { clock, cpu } = this.#environment
+    // Cached batches would otherwise be decompressed one after the other without a pause.
+    await new Promise<void>((resolve) => clock.afterPendingIo(resolve))
+    requireSameLog(replica, replica)
+    const isolation = checksAborted ? 'lastStableOffset' : 'logEndOffset'
+    const { batches, aborted } = await replica.read({ offset, isolation, maxBytes: 1, atLeastOneBatch: true })
+    const [first] = batches
+    if (first === undefined) throw new VltavaError('OFFSET_NOT_AVAILABLE')
+    try {
+      if (new AbortedBatches(aborted).isHidden(first, 0)) return baseOffsetOf(first, 0)
+      const batch = first.subarray(0, batchSizeOf(first, 0))
+      const cursor = new RecordCursor(batch, decompressRecords(batch, cpu))
+      let gapStart = baseOffsetOf(batch, 0)
+      while (cursor.next() && cursor.offset < offset) gapStart = cursor.offset + 1
+      if (cursor.offset !== offset) return gapStart
+      const record = cursor.bytes.subarray(cursor.recordPosition, cursor.recordEnd)
+      return found(toSingleRecordBatch(concatBytes([batch.subarray(0, HEADER_BYTES), record])))
+    } finally {
+      replica.log.files.readBuffers.recycle(batches)
+    }
+  }
+}
+
+export function hasKey(cursor: RecordCursor, key: Uint8Array | null): boolean {
+  const actual = cursor.key()
+  return actual === null || key === null ? actual === key : equalBytes(actual, key)
+}
+
+export function isTransactional({ flags }: KeyEntry): boolean {
+  return (flags & TRANSACTIONAL_FLAG) !== 0
+}
+
+function isUnstable(replica: Replica, entry: KeyEntry): boolean {
+  return isTransactional(entry) && entry.offset >= replica.bounds.lastStableOffset
+}
+
+function found(batch: Uint8Array): FoundRecord {
+  const cursor = new RecordCursor(batch)
+  cursor.next()
+  return { batch, cursor }
+}

@@ -1,0 +1,78 @@
+// What the handlers of append and get-keys share.
+import { VltavaError } from '../../model/errors.ts'
+import type { TopicPartition } from '../../model/ids.ts'
+import { KEYS_PER_REQUEST_MAX } from '../../model/keys.ts'
+import type { WireError } from '../../protocol/error-schema.ts'
+import { partitionForKey } from '../../record/key-partition.ts'
+import type { KeyIndexes } from '../../storage/keys/key-indexes.ts'
+import type { BrokerCounters } from '../common/broker-counters.ts'
+import type { BrokerEnvironment } from '../common/broker-environment.ts'
+import { toPartitionError } from '../common/partition-error.ts'
+import type { ResponseMemoryBudget } from '../fetch/response-memory-budget.ts'
+import type { PartitionRegistry } from '../partition/partition-registry.ts'
+import type { KeyLookup } from './key-lookup.ts'
+
+/** How long a request waits for an index that is behind. Its other partitions wait too, so the client retries after that. */
+export const INDEX_WAIT_MAX_MS = 250
+/** Lookups in flight for one request. More would only queue for the thread pool, ahead of the writes. */
+export const LOOKUPS_IN_FLIGHT_MAX = 4
+
+export interface KeyServices {
+  readonly environment: BrokerEnvironment
+  readonly registry: PartitionRegistry
+  readonly counters: BrokerCounters
+  readonly budget: ResponseMemoryBudget
+  readonly indexes: KeyIndexes
+  readonly lookup: KeyLookup
+}
+
+export function requireKeyCount(count: number): void {
+  if (count > KEYS_PER_REQUEST_MAX)
+    throw new VltavaError(
+      'INVALID_REQUEST',
+      `The request has ${count} items or keys; at most ${KEYS_PER_REQUEST_MAX} are allowed.`,
+    )
+}
+
+export function indexRequiredError(
+  { registry }: KeyServices,
+  { topicId }: TopicPartition,
+  feature: string,
+): VltavaError {
+  const name = registry.appliedImage.topics.get(topicId)?.name ?? topicId
+  return new VltavaError(
+    'KEY_INDEX_REQUIRED',
+    `${feature} needs a key index, which topic ${name} lacks. Create a topic with keyIndex: true (key.index=true); it cannot be added later.`,
+  )
+}
+
+/** In any other partition, the key would look absent. */
+export function requireKeyPartition(
+  { registry }: KeyServices,
+  target: TopicPartition,
+  key: Uint8Array,
+): void {
+  const partitionsCount = registry.appliedImage.topics.get(target.topicId)?.partitions.length ?? 0
+  if (target.partition >= partitionsCount) throw new VltavaError('NOT_LEADER_OR_FOLLOWER')
+  const expected = partitionForKey(key, partitionsCount)
+  if (expected === target.partition) return
+  throw new VltavaError(
+    'INVALID_RECORD',
+    `The key, or without one the id, belongs to partition ${expected} of ${partitionsCount}, not to ${target.partition}. Do not set the partition.`,
+  )
+}
+
+export function logChangedError(): VltavaError {
+  return new VltavaError(
+    'KEY_INDEX_LOADING',
+    'Records were removed from the log during the lookup; try again.',
+  )
+}
+
+/** The client named no offset, so an error about one means that the lookup must be repeated. */
+export function toLookupError(thrown: unknown): WireError {
+  const isStale =
+    thrown instanceof VltavaError &&
+    (thrown.code === 'OFFSET_OUT_OF_RANGE' || thrown.code === 'OFFSET_NOT_AVAILABLE')
+  return toPartitionError(isStale ? logChangedError() : thrown)
+}

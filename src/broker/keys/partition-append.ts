@@ -1,0 +1,300 @@
+// Decides and appends the items of one request for one partition. The id is checked before the condition, so that a retry finds its
+// original. No result is reported before the record that caused it is committed, because a failover could still lose it (KEY-04).
+import { forEachConcurrently } from '../../base/async/for-each-concurrently.ts'
+import { concatBytes, equalBytes } from '../../base/bytes.ts'
+import { itemIdOf } from '../../keys/index-batches.ts'
+import { type KeyEntry, TOMBSTONE_FLAG } from '../../keys/key-entry.ts'
+import { VltavaError } from '../../model/errors.ts'
+import type { LeaderEpoch, Offset } from '../../model/ids.ts'
+import { stampLogAppendTime } from '../../record/batch-format.ts'
+import { checkTokenPosition } from '../../replication/token-check.ts'
+import type { KeyIndex } from '../../storage/keys/key-index.ts'
+import type { LeaderRole } from '../partition/leader-role.ts'
+import { requireSameLog } from '../partition/replica-read.ts'
+import {
+  batchResult,
+  blankResult,
+  errorResult,
+  type ItemRequest,
+  type ItemResult,
+  validateItem,
+} from './append-item.ts'
+import { ItemSearch } from './item-search.ts'
+import { type FoundRecord, hasKey, type IndexedReplica, type LatestEntry } from './key-lookup.ts'
+import {
+  INDEX_WAIT_MAX_MS,
+  type KeyServices,
+  LOOKUPS_IN_FLIGHT_MAX,
+  logChangedError,
+} from './key-requests.ts'
+
+interface Item {
+  /** In the request. */
+  readonly position: number
+  readonly request: ItemRequest
+  readonly batch: Uint8Array
+  readonly id: Uint8Array
+  search: ItemSearch | null
+}
+
+export class PartitionAppend {
+  readonly #services: KeyServices
+  readonly #role: LeaderRole
+  readonly #source: IndexedReplica | null
+  readonly #deadlineMs: number
+  readonly #results: ItemResult[] = []
+  readonly #pendingResults: Promise<void>[] = []
+  /** Items that have passed their checks, by scope. They share one append, which must precede any `await`. */
+  readonly #accepted = new Map<number, Item>()
+  /** The errors that hold back the later items of a scope, which would otherwise overtake the client's retry. */
+  readonly #blocked = new Map<number, unknown>()
+
+  constructor(services: KeyServices, role: LeaderRole, index: KeyIndex | null, deadlineMs: number) {
+    this.#services = services
+    this.#role = role
+    this.#source = index && { replica: role, index }
+    this.#deadlineMs = deadlineMs
+  }
+
+  async run(requests: readonly ItemRequest[], payload: Uint8Array): Promise<readonly ItemResult[]> {
+    let items = this.#validate(requests, payload)
+    try {
+      while (items.length > 0) {
+        if (this.#source !== null) await this.#search(this.#source, items)
+        requireSameLog(this.#role, this.#role)
+        items = items.slice(this.#decideAll(items))
+        if (items.length > 0 && this.#remainingMs <= 0) throw logChangedError()
+      }
+    } catch (thrown) {
+      this.#fail(items, 'refused', thrown)
+    }
+    await Promise.all(this.#pendingResults)
+    return this.#results
+  }
+
+  get #remainingMs(): number {
+    return this.#deadlineMs - this.#services.environment.clock.monotonicMs()
+  }
+
+  #validate(requests: readonly ItemRequest[], payload: Uint8Array): Item[] {
+    const items: Item[] = []
+    let end = 0
+    for (const [position, request] of requests.entries()) {
+      end += request.batchBytes
+      const batch = payload.subarray(end - request.batchBytes, end)
+      try {
+        items.push({
+          position,
+          request,
+          batch,
+          id: validateItem(this.#services, this.#role, request, batch),
+          search: null,
+        })
+      } catch (thrown) {
+        this.#results[position] = errorResult('refused', thrown)
+      }
+    }
+    return items
+  }
+
+  async #search(source: IndexedReplica, items: readonly Item[]): Promise<void> {
+    const { indexes, lookup, environment } = this.#services
+    const deadlineMs = Math.min(this.#deadlineMs, environment.clock.monotonicMs() + INDEX_WAIT_MAX_MS)
+    while (!source.index.isCurrent) await indexes.whenAdvanced(source.index, deadlineMs)
+    for (const item of items) item.search ??= new ItemSearch(source, item.request, item.id)
+    await forEachConcurrently(items, LOOKUPS_IN_FLIGHT_MAX, (item) =>
+      item.search!.advance(lookup).catch((thrown: unknown) => void this.#blocked.set(scopeOf(item), thrown)),
+    )
+  }
+
+  /** Returns how many items it has decided. The rest need another search. */
+  #decideAll(items: readonly Item[]): number {
+    let count = 0
+    for (const item of items) {
+      const scope = scopeOf(item)
+      if (this.#accepted.has(scope) || item.request.condition === 'end-offset') this.#appendAccepted()
+      if (this.#blocked.has(scope)) this.#refuse([item], this.#blocked.get(scope))
+      else if (item.search?.finish() === false) break
+      else this.#decide(item)
+      count++
+    }
+    this.#appendAccepted()
+    return count
+  }
+
+  #decide(item: Item): void {
+    const { request, search } = item
+    const original = search?.original ?? null
+    const latest = search?.latest ?? null
+    if (original !== null)
+      this.#respondOnceCommitted(item, original.offset + 1, () => this.#duplicate(item, original))
+    else if (latest?.isUnstable === true)
+      this.#refuse([item], this.#services.lookup.transactionError(this.#role, latest))
+    else if (this.#conditionHolds(request, versionOffsetOf(latest))) this.#accepted.set(scopeOf(item), item)
+    else if (request.condition === 'end-offset') {
+      const endOffset = this.#role.log.endOffsetWithQueued
+      this.#respondOnceCommitted(item, endOffset, () => this.#endOffsetConflict(item, endOffset))
+    } else this.#onVersionConflict(item, latest)
+  }
+
+  #conditionHolds({ condition, expectedOffset, expectedEpoch }: ItemRequest, versionOffset: Offset): boolean {
+    if (condition === 'none') return true
+    if (condition === 'absent') return versionOffset === 0
+    if (condition === 'end-offset') return expectedOffset === this.#role.log.endOffsetWithQueued
+    return (
+      versionOffset > 0 &&
+      versionOffset === expectedOffset &&
+      this.#epochBefore(versionOffset) === expectedEpoch
+    )
+  }
+
+  #onVersionConflict(item: Item, latest: LatestEntry | null): void {
+    const { condition, expectedOffset, expectedEpoch } = item.request
+    const { log, bounds, leaderEpoch, stateMachine } = this.#role
+    const isInLog = expectedOffset <= log.logEndOffset && this.#epochBefore(expectedOffset) === expectedEpoch
+    const state = { ...bounds, epochs: log.epochs, leaderEpoch, leader: stateMachine }
+    const status =
+      condition === 'absent' || isInLog
+        ? 'met'
+        : checkTokenPosition({ offset: expectedOffset, leaderEpoch: expectedEpoch }, state)
+    if (status === 'behind')
+      this.#refuse(
+        [item],
+        new VltavaError('REPLICA_BEHIND', 'The leader cannot tell yet whether the version is in the log.'),
+      )
+    else if (status !== 'met') this.#results[item.position] = blankResult(status)
+    else {
+      // A key can become absent again, but it never returns to a version that was replaced (KEY-05).
+      const isReplaced = condition === 'version' && latest !== null && latest.offset >= expectedOffset
+      const conflict = this.#conflict(
+        versionOffsetOf(latest),
+        isReplaced && this.#isIntactFrom(expectedOffset),
+      )
+      this.#respondOnceCommitted(item, latest === null ? 0 : latest.offset + 1, () => conflict)
+    }
+  }
+
+  /** An earlier attempt can only be at the expected offset, so this needs no index. */
+  async #endOffsetConflict(item: Item, endOffset: Offset): Promise<ItemResult> {
+    const { expectedOffset } = item.request
+    const isReadable = expectedOffset < endOffset && expectedOffset >= this.#role.log.firstReadableOffset
+    if (isReadable && this.#source === null) {
+      const read = await this.#services.lookup.readOffset(this.#role, expectedOffset, false)
+      if (isOriginal(read, item)) return batchResult('duplicate', read.batch, 0)
+    }
+    return this.#conflict(endOffset, isReadable && this.#isIntactFrom(expectedOffset))
+  }
+
+  async #duplicate(item: Item, original: KeyEntry): Promise<ItemResult> {
+    const read = await this.#services.lookup.readEntry(this.#source!, original)
+    if (!isOriginal(read, item)) throw logChangedError()
+    return batchResult('duplicate', read.batch, 0)
+  }
+
+  #conflict(nextOffset: Offset, isFinal: boolean): ItemResult {
+    return { ...blankResult('conflict'), nextOffset, leaderEpoch: this.#epochBefore(nextOffset), isFinal }
+  }
+
+  /** Whether an earlier attempt at or after the offset would still be in the log. */
+  #isIntactFrom(offset: Offset): boolean {
+    const { logStartOffset, compaction } = this.#role.log
+    return offset >= Math.max(logStartOffset, compaction.compactedBelow)
+  }
+
+  #epochBefore(nextOffset: Offset): LeaderEpoch {
+    const { stateMachine, leaderEpoch, log } = this.#role
+    return nextOffset > stateMachine.leaderEpochStartOffset ? leaderEpoch : log.epochs.epochAt(nextOffset - 1)
+  }
+
+  #appendAccepted(): void {
+    if (this.#accepted.size === 0) return
+    const items = [...this.#accepted.values()]
+    this.#accepted.clear()
+    const { clock, cpu } = this.#services.environment
+    const batches = concatBytes(items.map(({ batch }) => batch))
+    // Retention and compaction go by this time, so a client's clock cannot remove an item before its retry.
+    stampLogAppendTime(batches, Math.max(0, Math.floor(clock.wallMs())), cpu)
+    try {
+      const { baseOffset, endOffset, written } = this.#role.appendValidated(batches, -1, false)
+      const counters = this.#services.counters.topic(this.#role.topicId)
+      counters.messagesIn += endOffset - baseOffset
+      counters.bytesIn += batches.length
+      let at = 0
+      for (const { position, batch } of items) {
+        this.#results[position] = batchResult('stored', batches, at)
+        at += batch.length
+      }
+      this.#pendingResults.push(
+        this.#whenCommitted(endOffset, written).catch((thrown: unknown) => {
+          if (thrown instanceof VltavaError && thrown.definite) this.#refuse(items, thrown)
+          else this.#fail(items, 'unknown', thrown)
+        }),
+      )
+    } catch (thrown) {
+      this.#refuse(items, thrown)
+    }
+  }
+
+  #respondOnceCommitted(item: Item, endOffset: Offset, result: () => ItemResult | Promise<ItemResult>): void {
+    const respond = async (): Promise<void> => {
+      await this.#whenCommitted(endOffset, this.#role.log.whenWritten(endOffset))
+      this.#results[item.position] = await result()
+    }
+    this.#pendingResults.push(respond().catch((thrown: unknown) => this.#refuse([item], thrown)))
+  }
+
+  /** @param written rejects if the records' write fails; the high watermark would then pass other records (KEY-06) */
+  #whenCommitted(recordsEndOffset: Offset, written: Promise<void>): Promise<void> {
+    const role = this.#role
+    // A record of an earlier leader epoch is safe only once the start of this one is committed (REP-46).
+    const endOffset = Math.max(recordsEndOffset, role.stateMachine.leaderEpochStartOffset)
+    return new Promise((resolve, reject) => {
+      const settle = (error: unknown): void => {
+        timer.cancel()
+        if (error === null) resolve()
+        else reject(error)
+      }
+      const ack = { endOffset, settle }
+      const abandon = (error: unknown): void => {
+        role.pendingAcks.remove(ack)
+        settle(error)
+      }
+      const timer = this.#services.environment.clock.setTimer(this.#remainingMs, () =>
+        abandon(
+          new VltavaError(
+            'REQUEST_TIMED_OUT',
+            `Not committed in time: ${role.describeAwaitedReplicas(endOffset)}.`,
+          ),
+        ),
+      )
+      written.catch(abandon)
+      if (endOffset <= role.highWatermark) settle(null)
+      else role.pendingAcks.add(ack)
+    })
+  }
+
+  #refuse(items: readonly Item[], thrown: unknown): void {
+    for (const item of items) this.#blocked.set(scopeOf(item), thrown)
+    this.#fail(items, 'refused', thrown)
+  }
+
+  #fail(items: readonly Item[], outcome: 'refused' | 'unknown', thrown: unknown): void {
+    const result = errorResult(outcome, thrown)
+    for (const { position } of items) this.#results[position] = result
+  }
+}
+
+function scopeOf({ search }: Item): number {
+  return search?.scope ?? 0
+}
+
+/** The offset after the key's latest record; 0 if the key is absent. */
+function versionOffsetOf(latest: KeyEntry | null): Offset {
+  return latest === null || (latest.flags & TOMBSTONE_FLAG) !== 0 ? 0 : latest.offset + 1
+}
+
+function isOriginal(read: FoundRecord | Offset, { id, request }: Item): read is FoundRecord {
+  if (typeof read === 'number') return false
+  const storedId = itemIdOf(read.batch, read.cursor)
+  return storedId !== null && equalBytes(storedId, id) && hasKey(read.cursor, request.key)
+}
