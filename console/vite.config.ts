@@ -28,7 +28,7 @@ const LEFT_OUT = [
   /^\.\.\/protocol\/wire\/api-table\.ts$/,
   /^\.\/(consumer\/consumer|dead-letters\/dead-letters)\.ts$/,
   /^\.\/(queues\/queue|timers\/timer|backups\/(backup|restore))-admin\.ts$/,
-  /^\.\/(typed\/(topic|tracing|queue-worker-start)|group-wait\/group-waits)\.ts$/,
+  /^\.\/(typed\/(topic|tracing|queue-worker-start)|group-wait\/group-waits|keys\/key-client)\.ts$/,
   /^fflate\/browser$/,
 ]
 

@@ -10,6 +10,7 @@ const FILES: Readonly<Record<string, Readonly<Record<string, readonly string[]>>
   queue: {
     'queues/share-fetch.ts': ['shareFetch', 'shareAcknowledge'],
   },
+  key: { 'keys/key-apis.ts': ['append', 'getKeys'] },
   share: { 'queues/share-peer-apis.ts': ['writeShareState'] },
   cluster: { 'broker-lifecycle.ts': ['brokerHeartbeat'] },
 }

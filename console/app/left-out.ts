@@ -30,6 +30,7 @@ class WithoutCalls {}
 export class GroupWaits {
   close(): void {}
 }
+export const KeyClient = GroupWaits
 
 /** The page's consumers have no token to wait for. */
 export class ConsistencyTokenWaiter implements Pick<RealTokenWaiter, 'isValidFor' | 'mayFetchPartition'> {

@@ -18,6 +18,7 @@ import {
   resolveGroupOptions,
 } from './group/group-options.ts'
 import { GroupWaits } from './group-wait/group-waits.ts'
+import { KeyClient } from './keys/key-client.ts'
 import { CLOSE_OPTIONS, Producer } from './producer/producer.ts'
 import { type ProducerOptions, resolveProducerOptions } from './producer/producer-options.ts'
 import { LastAttemptGate } from './queue/last-attempt-gate.ts'
@@ -94,6 +95,8 @@ export class Client {
       createConsumer: (options) => this.consumer(options),
       createGroupConsumer: (options, onClosed) => this.#createGroupConsumer(options, null, onClosed),
       addQueueConsumer: (create) => this.#addQueueConsumer(create),
+      keys: new KeyClient(this.#context),
+      read: deadLetterHost.read,
       lastAttemptGate: new LastAttemptGate(),
       groupWaits: new GroupWaits(this.#context, this.admin),
     }
@@ -221,9 +224,9 @@ export class Client {
   }
 
   /**
-   * Closes the consumers, waits for running transactions, flushes and closes the producers, then closes the connections. Repeated
+   * Closes the consumers, waits for running transactions, flushes the producers and appends, then closes the connections. Repeated
    * calls wait for the first.
-   * @param options `timeoutMs`: how long transactions and producers may take together. 0 to 86,400,000 ms, default 30,000.
+   * @param options `timeoutMs`: how long transactions, producers and appends may take together. 0 to 86,400,000 ms, default 30,000.
    * @throws VltavaError INVALID_ARGUMENT for an invalid option, before anything is closed
    */
   async close(options: { readonly timeoutMs?: number | undefined } = {}): Promise<void> {
@@ -283,6 +286,7 @@ export class Client {
     this.#topicClient.groupWaits.close()
     const closing = [...this.#consumers].map((consumer) => consumer.close())
     for (const producer of this.#producers) closing.push(producer.close({ timeoutMs: flushMs }))
+    closing.push(this.#topicClient.keys.close(flushMs))
     await Promise.all(closing)
     await closeClientContext(this.#context)
     this.#onClosed?.(this)

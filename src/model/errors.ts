@@ -53,6 +53,10 @@ export class VltavaError extends Error {
   readonly definite: boolean
   /** For LOG_TRUNCATED: records read before this offset may still be in the log. null for other codes. */
   readonly divergence: EpochPosition | null
+  /** For CONDITION_FAILED with `ifVersion`: the key's version, or null if the key is absent. */
+  declare readonly currentVersion?: string | null
+  /** For CONDITION_FAILED with `ifEndOffset`: the offset at which the partition ends. */
+  declare readonly endOffset?: Offset
 
   /**
    * Creates an error, for example in a mock of the client.

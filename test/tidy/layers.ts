@@ -109,6 +109,7 @@ export const SUBDIRECTORY_ORDER: ReadonlyMap<string, readonly string[]> = new Ma
       'group',
       'queue',
       'session',
+      'keys',
       'admin',
       'dead-letters',
       'group-wait',

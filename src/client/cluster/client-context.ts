@@ -7,6 +7,7 @@ import type { AnyBrokerSender } from './any-broker.ts'
 import type { MetadataChange } from './cluster-view.ts'
 import type { CommitTimes } from './commit-times.ts'
 import type { Connections } from './connections.ts'
+import type { LastPositions } from './last-positions.ts'
 import type { MetadataCache } from './metadata-cache.ts'
 
 export type ConnectionPool = Pick<Connections, 'dial' | 'connectedTo' | 'isBackingOff' | 'close'>
@@ -17,6 +18,7 @@ export interface ClientContext {
   readonly settings: ResolvedClientSettings
   readonly connections: ConnectionPool
   readonly commitTimes: CommitTimes
+  readonly lastPositions: LastPositions
   readonly anyBroker: AnyBrokerSender
   readonly metadata: MetadataCache
   /** For the waits of all calls. It stops when the client closes. */

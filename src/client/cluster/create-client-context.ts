@@ -8,6 +8,7 @@ import { CLIENT_SOFTWARE, type ClientInit, resolveBootstrap } from './client-ini
 import { ClusterView } from './cluster-view.ts'
 import { CommitTimes } from './commit-times.ts'
 import { Connections } from './connections.ts'
+import { LastPositions } from './last-positions.ts'
 import { MetadataCache } from './metadata-cache.ts'
 
 /** @param pool replaces the client's own connections */
@@ -42,6 +43,7 @@ export function createClientContext(init: ClientInit, pool?: ConnectionPool): Cl
     metadata,
     backoffSleeper: new InterruptibleSleep(clock),
     commitTimes: new CommitTimes(clock),
+    lastPositions: new LastPositions(),
     fetchSessionIds: new FetchSessionIds(),
     abortListeners: new SharedAbortListeners(),
     groupMemberListeners: new Map(),

@@ -5,6 +5,7 @@ import { TIMERS_TOPIC } from '../../model/topic-name.ts'
 import type { ResponseOf } from '../../protocol/api.ts'
 import { fromWireError, type WireError } from '../../protocol/error-schema.ts'
 import type { produce } from '../../protocol/produce.ts'
+import type { LastPositions } from '../cluster/last-positions.ts'
 import { retryAction } from '../cluster/retry.ts'
 import type { ClientEnvironment } from '../common/client-options.ts'
 import type { TransactionalEpochs } from './partition-sequence.ts'
@@ -18,6 +19,7 @@ import type { PartitionQueue, SendAttempt } from './topic-queue.ts'
 export interface ProduceResultHandlerOptions
   extends Pick<RecordAppenderOptions, 'metadata' | 'accumulator' | 'options'> {
   readonly environment: ClientEnvironment
+  readonly lastPositions: LastPositions
   readonly appender: RecordAppender
   readonly transactional: TransactionalEpochs | null
   readonly onBufferFreed: () => void
@@ -85,6 +87,7 @@ export class ProduceResultHandler {
           this.attemptEnded(later, { offset, leaderEpoch, logAppendTimeMs, details })
           offset += later.batch.recordsCount
         }
+        this.#options.lastPositions.advance(topicId, attempt.queue.partition, { offset, leaderEpoch })
       } else {
         const refusal = refusalOf(error, result)
         if (result.allRecordsInvalid) this.#refusalsOfAllRecords.add(refusal)

@@ -8,6 +8,7 @@ import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import { requireCompressor } from '../../record/batch-compression.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import { type AbortOptions, abortedError, CallAbort, resolveSignal } from '../common/abort.ts'
+import { refuseAppendOptions } from '../common/append-only-options.ts'
 import { closedError, integerOption, resolveOptions, showValue } from '../common/options.ts'
 import type { OnSettled, ProducerRecord, Receipt } from '../common/records.ts'
 import { sendAbortably } from './abortable-send.ts'
@@ -93,6 +94,7 @@ export class Producer {
       appender: this.#appender,
       options,
       transactional,
+      lastPositions: context.lastPositions,
       onBufferFreed: () => this.#bufferWaiters.wake(),
     })
   }
@@ -203,6 +205,7 @@ export class Producer {
     // Not async: sends must settle in the same order with and without options.
     try {
       const signal = resolveSignal(options, 'send')
+      refuseAppendOptions(options, 'send')
       // Ignoring it would write the record outside the transaction.
       if ((options as { readonly tx?: unknown } | null)?.tx)
         throw new VltavaError(

@@ -22,10 +22,12 @@ interface ThrottleState {
 
 export class Throttles {
   readonly #environment: ClientEnvironment
+  readonly #apiKey: number
   readonly #onChange: () => void
   readonly #stateByConnection = new Map<Connection, ThrottleState>()
 
-  constructor(environment: ClientEnvironment, onChange: () => void) {
+  constructor(environment: ClientEnvironment, onChange: () => void, apiKey: number = produce.key) {
+    this.#apiKey = apiKey
     this.#environment = environment
     this.#onChange = onChange
   }
@@ -68,7 +70,7 @@ export class Throttles {
   #listenForThrottles(connection: Connection): ThrottleState {
     const { clock, log } = this.#environment
     const stopListening = connection.onThrottle((apiKey, throttleMs) => {
-      if (apiKey !== produce.key) return
+      if (apiKey !== this.#apiKey) return
       const nowMs = clock.monotonicMs()
       if (nowMs >= state.throttledUntilMs + POST_THROTTLE_COOLDOWN_MS)
         log.info('producer-throttled', { remoteAddress: connection.remoteAddress, throttleMs })

@@ -1,6 +1,7 @@
 // Warns about record fields that the producer ignores, such as a misspelled `partiton`. Rejecting them would break old programs.
 import { editDistance } from '../../base/edit-distance.ts'
 import type { Log } from '../../base/log.ts'
+import { misplacedOptionError } from '../common/append-only-options.ts'
 import { showValue } from '../common/options.ts'
 import type { ProducerRecord } from '../common/records.ts'
 
@@ -27,12 +28,13 @@ export class UnknownFieldWarner {
     this.#log = log
   }
 
-  /** Logs each unknown name once. This runs for every record, so it allocates nothing for known names. */
+  /** Logs each unknown name once, and throws for a condition. This runs for every record, so it allocates nothing for known names. */
   check(record: ProducerRecord): void {
     for (const name in record) if (!isKnownRecordField(name)) this.#report(name, record)
   }
 
   #report(name: string, record: ProducerRecord): void {
+    if (name === 'ifVersion' || name === 'ifEndOffset') throw misplacedOptionError('send', name)
     if (this.#reportedNames.size === WARNINGS_MAX || this.#reportedNames.has(name)) return
     this.#reportedNames.add(name)
     this.#log.warn('unknown-record-field', {
@@ -45,6 +47,7 @@ export class UnknownFieldWarner {
 function remedyFor(name: string): string {
   if (name === 'delay' || name === 'at' || name === 'timerId')
     return `To delay the record, pass it as an option: send(record, { ${name} }).`
+  if (name === 'id') return 'To store a record only once, call send(value, { id }) of a typed topic.'
   const meant = KNOWN_RECORD_FIELDS.find((field) => isMisspelling(name, field))
   return meant === undefined ? `A record has ${KNOWN_RECORD_FIELDS.join(', ')}.` : `Did you mean "${meant}"?`
 }

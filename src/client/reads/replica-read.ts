@@ -1,6 +1,6 @@
 // Sends one `read` request to one replica and checks the response against the caller's consistency token.
 import { settledWithin } from '../../base/async/settled-within.ts'
-import { toVltavaError, VltavaError } from '../../model/errors.ts'
+import { type EpochPosition, toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, Offset, PartitionIndex } from '../../model/ids.ts'
 import { REQUESTS_IN_FLIGHT_MAX } from '../../model/limits.ts'
 import type { Connection } from '../../net/connection.ts'
@@ -100,9 +100,9 @@ export function isTokenError({ code }: VltavaError): boolean {
   return code === 'TOKEN_TRUNCATED' || code === 'INVALID_TOKEN'
 }
 
-function missingTokenRecordError(
-  { offset, leaderEpoch }: TokenPosition,
-  found: { readonly committed: TokenPosition; readonly isLost: boolean },
+export function missingTokenRecordError(
+  { offset, leaderEpoch }: EpochPosition,
+  found: { readonly committed: EpochPosition; readonly isLost: boolean },
 ): VltavaError {
   const record = `The token's record (offset ${offset - 1}, leader epoch ${leaderEpoch})`
   return found.isLost

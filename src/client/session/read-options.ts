@@ -18,7 +18,7 @@ import {
 } from '../common/options.ts'
 import { tokenOption } from '../common/token.ts'
 import { ISOLATION_OPTION } from '../reads/isolation-option.ts'
-import { readFromOption } from '../reads/replica-choice.ts'
+import { type ReadFrom, readFromOption } from '../reads/replica-choice.ts'
 import type { ReadRange } from '../reads/replica-read.ts'
 
 const READ_OPTIONS = {
@@ -92,13 +92,17 @@ export function resolveReadOptions(given: ReadOptions): ResolvedReadOptions {
   if (partition !== null && key !== null)
     throw new VltavaError('INVALID_ARGUMENT', 'read: give "partition" or "key", not both.')
   const timeoutMs = given.timeoutMs ?? options.timeoutMs + (maxWaitMs ?? 0)
-  const replicaWaitMs = typeof readFrom === 'number' ? 5_000 : Math.min(500, timeoutMs / 4)
   return {
     ...options,
     topic,
     timeoutMs,
-    maxWaitMs: maxWaitMs ?? (readFrom === 'leader' ? timeoutMs : replicaWaitMs),
+    maxWaitMs: maxWaitMs ?? defaultMaxWaitMs(readFrom, timeoutMs),
   }
+}
+
+export function defaultMaxWaitMs(readFrom: ReadFrom, timeoutMs: number): number {
+  if (readFrom === 'leader') return timeoutMs
+  return typeof readFrom === 'number' ? 5_000 : Math.min(500, timeoutMs / 4)
 }
 
 export function toWireStart(start: StartPosition): ReadRange['from'] {

@@ -4,6 +4,7 @@ import { TIMERS_TOPIC } from '../../model/topic-name.ts'
 import { recordSizeBytes } from '../../record/batch-builder.ts'
 import type { CompressionType } from '../../record/batch-format.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
+import { refuseAppendOptions } from '../common/append-only-options.ts'
 import { isNonNegativeInteger, requireObject } from '../common/options.ts'
 import type { ProducerRecord } from '../common/records.ts'
 import { parseToken, requireSameCluster } from '../common/token.ts'
@@ -64,11 +65,12 @@ export class AttemptOutput implements WorkerTransaction, TransactionWriter {
   send(record: ProducerRecord, options: Delayed): Promise<string>
   send(record: ProducerRecord): Promise<void>
   send(record: ProducerRecord, options?: Delayed): Promise<unknown> {
-    if (!hasDelayOptions(options)) return this.writes.track(() => this.write(record))
-    const { environment } = this.#options.context
-    return this.writes.track(() =>
-      sendDelayed(record, resolveSchedule(options, environment, 'send'), (timer) => this.write(timer)),
-    )
+    return this.writes.track((): Promise<unknown> => {
+      refuseAppendOptions(options, 'send')
+      if (!hasDelayOptions(options)) return this.write(record)
+      const { environment } = this.#options.context
+      return sendDelayed(record, resolveSchedule(options, environment, 'send'), (timer) => this.write(timer))
+    })
   }
 
   cancelTimer(timer: TimerAddress): Promise<void> {

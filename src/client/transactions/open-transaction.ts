@@ -6,6 +6,7 @@ import { TIMERS_TOPIC } from '../../model/topic-name.ts'
 import type { TransactionalProducerIdentity } from '../../model/transactions/transaction.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import type { Coordinator } from '../cluster/coordinator.ts'
+import { refuseAppendOptions } from '../common/append-only-options.ts'
 import type { OnSettled, ProducerRecord, Receipt } from '../common/records.ts'
 import type { Producer } from '../producer/producer.ts'
 import {
@@ -63,11 +64,12 @@ export class OpenTransaction implements Transaction, TransactionWriter {
   send(record: ProducerRecord, options: Delayed): Promise<string>
   send(record: ProducerRecord): Promise<Receipt>
   send(record: ProducerRecord, options?: Delayed): Promise<unknown> {
-    if (!hasDelayOptions(options)) return this.writes.track(() => this.write(record))
-    const { environment } = this.#context
-    return this.writes.track(() =>
-      sendDelayed(record, resolveSchedule(options, environment, 'send'), (timer) => this.write(timer)),
-    )
+    return this.writes.track((): Promise<unknown> => {
+      refuseAppendOptions(options, 'send')
+      if (!hasDelayOptions(options)) return this.write(record)
+      const { environment } = this.#context
+      return sendDelayed(record, resolveSchedule(options, environment, 'send'), (timer) => this.write(timer))
+    })
   }
 
   cancelTimer(timer: TimerAddress): Promise<void> {

@@ -2,8 +2,13 @@
 import { deferred } from '../../base/async/deferred.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { CallAbort } from '../common/abort.ts'
-import type { ProducerRecord, Receipt } from '../common/records.ts'
-import type { Producer } from '../producer/producer.ts'
+import type { OnSettled, Receipt } from '../common/records.ts'
+
+/** The part of a producer that takes records with backpressure. */
+interface Sink<T> {
+  enqueue(record: T, onSettled: OnSettled): boolean
+  writable(): Promise<void>
+}
 
 export class BulkDelivery {
   readonly #abort: CallAbort
@@ -25,7 +30,7 @@ export class BulkDelivery {
   }
 
   /** Resolves when the producer has accepted every record. It stops early once a record has failed or the signal has aborted. */
-  async enqueue(producer: Producer, records: readonly ProducerRecord[]): Promise<void> {
+  async enqueue<T>(producer: Sink<T>, records: readonly T[]): Promise<void> {
     this.#abort.throwIfAborted()
     this.#receipts = new Array<Receipt>(records.length)
     try {

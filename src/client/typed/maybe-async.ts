@@ -11,3 +11,9 @@ export function mayBeUnawaited<T>(promise: Promise<T>): Promise<T> {
   promise.catch(() => {})
   return promise
 }
+
+export function allMaybeAsync<T>(values: MaybeAsync<T>[]): MaybeAsync<T[]> {
+  return values.some(isPromiseLike)
+    ? mayBeUnawaited(Promise.all(values.map((one) => Promise.resolve(one))))
+    : (values as T[])
+}

@@ -6,6 +6,7 @@ import { isWellFormed, LONE_SURROGATE } from '../../base/unicode.ts'
 import { isCodecUnavailable, VltavaError } from '../../model/errors.ts'
 import type { PartitionIndex } from '../../model/ids.ts'
 import type { AbortOptions } from '../common/abort.ts'
+import { misplacedOptionError } from '../common/append-only-options.ts'
 import { isNonNegativeInteger, requireObject, showValue, stripPeriod } from '../common/options.ts'
 import type { ProducerHeader, ProducerRecord } from '../common/records.ts'
 import { copyIfBytes } from '../producer/record-input.ts'
@@ -52,6 +53,9 @@ type Encoded = Uint8Array | string | null
 /** The record's index in `sendAll`; null in `send`. */
 type RecordIndex = number | null
 
+/** For messages: a record of `send` or `sendAll`, or the name of another method. */
+type Caller = RecordIndex | string
+
 /** Not an object literal: the long-lived records of `sendAll` would make V8 allocate those of `send` in the old generation too. */
 class EncodedRecord implements ProducerRecord {
   declare readonly topic: string
@@ -83,13 +87,33 @@ export function encodeRecord(
   mayWait: boolean,
 ): MaybeAsync<ProducerRecord> {
   checkOptionNames(options, index)
+  return encodeFields(format, value, options, index, mayWait)
+}
+
+export function encodeKey(
+  format: TopicFormat,
+  key: unknown,
+  headers?: RecordOptions['headers'],
+): MaybeAsync<Encoded> {
+  return encodePart(format, 'key', key, headers, null)
+}
+
+/** Like `encodeRecord`, for options whose names are already checked. */
+export function encodeFields(
+  format: TopicFormat,
+  value: unknown,
+  options: RecordOptions<unknown>,
+  index: RecordIndex,
+  mayWait: boolean,
+  caller: Caller = index,
+): MaybeAsync<ProducerRecord> {
   const { key = null, headers, partition, timestamp, dependsOn } = options
   if (value === undefined || (value === null && !format.tombstones))
     throw invalidValueError(format, partName('value', index), MISSING_VALUE_REASONS[String(value)]!)
   if (partition !== undefined && !isNonNegativeInteger(partition))
-    throw invalidOptionError(index, `partition must be an integer from 0, got ${showValue(partition)}`)
+    throw invalidOptionError(caller, `partition must be an integer from 0, got ${showValue(partition)}`)
   const record = new EncodedRecord(format.topic, partition, dependsOn)
-  if (headers !== undefined) record.headers = toHeaderList(headers, index)
+  if (headers !== undefined) record.headers = toHeaderList(headers, caller)
   if (timestamp !== undefined) record.timestampMs = toTimestampMs(timestamp, index)
   // The value comes first: a key is often taken from it, and the value's error names the field.
   let encodedValue = encodePart(format, 'value', value, headers, index)
@@ -165,27 +189,31 @@ function checkOptionNames(options: RecordOptions<unknown>, index: RecordIndex): 
     if (name === 'partition' || name === 'timestamp' || name === 'dependsOn') continue
     if (name === 'tx' && index === null) continue
     if (name === 'delay' || name === 'at' || name === 'timerId') continue
-    const known = `key, headers, partition, timestamp, dependsOn, ${ownName}${index === null ? ', tx' : ''}, delay, at, timerId`
+    if (name === 'id' && index !== null)
+      throw invalidOptionError(index, '"id" needs a call without "tx" in which every record has one')
+    if (name === 'id' || name === 'ifVersion' || name === 'ifEndOffset')
+      throw misplacedOptionError(callName(index), name)
+    const known = `key, headers, partition, timestamp, dependsOn, ${ownName}${index === null ? ', tx' : ''}, delay, at, timerId, id`
     throw invalidOptionError(index, `there is no option ${showValue(name)}; there are ${known}`)
   }
 }
 
-function toHeaderList(headers: NonNullable<RecordOptions['headers']>, index: RecordIndex): ProducerHeader[] {
+function toHeaderList(headers: NonNullable<RecordOptions['headers']>, caller: Caller): ProducerHeader[] {
   // An array, a Map or a Headers object has no named properties, so its entries would be lost.
   if (typeof headers !== 'object' || (headers as unknown) === null || Symbol.iterator in headers)
     throw invalidOptionError(
-      index,
+      caller,
       `headers must be a plain object such as { source: "web" }, got ${showValue(headers)}`,
     )
   const list: ProducerHeader[] = []
   for (const key of Object.keys(headers)) {
     const value = headers[key]
     if (!isWellFormed(key) || (typeof value === 'string' && !isWellFormed(value)))
-      throw invalidOptionError(index, `header ${showValue(key)}: ${LONE_SURROGATE}`)
+      throw invalidOptionError(caller, `header ${showValue(key)}: ${LONE_SURROGATE}`)
     if (typeof value === 'string' || isUint8Array(value)) list.push({ key, value: copyIfBytes(value) })
     else if (value !== undefined)
       throw invalidOptionError(
-        index,
+        caller,
         `header ${showValue(key)} must be a string or a Uint8Array, got ${showValue(value)}`,
       )
   }
@@ -221,7 +249,10 @@ function invalidValueError(
   })
 }
 
-function invalidOptionError(index: RecordIndex, problem: string): VltavaError {
-  const call = index === null ? 'send' : `sendAll: the record at index ${index}`
-  return new VltavaError('INVALID_ARGUMENT', `${call}: ${problem}.`)
+function callName(caller: Caller): string {
+  return typeof caller === 'number' ? `sendAll: the record at index ${caller}` : (caller ?? 'send')
+}
+
+function invalidOptionError(caller: Caller, problem: string): VltavaError {
+  return new VltavaError('INVALID_ARGUMENT', `${callName(caller)}: ${problem}.`)
 }

@@ -4,6 +4,7 @@ import { deferred } from '../../base/async/deferred.ts'
 import { isDate } from '../../base/type-checks.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import { type AbortOptions, abortedError, CallAbort, resolveSignal } from '../common/abort.ts'
+import { refuseAppendOptions } from '../common/append-only-options.ts'
 import { requireObject, showValue } from '../common/options.ts'
 import type { ProducerRecord, Receipt } from '../common/records.ts'
 import type { SharedAbortListeners } from '../common/shared-abort-listeners.ts'
@@ -21,16 +22,20 @@ import {
 } from '../producer/timer-record.ts'
 import { trackIn } from '../transactions/pending-writes.ts'
 import { BulkDelivery } from './bulk-delivery.ts'
-import { isPromiseLike, type MaybeAsync, mayBeUnawaited } from './maybe-async.ts'
+import { hasId } from './key-options.ts'
+import { allMaybeAsync, isPromiseLike, type MaybeAsync, mayBeUnawaited } from './maybe-async.ts'
 import { encodeRecord, type OutgoingRecord, type RecordOptions } from './record-encoder.ts'
 import { type ScheduleOptions, toScheduleError, toScheduleRecord } from './schedule-record.ts'
 import type { TopicFormat } from './topic-codecs.ts'
+import type { TopicKeys } from './topic-keys.ts'
 import type { SendSpan, Tracing } from './tracing.ts'
 
 export interface TopicSenderOptions {
   readonly format: TopicFormat
   /** Creates the producer on first use. Throws CLOSED. */
   readonly producer: () => Producer
+  /** Takes the records that have an id. */
+  readonly keys: () => TopicKeys
   readonly abortListeners: SharedAbortListeners
   readonly tracing: Tracing
   readonly environment: TimerEnvironment
@@ -59,6 +64,7 @@ export class TopicSender {
    */
   send(value: unknown, options: RecordOptions<unknown> & AbortOptions): Promise<Receipt | string> {
     const { format, tracing } = this.#options
+    if (hasId(options)) return this.#options.keys().send(value, options)
     try {
       const record = encodeRecord(format, value, options, null, this.#lastWaitingCall !== null)
       const span = tracing.startSend(format.topic, null)
@@ -77,7 +83,9 @@ export class TopicSender {
   ): Promise<Receipt[] | string[]> {
     const { format, tracing } = this.#options
     const signal = resolveSignal(options, 'sendAll')
-    const { records, count, schedules } = this.#encodeAll(given, options)
+    const [first, all] = peek(requireIterable(given))
+    if (hasId(first)) return await this.#options.keys().sendAll(all, options)
+    const { records, count, schedules } = this.#encodeAll(all, options)
     const span = tracing.startSend(format.topic, count)
     const abort = new CallAbort(this.#options.abortListeners, signal, 'sendAll')
     const delivery = new BulkDelivery(abort)
@@ -160,7 +168,7 @@ export class TopicSender {
   ): Promise<Receipt[] | string[] | undefined> {
     const { format, tracing } = this.#options
     return trackIn(tx, 'sendAll', (writer): Promise<Receipt[] | string[] | undefined> => {
-      const { records, count, schedules } = this.#encodeAll(given, options)
+      const { records, count, schedules } = this.#encodeAll(requireIterable(given), options)
       const signal = resolveSignal(options, 'sendAll')
       const span = tracing.startSend(format.topic, count)
       const sending = this.#writeInOrder(records, { signal, call: 'sendAll' }, (encoded) =>
@@ -189,11 +197,7 @@ export class TopicSender {
 
   #encodeAll(given: Iterable<OutgoingRecord<unknown, unknown>>, options: unknown): Bulk {
     const { format, environment } = this.#options
-    if (typeof given !== 'object' || !(Symbol.iterator in Object(given)))
-      throw new VltavaError(
-        'INVALID_ARGUMENT',
-        `sendAll: needs a list of { value, key }, got ${showValue(given)}.`,
-      )
+    refuseAppendOptions(options, 'sendAll')
     const defaults = hasDelayOptions(options) ? options : null
     if (defaults?.timerId !== undefined)
       throw new VltavaError('INVALID_ARGUMENT', 'sendAll: give each record its own "timerId", not the call.')
@@ -211,9 +215,7 @@ export class TopicSender {
         'INVALID_ARGUMENT',
         'sendAll: only some of the records have "delay" or "at". Send the others separately, or pass { delay: 0 } as their default.',
       )
-    const records = encodings.some(isPromiseLike)
-      ? mayBeUnawaited(Promise.all(encodings.map((one) => Promise.resolve(one))))
-      : (encodings as ProducerRecord[])
+    const records = allMaybeAsync(encodings)
     return { records, count: encodings.length, schedules: schedules.length === 0 ? null : schedules }
   }
 
@@ -254,6 +256,26 @@ export class TopicSender {
       resolve()
     }
   }
+}
+
+function requireIterable<T>(given: Iterable<T>): Iterable<T> {
+  if (typeof given === 'object' && Symbol.iterator in Object(given)) return given
+  throw new VltavaError(
+    'INVALID_ARGUMENT',
+    `sendAll: needs a list of { value, key }, got ${showValue(given)}.`,
+  )
+}
+
+/** Returns the first element and all of them. It reads no further, because a generator may reuse one object for its elements. */
+function peek<T>(given: Iterable<T>): [T | undefined, Iterable<T>] {
+  if (Array.isArray(given)) return [given[0], given]
+  const iterator = given[Symbol.iterator]()
+  const unread = [iterator.next()]
+  const all: Iterator<T> = {
+    next: () => unread.pop() ?? iterator.next(),
+    return: () => iterator.return?.() ?? { done: true, value: undefined },
+  }
+  return [unread[0]!.done ? undefined : unread[0]!.value, { [Symbol.iterator]: () => all }]
 }
 
 function withDefaultDelay(own: DelayOptions, defaults: DelayOptions | null): DelayOptions {

@@ -17,11 +17,14 @@ import {
   resolveWaitArguments,
   type WaitForGroupOptions,
 } from '../group-wait/wait-arguments.ts'
+import type { AppendReceipt } from '../keys/append-api.ts'
 import { Producer } from '../producer/producer.ts'
 import type { Delayed, DelayOptions, MaybeDelayed, NotDelayed } from '../producer/timer-record.ts'
 import type { AnyTransaction, WorkerTransaction } from '../transactions/transaction.ts'
 import { type TopicCreateOptions, toCreateTopicOptions } from './create-options.ts'
 import { createFailureTopics } from './failure-topics.ts'
+import type { AppendOptions, GetOptions, SendWithIdOptions, UpdateOptions } from './key-options.ts'
+import { KeyUpdate, type UpdateReceipt } from './key-update.ts'
 import type { QueueWorker } from './queue-worker.ts'
 import type { QueueHandler } from './queue-worker-handler.ts'
 import type { QueueWorkerOptions } from './queue-worker-options.ts'
@@ -32,7 +35,9 @@ import { RecordStream, type RecordsOptions } from './record-stream.ts'
 import { warnIfRetentionIsShorter } from './retention-mismatch.ts'
 import type { ScheduleOptions } from './schedule-record.ts'
 import { CODEC_OPTIONS, type TopicCodecs, type TopicFormat, topicFormat } from './topic-codecs.ts'
+import { TopicKeys, type TopicKeysClient, type VersionedRecord } from './topic-keys.ts'
 import { TopicSender } from './topic-sender.ts'
+import { type RecordVersions, withVersions } from './versioned-stream.ts'
 import { Worker } from './worker.ts'
 import {
   type ExactlyOnceHandler,
@@ -88,7 +93,7 @@ export type TopicValue<T> = T extends Topic<infer Value, unknown, never, never> 
 export type TopicKey<T> = T extends Topic<unknown, infer Key, never, never> ? Key : never
 
 /** What a topic needs of its client. */
-export interface TopicClient extends QueueWorkerClient {
+export interface TopicClient extends QueueWorkerClient, TopicKeysClient {
   readonly admin: Admin
   readonly sharedProducer: () => Producer
   readonly createConsumer: (options: ConsumerOptions) => Consumer
@@ -121,6 +126,7 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key> {
   readonly #client: TopicClient
   readonly #format: TopicFormat
   readonly #sender: TopicSender
+  #lazyKeys: TopicKeys | null = null
 
   /** Internal; use `client.topic()`. */
   constructor(client: TopicClient, name: string, options: object) {
@@ -135,10 +141,16 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key> {
     this.#sender = new TopicSender({
       format: this.#format,
       producer: producer === null ? client.sharedProducer : () => producer,
+      keys: () => this.#keys,
       abortListeners: client.context.abortListeners,
       tracing: client.tracing,
       environment: client.context.environment,
     })
+  }
+
+  get #keys(): TopicKeys {
+    this.#lazyKeys ??= new TopicKeys(this.#client, this.#format)
+    return this.#lazyKeys
   }
 
   /**
@@ -168,6 +180,13 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key> {
     value: ValueInput,
     options: Omit<SendOptions<KeyInput>, 'tx'> & NotDelayed & { readonly tx: WorkerTransaction },
   ): Promise<void>
+  /**
+   * Sends one record, unless the log has one with this key and `id`. It is an `append` of one value, so it needs the key index, and
+   * is not ordered with plain sends.
+   * @returns the receipt; for a repeat, the original's with `duplicate: true`
+   * @throws VltavaError as `append` does
+   */
+  send(value: ValueInput, options: SendWithIdOptions<KeyInput>): Promise<AppendReceipt>
   /**
    * Sends one record. Records are sent in the order of the calls, so for throughput, call it many times and await them together.
    * @returns the record's partition and offset, once it is acknowledged
@@ -222,9 +241,19 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key> {
    * `definite` only if none of them was stored
    */
   sendAll(
-    records: Iterable<OutgoingRecord<ValueInput, KeyInput> & NotDelayed>,
+    records: Iterable<OutgoingRecord<ValueInput, KeyInput> & NotDelayed & { readonly id?: undefined }>,
     options?: SendAllOptions & NotDelayed,
   ): Promise<Receipt[]>
+  /**
+   * Sends many records that each have an `id`, as `send` does. It is not atomic, but after an error it is safe to repeat the call.
+   * `timeout` applies to each record.
+   */
+  sendAll(
+    records: Iterable<
+      Omit<SendWithIdOptions<KeyInput>, 'timeout' | 'signal'> & { readonly value: ValueInput }
+    >,
+    options?: Pick<SendWithIdOptions, 'timeout' | 'signal'>,
+  ): Promise<AppendReceipt[]>
   /** With an optional delay, the result is timer ids or receipts. */
   sendAll(
     records: Iterable<OutgoingRecord<ValueInput, KeyInput> & NotDelayed>,
@@ -251,6 +280,48 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key> {
     return tx === undefined
       ? this.#sender.sendAll(records, options)
       : this.#sender.sendAllInTransaction(tx, records, options)
+  }
+
+  /**
+   * Appends the values to a key, all or none, if the condition holds. Retries never store them twice. Concurrent calls share requests,
+   * and those of one key keep their order. It needs the key index, except with `ifEndOffset` and no `id`.
+   * @returns the receipt, once all in-sync replicas have the records
+   * @throws VltavaError CONDITION_FAILED, with `currentVersion` or `endOffset`; KEY_INDEX_REQUIRED; INVALID_TOKEN or TOKEN_TRUNCATED
+   * for a version that is not from this log; INVALID_VALUE, INVALID_ARGUMENT, BUFFER_FULL, UNSUPPORTED_VERSION, ABORTED, CLOSED, or
+   * the last error after `timeout`. The records may be stored unless the error is `definite`.
+   */
+  append(
+    key: KeyInput | null,
+    values: readonly ValueInput[],
+    options: AppendOptions = {},
+  ): Promise<AppendReceipt> {
+    return this.#keys.append(key, values, options)
+  }
+
+  /**
+   * Reads the latest committed record of a key. The result is no older than this client's acknowledged writes and earlier gets.
+   * For another client's write, pass its token as `after`.
+   * @returns null if the key has no record, or its latest is a tombstone
+   * @throws VltavaError KEY_INDEX_REQUIRED, DECODE_FAILED, REPLICA_BEHIND, INVALID_TOKEN, TOKEN_TRUNCATED, INVALID_ARGUMENT,
+   * BUFFER_FULL, UNSUPPORTED_VERSION, ABORTED, CLOSED, or the last error after `timeout`
+   */
+  get(key: KeyInput, options: GetOptions = {}): Promise<VersionedRecord<NonNullable<Value>, Key> | null> {
+    return this.#keys.get(key, options) as Promise<VersionedRecord<NonNullable<Value>, Key> | null>
+  }
+
+  /**
+   * Replaces the value of a key with what `change` returns for it, and starts over if another writer came first. At most one result
+   * is stored. A client's updates of one key run one at a time.
+   * @param change gets null for an absent key. It may run several times, so it should have no side effects. Throw to store nothing.
+   * @throws VltavaError CONDITION_FAILED after the last of `attempts`; otherwise what `change`, `get` or `append` throws
+   */
+  async update(
+    key: KeyInput,
+    change: (value: Value | null) => ValueInput | PromiseLike<ValueInput>,
+    options: UpdateOptions = {},
+  ): Promise<UpdateReceipt<Value>> {
+    const update = new KeyUpdate(this.#keys, change as (value: unknown) => unknown, options)
+    return (await update.run(key)) as UpdateReceipt<Value>
   }
 
   /**
@@ -366,13 +437,20 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key> {
    * Reads the topic in a `for await` loop, without a group and without committing offsets.
    * @throws VltavaError INVALID_ARGUMENT, CLOSED
    */
-  records(options: RecordsOptions = {}): RecordStream<Value, Key> {
-    return new RecordStream(
+  records(options: RecordsOptions = {}): RecordStream<Value, Key> & RecordVersions {
+    let consumer: Consumer | undefined
+    const stream = new RecordStream<Value, Key>(
       this.#format,
       options,
-      ({ topic, ...rest }) =>
-        this.#client.createConsumer({ topic, ...resolveWithDurations(CONSUMER_OPTIONS, rest, 'consumer') }),
+      ({ topic, ...rest }) => {
+        consumer = this.#client.createConsumer({
+          topic,
+          ...resolveWithDurations(CONSUMER_OPTIONS, rest, 'consumer'),
+        })
+        return consumer
+      },
       this.#client.context.environment.log,
     )
+    return withVersions(stream, consumer!)
   }
 }

@@ -5,6 +5,7 @@ import type { BodyCodec } from './body-codec.ts'
 import { completeFrame, LENGTH_PREFIX_BYTES, type OutgoingFrame } from './frame.ts'
 import { CLUSTER_CODECS } from './generated/cluster.ts'
 import { GROUP_CODECS } from './generated/group.ts'
+import { KEY_CODECS } from './generated/key.ts'
 import { QUEUE_CODECS } from './generated/queue.ts'
 import { RECORD_CODECS } from './generated/record.ts'
 import { REPLICA_CODECS } from './generated/replica.ts'
@@ -18,6 +19,7 @@ export const CODEC_BY_SCHEMA: ReadonlyMap<Schema<unknown>, BodyCodec> = new Map(
     ...REPLICA_CODECS,
     ...GROUP_CODECS,
     ...QUEUE_CODECS,
+    ...KEY_CODECS,
     ...SHARE_CODECS,
     ...CLUSTER_CODECS,
   ].map((codec) => [codec.schema, codec]),

@@ -1,0 +1,179 @@
+// Routes items to their leaders, and turns the outcomes of `append` into receipts and errors.
+import { concatBytes } from '../../base/bytes.ts'
+import { VltavaError } from '../../model/errors.ts'
+import type { Offset, PartitionIndex } from '../../model/ids.ts'
+import type { Connection } from '../../net/connection.ts'
+import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
+import { fromWireError } from '../../protocol/error-schema.ts'
+import { append } from '../../protocol/keys/key-apis.ts'
+import { partitionForKey } from '../../record/key-partition.ts'
+import type { ClientContext } from '../cluster/client-context.ts'
+import { leaderOf, type TopicView } from '../cluster/cluster-view.ts'
+import { brokerTimeoutMs } from '../cluster/retry.ts'
+import { requirePartitionExists } from '../cluster/start-position.ts'
+import type { Receipt } from '../common/records.ts'
+import { requireSameCluster } from '../common/token.ts'
+import { BatchReceipt } from '../producer/receipt.ts'
+import type { AppendItem } from './append-item.ts'
+import { byPartition, type KeyApi, type MetadataCheck, type SentCall, type Target } from './key-call.ts'
+import { mismatchedResponseError, requireSupport } from './key-errors.ts'
+import { fetchFreshTopic, Versions, versionError } from './versions.ts'
+
+/** The receipt of the last record of an append. Its timestamp is the leader's time, and its `replicas` are empty. */
+export interface AppendReceipt extends Receipt {
+  /** The offset of the first record. */
+  readonly firstOffset: Offset
+  /** The version of the last record, for `ifVersion`. */
+  readonly version: string
+  /** Whether the log already had your `id`, from an earlier call or from this call's own retry. The receipt is the original's. */
+  readonly duplicate: boolean
+}
+
+type Sent = SentCall<AppendItem, AppendReceipt>
+type WireItem = RequestOf<typeof append>['partitions'][number]['items'][number]
+type ItemResult = ResponseOf<typeof append>['partitions'][number]['items'][number]
+
+export class AppendApi implements KeyApi<AppendItem, AppendReceipt> {
+  readonly api = append
+  readonly #context: ClientContext
+  readonly #versions: Versions
+
+  constructor(context: ClientContext) {
+    this.#context = context
+    this.#versions = new Versions(context)
+  }
+
+  route(item: AppendItem, topic: TopicView, mayBeStored: boolean): Target | MetadataCheck {
+    const { view } = this.#context.metadata
+    const { condition, lastTarget, dependsOn } = item
+    // Only the log of the first attempt can recognize a retry, and an offset has a meaning in only one log.
+    const isPinned =
+      lastTarget !== null && (mayBeStored || (condition.type === 'end-offset' && condition.offset > 0))
+    if (isPinned && lastTarget.topic.topicId !== topic.topicId) {
+      const detail = `Topic "${topic.name}" was deleted and created again. Read it before you append to it.`
+      throw new VltavaError('UNKNOWN_TOPIC_ID', detail, { retriable: false })
+    }
+    const partition = isPinned ? lastTarget.partition : partitionOf(item, topic)
+    if (partition >= topic.partitions.length)
+      return async () => {
+        const { partitions } = await fetchFreshTopic(this.#context, item, [])
+        requirePartitionExists(topic.name, partition, partitions.length)
+      }
+    if (dependsOn !== null) requireSameCluster(dependsOn, view.clusterId!)
+    const check =
+      condition.type === 'version' ? this.#versions.check(item, condition.version, topic, partition) : null
+    if (check !== null) return check
+    item.lastTarget = { topic, partition, broker: leaderOf(view, topic, partition) }
+    return item.lastTarget
+  }
+
+  async send(connection: Connection, calls: readonly Sent[], remainingMs: number): Promise<() => void> {
+    requireSupport(connection, append)
+    const groups = byPartition(calls)
+    const timeoutMs = Math.min(remainingMs, this.#context.settings.requestTimeoutMs)
+    const partitions = groups.map((group) => {
+      const { topic, partition } = group[0]!.target
+      const currentLeaderEpoch = topic.partitions[partition]!.leaderEpoch
+      return { topicId: topic.topicId, partition, currentLeaderEpoch, items: group.map(toWireItem) }
+    })
+    // One buffer, because each part of a payload is a write to the socket.
+    const payload = [concatBytes(groups.flatMap((group) => group.map(({ call }) => call.batch)))]
+    const { body } = await connection.request(
+      append,
+      { timeoutMs: brokerTimeoutMs(timeoutMs), partitions },
+      { payload, timeoutMs },
+    )
+    const results = body.partitions
+    if (
+      results.length !== groups.length ||
+      results.some(({ error, items }, i) => error === null && items.length !== groups[i]!.length)
+    )
+      throw mismatchedResponseError(append.name)
+    return () => {
+      for (const [i, { error, items }] of results.entries()) {
+        const refusal = error === null ? null : fromWireError(error)
+        for (const [j, sent] of groups[i]!.entries())
+          if (refusal === null) this.#report(sent, items[j]!)
+          else sent.fail(refusal, 'none')
+      }
+    }
+  }
+
+  #report(sent: Sent, result: ItemResult): void {
+    const { outcome, error, nextOffset: offset, leaderEpoch } = result
+    const { topic, partition } = sent.target
+    if (outcome === 'refused' || outcome === 'unknown') {
+      const cause = error === null ? mismatchedResponseError(append.name) : fromWireError(error)
+      sent.fail(cause, outcome === 'refused' ? 'none' : 'unknown')
+    } else if (outcome === 'lost') {
+      sent.fail(versionError('names a record that was lost in a change of leader', 'TOKEN_TRUNCATED'), 'none')
+    } else if (outcome === 'unwritten') {
+      sent.fail(versionError('names a record beyond the end of the log'), 'none')
+    } else {
+      this.#context.lastPositions.advance(topic.topicId, partition, { offset, leaderEpoch })
+      if (outcome === 'conflict')
+        sent.fail(this.#conflictError(sent, result), result.isFinal ? 'never' : 'none')
+      else sent.succeed(this.#receipt(sent, result))
+    }
+  }
+
+  #receipt({ call, target }: Sent, result: ItemResult): AppendReceipt {
+    const { baseOffset, nextOffset, leaderEpoch, timestampMs, outcome } = result
+    const { topic, partition } = target
+    const details = {
+      clusterId: this.#context.metadata.view.clusterId!,
+      topicId: topic.topicId,
+      replicas: [],
+    }
+    const ack = { offset: nextOffset - 1, leaderEpoch, details }
+    return Object.assign(new BatchReceipt({ topic: topic.name, partition }, ack, 0, timestampMs), {
+      firstOffset: baseOffset,
+      version: this.#versions.format(target, { offset: nextOffset, leaderEpoch }),
+      // Only this call knows a generated id, so the original is its own.
+      duplicate: outcome === 'duplicate' && !call.isIdGenerated,
+    })
+  }
+
+  #conflictError(
+    { call: { condition }, target }: Sent,
+    { nextOffset: offset, leaderEpoch }: ItemResult,
+  ): VltavaError {
+    const failed = (found: string): VltavaError =>
+      new VltavaError(
+        'CONDITION_FAILED',
+        `Topic "${target.topic.name}": the condition failed, because ${found}.`,
+      )
+    if (condition.type === 'end-offset') {
+      const found = `partition ${target.partition} ends at offset ${offset}, not ${condition.offset}`
+      return Object.assign(failed(found), { endOffset: offset })
+    }
+    const currentVersion = offset === 0 ? null : this.#versions.format(target, { offset, leaderEpoch })
+    const found = currentVersion === null ? 'the key is absent' : `the key has the version ${currentVersion}`
+    return Object.assign(failed(found), { currentVersion })
+  }
+}
+
+function partitionOf(
+  { partition, key, id, isIdGenerated, condition }: AppendItem,
+  { name, partitions }: TopicView,
+): PartitionIndex {
+  if (partition !== undefined) return partition
+  if (key === null && condition.type === 'end-offset' && partitions.length > 1) {
+    const remedy = isIdGenerated ? 'a key or "partition"' : 'a key'
+    const detail = `append: topic "${name}" has ${partitions.length} partitions, so "ifEndOffset" needs ${remedy}.`
+    throw new VltavaError('INVALID_ARGUMENT', detail)
+  }
+  return partitionForKey(key ?? id, partitions.length)
+}
+
+function toWireItem({ call: { key, batch, isIdGenerated, condition } }: Sent): WireItem {
+  const version = condition.type === 'version' ? condition.version : null
+  return {
+    key,
+    batchBytes: batch.length,
+    isIdGenerated,
+    condition: condition.type,
+    expectedOffset: condition.type === 'end-offset' ? condition.offset : (version?.offset ?? 0),
+    expectedEpoch: version?.leaderEpoch ?? -1,
+  }
+}

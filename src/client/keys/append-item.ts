@@ -1,0 +1,114 @@
+// Turns the records of one append into the item that every attempt sends.
+import { VltavaError } from '../../model/errors.ts'
+import type { Offset, PartitionIndex } from '../../model/ids.ts'
+import { ID_HEADER, ID_MAX_BYTES, LOOKUP_KEY_MAX_BYTES } from '../../model/keys.ts'
+import { BATCH_ABSOLUTE_MAX_BYTES } from '../../model/limits.ts'
+import { BatchBuilder, type RecordInput, recordSizeBytes } from '../../record/batch-builder.ts'
+import { HEADER_BYTES } from '../../record/batch-format.ts'
+import type { ClientEnvironment } from '../common/client-options.ts'
+import type { ProducerRecord } from '../common/records.ts'
+import { parseToken, type TokenPosition } from '../common/token.ts'
+import { toRecordInput, withDependsOnHeader } from '../producer/record-input.ts'
+import { bytesAsMapKey, type CallLimits, type KeyCall, type Target } from './key-call.ts'
+
+export type Condition =
+  | { readonly type: 'none' | 'absent' }
+  | { readonly type: 'version'; readonly version: TokenPosition }
+  | { readonly type: 'end-offset'; readonly offset: Offset }
+
+export interface ItemOptions {
+  readonly id: Uint8Array
+  readonly isIdGenerated: boolean
+  readonly condition: Condition
+  readonly limits: CallLimits
+}
+
+export interface AppendItem extends KeyCall, ItemOptions {
+  readonly key: Uint8Array | null
+  /** The caller's choice. */
+  readonly partition: PartitionIndex | undefined
+  readonly dependsOn: readonly TokenPosition[] | null
+  readonly batch: Uint8Array
+  lastTarget: Target | null
+}
+
+const ID_ALPHABET = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_'
+/** 120 random bits. */
+const GENERATED_ID_BYTES = 20
+
+export function generateId({ random }: ClientEnvironment): Uint8Array {
+  const id = new Uint8Array(GENERATED_ID_BYTES)
+  for (let i = 0, bits = 0; i < id.length; i++, bits >>>= 6) {
+    if (i % 5 === 0) bits = random.u32()
+    id[i] = ID_ALPHABET.charCodeAt(bits & 63)
+  }
+  return id
+}
+
+export function toIdBytes(id: string, { cpu }: ClientEnvironment, method: string): Uint8Array {
+  return requireAtMost(cpu.encodeUtf8(id), ID_MAX_BYTES, 'id', method)
+}
+
+export function toKeyBytes(key: string | Uint8Array, { cpu }: ClientEnvironment, method: string): Uint8Array {
+  const bytes = typeof key === 'string' ? cpu.encodeUtf8(key) : new Uint8Array(key)
+  return requireAtMost(bytes, LOOKUP_KEY_MAX_BYTES, 'key', method)
+}
+
+function requireAtMost(bytes: Uint8Array, maxBytes: number, name: string, method: string): Uint8Array {
+  if (bytes.length <= maxBytes) return bytes
+  const detail = `${method}: the ${name} has ${bytes.length} bytes, and the limit is ${maxBytes}. Use a hash of it.`
+  throw new VltavaError('INVALID_ARGUMENT', detail)
+}
+
+/** The first record gives the topic, key and partition of all. The item shares no memory with them. */
+export function toAppendItem(
+  records: readonly ProducerRecord[],
+  options: ItemOptions,
+  environment: ClientEnvironment,
+): AppendItem {
+  const { cpu, clock } = environment
+  const { id, isIdGenerated, condition, limits } = options
+  const { topic, partition, key: givenKey = null, dependsOn: token = null } = records[0]!
+  const key = givenKey === null ? null : toKeyBytes(givenKey, environment, limits.method)
+  const dependsOn = token === null ? null : parseToken(token)
+  const timestampMs = clock.wallMs()
+  const inputs = records.map((record, index): RecordInput => {
+    const { value, headers: given } = toRecordInput(
+      { topic, value: record.value, headers: record.headers },
+      cpu,
+      timestampMs,
+    )
+    // Forwarded headers hold the id of the record that they came from.
+    const headers = given?.filter((header) => header.key !== ID_HEADER) ?? []
+    if (index === 0) headers.unshift({ key: ID_HEADER, value: id })
+    const input = { key, value, headers, timestampMs }
+    return dependsOn === null ? input : withDependsOnHeader(dependsOn, input, cpu)
+  })
+  const expectedBytes = inputs.reduce((sum, input) => sum + recordSizeBytes(input), HEADER_BYTES)
+  const builder = new BatchBuilder({ cpu, maxBytes: BATCH_ABSOLUTE_MAX_BYTES, expectedBytes })
+  if (!inputs.every((input) => builder.tryAppend(input))) {
+    const detail = `${limits.method}: the values take more than ${BATCH_ABSOLUTE_MAX_BYTES} bytes together. Append fewer at a time.`
+    throw new VltavaError('RECORD_TOO_LARGE', detail)
+  }
+  const batch = builder.build()
+  const sizeBytes = batch.length + (key?.length ?? 0)
+  const orderKey = key === null ? keylessOrderKey(partition, options) : `k${bytesAsMapKey(key)}`
+  return {
+    topic,
+    limits,
+    orderKey,
+    sizeBytes,
+    id,
+    isIdGenerated,
+    condition,
+    key,
+    partition,
+    dependsOn,
+    batch,
+    lastTarget: null,
+  }
+}
+
+function keylessOrderKey(partition: PartitionIndex | undefined, { condition }: ItemOptions): string | null {
+  return partition !== undefined || condition.type === 'end-offset' ? `p${partition ?? 0}` : null
+}

@@ -1,0 +1,252 @@
+// Chooses the replica for each `get` by the rules of `client.read()`, and reads the responses of `get-keys`.
+import { type EpochPosition, toVltavaError, VltavaError } from '../../model/errors.ts'
+import type { NodeId } from '../../model/ids.ts'
+import { CONSISTENCY_TOKEN_EPOCHS_MAX } from '../../model/limits.ts'
+import type { Connection } from '../../net/connection.ts'
+import type { ResponseOf } from '../../protocol/api.ts'
+import { fromWireError } from '../../protocol/error-schema.ts'
+import { getKeys } from '../../protocol/keys/key-apis.ts'
+import { leaderEpochOf, nextOffsetOf } from '../../record/batch-format.ts'
+import { validateFetchedBatch } from '../../record/batch-validation.ts'
+import { partitionForKey } from '../../record/key-partition.ts'
+import type { ClientContext } from '../cluster/client-context.ts'
+import { type BrokerView, leaderOf, type TopicView } from '../cluster/cluster-view.ts'
+import type { ConsumerRecord } from '../common/records.ts'
+import { BatchCursor } from '../consumer/batch-cursor.ts'
+import type { ReadFrom } from '../reads/replica-choice.ts'
+import { isTokenError, missingTokenRecordError, REPLICA_WAIT_MAX_MS } from '../reads/replica-read.ts'
+import type { TokenPositions } from '../reads/token-positions.ts'
+import { positionsContradictingMetadata } from '../reads/token-validation.ts'
+import { ReadRoutingCache } from '../session/read-routing-cache.ts'
+import {
+  byPartition,
+  type KeyApi,
+  type KeyCall,
+  type MetadataCheck,
+  type SentCall,
+  type Target,
+} from './key-call.ts'
+import { mismatchedResponseError, requireSupport } from './key-errors.ts'
+import { fetchFreshTopic, Versions } from './versions.ts'
+
+/** How long a follower may take beyond the request's wait, if the leader can take its place. */
+const FOLLOWER_TIMEOUT_MARGIN_MS = 2_000
+
+export interface Lookup extends KeyCall {
+  readonly key: Uint8Array
+  readonly after: TokenPositions | null
+  readonly readFrom: ReadFrom
+  /** Until when the chosen replica may catch up. */
+  readonly waitEndMs: number
+  /** Why the leader is next. It replaces a follower; for a named broker it only judges the positions. */
+  replicaFailure: { readonly broker: BrokerView; readonly error: VltavaError } | null
+}
+
+export interface FoundRecord {
+  readonly record: ConsumerRecord
+  readonly version: string
+}
+
+type Sent = SentCall<Lookup, FoundRecord | null>
+type PartitionResult = ResponseOf<typeof getKeys>['partitions'][number]
+
+/** Lookups in one partition that wait for the same positions. */
+interface Group {
+  readonly calls: readonly Sent[]
+  readonly target: Target
+  /** The client's last position, which ends `after`. */
+  readonly own: EpochPosition | undefined
+  readonly after: readonly EpochPosition[]
+}
+
+export class GetApi implements KeyApi<Lookup, FoundRecord | null> {
+  readonly api = getKeys
+  readonly #context: ClientContext
+  readonly #versions: Versions
+  readonly #routing: ReadRoutingCache
+
+  constructor(context: ClientContext) {
+    this.#context = context
+    this.#versions = new Versions(context)
+    this.#routing = new ReadRoutingCache(context)
+  }
+
+  route(lookup: Lookup, topic: TopicView): Target | MetadataCheck {
+    const { view } = this.#context.metadata
+    const { key, after, readFrom, replicaFailure } = lookup
+    if (after !== null) {
+      const mismatched = positionsContradictingMetadata(after, topic, view.clusterId!)
+      if (mismatched.length > 0) return () => fetchFreshTopic(this.#context, lookup, mismatched)
+    }
+    const partition = partitionForKey(key, topic.partitions.length)
+    const leader = leaderOf(view, topic, partition)
+    if (readFrom === 'leader' || (replicaFailure !== null && leader !== null))
+      return { topic, partition, broker: leader }
+    lookup.replicaFailure = null
+    if (typeof readFrom !== 'number')
+      return { topic, partition, broker: this.#routing.chooseReplica(topic, partition, readFrom) ?? leader }
+    if (topic.partitions[partition]!.replicas.includes(readFrom))
+      return { topic, partition, broker: view.broker(readFrom) }
+    return async () => requireReplica(await fetchFreshTopic(this.#context, lookup, []), key, readFrom)
+  }
+
+  afterFailure(lookup: Lookup, error: VltavaError, target: Target): 'fail' | 'back-off' | 'repeat' {
+    if (isTokenError(error)) return 'fail'
+    const { readFrom, replicaFailure } = lookup
+    const { broker, topic, partition } = target
+    const isBehind = error.code === 'REPLICA_BEHIND'
+    const isWaitOver = this.#context.environment.clock.monotonicMs() >= lookup.waitEndMs
+    // A damaged log gets repaired.
+    const retry = error.retriable || error.code === 'CORRUPT_MESSAGE' ? 'back-off' : 'fail'
+    if (readFrom === 'leader') return isBehind && isWaitOver ? 'fail' : retry
+    if (typeof readFrom === 'number') {
+      // Only the leader can tell a lost record from one that is still replicating.
+      lookup.replicaFailure = isBehind && replicaFailure === null ? { broker: broker!, error } : null
+      if (lookup.replicaFailure !== null) return 'repeat'
+      return isWaitOver && error.code !== 'FENCED_LEADER_EPOCH' ? 'fail' : retry
+    }
+    if (broker === null || isLeader(target) || (isBehind && !isWaitOver)) return retry
+    lookup.replicaFailure = { broker, error }
+    return leaderOf(this.#context.metadata.view, topic, partition) === null ? retry : 'repeat'
+  }
+
+  async send(connection: Connection, calls: readonly Sent[], remainingMs: number): Promise<() => void> {
+    requireSupport(connection, getKeys)
+    // A caller's token gets an entry of its own, so that a bad one fails no other call.
+    const groups = [
+      ...byPartition(calls.filter(({ call }) => call.after === null)),
+      ...calls.filter(({ call }) => call.after !== null).map((sent) => [sent]),
+    ].map((group) => this.#toGroup(group))
+    const partitions = groups.map(({ calls: group, target: { topic, partition }, after }) => ({
+      topicId: topic.topicId,
+      partition,
+      currentLeaderEpoch: topic.partitions[partition]!.leaderEpoch,
+      after,
+      keys: group.map(({ call }) => call.key),
+    }))
+    const { maxWaitMs, timeoutMs } = this.#timesOf(calls, remainingMs)
+    const { body, payload } = await connection.request(getKeys, { maxWaitMs, partitions }, { timeoutMs })
+    const results = body.partitions
+    if (
+      results.length !== groups.length ||
+      results.reduce((sum, one) => sum + payloadBytesOf(one), 0) !== payload.length
+    )
+      throw mismatchedResponseError(getKeys.name)
+    return () => {
+      let position = 0
+      for (const [i, result] of results.entries()) {
+        this.#reportGroup(groups[i]!, result, payload.subarray(position))
+        position += payloadBytesOf(result)
+      }
+    }
+  }
+
+  #timesOf(
+    calls: readonly Sent[],
+    remainingMs: number,
+  ): { readonly maxWaitMs: number; readonly timeoutMs: number } {
+    const { environment, settings } = this.#context
+    const nowMs = environment.clock.monotonicMs()
+    let maxWaitMs = REPLICA_WAIT_MAX_MS
+    let timeoutMs = Math.min(remainingMs, REPLICA_WAIT_MAX_MS + settings.requestTimeoutMs)
+    for (const { call, target } of calls) {
+      const halfLeftMs = (call.limits.deadlineMs - nowMs) / 2
+      maxWaitMs = Math.min(maxWaitMs, call.waitEndMs - nowMs, halfLeftMs / 2)
+      if (typeof call.readFrom !== 'number' && !isLeader(target))
+        timeoutMs = Math.min(timeoutMs, halfLeftMs, REPLICA_WAIT_MAX_MS + FOLLOWER_TIMEOUT_MARGIN_MS)
+    }
+    return { maxWaitMs: Math.max(0, Math.ceil(maxWaitMs)), timeoutMs: Math.max(1, Math.ceil(timeoutMs)) }
+  }
+
+  #toGroup(calls: readonly Sent[]): Group {
+    const { call, target } = calls[0]!
+    const given = call.after?.forPartition(target.topic.topicId, target.partition) ?? []
+    const own = this.#context.lastPositions.get(target.topic.topicId, target.partition)
+    const after = own === undefined ? given : [...given, own].slice(-CONSISTENCY_TOKEN_EPOCHS_MAX)
+    return { calls, target, own, after }
+  }
+
+  #reportGroup({ calls, target, own, after }: Group, result: PartitionResult, payload: Uint8Array): void {
+    const { lastPositions } = this.#context
+    const { verdicts, committed, keys } = result
+    const missing = verdicts.findIndex((verdict) => verdict === 'lost' || verdict === 'unwritten')
+    const position = after[missing]
+    if (position !== undefined && position === own) {
+      // The caller did not name this position, so its loss is no error. The calls are sent again without it.
+      lastPositions.forget(target.topic.topicId, target.partition, own)
+      return
+    }
+    let error = result.error === null ? null : fromWireError(result.error)
+    if (position !== undefined)
+      error = missingTokenRecordError(position, { committed, isLost: verdicts[missing] === 'lost' })
+    if (verdicts.includes('behind')) error ??= new VltavaError('REPLICA_BEHIND')
+    if (keys.length !== calls.length) error ??= mismatchedResponseError(getKeys.name)
+    if (error !== null) {
+      for (const sent of calls) sent.fail(error, 'none')
+      return
+    }
+    let start = 0
+    for (const [i, { error: keyError, batchBytes }] of keys.entries()) {
+      if (keyError !== null) calls[i]!.fail(fromWireError(keyError), 'none')
+      else if (batchBytes >= 0)
+        this.#reportKey(calls[i]!, payload.subarray(start, start + batchBytes), committed)
+      start += Math.max(0, batchBytes)
+    }
+  }
+
+  #reportKey(sent: Sent, batch: Uint8Array, committed: EpochPosition): void {
+    const { call, target } = sent
+    if (call.replicaFailure !== null) {
+      const { broker, error } = call.replicaFailure
+      if (typeof call.readFrom === 'number' && call.readFrom !== target.broker!.brokerId) {
+        sent.fail(error, 'none')
+        return
+      }
+      // Only now that the leader has served the same call is the replica known to be the cause.
+      if (error.code !== 'SERVER_BUSY' && error.code !== 'KEY_IN_TRANSACTION')
+        this.#routing.avoidReplica(broker)
+    }
+    this.#context.lastPositions.advance(target.topic.topicId, target.partition, committed)
+    try {
+      sent.succeed(batch.length === 0 ? null : this.#decode(batch, target, committed))
+    } catch (thrown) {
+      sent.fail(toVltavaError(thrown), 'none')
+    }
+  }
+
+  #decode(bytes: Uint8Array, target: Target, committed: EpochPosition): FoundRecord | null {
+    const { cpu } = this.#context.environment
+    validateFetchedBatch(bytes, 0, cpu)
+    const leaderEpoch = leaderEpochOf(bytes, 0)
+    const slice = {
+      bytes,
+      firstOffset: 0,
+      nextOffset: nextOffsetOf(bytes, 0),
+      leaderEpoch,
+      topic: target.topic.name,
+      partition: target.partition,
+      decompressed: undefined,
+      highWatermark: committed.offset,
+    }
+    const cursor = new BatchCursor(slice, cpu)
+    if (!cursor.next()) throw mismatchedResponseError(getKeys.name)
+    const record = cursor.record()
+    if (record.value === null) return null
+    return { record, version: this.#versions.format(target, { offset: record.offset + 1, leaderEpoch }) }
+  }
+}
+
+function isLeader({ topic, partition, broker }: Target): boolean {
+  return broker?.brokerId === topic.partitions[partition]!.leader
+}
+
+function payloadBytesOf({ keys }: PartitionResult): number {
+  return keys.reduce((sum, { batchBytes }) => sum + Math.max(0, batchBytes), 0)
+}
+
+function requireReplica({ name, partitions }: TopicView, key: Uint8Array, brokerId: NodeId): void {
+  const { partition, replicas } = partitions[partitionForKey(key, partitions.length)]!
+  if (replicas.includes(brokerId)) return
+  const detail = `Broker ${brokerId} has no replica of topic "${name}" partition ${partition}; read from one of ${replicas.join(', ')}.`
+  throw new VltavaError('NOT_LEADER_OR_FOLLOWER', detail)
+}

@@ -1,0 +1,74 @@
+// The contract between the dispatcher, which queues and retries calls, and the two APIs that it sends them with.
+import type { VltavaError } from '../../model/errors.ts'
+import type { PartitionIndex } from '../../model/ids.ts'
+import type { Connection } from '../../net/connection.ts'
+import type { BrokerView, TopicView } from '../cluster/cluster-view.ts'
+
+export interface CallLimits {
+  /** The method's name, for messages. */
+  readonly method: string
+  /** On the monotonic clock. */
+  readonly deadlineMs: number
+  readonly signal: AbortSignal | null
+}
+
+export interface KeyCall {
+  readonly topic: string
+  readonly limits: CallLimits
+  /** Calls of a topic with the same value are sent in order, and in one request at a time. null: in any order. */
+  readonly orderKey: string | null
+  readonly sizeBytes: number
+}
+
+export interface Target {
+  readonly topic: TopicView
+  readonly partition: PartitionIndex
+  /** null while the partition has no leader. */
+  readonly broker: BrokerView | null
+}
+
+/** One call in a request. If neither method is called, the call is sent again without a backoff. */
+export interface SentCall<Call, Result> {
+  readonly call: Call
+  readonly target: Target
+  succeed(result: Result): void
+  /** @param effect `none`: of this attempt. `never`: of this attempt and of all earlier ones. */
+  fail(error: VltavaError, effect: 'none' | 'never' | 'unknown'): void
+}
+
+/** For a call that contradicts the cached metadata. Rejects if it contradicts the latest too; else the call is routed again. */
+export type MetadataCheck = () => Promise<unknown>
+
+export interface KeyApi<Call extends KeyCall, Result> {
+  readonly api: { readonly key: number; readonly effect: string }
+  /**
+   * An error ends the call.
+   * @param mayBeStored whether an earlier attempt had an unknown outcome
+   */
+  route(call: Call, topic: TopicView, mayBeStored: boolean): Target | MetadataCheck
+  /** Resolves to a function that reports the outcomes. It is not called if the request was given up. */
+  send(
+    connection: Connection,
+    calls: readonly SentCall<Call, Result>[],
+    remainingMs: number,
+  ): Promise<() => void>
+  /** Decides what follows a failed attempt. Default: a backoff if the error is retriable. */
+  afterFailure?(call: Call, error: VltavaError, target: Target): 'fail' | 'back-off' | 'repeat'
+}
+
+/** A string that is equal for equal bytes, of which there are at most LOOKUP_KEY_MAX_BYTES. */
+export function bytesAsMapKey(bytes: Uint8Array): string {
+  return Reflect.apply(String.fromCharCode, null, bytes)
+}
+
+/** Groups the calls of a request by partition, in their order. */
+export function byPartition<Sent extends { readonly target: Target }>(calls: readonly Sent[]): Sent[][] {
+  const groups = new Map<unknown, Sent[]>()
+  for (const sent of calls) {
+    const view = sent.target.topic.partitions[sent.target.partition]
+    const group = groups.get(view)
+    if (group === undefined) groups.set(view, [sent])
+    else group.push(sent)
+  }
+  return [...groups.values()]
+}

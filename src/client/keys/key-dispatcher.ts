@@ -1,0 +1,396 @@
+// Sends concurrent calls by key in shared requests, and retries each key by itself.
+//
+// A key's queue is in one place at a time: unrouted, waiting (for metadata or a backoff), at a broker, or in no list while a request
+// or a check of its token is in flight. That keeps the calls of a key in order.
+import { settledWithin } from '../../base/async/settled-within.ts'
+import { LinkedQueue } from '../../base/linked-queue.ts'
+import type { ErrorName } from '../../model/error-codes.ts'
+import { toVltavaError, VltavaError } from '../../model/errors.ts'
+import type { NodeId } from '../../model/ids.ts'
+import { KEYS_PER_REQUEST_MAX } from '../../model/keys.ts'
+import type { Connection } from '../../net/connection.ts'
+import type { ClientContext } from '../cluster/client-context.ts'
+import {
+  type BrokerView,
+  noLeaderError,
+  UNKNOWN_TOPIC_WAIT_MS,
+  unknownTopicError,
+} from '../cluster/cluster-view.ts'
+import { retryAction, retryDelayMs } from '../cluster/retry.ts'
+import { WorkLoop } from '../cluster/work-loop.ts'
+import { closedError } from '../common/options.ts'
+import { Throttles } from '../producer/throttles.ts'
+import type { KeyApi, KeyCall, MetadataCheck, SentCall, Target } from './key-call.ts'
+import { type KeyQueue, type PendingCall, PendingCalls, valuesOf } from './pending-calls.ts'
+
+/** For each broker. Further calls wait, and then share a request. */
+const REQUESTS_IN_FLIGHT = 4
+/** A stalled partition must not block its broker's others, so one more request may follow after each such time. */
+const EXTRA_REQUEST_AFTER_MS = 250
+const REQUESTS_IN_FLIGHT_MAX = 64
+
+/** A larger call is sent alone. */
+const REQUEST_MAX_BYTES = 1024 * 1024
+
+/** A request that takes longer makes the client look for a new leader. A replaced leader has this long to respond. */
+const LEADER_CHECK_INTERVAL_MS = 500
+
+/** Backoffs end at multiples of this, so that retries share requests, and a pass over the waiting keys. */
+const BACKOFF_GRID_MS = 10
+
+/** These end without a change of metadata that would cut the backoff short, so it stops growing early (100 ms by default). */
+const POLLED_ERRORS: ReadonlySet<ErrorName> = new Set<ErrorName>([
+  'KEY_INDEX_LOADING',
+  'KEY_IN_TRANSACTION',
+  'REPLICA_BEHIND',
+])
+const POLL_BACKOFF_STEPS_MAX = 2
+
+interface Request<Call, Result> {
+  readonly queues: KeyQueue<Call, Result>[]
+  readonly calls: SentCall<Call, Result>[]
+  sizeBytes: number
+  deadlineMs: number
+  checkAtMs: number
+  isLeaderReplaced: boolean
+}
+
+interface BrokerState<Call, Result> {
+  readonly queues: LinkedQueue<KeyQueue<Call, Result>>
+  readonly requests: Set<Request<Call, Result>>
+  lastSentAtMs: number
+}
+
+export class KeyDispatcher<Call extends KeyCall, Result> {
+  readonly #context: ClientContext
+  readonly #api: KeyApi<Call, Result>
+  readonly #pending: PendingCalls<Call, Result>
+  readonly #loop: WorkLoop
+  readonly #throttles: Throttles | null
+  readonly #unrouted = new LinkedQueue<KeyQueue<Call, Result>>()
+  readonly #waiting = new LinkedQueue<KeyQueue<Call, Result>>()
+  readonly #brokers = new Map<NodeId, BrokerState<Call, Result>>()
+  #nextBackoffEndMs = Number.POSITIVE_INFINITY
+
+  constructor(context: ClientContext, api: KeyApi<Call, Result>) {
+    const { environment, connections, metadata } = context
+    this.#context = context
+    this.#api = api
+    this.#pending = new PendingCalls(context)
+    this.#throttles = this.#writes ? new Throttles(environment, () => this.#loop.wake(), api.api.key) : null
+    this.#loop = new WorkLoop({
+      clock: environment.clock,
+      connections,
+      metadata,
+      run: (nowMs, metadataUpdated) => this.#run(nowMs, metadataUpdated),
+      onDialFailed: (broker, error) => {
+        for (const queue of valuesOf(this.#stateOf(broker).queues)) this.#couldNotSend(queue, error)
+      },
+    })
+  }
+
+  /** Throws ABORTED or BUFFER_FULL; other errors reject. */
+  submit(call: Call): Promise<Result> {
+    const { queue, inQueue, result } = this.#pending.add(call)
+    if (queue.calls.first === inQueue) queue.moveTo(this.#unrouted)
+    this.#loop.wake()
+    return result.promise
+  }
+
+  /** Waits for the calls in progress, and then fails the rest. */
+  async close(timeoutMs: number): Promise<void> {
+    if (timeoutMs > 0 && !this.#pending.isEmpty)
+      await settledWithin(this.#context.environment.clock, [this.#pending.drained()], timeoutMs)
+    this.#loop.close()
+    this.#throttles?.close()
+    this.#pending.rejectAll(closedError('client'))
+  }
+
+  get #writes(): boolean {
+    return this.#api.api.effect === 'change'
+  }
+
+  #run(nowMs: number, metadataUpdated: boolean): void {
+    if (metadataUpdated)
+      for (const { queues } of this.#brokers.values())
+        for (const queue of valuesOf(queues)) queue.moveTo(this.#unrouted)
+    if (metadataUpdated || nowMs >= this.#nextBackoffEndMs) this.#resumeWaiting(nowMs, metadataUpdated)
+    while (this.#unrouted.first !== null) this.#route(this.#unrouted.first.value, nowMs)
+    for (const [brokerId, state] of this.#brokers) {
+      this.#sendQueued(state, nowMs)
+      for (const request of state.requests) this.#checkLeaders(brokerId, request, nowMs)
+    }
+    if (this.#unrouted.first !== null) this.#loop.wake()
+    this.#loop.wakeAt(this.#nextBackoffEndMs)
+  }
+
+  #resumeWaiting(nowMs: number, metadataUpdated: boolean): void {
+    this.#nextBackoffEndMs = Number.POSITIVE_INFINITY
+    for (const queue of valuesOf(this.#waiting)) {
+      if (metadataUpdated && (queue.target === null || this.#hasNewLeader(queue.target))) {
+        this.#failIfTopicIsMissing(queue, nowMs)
+        queue.failures = 0
+        queue.notBeforeMs = 0
+      }
+      this.#requeue(queue, nowMs)
+    }
+  }
+
+  #failIfTopicIsMissing({ topic: { name }, calls }: KeyQueue<Call, Result>, nowMs: number): void {
+    const { view, bootstrapFailure } = this.#context.metadata
+    if (view.topic(name) !== null) return
+    const unknown = view.unknownTopic(name)
+    const error =
+      unknown === null
+        ? bootstrapFailure
+        : unknownTopicError(name, { unknown, nowMs, waitMs: UNKNOWN_TOPIC_WAIT_MS })
+    if (error !== null) for (const pending of valuesOf(calls)) this.#pending.reject(pending, error)
+  }
+
+  #hasNewLeader({ topic, partition }: Target): boolean {
+    const latest = this.#context.metadata.view.topic(topic.name)
+    return (
+      latest?.topicId !== topic.topicId ||
+      latest.partitions[partition]?.leaderEpoch !== topic.partitions[partition]!.leaderEpoch
+    )
+  }
+
+  #requeue(queue: KeyQueue<Call, Result>, nowMs: number): void {
+    const mustWait = queue.notBeforeMs > nowMs
+    queue.moveTo(mustWait ? this.#waiting : this.#unrouted)
+    if (mustWait) this.#nextBackoffEndMs = Math.min(this.#nextBackoffEndMs, queue.notBeforeMs)
+  }
+
+  #route(queue: KeyQueue<Call, Result>, nowMs: number): void {
+    const { metadata } = this.#context
+    const { name } = queue.topic
+    const topic = metadata.view.topic(name)
+    if (topic === null) {
+      queue.target = null
+      queue.lastError = metadata.view.unknownTopic(name)?.error ?? queue.lastError
+      queue.notBeforeMs = Number.POSITIVE_INFINITY
+      queue.moveTo(this.#waiting)
+      metadata.requestRefresh()
+      return
+    }
+    metadata.refreshIfOld(topic, nowMs)
+    const first = queue.calls.first!.value
+    const target = this.#targetOf(first, topic)
+    if (target === null) return
+    if (typeof target === 'function') {
+      this.#awaitCheck(first, target())
+      return
+    }
+    queue.target = target
+    queue.routedCall = first
+    if (target.broker === null)
+      this.#couldNotSend(queue, noLeaderError(metadata.view, name, target.partition))
+    else queue.moveTo(this.#stateOf(target.broker).queues)
+  }
+
+  /** Returns null if it has failed the call. */
+  #targetOf(pending: PendingCall<Call, Result>, topic: Target['topic']): Target | MetadataCheck | null {
+    try {
+      return this.#api.route(pending.call, topic, pending.unconfirmedAttempts > 0)
+    } catch (thrown) {
+      this.#pending.reject(pending, toVltavaError(thrown))
+      return null
+    }
+  }
+
+  #awaitCheck(pending: PendingCall<Call, Result>, check: Promise<unknown>): void {
+    const { queue } = pending
+    queue.moveTo(null)
+    queue.target = null
+    void check
+      .then(
+        // The cache is stale, and its refresh ends this backoff.
+        () => this.#backOff(queue, Number.POSITIVE_INFINITY),
+        (thrown: unknown) => this.#pending.reject(pending, toVltavaError(thrown)),
+      )
+      .then(() => this.#release([queue]))
+  }
+
+  #stateOf({ brokerId }: BrokerView): BrokerState<Call, Result> {
+    let state = this.#brokers.get(brokerId)
+    if (state === undefined) {
+      state = { queues: new LinkedQueue(), requests: new Set(), lastSentAtMs: 0 }
+      this.#brokers.set(brokerId, state)
+    }
+    return state
+  }
+
+  #sendQueued(state: BrokerState<Call, Result>, nowMs: number): void {
+    while (state.queues.first !== null && state.requests.size < REQUESTS_IN_FLIGHT_MAX) {
+      const broker = state.queues.first.value.target!.broker!
+      const connection = this.#context.connections.connectedTo(broker)
+      if (connection === null) {
+        this.#loop.dial(broker)
+        return
+      }
+      let notBeforeMs =
+        state.requests.size < REQUESTS_IN_FLIGHT ? nowMs : state.lastSentAtMs + EXTRA_REQUEST_AFTER_MS
+      if (this.#throttles?.allowedInFlightBytes(connection, nowMs) === 0)
+        notBeforeMs = this.#throttles.nextThrottleEndMs(nowMs)
+      if (notBeforeMs > nowMs) {
+        this.#loop.wakeAt(notBeforeMs)
+        return
+      }
+      const request = this.#fillRequest(state, nowMs)
+      if (request.calls.length > 0) this.#send(connection, state, request, nowMs)
+    }
+  }
+
+  #fillRequest({ queues }: BrokerState<Call, Result>, nowMs: number): Request<Call, Result> {
+    const request: Request<Call, Result> = {
+      queues: [],
+      calls: [],
+      sizeBytes: 0,
+      deadlineMs: nowMs,
+      checkAtMs: nowMs + LEADER_CHECK_INTERVAL_MS,
+      isLeaderReplaced: false,
+    }
+    while (queues.first !== null) {
+      const queue = queues.first.value
+      const countBefore = request.calls.length
+      if (!hasRoom(request, queue.calls.first!.value.call) || (queue.needsOwnRequest && countBefore > 0))
+        break
+      this.#addCalls(request, queue, nowMs)
+      const isSent = request.calls.length > countBefore
+      queue.moveTo(isSent ? null : this.#unrouted)
+      if (isSent) request.queues.push(queue)
+      if (queue.needsOwnRequest) break
+    }
+    return request
+  }
+
+  /** Adds the first calls of the queue, as far as they fit and go to its partition. */
+  #addCalls(request: Request<Call, Result>, queue: KeyQueue<Call, Result>, nowMs: number): void {
+    const target = queue.target!
+    for (let node = queue.calls.first; node !== null && hasRoom(request, node.value.call); ) {
+      const pending = node.value
+      const { sizeBytes, limits } = pending.call
+      node = node.next
+      // After a freeze of the process, compaction may have removed the original that a retry must find.
+      if (limits.deadlineMs <= nowMs) {
+        this.#pending.expire(pending)
+        continue
+      }
+      const own = pending === queue.routedCall ? target : this.#targetOf(pending, target.topic)
+      if (own === null) continue
+      if (typeof own === 'function' || own.partition !== target.partition) return
+      if (this.#writes) pending.unconfirmedAttempts++
+      request.calls.push(this.#toSentCall(pending, request))
+      request.sizeBytes += sizeBytes
+      request.deadlineMs = Math.max(request.deadlineMs, limits.deadlineMs)
+    }
+  }
+
+  #toSentCall(pending: PendingCall<Call, Result>, request: Request<Call, Result>): SentCall<Call, Result> {
+    const { call, queue } = pending
+    return {
+      call,
+      target: queue.target!,
+      succeed: (result) => {
+        queue.failures = 0
+        queue.lastError = null
+        this.#pending.resolve(pending, result)
+      },
+      fail: (error, effect) => {
+        if (effect === 'never') pending.unconfirmedAttempts = 0
+        else if (effect === 'none' && this.#writes) pending.unconfirmedAttempts--
+        if (error.code === 'TOPIC_AUTHORIZATION_FAILED' && request.queues.length > 1)
+          queue.needsOwnRequest = true
+        else this.#handleFailure(pending, error)
+      },
+    }
+  }
+
+  #send(
+    connection: Connection,
+    state: BrokerState<Call, Result>,
+    request: Request<Call, Result>,
+    nowMs: number,
+  ): void {
+    state.requests.add(request)
+    state.lastSentAtMs = nowMs
+    this.#api.send(connection, request.calls, Math.ceil(request.deadlineMs - nowMs)).then(
+      (reportOutcomes) => {
+        if (!state.requests.delete(request)) return
+        reportOutcomes()
+        this.#release(request.queues)
+      },
+      (thrown: unknown) => this.#failRequest(state, request, toVltavaError(thrown)),
+    )
+  }
+
+  #failRequest(state: BrokerState<Call, Result>, request: Request<Call, Result>, error: VltavaError): void {
+    if (!state.requests.delete(request)) return
+    const effect = error.definite && error.code !== 'PROTOCOL_VIOLATION' ? 'none' : 'unknown'
+    for (const sent of request.calls) sent.fail(error, effect)
+    this.#release(request.queues)
+  }
+
+  /** A paused or isolated leader neither responds nor closes its connection. */
+  #checkLeaders(brokerId: NodeId, request: Request<Call, Result>, nowMs: number): void {
+    const { metadata } = this.#context
+    if (nowMs >= request.checkAtMs) {
+      if (request.isLeaderReplaced) {
+        const detail = `Broker ${brokerId} was replaced as the leader while the request was in flight, and did not respond.`
+        const error = new VltavaError('NOT_LEADER_OR_FOLLOWER', detail, { definite: false })
+        this.#failRequest(this.#brokers.get(brokerId)!, request, error)
+        return
+      }
+      request.isLeaderReplaced = request.calls.some(({ target: { topic, partition } }) => {
+        const latest = metadata.view.topic(topic.name)?.partitions[partition]
+        return topic.partitions[partition]!.leader === brokerId && (latest?.leader ?? brokerId) !== brokerId
+      })
+      request.checkAtMs = nowMs + LEADER_CHECK_INTERVAL_MS
+      metadata.requestRefresh(brokerId)
+    }
+    this.#loop.wakeAt(request.checkAtMs)
+  }
+
+  #couldNotSend(queue: KeyQueue<Call, Result>, error: VltavaError): void {
+    this.#handleFailure(queue.calls.first!.value, error)
+    this.#requeue(queue, this.#context.environment.clock.monotonicMs())
+  }
+
+  #handleFailure(pending: PendingCall<Call, Result>, error: VltavaError): void {
+    if (pending.hasEnded) return
+    const { queue, call } = pending
+    const target = queue.target!
+    const action = this.#api.afterFailure?.(call, error, target) ?? (error.retriable ? 'back-off' : 'fail')
+    if (action === 'fail') this.#pending.reject(pending, error)
+    // The errors of a key's later calls follow from the first one.
+    if (queue.calls.first !== pending.inQueue) return
+    // The last attempt has little time, and its timeout must not hide the cause of the retries.
+    if (error.code !== 'REQUEST_TIMED_OUT' || queue.lastError === null) queue.lastError = error
+    if (this.#hasNewLeader(target)) return
+    const isPolled = POLLED_ERRORS.has(error.code)
+    if (!isPolled && retryAction(error) === 'refresh')
+      this.#context.metadata.requestRefresh(target.broker?.brokerId ?? null)
+    if (action === 'back-off')
+      this.#backOff(queue, isPolled ? POLL_BACKOFF_STEPS_MAX : Number.POSITIVE_INFINITY)
+  }
+
+  #backOff(queue: KeyQueue<Call, Result>, stepsMax: number): void {
+    const { settings, environment } = this.#context
+    const delayMs = retryDelayMs(Math.min(++queue.failures, stepsMax), settings, environment.random)
+    const endMs = environment.clock.monotonicMs() + Math.max(1, delayMs)
+    queue.notBeforeMs = Math.ceil(endMs / BACKOFF_GRID_MS) * BACKOFF_GRID_MS
+  }
+
+  #release(queues: readonly KeyQueue<Call, Result>[]): void {
+    const nowMs = this.#context.environment.clock.monotonicMs()
+    for (const queue of queues) this.#requeue(queue, nowMs)
+    this.#loop.wake()
+  }
+}
+
+function hasRoom<Call, Result>({ calls, sizeBytes }: Request<Call, Result>, call: KeyCall): boolean {
+  return (
+    calls.length === 0 ||
+    (calls.length < KEYS_PER_REQUEST_MAX && sizeBytes + call.sizeBytes <= REQUEST_MAX_BYTES)
+  )
+}

@@ -1,0 +1,31 @@
+import { VltavaError } from '../../model/errors.ts'
+import type { Connection } from '../../net/connection.ts'
+import type { AnyApi } from '../../protocol/api.ts'
+
+/** A copy with another message or `definite`, which keeps what a failed condition has found. */
+export function restated(error: VltavaError, detail: string, definite: boolean): VltavaError {
+  const { code, retriable, cause, currentVersion, endOffset } = error
+  return Object.assign(
+    new VltavaError(code, detail, { definite, retriable, cause }),
+    currentVersion !== undefined && { currentVersion },
+    endOffset !== undefined && { endOffset },
+  )
+}
+
+/** What the attempts of a call have shown overrides the default of the error's code. */
+export function withDefinite(error: VltavaError, definite: boolean): VltavaError {
+  if (definite) return error.definite ? error : restated(error, error.message, true)
+  const detail = `${error.message} The outcome is unknown: an attempt was not confirmed, and may be stored.`
+  return restated(error, detail, false)
+}
+
+export function mismatchedResponseError(api: string): VltavaError {
+  const detail = `The response to ${api} does not match its request.`
+  return new VltavaError('PROTOCOL_VIOLATION', detail, { definite: false })
+}
+
+export function requireSupport(connection: Connection, api: AnyApi): void {
+  if (connection.supports(api)) return
+  const detail = `${connection.remoteAddress} runs an older release, which has no conditions, ids or reads by key. Upgrade all nodes first.`
+  throw new VltavaError('UNSUPPORTED_VERSION', detail)
+}

@@ -1,0 +1,99 @@
+// A version is the consistency token of one record.
+import { type EpochPosition, toVltavaError, VltavaError } from '../../model/errors.ts'
+import type { PartitionIndex } from '../../model/ids.ts'
+import { Call } from '../cluster/call.ts'
+import type { ClientContext } from '../cluster/client-context.ts'
+import type { TopicView } from '../cluster/cluster-view.ts'
+import { CallAbort } from '../common/abort.ts'
+import { showValue } from '../common/options.ts'
+import {
+  formatToken,
+  parseToken,
+  type TokenPosition,
+  type TopicIdentity,
+  topicIdentity,
+} from '../common/token.ts'
+import { TokenPositions } from '../reads/token-positions.ts'
+import { recheckTokenWithFreshMetadata } from '../reads/token-validation.ts'
+import type { KeyCall, MetadataCheck, Target } from './key-call.ts'
+
+/** The remedy of other token errors, to go on without the token, would drop the condition. */
+export function versionError(
+  problem: string,
+  code: 'INVALID_TOKEN' | 'TOKEN_TRUNCATED' = 'INVALID_TOKEN',
+): VltavaError {
+  return new VltavaError(code, `The version ${problem}. Read the key again for its current version.`)
+}
+
+export function parseVersion(version: string): TokenPosition {
+  let positions: readonly TokenPosition[]
+  try {
+    positions = parseToken(version)
+  } catch {
+    throw versionError(`${showValue(version)} is damaged, or is not a version`)
+  }
+  if (positions.length === 1 && positions[0]!.offset > 0) return positions[0]!
+  throw versionError(`${showValue(version)} is a token that does not name one record`)
+}
+
+/** Rejects with INVALID_TOKEN if the latest metadata contradicts the positions too. */
+export function fetchFreshTopic(
+  context: ClientContext,
+  { topic, limits }: KeyCall,
+  mismatched: readonly TokenPosition[],
+): Promise<TopicView> {
+  const abort = new CallAbort(context.abortListeners, limits.signal, limits.method)
+  const call = new Call(context, limits.deadlineMs - context.environment.clock.monotonicMs(), abort)
+  return recheckTokenWithFreshMetadata(call, {
+    tokenPositions: new TokenPositions(),
+    mismatched,
+    name: topic,
+  })
+}
+
+export class Versions {
+  readonly #context: ClientContext
+  readonly #identities = new WeakMap<TopicView, TopicIdentity>()
+
+  constructor(context: ClientContext) {
+    this.#context = context
+  }
+
+  format({ topic, partition }: Target, { offset, leaderEpoch }: EpochPosition): string {
+    return formatToken([{ topic: this.#identityOf(topic), partition, offset, leaderEpoch }])
+  }
+
+  /** Returns null if the version can be one of this partition, and throws if it cannot. */
+  check(
+    call: KeyCall,
+    version: TokenPosition,
+    topic: TopicView,
+    partition: PartitionIndex,
+  ): MetadataCheck | null {
+    const own = this.#identityOf(topic)
+    if (version.topic.clusterIdHash !== own.clusterIdHash) throw versionError('comes from another cluster')
+    if (version.topic.nameHash !== own.nameHash)
+      throw versionError(`belongs to another topic than "${topic.name}"`)
+    if (version.topic.topicId === topic.topicId) {
+      if (version.partition !== partition)
+        throw versionError(
+          `belongs to a key of partition ${version.partition}, and this key is in partition ${partition}`,
+        )
+      if (version.leaderEpoch <= topic.partitions[partition]!.leaderEpoch) return null
+    }
+    return () =>
+      fetchFreshTopic(this.#context, call, [version]).catch((thrown: unknown) => {
+        if (toVltavaError(thrown).code !== 'INVALID_TOKEN') throw thrown
+        throw versionError(`is older than topic "${topic.name}", which was created again or restored since`)
+      })
+  }
+
+  #identityOf(topic: TopicView): TopicIdentity {
+    let identity = this.#identities.get(topic)
+    if (identity === undefined) {
+      identity = topicIdentity(this.#context.metadata.view.clusterId!, topic)
+      this.#identities.set(topic, identity)
+    }
+    return identity
+  }
+}

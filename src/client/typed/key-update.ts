@@ -1,0 +1,173 @@
+// One `topic.update()` call: rounds of get, the caller's function, and a conditional append. All rounds share one id, so at most one
+// of them is stored.
+import { deferred } from '../../base/async/deferred.ts'
+import { messageWithCauses } from '../../base/error-causes.ts'
+import { toVltavaError, VltavaError } from '../../model/errors.ts'
+import { abortedError } from '../common/abort.ts'
+import { showValue } from '../common/options.ts'
+import type { ConsumerRecord } from '../common/records.ts'
+import { BatchCursor } from '../consumer/batch-cursor.ts'
+import type { AppendReceipt } from '../keys/append-api.ts'
+import type { AppendItem, ItemOptions } from '../keys/append-item.ts'
+import { bytesAsMapKey } from '../keys/key-call.ts'
+import { restated, withDefinite } from '../keys/key-errors.ts'
+import {
+  checkOptions,
+  invalidArgument,
+  toCondition,
+  UPDATE_ATTEMPTS_DEFAULT,
+  UPDATE_OPTIONS,
+  type UpdateOptions,
+} from './key-options.ts'
+import { isPromiseLike, type MaybeAsync } from './maybe-async.ts'
+import { encodeFields } from './record-encoder.ts'
+import type { TopicKeys } from './topic-keys.ts'
+import type { SendSpan } from './tracing.ts'
+
+/** The result of `topic.update()`. */
+export interface UpdateReceipt<Value> extends AppendReceipt {
+  /** The stored value, as `get` would decode it. */
+  readonly value: Value
+}
+
+const CONFLICT_BACKOFF_MAX_MS = 500
+
+export class KeyUpdate {
+  readonly #topic: TopicKeys
+  readonly #change: (value: unknown) => unknown
+  readonly #options: UpdateOptions
+  readonly #item: ItemOptions
+  readonly #span: SendSpan | null
+  /** Whether an attempt of an earlier round may still be stored (KEY-05). */
+  #hasUnknownRound = false
+
+  constructor(topic: TopicKeys, change: (value: unknown) => unknown, options: UpdateOptions) {
+    checkOptions(UPDATE_OPTIONS, options, 'update')
+    if (typeof change !== 'function')
+      throw invalidArgument(
+        'update',
+        `needs a function that returns the next value, got ${showValue(change)}`,
+      )
+    this.#topic = topic
+    this.#change = change
+    this.#options = { ...options }
+    this.#item = topic.itemOptionsOf(options, topic.limitsOf(options, 'update'))
+    this.#span = topic.client.tracing.startSend(topic.format.topic, null)
+  }
+
+  run(key: unknown): Promise<UpdateReceipt<unknown>> {
+    const running = this.#runInTurn(key)
+    return this.#span === null ? running : this.#span.endAfter(running)
+  }
+
+  /** A client's updates of one key take turns, since n at once would take n * n / 2 rounds. */
+  async #runInTurn(givenKey: unknown): Promise<UpdateReceipt<unknown>> {
+    const { lastUpdates } = this.#topic.client.keys
+    const key = await this.#topic.keyBytesOf(givenKey, this.#item.limits, this.#options.headers)
+    const name = `${this.#topic.format.topic}/${bytesAsMapKey(key)}`
+    const earlier = lastUpdates.get(name)
+    const ended = deferred<void>()
+    lastUpdates.set(name, ended.promise)
+    try {
+      await this.#wait(earlier, 'an earlier update of the key')
+      return await this.#runRounds(key)
+    } catch (thrown) {
+      throw this.#hasUnknownRound ? this.#withUnknownOutcome(thrown) : thrown
+    } finally {
+      void Promise.resolve(earlier).then(() => {
+        if (lastUpdates.get(name) === ended.promise) lastUpdates.delete(name)
+        ended.resolve()
+      })
+    }
+  }
+
+  async #runRounds(key: Uint8Array): Promise<UpdateReceipt<unknown>> {
+    const { keys, context } = this.#topic.client
+    const { clock, random } = context.environment
+    const { attempts = UPDATE_ATTEMPTS_DEFAULT } = this.#options
+    for (let round = 1; ; round++) {
+      const item = await this.#prepareItem(key)
+      const result = await keys.append(item).catch(toVltavaError)
+      if (!(result instanceof VltavaError)) return await this.#withStoredValue(result, item)
+      if (result.code !== 'CONDITION_FAILED') throw result
+      this.#hasUnknownRound ||= !result.definite
+      // A conflict is reported when the winner commits. Against a writer that never pauses, only an immediate retry can win.
+      const pauseMs = random.below(2) * random.below(Math.min(CONFLICT_BACKOFF_MAX_MS, 4 * 2 ** round))
+      if (round === attempts || clock.monotonicMs() + pauseMs >= item.limits.deadlineMs) {
+        const detail = `update: other writers changed the key in each of ${round} attempts. Raise "attempts" and "timeout", or use fewer writers. ${result.message}`
+        throw restated(result, detail, result.definite)
+      }
+      if (pauseMs > 0) await this.#wait(context.backoffSleeper.sleep(pauseMs), 'its next attempt')
+    }
+  }
+
+  async #prepareItem(key: Uint8Array): Promise<AppendItem> {
+    const topic = this.#topic
+    const change = this.#change
+    const { headers, dependsOn } = this.#options
+    const current = await topic.lookUp(key, {}, this.#item.limits)
+    const next = await this.#wait(change(current === null ? null : current.value), 'its function')
+    const record = await this.#wait(
+      encodeFields(topic.format, next, { headers, dependsOn }, null, true, 'update'),
+      'the codec',
+    )
+    const condition = toCondition({ ifVersion: current?.version ?? null })
+    // The broker looks for a generated id only where this condition could have stored it.
+    const isIdGenerated = this.#item.isIdGenerated && !this.#hasUnknownRound
+    return topic.toItem([{ ...record, key }], { ...this.#item, condition, isIdGenerated }, this.#span)
+  }
+
+  async #withStoredValue(receipt: AppendReceipt, item: AppendItem): Promise<UpdateReceipt<unknown>> {
+    try {
+      // The original of a duplicate may be from another round or call, with another value.
+      const record = receipt.duplicate
+        ? await this.#readOriginal(receipt, item)
+        : this.#sentRecord(receipt, item)
+      const { value } = await this.#wait(this.#topic.decoder.decode(record), 'the codec')
+      return Object.assign(receipt, { value, duplicate: receipt.duplicate && !this.#item.isIdGenerated })
+    } catch (thrown) {
+      const cause = toVltavaError(thrown)
+      const detail = `update: the record is stored at offset ${receipt.offset}, but its value cannot be read (${cause.code}).`
+      throw new VltavaError(cause.code, detail, { cause, definite: false, retriable: false })
+    }
+  }
+
+  #sentRecord(
+    { topic, partition, offset, leaderEpoch, timestampMs }: AppendReceipt,
+    { batch }: AppendItem,
+  ): ConsumerRecord {
+    const range = { firstOffset: 0, nextOffset: 1, highWatermark: 1 }
+    const slice = { ...range, bytes: batch, topic, partition, leaderEpoch, decompressed: undefined }
+    const cursor = new BatchCursor(slice, this.#topic.client.context.environment.cpu)
+    cursor.next()
+    return { ...cursor.record(), offset, timestampMs }
+  }
+
+  async #readOriginal(
+    { topic, partition, offset, version }: AppendReceipt,
+    { limits }: AppendItem,
+  ): Promise<ConsumerRecord> {
+    // The record is in no transaction, but may follow an open one.
+    const range = { from: offset, limit: 1, after: version, isolation: 'read_uncommitted' } as const
+    const reading = this.#topic.client.read({ topic, partition, ...range, signal: limits.signal })
+    const [record] = (await this.#wait(reading, 'the stored record')).records
+    if (record?.offset === offset) return record
+    throw new VltavaError('OFFSET_OUT_OF_RANGE', 'Compaction has removed the record.')
+  }
+
+  #withUnknownOutcome(thrown: unknown): VltavaError {
+    const { signal } = this.#item.limits
+    if (!(thrown instanceof VltavaError)) {
+      const detail = `update: the function failed (${messageWithCauses(thrown)}).`
+      return withDefinite(new VltavaError('HANDLER_FAILED', detail, { cause: thrown }), false)
+    }
+    if (!thrown.definite) return thrown
+    return thrown.code === 'ABORTED' && signal !== null
+      ? abortedError(signal, { call: 'update', possibleEffect: 'an earlier attempt may still be stored' })
+      : withDefinite(thrown, false)
+  }
+
+  #wait<T>(step: MaybeAsync<T>, what: string): MaybeAsync<T> {
+    return isPromiseLike(step) ? this.#topic.client.keys.wait(step, this.#item.limits, what) : step
+  }
+}

@@ -1,0 +1,251 @@
+// The calls by key of a typed topic: checks their arguments, runs the codecs, and submits appends in the order of the calls.
+import { deferred } from '../../base/async/deferred.ts'
+import { toVltavaError } from '../../model/errors.ts'
+import type { ClientContext } from '../cluster/client-context.ts'
+import { CallAbort } from '../common/abort.ts'
+import { showValue } from '../common/options.ts'
+import type { ProducerRecord, Receipt } from '../common/records.ts'
+import { toMs } from '../common/unit-options.ts'
+import type { AppendReceipt } from '../keys/append-api.ts'
+import {
+  type AppendItem,
+  generateId,
+  type ItemOptions,
+  toAppendItem,
+  toIdBytes,
+  toKeyBytes,
+} from '../keys/append-item.ts'
+import { ItemWindow } from '../keys/item-window.ts'
+import type { CallLimits } from '../keys/key-call.ts'
+import type { KeyClient } from '../keys/key-client.ts'
+import { TokenPositions } from '../reads/token-positions.ts'
+import type { ReadResult } from '../session/one-shot-reader.ts'
+import { defaultMaxWaitMs, type ReadOptions } from '../session/read-options.ts'
+import { BulkDelivery } from './bulk-delivery.ts'
+import {
+  APPEND_OPTIONS,
+  type AppendOptions,
+  CALL_OPTIONS,
+  checkOptions,
+  GET_OPTIONS,
+  type GetOptions,
+  hasId,
+  invalidArgument,
+  RECORD_WITH_ID_OPTIONS,
+  SEND_WITH_ID_OPTIONS,
+  type SendWithIdOptions,
+  TIMEOUT_DEFAULT_MS,
+  toCondition,
+} from './key-options.ts'
+import { allMaybeAsync, isPromiseLike, type MaybeAsync, mayBeUnawaited } from './maybe-async.ts'
+import { RecordDecoder, type TypedRecord } from './record-decoder.ts'
+import { encodeFields, encodeKey, type OutgoingRecord, type RecordOptions } from './record-encoder.ts'
+import type { TopicFormat } from './topic-codecs.ts'
+import type { SendSpan, Tracing } from './tracing.ts'
+
+/** The latest record of a key. */
+export interface VersionedRecord<Value, Key = string> extends TypedRecord<Value, Key> {
+  /** Identifies this record, for `ifVersion`. It is also a consistency token. */
+  readonly version: string
+}
+
+export interface TopicKeysClient {
+  readonly context: ClientContext
+  readonly tracing: Tracing
+  readonly keys: KeyClient
+  readonly read: (options: ReadOptions) => Promise<ReadResult>
+}
+
+export class TopicKeys {
+  readonly client: TopicKeysClient
+  readonly format: TopicFormat
+  readonly decoder: RecordDecoder
+  /** Resolves when all calls that had to wait have submitted their items; null if none is waiting. */
+  #lastWaitingCall: Promise<unknown> | null = null
+
+  constructor(client: TopicKeysClient, format: TopicFormat) {
+    this.client = client
+    this.format = format
+    this.decoder = new RecordDecoder(format)
+  }
+
+  append(key: unknown, values: readonly unknown[], options: AppendOptions): Promise<AppendReceipt> {
+    try {
+      checkOptions(APPEND_OPTIONS, options, 'append')
+      if (key === undefined)
+        throw invalidArgument('append', 'the key is undefined. Pass null for records without a key')
+      if (!Array.isArray(values) || values.length === 0)
+        throw invalidArgument('append', `needs an array of at least one value, got ${showValue(values)}`)
+      if (key === null && options.ifVersion !== undefined)
+        throw invalidArgument('append', '"ifVersion" needs a key')
+      if (key === null && options.id !== undefined && options.partition !== undefined)
+        throw invalidArgument('append', 'leave out "partition": without a key, the id chooses the partition')
+      return this.#append(key, values, options, 'append')
+    } catch (thrown) {
+      return Promise.reject(toVltavaError(thrown))
+    }
+  }
+
+  send(value: unknown, options: SendWithIdOptions<unknown>): Promise<AppendReceipt> {
+    try {
+      checkOptions(SEND_WITH_ID_OPTIONS, options, 'send')
+      return this.#append(options.key ?? null, [value], options, 'send')
+    } catch (thrown) {
+      return Promise.reject(toVltavaError(thrown))
+    }
+  }
+
+  async sendAll(
+    records: Iterable<OutgoingRecord<unknown, unknown>>,
+    options: GetOptions,
+  ): Promise<Receipt[]> {
+    const { context, tracing, keys } = this.client
+    checkOptions(CALL_OPTIONS, options, 'sendAll')
+    const { timeout, signal } = options
+    const limits = this.limitsOf(options, 'sendAll')
+    const itemOptions: ItemOptions[] = []
+    const encodings = Array.from(records, (record, index) => {
+      const call = `sendAll: the record at index ${index}`
+      if (!hasId(record)) throw invalidArgument(call, 'it has no "id", but others do. Send it separately')
+      checkOptions(RECORD_WITH_ID_OPTIONS, record, call)
+      itemOptions.push(this.itemOptionsOf(record, limits))
+      return encodeFields(this.format, record.value, record, index, true)
+    })
+    const span = tracing.startSend(this.format.topic, encodings.length)
+    const delivery = new BulkDelivery(new CallAbort(context.abortListeners, limits.signal, 'sendAll'))
+    // Each record's timeout starts when it is submitted, so that the number of records is not limited by it.
+    const sink = new ItemWindow((item) =>
+      keys.append({ ...item, limits: this.limitsOf({ timeout, signal }, 'sendAll') }),
+    )
+    const sending = this.#inOrder(allMaybeAsync(encodings), limits, (encoded) =>
+      delivery.enqueue(
+        sink,
+        encoded.map((record, i) => this.toItem([record], itemOptions[i]!, span)),
+      ),
+    ).then(() => delivery.receipts())
+    return await (span === null ? sending : span.endAfter(sending))
+  }
+
+  async get(key: unknown, options: GetOptions): Promise<VersionedRecord<unknown, unknown> | null> {
+    checkOptions(GET_OPTIONS, options, 'get')
+    const limits = this.limitsOf(options, 'get')
+    const encoding = this.keyBytesOf(key, limits)
+    if (!isPromiseLike(encoding)) return await this.lookUp(encoding, options, limits)
+    // The caller may reuse its options while the codec runs.
+    const copy = { ...options }
+    return await this.lookUp(await encoding, copy, limits)
+  }
+
+  async lookUp(
+    key: Uint8Array,
+    options: GetOptions,
+    limits: CallLimits,
+  ): Promise<VersionedRecord<unknown, unknown> | null> {
+    const { keys } = this.client
+    const { after = null, readFrom = 'leader', maxWait, timeout = TIMEOUT_DEFAULT_MS } = options
+    const timeoutMs = toMs(timeout)
+    const found = await keys.get({
+      topic: this.format.topic,
+      limits,
+      orderKey: null,
+      sizeBytes: key.length,
+      key,
+      after: after === null ? null : new TokenPositions().addToken(after),
+      readFrom,
+      waitEndMs: limits.deadlineMs - timeoutMs + toMs(maxWait ?? defaultMaxWaitMs(readFrom, timeoutMs)),
+      replicaFailure: null,
+    })
+    if (found === null) return null
+    const decoding = this.decoder.decode(found.record)
+    const record = isPromiseLike(decoding) ? await keys.wait(decoding, limits, 'the codec') : decoding
+    return Object.assign(record, { version: found.version })
+  }
+
+  keyBytesOf(key: unknown, limits: CallLimits, headers?: RecordOptions['headers']): MaybeAsync<Uint8Array> {
+    const {
+      context: { environment },
+      keys,
+    } = this.client
+    if (key === undefined || key === null) throw invalidArgument(limits.method, `needs a key, got ${key}`)
+    const encoding = encodeKey(this.format, key, headers)
+    return isPromiseLike(encoding)
+      ? keys
+          .wait(encoding, limits, 'the codec')
+          .then((encoded) => toKeyBytes(encoded!, environment, limits.method))
+      : toKeyBytes(encoding!, environment, limits.method)
+  }
+
+  limitsOf({ timeout = TIMEOUT_DEFAULT_MS, signal = null }: GetOptions, method: string): CallLimits {
+    return { method, signal, deadlineMs: this.client.context.environment.clock.monotonicMs() + toMs(timeout) }
+  }
+
+  itemOptionsOf(options: AppendOptions, limits: CallLimits): ItemOptions {
+    const { environment } = this.client.context
+    const id =
+      options.id === undefined ? generateId(environment) : toIdBytes(options.id, environment, limits.method)
+    return { id, isIdGenerated: options.id === undefined, condition: toCondition(options), limits }
+  }
+
+  toItem(records: readonly ProducerRecord[], options: ItemOptions, span: SendSpan | null): AppendItem {
+    return toAppendItem(
+      span === null ? records : records.map(span.inject),
+      options,
+      this.client.context.environment,
+    )
+  }
+
+  #append(
+    key: unknown,
+    values: readonly unknown[],
+    options: AppendOptions,
+    method: string,
+  ): Promise<AppendReceipt> {
+    const { keys, tracing } = this.client
+    const { headers, partition, dependsOn } = options
+    const item = this.itemOptionsOf(options, this.limitsOf(options, method))
+    const isBatch = values.length > 1
+    const mayWait = isBatch || this.#lastWaitingCall !== null
+    const encodings: MaybeAsync<ProducerRecord>[] = []
+    for (let i = 0; i < values.length; i++) {
+      const fields = { key: i === 0 ? key : null, headers, partition, dependsOn }
+      encodings.push(encodeFields(this.format, values[i], fields, isBatch ? i : null, mayWait, method))
+    }
+    const records = allMaybeAsync(encodings)
+    const span = tracing.startSend(this.format.topic, isBatch ? values.length : null)
+    if (span === null && this.#lastWaitingCall === null && !isPromiseLike(records))
+      return keys.append(this.toItem(records, item, null))
+    let appending: Promise<AppendReceipt>
+    const sending = this.#inOrder(records, item.limits, (encoded) => {
+      appending = mayBeUnawaited(keys.append(this.toItem(encoded, item, span)))
+    }).then(() => appending)
+    return span === null ? sending : span.endAfter(sending)
+  }
+
+  /** Calls `submit` once the input is encoded and the earlier calls have submitted theirs or failed; synchronously if possible. */
+  async #inOrder<T>(
+    encoding: MaybeAsync<T>,
+    limits: CallLimits,
+    submit: (encoded: T) => Promise<void> | void,
+  ): Promise<void> {
+    const { keys } = this.client
+    let earlier = this.#lastWaitingCall
+    const { promise, resolve } = deferred<void>()
+    this.#lastWaitingCall = promise
+    const release = (): void => {
+      if (this.#lastWaitingCall === promise) this.#lastWaitingCall = null
+      resolve()
+    }
+    try {
+      if (earlier !== null) await keys.wait(earlier, limits, 'an earlier call on this topic')
+      earlier = null
+      const submitting = submit(
+        isPromiseLike(encoding) ? await keys.wait(encoding, limits, 'the codec') : encoding,
+      )
+      if (submitting !== undefined) await submitting
+    } finally {
+      // A call that gives up must not let later ones overtake the one that it was waiting for.
+      if (earlier === null) release()
+      else void earlier.then(release)
+    }
+  }
+}
