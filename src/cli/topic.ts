@@ -50,6 +50,7 @@ interface CreateOptions extends CommonOptions, TopicOption {
   readonly observers: string
   readonly config: readonly string[]
   readonly queue?: boolean
+  readonly keyIndex?: boolean
   readonly ifNotExists?: boolean
 }
 
@@ -129,6 +130,7 @@ function addCreateCommand(command: Command, terminal: Terminal, run: RunAction):
     .option('--observers <count>', 'the number of additional, asynchronous replicas of each partition', '0')
     .option(...CONFIG_OPTION)
     .option('--queue', 'make retention wait for unfinished jobs; sets retention.wait.for.queues=true')
+    .option('--key-index', 'index keys and ids, for lookups and conditional appends; sets key.index=true')
     .option('--if-not-exists', 'succeed without a change if the topic exists')
     .option('--json', 'print one JSON object for each topic, one per line')
     .addHelpText(
@@ -136,6 +138,7 @@ function addCreateCommand(command: Command, terminal: Terminal, run: RunAction):
       examples(
         'vltava topic create orders --partitions 6',
         'vltava topic create emails --queue',
+        'vltava topic create accounts --key-index --partitions 6 -c retention.ms=-1',
         'vltava topic create clicks views -c retention.ms=7d -c segment.bytes=64MiB',
         'vltava topic create profiles -c cleanup.policy=compact --if-not-exists',
       ),
@@ -189,13 +192,20 @@ async function create(names: readonly string[], options: CreateOptions, terminal
   })
   const observers = parseInteger(options.observers, { option: '--observers', min: 0, max: INT32_RANGE.max })
   const configs = parseConfigs(options.config, '--config')
-  const { queue = false, ifNotExists = false, json = false } = options
+  const { queue = false, keyIndex = false, ifNotExists = false, json = false } = options
   const size = { partitions, observers, ...(replicationFactor === null ? {} : { replicationFactor }) }
   await withClient(options, terminal, async ({ admin }) => {
     let replicasCount = 0
     const batch = { names, operation: 'create', isConditional: ifNotExists } as const
     await changeEachTopic(batch, { admin, terminal }, async (name) => {
-      const { topicId: id, ...made } = await admin.createTopic({ name, configs, queue, ifNotExists, ...size })
+      const { topicId: id, ...made } = await admin.createTopic({
+        name,
+        configs,
+        queue,
+        keyIndex,
+        ifNotExists,
+        ...size,
+      })
       replicasCount = Math.max(replicasCount, made.replicationFactor + observers)
       if (json) printJson(terminal, { name, id, ...made })
       else {

@@ -21,7 +21,7 @@ import {
   type PlacementContext,
 } from '../metadata/decisions/decide-create-topic.ts'
 import { decideDeleteTopic } from '../metadata/decisions/decide-delete-topic.ts'
-import { decideEnableJobControls } from '../metadata/decisions/decide-job-controls.ts'
+import { decideEnableFeature, type FeatureGate } from '../metadata/decisions/decide-feature-gate.ts'
 import { decideReassign } from '../metadata/decisions/decide-reassign.ts'
 import { decideReplicaRole } from '../metadata/decisions/decide-replica-role.ts'
 import type { DecisionContext } from '../metadata/decisions/decision.ts'
@@ -103,8 +103,16 @@ export class AdminHandlers {
     return { body }
   }
 
-  async enableJobControls({ body }: Call<typeof enableJobControls>): Reply<typeof enableJobControls> {
-    return { body: await this.#options.controller.run(decideEnableJobControls, body.timeoutMs) }
+  async enableFeature(
+    gate: FeatureGate,
+    { body }: Call<typeof enableJobControls>,
+  ): Reply<typeof enableJobControls> {
+    return {
+      body: await this.#options.controller.run(
+        (context) => decideEnableFeature(context, gate),
+        body.timeoutMs,
+      ),
+    }
   }
 
   async enableShareGroups({ body }: Call<typeof enableShareGroups>): Reply<typeof enableShareGroups> {

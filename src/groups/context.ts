@@ -13,6 +13,8 @@ export interface TopicInfo {
   readonly topicId: TopicId
   readonly name: TopicName
   readonly partitions: readonly PartitionInfo[]
+  /** Why the topic cannot take the dead letters of a queue, if so. */
+  readonly deadLettersRefusal?: string | null
 }
 
 /** The cluster's topics. Never older than a previous coordinator's view, so an unknown topic id means a deleted topic. */

@@ -378,7 +378,9 @@ function topicOptionsOf({ topics, options }: QueueHeartbeat): ReadonlyMap<TopicN
 
 /** The error is retriable, because a topic that the worker has just created may not be in this broker's metadata yet. */
 function requireDeadLetterTopic(name: TopicName, catalog: TopicCatalog): void {
-  if (catalog.byName(checkTopicName(name)) !== null) return
+  const topic = catalog.byName(checkTopicName(name))
+  if (topic?.deadLettersRefusal) throw new VltavaError('INVALID_CONFIG', topic.deadLettersRefusal)
+  if (topic !== null) return
   const detail = `The dead-letter topic ${name} does not exist. Create it: vltava topic create ${operand(name)}`
   throw new VltavaError('UNKNOWN_TOPIC_OR_PARTITION', detail)
 }

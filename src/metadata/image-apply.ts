@@ -79,6 +79,7 @@ export function applyRecord(draft: ImageDraft, record: MetadataRecord, metadataO
     case 'tiering-enabled':
     case 'restores-extended':
     case 'job-controls-enabled':
+    case 'key-index-enabled':
       return
     case 'topic-created':
     case 'topic-configs-changed':

@@ -405,6 +405,8 @@ export const metadataRecordSchema = union({
   'restores-extended': struct({}),
   /** Locks out older nodes, which would delete unfinished jobs, drop schedules, and ignore the pause, order and limits of queues. */
   'job-controls-enabled': struct({}),
+  /** Locks out older nodes, which would accept a key in any partition of an indexed topic, and add partitions to it. */
+  'key-index-enabled': struct({}),
 })
 
 export type MetadataRecord = Infer<typeof metadataRecordSchema>

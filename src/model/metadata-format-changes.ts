@@ -49,6 +49,7 @@ export const METADATA_FORMAT_CHANGES = [
   { record: 'store-check-changed' },
   { record: 'restores-extended' },
   { record: 'job-controls-enabled' },
+  { record: 'key-index-enabled' },
 ] as const satisfies readonly MetadataFormatChange[]
 
 /** The newest metadata version that this release reads. 0.1.0 has version 0, and does not send it. */
@@ -83,6 +84,9 @@ export const EXTENDED_RESTORES_METADATA_VERSION = versionOfRecord('restores-exte
 
 /** From this version on, retention can wait for queues, timers can repeat, and queues can be paused, ordered and limited. */
 export const JOB_CONTROLS_METADATA_VERSION = versionOfRecord('job-controls-enabled')
+
+/** From this version on, topics may have a key index. */
+export const KEY_INDEX_METADATA_VERSION = versionOfRecord('key-index-enabled')
 
 function versionOfRecord(type: string): number {
   return METADATA_FORMAT_CHANGES.findIndex((change) => 'record' in change && change.record === type) + 1

@@ -31,7 +31,7 @@ import { defineApi } from './api.ts'
 import { errorOrNoneSchema } from './error-schema.ts'
 
 /** The topic configs that producers check records against. */
-export const PRODUCER_CONFIGS: readonly string[] = ['max.message.bytes', 'cleanup.policy']
+export const PRODUCER_CONFIGS: readonly string[] = ['max.message.bytes', 'cleanup.policy', 'key.index']
 
 export const nodeListSchema = list(nodeIdSchema, REPLICAS_MAX)
 

@@ -4,6 +4,7 @@ import type { TopicId } from '../model/ids.ts'
 import { TIMER_HEADERS } from '../model/timers/timer-headers.ts'
 import { type RecordInput, recordSizeBytes } from '../record/batch-builder.ts'
 import { HEADER_BYTES } from '../record/batch-format.ts'
+import { partitionForKey } from '../record/key-partition.ts'
 import { varintBytes } from '../record/varint.ts'
 import { type Timer, toPublishedRecord } from './stored-timer.ts'
 
@@ -13,6 +14,7 @@ export interface TargetTopic {
   readonly partitionsCount: number
   /** Whether the topic is compacted. */
   readonly needsKeys: boolean
+  readonly hasKeyIndex: boolean
   /** The largest batch that the topic is certain to take. */
   readonly batchMaxBytes: number
 }
@@ -36,6 +38,13 @@ export function refusalBy(target: TargetTopic, timer: Timer, cpu: ChecksumsAndCo
   const { partition, key, value, headers } = timer
   if (partition !== null && partition >= partitionsCount)
     return invalid(`names partition ${partition}, but ${name} has ${partitionsCount} partitions`)
+  if (target.hasKeyIndex && key !== null && partition !== null) {
+    const expected = partitionForKey(key, partitionsCount)
+    if (partition !== expected)
+      return invalid(
+        `names partition ${partition}, but ${name} has a key index, and the key belongs in partition ${expected}. Leave the partition out`,
+      )
+  }
   if (target.needsKeys && key === null)
     return invalid(
       `has no key, but ${name} is compacted and needs a key; a Kafka producer gives it in the header ${TIMER_HEADERS.key}`,

@@ -410,6 +410,7 @@ describe('router', () => {
         'offer-permits': peer,
         'enable-share-groups': peer,
         'enable-job-controls': peer,
+        'enable-key-index': peer,
         'list-share-topics': peer,
         'find-slowest-queues': peer,
         'expect-dead-letters': peer,

@@ -17,7 +17,7 @@ import { type IntakeContext, toStoredBatch } from '../../src/timers/timer-intake
 import { cpu, type TimerInput, timerBatch } from './timer-batches.ts'
 
 const NOW_MS = Date.UTC(2030, 0, 1)
-const TARGET = { topicId: 'A'.repeat(22), partitionsCount: 3, batchMaxBytes: 1_000 }
+const TARGET = { topicId: 'A'.repeat(22), partitionsCount: 3, hasKeyIndex: false, batchMaxBytes: 1_000 }
 const CONTEXT: IntakeContext = {
   cpu,
   nowMs: NOW_MS,

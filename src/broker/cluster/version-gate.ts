@@ -3,7 +3,11 @@
 
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
 import { VltavaError } from '../../model/errors.ts'
-import { JOB_CONTROLS_METADATA_VERSION } from '../../model/metadata-format-changes.ts'
+import {
+  JOB_CONTROLS_METADATA_VERSION,
+  KEY_INDEX_METADATA_VERSION,
+} from '../../model/metadata-format-changes.ts'
+import { enableKeyIndex } from '../../protocol/keys/enable-key-index.ts'
 import { enableJobControls, type enableShareGroups } from '../../protocol/queues/share-group-peer-apis.ts'
 import type { ControllerChannel } from './controller-channel.ts'
 
@@ -29,6 +33,13 @@ export function jobControl(name: string): GatedFeature {
     lastReleaseWithout: '0.3.0',
     api: enableJobControls,
   }
+}
+
+export const INDEXED_TOPICS: GatedFeature = {
+  name: 'Topics with key.index',
+  metadataVersion: KEY_INDEX_METADATA_VERSION,
+  lastReleaseWithout: '0.3.0',
+  api: enableKeyIndex,
 }
 
 export class VersionGate {

@@ -1,5 +1,6 @@
 import type { TopicCatalog, TopicInfo } from '../../groups/context.ts'
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
+import { queueDeadLettersRefusal } from '../../metadata/settings/key-index-rules.ts'
 import { partitionKey, type TopicId, type TopicName } from '../../model/ids.ts'
 
 /** Looks up topics in one metadata image for the group coordinator, and caches the results. */
@@ -29,7 +30,7 @@ export class ImageCatalog implements TopicCatalog {
       key: partitionKey(topicId, partition),
       racks: replicas.flatMap((brokerId) => brokers.get(brokerId)?.rack ?? []),
     }))
-    const info = { topicId, name: topic.name, partitions }
+    const info = { topicId, name: topic.name, deadLettersRefusal: queueDeadLettersRefusal(topic), partitions }
     this.#cache.set(topicId, info)
     return info
   }

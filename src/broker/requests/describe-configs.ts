@@ -6,6 +6,7 @@ import {
   groupConfigSpec,
   nodeSettingOfGroupConfig,
 } from '../../metadata/settings/group-configs.ts'
+import { COMPACTION_LAG, indexedCompactionLag } from '../../metadata/settings/key-index-rules.ts'
 import {
   DYNAMIC_SETTING_NAMES,
   describeAllowedNodeValues,
@@ -34,6 +35,7 @@ import {
 import { VltavaError } from '../../model/errors.ts'
 import { checkGroupId } from '../../model/group-names.ts'
 import type { NodeId } from '../../model/ids.ts'
+import { hasKeyIndex, KEY_INDEX } from '../../model/keys.ts'
 import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
 import {
   type describeConfigs,
@@ -82,7 +84,11 @@ export function topicConfigEntries(
     const row: TopicSetting = TOPIC_SETTINGS[setting]
     const value = overrides.get(setting)
     const inherited = effectiveDefault(defaults, setting)
-    const defaultValue = inherited?.value ?? String(row.default)
+    const defaultValue =
+      setting === COMPACTION_LAG && hasKeyIndex(overrides)
+        ? indexedCompactionLag(inherited?.value)
+        : (inherited?.value ?? String(row.default))
+    const defaultSource = inherited?.value === defaultValue ? inherited.source : 'default'
     const isDefault = value === undefined
     if (isDefault && row.isHidden) return []
     return {
@@ -92,8 +98,8 @@ export function topicConfigEntries(
       defaultValue,
       allowed: allowedValues(row),
       doc: row.inert === undefined ? row.doc : `Has no effect. ${row.doc}`,
-      source: isDefault ? (inherited?.source ?? 'default') : 'topic',
-      dynamic: true,
+      source: isDefault ? defaultSource : 'topic',
+      dynamic: setting !== KEY_INDEX,
       hasEffect: row.inert === undefined,
     }
   })

@@ -7,6 +7,7 @@ import { NEVER, type TaskLoop, type TaskScope } from '../../base/async/task-scop
 import type { Backoff } from '../../base/backoff.ts'
 import type { RateLimitedLog } from '../../base/rate-limited-log.ts'
 import type { TopicImage } from '../../metadata/cluster-image.ts'
+import { queueDeadLettersRefusal } from '../../metadata/settings/key-index-rules.ts'
 import { topicConfigOf } from '../../metadata/settings/topic-configs.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
@@ -150,6 +151,8 @@ export class DeadLetterWriter {
         'INVALID_TOPIC',
         `Topic ${name} is internal or the queue's own, and cannot take its dead letters. Choose another.`,
       )
+    const refusal = queueDeadLettersRefusal(topic)
+    if (refusal !== null) throw new VltavaError('INVALID_CONFIG', refusal)
     return topic
   }
 

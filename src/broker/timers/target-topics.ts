@@ -7,12 +7,19 @@ import { HEADER_BYTES } from '../../record/batch-format.ts'
 import type { TargetTopic } from '../../timers/target-topic.ts'
 
 export function toTargetTopic({ topicId, name, partitions, configs }: TopicImage): TargetTopic {
-  const { maxMessageBytes, cleanupCompacts, compressionType } = topicConfigOf(configs)
+  const { maxMessageBytes, cleanupCompacts, compressionType, hasKeyIndex } = topicConfigOf(configs)
   // The target's leader may compress the batch, and random bytes grow a little by that.
   const mayGrow = compressionType !== 'producer' && compressionType !== 'uncompressed'
   const reserveBytes = mayGrow ? 64 + (maxMessageBytes >> 7) : 0
   const batchMaxBytes = Math.max(HEADER_BYTES, maxMessageBytes - reserveBytes)
-  return { topicId, name, partitionsCount: partitions.length, needsKeys: cleanupCompacts, batchMaxBytes }
+  return {
+    topicId,
+    name,
+    partitionsCount: partitions.length,
+    needsKeys: cleanupCompacts,
+    hasKeyIndex,
+    batchMaxBytes,
+  }
 }
 
 /** Why the metadata rules out a write with acks=all; null if it does not. */

@@ -1,4 +1,5 @@
 import { operand } from '../../base/printable.ts'
+import { addedPartitionsRefusal, keyIndexConfigRefusal } from '../../metadata/settings/key-index-rules.ts'
 import { builtInReplicationFactor } from '../../metadata/settings/topic-default-settings.ts'
 import {
   configResolver,
@@ -7,6 +8,7 @@ import {
   type TopicDefaults,
 } from '../../metadata/settings/topic-defaults.ts'
 import type { AclOperation } from '../../model/acls.ts'
+import { hasKeyIndex, KEY_INDEX } from '../../model/keys.ts'
 import { REPLICAS_PER_BROKER_MAX } from '../../model/limits.ts'
 import { hasWorkerTopicPrefix } from '../../model/topic-name.ts'
 import { formatCount, plural } from '../terminal/output.ts'
@@ -124,6 +126,7 @@ class TopicPlanner {
       counts,
     )
     this.#checkMinIsr(topic, replicationFactor)
+    this.#check(line, keyIndexConfigRefusal(name, plainConfigs(topic.configs)))
     const { changed: configs } = diffValues(plainConfigs(topic.configs), new Map<string, string>(), false)
     const isDefault = topic.replicationFactor === null && { isDefaultFactor: true as const }
     this.#add({
@@ -149,6 +152,7 @@ class TopicPlanner {
       )
     else if (partitions !== null && partitions.value > found.partitions) {
       this.requirePermission('alter', { name, line: partitions.line })
+      this.#check(partitions.line, addedPartitionsRefusal(name, found.configs))
       this.#placeReplicas(
         { name, line: partitions.line },
         partitions.value - found.partitions,
@@ -216,13 +220,14 @@ class TopicPlanner {
     this.requirePermission('alter-configs', topic)
     const unpruned: Configs = new Map([...before, ...desired])
     const after = prunes ? desired : unpruned
+    this.#check(topic.line, keyIndexConfigRefusal(name, after, before))
     const effective = (overrides: Configs): Configs => this.#resolve({ name, overrides })
     const warnings = recordLossWarnings(effective(before), effective(after))
     const prunesRecords =
       warnings.length > 0 && recordLossWarnings(effective(unpruned), effective(after)).length > 0
-    const defaults = [...effective(new Map())].filter(([config]) =>
-      changed.some((one) => one.name === config),
-    )
+    // An indexed topic has its own default compaction lag.
+    const fixed: Configs = new Map(hasKeyIndex(before) ? [[KEY_INDEX, 'true']] : [])
+    const defaults = [...effective(fixed)].filter(([config]) => changed.some((one) => one.name === config))
     this.#add({
       action: 'alter-configs',
       topic: name,
@@ -316,6 +321,10 @@ class TopicPlanner {
         line,
         `With ${describeReplicaCounts(counts)}, topic ${name} needs ${plural(needed, 'broker')}, but the cluster has ${brokersCount} that can take replicas. Use fewer replicas, or add or uncordon brokers.`,
       )
+  }
+
+  #check(line: number, refusal: string | null): void {
+    if (refusal !== null) this.refuse(line, refusal)
   }
 
   #add(change: Change): void {

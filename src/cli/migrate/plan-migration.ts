@@ -6,6 +6,7 @@ import {
   type Acl,
   aclValidationError,
 } from '../../model/acls.ts'
+import { KEY_INDEX } from '../../model/keys.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES } from '../../model/limits.ts'
 import type { KafkaAcl, Listed } from '../kafka-client/access-admin.ts'
 import type { GroupListing } from '../kafka-client/group-admin.ts'
@@ -150,6 +151,19 @@ function checkExisting(
       'partition-count',
       'These topics exist on the target with another number of partitions, so keys would move. Add partitions, or delete the topic there.',
       `${name}: ${topic.leaders.length} on the source, ${existing.leaders.length} on the target`,
+    )
+  const isIndexed = ({ configs }: DescribedTopic): boolean => configs.get(KEY_INDEX)?.value === 'true'
+  if (isIndexed(topic) && !isIndexed(existing))
+    report.blockers.add(
+      'key-index-missing',
+      'These topics exist on the target without the key index of the source, which cannot be added. Delete the topic there.',
+      name,
+    )
+  if (isIndexed(existing) && !isIndexed(topic) && existing.leaders.length > 1)
+    report.warnings.add(
+      'key-index-partitioner',
+      "These topics have a key index on the target. MirrorMaker stops at a record that is not in the partition where Kafka's Java client would put its key, as with the default partitioner of librdkafka.",
+      name,
     )
   const differing = Object.entries(planned).filter(
     ([key, value]) => !isSameValue(value, existing.configs.get(key)?.value),

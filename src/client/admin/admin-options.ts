@@ -1,5 +1,6 @@
 import { VltavaError } from '../../model/errors.ts'
 import type { NodeId, Offset, PartitionIndex } from '../../model/ids.ts'
+import { KEY_INDEX } from '../../model/keys.ts'
 import { WAIT_FOR_QUEUES } from '../../model/queues/queue-retention.ts'
 import type { RequestOf } from '../../protocol/api.ts'
 import type { changeReplicaRole } from '../../protocol/replica-role.ts'
@@ -69,6 +70,11 @@ export const CREATE_TOPIC_OPTIONS = {
    * compaction. With `ifNotExists`, an existing topic without that config fails with INVALID_CONFIG. Default false.
    */
   queue: booleanOption(false),
+  /**
+   * Indexes keys and ids, for `get`, `update`, `ifVersion` and `id`. Sets `key.index`, which cannot change later, and excludes tiering and
+   * added partitions. With `ifNotExists`, an existing topic without the index fails with INVALID_CONFIG. Default false.
+   */
+  keyIndex: booleanOption(false),
   /** Return an existing topic of this name, whatever its partitions and configs, instead of failing. Default false. */
   ifNotExists: booleanOption(false),
   /** Topic configs by their Kafka names, such as `{ 'segment.bytes': '67108864' }`. Default: none. */
@@ -94,13 +100,20 @@ export function resolveCreateTopic(input: CreateTopicOptions) {
     throw new VltavaError('INVALID_ARGUMENT', `createTopic: the name must be text, got ${showValue(name)}.`)
   }
   const topic = { name, ...resolveOptions(CREATE_TOPIC_OPTIONS, rest, CREATE_TOPIC_SIGNATURE) }
-  if (!topic.queue) return topic
-  if (WAIT_FOR_QUEUES in topic.configs)
-    throw new VltavaError(
-      'INVALID_ARGUMENT',
-      `createTopic: the option queue already sets "${WAIT_FOR_QUEUES}". Remove it from the configs.`,
-    )
-  return { ...topic, configs: { ...topic.configs, [WAIT_FOR_QUEUES]: 'true' } }
+  const configs = { ...topic.configs }
+  for (const [option, config] of [
+    ['queue', WAIT_FOR_QUEUES],
+    ['keyIndex', KEY_INDEX],
+  ] as const) {
+    if (!topic[option]) continue
+    if (config in configs)
+      throw new VltavaError(
+        'INVALID_ARGUMENT',
+        `createTopic: the option ${option} already sets "${config}". Remove it from the configs.`,
+      )
+    configs[config] = 'true'
+  }
+  return { ...topic, configs }
 }
 
 const LIST_TOPICS_OPTIONS = {

@@ -1,5 +1,6 @@
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { TopicId } from '../../model/ids.ts'
+import { hasKeyIndex, KEY_INDEX } from '../../model/keys.ts'
 import { WAIT_FOR_QUEUES, waitForQueuesCommand, waitsForQueues } from '../../model/queues/queue-retention.ts'
 import { createTopic } from '../../protocol/topics.ts'
 import type { Call } from '../cluster/call.ts'
@@ -20,7 +21,10 @@ export interface CreatedTopic {
 
 type NewTopic = Omit<ReturnType<typeof resolveCreateTopic>, keyof TimeoutOptions>
 
-export async function requestTopicCreation(call: Call, { queue, ...topic }: NewTopic): Promise<CreatedTopic> {
+export async function requestTopicCreation(
+  call: Call,
+  { queue, keyIndex, ...topic }: NewTopic,
+): Promise<CreatedTopic> {
   const configs = Object.entries(withPlainNumbers(topic.configs)).map(([name, value]) => ({ name, value }))
   try {
     const response = await call.send(createTopic, { ...topic, configs, isAutomatic: false }, CONTROLLER)
@@ -30,8 +34,11 @@ export async function requestTopicCreation(call: Call, { queue, ...topic }: NewT
     return { topicId, partitions, replicationFactor }
   } catch (error) {
     const { code, message } = toVltavaError(error)
-    if (message.includes(`Unknown topic setting "${WAIT_FOR_QUEUES}"`)) {
-      const detail = `${WAIT_FOR_QUEUES} needs a newer release on every node. The active controller is not upgraded yet.`
+    const unknown = [WAIT_FOR_QUEUES, KEY_INDEX].find((name) =>
+      message.includes(`Unknown topic setting "${name}"`),
+    )
+    if (unknown !== undefined) {
+      const detail = `${unknown} needs a newer release on every node. The active controller is not upgraded yet.`
       throw new VltavaError('UNSUPPORTED_VERSION', detail, { cause: error })
     }
     if (!(topic.ifNotExists && code === 'TOPIC_ALREADY_EXISTS')) throw error
@@ -40,6 +47,11 @@ export async function requestTopicCreation(call: Call, { queue, ...topic }: NewT
       throw new VltavaError(
         'INVALID_CONFIG',
         `Topic ${topic.name} exists already, and its retention does not wait for queues. To change that, run: ${waitForQueuesCommand(topic.name)}`,
+      )
+    if (keyIndex && !hasKeyIndex(existing))
+      throw new VltavaError(
+        'INVALID_CONFIG',
+        `Topic ${topic.name} exists already without a key index, which only a new topic can get. Create another topic, and copy the records to it.`,
       )
     const [first] = partitions
     const replicationFactor = first === undefined ? 0 : first.replicas.length - first.observers.length

@@ -29,6 +29,11 @@ const CREATE_OPTIONS = {
    * compaction. With `ifNotExists`, an existing topic without that config fails with INVALID_CONFIG. Default false.
    */
   queue: CREATE_TOPIC_OPTIONS.queue,
+  /**
+   * Indexes keys and ids, for `get`, `update`, `ifVersion` and `id`. Sets `key.index`, which cannot change later, and excludes tiering and
+   * added partitions. With `ifNotExists`, an existing topic without the index fails with INVALID_CONFIG. Default false.
+   */
+  keyIndex: CREATE_TOPIC_OPTIONS.keyIndex,
   /** Other topic configs by their Kafka names, such as `{ 'min.insync.replicas': '2' }`. Default: none. */
   configs: CREATE_TOPIC_OPTIONS.configs,
   /** Accepts an existing topic of this name, and leaves its partitions and configs as they are. Default false. */

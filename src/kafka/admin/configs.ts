@@ -18,6 +18,7 @@ import { DYNAMIC_SETTING_NAMES } from '../../metadata/settings/node-settings.ts'
 import { TOPIC_SETTINGS } from '../../metadata/settings/topic-configs.ts'
 import { defaultsForTopic, topicDefaultsOf } from '../../metadata/settings/topic-defaults.ts'
 import { VltavaError } from '../../model/errors.ts'
+import { KEY_INDEX } from '../../model/keys.ts'
 import { alterConfigs } from '../../protocol/configs.ts'
 import type { KafkaCall } from '../serving/call.ts'
 import {
@@ -37,7 +38,7 @@ import { withOlderControllerFallback } from './topic-config-changes.ts'
 export const RESOURCE_TYPES = { topic: 2, broker: 4, group: 32 } as const
 const OPERATION_CODES = { set: 0, delete: 1, append: 2, subtract: 3 } as const
 const ALTERABLE_CONFIG_NAMES: Readonly<Record<Resource, readonly string[]>> = {
-  topic: Object.keys(TOPIC_SETTINGS),
+  topic: Object.keys(TOPIC_SETTINGS).filter((name) => name !== KEY_INDEX),
   broker: DYNAMIC_SETTING_NAMES.filter((name) => name !== 'num.partitions'),
   group: Object.keys(GROUP_CONFIGS),
 }

@@ -19,6 +19,7 @@ import {
 } from '../settings/topic-configs.ts'
 import { configResolver, topicDefaultsOf } from '../settings/topic-defaults.ts'
 import { enableKafkaTopicsRecords } from './decide-kafka-topics.ts'
+import { checkKeyIndexConfigs } from './decide-key-index.ts'
 import { queueRetentionRecords } from './decide-queue-retention.ts'
 import { tieringRecords } from './decide-tiering.ts'
 import {
@@ -48,6 +49,7 @@ export function decideAlterTopicConfigs(
   const topic = topicNamed(context.image, checkExistingTopicName(request.topic))
   const overrides = changedConfigs(topic.overrides, request.changes, checkTopicConfigValue)
   if (isCoordinatorTopic(topic.name)) checkCoordinatorTopicConfigs(topic.name, topic.overrides, overrides)
+  checkKeyIndexConfigs(topic.name, overrides, topic.overrides)
   const detail = describeChanges(topic.overrides, overrides, 'the default')
   const configs = configResolver(topicDefaultsOf(context.image))({ name: topic.name, overrides })
   const tiering = tieringRecords(context, topic, configs)

@@ -5,10 +5,11 @@ import { GROUPS_WITH_CONFIGS_MAX } from '../../model/limits.ts'
 import { QUEUE_PINNED_CONFIG } from '../../model/queues/queue-config.ts'
 import type { ClusterImage } from '../cluster-image.ts'
 import { checkGroupConfigValue, type GroupConfigBounds } from '../settings/group-configs.ts'
+import { queueDeadLettersRefusal } from '../settings/key-index-rules.ts'
 import { JOB_CONTROL_CONFIGS, newDeadLetterTopic, PINNED_OPTIONS } from '../settings/share-group-configs.ts'
 import { toConfigList } from '../settings/topic-configs.ts'
 import { type ConfigChange, changedConfigs, describeChanges } from './decide-alter-configs.ts'
-import { jobControlRecords } from './decide-job-controls.ts'
+import { featureGateRecords } from './decide-feature-gate.ts'
 import {
   causeOf,
   type Decision,
@@ -50,7 +51,9 @@ export function decideAlterGroupConfigs(
     )
   const jobControl = Object.keys(JOB_CONTROL_CONFIGS).find((name) => after.has(name))
   const enabling =
-    jobControl === undefined ? [] : jobControlRecords(context, `The group config ${jobControl}`)
+    jobControl === undefined
+      ? []
+      : featureGateRecords(context, 'job-controls-enabled', `The group config ${jobControl}`)
   if (validateOnly) return decisionOf(context, [])
   const cause = causeOf(context, 'configs-changed', `an operator changed for group ${groupId}: ${detail}`)
   return decisionOf(context, [
@@ -68,6 +71,8 @@ function checkDeadLetterTopic({ topics, topicIds }: ClusterImage, name: TopicNam
       'INVALID_CONFIG',
       `The dead-letter topic ${name} does not exist. Create it with the config ${consent}=true.`,
     )
+  const refusal = queueDeadLettersRefusal(topic)
+  if (refusal !== null) throw new VltavaError('INVALID_CONFIG', refusal)
   if (topic.configs.get(consent) !== 'true')
     throw new VltavaError(
       'INVALID_CONFIG',

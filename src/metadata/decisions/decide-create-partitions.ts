@@ -4,6 +4,7 @@ import { checkTopicName } from '../../model/topic-name.ts'
 import { type TopicImage, topicNamed } from '../cluster-image.ts'
 import { type Assignments, checkedAssignments } from '../placement/manual-placement.ts'
 import { placeNewPartitions } from '../placement/place-new-partitions.ts'
+import { addedPartitionsRefusal } from '../settings/key-index-rules.ts'
 import { topicConfigOf } from '../settings/topic-configs.ts'
 import {
   checkedReplicationFactor,
@@ -39,6 +40,8 @@ export function decideCreatePartitions(
       response: { partitions: totalPartitionsCount, metadataOffset: image.metadataOffset },
     }
   }
+  const refusal = addedPartitionsRefusal(topic.name, topic.configs)
+  if (refusal !== null) throw new VltavaError('INVALID_PARTITIONS', refusal)
   const firstPartition = topic.partitions[0]!
   const firstPartitionReplicas = firstPartition.reassignment?.target ?? firstPartition.replicas
   const observersCount = firstPartition.observers.filter((brokerId) =>

@@ -27,6 +27,7 @@ import {
   topicDefaultsOf,
 } from '../settings/topic-defaults.ts'
 import { enableKafkaTopicsRecords } from './decide-kafka-topics.ts'
+import { keyIndexRecords } from './decide-key-index.ts'
 import { queueRetentionRecords } from './decide-queue-retention.ts'
 import { tieringRecords } from './decide-tiering.ts'
 import { causeOf, type Decision, type DecisionContext, type MetadataChangeResponse } from './decision.ts'
@@ -68,6 +69,7 @@ export function decideCreateTopic(context: PlacementContext, request: CreateTopi
     name: topic.name,
     overrides: topic.configs,
   })
+  const keyIndex = keyIndexRecords(context, topic.name, topic.configs)
   const queueRetention = queueRetentionRecords(context, topic.name, configs)
   const tiering = tieringRecords(
     context,
@@ -75,7 +77,13 @@ export function decideCreateTopic(context: PlacementContext, request: CreateTopi
     configs,
   )
   return {
-    records: [...enableKafkaTopicsRecords(context, topic), ...tiering, ...queueRetention, ...records],
+    records: [
+      ...enableKafkaTopicsRecords(context, topic),
+      ...tiering,
+      ...queueRetention,
+      ...keyIndex,
+      ...records,
+    ],
     response,
   }
 }

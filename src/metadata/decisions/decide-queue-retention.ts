@@ -3,7 +3,7 @@ import { VltavaError } from '../../model/errors.ts'
 import { WAIT_FOR_QUEUES, waitsForQueues } from '../../model/queues/queue-retention.ts'
 import type { MetadataRecord } from '../metadata-records.ts'
 import { type ConfigMap, topicConfigOf } from '../settings/topic-configs.ts'
-import { jobControlRecords } from './decide-job-controls.ts'
+import { featureGateRecords } from './decide-feature-gate.ts'
 import type { DecisionContext } from './decision.ts'
 
 /**
@@ -17,7 +17,9 @@ export function queueRetentionRecords(
   configs: ConfigMap,
 ): MetadataRecord[] {
   checkQueueNotCompacted(topic, configs)
-  return waitsForQueues(configs) ? jobControlRecords(context, `${WAIT_FOR_QUEUES}=true`) : []
+  return waitsForQueues(configs)
+    ? featureGateRecords(context, 'job-controls-enabled', `${WAIT_FOR_QUEUES}=true`)
+    : []
 }
 
 export function checkQueueNotCompacted(topic: string, configs: ConfigMap): void {

@@ -7,7 +7,7 @@ const TIMESTAMP_AFTER_KAFKA_DEFAULT = 'message.timestamp.after.max.ms=3600000'
 export function isUnknownToOlderNodes(name: string): boolean {
   return (
     topicSettingOf(name)?.inert !== undefined ||
-    /^(compression|message\.timestamp|errors|remote|local|retention\.wait)\./.test(name)
+    /^(compression|message\.timestamp|errors|key|remote|local|retention\.wait)\./.test(name)
   )
 }
 

@@ -136,7 +136,7 @@ export const TOPIC_SETTINGS = {
     min: 0,
     max: NO_LIMIT,
     default: 0,
-    doc: 'With `compact`: the shortest time that a record stays uncompacted.',
+    doc: 'With `compact`: the shortest time that a record stays uncompacted. With `key.index`, both the minimum and the default are 10 minutes.',
   },
   'max.compaction.lag.ms': {
     type: 'integer',

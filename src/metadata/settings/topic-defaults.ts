@@ -2,7 +2,9 @@
 // nodes agree on the configs of a topic (ADR 53).
 
 import type { NodeId } from '../../model/ids.ts'
+import { hasKeyIndex } from '../../model/keys.ts'
 import { isCoordinatorTopic } from '../../model/topic-name.ts'
+import { COMPACTION_LAG, indexedCompactionLag } from './key-index-rules.ts'
 import type { ConfigMap } from './topic-configs.ts'
 import {
   DEFAULT_TARGETS,
@@ -81,6 +83,12 @@ export function configResolver(defaults: TopicDefaults): ResolveConfigs {
     if (set !== null && target !== 'replication.factor') inherited.set(target, set.value)
   }
   return ({ name, overrides }) => {
+    if (hasKeyIndex(overrides))
+      return new Map([
+        ...inherited,
+        [COMPACTION_LAG, indexedCompactionLag(inherited.get(COMPACTION_LAG))],
+        ...overrides,
+      ])
     if (inherited.size === 0 || !takesDefaults(name)) return overrides
     return overrides.size === 0 ? inherited : new Map([...inherited, ...overrides])
   }

@@ -14,6 +14,7 @@ import {
   type PlacementContext,
   partitionCreatedRecord,
 } from '../decisions/decide-create-topic.ts'
+import { keyIndexRecords } from '../decisions/decide-key-index.ts'
 import { queueRetentionRecords } from '../decisions/decide-queue-retention.ts'
 import { recordsForNewDefaults } from '../decisions/decide-topic-defaults.ts'
 import { causeOf } from '../decisions/decision.ts'
@@ -94,9 +95,10 @@ export function checkTopicIsNew(
     )
 }
 
-/** Compaction and the coordinators need the whole log on disk. */
+/** Compaction, the key index and the coordinators need the whole log on disk. */
 export function mustDownload({ download }: Pick<RestoreState, 'download'>, part: RestoredTopicPart): boolean {
-  return download || isCoordinatorTopic(part.name) || topicConfigOf(originalConfigs(part)).cleanupCompacts
+  const { cleanupCompacts, hasKeyIndex } = topicConfigOf(originalConfigs(part))
+  return download || isCoordinatorTopic(part.name) || cleanupCompacts || hasKeyIndex
 }
 
 export function wasTiered(part: RestoredTopicPart): boolean {
@@ -120,13 +122,17 @@ function topicRecords(
   if (firstPartition === 0) {
     checkTopicIsNew(image, part)
     const { requestedReplicationFactor } = part
-    records.push(...queueRetentionRecords(context, name, overrides), {
-      type: 'topic-created',
-      topicId,
-      name,
-      configs: toConfigList(overrides),
-      requestedReplicationFactor,
-    })
+    records.push(
+      ...queueRetentionRecords(context, name, overrides),
+      ...keyIndexRecords(context, name, overrides),
+      {
+        type: 'topic-created',
+        topicId,
+        name,
+        configs: toConfigList(overrides),
+        requestedReplicationFactor,
+      },
+    )
   } else if (existing?.partitions.length !== firstPartition) {
     // An operator has deleted or extended the topic since the last step.
     return []
@@ -173,7 +179,10 @@ function restoredOverrides(
 ): ConfigMap {
   const builtIn = RETENTION_CONFIGS.map((config) => [config, String(TOPIC_SETTINGS[config].default)] as const)
   const before = new Map([...builtIn, ...toConfigMap(inherited)])
-  const now = new Map([...builtIn, ...configResolver(topicDefaultsOf(image))({ name, overrides: new Map() })])
+  const now = new Map([
+    ...builtIn,
+    ...configResolver(topicDefaultsOf(image))({ name, overrides: toConfigMap(overrides) }),
+  ])
   return new Map([
     ...[...before].filter(([config, value]) => now.get(config) !== value),
     ...toConfigMap(overrides),

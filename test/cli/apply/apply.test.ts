@@ -276,6 +276,21 @@ describe('a topic of jobs', () => {
   })
 })
 
+describe('an indexed topic', () => {
+  it('created with --key-index -> exported, and the plan refuses what the index rules out', async () => {
+    await vltava('topic create accounts --key-index --partitions 7')
+    const { text } = await vltava('export')
+    expect(text).not.toContain('min.compaction.lag.ms')
+    expect(await apply(text)).toEqual(ends(0, /no changes|nothing/i))
+    expect(await apply(text.replace(/(key.index: "?)true/, '$1false'))).toEqual(
+      ends(2, /:\d+.*which is fixed/),
+    )
+    expect(await apply(text.replace('partitions: 7', 'partitions: 8'))).toEqual(
+      ends(2, /:\d+.*cannot get more partitions/),
+    )
+  })
+})
+
 describe('group configs', () => {
   const GROUPS = `
 topics: [{ name: 1e-3, configs: { errors.deadletterqueue.group.enable: true } }]

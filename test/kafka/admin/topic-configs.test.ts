@@ -2,7 +2,11 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import type { Client } from '../../../src/client/client.ts'
 import { withOlderControllerFallback } from '../../../src/kafka/admin/topic-config-changes.ts'
-import { describeConfigsApi, incrementalAlterConfigsApi } from '../../../src/kafka-wire/apis/configs.ts'
+import {
+  alterConfigsApi,
+  describeConfigsApi,
+  incrementalAlterConfigsApi,
+} from '../../../src/kafka-wire/apis/configs.ts'
 import { metadataApi } from '../../../src/kafka-wire/apis/metadata.ts'
 import { createTopicsApi, deleteRecordsApi } from '../../../src/kafka-wire/apis/topics.ts'
 import type { ConfigChange } from '../../../src/metadata/decisions/decide-alter-configs.ts'
@@ -76,12 +80,37 @@ async function autoCreate(name: string): Promise<number> {
 const logged = (event: string, field: string, value: string) =>
   log.named(event).flatMap(({ fields }) => (fields[field] === value ? [fields['reason']] : []))
 
+describe('key.index', () => {
+  it('AlterConfigs, which replaces all configs -> keeps the index, and refuses to change it', async () => {
+    expect(await create('indexed', { 'key.index': 'true' })).toBe(0)
+    const replace = async (configs: Configs) => {
+      const resources = [{ resourceType: TOPIC, resourceName: 'indexed', configs: changesOf(configs) }]
+      return (await kafka.call(alterConfigsApi, 2, { resources })).responses[0]!
+    }
+    expect(await replace({ 'retention.ms': '-1' })).toMatchObject({ errorCode: 0 })
+    expect((await replace({ 'key.index': 'false' })).errorMessage).toContain('is fixed')
+    expect(await described('indexed')).toContainEqual(
+      expect.objectContaining({ name: 'key.index', value: 'true', readOnly: true }),
+    )
+  })
+
+  it('KEY-16: an older controller -> refused, not dropped', async () => {
+    const older = () =>
+      Promise.reject(new VltavaError('INVALID_CONFIG', 'Unknown topic setting "key.index".'))
+    await expect(
+      withOlderControllerFallback(changesOf({ 'key.index': 'true' }), older),
+    ).rejects.toMatchObject({ code: 'UNSUPPORTED_VERSION' })
+  })
+})
+
 describe('topic configs of Kafka', () => {
   it("all of them, with Kafka's defaults -> stored, and described with Kafka's types", async () => {
     expect(
       await create('all', Object.fromEntries(KAFKA_CONFIGS.map(({ name, value }) => [name, value]))),
     ).toBe(0)
-    const ofKafka = (await described('all')).filter(({ name }) => name !== 'retention.wait.for.queues')
+    const ofKafka = (await described('all')).filter(
+      ({ name }) => !['retention.wait.for.queues', 'key.index'].includes(name),
+    )
     expect(ofKafka).toMatchObject(KAFKA_CONFIGS.map((config) => ({ ...config, configSource: 1 })))
   })
 

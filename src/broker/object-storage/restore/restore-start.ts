@@ -3,6 +3,7 @@ import type { Random } from '../../../base/random.ts'
 import type { Permissions } from '../../../guard/acl/permissions.ts'
 import type { ClusterImage } from '../../../metadata/cluster-image.ts'
 import { newTopicId } from '../../../metadata/decisions/decide-create-topic.ts'
+import { checkKeyIndexConfigs } from '../../../metadata/decisions/decide-key-index.ts'
 import { checkQueueNotCompacted } from '../../../metadata/decisions/decide-queue-retention.ts'
 import {
   type ConfigEntry,
@@ -16,6 +17,7 @@ import { isSameConfigs } from '../../../metadata/settings/topic-defaults.ts'
 import { checkRestoreTarget, nameList } from '../../../metadata/tiering/decide-restore.ts'
 import { checkTopicIsNew, originalConfigs } from '../../../metadata/tiering/restore-step.ts'
 import { VltavaError } from '../../../model/errors.ts'
+import { hasKeyIndex, KEY_INDEX } from '../../../model/keys.ts'
 import type { BackupManifest } from '../../../model/tiering/backup-state.ts'
 import type { RestoreChange } from '../../../model/tiering/restore-change.ts'
 import {
@@ -29,7 +31,7 @@ import type { RequestOf } from '../../../protocol/api.ts'
 import { checkRestoreSource, type startRestore } from '../../../protocol/tiering/restore-apis.ts'
 import type { BackupCatalog } from '../../../remote/backups/backup-catalog.ts'
 import type { BackupContents } from '../../../remote/backups/backup-format.ts'
-import { jobControl, VersionGate } from '../../cluster/version-gate.ts'
+import { INDEXED_TOPICS, jobControl, VersionGate } from '../../cluster/version-gate.ts'
 import { gapWarnings } from './backup-gaps.ts'
 import {
   activeBrokerIds,
@@ -95,12 +97,18 @@ export async function beginRestore(
   await checkRequiredSpace(context, steps, { download, hasStore })
   const progress = await planProgress(context, { ...request, clusterId, topic, contents }, permissions)
   const parts = steps.flatMap((step) => (step.type === 'topics' ? step.topics : []))
-  for (const part of parts) checkQueueNotCompacted(part.name, originalConfigs(part))
+  for (const part of parts) {
+    checkQueueNotCompacted(part.name, originalConfigs(part))
+    checkKeyIndexConfigs(part.name, originalConfigs(part))
+  }
   const partitions = parts.flatMap((part) => part.partitions)
   // The internal topics arrive as they are, with any schedules and queue policies.
   const controls = jobControl('The schedules and queue policies that this backup may have')
   if (topic === null && contents.image.metadataVersion >= controls.metadataVersion)
     await new VersionGate(context, controls).open()
+  // An older controller would create the topics without checking their configs.
+  if (parts.some((part) => hasKeyIndex(originalConfigs(part))))
+    await new VersionGate(context, INDEXED_TOPICS).open()
   const startedAtMs = environment.clock.wallMs()
   await pinAndCommit(context, manifest, {
     type: 'begin',
@@ -170,6 +178,11 @@ async function planProgress(
 /** Whether a policy or a tiering config is valid depends on the topic, so they are left to the usual change of configs. */
 function checkedConfigs(configs: readonly ConfigEntry[]): readonly ConfigEntry[] {
   const checked = toConfigList(checkTopicConfigs(configs))
+  if (checked.some(({ name }) => name === KEY_INDEX))
+    throw new VltavaError(
+      'INVALID_CONFIG',
+      `A restore cannot change ${KEY_INDEX}. Restore the topic as it is, and copy its records to a new topic.`,
+    )
   const refused = checked.find(({ name }) => /^(cleanup|remote|local)\./.test(name))
   if (refused === undefined) return checked
   throw new VltavaError(
@@ -280,6 +293,10 @@ function warningsOf(
     [
       'This cluster has no remote.storage.url, so these topics cannot stay in place and are downloaded',
       topics.filter(({ configs }) => !options.hasStore && options.inPlace === true && !isTiered(configs)),
+    ],
+    [
+      'A key index needs the whole log on disk, so these topics cannot stay in place and are downloaded',
+      topics.filter(({ configs }) => options.hasStore && options.inPlace === true && hasKeyIndex(configs)),
     ],
     [
       'These users exist already and keep their current passwords',
