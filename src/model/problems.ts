@@ -63,6 +63,8 @@ export const PROBLEMS = {
   'leader-cannot-load': kind('unavailable', 'A leader cannot load its log from the object store'),
   'partitions-below-minimum': kind('unavailable', 'Partitions have too few in-sync replicas for acks=all'),
   'partitions-under-replicated': kind('degraded', 'Partitions have a replica that is out of sync'),
+  'key-index-stalled': kind('warning', 'A replica cannot update its key index'),
+  'key-index-behind': kind('warning', 'A replica is building its key index'),
 
   // Replication factors
   'too-few-replicas': kind('warning', 'Topics have fewer replicas than they should'),

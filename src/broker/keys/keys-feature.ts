@@ -1,9 +1,15 @@
+import type { ClusterImage } from '../../metadata/cluster-image.ts'
+import type { NodeFinding } from '../../model/problems.ts'
 import { append, getKeys } from '../../protocol/keys/key-apis.ts'
+import type { KeyIndexes } from '../../storage/keys/key-indexes.ts'
 import type { BrokerContext, BrokerFeature } from '../feature/broker-feature.ts'
 import { handleAppend } from './append-flow.ts'
 import { GetHandler } from './get-flow.ts'
 import { KeyLookup } from './key-lookup.ts'
 import type { KeyServices } from './key-requests.ts'
+
+/** An index that is further behind takes noticeable time to catch up. */
+const LAG_REPORTED_MIN_RECORDS = 500_000
 
 export type KeysFeature = BrokerFeature & Pick<KeyServices, 'indexes' | 'lookup'>
 
@@ -25,5 +31,33 @@ export function keysFeature(
       router.handle(getKeys, ({ body, connection, response }) => gets.handle(body, connection, response))
     },
     memory: () => ({ key_indexes: indexes.budget }),
+    problems: () => findProblems(indexes, registry.appliedImage),
   }
+}
+
+/** At most one finding of each kind for a topic. */
+function findProblems(indexes: KeyIndexes, image: ClusterImage): Iterable<NodeFinding> {
+  const findings = new Map<string, NodeFinding>()
+  for (const index of indexes.all) {
+    const { topicId, partition } = index.log
+    const topic = image.topics.get(topicId)?.name
+    if (topic === undefined) continue
+    const subject = `The key index of partition ${partition} of topic ${topic}`
+    const stall = indexes.stallOf(index)
+    if (stall !== null)
+      findings.set(`stalled ${topic}`, {
+        code: 'key-index-stalled',
+        message: `${subject} cannot be updated. ${stall}`,
+        advice: 'Free disk space, or let the corrupt log be repaired. The index then continues by itself.',
+        topics: [topic],
+      })
+    else if (index.isOpen && index.lag >= LAG_REPORTED_MIN_RECORDS)
+      findings.set(`behind ${topic}`, {
+        code: 'key-index-behind',
+        message: `${subject} has ${index.lag} records left to read.`,
+        advice: 'Wait for it. Until then this replica serves no append or get, so let another one lead.',
+        topics: [topic],
+      })
+  }
+  return findings.values()
 }

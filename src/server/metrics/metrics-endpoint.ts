@@ -14,6 +14,7 @@ import { GROUP_METRICS } from './group-metrics.ts'
 import { type GroupLagReport, measureGroupLag } from './group-survey.ts'
 import { HealthMonitor } from './health-monitor.ts'
 import { JOURNAL_METRICS } from './journal-metrics.ts'
+import { KEY_METRICS } from './key-metrics.ts'
 import { MEMORY_METRICS } from './memory-metrics.ts'
 import type { MetricDefinition, MetricsSource } from './metric-row.ts'
 import { PARTITION_METRICS } from './partition-metrics.ts'
@@ -35,6 +36,7 @@ export const METRIC_DEFINITIONS: readonly MetricDefinition[] = [
   ...QUEUE_METRICS,
   ...TRANSACTION_METRICS,
   ...TIMER_METRICS,
+  ...KEY_METRICS,
   ...TASK_METRICS,
   ...REMOTE_STORAGE_METRICS,
   ...AUDIT_METRICS,

@@ -1,4 +1,6 @@
 // Verifies the directory of one log: its segments, every batch in them, the leader epochs and the transactions.
+
+import { runIdOfFile } from '../../keys/run-format.ts'
 import { type EpochEntry, EpochHistory } from '../../log/epoch-history.ts'
 import type { Offset } from '../../model/ids.ts'
 import { decodeEpochs } from '../append/leader-epochs-file.ts'
@@ -122,6 +124,8 @@ class LogVerifier {
     { isDirectory, logs }: { readonly isDirectory: boolean; readonly logs: ReadonlySet<Offset> },
   ): string | null {
     if (!isDirectory && (name === TRANSACTIONS_FLAG_FILE || /^\d{20}\.txnindex$/.test(name))) return null
+    // A broker verifies each block of a key index when it reads it, and rebuilds a damaged file.
+    if (!isDirectory && runIdOfFile(name) !== null) return null
     const stem = /^(\d{20})\.(index|timeindex)$/.exec(name)?.[1]
     if (!isDirectory && stem !== undefined) {
       return logs.has(Number(stem)) ? null : 'an index without its log file; no process reads it'

@@ -102,6 +102,11 @@ export class KeyIndex implements AppendListener {
     return this.coveredBelow >= this.log.endOffsetWithQueued
   }
 
+  /** The offsets of the log that the index has not reached. */
+  get lag(): number {
+    return Math.max(0, this.log.logEndOffset - Math.max(this.coveredBelow, this.log.logStartOffset))
+  }
+
   /** Whether the batch at the end of the tail is at hand. */
   get canContinue(): boolean {
     const { endOffset } = this.#tail
@@ -239,7 +244,8 @@ export class KeyIndex implements AppendListener {
       }
     } catch (error) {
       this.onReadError(error)
-      return null
+      // A merge has replaced the run, or else the index has lost it.
+      return await this.history({ keys, startOffset, endOffset: queryEnd, limit })
     }
     return revision === this.#revision && startOffset >= this.log.logStartOffset
       ? { offsets, endOffset }

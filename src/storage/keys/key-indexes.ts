@@ -9,8 +9,10 @@ import type { Clock } from '../../base/clock.ts'
 import type { Log } from '../../base/log.ts'
 import type { Random } from '../../base/random.ts'
 import { isMostlyDeleted, planMerge, planReindex } from '../../keys/run-plan.ts'
+import { ERRORS } from '../../model/error-codes.ts'
+import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
-import { storageError } from '../files/storage-failure.ts'
+import { fileErrorCodeOf } from '../files/file-system.ts'
 import type { PartitionLog } from '../partition-log/partition-log.ts'
 import { loadIndex, merge, readLog, reindex, writeTail } from './index-upkeep.ts'
 import { KeyIndex } from './key-index.ts'
@@ -20,6 +22,8 @@ import { TailBudget } from './tail-budget.ts'
 
 /** How soon the tasks notice retention, compaction and commits, and retry a failed step. */
 const CHECK_INTERVAL_MS = 1_000
+/** A single failure is usually a read that retention has overtaken. */
+const STALLED_FAILURES = 2
 /** A rewrite that fails late has wasted much work. */
 const REWRITE_RETRY_MS = 30_000
 /** A tail that covers this much of the log becomes a run, so that a restart is quick even with large records. */
@@ -42,7 +46,7 @@ interface HostedIndex {
   stepCount: number
 }
 
-export interface IndexFailure {
+interface IndexFailure {
   readonly reason: string
   readonly count: number
   readonly retryAtMs: number
@@ -73,8 +77,10 @@ export class KeyIndexes {
     return this.#hosted.keys()
   }
 
-  failuresOf(index: KeyIndex): readonly IndexFailure[] {
-    return [...(this.#hosted.get(index)?.failures.values() ?? [])]
+  /** Why a step of the index has failed repeatedly; null if none has. */
+  stallOf(index: KeyIndex): string | null {
+    const failures = [...(this.#hosted.get(index)?.failures.values() ?? [])]
+    return failures.find(({ count }) => count >= STALLED_FAILURES)?.reason ?? null
   }
 
   /** Call while no append is queued. The index is loaded in the background. */
@@ -206,11 +212,15 @@ export class KeyIndexes {
     const { clock, log } = this.#options.environment
     const { topicId, partition } = hosted.index.log
     const count = (hosted.failures.get(name)?.count ?? 0) + 1
-    // A single failure is usually a read that retention has overtaken.
-    if (count === 2) log.warn('key-index-stalled', { topicId, partition, task: name, error })
+    if (count === STALLED_FAILURES) log.warn('key-index-stalled', { topicId, partition, task: name, error })
+    // Clients see the reason, so it must not contain file paths.
+    const reason =
+      error instanceof VltavaError
+        ? `${error.code}: ${ERRORS[error.code].message}`
+        : `A file operation failed with ${fileErrorCodeOf(error) ?? 'an error'}.`
     const delayMs = name === 'key-index-rewrite' ? REWRITE_RETRY_MS : CHECK_INTERVAL_MS / 2
     setFailure(hosted, name, {
-      reason: (storageError(error) as Error).message,
+      reason,
       count,
       retryAtMs: clock.monotonicMs() + delayMs,
     })

@@ -1,0 +1,61 @@
+import { blockCountOf, blockPosition } from '../../keys/run-format.ts'
+import type { KeyIndex } from '../../storage/keys/key-index.ts'
+import { brokerCounter, topicCounter } from './broker-metrics.ts'
+import type { MetricDefinition } from './metric-row.ts'
+
+function indexGauge(name: string, help: string, valueOfIndex: (index: KeyIndex) => number): MetricDefinition {
+  return {
+    name,
+    help,
+    type: 'gauge',
+    labels: ['topic'],
+    samples({ broker }) {
+      const sums = new Map<string, number>()
+      for (const index of broker?.keys.indexes.all ?? []) {
+        const topic = broker?.image.topics.get(index.log.topicId)?.name
+        if (topic !== undefined) sums.set(topic, (sums.get(topic) ?? 0) + valueOfIndex(index))
+      }
+      return [...sums].map(([topic, value]) => ({ labels: { topic }, value }))
+    },
+  }
+}
+
+/** Most topics never see these requests, so a series begins with its first count. */
+function keyCounter(...definition: Parameters<typeof topicCounter>): MetricDefinition {
+  const counter = topicCounter(...definition)
+  return { ...counter, samples: (source) => [...counter.samples(source)].filter(({ value }) => value > 0) }
+}
+
+export const KEY_METRICS: readonly MetricDefinition[] = [
+  keyCounter(
+    'vltava_appends_stored_total',
+    'Appends with an id or a condition that this broker has stored.',
+    'storedItems',
+  ),
+  keyCounter('vltava_appends_duplicate_total', 'Appends whose id was already in the log.', 'duplicateItems'),
+  keyCounter('vltava_appends_conflict_total', 'Appends whose condition failed.', 'conflictingItems'),
+  keyCounter(
+    'vltava_key_gets_total',
+    'Keys whose latest record this broker has looked up for a client.',
+    'keyLookups',
+  ),
+  brokerCounter(
+    'vltava_key_batch_reads_total',
+    'Lookups that had to read a whole batch, as for compressed or transactional records. They are much slower than others.',
+    ({ keys }) => keys.lookup.batchReadCount,
+  ),
+  indexGauge(
+    'vltava_key_index_lag_records',
+    'Offsets in the local logs that their key indexes have not reached.',
+    ({ lag }) => lag,
+  ),
+  indexGauge('vltava_key_index_files', 'The files of the local key indexes.', ({ runs }) => runs.length),
+  indexGauge('vltava_key_index_size_bytes', 'The disk space of the local key indexes.', ({ runs }) =>
+    runs.reduce((sum, { header }) => sum + blockPosition(blockCountOf(header.count)), 0),
+  ),
+  brokerCounter(
+    'vltava_key_index_damaged_total',
+    'Files of key indexes that failed a read, and were rebuilt from the log.',
+    ({ keys }) => keys.indexes.damageCount,
+  ),
+]
