@@ -41,7 +41,7 @@ function kafkaNamedTopicCounter(name: string, help: string, counter: keyof Topic
   return topicCounter(`kafka_server_brokertopicmetrics_${name}_total`, help, counter)
 }
 
-export function topicCounter(name: string, help: string, counter: keyof TopicCounters): MetricDefinition {
+function topicCounter(name: string, help: string, counter: keyof TopicCounters): MetricDefinition {
   return {
     name,
     help,

@@ -1,6 +1,7 @@
+import type { TopicCounters } from '../../broker/common/broker-counters.ts'
 import { blockCountOf, blockPosition } from '../../keys/run-format.ts'
 import type { KeyIndex } from '../../storage/keys/key-index.ts'
-import { brokerCounter, topicCounter } from './broker-metrics.ts'
+import { brokerCounter } from './broker-metrics.ts'
 import type { MetricDefinition } from './metric-row.ts'
 
 function indexGauge(name: string, help: string, valueOfIndex: (index: KeyIndex) => number): MetricDefinition {
@@ -21,9 +22,19 @@ function indexGauge(name: string, help: string, valueOfIndex: (index: KeyIndex) 
 }
 
 /** Most topics never see these requests, so a series begins with its first count. */
-function keyCounter(...definition: Parameters<typeof topicCounter>): MetricDefinition {
-  const counter = topicCounter(...definition)
-  return { ...counter, samples: (source) => [...counter.samples(source)].filter(({ value }) => value > 0) }
+function keyCounter(name: string, help: string, counter: keyof TopicCounters): MetricDefinition {
+  return {
+    name,
+    help,
+    type: 'counter',
+    labels: ['topic'],
+    *samples({ broker }) {
+      for (const [topicId, { [counter]: value }] of broker?.counters.topics ?? []) {
+        const topic = broker?.image.topics.get(topicId)?.name
+        if (topic !== undefined && value > 0) yield { labels: { topic }, value }
+      }
+    },
+  }
 }
 
 export const KEY_METRICS: readonly MetricDefinition[] = [
