@@ -9,7 +9,7 @@ import { filesByHazard, hazardsIn } from './test-names.ts'
 const PAGE = 'docs/internals/hazards.md'
 
 /** Hazards of a product have two digits, the checks and the items of the simulation as many as they need. */
-const PADDED = ['REP', 'TXN', 'TX', 'RAFT', 'STO', 'SEC', 'Q', 'JOB', 'OBJ']
+const PADDED = ['REP', 'TXN', 'TX', 'RAFT', 'STO', 'SEC', 'Q', 'JOB', 'KEY', 'OBJ']
 
 const numbers = (
   prefix: string,
@@ -66,7 +66,7 @@ const REQUIRED: readonly string[] = [
 
 const tree = readRealTree(['src', 'test'])
 const files = filesByHazard(tree)
-const isHazard = (name: string): boolean => /^(?:REP|TXN?|RAFT|STO|SEC|Q|JOB|OBJ)-/.test(name)
+const isHazard = (name: string): boolean => /^(?:REP|TXN?|RAFT|STO|SEC|Q|JOB|KEY|OBJ)-/.test(name)
 
 /** The hazards to which the page gives a reason why they have no test. */
 function explainedHazards(): ReadonlySet<string> {
@@ -113,7 +113,7 @@ describe('hazards', () => {
 
   it('numbers that src cites: each has a row on the page', () => {
     const numbersIn = (text: string) =>
-      text.match(/\b(?:CHK|INV|JEP|JOB|OBJ|Q|RAFT|REP|SEC|SIM|STO|TXN?)-\d+/g) ?? []
+      text.match(/\b(?:CHK|INV|JEP|JOB|KEY|OBJ|Q|RAFT|REP|SEC|SIM|STO|TXN?)-\d+/g) ?? []
     const firstCells = readDocument(PAGE).match(/^\|[^|]+/gm)!
     const explained = new Set(firstCells.flatMap(numbersIn))
     const cited = tree.files.flatMap(({ path, text }) => (path.startsWith('src/') ? numbersIn(text) : []))

@@ -1,0 +1,213 @@
+// The key index in a whole cluster. The smallest budget makes the brokers write and merge runs.
+import { describe, expect, it, onTestFinished } from 'vitest'
+import { json } from '../../../src/client/typed/text-codecs.ts'
+import { HEALTHY_DISK } from '../../../src/testing/simulation/simulated-disk.ts'
+import type { SimulatedNode } from '../../../src/testing/simulation/simulated-node.ts'
+import { VirtualCluster } from '../../scenarios/virtual-cluster.ts'
+import { VirtualTopic } from '../../scenarios/virtual-topic.ts'
+
+async function start({ nodes = 3, configs = {}, settings = {} } = {}) {
+  const small = {
+    'key.index.max.bytes': 16 * 1024,
+    'transaction.state.log.num.partitions': 1,
+    'timer.topic.num.partitions': 1,
+  }
+  const virtual = new VirtualCluster({
+    seed: 1,
+    nodes,
+    voters: Math.min(3, nodes),
+    settings: { ...small, ...settings },
+  })
+  onTestFinished(() => expect(virtual.failures).toEqual([]))
+  for (const node of virtual.cluster.nodes) node.start()
+  await virtual.untilAllReady()
+  const run = <T>(work: Promise<T>) => virtual.done(work, 60_000)
+  const { client } = virtual.cluster.client()
+  await run(
+    client.admin.createTopic({
+      name: 't',
+      partitions: 1,
+      replicationFactor: Math.min(3, nodes),
+      configs: { 'key.index': 'true', ...configs },
+    }),
+  )
+  const topic = client.topic('t', { value: json(), tombstones: true })
+  const log = await VirtualTopic.find(virtual, 't')
+  const fill = (count = 200, value: unknown = 0) =>
+    run(topic.sendAll(Array.from({ length: count }, (_, i) => ({ key: `k${i}`, value }))))
+  const indexOn = (node: SimulatedNode) => log.replicaOn(node)!.keyIndex!
+  return { virtual, run, client, topic, log, fill, indexOn }
+}
+
+describe('KEY-02: a write arrives while the lookup waits for a file', () => {
+  it.each([
+    ['a plain record', false],
+    ['a plain record', true],
+    ['a timer', false],
+    ['a timer', true],
+  ])('%s, and the tail becomes a run: %s -> a conflict', async (writer, flushes) => {
+    const { virtual, run, topic, log, fill, indexOn } = await start({ nodes: 1 })
+    const [leader] = log.leaders
+    const { version } = await run(topic.append('ada', ['first']))
+    await fill()
+    await virtual.pass(2_000)
+    let isHeld = false
+    leader!.disk.extraDelayMs = (kind) => {
+      if (kind !== 'read' || isHeld) return 0
+      isHeld = true
+      return 4_000
+    }
+    const appending = topic.append('ada', ['stale'], { ifVersion: version }).catch((error) => error)
+    await virtual.until(() => isHeld)
+    await run(topic.send('between', { key: 'ada', delay: writer === 'a timer' ? '10ms' : undefined }))
+    await virtual.pass(1_500)
+    if (flushes) await fill()
+    const error = await run(appending)
+    const current = (await run(topic.get('ada')))!
+    expect(current.value).toBe('between')
+    expect(error).toMatchObject({ code: 'CONDITION_FAILED', definite: true, currentVersion: current.version })
+    expect(indexOn(leader!).tail.startOffset > current.offset).toBe(flushes)
+  })
+})
+
+describe('an indexed topic', () => {
+  it('KEY-06: a full disk fails an item for which its duplicate waits -> stored once, later', async () => {
+    const { virtual, run, topic, log } = await start({ nodes: 1 })
+    const { disk } = log.leaders[0]!
+    await run(topic.append('other', [0]))
+    disk.faults = { ...HEALTHY_DISK, isFullForSegmentWrites: true }
+    // Too large for the journal, which is preallocated.
+    const value = 'x'.repeat(400_000)
+    const sending = Promise.all(
+      [value, 'repeat'].map((one) => topic.send(one, { key: 'ada', id: 'one', timeout: '1m' })),
+    )
+    await virtual.pass(1_000)
+    expect(await run(topic.get('ada'))).toBeNull()
+    disk.faults = HEALTHY_DISK
+    expect(await run(sending)).toMatchObject([
+      { offset: 1, duplicate: false },
+      { offset: 1, duplicate: true },
+    ])
+    expect((await run(topic.get('ada')))!.value).toBe(value)
+  })
+
+  it.each(['commit', 'abort'])(
+    'KEY-08: a transaction holds one key until its %s -> other keys go on',
+    async (end) => {
+      const { virtual, run, client, topic, log } = await start({ nodes: 1 })
+      const { version } = await run(topic.append('ada', ['before']))
+      let finish!: () => void
+      const transaction = client.transaction(async (tx) => {
+        await topic.send('inside', { key: 'ada', tx })
+        await new Promise<void>((resolve) => {
+          finish = resolve
+        })
+        if (end === 'abort') throw new Error('abort')
+      })
+      await virtual.until(() => finish !== undefined && log.replicaOn(log.leaders[0]!)!.highWatermark === 2)
+      const waiting = topic.append('ada', ['after'], { ifVersion: version }).then(
+        () => 'stored',
+        (error) => error.code,
+      )
+      expect((await run(topic.update('bob', () => 1))).value).toBe(1)
+      expect((await run(topic.get('bob')))!.value).toBe(1)
+      await expect(run(topic.get('ada', { timeout: '1s' }))).rejects.toThrow(
+        /transaction of producer \d+, which began \d+ ms ago at offset 1/,
+      )
+      finish()
+      await run(transaction.catch(() => {}))
+      expect([await run(waiting), (await run(topic.get('ada')))!.value]).toEqual(
+        end === 'abort' ? ['stored', 'after'] : ['CONDITION_FAILED', 'inside'],
+      )
+    },
+  )
+
+  it('a replaced disk, then a reassignment -> each replica serves the keys, and the new leader knows ids and versions', async () => {
+    const { virtual, run, client, topic, log, fill } = await start({ nodes: 4 })
+    const first = await run(topic.append('ada', [1, 2], { id: 'one' }))
+    const after = (await fill(500)).at(-1)!.token
+    const wiped = log.leaders[0]!
+    wiped.kill()
+    wiped.wipeDisk()
+    await virtual.pass(10_000)
+    wiped.start()
+    await log.untilFull()
+    for (const readFrom of log.image.replicas)
+      expect(await run(topic.get('ada', { readFrom, after }))).toMatchObject({
+        value: 2,
+        version: first.version,
+      })
+    const spare = virtual.cluster.nodes.find(({ id }) => !log.image.replicas.includes(id))!
+    const replicas = [spare.id, ...log.image.replicas.filter((id) => id !== wiped.id)]
+    await virtual.until(() => log.leaders[0] === wiped)
+    await run(client.admin.reassignPartitions([{ topic: 't', partition: 0, replicas }]))
+    await virtual.until(() => log.leaders[0] === spare && log.replicaOn(wiped) === null)
+    expect(await run(topic.append('ada', [9], { id: 'one' }))).toMatchObject({ ...first, duplicate: true })
+    expect((await run(topic.append('ada', [3], { ifVersion: first.version }))).offset).toBe(502)
+    expect(wiped.server!.broker!.featureMemory.key_indexes!.usedBytes).toBe(0)
+  })
+
+  it('compaction -> versions and the ids of retained records stay, and a deleted key stays absent', async () => {
+    const configs = {
+      'cleanup.policy': 'compact',
+      'segment.bytes': '16384',
+      'delete.retention.ms': '0',
+      'min.cleanable.dirty.ratio': '0',
+    }
+    const { virtual, run, topic, log, fill } = await start({
+      nodes: 1,
+      configs,
+      settings: { 'broker.heartbeat.interval.ms': 2_000, 'broker.session.timeout.ms': 9_000 },
+    })
+    const kept = await run(topic.append('ada', [1], { id: 'kept' }))
+    await run(topic.append('bob', [1], { id: 'removed' }))
+    await run(topic.append('bob', [null]))
+    for (let round = 0; round < 4; round++) await fill(100, 'x'.repeat(100))
+    await virtual.until(() => log.replicaOn(log.leaders[0]!)!.log.compaction.removedBelow > 2, 900_000)
+    await virtual.pass(100)
+    expect(await run(topic.append('ada', [9], { id: 'kept' }))).toMatchObject({ ...kept, duplicate: true })
+    expect(await run(topic.get('bob'))).toBeNull()
+    expect((await run(topic.append('bob', [2], { id: 'removed', ifVersion: null }))).duplicate).toBe(false)
+    expect((await run(topic.append('ada', [2], { ifVersion: kept.version }))).duplicate).toBe(false)
+  })
+
+  it('compressed batches, and values beyond one response -> each key gets its own record', async () => {
+    const { run, client, topic } = await start({ nodes: 1 })
+    const compressed = client.topic('t', {
+      value: json(),
+      producer: client.producer({ compression: 'gzip' }),
+    })
+    const records = Array.from({ length: 12 }, (_, i) => ({
+      key: `k${i}`,
+      value: String(i).repeat(i * 10_000),
+    }))
+    await run(compressed.sendAll(records))
+    expect(await run(Promise.all(records.map(({ key }) => topic.get(key))))).toMatchObject(records)
+  })
+
+  it('KEY-10: the index must be rebuilt from a corrupt log -> an error and a health problem, never "absent"', async () => {
+    const { virtual, run, topic, log, fill, indexOn } = await start({
+      nodes: 1,
+      configs: { 'segment.bytes': '16384' },
+    })
+    const node = log.leaders[0]!
+    await run(topic.append('ada', [1]))
+    for (let round = 0; round < 3; round++) await fill(100, 'x'.repeat(100))
+    await virtual.pass(2_000)
+    const { runs, context } = indexOn(node)
+    node.stop()
+    await virtual.until(() => node.currentIncarnation === null)
+    for (const path of [runs[0]!.path, `${context.directory}/${'0'.repeat(20)}.log`])
+      expect(node.disk.fileSystem.flip(path, 68, 1)).toBe(true)
+    node.start()
+    await virtual.untilAllReady()
+    const refusal = { code: 'KEY_INDEX_LOADING', message: expect.stringContaining('CORRUPT_MESSAGE') }
+    await expect(run(topic.get('ada', { timeout: '5s' }))).rejects.toMatchObject(refusal)
+    await expect(run(topic.append('ada', [2], { ifVersion: null, timeout: '5s' }))).rejects.toMatchObject(
+      refusal,
+    )
+    expect(node.server!.broker!.featureProblems).toContainEqual(
+      expect.objectContaining({ code: 'key-index-stalled', topics: ['t'] }),
+    )
+  })
+})
