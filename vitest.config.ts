@@ -106,6 +106,7 @@ const GROUPS: readonly Group[] = [
       'scenarios/faults/{last-node-stops,restart-order,starting-cluster,storage-faults,unclean-elections}',
       'scenarios/{history/many-readers,random-faults}',
       'scenarios/links/*',
+      'scenarios/reads/key-filter-faults',
       'scenarios/recovery/!(survivor)',
       'scenarios/operations/!(reassignment|topic-settings)',
       'scenarios/{compacted-transactions,reads/causal,reads/point-reads,retention,virtual-time}',

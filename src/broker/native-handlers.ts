@@ -113,7 +113,13 @@ function addRecordHandlers(router: AuthorizingRouter, options: NativeHandlerOpti
   router.handle(fetch, ({ body, connection, response }, permissions) =>
     services.fetch.handle(body, permissions, connection, response),
   )
-  const pointRead = new PointRead({ environment, registry, counters, budget: responseBudget })
+  const pointRead = new PointRead({
+    environment,
+    registry,
+    counters,
+    budget: responseBudget,
+    filteredReads: services.fetch.filteredReads,
+  })
   router.handle(read, ({ body, connection, response }) => pointRead.handle(body, connection, response))
   router.handle(measureLag, async ({ body }) => ({ body: { lags: await lagMeter.measure(body) } }))
   router.handle(listOffsets, async ({ body }) => ({ body: await services.listOffsets.handle(body) }))

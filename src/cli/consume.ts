@@ -1,8 +1,9 @@
 import type { Command } from 'commander'
 import { printable, printableLine } from '../base/printable.ts'
 import type { Client } from '../client/client.ts'
-import type { StartPosition as ClientPosition } from '../client/cluster/start-position.ts'
+import { type StartPosition as ClientPosition, countsFromEnd } from '../client/cluster/start-position.ts'
 import type { Consumer } from '../client/consumer/consumer.ts'
+import { FILTER_KEYS_MAX } from '../model/keys.ts'
 import { ISOLATION_LEVELS, type IsolationLevel } from '../model/transactions/transaction.ts'
 import { QueueReader, type QueueReaderOptions } from './queues/queue-reader.ts'
 import type { OffsetsByPartition } from './records/consume-limit.ts'
@@ -21,6 +22,7 @@ import { readTopics } from './records/topic-reader.ts'
 import { type CommonOptions, withClient, withConnectionOptions } from './terminal/client-options.ts'
 import { describeArguments, examples } from './terminal/help-text.ts'
 import { withOptionAliases } from './terminal/option-alias.ts'
+import { collectRepeatedOption } from './terminal/repeated-options.ts'
 import {
   EXIT,
   isOutputTty,
@@ -45,6 +47,7 @@ interface ConsumeOptions extends CommonOptions {
   readonly from?: string
   readonly fromBeginning?: boolean
   readonly partition?: string
+  readonly key?: readonly string[]
   readonly group?: string
   readonly queue?: string
   readonly readFrom: string
@@ -65,6 +68,7 @@ interface ConsumeOptions extends CommonOptions {
 const EXAMPLES = examples(
   'vltava consume orders --from -10 --exit-at-end',
   "vltava consume orders --from @15m --format '%p/%o %k %s\\n'",
+  'vltava consume orders --key ada --exit-at-end',
   'vltava consume orders payments --group audit',
   'vltava consume emails --queue senders --max-records 10',
 )
@@ -85,6 +89,11 @@ export function addConsumeCommand(command: Command, terminal: Terminal, run: Run
       "join this queue and accept the printed records, which its other workers then do not get; the queue's policy stays as it is, and --from applies only to a new queue",
     )
     .option('-p, --partition <index>', 'read only this partition')
+    .option(
+      '--key <key>',
+      'print only the records with this key, which the brokers filter; may be repeated',
+      collectRepeatedOption,
+    )
     .option(
       '--read-from <replica>',
       'the replica to read from: leader, any (another in-sync replica or an observer), or a broker id',
@@ -137,7 +146,9 @@ export function addConsumeCommand(command: Command, terminal: Terminal, run: Run
   })
 }
 
-interface ParsedOptions extends Omit<GroupReaderOptions, 'group' | 'topics'>, TransactionWaitOptions {}
+interface ParsedOptions extends Omit<GroupReaderOptions, 'group' | 'topics'>, TransactionWaitOptions {
+  readonly keys: readonly string[] | undefined
+}
 
 function toClientPosition(start: StartPosition): ClientPosition {
   return typeof start === 'object' && 'offset' in start ? start.offset : start
@@ -147,6 +158,25 @@ function parseIsolation(text = 'read_committed'): IsolationLevel {
   const level = ISOLATION_LEVELS.find((name) => name === text)
   if (level !== undefined) return level
   throw new UsageError(`--isolation must be ${ISOLATION_LEVELS.join(' or ')}, got ${JSON.stringify(text)}`)
+}
+
+/** Why each of these options does not fit a filter. */
+const NOT_WITH_KEYS = [
+  ['group', '--group', 'its commits would skip the records of all other keys'],
+  ['queue', '--queue', 'a queue delivers the records of all keys'],
+  ['causal', '--causal', 'the filter hides the records that others depend on'],
+] as const
+
+function parseKeys(options: ConsumeOptions, from: ClientPosition): readonly string[] | undefined {
+  const keys = options.key
+  if (keys === undefined) return undefined
+  for (const [name, flag, reason] of NOT_WITH_KEYS)
+    if (options[name] !== undefined) throw new UsageError(`${flag} does not work with --key: ${reason}`)
+  if (countsFromEnd(from))
+    throw new UsageError('--from -N counts the records of all keys; with --key, start at a time or an offset')
+  if (keys.length > FILTER_KEYS_MAX)
+    throw new UsageError(`--key may be given ${FILTER_KEYS_MAX} times, got ${keys.length}`)
+  return keys
 }
 
 function parseConsumeOptions(options: ConsumeOptions, terminal: Terminal): ParsedOptions {
@@ -161,8 +191,10 @@ function parseConsumeOptions(options: ConsumeOptions, terminal: Terminal): Parse
     throw new UsageError('--transaction-wait and --fail-if-incomplete need --exit-at-end')
   const waitSpec = { option: '--transaction-wait', minMs: 0, maxMs: 3_600_000 }
   const maxRecordsSpec = { option: '--max-records', min: 1, max: Number.MAX_SAFE_INTEGER }
+  const start = toClientPosition(parseFrom(from ?? 'beginning', wallMs()))
   return {
-    from: toClientPosition(parseFrom(from ?? 'beginning', wallMs())),
+    from: start,
+    keys: parseKeys(options, start),
     partition: partition === undefined ? null : parseId(partition, '--partition'),
     readFrom: parseReadFrom(options.readFrom),
     isolation: parseIsolation(options.isolation),
@@ -289,6 +321,7 @@ function openConsumer(
   return client.consumer({
     topic,
     from: parsed.from,
+    keys: parsed.keys,
     readFrom: parsed.readFrom,
     isolation: parsed.isolation,
     after: parsed.after,

@@ -11,6 +11,9 @@ export const ID_MAX_BYTES = 1024
 /** The longest key that a request can name. Requests carry these keys in their header, which is decoded in one step. */
 export const LOOKUP_KEY_MAX_BYTES = 4096
 
+/** Keys of one filtered fetch or read. The broker looks up each of them in each partition of the request. */
+export const FILTER_KEYS_MAX = 64
+
 /** Items of one append request, or keys of one get request, in all its partitions. Each can cost a file read. */
 export const KEYS_PER_REQUEST_MAX = 1024
 

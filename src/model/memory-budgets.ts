@@ -25,6 +25,12 @@ export const MEMORY_BYTES_PER_ITEM = {
   waitingFetch: 4 * KIB,
   /** One partition in a delayed fetch without a session. */
   waitingPartition: 512,
+  /** A key that filtered fetches follow in one partition, excluding its bytes. */
+  watchedKey: 512,
+  /** The records of such a key in one new batch, excluding their bytes. */
+  watchedBatch: 384,
+  /** One key in one partition of a delayed fetch. */
+  waitingKey: 64,
   /** An hour of the traffic of one topic. */
   trafficHistory: 2.5 * KIB,
   /** A transactional id at its coordinator, excluding its name. */
@@ -68,6 +74,7 @@ export const MEMORY_BUDGETS = {
   key_indexes: { relativeTo: 'limit', divisor: 32, maxBytes: 128 * MIB },
   compaction: { relativeTo: 'limit', divisor: 32, maxBytes: 128 * MIB },
   share_reads: { relativeTo: 'limit', divisor: 32, maxBytes: 64 * MIB },
+  key_filters: { relativeTo: 'limit', divisor: 32, maxBytes: 64 * MIB },
   remote_reads: { relativeTo: 'limit', divisor: 16, maxBytes: 128 * MIB },
   metadata_log: { relativeTo: 'limit', divisor: 32, maxBytes: 80 * MIB },
   replicas: {

@@ -4,6 +4,7 @@ import {
   partitionIndexSchema,
   topicIdSchema,
 } from '../model/id-schemas.ts'
+import { FILTER_KEYS_MAX, LOOKUP_KEY_MAX_BYTES } from '../model/keys.ts'
 import {
   BATCH_ABSOLUTE_MAX_BYTES,
   CONSISTENCY_TOKEN_EPOCHS_MAX,
@@ -14,6 +15,7 @@ import {
 import { ISOLATION_LEVELS } from '../model/transactions/transaction.ts'
 import {
   boolean,
+  bytes,
   type Infer,
   integer,
   list,
@@ -44,11 +46,17 @@ export const openTransactionSchema = struct({
 
 export type OpenTransactionReport = Infer<typeof openTransactionSchema>
 
+const filterKeysSchema = optional(list(bytes(0, LOOKUP_KEY_MAX_BYTES), FILTER_KEYS_MAX))
+
+/** An older broker would ignore the keys, and return every record (KEY-16). */
+const minVersion = (request: { readonly keys?: unknown }): number => (request.keys === undefined ? 0 : 1)
+
 export const fetch = defineApi({
   key: 1,
   name: 'fetch',
   effect: 'read',
-  version: 0,
+  version: 1,
+  minVersion,
   caller: 'client',
   servedBy: 'broker',
   oneWay: false,
@@ -75,6 +83,8 @@ export const fetch = defineApi({
       PARTITIONS_PER_REQUEST_MAX,
     ),
     ...sessionRequestFields,
+    /** From version 1: only records with one of these keys are returned, in every partition. It needs `session` to be null. */
+    keys: filterKeysSchema,
   }),
   response: struct({
     /** The results in request order; in a fetch session, the field `about` names their partitions. */
@@ -128,7 +138,8 @@ export const read = defineApi({
   key: 85,
   name: 'read',
   effect: 'read',
-  version: 0,
+  version: 1,
+  minVersion,
   caller: 'client',
   servedBy: 'broker',
   oneWay: false,
@@ -165,6 +176,8 @@ export const read = defineApi({
     maxBytes: integer(1, BATCH_ABSOLUTE_MAX_BYTES),
     /** With read_committed, the default, the last stable offset takes the place of the high watermark, also for `after`. */
     isolation: isolationSchema,
+    /** From version 1: only records with one of these keys are returned and count for `limit`. */
+    keys: filterKeysSchema,
   }),
   response: struct({
     /**
@@ -190,5 +203,6 @@ export const read = defineApi({
     'STORAGE_ERROR',
     'SERVER_BUSY',
     'BROKER_FENCED',
+    'INVALID_REQUEST',
   ],
 })

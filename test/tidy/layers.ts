@@ -128,6 +128,7 @@ export const SUBDIRECTORY_ORDER: ReadonlyMap<string, readonly string[]> = new Ma
       'following',
       'requests',
       'upkeep',
+      'key-filter',
       'fetch',
       'feature',
       'coordinator-runtime',

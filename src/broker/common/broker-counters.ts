@@ -28,6 +28,12 @@ export class TopicCounters {
   fetchRequests = 0
   failedProduceRequests = 0
   failedFetchRequests = 0
+  filteredFetchRequests = 0
+  /** Decompressed bytes that were searched for the keys of a single request. */
+  filterScannedBytes = 0
+  /** Decompressed bytes of new batches that were searched once for all filtered fetches. */
+  filterWatchedBytes = 0
+  filterWakeups = 0
 }
 
 export class BrokerCounters {

@@ -12,6 +12,7 @@ import type { ReadBuffers } from '../../storage/segment/read-buffers.ts'
 import type { BrokerCounters } from '../common/broker-counters.ts'
 import type { BrokerEnvironment } from '../common/broker-environment.ts'
 import { toPartitionError } from '../common/partition-error.ts'
+import { KeyFilter } from '../key-filter/key-filter.ts'
 import { isStoreUnavailable, toConsumerWireError } from '../object-storage/reads/read-errors.ts'
 import type { ParkedFetches } from '../partition/delayed-requests.ts'
 import {
@@ -35,6 +36,7 @@ import { toConsumerView } from './consumer-view.ts'
 import { FetchHandler, type FetchResult } from './fetch-handler.ts'
 import type { FetchSessions } from './fetch-sessions.ts'
 import type { FetchRequest, FetchStrategy } from './fetch-strategy.ts'
+import { FilteredReads } from './filtered-reads.ts'
 import {
   countRecords,
   dataResult,
@@ -58,6 +60,8 @@ export type ConsumerPosition = Request['partitions'][number] & {
   readonly awaitsCommit?: boolean
   /** Whether the client drops markers and aborted batches itself and accepts offset gaps, as Kafka's do. No batch is rewritten. */
   readonly isUnfiltered?: boolean
+  /** Set by `ConsumerFetch.handle` if the request names keys. */
+  readonly keyFilter?: KeyFilter
 }
 
 export interface ConsumerFetchOptions {
@@ -73,14 +77,16 @@ export interface ConsumerFetchOptions {
 export class ConsumerFetch {
   readonly sessions: FetchSessions<ConsumerPosition>
   readonly waitingFetches: WaitingFetches
+  readonly filteredReads: FilteredReads
   readonly #handler: FetchHandler<Request, ConsumerPosition>
 
   constructor(options: ConsumerFetchOptions) {
     const { environment, budget } = options
     this.waitingFetches = new WaitingFetches(environment)
+    this.filteredReads = new FilteredReads(options)
     this.#handler = new FetchHandler({
       clock: environment.clock,
-      strategy: new ConsumerStrategy(options),
+      strategy: new ConsumerStrategy(options, this.filteredReads),
       budget,
       servesFollowers: false,
       sessionsMaxBytes: budgetBytes('fetch_sessions', environment.process.memoryMaxBytes),
@@ -94,6 +100,8 @@ export class ConsumerFetch {
     connection: FetchConnection,
     response?: PendingResponse,
   ): FetchResult | Promise<FetchResult> {
+    if (request.keys !== undefined)
+      return this.#handleFiltered(request, new KeyFilter(request.keys), connection, response)
     const guarded =
       permissions === UNRESTRICTED
         ? request
@@ -101,6 +109,22 @@ export class ConsumerFetch {
     return this.waitingFetches.serve(guarded, connection, (bounded) =>
       this.#handler.handle(bounded, connection, response),
     )
+  }
+
+  /** Such a request has no session, so the API's policy authorizes it as a whole. */
+  async #handleFiltered(
+    request: Request,
+    keyFilter: KeyFilter,
+    connection: FetchConnection,
+    response?: PendingResponse,
+  ): Promise<FetchResult> {
+    if (request.session !== null)
+      throw new VltavaError('INVALID_REQUEST', 'A fetch with keys cannot use a fetch session.')
+    const partitions = request.partitions.map((entry) => ({ ...entry, keyFilter }))
+    const result = await this.waitingFetches.serve({ ...request, partitions }, connection, (bounded) =>
+      this.#handler.handle(bounded, connection, response),
+    )
+    return { ...result, scannedBytes: keyFilter.scannedBytes }
   }
 }
 
@@ -110,8 +134,13 @@ class ConsumerStrategy implements FetchStrategy<Request, ConsumerPosition> {
   readonly #environment: BrokerEnvironment
   readonly #scans = new ScanQueue()
   readonly #readBuffers: ReadBuffers | undefined
+  readonly #filteredReads: FilteredReads
 
-  constructor({ environment, registry, counters, readBuffers }: ConsumerFetchOptions) {
+  constructor(
+    { environment, registry, counters, readBuffers }: ConsumerFetchOptions,
+    filteredReads: FilteredReads,
+  ) {
+    this.#filteredReads = filteredReads
     this.#environment = environment
     this.#readBuffers = readBuffers
     this.#registry = registry
@@ -132,7 +161,10 @@ class ConsumerStrategy implements FetchStrategy<Request, ConsumerPosition> {
 
   waitListsFor(position: ConsumerPosition): readonly ParkedFetches[] {
     const hosted = this.#find(position)
-    return hosted === null ? [] : [hosted.highWatermarkWaiters]
+    if (hosted === null) return []
+    const filter = position.keyFilter
+    if (filter === undefined || this.servingRole(position) === null) return [hosted.highWatermarkWaiters]
+    return this.#filteredReads.waitListsFor({ partition: hosted, filter, position })
   }
 
   read(position: ConsumerPosition, limit: ReadLimit): PartitionData | Promise<PartitionData> {
@@ -147,6 +179,15 @@ class ConsumerStrategy implements FetchStrategy<Request, ConsumerPosition> {
       replica.checkEpoch(position.currentLeaderEpoch)
       bounds = replica.bounds
       const check = replica.checkPosition(position)
+      if (position.keyFilter !== undefined) {
+        const filtered = { partition, replica, filter: position.keyFilter, position }
+        if (check === null || this.#filteredReads.maySkipToLogStart(filtered)) {
+          const data = this.#filteredReads.fetch(filtered, limit)
+          return data instanceof Promise
+            ? data.catch((thrown: unknown) => failedRead(thrown, replica, bounds))
+            : data
+        }
+      }
       if (check === 'OFFSET_NOT_AVAILABLE' && position.awaitsCommit === true)
         return dataResult({ batches: [], bounds })
       if (typeof check === 'string')
@@ -254,6 +295,7 @@ class ConsumerStrategy implements FetchStrategy<Request, ConsumerPosition> {
     if (this.#find(position) === null) return
     const counters = this.#counters.topic(position.topicId)
     counters.fetchRequests++
+    if (position.keyFilter !== undefined) counters.filteredFetchRequests++
     counters.messagesOut += countRecords(batches)
     counters.bytesOut += batchesBytes
     if (error !== null) counters.failedFetchRequests++

@@ -32,6 +32,8 @@ export interface FetchResult {
   readonly payload: readonly Uint8Array[]
   /** The record batches and log offsets of each partition in `body`. */
   readonly data: readonly PartitionData[]
+  /** As in `MeteredResponse`. */
+  readonly scannedBytes?: number
 }
 
 export interface FetchHandlerOptions<Request extends FetchRequest, Position, Connection> {

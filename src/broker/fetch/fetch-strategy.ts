@@ -12,6 +12,7 @@ export interface FetchRequest {
   readonly partitions: readonly TopicPartition[]
   readonly session: { readonly id: number; readonly epoch: number } | null
   readonly forgotten: readonly TopicPartition[]
+  readonly keys?: readonly Uint8Array[] | undefined
   /** Whether a session may delay a new high watermark, where `canDelayHighWatermark` agrees. Default false. */
   readonly allowsLateHighWatermarks?: boolean
   /** Whether a session reports every listed partition in this response, even once `maxBytes` is reached. Default false. */

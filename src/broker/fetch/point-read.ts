@@ -4,12 +4,14 @@ import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import { hasTransactionalBatch } from '../../log/aborted-batches.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { type Offset, partitionKey } from '../../model/ids.ts'
-import type { Connection, OutgoingMessage } from '../../net/connection.ts'
+import type { Connection } from '../../net/connection.ts'
 import type { PendingResponse } from '../../net/pending-response.ts'
+import type { MeteredResponse } from '../../net/quota-enforcer.ts'
 import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
 import type { read } from '../../protocol/fetch.ts'
 import { baseOffsetOf, batchSizeOf, nextOffsetOf, recordsCountOf } from '../../record/batch-format.ts'
 import { offsetAfter } from '../../storage/partition-log/read-ahead.ts'
+import { KeyFilter } from '../key-filter/key-filter.ts'
 import { toConsumerError } from '../object-storage/reads/read-errors.ts'
 import { HIDDEN_SCAN_MAX_BYTES, offsetOfLastRecords } from '../partition/hidden-offsets.ts'
 import type { Partition } from '../partition/partition.ts'
@@ -24,22 +26,29 @@ import { findTimestamp } from '../partition/timestamp-search.ts'
 import { readWithinBudget } from './budgeted-read.ts'
 import type { ConsumerFetchOptions } from './consumer-fetch.ts'
 import { toConsumerView } from './consumer-view.ts'
+import type { FilteredReads } from './filtered-reads.ts'
 import { countRecords, totalBytes } from './partition-data.ts'
 import { ConnectionReads, requireReadyReplica, whenReplicaReady } from './read-readiness.ts'
 import type { ReadPriority } from './response-memory-budget.ts'
 
 type Request = RequestOf<typeof read> & Pick<ReadRequest, 'waitsForStore'>
 
-type PointReadResponse = Required<OutgoingMessage<ResponseOf<typeof read>>>
+type PointReadResponse = MeteredResponse<ResponseOf<typeof read>> & {
+  readonly payload: readonly Uint8Array[]
+}
+
+export interface PointReadOptions extends ConsumerFetchOptions {
+  readonly filteredReads: FilteredReads
+}
 
 /** Most point reads want only a few records, so the first read of the log is small. */
 const FIRST_READ_BYTES = 32 * 1024
 
 export class PointRead {
-  readonly #options: ConsumerFetchOptions
+  readonly #options: PointReadOptions
   readonly #connectionReads = new ConnectionReads()
 
-  constructor(options: ConsumerFetchOptions) {
+  constructor(options: PointReadOptions) {
     this.#options = options
   }
 
@@ -52,6 +61,7 @@ export class PointRead {
     const partition = registry.require(partitionKey(request.topicId, request.partition))
     const topicCounters = counters.topic(request.topicId)
     topicCounters.fetchRequests++
+    if (request.keys !== undefined) topicCounters.filteredFetchRequests++
     try {
       await whenReplicaReady(partition, request, { clock: environment.clock, connection })
       const priority = pointReadPriority(request)
@@ -63,13 +73,13 @@ export class PointRead {
         )
       let result: PointReadResponse
       try {
-        result = await inTurn(() => readNow(partition, request, environment.cpu))
+        result = await inTurn(() => readNow(partition, request, this.#options))
       } catch (error) {
         const remoteReads = (partition.leader ?? partition.follower?.replica)?.remoteReads
         if (remoteReads === undefined || error !== remoteReads.wouldWait) throw error
         // The read gives up its turn and its response memory while it waits for the store, so that local reads pass it.
         result = await remoteReads.withMemory(Math.max(request.maxBytes, FIRST_READ_BYTES), async () => {
-          const page = await readNow(partition, { ...request, waitsForStore: true }, environment.cpu)
+          const page = await readNow(partition, { ...request, waitsForStore: true }, this.#options)
           return inTurn(() => Promise.resolve(page))
         })
       }
@@ -92,7 +102,7 @@ function pointReadPriority({ from, after }: Request): ReadPriority {
 async function readNow(
   partition: Partition,
   request: Request,
-  cpu: ChecksumsAndCodecs,
+  { environment: { cpu }, filteredReads }: PointReadOptions,
 ): Promise<PointReadResponse> {
   const { replica, tokenCheckResults, divergence } = requireReadyReplica(partition, request)
   const { log, bounds, truncations } = replica
@@ -108,6 +118,20 @@ async function readNow(
   const located = resolveStartOffset(replica, request, endOffset)
   const firstOffset = typeof located === 'number' ? located : await located
   try {
+    if (request.keys !== undefined && request.limit > 0) {
+      requireSameLog()
+      const { maxBytes, limit: maxRecords, waitsForStore } = request
+      const filter = new KeyFilter(request.keys)
+      const range = {
+        firstOffset,
+        endOffset,
+        isolation: consumerBound(request.isolation),
+        maxBytes,
+        maxRecords,
+      }
+      const payload = await filteredReads.read({ ...range, partition, replica, filter, waitsForStore })
+      return { body: { ...body, firstOffset }, payload, scannedBytes: filter.scannedBytes }
+    }
     const page = await readBatches(replica, { ...request, firstOffset, endOffset, requireSameLog, cpu })
     requireSameLog()
     return { body: { ...body, firstOffset: page.firstOffset }, payload: page.payload }

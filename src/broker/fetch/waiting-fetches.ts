@@ -37,8 +37,11 @@ export class WaitingFetches {
     // session cache is full.
     if ((request.session?.epoch ?? 0) > 0) return respond(request)
     const partitions = request.partitions.length
+    const keysBytes = request.keys === undefined ? 0 : memoryOfKeys(request.keys, partitions)
+    const contentBytes = partitions * MEMORY_BYTES_PER_ITEM.waitingPartition + keysBytes
     const isExempt =
-      partitions <= SMALL_FETCH_PARTITIONS_MAX && !this.#waitingCountByConnection.get(connection)
+      contentBytes <= SMALL_FETCH_PARTITIONS_MAX * MEMORY_BYTES_PER_ITEM.waitingPartition &&
+      !this.#waitingCountByConnection.get(connection)
     const mayWait = isExempt || this.#usedBytes < this.#limitBytes
     if (!mayWait)
       this.#warningLog.warn('memory-budget-exhausted', {
@@ -48,8 +51,7 @@ export class WaitingFetches {
     const response = respond(mayWait ? request : { ...request, minBytes: 0 })
     if (!(response instanceof Promise)) return response
     const count = (change: 1 | -1): void => {
-      this.#usedBytes +=
-        change * (MEMORY_BYTES_PER_ITEM.waitingFetch + partitions * MEMORY_BYTES_PER_ITEM.waitingPartition)
+      this.#usedBytes += change * (MEMORY_BYTES_PER_ITEM.waitingFetch + contentBytes)
       this.#waitingCountByConnection.set(
         connection,
         (this.#waitingCountByConnection.get(connection) ?? 0) + change,
@@ -60,4 +62,9 @@ export class WaitingFetches {
     response.then(release, release)
     return response
   }
+}
+
+/** A filter holds each key as bytes and as a string. */
+function memoryOfKeys(keys: readonly Uint8Array[], partitions: number): number {
+  return keys.reduce((sum, { length }) => sum + 2 * length + partitions * MEMORY_BYTES_PER_ITEM.waitingKey, 0)
 }

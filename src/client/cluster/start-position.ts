@@ -134,6 +134,12 @@ export function readsAllPartitions(
   return chosen === null && toPerPartitionPositions(starts) === null
 }
 
+/** Whether any partition starts at `{ last: n }`. */
+export function countsFromEnd(starts: StartPositions): boolean {
+  const positions = [...(toPerPartitionPositions(starts)?.values() ?? [starts])]
+  return positions.some((position) => (position as { readonly last?: number }).last !== undefined)
+}
+
 export function requirePartitionExists(
   topic: string,
   partition: PartitionIndex,

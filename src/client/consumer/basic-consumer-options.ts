@@ -1,4 +1,5 @@
 // The consumer options that `vltava/client/reader` has too. They are apart from the others, whose checks a page need not load.
+
 import type { VltavaError } from '../../model/errors.ts'
 import type { Offset, PartitionIndex } from '../../model/ids.ts'
 import { isStartPositions, START_POSITION_HINT, type StartPositions } from '../cluster/start-position.ts'
@@ -11,6 +12,7 @@ import {
   type Option,
 } from '../common/options.ts'
 import { ISOLATION_OPTION } from '../reads/isolation-option.ts'
+import { KEYS_OPTION } from '../reads/key-filter.ts'
 
 /**
  * Passed to `onProblem`. Either a partition has been unreadable for longer than `problemAfterMs` (the consumer keeps retrying),
@@ -48,6 +50,11 @@ export const BASIC_CONSUMER_OPTIONS = {
     allowed: 'a list of different partition numbers from 0, or null for all',
     check: isPartitions,
   }),
+  /**
+   * Delivers only the records with one of these 1 to 64 keys, each text or bytes; the brokers filter them. It cannot be combined
+   * with `causal` or `from: { last }`. Default: all records.
+   */
+  keys: KEYS_OPTION,
   /** Where to start, resolved on first use. Partitions added later start at their beginning. Default `'end'`, as in Kafka. */
   from: customOption<StartPositions>({
     fallback: 'end',
@@ -78,7 +85,7 @@ export const BASIC_CONSUMER_OPTIONS = {
   verifyOutOfRangeMs: integerOption({ min: 0, max: 300_000, fallback: 5_000 }),
   /**
    * Maximum milliseconds that a broker waits for `minBytes`. With the default `minBytes`, new records are returned at once
-   * regardless. Kafka's `fetch.max.wait.ms`. 0 to 300,000, default 500.
+   * regardless. Kafka's `fetch.max.wait.ms`. 0 to 300,000, default 500, or 10,000 with `keys`.
    */
   maxWaitMs: integerOption({ min: 0, max: 300_000, fallback: 500 }),
   /** Milliseconds that a partition may keep failing before it is reported as a problem. 100 to 3,600,000, default 10,000. */

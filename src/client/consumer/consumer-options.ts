@@ -12,6 +12,7 @@ import {
   resolveOptions,
 } from '../common/options.ts'
 import { tokenOption } from '../common/token.ts'
+import { FILTERED_MAX_WAIT_MS } from '../reads/key-filter.ts'
 import { readFromOption } from '../reads/replica-choice.ts'
 import type { TokenPositions } from '../reads/token-positions.ts'
 import { BASIC_CONSUMER_OPTIONS } from './basic-consumer-options.ts'
@@ -86,7 +87,7 @@ export type ConsumerOptions = OptionsInput<typeof CONSUMER_OPTIONS> & {
   readonly topic: string
 }
 export type ResolvedConsumerOptions = ResolvedOptions<typeof CONSUMER_OPTIONS> & { readonly topic: string }
-export type FetchOptions = Omit<ResolvedOptions<typeof CONSUMER_OPTIONS>, 'partitions' | 'from'>
+export type FetchOptions = Omit<ResolvedOptions<typeof CONSUMER_OPTIONS>, 'partitions' | 'from' | 'keys'>
 
 /** What the client passes to the constructor of a Consumer or GroupConsumer. */
 export interface ConsumerSetup<Options, Instance> {
@@ -103,5 +104,8 @@ export function resolveConsumerOptions(given: ConsumerOptions): ResolvedConsumer
   }
   // Unlike producers, consumers may use internal topics.
   if (!isInternalTopicName(requireTopicName(topic, 'consumer'))) checkTopicName(topic)
-  return { topic, ...resolveOptions(CONSUMER_OPTIONS, rest, CONSUMER_SIGNATURE) }
+  const options = { topic, ...resolveOptions(CONSUMER_OPTIONS, rest, CONSUMER_SIGNATURE) }
+  return options.keys === undefined
+    ? options
+    : { ...options, maxWaitMs: rest.maxWaitMs ?? FILTERED_MAX_WAIT_MS }
 }

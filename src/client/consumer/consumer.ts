@@ -1,5 +1,6 @@
 // The public API of the single-topic consumer. A record's path: fetcher.ts requests it, topic-fetch.ts validates its batch,
 // subscription-state.ts buffers the batch, and reader.ts delivers the record.
+
 import { ASYNC_DISPOSE } from '../../base/async/dispose.ts'
 import { type EpochPosition, VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, Offset, PartitionIndex, TopicId } from '../../model/ids.ts'
@@ -12,6 +13,7 @@ import { type AbortOptions, CallAbort, resolveSignal } from '../common/abort.ts'
 import { closedError, resolveOptions, showValue } from '../common/options.ts'
 import type { ConsumerRecord } from '../common/records.ts'
 import { recordToken } from '../common/token.ts'
+import { chosenPartitions, encodeFilterKeys } from '../reads/key-filter.ts'
 import { TokenPositions } from '../reads/token-positions.ts'
 import { type BlockedPartition, findBlockedPartitions } from '../reads/transaction-wait.ts'
 import {
@@ -57,6 +59,7 @@ export type { ConsumerBatch }
 export class Consumer implements AsyncIterable<ConsumerRecord> {
   readonly #context: ClientContext
   readonly #options: ResolvedConsumerOptions
+  readonly #keys: readonly Uint8Array[] | undefined
   readonly #onClosed: (consumer: Consumer) => void
   readonly #notifier: ChangeNotifier
   readonly #fetcher: Fetcher
@@ -75,6 +78,12 @@ export class Consumer implements AsyncIterable<ConsumerRecord> {
     const { options, onClosed, session: sessionPositions } = consumer
     this.#context = context
     this.#options = options
+    this.#keys = encodeFilterKeys(options, context.environment.cpu)
+    if (this.#keys !== undefined && options.causal) {
+      const detail =
+        'consumer: "causal" cannot be combined with "keys", which hide the records that others depend on.'
+      throw new VltavaError('INVALID_ARGUMENT', detail)
+    }
     this.#onClosed = onClosed
     this.#notifier = new ChangeNotifier(context.environment.clock)
     const onProgress = (): void => this.#notifier.notify()
@@ -82,6 +91,7 @@ export class Consumer implements AsyncIterable<ConsumerRecord> {
       context,
       options,
       tokenPositions: (sessionPositions ?? new TokenPositions()).addToken(options.after),
+      keys: this.#keys,
       hasDynamicAssignment: false,
       reservedBytes: () => 0,
       onProgress,
@@ -298,13 +308,14 @@ export class Consumer implements AsyncIterable<ConsumerRecord> {
     isolation: IsolationLevel,
     onTopic?: (topicId: TopicId) => void,
   ): Promise<ReadonlyMap<PartitionIndex, PartitionOffsets>> {
-    const { topic, from, partitions: chosen, requestTimeoutMs } = this.#options
+    const { topic, from, requestTimeoutMs } = this.#options
     return fetchOffsets(new Call(this.#context, requestTimeoutMs, abort), topic, {
       isolation,
       queriesFor: (found) => {
         this.#context.metadata.refreshIfPartitionsAdded(found)
         const { name, topicId, partitions } = found
         onTopic?.(topicId)
+        const chosen = chosenPartitions(this.#options, this.#keys, found)
         const positions = startingPositions(from, { name, partitionsCount: partitions.length, chosen })
         return new Map([...positions.keys()].map((partition) => [partition, { type: 'latest' }]))
       },
@@ -371,6 +382,7 @@ export class Consumer implements AsyncIterable<ConsumerRecord> {
       new TopicDiscovery({
         context: this.#context,
         options: this.#options,
+        keys: this.#keys,
         onSubscribed: (subscription) => {
           for (const change of this.#deferredChanges.splice(0)) change(subscription)
           this.#subscription = subscription

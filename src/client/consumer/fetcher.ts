@@ -1,5 +1,6 @@
 // Fetches the records of one consumer, with one fetch session per broker for all of its topics. Each run of the loop plans
 // every topic (topic-fetch.ts), merges the plans by broker, and sends the fetches that the buffer has space for.
+
 import type { Timer } from '../../base/clock.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { NodeId, TopicId } from '../../model/ids.ts'
@@ -9,6 +10,7 @@ import { fetch } from '../../protocol/fetch.ts'
 import { needsNewFetchOffset } from '../../protocol/fetch-session.ts'
 import type { SessionRequest } from '../../protocol/fetch-session-reader.ts'
 import { WorkLoop } from '../cluster/work-loop.ts'
+import { filteredWaitMs } from '../reads/key-filter.ts'
 import {
   type BrokerFetchPlan,
   causalFetchLimits,
@@ -36,7 +38,12 @@ const FOLLOWER_FETCH_TIMEOUT_MS = 5_000
 /** Maximum in-flight fetches per session. A second fetch adds partitions, and makes the broker complete the first at once. */
 const FETCHES_PER_SESSION_MAX = 2
 
+/** Filtered long polls are long and have no session, so a partition that becomes fetchable gets a fetch of its own. */
+const FILTERED_FETCHES_PER_BROKER = 8
+
 export interface FetcherOptions extends TopicFetchOptions {
+  /** The filter of every fetch. */
+  readonly keys?: readonly Uint8Array[] | undefined
   /** Whether a rebalance can add partitions at any time; a pending long poll must then not delay their first fetch. */
   readonly hasDynamicAssignment: boolean
   /** The part of `maxBufferedBytes` that fetches must leave free for a group consumer's records in processing or retry. */
@@ -62,6 +69,7 @@ export class Fetcher {
   readonly #sessions = new Map<NodeId, FetchSessionHandler>()
   #loop: WorkLoop | null = null
   #sessionId: number | null = null
+  #startedAtMs = 0
 
   constructor(options: FetcherOptions) {
     this.#options = options
@@ -114,7 +122,8 @@ export class Fetcher {
 
   #startLoop(): WorkLoop {
     const { environment, connections, metadata, fetchSessionIds } = this.#options.context
-    this.#sessionId = fetchSessionIds.acquire()
+    this.#sessionId = this.#options.keys === undefined ? fetchSessionIds.acquire() : null
+    this.#startedAtMs = this.#nowMs()
     return new WorkLoop({
       clock: environment.clock,
       connections,
@@ -235,7 +244,10 @@ export class Fetcher {
       const topic = this.#topicsById.get(topicId)
       return topic === undefined || budgets.isTopicFull(topic.subscription.bufferedBytes)
     })
-    this.#send({ session, request, maxBytes, reservedBytes, sentAtMs: this.#nowMs() }, maxWaitMs)
+    const sentAtMs = this.#nowMs()
+    const waitMs =
+      this.#options.keys === undefined ? maxWaitMs : filteredWaitMs(maxWaitMs, sentAtMs - this.#startedAtMs)
+    this.#send({ session, request, maxBytes, reservedBytes, sentAtMs }, waitMs)
   }
 
   /** Evicts paused partitions' records from topics above their equal share of the buffer, so that other topics do not starve. */
@@ -255,9 +267,10 @@ export class Fetcher {
     const earlier = [...this.#fetchesInFlight]
       .filter(isResponseStillNeeded)
       .map((one) => ({ session: one.session, reservedBytes: reservedBytesByTopic(one) }))
-    const { options, hasDynamicAssignment } = this.#options
+    const { options, hasDynamicAssignment, keys } = this.#options
+    const fetchesPerBroker = keys === undefined ? 1 : FILTERED_FETCHES_PER_BROKER
     const sessionTopics = session.isOpen ? session.topicIds().map((id) => this.#topicsById.get(id)) : []
-    const mayOverlap = session.isOpen && additions.size > 0
+    const mayOverlap = (session.isOpen || keys !== undefined) && additions.size > 0
     const blocking = earlier.filter(
       (other) => other.session.brokerId === session.brokerId && !(mayOverlap && other.session === session),
     )
@@ -270,7 +283,7 @@ export class Fetcher {
       const divided = causalFetchLimits(limits, {
         // Count twice the brokers, so that half of the topic's buffer budget stays unreserved and a newly assigned partition need
         // not wait for a long poll to end.
-        brokersCount: hasDynamicAssignment ? 2 * Math.max(1, brokersCount) : brokersCount,
+        brokersCount: hasDynamicAssignment ? 2 * Math.max(1, brokersCount) : fetchesPerBroker * brokersCount,
         partitionsCount: subscription.size,
       })
       // Cap the buffer space counted per in-flight fetch. Otherwise a long poll that was sent when the topic's buffer budget was
@@ -300,6 +313,7 @@ export class Fetcher {
       partitions: request.updates.map(({ fetchState }) => fetchState.body),
       session: request.session,
       forgotten: request.forgotten,
+      keys: this.#options.keys,
     }
     const graceMs = session.hasOnlyFollowerReads
       ? Math.min(requestTimeoutMs, FOLLOWER_FETCH_TIMEOUT_MS)

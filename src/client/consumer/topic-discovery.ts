@@ -1,10 +1,12 @@
 // Resolves the topic of a single-topic Consumer: waits for its metadata, subscribes to the partitions that the options select,
 // and follows added partitions. A missing or re-created topic is fatal.
+
 import { VltavaError } from '../../model/errors.ts'
 import type { TopicId } from '../../model/ids.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import { type TopicView, UNKNOWN_TOPIC_WAIT_MS, unknownTopicError } from '../cluster/cluster-view.ts'
 import { readsAllPartitions, startingPositions } from '../cluster/start-position.ts'
+import { chosenPartitions } from '../reads/key-filter.ts'
 import type { ResolvedConsumerOptions } from './consumer-options.ts'
 import type { SubscriptionState } from './subscription-state.ts'
 import type { TopicResolver } from './topic-fetch.ts'
@@ -12,6 +14,7 @@ import type { TopicResolver } from './topic-fetch.ts'
 export interface TopicDiscoveryOptions {
   readonly context: ClientContext
   readonly options: ResolvedConsumerOptions
+  readonly keys: readonly Uint8Array[] | undefined
   /** Called once, when the partitions are known and before the first request for them. An error that it throws is fatal. */
   readonly onSubscribed: (subscription: SubscriptionState) => void
   readonly wakeAt: (dueMs: number) => void
@@ -58,11 +61,16 @@ export class TopicDiscovery implements TopicResolver {
     return null
   }
 
-  addPartitions({ name, topicId, partitions }: TopicView, subscription: SubscriptionState): void {
-    const { options, onSubscribed } = this.#options
+  addPartitions(topic: TopicView, subscription: SubscriptionState): void {
+    const { name, topicId, partitions } = topic
+    const { options, keys, onSubscribed } = this.#options
     const partitionsCount = partitions.length
     if (this.topicId === null) {
-      const starts = startingPositions(options.from, { name, partitionsCount, chosen: options.partitions })
+      const starts = startingPositions(options.from, {
+        name,
+        partitionsCount,
+        chosen: chosenPartitions(options, keys, topic),
+      })
       for (const [partition, start] of starts) subscription.add(partition, start)
       this.topicId = topicId
       this.#partitionsCount = partitionsCount

@@ -69,7 +69,7 @@ const MEMBER_OPTIONS = {
   onStartedAtEnd: callbackOption<(positions: readonly TopicPosition[]) => unknown>(),
 } as const
 
-const { partitions: _partitions, ...FETCH_OPTIONS } = CONSUMER_OPTIONS
+const { partitions: _partitions, keys: _keys, ...FETCH_OPTIONS } = CONSUMER_OPTIONS
 
 export const GROUP_OPTIONS = {
   /** The group id. Default: none; the consumer then reads all partitions and commits no offsets. */
@@ -134,6 +134,11 @@ export type ResolvedGroupOptions = ResolvedOptions<typeof GROUP_OPTIONS> & {
 
 export function resolveGroupOptions(given: GroupConsumerOptions): ResolvedGroupOptions {
   const { topics: givenTopics, ...rest } = given
+  if ('keys' in rest) {
+    const detail =
+      'consumer: option "keys" needs one "topic" and no group, whose commits would skip the records of all other keys.'
+    throw new VltavaError('INVALID_ARGUMENT', detail)
+  }
   const selectors = isRegExp(givenTopics) ? [givenTopics] : givenTopics
   if (!isTopics(selectors)) {
     const hint = 'topic' in given ? ` Write topics: [${showValue(given.topic)}] in place of topic.` : ''

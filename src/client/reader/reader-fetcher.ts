@@ -1,5 +1,6 @@
 // Looks up start offsets and fetches batches from partition leaders, with one sessionless long poll per broker. It fetches only
 // while no batch is buffered, so a partition's position is also its fetch offset whenever a response arrives.
+
 import { queueMicrotask } from '../../base/async/microtask.ts'
 import { messageWithCauses } from '../../base/error-causes.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
@@ -26,6 +27,7 @@ import {
 } from '../consumer/partition-error-handler.ts'
 import { PartitionPosition } from '../consumer/partition-state.ts'
 import { recreatedTopicError } from '../consumer/topic-discovery.ts'
+import { chosenPartitions, encodeFilterKeys, filteredWaitMs } from '../reads/key-filter.ts'
 import type { PartitionEnd } from '../reads/transaction-wait.ts'
 import type { ReaderContext } from './reader-context.ts'
 import type { ResolvedReaderConsumerOptions } from './reader-options.ts'
@@ -73,6 +75,8 @@ export class ReaderFetcher {
   failure: VltavaError | null = null
   readonly #context: ReaderContext
   readonly #options: ResolvedReaderConsumerOptions
+  readonly #keys: readonly Uint8Array[] | undefined
+  readonly #startedAtMs: number
   readonly #onProgress: () => void
   readonly #metadata: TopicMetadata
   readonly #outOfRangeSinceMs = new Map<ReaderPartition, number>()
@@ -83,6 +87,8 @@ export class ReaderFetcher {
   constructor(context: ReaderContext, options: ResolvedReaderConsumerOptions, onProgress: () => void) {
     this.#context = context
     this.#options = options
+    this.#keys = encodeFilterKeys(options, context.environment.cpu)
+    this.#startedAtMs = context.environment.clock.monotonicMs()
     this.#onProgress = onProgress
     this.#maxBytes = options.maxBytes
     this.#metadata = new TopicMetadata(context, options.topic, {
@@ -102,6 +108,8 @@ export class ReaderFetcher {
     if (topic === null || this.#isStopped) return
     const states = [...this.partitions.values()].filter(({ isPaused }) => !isPaused)
     const busy = new Set(states.map(({ request }) => (request?.hasFailed ? undefined : request?.brokerId)))
+    // A filtered long poll is too long for another partition to wait for its end.
+    if (this.#keys !== undefined) busy.clear()
     const byLeader = new Map<BrokerView, PartitionRequest[]>()
     const isLocating = states.some(
       (state) => state.request === null && state.position.pendingStartPosition !== null,
@@ -158,8 +166,10 @@ export class ReaderFetcher {
     this.#onProgress()
   }
 
-  #addPartitions({ name, topicId, partitions }: TopicView): void {
-    const { from, partitions: chosen } = this.#options
+  #addPartitions(topic: TopicView): void {
+    const { name, topicId, partitions } = topic
+    const { from } = this.#options
+    const chosen = chosenPartitions(this.#options, this.#keys, topic)
     const add = (partition: PartitionIndex, start: StartPosition): void => {
       const position = new PartitionPosition(this.#options.isEndLookup ? 'end' : start)
       this.partitions.set(partition, {
@@ -212,7 +222,9 @@ export class ReaderFetcher {
   async #fetch(leader: BrokerView, requests: readonly PartitionRequest[]): Promise<void> {
     const { connections, environment } = this.#context
     const { clock } = environment
-    const { maxWaitMs, requestTimeoutMs, maxBytes: limitBytes, isolation } = this.#options
+    const { maxWaitMs: limitMs, requestTimeoutMs, maxBytes: limitBytes, isolation } = this.#options
+    const keys = this.#keys
+    const maxWaitMs = keys ? filteredWaitMs(limitMs, clock.monotonicMs() - this.#startedAtMs) : limitMs
     const maxBytes = this.#maxBytes
     const partitions = requests.map((request) => {
       const { offset: fetchOffset, leaderEpoch: lastFetchedEpoch } = request.state.position
@@ -230,7 +242,7 @@ export class ReaderFetcher {
     const { body, payload } = await connection
       .request(
         fetch,
-        { maxWaitMs, minBytes: 1, maxBytes, partitions, session: null, forgotten: [] },
+        { maxWaitMs, minBytes: 1, maxBytes, partitions, session: null, forgotten: [], keys },
         { timeoutMs: maxWaitMs + requestTimeoutMs },
       )
       .catch((thrown: unknown) => {

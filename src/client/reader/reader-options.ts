@@ -68,7 +68,7 @@ const READER_CONSUMER_OPTIONS = {
 type ConsumerInput = WithDurations<OptionsInput<typeof READER_CONSUMER_OPTIONS>>
 
 /** The option `consumer` of a reader's `records()`. All are optional. Without `Ms`, a name takes a duration: `maxWait: '1s'`. */
-export type ReaderConsumerOptions = Omit<ConsumerInput, 'from' | 'partitions' | 'signal'>
+export type ReaderConsumerOptions = Omit<ConsumerInput, 'from' | 'partitions' | 'keys' | 'signal'>
 export type ResolvedReaderConsumerOptions = ResolvedOptions<typeof READER_CONSUMER_OPTIONS> & {
   readonly topic: string
   /** Starts each partition at its end, so that `from` only chooses the partitions. */

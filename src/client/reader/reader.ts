@@ -10,7 +10,7 @@ import { createReaderContext, type ReaderContext, type ReaderInit } from './read
 import { type ReaderConsumerOptions, resolveReaderConsumerOptions } from './reader-options.ts'
 
 /** The options of `records()` on a reader's topic. They are those of the full client, with fewer options in `consumer`. */
-export interface ReaderRecordsOptions extends Omit<RecordsOptions, 'consumer'> {
+export interface ReaderRecordsOptions<Key = never> extends Omit<RecordsOptions<Key>, 'consumer'> {
   /** Options for fetching, such as `autoOffsetReset` or `onProblem`. Default: none. */
   readonly consumer?: ReaderConsumerOptions | undefined
 }
@@ -26,7 +26,7 @@ export interface ReaderRecordsOptions extends Omit<RecordsOptions, 'consumer'> {
  * for await (const { value } of news.records({ from: new Date(Date.now() - 60_000) })) console.log(value)
  * ```
  */
-export interface ReaderTopic<Value, Key = string> {
+export interface ReaderTopic<Value, Key = string, KeyInput = Key> {
   /** The name of the topic. */
   readonly name: string
   /**
@@ -34,7 +34,7 @@ export interface ReaderTopic<Value, Key = string> {
    * the code that decompresses it cannot be downloaded.
    * @throws VltavaError INVALID_ARGUMENT, CLOSED
    */
-  records(options?: ReaderRecordsOptions): RecordStream<Value, Key>
+  records(options?: ReaderRecordsOptions<KeyInput>): RecordStream<Value, Key>
 }
 
 /**
@@ -63,7 +63,7 @@ export class Reader {
   topic<Value, Key = string, ValueInput = Value, KeyInput = Key, Tombstones extends boolean = false>(
     name: string,
     options: TopicCodecs<Value, Key, ValueInput, KeyInput, Tombstones>,
-  ): ReaderTopic<WithTombstones<Value, Tombstones>, Key> {
+  ): ReaderTopic<WithTombstones<Value, Tombstones>, Key, KeyInput> {
     const format = topicFormat(
       checkExistingTopicName(requireTopicName(name, 'topic')),
       resolveOptions(CODEC_OPTIONS, options as OptionsInput<typeof CODEC_OPTIONS>, 'topic'),

@@ -18,7 +18,7 @@ export const REPLICA_WAIT_MAX_MS = 500
 /** Waiting reads must leave request slots on the connection for the client's producers and consumers. */
 const READS_IN_FLIGHT_MAX = REQUESTS_IN_FLIGHT_MAX / 2
 
-export type ReadRange = Pick<RequestOf<typeof read>, 'from' | 'limit' | 'maxBytes' | 'isolation'>
+export type ReadRange = Pick<RequestOf<typeof read>, 'from' | 'limit' | 'maxBytes' | 'isolation' | 'keys'>
 
 /** An empty range, for a read that only waits until the replica has caught up with a consistency token. */
 export const EMPTY_READ_RANGE: ReadRange = { from: { type: 'beginning' }, limit: 0, maxBytes: 1 }

@@ -1,4 +1,5 @@
 // One `client.read()` call: resolves the partition, waits for the chosen replica, and falls back to the leader if it lags.
+
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { NodeId, PartitionIndex } from '../../model/ids.ts'
 import { partitionForKey } from '../../record/key-partition.ts'
@@ -8,6 +9,7 @@ import { type BrokerView, leaderOf, noLeaderError, type TopicView } from '../clu
 import { brokerTimeoutMs, retryAction, retryDelayMs } from '../cluster/retry.ts'
 import { noSuchPartitionError } from '../cluster/start-position.ts'
 import type { CallAbort } from '../common/abort.ts'
+import { chosenPartitions, encodeFilterKeys } from '../reads/key-filter.ts'
 import {
   isTokenError,
   REPLICA_WAIT_MAX_MS,
@@ -39,12 +41,14 @@ export type ReadResponse = ReplicaReadResponse & { readonly brokerId: NodeId }
 
 export class ReadCall {
   readonly #call: ReadCallOptions
+  readonly #keys: readonly Uint8Array[] | undefined
   readonly #deadlineMs: number
   #timeoutMarginMs = INITIAL_TIMEOUT_MARGIN_MS
   #failedAttemptCount = 0
 
   constructor(call: ReadCallOptions) {
     this.#call = call
+    this.#keys = encodeFilterKeys(call.options, call.context.environment.cpu)
     this.#deadlineMs = this.#nowMs() + call.options.timeoutMs
   }
 
@@ -121,7 +125,7 @@ export class ReadCall {
     const maxWaitMs = Math.ceil(Math.max(0, Math.min(waitEndMs - nowMs, REPLICA_WAIT_MAX_MS, leftMs / 2)))
     const timeoutMs = Math.ceil(Math.min(leftMs, maxWaitMs + this.#timeoutMarginMs))
     const { from, maxBytes, isolation } = options
-    const range = { from: toWireStart(from), limit, maxBytes, isolation }
+    const range = { from: toWireStart(from), limit, maxBytes, isolation, keys: this.#keys }
     try {
       if (broker === null) throw noLeaderError(context.metadata.view, topic.name, partition)
       const request = { broker, topic, partition, tokenPositions, range, maxWaitMs, timeoutMs }
@@ -166,18 +170,22 @@ export class ReadCall {
     return { topic, partition }
   }
 
-  #resolvePartition({ name, partitions }: TopicView): PartitionIndex | VltavaError {
+  #resolvePartition(topic: TopicView): PartitionIndex | VltavaError {
+    const { name, partitions } = topic
     const { context, options } = this.#call
     const { key, readFrom } = options
     const partitionsCount = partitions.length
-    if (options.partition === null && key === null && partitionsCount > 1)
+    const ofKeys = chosenPartitions({ from: options.from, partitions: null }, this.#keys, topic)
+    if (options.partition === null && key === null && (ofKeys?.length ?? partitionsCount) > 1)
       return new VltavaError(
         'INVALID_ARGUMENT',
-        `read: topic "${name}" has ${partitionsCount} partitions; give "partition" or "key".`,
+        this.#keys !== undefined
+          ? `read: the keys can be in several partitions of topic "${name}". Give "partition", or use a consumer with "keys".`
+          : `read: topic "${name}" has ${partitionsCount} partitions; give "partition" or "key".`,
       )
     const keyBytes = typeof key === 'string' ? context.environment.cpu.encodeUtf8(key) : key
     const partition =
-      keyBytes === null ? (options.partition ?? 0) : partitionForKey(keyBytes, partitionsCount)
+      keyBytes === null ? (options.partition ?? ofKeys?.[0] ?? 0) : partitionForKey(keyBytes, partitionsCount)
     const replicas = partitions[partition]?.replicas
     if (replicas === undefined) return noSuchPartitionError(name, { partition, partitionsCount })
     if (typeof readFrom !== 'number' || replicas.includes(readFrom)) return partition

@@ -18,6 +18,7 @@ import {
 } from '../common/options.ts'
 import { tokenOption } from '../common/token.ts'
 import { ISOLATION_OPTION } from '../reads/isolation-option.ts'
+import { KEYS_OPTION } from '../reads/key-filter.ts'
 import { type ReadFrom, readFromOption } from '../reads/replica-choice.ts'
 import type { ReadRange } from '../reads/replica-read.ts'
 
@@ -34,6 +35,11 @@ const READ_OPTIONS = {
     allowed: 'text or a Uint8Array',
     check: (value) => value === null || typeof value === 'string' || isUint8Array(value),
   }),
+  /**
+   * Returns only the records with one of these 1 to 64 keys, each text or bytes. A page can be empty before the end, because one
+   * read searches about 8 MiB. On a topic with a key index they also select the partition. Default: all records.
+   */
+  keys: KEYS_OPTION,
   /** Where to start, such as `{ last: 20 }` or the `nextOffset` of an earlier read. Default `'beginning'`. */
   from: customOption<StartPosition>({
     fallback: 'beginning',

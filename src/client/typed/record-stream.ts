@@ -1,12 +1,20 @@
 // Reads a typed topic without a group. It imports no producer, group or admin code, so that pages that only read stay small.
+
 import { ASYNC_DISPOSE } from '../../base/async/dispose.ts'
+import { messageWithCauses } from '../../base/error-causes.ts'
 import type { Log } from '../../base/log.ts'
 import type { Duration } from '../../base/units.ts'
 import { isCodecUnavailable, VltavaError } from '../../model/errors.ts'
 import type { Offset, PartitionIndex } from '../../model/ids.ts'
 import { type AbortOptions, abortedError, SIGNAL_OPTION } from '../common/abort.ts'
 import { resolveWithDurations, type WithDurations } from '../common/duration-names.ts'
-import { booleanOption, nestedOptions, type OptionsInput, type ResolvedOptions } from '../common/options.ts'
+import {
+  booleanOption,
+  nestedOptions,
+  type Option,
+  type OptionsInput,
+  type ResolvedOptions,
+} from '../common/options.ts'
 import type { ConsumerRecord } from '../common/records.ts'
 import { BASIC_CONSUMER_OPTIONS, callbackOption } from '../consumer/basic-consumer-options.ts'
 import type { BatchCursor } from '../consumer/batch-cursor.ts'
@@ -14,6 +22,7 @@ import type { Consumer } from '../consumer/consumer.ts'
 import type { ConsumerBatch } from '../consumer/consumer-batch.ts'
 import type { ConsumerOptions } from '../consumer/consumer-options.ts'
 import { ConsumerIterator } from '../consumer/reader.ts'
+import { FILTERED_MAX_WAIT_MS, type FilterKeys, KEYS_OPTION } from '../reads/key-filter.ts'
 import {
   type BlockedPartition,
   incompleteReadError,
@@ -23,13 +32,17 @@ import { isPromiseLike } from './maybe-async.ts'
 import { RecordDecoder, type TypedRecord } from './record-decoder.ts'
 import type { TopicFormat } from './topic-codecs.ts'
 
-const NOT_NESTED = ['topic', 'from', 'partitions', 'signal', 'reuseBuffers'] as const
+const NOT_NESTED = ['topic', 'from', 'partitions', 'keys', 'signal', 'reuseBuffers'] as const
 
 const RECORDS_OPTIONS = {
-  /** Where to start: `'beginning'`, `'end'`, a `Date`, `{ last: n }`, an offset, or one of these for each partition. Default `'end'`. */
+  /**
+   * Where to start: `'beginning'`, `'end'`, a `Date`, `{ last: n }`, an offset, or one of these for each partition. Default `'end'`,
+   * or `'beginning'` with `keys`.
+   */
   from: BASIC_CONSUMER_OPTIONS.from,
   /** The partitions to read. Default: all, including any added later. */
   partitions: BASIC_CONSUMER_OPTIONS.partitions,
+  keys: KEYS_OPTION as Option<readonly unknown[] | undefined>,
   /**
    * Whether to wait for new records. With `false`, the loop ends after the records that the topic had when it began, and `from`
    * defaults to `'beginning'`. Default true.
@@ -48,7 +61,12 @@ const RECORDS_OPTIONS = {
 } as const
 
 /** The options of `topic.records()`. All are optional. */
-export type RecordsOptions = OptionsInput<typeof RECORDS_OPTIONS> & {
+export type RecordsOptions<Key = never> = Omit<OptionsInput<typeof RECORDS_OPTIONS>, 'keys'> & {
+  /**
+   * Reads only the records with one of these 1 to 64 keys: their history, then new ones. The brokers filter them. Without a key
+   * index, they scan every partition for the history. Default: all records.
+   */
+  readonly keys?: readonly Key[] | undefined
   /**
    * With `follow: false`: how long to wait for the transactions that are open when the loop begins. If one stays open, the loop
    * ends at its first record, and the client logs the warning `read-incomplete`. At most `'1h'`, default `'5s'`.
@@ -84,7 +102,9 @@ type AnyRecord = TypedRecord<unknown, unknown>
  */
 export class RecordStream<Value, Key = string> implements AsyncIterable<TypedRecord<Value, Key>> {
   readonly #options: ResolvedOptions<typeof RECORDS_OPTIONS>
-  readonly #consumer: BatchSource
+  #consumer: BatchSource
+  /** With `keys`: resolves once `#consumer` has the filter. The consumer must not be started before. */
+  readonly #keysEncoded: Promise<void> | undefined
   readonly #decoder: RecordDecoder
   readonly #log: Log
   #batches: AsyncIterator<SourceBatch> | null = null
@@ -103,16 +123,27 @@ export class RecordStream<Value, Key = string> implements AsyncIterable<TypedRec
   /** Internal; use `topic.records()`. */
   constructor(
     format: TopicFormat,
-    given: RecordsOptions,
+    given: RecordsOptions<unknown>,
     createConsumer: (options: WithDurations<ConsumerOptions>) => BatchSource,
     log: Log,
   ) {
     this.#log = log
     this.#options = resolveWithDurations(RECORDS_OPTIONS, given, 'records')
-    const { partitions, follow, signal, consumer } = this.#options
-    const from = given.from ?? (follow ? 'end' : 'beginning')
-    this.#consumer = createConsumer({ ...consumer, topic: format.topic, from, partitions, signal })
+    const { partitions, keys, follow, signal, consumer } = this.#options
+    const from = given.from ?? (follow && keys === undefined ? 'end' : 'beginning')
+    const options = { ...consumer, topic: format.topic, from, partitions, signal }
+    this.#consumer = createConsumer(options)
     this.#decoder = new RecordDecoder(format)
+    if (keys === undefined) return
+    if (follow && options.maxWait === undefined) options.maxWaitMs ??= FILTERED_MAX_WAIT_MS
+    // A codec may be async. Until it is done, the first consumer stands in: it has checked the options, and notices a close.
+    this.#keysEncoded = encodeKeys(format, keys).then((encoded) => {
+      const standIn = this.#consumer
+      if (!standIn.isClosed) this.#consumer = createConsumer({ ...options, keys: encoded })
+      return standIn.close()
+    })
+    // The loop or `ready` reports the error.
+    this.#keysEncoded.catch(() => {})
   }
 
   /**
@@ -136,7 +167,8 @@ export class RecordStream<Value, Key = string> implements AsyncIterable<TypedRec
 
   /** Resolves once the start offsets are known. From then on, `from: 'end'` misses no record. Throws as `Consumer.ready` does. */
   ready(options?: AbortOptions): Promise<void> {
-    return this.#consumer.ready(options)
+    const whenReady = (): Promise<void> => this.#consumer.ready(options)
+    return this.#keysEncoded?.then(whenReady) ?? whenReady()
   }
 
   /** Stops reading. A waiting loop ends without an error. */
@@ -202,6 +234,7 @@ export class RecordStream<Value, Key = string> implements AsyncIterable<TypedRec
   }
 
   async #advance(): Promise<void> {
+    if (this.#keysEncoded !== undefined) await this.#keysEncoded
     const consumer = this.#consumer
     if (!this.#options.follow && this.#unreadEnds === null) {
       this.#unreadEnds = await new Promise<Map<PartitionIndex, Offset>>((resolve, reject) => {
@@ -250,5 +283,18 @@ export class RecordStream<Value, Key = string> implements AsyncIterable<TypedRec
     if (follow || this.#isClosedByUser) return null
     if (signal?.aborted === true) throw abortedError(signal, { call: 'records' })
     throw new VltavaError('CLOSED', 'records: the client was closed before the end of the topic was reached.')
+  }
+}
+
+async function encodeKeys({ topic, key: codec }: TopicFormat, keys: readonly unknown[]): Promise<FilterKeys> {
+  const encode = async (key: unknown): Promise<FilterKeys[number]> =>
+    await (codec['~contextual'] ? codec.encode(key, { topic, part: 'key', headers: {} }) : codec.encode(key))
+  try {
+    return await Promise.all(keys.map(encode))
+  } catch (cause) {
+    if (isCodecUnavailable(cause)) throw cause
+    throw new VltavaError('INVALID_VALUE', `Topic "${topic}": invalid key: ${messageWithCauses(cause)}`, {
+      cause,
+    })
   }
 }

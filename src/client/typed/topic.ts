@@ -437,7 +437,7 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key> {
    * Reads the topic in a `for await` loop, without a group and without committing offsets.
    * @throws VltavaError INVALID_ARGUMENT, CLOSED
    */
-  records(options: RecordsOptions = {}): RecordStream<Value, Key> & RecordVersions {
+  records(options: RecordsOptions<KeyInput> = {}): RecordStream<Value, Key> & RecordVersions {
     let consumer: Consumer | undefined
     const stream = new RecordStream<Value, Key>(
       this.#format,

@@ -1,6 +1,6 @@
 import type { VltavaError } from '../../model/errors.ts'
-import type { Connection, OutgoingMessage } from '../../net/connection.ts'
-import type { MeteredCall, QuotaEnforcer } from '../../net/quota-enforcer.ts'
+import type { Connection } from '../../net/connection.ts'
+import type { MeteredCall, MeteredResponse, QuotaEnforcer } from '../../net/quota-enforcer.ts'
 import type { ResponseOf } from '../../protocol/api.ts'
 import { hello } from '../../protocol/hello.ts'
 import { FRAME_KIND } from '../../protocol/wire/frame.ts'
@@ -34,11 +34,13 @@ export class NativeQuotas implements QuotaEnforcer {
   }
 
   /** Returns the throttle time. Connection limits are checked here too, so that a rejection can replace the login response. */
-  recordResponse(call: MeteredCall, response: OutgoingMessage<unknown>): number {
+  recordResponse(call: MeteredCall, response: MeteredResponse): number {
     const claimsToBePeer = call.api === hello && (response.body as ResponseOf<typeof hello>).proof !== null
     if (claimsToBePeer) return 0
     const client = this.#clientState(call)
-    return client !== null && this.#quotas.isOn ? client.throttler.recordResponse(call, response.payload) : 0
+    return client !== null && this.#quotas.isOn
+      ? client.throttler.recordResponse(call, response.payload, response.scannedBytes)
+      : 0
   }
 
   /** Returns null if the connection is closed or was rejected. */

@@ -62,13 +62,16 @@ export class NativeThrottler {
     else this.#delay(queue, throttled)
   }
 
-  /** Charges fetched bytes, and returns the response's throttle time. */
-  recordResponse(call: MeteredCall, payload: readonly Uint8Array[] = []): number {
+  /** Charges the fetched or scanned bytes, and returns the response's throttle time. */
+  recordResponse(call: MeteredCall, payload: readonly Uint8Array[] = [], scannedBytes = 0): number {
     const quota = quotaClassOfCall(call)
     if (quotaUsage(quota) === 'fetch')
       this.#account.charge(
         'fetch',
-        payload.reduce((sum, part) => sum + part.length, 0),
+        Math.max(
+          scannedBytes,
+          payload.reduce((sum, part) => sum + part.length, 0),
+        ),
       )
     if (quota === 'priority') return 0
     const minMs = this.#delayedFrames.has(call.frame) ? 1 : 0

@@ -182,6 +182,31 @@ export const BROKER_METRICS: readonly MetricDefinition[] = [
     'failedFetchRequests',
   ),
   topicCounter(
+    'vltava_key_filter_requests_total',
+    'Fetches and reads of a partition that were filtered by key.',
+    'filteredFetchRequests',
+  ),
+  topicCounter(
+    'vltava_key_filter_scanned_bytes_total',
+    'Decompressed bytes that were searched for the keys of a single request. A key index keeps them low.',
+    'filterScannedBytes',
+  ),
+  topicCounter(
+    'vltava_key_filter_watched_bytes_total',
+    'Decompressed bytes of new batches that were searched once for all filtered fetches.',
+    'filterWatchedBytes',
+  ),
+  topicCounter(
+    'vltava_key_filter_wakeups_total',
+    'Times that a new batch had a key of a waiting fetch.',
+    'filterWakeups',
+  ),
+  brokerGauge(
+    'vltava_key_filter_watched_keys',
+    'Keys that filtered fetches follow, counted once for each partition.',
+    ({ services }) => services.fetch.filteredReads.watchedKeys.count,
+  ),
+  topicCounter(
     'vltava_truncated_records_total',
     'Records that followers here cut off because their leader does not have them: of acks 0 or 1, or not acknowledged.',
     'truncatedRecords',

@@ -38,6 +38,7 @@ export const MEMORY_READERS: Readonly<Partial<Record<MemoryBudgetName, MemoryRea
   connections: ({ capacity }) => capacity?.slots.memory,
   fetch_sessions: ({ broker }) => broker?.services.fetch.sessions.memory,
   waiting_fetches: ({ broker }) => broker?.services.fetch.waitingFetches.memory,
+  key_filters: ({ broker }) => broker?.services.fetch.filteredReads.watchedKeys.memory,
   traffic_history: ({ traffic }) => traffic?.memory,
 }
 

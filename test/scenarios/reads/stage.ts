@@ -30,7 +30,7 @@ export interface StageOptions {
   readonly seed?: number
   readonly partitions?: number
   readonly configs?: Readonly<Record<string, string>>
-  readonly settings?: Readonly<Record<string, number>>
+  readonly settings?: Readonly<Record<string, string | number>>
 }
 
 export async function play<T>(options: StageOptions, scene: (stage: Stage) => Promise<T>): Promise<T> {

@@ -296,9 +296,27 @@ function readFetchRequestForgotten(reader: MsgpackReader): FetchRequestForgotten
   return items
 }
 
+type FetchRequestKeys = NonNullable<FetchRequest['keys']>
+function writeFetchRequestKeys(writer: MsgpackWriter, value: FetchRequestKeys): void {
+  writer.arrayLength(value.length)
+  for (let i = 0; i < value.length; i++) {
+    const item = value[i] as FetchRequestKeys[number]
+    writer.bytes(item)
+  }
+}
+function readFetchRequestKeys(reader: MsgpackReader): FetchRequestKeys {
+  const length = reader.arrayLength(0, 64)
+  if (length === 0) return []
+  const items: FetchRequestKeys[number][] = [reader.bytes(0, 4096)]
+  while (items.length < length) items.push(reader.bytes(0, 4096))
+  return items
+}
+
 type FetchRequest = Infer<typeof fetch.request>
 function writeFetchRequest(writer: MsgpackWriter, value: FetchRequest): void {
-  writer.arrayLength(6)
+  let length = 6
+  if (value.keys !== undefined) length = 7
+  writer.arrayLength(length)
   writer.integer(value.maxWaitMs)
   writer.integer(value.minBytes)
   writer.integer(value.maxBytes)
@@ -306,6 +324,9 @@ function writeFetchRequest(writer: MsgpackWriter, value: FetchRequest): void {
   if (value.session === null) writer.nil()
   else writeFetchRequestSession(writer, value.session)
   writeFetchRequestForgotten(writer, value.forgotten)
+  if (length === 6) return
+  if (value.keys === undefined) writer.nil()
+  else writeFetchRequestKeys(writer, value.keys)
 }
 function readFetchRequest(reader: MsgpackReader): FetchRequest {
   const length = reader.arrayLength(4, Infinity)
@@ -316,8 +337,9 @@ function readFetchRequest(reader: MsgpackReader): FetchRequest {
     partitions: readFetchRequestPartitions(reader),
     session: length <= 4 ? null : reader.takeNil() ? null : readFetchRequestSession(reader),
     forgotten: length <= 5 ? [] : readFetchRequestForgotten(reader),
+    keys: length <= 6 ? undefined : reader.takeNil() ? undefined : readFetchRequestKeys(reader),
   }
-  if (length > 6) reader.skip(length - 6)
+  if (length > 7) reader.skip(length - 7)
   return value
 }
 

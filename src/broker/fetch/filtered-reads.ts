@@ -1,0 +1,126 @@
+// Serves the fetches and point reads that name keys (ADR 89). Older records come from the scanner, new ones from a shared watch.
+import type { Offset } from '../../model/ids.ts'
+import { budgetBytes } from '../../model/memory-budgets.ts'
+import { FilteredPage } from '../key-filter/filtered-page.ts'
+import type { KeyFilter } from '../key-filter/key-filter.ts'
+import {
+  type KeyFilterServices,
+  type KeyScan,
+  KeyScanner,
+  SCAN_STEP_MAX_BYTES,
+} from '../key-filter/key-scanner.ts'
+import { KeyWatch } from '../key-filter/key-watch.ts'
+import { WatchedKeys } from '../key-filter/watched-keys.ts'
+import type { ParkedFetches } from '../partition/delayed-requests.ts'
+import type { Partition } from '../partition/partition.ts'
+import type { ConsumerFetchPosition, ReadableReplica } from '../partition/readable-replica.ts'
+import {
+  type ConsumerBound,
+  consumerBound,
+  isOnlyRemote,
+  type ReadLimit,
+  requireSameLog,
+} from '../partition/replica-read.ts'
+import { dataResult, type PartitionData } from './partition-data.ts'
+
+/** A point read's client may not request the rest, so it searches further than a fetch. */
+const POINT_READ_STEPS_MAX = 8
+
+export interface FilteredFetch {
+  readonly partition: Partition
+  readonly replica: ReadableReplica
+  readonly filter: KeyFilter
+  readonly position: ConsumerFetchPosition
+}
+
+export interface FilteredPointRead extends Omit<KeyScan, 'page' | 'atLeastOneBatch'> {
+  readonly firstOffset: Offset
+  readonly maxRecords: number
+}
+
+export class FilteredReads {
+  readonly watchedKeys: WatchedKeys
+  readonly #services: KeyFilterServices
+  readonly #scanner: KeyScanner
+  readonly #watches: Readonly<Record<ConsumerBound, Map<Partition, KeyWatch>>> = {
+    lastStableOffset: new Map(),
+    highWatermark: new Map(),
+  }
+
+  constructor(services: KeyFilterServices) {
+    this.#services = services
+    this.#scanner = new KeyScanner(services)
+    this.watchedKeys = new WatchedKeys(
+      budgetBytes('key_filters', services.environment.process.memoryMaxBytes),
+    )
+  }
+
+  /** Starts to watch the keys. A fetch that the watch does not cover waits like one without a filter. */
+  waitListsFor({ partition, filter, position }: Omit<FilteredFetch, 'replica'>): readonly ParkedFetches[] {
+    const isolation = consumerBound(position.isolation)
+    const watches = this.#watches[isolation]
+    let watch = watches.get(partition)
+    if (watch === undefined) {
+      const { watchedKeys } = this
+      const onClosed = (): void => void watches.delete(partition)
+      watch = new KeyWatch({ ...this.#services, partition, isolation, watchedKeys, onClosed })
+      watches.set(partition, watch)
+    }
+    return watch.watch(filter, position.fetchOffset) ?? [partition.highWatermarkWaiters]
+  }
+
+  /**
+   * Whether retention has passed the reader without deleting any of its records, as it can during a long poll (KEY-19). The epochs
+   * of deleted offsets are forgotten, so divergence can be ruled out only if the reader's epoch lasts until the log start.
+   */
+  maySkipToLogStart({ partition, filter, position }: FilteredFetch): boolean {
+    const { fetchOffset, lastFetchedEpoch } = position
+    const { logStartOffset, epochs } = partition.log
+    const epoch = epochs.epochAt(logStartOffset)
+    if (fetchOffset >= logStartOffset || epoch < 0 || (lastFetchedEpoch >= 0 && lastFetchedEpoch !== epoch))
+      return false
+    const watch = this.#watches[consumerBound(position.isolation)].get(partition)
+    return watch?.hasNoMatch(filter, fetchOffset, logStartOffset) === true
+  }
+
+  /** The position must be valid, or pass `maySkipToLogStart`. Throws as `KeyScanner.step` does. */
+  fetch(fetch: FilteredFetch, limit: ReadLimit): PartitionData | Promise<PartitionData> {
+    const { partition, replica, filter, position } = fetch
+    const { bounds, log, truncations } = replica
+    const { cpu } = this.#services.environment
+    const isolation = consumerBound(position.isolation)
+    const endOffset = bounds[isolation]
+    if (limit.maxBytes <= 0) return dataResult({ batches: [], bounds })
+    const page = new FilteredPage(position.fetchOffset, limit)
+    page.skipTo(bounds.logStartOffset, log.epochs.epochAt(bounds.logStartOffset))
+    const watch = this.#watches[isolation].get(partition)
+    if (watch?.fill(page, filter, endOffset) === true || page.nextOffset >= endOffset) {
+      const data = dataResult({ batches: page.toBatches(cpu), bounds })
+      // Progress alone does not count for `minBytes`, or the records of other keys would complete every long poll.
+      return page.recordsCount === 0 ? { ...data, storedBytes: 0 } : data
+    }
+    return this.#scanner
+      .step({ partition, replica, filter, page, isolation, endOffset, ...limit })
+      .then(() => {
+        requireSameLog(replica, { truncations })
+        watch?.fill(page, filter, endOffset)
+        const batches = page.toBatches(cpu)
+        // A parked fetch would repeat the scan each time that it is woken.
+        return { ...dataResult({ batches, bounds }), mustCompleteNow: batches.length > 0 }
+      })
+  }
+
+  /** Throws as `KeyScanner.step` does. */
+  async read(read: FilteredPointRead): Promise<readonly Uint8Array[]> {
+    const { replica, firstOffset, endOffset, maxBytes, maxRecords } = read
+    const { truncations } = replica
+    const page = new FilteredPage(firstOffset, { maxBytes, maxRecords, atLeastOneBatch: true })
+    for (let step = 0; step < POINT_READ_STEPS_MAX && page.nextOffset < endOffset && !page.isFull; step++) {
+      // One request waits for the object store only once.
+      if (step > 0 && isOnlyRemote(replica.log, page.nextOffset)) break
+      await this.#scanner.step({ ...read, page, maxBytes: SCAN_STEP_MAX_BYTES, atLeastOneBatch: true })
+      requireSameLog(replica, { truncations })
+    }
+    return page.toBatches(this.#services.environment.cpu)
+  }
+}

@@ -1,0 +1,22 @@
+import { VltavaError } from '../../model/errors.ts'
+import { keyString } from '../../record/batch-cut.ts'
+
+/** The keys of one request. */
+export class KeyFilter {
+  readonly keys: readonly Uint8Array[]
+  readonly keyStrings: ReadonlySet<string>
+  /** The bytes of the batches that were opened for this request alone. They count against the client's quota. */
+  scannedBytes = 0
+
+  /** @throws VltavaError INVALID_REQUEST */
+  constructor(keys: readonly Uint8Array[]) {
+    if (keys.length === 0)
+      throw new VltavaError(
+        'INVALID_REQUEST',
+        'A filter needs at least one key. Leave out "keys" to read all records.',
+      )
+    const unique = new Map(keys.map((key) => [keyString(key), key]))
+    this.keys = [...unique.values()]
+    this.keyStrings = new Set(unique.keys())
+  }
+}

@@ -1,0 +1,172 @@
+// Finds the older records of a filter's keys, one bounded step at a time: through the key index if there is one, else by a scan.
+import { AbortedBatches } from '../../log/aborted-batches.ts'
+import { VltavaError } from '../../model/errors.ts'
+import type { Offset } from '../../model/ids.ts'
+import { cutByKey } from '../../record/batch-cut.ts'
+import { batchSizeOf, leaderEpochOf, nextOffsetOf } from '../../record/batch-format.ts'
+import type { ReadBuffers } from '../../storage/segment/read-buffers.ts'
+import { READ_MIN_BYTES } from '../../storage/segment/segment-reader.ts'
+import type { BrokerCounters } from '../common/broker-counters.ts'
+import type { BrokerEnvironment } from '../common/broker-environment.ts'
+import { ScanQueue } from '../partition/hidden-offsets.ts'
+import type { KeyHistory } from '../partition/key-history.ts'
+import type { Partition } from '../partition/partition.ts'
+import {
+  type ConsumerBound,
+  type ReadRequest,
+  type ReadResult,
+  type Replica,
+  requireSameLog,
+} from '../partition/replica-read.ts'
+import type { FilteredPage } from './filtered-page.ts'
+import type { KeyFilter } from './key-filter.ts'
+
+/** A step ends with the batch that reaches this size after decompression. Then the event loop gets a turn (SEC-14). */
+export const SCAN_STEP_MAX_BYTES = 1024 * 1024
+const INDEX_CANDIDATES_MAX = 4_096
+/** Each is a seek, so this keeps a step below a second on a spinning disk. */
+const INDEXED_READS_MAX = 64
+
+export interface KeyFilterServices {
+  readonly environment: Pick<BrokerEnvironment, 'clock' | 'cpu' | 'process'>
+  readonly counters: BrokerCounters
+  readonly readBuffers?: ReadBuffers
+}
+
+export interface KeyScan extends Pick<ReadRequest, 'maxBytes' | 'atLeastOneBatch' | 'waitsForStore'> {
+  readonly partition: Partition
+  readonly replica: Replica
+  readonly filter: KeyFilter
+  readonly page: FilteredPage
+  readonly isolation: ConsumerBound
+  /** Above the page's `nextOffset`, and at most the bound of `isolation`. */
+  readonly endOffset: Offset
+}
+
+interface ScanStep extends KeyScan {
+  readonly truncations: number
+  bytesLeft: number
+  /** Below `candidatesEnd`, only these offsets can match. Descending, so that passed ones are popped. */
+  candidates: Offset[]
+  candidatesEnd: Offset
+}
+
+export class KeyScanner {
+  readonly #services: KeyFilterServices
+  readonly #queue = new ScanQueue()
+  #bytesSinceYield = 0
+
+  constructor(services: KeyFilterServices) {
+    this.#services = services
+  }
+
+  /**
+   * Extends the page by one step. Not an async function: a fetch must learn at once that it would wait for the object store.
+   * @throws VltavaError as `Replica.read` does, and INVALID_RECORD for a batch that cannot be opened
+   */
+  step(scan: KeyScan): Promise<void> {
+    const { partition, replica, page } = scan
+    const bytesLeft = Math.min(scan.maxBytes, SCAN_STEP_MAX_BYTES)
+    const step = { ...scan, truncations: replica.truncations, bytesLeft, candidates: [], candidatesEnd: 0 }
+    return partition.keyIndex === null || replica.log.epochs.epochAt(page.nextOffset) < 0
+      ? this.#read(step, bytesLeft)
+      : this.#lookUp(step, partition.keyIndex)
+  }
+
+  async #lookUp(step: ScanStep, index: KeyHistory): Promise<void> {
+    const { replica, filter, page, endOffset } = step
+    const startOffset = page.nextOffset
+    const found = await index.history({
+      keys: filter.keys,
+      startOffset,
+      endOffset,
+      limit: INDEX_CANDIDATES_MAX,
+    })
+    requireUnchangedLog(step)
+    if (found === null || found.endOffset <= startOffset) return this.#read(step, step.bytesLeft)
+    step.candidates = found.offsets.toReversed()
+    step.candidatesEnd = Math.min(found.endOffset, endOffset)
+    for (let reads = 0; ; reads++) {
+      const offset = nextCandidate(step)
+      page.skipAcrossEpochs(offset, replica.log.epochs)
+      if (offset >= step.candidatesEnd || page.isFull || step.bytesLeft <= 0 || reads === INDEXED_READS_MAX)
+        return
+      await this.#read(step, step.atLeastOneBatch ? READ_MIN_BYTES : step.bytesLeft)
+      requireUnchangedLog(step)
+      if (page.nextOffset === offset) return
+    }
+  }
+
+  #read(step: ScanStep, maxBytes: number): Promise<void> {
+    const { replica, page, endOffset, isolation, atLeastOneBatch, waitsForStore } = step
+    const read = replica.read({
+      offset: page.nextOffset,
+      endOffset,
+      isolation,
+      maxBytes,
+      atLeastOneBatch,
+      waitsForStore,
+    })
+    return Promise.resolve(read).then((result) => this.#queue.run(() => this.#filterInTurn(step, result)))
+  }
+
+  async #filterInTurn(step: ScanStep, read: ReadResult): Promise<void> {
+    const { environment, counters, readBuffers } = this.#services
+    if (this.#bytesSinceYield >= SCAN_STEP_MAX_BYTES) {
+      await new Promise<void>((resolve) => environment.clock.afterPendingIo(resolve))
+      this.#bytesSinceYield = 0
+    }
+    requireSameLog(step.replica, step)
+    const { bytesLeft, page } = step
+    const startOffset = page.nextOffset
+    try {
+      this.#filter(step, read)
+    } catch (thrown) {
+      // The records before an invalid batch are delivered. The read that starts at it reports the error.
+      if (!(thrown instanceof VltavaError) || page.nextOffset === startOffset) throw thrown
+      page.isFull = true
+    }
+    readBuffers?.recycle(read.batches)
+    const scannedBytes = bytesLeft - step.bytesLeft
+    this.#bytesSinceYield += scannedBytes
+    step.filter.scannedBytes += scannedBytes
+    counters.topic(step.partition.topicId).filterScannedBytes += scannedBytes
+  }
+
+  #filter(step: ScanStep, read: ReadResult): void {
+    const { page, filter } = step
+    const aborted = new AbortedBatches(read.aborted)
+    const groupOf = (key: string, offset: Offset): KeyFilter | undefined =>
+      offset >= page.nextOffset && filter.keyStrings.has(key) ? filter : undefined
+    for (const batch of eachBatch(read)) {
+      if (page.isFull || step.bytesLeft <= 0) return
+      const nextOffset = nextOffsetOf(batch, 0)
+      if (aborted.isHidden(batch, 0)) step.bytesLeft -= batch.length
+      else if (nextCandidate(step) < nextOffset) {
+        const { cuts, openedBytes } = cutByKey(batch, groupOf, this.#services.environment.cpu)
+        step.bytesLeft -= openedBytes
+        for (const cut of cuts.values()) page.add(cut)
+      }
+      page.skipTo(nextOffset, leaderEpochOf(batch, 0))
+    }
+  }
+}
+
+export function* eachBatch({ batches }: ReadResult): Generator<Uint8Array> {
+  for (const part of batches)
+    for (let at = 0; at < part.length; at += batchSizeOf(part, at))
+      yield part.subarray(at, at + batchSizeOf(part, at))
+}
+
+/** No record between the end of the page and this offset can match. */
+function nextCandidate({ candidates, candidatesEnd, page }: ScanStep): Offset {
+  while (candidates.length > 0 && candidates.at(-1)! < page.nextOffset) candidates.pop()
+  return candidates.at(-1) ?? candidatesEnd
+}
+
+/** The index forgets deleted records, so skipping their offsets would hide that the reader has missed some. */
+function requireUnchangedLog(step: ScanStep): void {
+  requireSameLog(step.replica, step)
+  if (step.replica.log.logStartOffset > step.page.nextOffset)
+    throw new VltavaError('OFFSET_NOT_AVAILABLE', 'Records were deleted during the read; try again.')
+}

@@ -1,0 +1,240 @@
+// Follows the end of one partition for all filtered fetches of one isolation level. It opens each new batch once, keeps the records
+// of the watched keys, and wakes only their readers (KEY-18). A fetch that it covers never reads the log.
+//
+// It is only a cache. After a change of role or a failed read it forgets what it knew and wakes every reader, which then reads the
+// log itself and gets any error from there.
+import { CoalescedTask } from '../../base/async/coalesced-task.ts'
+import type { Timer } from '../../base/clock.ts'
+import { AbortedBatches } from '../../log/aborted-batches.ts'
+import { VltavaError } from '../../model/errors.ts'
+import type { Offset } from '../../model/ids.ts'
+import { cutByKey, mergeCuts } from '../../record/batch-cut.ts'
+import { baseOffsetOf, nextOffsetOf } from '../../record/batch-format.ts'
+import type { ParkedFetches, PartitionWatcher } from '../partition/delayed-requests.ts'
+import type { Partition } from '../partition/partition.ts'
+import type { ConsumerBound, ReadResult, Replica } from '../partition/replica-read.ts'
+import type { FilteredPage } from './filtered-page.ts'
+import type { KeyFilter } from './key-filter.ts'
+import { eachBatch, type KeyFilterServices, SCAN_STEP_MAX_BYTES } from './key-scanner.ts'
+import type { WatchedKey, WatchedKeys } from './watched-keys.ts'
+
+/** A key without a fetch, and a record, are kept for one to two of these intervals: enough for a reader's next request. */
+export const KEY_SWEEP_INTERVAL_MS = 5_000
+
+export interface KeyWatchOptions extends KeyFilterServices {
+  readonly partition: Partition
+  readonly isolation: ConsumerBound
+  readonly watchedKeys: WatchedKeys
+  readonly onClosed: () => void
+}
+
+/** Replaced by each reset, which invalidates the read in flight. */
+interface WatchPosition {
+  readonly replica: Replica
+  readonly truncations: number
+  /** The batches below it have been opened. */
+  offset: Offset
+  offsetAtLastSweep: Offset
+  isReading: boolean
+}
+
+export class KeyWatch implements PartitionWatcher {
+  readonly #options: KeyWatchOptions
+  readonly #keys = new Map<string, WatchedKey>()
+  readonly #update = new CoalescedTask(() => this.#catchUp())
+  /** null while the partition serves no consumers here. */
+  #position: WatchPosition | null = null
+  #sweepTimer: Timer
+  #isClosed = false
+
+  constructor(options: KeyWatchOptions) {
+    this.#options = options
+    this.#sweepTimer = this.#scheduleSweep()
+    options.partition.highWatermarkWaiters.watch(this)
+  }
+
+  onChange(): void {
+    this.#update.schedule()
+  }
+
+  /** Watches the keys from now on. Returns their wait lists, or null if a reader at this offset has to read the log. */
+  watch(filter: KeyFilter, offset: Offset): readonly ParkedFetches[] | null {
+    const position = this.#currentPosition()
+    if (position === null) return null
+    for (const name of filter.keyStrings) {
+      const key = this.#keys.get(name) ?? this.#options.watchedKeys.create(name.length, position.offset)
+      if (key === null) return null
+      key.isUsed = true
+      this.#keys.set(name, key)
+    }
+    return this.#keysKnownFrom(filter, offset)?.map(({ waiters }) => waiters) ?? null
+  }
+
+  /** Whether it is known that the keys had no record in this range. */
+  hasNoMatch(filter: KeyFilter, startOffset: Offset, endOffset: Offset): boolean {
+    const keys = this.#keysKnownFrom(filter, startOffset)
+    if (keys === null || this.#position!.offset < endOffset) return false
+    return cutsAfter(keys, startOffset).every(([baseOffset]) => baseOffset >= endOffset)
+  }
+
+  /** Extends the page as far as the watch has read. Returns false if it does not know what follows the page. */
+  fill(page: FilteredPage, filter: KeyFilter, endOffset: Offset): boolean {
+    const keys = this.#keysKnownFrom(filter, page.nextOffset)
+    const { epochs } = this.#options.partition.log
+    if (keys === null || epochs.epochAt(page.nextOffset) < 0) return false
+    for (const [baseOffset, cuts] of cutsAfter(keys, page.nextOffset)) {
+      page.skipAcrossEpochs(Math.min(baseOffset, endOffset), epochs)
+      if (page.isFull || nextOffsetOf(cuts[0]!, 0) > endOffset) return true
+      page.add(mergeCuts(cuts))
+    }
+    page.skipAcrossEpochs(Math.min(this.#position!.offset, endOffset), epochs)
+    return true
+  }
+
+  #keysKnownFrom(filter: KeyFilter, offset: Offset): readonly WatchedKey[] | null {
+    if (this.#currentPosition() === null) return null
+    const { watchedKeys, partition } = this.#options
+    const keys: WatchedKey[] = []
+    for (const name of filter.keyStrings) {
+      const key = this.#keys.get(name)
+      if (key === undefined) return null
+      key.isUsed = true
+      // A record that compaction may have removed must not come back.
+      watchedKeys.dropCutsBelow(key, partition.log.compaction.compactedBelow)
+      if (key.knownFrom > offset) return null
+      keys.push(key)
+    }
+    return keys
+  }
+
+  /** Resets the watch first if the role or the log has changed. */
+  #currentPosition(): WatchPosition | null {
+    const replica = this.#servingReplica()
+    const position = this.#position
+    if (replica !== position?.replica || replica?.truncations !== position?.truncations) this.#reset()
+    return this.#position
+  }
+
+  #servingReplica(): Replica | undefined {
+    if (this.#isClosed) return undefined
+    const { leader, follower } = this.#options.partition
+    const replica = follower?.replica
+    return leader ?? (replica?.unavailableError(replica.highWatermark) === null ? replica : undefined)
+  }
+
+  #reset(): void {
+    const replica = this.#servingReplica()
+    const offset = replica?.bounds[this.#options.isolation] ?? 0
+    this.#position =
+      replica === undefined
+        ? null
+        : { replica, truncations: replica.truncations, offset, offsetAtLastSweep: offset, isReading: false }
+    for (const key of this.#keys.values()) {
+      this.#options.watchedKeys.dropCutsBelow(key, Number.POSITIVE_INFINITY)
+      key.knownFrom = offset
+      key.waiters.wakeAll()
+    }
+  }
+
+  #catchUp(): void {
+    const { partition, isolation, environment } = this.#options
+    if (partition.isClosed) this.#close()
+    const position = this.#currentPosition()
+    if (position === null || position.isReading || position.offset >= position.replica.bounds[isolation])
+      return
+    position.isReading = true
+    this.#readToEnd(position).catch((thrown: unknown) => {
+      if (!(thrown instanceof VltavaError))
+        environment.process.fail('filtering new records by key failed', thrown)
+      else if (position === this.#position) this.#reset()
+    })
+  }
+
+  async #readToEnd(position: WatchPosition): Promise<void> {
+    const { isolation, environment, readBuffers } = this.#options
+    const { replica } = position
+    while (position === this.#currentPosition() && position.offset < replica.bounds[isolation]) {
+      const { offset } = position
+      const pending = replica.read({
+        offset,
+        isolation,
+        maxBytes: SCAN_STEP_MAX_BYTES,
+        atLeastOneBatch: true,
+      })
+      const read = pending instanceof Promise ? await pending : pending
+      if (position !== this.#currentPosition()) return
+      this.#dispatch(position, read)
+      readBuffers?.recycle(read.batches)
+      // A follower's bound can lie inside a batch, which is readable only once the bound has moved.
+      if (position.offset === offset && read.bounds[isolation] === replica.bounds[isolation]) break
+      if (position.offset < replica.bounds[isolation])
+        await new Promise<void>((resolve) => environment.clock.afterPendingIo(resolve))
+    }
+    position.isReading = false
+  }
+
+  #dispatch(position: WatchPosition, read: ReadResult): void {
+    const { environment, partition, watchedKeys } = this.#options
+    const counters = this.#options.counters.topic(partition.topicId)
+    const aborted = new AbortedBatches(read.aborted)
+    let bytesLeft = SCAN_STEP_MAX_BYTES
+    for (const batch of eachBatch(read)) {
+      if (bytesLeft <= 0) return
+      if (!aborted.isHidden(batch, 0)) {
+        const { cuts, openedBytes } = cutByKey(batch, (name) => this.#keys.get(name), environment.cpu)
+        bytesLeft -= openedBytes
+        counters.filterWatchedBytes += openedBytes
+        for (const [key, cut] of cuts) {
+          watchedKeys.addCut(key, cut)
+          counters.filterWakeups += key.waiters.size
+          key.waiters.wakeAll()
+        }
+      }
+      position.offset = nextOffsetOf(batch, 0)
+    }
+  }
+
+  #scheduleSweep(): Timer {
+    return this.#options.environment.clock.setTimer(KEY_SWEEP_INTERVAL_MS, () => this.#sweep())
+  }
+
+  #sweep(): void {
+    const { watchedKeys } = this.#options
+    const position = this.#position
+    for (const [name, key] of this.#keys) {
+      watchedKeys.dropCutsBelow(key, position?.offsetAtLastSweep ?? 0)
+      if (!key.isUsed && key.waiters.isEmpty) {
+        watchedKeys.release(key)
+        this.#keys.delete(name)
+      }
+      key.isUsed = false
+    }
+    if (position !== null) position.offsetAtLastSweep = position.offset
+    if (this.#keys.size === 0) this.#close()
+    else this.#sweepTimer = this.#scheduleSweep()
+  }
+
+  #close(): void {
+    if (this.#isClosed) return
+    const { partition, watchedKeys, onClosed } = this.#options
+    this.#isClosed = true
+    this.#sweepTimer.cancel()
+    partition.highWatermarkWaiters.unwatch(this)
+    this.#reset()
+    for (const key of this.#keys.values()) watchedKeys.release(key)
+    this.#keys.clear()
+    onClosed()
+  }
+}
+
+/** The cuts that end after the offset, grouped by the base offset of their batch, ascending. */
+function cutsAfter(keys: readonly WatchedKey[], offset: Offset): readonly [Offset, Uint8Array[]][] {
+  const byBatch = new Map<Offset, Uint8Array[]>()
+  for (const { cuts } of keys)
+    for (let i = cuts.length - 1; i >= 0 && nextOffsetOf(cuts[i]!.value.bytes, 0) > offset; i--) {
+      const { bytes } = cuts[i]!.value
+      const baseOffset = baseOffsetOf(bytes, 0)
+      byBatch.set(baseOffset, [...(byBatch.get(baseOffset) ?? []), bytes])
+    }
+  return [...byBatch].toSorted(([a], [b]) => a - b)
+}
