@@ -1,4 +1,5 @@
 // The authenticated identity of a client, for both the native and the Kafka protocol.
+import { isWellFormed } from '../base/unicode.ts'
 import { GROUP_NAME_MAX_CHARACTERS, TOKEN_SCOPES_MAX } from './limits.ts'
 import { nameValidationError } from './plain-name.ts'
 
@@ -10,12 +11,20 @@ export const ANONYMOUS_PRINCIPAL = 'User:ANONYMOUS'
  */
 export const OPERATOR_PRINCIPAL = 'Cluster:operator'
 
+/** All scopes travel in the token, and four bytes for each character still fit into a request's key. */
+export const SCOPE_KEY_MAX_CHARACTERS = 1024
+
 /** A topic or group, by name or prefix, to which a cluster-issued token grants access. */
 export interface Scope {
-  readonly resource: 'topic' | 'group'
+  /** `'topic-key'` grants only the records of a topic that have `key`, or a key that starts with `keyPrefix`. */
+  readonly resource: 'topic' | 'group' | 'topic-key'
   readonly name: string
   readonly isPrefix: boolean
   readonly access: 'read' | 'write'
+  /** With `'topic-key'`: the key as it is stored, in UTF-8. 1 to 1,024 characters. */
+  readonly key?: string | undefined
+  /** With `'topic-key'`, in place of `key`. End it with a separator: `'u1'` also grants `'u10'`. */
+  readonly keyPrefix?: string | undefined
 }
 
 export interface Login {
@@ -30,16 +39,32 @@ export const ANONYMOUS: Login = { principal: ANONYMOUS_PRINCIPAL, scopes: null }
 export function scopesValidationError(scopes: readonly Scope[]): string | null {
   if (scopes.length === 0 || scopes.length > TOKEN_SCOPES_MAX)
     return `A token has 1 to ${TOKEN_SCOPES_MAX} scopes, got ${scopes.length}.`
-  for (const { resource, name, access } of scopes) {
+  for (const scope of scopes) {
+    const { resource, name, access } = scope
     if (resource === 'group' && access === 'write')
       return 'A group has only the access read, which includes commits.'
-    const problem = nameValidationError('The name in a scope', name, GROUP_NAME_MAX_CHARACTERS)
+    const problem =
+      nameValidationError('The name in a scope', name, GROUP_NAME_MAX_CHARACTERS) ??
+      scopeKeyValidationError(scope)
     if (problem !== null) return problem
-    if (resource === 'topic' && /[^\w.-]/.test(name)) {
+    if (resource !== 'group' && /[^\w.-]/.test(name)) {
       return `No topic has ${JSON.stringify(name)} in its name. A scope has no wildcards; give the start of the names as a prefix.`
     }
   }
   return null
+}
+
+function scopeKeyValidationError({ resource, key, keyPrefix }: Scope): string | null {
+  const text = key ?? keyPrefix
+  if (resource !== 'topic-key')
+    return text === undefined
+      ? null
+      : `A "${resource}" scope cannot be limited to keys. Use the resource "topic-key".`
+  if (text === undefined || (key !== undefined && keyPrefix !== undefined))
+    return 'A "topic-key" scope needs either key or keyPrefix.'
+  // An empty prefix, as from a missing user id, would grant every key.
+  if (text.length > 0 && text.length <= SCOPE_KEY_MAX_CHARACTERS && isWellFormed(text)) return null
+  return `The key or keyPrefix of a scope must be well-formed text of 1 to ${SCOPE_KEY_MAX_CHARACTERS} characters.`
 }
 
 export function userNameOf(principal: string): string {

@@ -13,6 +13,8 @@ interface TokenOptions extends CommonOptions {
   readonly read?: readonly string[]
   readonly write?: readonly string[]
   readonly group?: readonly string[]
+  readonly key?: readonly string[]
+  readonly keyPrefix?: readonly string[]
   readonly lifetime: string
 }
 
@@ -26,9 +28,25 @@ export function addTokenCommands(token: Command, terminal: Terminal, run: RunAct
       "a consumer group or 'prefix*' to join; may be repeated",
       collectRepeatedOption,
     )
+    .option(
+      '--key <key>',
+      'limit --read and --write to the records with this key; may be repeated',
+      collectRepeatedOption,
+    )
+    .option(
+      '--key-prefix <text>',
+      'limit --read and --write to the keys that start with this text; may be repeated',
+      collectRepeatedOption,
+    )
     .option('--lifetime <time>', 'how long the token is valid, such as 60s, 15m or 2h', '15m')
     .option('--json', 'print one JSON object')
-    .addHelpText('after', examples("vltava token create --read 'prices.*' --lifetime 1h"))
+    .addHelpText(
+      'after',
+      examples(
+        "vltava token create --read 'prices.*' --lifetime 1h",
+        'vltava token create --read orders --key ada',
+      ),
+    )
     .action((options: TokenOptions) => run(() => create(options, terminal)))
 }
 
@@ -47,12 +65,24 @@ function parseScopes(
   }))
 }
 
+/** A key is users' text, so commas and `*` in it mean nothing. */
+function limitToKeys(topicScopes: readonly Scope[], options: TokenOptions): readonly Scope[] {
+  const limits = [
+    ...(options.key ?? []).map((key) => ({ key })),
+    ...(options.keyPrefix ?? []).map((keyPrefix) => ({ keyPrefix })),
+  ]
+  if (limits.length === 0) return topicScopes
+  return topicScopes.flatMap((scope) =>
+    limits.map((limit): Scope => ({ ...scope, resource: 'topic-key', ...limit })),
+  )
+}
+
 async function create(options: TokenOptions, terminal: Terminal): Promise<number> {
   if (options.read === undefined && options.write === undefined)
     throw new UsageError('give --read <topic> or --write <topic>')
   const scopes = [
-    ...parseScopes('topic', 'read', splitCommas(options.read)),
-    ...parseScopes('topic', 'write', splitCommas(options.write)),
+    ...limitToKeys(parseScopes('topic', 'read', splitCommas(options.read)), options),
+    ...limitToKeys(parseScopes('topic', 'write', splitCommas(options.write)), options),
     ...parseScopes('group', 'read', options.group ?? []),
   ]
   const lifetimeMs = parseDuration(options.lifetime, {

@@ -8,7 +8,7 @@ import { REQUIRED_TEXT_OPTION, throwIfInvalidArgument } from './access-calls.ts'
 import { startCall } from './admin-call.ts'
 import { TIMEOUT_OPTIONS, type TimeoutOptions } from './admin-options.ts'
 
-/** A topic or group that a token may read or write. */
+/** A topic, some of its keys, or a group that a token may read or write. */
 export interface TokenScope extends Omit<Scope, 'isPrefix'> {
   /** Whether `name` is a prefix. Default false. */
   readonly isPrefix?: boolean | undefined
@@ -45,10 +45,12 @@ const TOKEN_OPTIONS = {
   ...TIMEOUT_OPTIONS,
 } as const
 
+const KEY_OPTION: Option<string | undefined> = { ...REQUIRED_TEXT_OPTION, fallback: { value: undefined } }
+
 const SCOPE_FIELDS = {
   resource: requiredOption<Scope['resource']>(
-    '"topic" or "group"',
-    (value) => value === 'topic' || value === 'group',
+    '"topic" or "group", or "topic-key" for some keys of a topic',
+    (value) => value === 'topic' || value === 'group' || value === 'topic-key',
   ),
   name: REQUIRED_TEXT_OPTION,
   isPrefix: booleanOption(false),
@@ -56,6 +58,8 @@ const SCOPE_FIELDS = {
     '"read" or "write"',
     (value) => value === 'read' || value === 'write',
   ),
+  key: KEY_OPTION,
+  keyPrefix: KEY_OPTION,
 } as const
 
 /**
@@ -82,7 +86,7 @@ export class TokenAdmin {
   /**
    * Creates a token with this client's permissions, limited to the scopes. Changing the user's password invalidates it.
    * @throws VltavaError INVALID_ARGUMENT; CLUSTER_AUTHORIZATION_FAILED if this client is anonymous or uses such a token itself;
-   * INVALID_REQUEST if the cluster does not accept tokens
+   * INVALID_REQUEST if the cluster does not accept tokens; UNSUPPORTED_VERSION if the node is too old for a `topic-key` scope
    */
   async create(options: CreateTokenOptions): Promise<CreatedToken> {
     const { scopes: input, lifetimeMs, ...rest } = resolveOptions(TOKEN_OPTIONS, options, CALL_NAME)

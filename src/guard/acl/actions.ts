@@ -41,6 +41,10 @@ export const ACTIONS = {
   pointRead: topicAction('read', 'read'),
   readTopic: topicAction('read'),
   describeTopic: topicAction('describe'),
+  /** `describeTopic`, or a `topic-key` scope. Only the native protocol can name keys, so Kafka's APIs do not use it. */
+  describeOffsets: actionWithCheck<{ readonly topicId: TopicId }>((permissions, { topicId }) =>
+    permissions.checkOffsetsById(topicId),
+  ),
   createTopic: topicAction('create'),
   prepareTimers: topicAction('write'),
   alterTopic: topicAction('alter'),

@@ -2,6 +2,7 @@
 
 import { concatBytes } from '../../base/bytes.ts'
 import { readsHiddenTopic } from '../../model/group-lag.ts'
+import { KEY_INDEX } from '../../model/keys.ts'
 import { WAIT_FOR_QUEUES } from '../../model/queues/queue-retention.ts'
 import type { AnyApi } from '../../protocol/api.ts'
 import { cordonBroker, unregisterBroker } from '../../protocol/broker-removal.ts'
@@ -10,7 +11,6 @@ import { alterConfigs, describeConfigs, listGroupConfigs } from '../../protocol/
 import { deleteRecords } from '../../protocol/delete-records.ts'
 import { describeReplicas } from '../../protocol/describe-replicas.ts'
 import { electLeaders } from '../../protocol/elect-leaders.ts'
-import { fetch, read } from '../../protocol/fetch.ts'
 import { awaitOffsets } from '../../protocol/groups/await-offsets.ts'
 import { deleteGroup, describeGroup, listGroups } from '../../protocol/groups/group-admin.ts'
 import { measureLag } from '../../protocol/groups/measure-lag.ts'
@@ -48,6 +48,7 @@ import {
 import { electUncleanLeaders, planUncleanElections } from '../../protocol/unclean-elections.ts'
 import { ACTIONS, type QuotaClass } from './actions.ts'
 import { BACKUP_POLICIES } from './backup-policies.ts'
+import { KEY_SCOPE_POLICIES } from './key-scope-policies.ts'
 import {
   authorizeEntriesByTopic,
   authorizePartitions,
@@ -89,23 +90,14 @@ const RECORD_POLICIES: readonly Policy[] = [
     return { body: { partitions: merge(served.body.partitions, (error) => ({ ...blank, error })) } }
   }),
   ...policiesWithoutTarget(ACTIONS.initProducerId, [initProducerId]),
-  // A partition stays in its fetch session across requests, so the handler authorizes it before each log read (SEC-28).
-  policy(fetch, ACTIONS.fetch, ({ serve }) => serve()),
-  policy(read, ACTIONS.pointRead, async ({ body, check, serve }) => {
-    throwIfDenied(check(body))
-    const served = await serve()
-    // Check again: an ACL may have been removed while the read was waiting.
-    throwIfDenied(check(body))
-    return served
-  }),
-  authorizePartitions(listOffsets, ACTIONS.describeTopic, {
+  authorizePartitions(listOffsets, ACTIONS.describeOffsets, {
     offset: null,
     leaderEpoch: 0,
     logStartOffset: 0,
     highWatermark: 0,
     logEndOffset: 0,
   }),
-  authorizePartitions(describeReplicas, ACTIONS.describeTopic, { leaderEpoch: 0, replicas: [] }),
+  authorizePartitions(describeReplicas, ACTIONS.describeOffsets, { leaderEpoch: 0, replicas: [] }),
   authorizePartitions(deleteRecords, ACTIONS.deleteRecords, { logStartOffset: 0 }),
   policy(measureLag, ACTIONS.describeTopic, async ({ body, check, serve }) => {
     const { allowed, merge } = authorizeEntriesByTopic(check, body.positions)
@@ -113,6 +105,9 @@ const RECORD_POLICIES: readonly Policy[] = [
     return { body: { lags: merge(served.body.lags, () => null) } }
   }),
 ]
+
+/** Producers, queue workers and readers of keys need these configs, so they are visible without `describe-configs`. */
+const CLIENT_CONFIGS: readonly string[] = [...PRODUCER_CONFIGS, WAIT_FOR_QUEUES, KEY_INDEX]
 
 const TOPIC_POLICIES: readonly Policy[] = [
   policy(clusterMetadata, ACTIONS.describeTopic, async ({ body, check, permissions, serve }) => {
@@ -123,12 +118,9 @@ const TOPIC_POLICIES: readonly Policy[] = [
       if (!permissions.maySeeLeaders(name))
         return { error: check(name), name, topicId: null, configs: [], partitions: [] }
       if (permissions.may('describe-configs', 'topic', name)) return topic
-      // Producers and queue workers need some configs, so `describe` permission is enough to see them.
       return {
         ...topic,
-        configs: configs.filter(
-          (config) => PRODUCER_CONFIGS.includes(config.name) || config.name === WAIT_FOR_QUEUES,
-        ),
+        configs: configs.filter((config) => CLIENT_CONFIGS.includes(config.name)),
       }
     })
     const hidesTopics = listed.length < served.topics.length && permissions.may('describe', 'cluster')
@@ -267,6 +259,7 @@ const STATS_POLICIES: readonly Policy[] = [
 export const NATIVE_POLICIES: ReadonlyMap<AnyApi, Policy> = new Map(
   [
     ...RECORD_POLICIES,
+    ...KEY_SCOPE_POLICIES,
     ...TOPIC_POLICIES,
     ...GROUP_POLICIES,
     ...QUEUE_POLICIES,

@@ -2,7 +2,7 @@ import type { TopicId } from '../../model/ids.ts'
 import type { OutgoingMessage } from '../../net/connection.ts'
 import type { AnyApi, Api, RequestOf, ResponseOf } from '../../protocol/api.ts'
 import { fromWireError, type WireError } from '../../protocol/error-schema.ts'
-import type { Action, PermissionCheck, TopicRef } from './actions.ts'
+import type { Action, PermissionCheck } from './actions.ts'
 import type { Permissions } from './permissions.ts'
 
 export type HandlerResult<A extends AnyApi> =
@@ -62,7 +62,7 @@ interface AuthorizedEntries<Entry> {
 
 /** Checks (and audits) each topic once, however many partitions it has. */
 export function authorizeEntriesByTopic<Entry extends { readonly topicId: TopicId }>(
-  check: PermissionCheck,
+  check: PermissionCheck<{ readonly topicId: TopicId }>,
   entries: readonly Entry[],
 ): AuthorizedEntries<Entry> {
   const known = new Map<TopicId, WireError | null>()
@@ -86,7 +86,7 @@ export function authorizePartitions<
   Result,
 >(
   api: Api<Request, { readonly partitions: readonly Result[] }>,
-  action: Action<TopicRef>,
+  action: Action<{ readonly topicId: TopicId }>,
   blank: Omit<NoInfer<Result>, 'error'>,
 ): Policy {
   return policy(api as AnyApi, action, async ({ body, check, serve }) => {

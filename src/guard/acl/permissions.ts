@@ -1,4 +1,5 @@
 import { AclIndex } from '../../access/acl-index.ts'
+import { grantedKeys, keyScopesOf } from '../../access/key-scopes.ts'
 import {
   OPERATION_BITS,
   OPERATIONS_BY_RESOURCE,
@@ -10,7 +11,7 @@ import { type Acl, type AclResource, CLUSTER_RESOURCE_NAME } from '../../model/a
 import { isProgressGroup, OFFSETS_TOPIC } from '../../model/group-names.ts'
 import type { TopicId } from '../../model/ids.ts'
 import { TOPIC_NAME_MAX_CHARACTERS } from '../../model/limits.ts'
-import { ANONYMOUS_PRINCIPAL, type Login, OPERATOR_PRINCIPAL } from '../../model/login.ts'
+import { ANONYMOUS_PRINCIPAL, type Login, OPERATOR_PRINCIPAL, type Scope } from '../../model/login.ts'
 import { topicOfProgressGroup } from '../../model/queues/progress-groups.ts'
 import { TIMER_TRANSACTIONAL_ID_PREFIX } from '../../model/timers/timer-headers.ts'
 import { isCoordinatorTopic, TIMERS_TOPIC } from '../../model/topic-name.ts'
@@ -32,6 +33,13 @@ export interface AclSource {
   readonly image: ClusterImage
   readonly audit: Pick<AuditLog, 'operationDenied'>
   aclsFor(principal: string): AclIndex | null
+}
+
+/** What a request that names keys may do in one topic. */
+export interface KeyAccess {
+  /** Set if no key at all is allowed. */
+  readonly topicDenial: WireError | null
+  check(key: Uint8Array | null): WireError | null
 }
 
 interface RequestToAuthorize {
@@ -132,7 +140,7 @@ export class Permissions {
    * transactional id or topic is enough, because native clients locate coordinators through its leaders.
    */
   maySeeLeaders(topic: string): boolean {
-    if (this.mayDescribe(topic)) return true
+    if (this.mayDescribe(topic) || this.#hasKeyScope(topic)) return true
     if (!isCoordinatorTopic(topic)) return false
     if (topic === TIMERS_TOPIC)
       return this.may('describe', 'cluster') || this.mayOnAnyResource('describe', 'topic')
@@ -159,8 +167,32 @@ export class Permissions {
     if (name === undefined)
       return wireError('UNKNOWN_TOPIC_ID', `This node knows no topic with the id ${topicId}.`)
     if (this.may(operation, 'topic', name)) return null
-    if (this.mayDescribe(name)) return this.check(operation, 'topic', name)
+    if (this.mayDescribe(name) || this.#hasKeyScope(name)) return this.check(operation, 'topic', name)
     return this.#deny(operation, 'topic', name, `the topic with the id ${topicId}`)
+  }
+
+  /** A `topic-key` scope allows a topic's offsets, but not `describe`, which also shows its jobs, timers and transactions. */
+  checkOffsetsById(topicId: TopicId): WireError | null {
+    const name = this.#source.image.topics.get(topicId)?.name
+    return name !== undefined && this.#hasKeyScope(name) ? null : this.checkById('describe', topicId)
+  }
+
+  /** Like `checkById`, but `topic-key` scopes count too. The ACLs must allow the operation on the whole topic. */
+  keyAccess(operation: 'read' | 'write', topicId: TopicId): KeyAccess {
+    const name = this.#source.image.topics.get(topicId)?.name ?? ''
+    const scopes = this.#keyScopes(name).filter(({ access }) => access === operation)
+    if (scopes.length === 0 || this.#isAllowedByTokenScopes(operation, 'topic', name))
+      return sameForAllKeys(this.checkById(operation, topicId))
+    if (!this.#isAllowedByTopicAcls(operation, name))
+      return sameForAllKeys(this.#deny(operation, 'topic', name, `the topic with the id ${topicId}`, true))
+    const isGranted = grantedKeys(scopes)
+    let denial: WireError | undefined
+    const check = (key: Uint8Array | null): WireError | null => {
+      if (isGranted(key)) return null
+      denial ??= this.#deny(operation, 'topic', name, `a requested key of topic "${name}"`)
+      return denial
+    }
+    return { topicDenial: null, check }
   }
 
   /** InitProducerId is allowed with `write` permission on any topic (KIP-679). */
@@ -206,6 +238,19 @@ export class Permissions {
     return !this.#isDenied(operation, topic) && this.may(operation, 'cluster')
   }
 
+  #keyScopes(topic: string): readonly Scope[] {
+    return keyScopesOf(this.#request.caller.login.scopes ?? [], topic)
+  }
+
+  #hasKeyScope(topic: string): boolean {
+    return this.#keyScopes(topic).length > 0 && this.#isAllowedByTopicAcls('describe', topic)
+  }
+
+  #isAllowedByTopicAcls(operation: Operation, topic: string): boolean {
+    const client = { principal: this.#request.caller.login.principal, host: this.#request.host }
+    return this.#source.aclsFor(client.principal)?.allows(client, operation, 'topic', topic) ?? true
+  }
+
   #isDenied(operation: Operation, topic: string): boolean {
     const client = { principal: this.#request.caller.login.principal, host: this.#request.host }
     return this.#source.aclsFor(client.principal)?.denies(client, operation, 'topic', topic) ?? false
@@ -223,13 +268,21 @@ export class Permissions {
     )
   }
 
-  #deny(operation: Operation, resource: AclResource, name: string, description: string): WireError {
+  #deny(
+    operation: Operation,
+    resource: AclResource,
+    name: string,
+    description: string,
+    isInScope = this.#isAllowedByTokenScopes(operation, resource, name),
+  ): WireError {
     this.#audit(operation, resource, name)
     const { principal } = this.#request.caller.login
     const aclRemedy = `${principal === ANONYMOUS_PRINCIPAL ? 'Log in, or ask' : 'Ask'} an administrator for a rule (vltava acl add).`
-    const remedy = this.#isAllowedByTokenScopes(operation, resource, name)
-      ? aclRemedy
-      : 'Its token does not cover that; use one that does.'
+    const tokenRemedy =
+      resource === 'topic' && this.#keyScopes(name).length > 0
+        ? 'Its token covers only some keys: with read for get and reads with "keys", with write for append.'
+        : 'Its token does not cover that; use one that does.'
+    const remedy = isInScope ? aclRemedy : tokenRemedy
     return wireError(
       ERROR_BY_RESOURCE[resource],
       `${principal} lacks the right "${operation}" on ${description}. ${remedy}`,
@@ -242,6 +295,10 @@ export class Permissions {
     const event = { protocol, remoteAddress, principal, api, operation, resource, resourceName }
     this.#source.audit.operationDenied(event)
   }
+}
+
+function sameForAllKeys(topicDenial: WireError | null): KeyAccess {
+  return { topicDenial, check: () => topicDenial }
 }
 
 /** The permissions of a caller to whom neither ACLs nor token scopes apply, such as another broker or a super user. */

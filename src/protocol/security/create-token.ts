@@ -4,14 +4,17 @@ import {
   TOKEN_LIFETIME_MAX_MS,
   TOKEN_SCOPES_MAX,
 } from '../../model/limits.ts'
-import { boolean, integer, list, oneOf, struct, text } from '../../schema/schema.ts'
+import { SCOPE_KEY_MAX_CHARACTERS } from '../../model/login.ts'
+import { boolean, integer, list, oneOf, optional, struct, text } from '../../schema/schema.ts'
 import { defineApi } from '../api.ts'
 
 export const createToken = defineApi({
   key: 101,
   name: 'create-token',
   effect: 'read',
-  version: 0,
+  version: 1,
+  minVersion: (request: { readonly scopes: readonly { readonly resource: string }[] }): number =>
+    request.scopes.some(({ resource }) => resource === 'topic-key') ? 1 : 0,
   caller: 'client',
   servedBy: 'node',
   oneWay: false,
@@ -20,14 +23,18 @@ export const createToken = defineApi({
     /** What the token may access; at least one scope. */
     scopes: list(
       struct({
-        /** The resource type. */
-        resource: oneOf(['topic', 'group']),
+        /** The resource type; `topic-key` from version 1. */
+        resource: oneOf(['topic', 'group', 'topic-key']),
         /** The resource name. */
         name: text(GROUP_NAME_MAX_CHARACTERS),
         /** Whether `name` is a prefix. */
         isPrefix: boolean(),
         /** The permitted access; groups support only `read`. */
         access: oneOf(['read', 'write']),
+        /** With `topic-key`: the one key that is granted, in UTF-8. */
+        key: optional(text(SCOPE_KEY_MAX_CHARACTERS)),
+        /** With `topic-key`, in place of `key`: the start of the granted keys. */
+        keyPrefix: optional(text(SCOPE_KEY_MAX_CHARACTERS)),
       }),
       TOKEN_SCOPES_MAX,
     ),
