@@ -6,7 +6,13 @@ import type { WireError } from '../../protocol/error-schema.ts'
 import { fetch, read } from '../../protocol/fetch.ts'
 import { append, getKeys } from '../../protocol/keys/key-apis.ts'
 import { ACTIONS } from './actions.ts'
-import { authorizeEntriesByTopic, type Policy, policy, throwIfDenied } from './native-policy.ts'
+import {
+  type AuthorizedEntries,
+  type Policy,
+  policy,
+  splitAuthorized,
+  throwIfDenied,
+} from './native-policy.ts'
 import type { KeyAccess, Permissions } from './permissions.ts'
 
 const REFUSED_ITEM: Omit<ResponseOf<typeof append>['partitions'][number]['items'][number], 'error'> = {
@@ -43,7 +49,7 @@ export const KEY_SCOPE_POLICIES: readonly Policy[] = [
   policy(append, ACTIONS.produce, async ({ body, payload, permissions, serve }) => {
     const accessOf = accessByTopic(permissions, 'write')
     const denials = body.partitions.map((entry) => entry.items.map(({ key }) => accessOf(entry).check(key)))
-    const { allowed, merge } = allowedPartitions(body.partitions, accessOf)
+    const { allowed, merge } = allowedPartitions(body.partitions, accessOf, denials)
     if (allowed.length === denials.length && denials.flat().every((denial) => denial === null))
       return await serve()
     let end = 0
@@ -68,7 +74,7 @@ export const KEY_SCOPE_POLICIES: readonly Policy[] = [
   policy(getKeys, ACTIONS.pointRead, async ({ body, permissions, serve }) => {
     const accessOf = accessByTopic(permissions, 'read')
     const denials = body.partitions.map((entry) => entry.keys.map((key) => accessOf(entry).check(key)))
-    const { allowed, merge } = allowedPartitions(body.partitions, accessOf)
+    const { allowed, merge } = allowedPartitions(body.partitions, accessOf, denials)
     const partitions = allowed.map((entry) => ({
       ...entry,
       keys: entry.keys.filter((key) => accessOf(entry).check(key) === null),
@@ -115,11 +121,16 @@ function accessByTopic(
   }
 }
 
+/** A partition whose keys are all denied does not reach the handler. */
 function allowedPartitions<Entry extends TopicEntry>(
   entries: readonly Entry[],
   accessOf: (entry: TopicEntry) => KeyAccess,
-): ReturnType<typeof authorizeEntriesByTopic<Entry>> {
-  return authorizeEntriesByTopic((topic) => accessOf(topic).topicDenial, entries)
+  keyDenials: readonly (readonly (WireError | null)[])[],
+): AuthorizedEntries<Entry> {
+  const denials = keyDenials.map((ofKeys, i) =>
+    ofKeys.includes(null) ? null : (ofKeys[0] ?? accessOf(entries[i]!).topicDenial),
+  )
+  return splitAuthorized(entries, denials)
 }
 
 /** Merges the results of allowed keys with the errors of denied ones, in request order. */

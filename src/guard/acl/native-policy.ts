@@ -53,7 +53,7 @@ export function policiesWithoutTarget(action: Action, apis: readonly AnyApi[]): 
   return apis.map((api) => authorizeRequest(api, action, () => undefined))
 }
 
-interface AuthorizedEntries<Entry> {
+export interface AuthorizedEntries<Entry> {
   readonly denials: readonly (WireError | null)[]
   readonly allowed: readonly Entry[]
   /** Merges the results of allowed partitions with the errors of denied ones, in request order. */
@@ -70,6 +70,13 @@ export function authorizeEntriesByTopic<Entry extends { readonly topicId: TopicI
     if (!known.has(topicId)) known.set(topicId, check({ topicId }))
     return known.get(topicId) ?? null
   })
+  return splitAuthorized(entries, denials)
+}
+
+export function splitAuthorized<Entry>(
+  entries: readonly Entry[],
+  denials: readonly (WireError | null)[],
+): AuthorizedEntries<Entry> {
   return {
     denials,
     allowed: entries.filter((_, i) => denials[i] === null),

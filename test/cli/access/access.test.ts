@@ -171,6 +171,11 @@ describe('vltava token', () => {
     expect(await done('consume news --group g --from beginning -n 1', reader)).toContain('hello\n')
     expect(await vltava('produce news again', reader)).toEqual(ends(EXIT.failed, 'news'))
     expect(await vltava('consume news --exit-at-end', writer)).toEqual(ends(EXIT.failed, 'news'))
+    for (const key of ['a,b', 'a', 'u1/x']) await done(`produce news of-${key} --key ${key}`, writer)
+    const user = await using('--read news --key a,b --key-prefix u1/')
+    expect(await done('consume news --key a,b -e', user)).toBe('of-a,b\n')
+    expect(await done('consume news --key u1/x --key u1/y -e', user)).toBe('of-u1/x\n')
+    expect(await vltava('consume news --key a -e', user)).toEqual(ends(EXIT.failed, 'only some keys'))
   })
 })
 
@@ -226,6 +231,8 @@ describe('all commands', () => {
     ['quota set --default user request_percentage=1KiB', 'above 0, got'],
     ['quota set --default user producer_byte_rate=0', '--delete removes'],
     ['token create --read *', 'cannot open every topic'],
+    ['consume t --key a --group g', '--group does not work with --key'],
+    ['consume t --key a --from -5', 'counts the records of all keys'],
     ['token create --group g', 'give --read'],
     ['token create --read t --lifetime 25h', 'to 86400 s'],
   ])('%s -> wrong usage', async (line, words) => {

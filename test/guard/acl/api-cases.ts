@@ -51,6 +51,15 @@ export function nativeCases(topicId: string): readonly Case[] {
   const position = { ...place, fetchOffset: 0, maxBytes: 1, lastFetchedEpoch: -1, fromReplica: false }
   const stored = { ...place, offset: 0, leaderEpoch: -1, rewind: false }
   const produce = { acks: 1, timeoutMs, partitions: [{ ...place, batchesBytes: 0, pipelined: false }] }
+  const keys = [Buffer.from('u10')]
+  const item = {
+    key: keys[0],
+    batchBytes: 0,
+    isIdGenerated: true,
+    condition: 'none',
+    expectedOffset: 0,
+    expectedEpoch: -1,
+  }
   const member = {
     groupId,
     memberId: 'm',
@@ -70,6 +79,14 @@ export function nativeCases(topicId: string): readonly Case[] {
       { ...reading, partitions: [position], session: { id: 1, epoch: 0 }, forgotten: [] },
     ],
     ['read', ['read topic'], { ...place, ...reading, after: [], from: { type: 'beginning' }, limit: 1 }],
+    ['fetch', ['read topic'], { ...reading, partitions: [position], session: null, forgotten: [], keys }],
+    [
+      'read',
+      ['read topic'],
+      { ...place, ...reading, after: [], from: { type: 'beginning' }, limit: 1, keys },
+    ],
+    ['get-keys', ['read topic'], { maxWaitMs: 0, partitions: [{ ...place, after: [], keys }] }],
+    ['append', ['write topic'], { timeoutMs, partitions: [{ ...place, items: [item] }] }],
     [
       'list-offsets',
       ['describe topic'],

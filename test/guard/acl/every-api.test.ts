@@ -64,6 +64,10 @@ async function checkNative(
 
 async function checkAll(doors: Doors, rights: readonly Need[]): Promise<void> {
   await checkNative(doors, rights, nativeCases(cluster.ordersId))
+  await checkKafka(doors, rights)
+}
+
+async function checkKafka(doors: Doors, rights: readonly Need[]): Promise<void> {
   for (const one of kafkaCases(cluster.ordersId)) {
     const api = [...KAFKA_APIS.values()].find(({ name }) => name === one[0])!
     for (const version of new Set([one[3] ?? api.minVersion, api.maxVersion])) {
@@ -109,6 +113,17 @@ describe('SEC-29: every API of both protocols', () => {
       doors,
       NEEDED.filter((other) => other !== need),
     )
+  })
+
+  it('KEY-17: a token that may read and write one other key -> only the offsets of its topic are served', async () => {
+    const scope = { resource: 'topic-key', name: 'shop.orders', key: 'u1' } as const
+    const scopes = (['read', 'write'] as const).map((access) => ({ ...scope, access }))
+    const doors = await cluster.tokenDoors((await cluster.root.admin.tokens.create({ scopes })).token)
+    for (const one of nativeCases(cluster.ordersId)) {
+      const isAboutOffsets = ['list-offsets', 'describe-replicas'].includes(one[0])
+      await checkNative(doors, isAboutOffsets ? ['describe topic'] : [], [one])
+    }
+    await checkKafka(doors, [])
   })
 
   it('straight to a node that is only a controller -> the same rules', async () => {

@@ -1,4 +1,4 @@
-import { buildClientFirst } from '../../../src/access/sasl-messages.ts'
+import { buildClientFirst, buildOAuthBearerMessage } from '../../../src/access/sasl-messages.ts'
 import type { Client } from '../../../src/client/client.ts'
 import { ClientLogin } from '../../../src/client/cluster/client-login.ts'
 import { ScramClient } from '../../../src/client/common/scram-client.ts'
@@ -97,6 +97,14 @@ export class RuledCluster {
         return Buffer.from(authBytes).toString()
       },
     )
+    return doors
+  }
+
+  async tokenDoors(token: string): Promise<Doors> {
+    const { environment } = this.nodes
+    const doors = await this.doors(this.broker, new ClientLogin({ token }, { environment, ...PATIENT }))
+    await doors.kafka.call(saslHandshakeApi, 1, { mechanism: 'OAUTHBEARER' })
+    await doors.kafka.call(saslAuthenticateApi, 1, { authBytes: Buffer.from(buildOAuthBearerMessage(token)) })
     return doors
   }
 
