@@ -76,6 +76,7 @@ const GROUPS: readonly Group[] = [
       'client/group/{fetching,fetching-isolation,model,patterns,retries,topics}',
       'client/{dead-letters,transactions}/exactly-once',
       'client/producer/producer-idempotence',
+      'client/table/table-faults',
       'client/queue/{processes,worker}',
       'client/{bundled,typed/under-faults}',
     ],

@@ -9,7 +9,15 @@ const pathOf = (path) => fileURLToPath(new URL(`../${path}`, import.meta.url))
 const modulePath = (name) => pathOf(`dist/${name}.js`)
 const isPackage = (id) => !id.startsWith('.') && !isAbsolute(id)
 
-const ENTRIES = ['index', 'client/node', 'client/browser', 'client/reader', 'server/index', 'testing/index']
+const ENTRIES = [
+  'index',
+  'client/node',
+  'client/browser',
+  'client/reader',
+  'client/table',
+  'server/index',
+  'testing/index',
+]
 
 /** These keep their file names and exports. */
 const FIXED_CHUNKS = {
@@ -37,6 +45,8 @@ const SEPARATE_CHUNKS = {
 const CHUNK_NAMES = {
   core: 'schema/schema',
   client: 'client/client',
+  reader: 'client/reader/reader',
+  table: 'client/table/table',
   compression: 'compression/lz4',
   node: 'net/node/ws-transport',
   web: 'net/web/web-transport',

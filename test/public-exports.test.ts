@@ -79,6 +79,7 @@ describe('package: exports', () => {
       '.',
       './client',
       './client/reader',
+      './client/table',
       './server',
       './testing',
       './package.json',

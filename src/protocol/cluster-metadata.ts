@@ -30,8 +30,13 @@ import {
 import { defineApi } from './api.ts'
 import { errorOrNoneSchema } from './error-schema.ts'
 
-/** The topic configs that producers check records against. */
-export const PRODUCER_CONFIGS: readonly string[] = ['max.message.bytes', 'cleanup.policy', 'key.index']
+/** The topic configs that producers check records against, and that tables depend on. */
+export const PRODUCER_CONFIGS: readonly string[] = [
+  'max.message.bytes',
+  'cleanup.policy',
+  'key.index',
+  'delete.retention.ms',
+]
 
 export const nodeListSchema = list(nodeIdSchema, REPLICAS_MAX)
 

@@ -113,6 +113,7 @@ export const SUBDIRECTORY_ORDER: ReadonlyMap<string, readonly string[]> = new Ma
       'admin',
       'dead-letters',
       'group-wait',
+      'table',
       'typed',
       'reader',
       '.',
@@ -299,6 +300,7 @@ export const PACKAGE_ENTRIES: readonly string[] = [
   'src/client/node.ts',
   'src/client/browser.ts',
   'src/client/reader.ts',
+  'src/client/table.ts',
   'src/server/index.ts',
   'src/testing/index.ts',
 ]

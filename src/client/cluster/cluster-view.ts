@@ -73,6 +73,8 @@ export interface TopicView {
   readonly available: readonly PartitionIndex[]
   /** The overrides, without the cluster-wide defaults. */
   readonly configs: ReadonlyMap<string, string>
+  /** With the cluster-wide defaults of PRODUCER_CONFIGS. */
+  readonly allConfigs: ReadonlyMap<string, string>
   readonly replication?: MetadataResponse['topics'][number]['replication']
   readonly maxMessageBytes: number
   /** Whether the topic is compacted, so that every record needs a key. */
@@ -309,6 +311,7 @@ function toTopicView(
     partitions,
     available: availablePartitions(partitions),
     configs: overridesOf(response),
+    allConfigs: configs,
     replication: response.replication,
     maxMessageBytes: parseMaxMessageBytes(configs.get('max.message.bytes')),
     isCompacted: configs.get('cleanup.policy')?.includes('compact') ?? false,

@@ -139,7 +139,7 @@ export class ReaderConsumer implements BatchSource {
 
   /** Returns null if the consumer was closed meanwhile. An error ends the loop, because skipping the batch would leave a gap. */
   async #decompress(batch: BufferedBatch): Promise<SourceBatch | null> {
-    const { state, bytes, nextOffset } = batch
+    const { state, bytes } = batch
     const { partition } = state
     const { topic } = this.#options
     const { cpu } = this.#context.environment
@@ -147,7 +147,7 @@ export class ReaderConsumer implements BatchSource {
       await this.#loadCodec(bytes)
       if (this.isClosed) return null
       const slice = { ...batch, topic, partition, decompressed: decompressRecords(bytes, cpu) }
-      return { partition, nextOffset, cursor: () => new BatchCursor(slice, cpu) }
+      return { ...slice, cursor: () => new BatchCursor(slice, cpu) }
     } catch (thrown) {
       throw withPartitionContext(topic, state, toVltavaError(thrown))
     }

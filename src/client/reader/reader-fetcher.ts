@@ -70,7 +70,7 @@ export class ReaderFetcher {
   readonly partitions = new Map<PartitionIndex, ReaderPartition>()
   readonly batches: BufferedBatch[] = []
   /** What the last offset lookup of each partition reported. */
-  readonly ends = new Map<PartitionIndex, PartitionEnd>()
+  readonly ends = new Map<PartitionIndex, PartitionEnd & { readonly logStartOffset: Offset }>()
   /** Ends the consumer once the buffered batches are delivered. */
   failure: VltavaError | null = null
   readonly #context: ReaderContext

@@ -29,6 +29,8 @@ export interface ReaderRecordsOptions<Key = never> extends Omit<RecordsOptions<K
 export interface ReaderTopic<Value, Key = string, KeyInput = Key> {
   /** The name of the topic. */
   readonly name: string
+  /** Internal; for `openTable`. */
+  readonly '~parts'?: unknown
   /**
    * Reads the topic in a `for await` loop. The loop throws a retriable UNSUPPORTED_COMPRESSION_TYPE if a batch is compressed and
    * the code that decompresses it cannot be downloaded.
@@ -70,6 +72,7 @@ export class Reader {
     )
     return {
       name,
+      '~parts': [format, this.#context],
       records: (recordsOptions = {}) =>
         new RecordStream(
           format,

@@ -74,7 +74,7 @@ export type RecordsOptions<Key = never> = Omit<OptionsInput<typeof RECORDS_OPTIO
   readonly transactionWait?: Duration | undefined
 }
 
-export type SourceBatch = Pick<ConsumerBatch, 'partition' | 'nextOffset' | 'cursor'>
+export type SourceBatch = Pick<ConsumerBatch, 'partition' | 'nextOffset' | 'leaderEpoch' | 'cursor'>
 
 /** The part of a Consumer that a stream uses. `vltava/client/reader` has a smaller implementation. */
 export interface BatchSource

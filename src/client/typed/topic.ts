@@ -20,6 +20,8 @@ import {
 import type { AppendReceipt } from '../keys/append-api.ts'
 import { Producer } from '../producer/producer.ts'
 import type { Delayed, DelayOptions, MaybeDelayed, NotDelayed } from '../producer/timer-record.ts'
+import { loadTable, type Table } from '../table/table.ts'
+import type { TableOptions } from '../table/table-options.ts'
 import type { AnyTransaction, WorkerTransaction } from '../transactions/transaction.ts'
 import { type TopicCreateOptions, toCreateTopicOptions } from './create-options.ts'
 import { createFailureTopics } from './failure-topics.ts'
@@ -37,6 +39,7 @@ import type { ScheduleOptions } from './schedule-record.ts'
 import { CODEC_OPTIONS, type TopicCodecs, type TopicFormat, topicFormat } from './topic-codecs.ts'
 import { TopicKeys, type TopicKeysClient, type VersionedRecord } from './topic-keys.ts'
 import { TopicSender } from './topic-sender.ts'
+import { clientTableSource } from './topic-table.ts'
 import { type RecordVersions, withVersions } from './versioned-stream.ts'
 import { Worker } from './worker.ts'
 import {
@@ -423,6 +426,24 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key> {
     options: QueueWorkerOptions<Value, Key> = {},
   ): QueueWorker {
     return startQueueWorker(this.#client, [this.#format], { group, handler, options })
+  }
+
+  /**
+   * Loads the latest value of each key into memory, and keeps it up to date until the table is closed.
+   * @throws VltavaError BUFFER_FULL beyond `maxBytes`; DECODE_FAILED, REQUEST_TIMED_OUT, TRANSACTION_STILL_OPEN; INVALID_CONFIG if
+   * `delete.retention.ms` is too short; UNKNOWN_TOPIC_OR_PARTITION, TOPIC_AUTHORIZATION_FAILED, INVALID_ARGUMENT, ABORTED, CLOSED
+   */
+  table(
+    options: TableOptions<KeyInput> = {},
+  ): Promise<Table<NonNullable<Value>, Key, NonNullable<ValueInput>, KeyInput>> {
+    return loadTable(
+      clientTableSource(this.#format, this.#client),
+      options,
+      ({ key, value, signal, usesAppend }) =>
+        usesAppend
+          ? this.append(key as KeyInput, [value as ValueInput], { signal })
+          : this.send(value as ValueInput, { key: key as KeyInput, signal }),
+    )
   }
 
   /** Internal. Checks the topics of `client.work()`. */

@@ -125,6 +125,16 @@ describe('planMigration', () => {
     [[], ['config-conflict'], existing({ 'cleanup.policy': 'compact' })],
     [[], ['config-conflict'], existing({ 'message.timestamp.type': 'LogAppendTime' })],
     [[], ['partition-count'], existing({}, { leaders: [1, 1] })],
+    [
+      ['config-differs'],
+      ['key-index-missing'],
+      { ...existing({}), topics: [topic({ 'key.index': 'true' })] },
+    ],
+    [
+      ['key-index-partitioner'],
+      [],
+      { ...existing({ 'key.index': 'true' }, { leaders: [1, 1] }), topics: [topic({}, { leaders: [1, 1] })] },
+    ],
   ])('case %# -> warnings %j, blockers %j', (warnings, blockers, inventory) => {
     const result = plan(inventory)
     expect([result.warnings, result.blockers].map(({ list }) => list.map(({ code }) => code))).toEqual([

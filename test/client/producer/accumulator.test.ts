@@ -39,6 +39,7 @@ function newQueue(partition = 0): PartitionQueue {
       partitions: [],
       available: [],
       configs: new Map(),
+      allConfigs: new Map(),
     },
     ...{ maxMessageBytes: 10_000, isCompacted: false, metadataOffset: 1, refreshedAtMs: 0 },
   }

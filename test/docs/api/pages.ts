@@ -198,6 +198,15 @@ export const PAGES: readonly Page[] = [
     main: ['VltavaError', 'PermanentError'],
   },
   {
+    file: 'table.md',
+    title: 'Table',
+    purpose: 'Keep the latest value of each key in memory.',
+    intro:
+      '`topic.table()` opens a table. With the reader, use `openTable` from `vltava/client/table`. [Table behavior](../table-behavior.md) gives the guarantees and limits.',
+    sources: /^src\/client\/table\b/,
+    main: ['Table', 'TableSnapshot', 'openTable'],
+  },
+  {
     file: 'reader.md',
     title: 'Reader',
     purpose: 'Read a topic in a browser, with a small bundle.',

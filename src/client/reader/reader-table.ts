@@ -1,0 +1,71 @@
+// Feeds a table from a reader. Only `vltava/client/table` imports this, so that other pages do not load it.
+import { deferred } from '../../base/async/deferred.ts'
+import { VltavaError } from '../../model/errors.ts'
+import type { PartitionIndex } from '../../model/ids.ts'
+import type { TopicView } from '../cluster/cluster-view.ts'
+import { closedError } from '../common/options.ts'
+import type { TableSource, TopicBounds } from '../table/table-source.ts'
+import { tableCodecs } from '../typed/table-codecs.ts'
+import type { TopicFormat } from '../typed/topic-codecs.ts'
+import { ReaderConsumer } from './reader-consumer.ts'
+import type { ReaderContext } from './reader-context.ts'
+import { ReaderFetcher } from './reader-fetcher.ts'
+import { resolveReaderConsumerOptions } from './reader-options.ts'
+import { TopicMetadata } from './topic-metadata.ts'
+
+export function readerTableSource(format: TopicFormat, context: ReaderContext): TableSource {
+  return {
+    ...tableCodecs(format),
+    environment: context.environment,
+    abortListeners: context.abortListeners,
+    createConsumer: (options) => new ReaderConsumer(context, resolveReaderConsumerOptions(options)),
+    lookUp: async (choose) => {
+      const topic = await lookUpTopic(context, format.topic)
+      return { topic, partitions: await lookUpBounds(context, topic.name, choose(topic)) }
+    },
+  }
+}
+
+function lookUpTopic(context: ReaderContext, name: string): Promise<TopicView> {
+  const { promise, resolve, reject } = deferred<TopicView>()
+  const onUpdate = (): void => {
+    const topic = metadata.view.topic(name)
+    if (topic !== null) resolve(topic)
+  }
+  const metadata = new TopicMetadata(context, name, { onUpdate, onFatal: reject })
+  return unlessClosed(context, promise).finally(() => metadata.close())
+}
+
+function lookUpBounds(
+  context: ReaderContext,
+  topic: string,
+  partitions: readonly PartitionIndex[],
+): Promise<TopicBounds['partitions']> {
+  const { promise, resolve, reject } = deferred<TopicBounds['partitions']>()
+  const options = resolveReaderConsumerOptions({
+    topic,
+    partitions,
+    from: 'end',
+    isolation: 'read_uncommitted',
+  })
+  const fetcher = new ReaderFetcher(context, options, () => {
+    if (fetcher.failure !== null) reject(fetcher.failure)
+    else if (fetcher.ends.size === partitions.length) resolve(fetcher.ends)
+    else fetcher.sendRequests(false)
+  })
+  const timer = context.environment.clock.setTimer(options.requestTimeoutMs, () => {
+    const failing = [...fetcher.partitions.values()].find(({ errorStreak }) => errorStreak !== null)
+    reject(failing?.errorStreak?.lastError ?? new VltavaError('REQUEST_TIMED_OUT'))
+  })
+  return unlessClosed(context, promise).finally(() => {
+    timer.cancel()
+    fetcher.stop()
+  })
+}
+
+function unlessClosed<T>({ consumers }: ReaderContext, work: Promise<T>): Promise<T> {
+  const closing = deferred<never>()
+  const registration = { stop: (): void => closing.reject(closedError('reader')) }
+  consumers.add(registration)
+  return Promise.race([work, closing.promise]).finally(() => consumers.delete(registration))
+}

@@ -1,0 +1,296 @@
+// Keeps a table equal to a scan of its topic. A pass reads the topic from the beginning, and then follows it. When a pass can no
+// longer be trusted, another one loads beside the published rows, and replaces them in one step (ADR 90).
+import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
+import { toVltavaError, VltavaError } from '../../model/errors.ts'
+import type { Offset, PartitionIndex } from '../../model/ids.ts'
+import { partitionForKey } from '../../record/key-partition.ts'
+import { closedError } from '../common/options.ts'
+import type { ConsumerRecord } from '../common/records.ts'
+import { toBytes, toMs } from '../common/unit-options.ts'
+import { ChangeNotifier } from '../consumer/change-notifier.ts'
+import { findBlockedPartitions, incompleteReadError } from '../reads/transaction-wait.ts'
+import { decodeRows } from './decode-rows.ts'
+import type { SortedMap } from './sorted-map.ts'
+import type { ResolvedTableOptions } from './table-options.ts'
+import {
+  type Instant,
+  type Lookup,
+  type PartitionPosition,
+  TableProgress,
+  tombstoneLifetimeMs,
+} from './table-progress.ts'
+import { type AnyChange, type Row, TableRows } from './table-rows.ts'
+import type { TableBatch, TableConsumer, TableSource } from './table-source.ts'
+
+/** How long a key can outlive a record that retention has deleted. */
+const CHECK_INTERVAL_MAX_MS = 30_000
+/** Several, so that one failed check causes no reload. */
+const CHECKS_PER_TOMBSTONE_LIFETIME = 4
+const TOMBSTONE_LIFETIME_MIN_MS = 1_000
+/** Loads in a row that may outlast the tombstones. One slow load may be due to an outage. */
+const SLOW_LOADS_MAX = 3
+const RETRY_DELAY_MS = 1_000
+
+interface Pass {
+  readonly progress: TableProgress
+  readonly rows: TableRows
+  readonly partitionsCount: number
+  readonly logStartOffsets: Map<PartitionIndex, Offset>
+  isPublished: boolean
+}
+
+export class TableFeed {
+  readonly source: TableSource
+  readonly notifier: ChangeNotifier
+  /** The published rows; undefined before the first load. */
+  rows: SortedMap<Row> | undefined
+  lastLookup: Lookup | null = null
+  /** The error that ended the last pass, until another has loaded. */
+  lastError: VltavaError | null = null
+  /** Why the feed has stopped; CLOSED unless it failed. */
+  stopReason: VltavaError | null = null
+  /** Also called for a failure, without changes. */
+  onChange: (changes: readonly AnyChange[]) => void = () => {}
+  /** The option `keys`, encoded. */
+  keys: readonly Uint8Array[] | null = null
+  readonly #options: ResolvedTableOptions
+  readonly #sleeper: InterruptibleSleep
+  readonly #removeAbortListener: (() => void) | null
+  #consumer: TableConsumer | null = null
+  #pass: Pass | null = null
+  #slowLoadsCount = 0
+  /** Whether a key may have records in several partitions, so that a load must remember the tombstones. */
+  #hasMisplacedKeys = false
+
+  constructor(source: TableSource, options: ResolvedTableOptions) {
+    this.source = source
+    this.#options = options
+    this.notifier = new ChangeNotifier(source.environment.clock)
+    this.#sleeper = new InterruptibleSleep(source.environment.clock)
+    this.#removeAbortListener = options.signal && source.abortListeners.add(options.signal, () => this.stop())
+    this.#run().catch((thrown: unknown) => this.stop(toVltavaError(thrown)))
+  }
+
+  stop(reason: VltavaError = closedError('table')): void {
+    if (this.stopReason !== null) return
+    this.stopReason = reason
+    this.#removeAbortListener?.()
+    this.#sleeper.stop()
+    this.#endPass()
+    this.notifier.notify()
+    if (reason.code === 'CLOSED' || this.rows === undefined) return
+    this.source.environment.log.warn('table-failed', { topic: this.source.topic, error: reason.message })
+    this.rows = null
+    this.onChange([])
+  }
+
+  throwIfStopped(): void {
+    if (this.stopReason !== null) throw this.stopReason
+  }
+
+  /** @throws VltavaError TOKEN_TRUNCATED */
+  hasApplied(positions: readonly PartitionPosition[]): boolean {
+    const pass = this.#pass
+    return pass?.isPublished === true && positions.every((position) => pass.progress.hasApplied(position))
+  }
+
+  /** Compares the pass with the log, for what no fetch reports. */
+  async check(): Promise<Lookup> {
+    const pass = this.#pass
+    const knownEnds = pass?.progress.knownEnds()
+    const lookup = await this.#lookUp()
+    if (pass === null || pass !== this.#pass) return lookup
+    const bounds = [...lookup.partitions]
+    if (lookup.topic.partitions.length > pass.partitionsCount) this.#reload('partitions were added')
+    else if (
+      bounds.some(([partition, { highWatermark }]) => highWatermark < (knownEnds?.get(partition) ?? 0))
+    )
+      this.#reload('the log was truncated')
+    else if (!this.#reloadIfTombstoneMissed(pass)) {
+      pass.progress.noteLookup(lookup)
+      const moved = bounds.filter(
+        ([partition, { logStartOffset }]) => logStartOffset > (pass.logStartOffsets.get(partition) ?? 0),
+      )
+      for (const [partition, { logStartOffset }] of moved) pass.logStartOffsets.set(partition, logStartOffset)
+      if (moved.length > 0) this.#publish(pass, pass.rows.expire(pass.logStartOffsets))
+    }
+    return lookup
+  }
+
+  async #run(): Promise<void> {
+    const { source } = this
+    const encode = async (key: unknown): Promise<Uint8Array> => {
+      const encoded = await source.encodeKey(key)
+      return typeof encoded === 'string'
+        ? source.environment.cpu.encodeUtf8(encoded)
+        : new Uint8Array(encoded)
+    }
+    this.keys = this.#options.keys && (await Promise.all(this.#options.keys.map(encode)))
+    await this.#waitForTransactions()
+    await Promise.all([this.#runPasses(), this.#checkRegularly()])
+  }
+
+  async #waitForTransactions(): Promise<void> {
+    const { topic, environment } = this.source
+    const blocked = await findBlockedPartitions({
+      topic,
+      timeoutMs: toMs(this.#options.transactionWait),
+      clock: environment.clock,
+      lookUp: async () => (await this.#lookUp()).partitions,
+      sleep: (delayMs) => this.#sleeper.sleep(delayMs),
+    })
+    if (blocked.length === 0) return
+    const error = incompleteReadError(blocked)
+    if (this.#options.failIfIncomplete) throw error
+    environment.log.warn('read-incomplete', { detail: error.message })
+  }
+
+  async #runPasses(): Promise<void> {
+    for (let lookup = this.lastLookup; this.stopReason === null; lookup = null) {
+      try {
+        await this.#runPass(lookup ?? (await this.#lookUp()))
+      } catch (thrown) {
+        const error = toVltavaError(thrown)
+        if (this.stopReason !== null || !isCuredByReload(error)) throw error
+        const isRepeated = this.lastError !== null
+        this.lastError = error
+        this.#reload(error.message)
+        if (isRepeated) await this.#sleeper.sleep(RETRY_DELAY_MS)
+      }
+    }
+  }
+
+  async #runPass(lookup: Lookup): Promise<void> {
+    this.throwIfStopped()
+    const { source, keys } = this
+    const { topic } = source
+    const { onProblem, maxBytes } = this.#options
+    const consumer = source.createConsumer({ topic, from: 'beginning', onProblem, ...(keys && { keys }) })
+    this.#consumer = consumer
+    const starts = await consumer.positions()
+    this.throwIfStopped()
+    const pass: Pass = {
+      progress: new TableProgress(starts, lookup),
+      rows: new TableRows(topic, toBytes(maxBytes)),
+      partitionsCount: lookup.topic.partitions.length,
+      logStartOffsets: new Map(starts),
+      isPublished: false,
+    }
+    this.#pass = pass
+    this.#publish(pass, [])
+    for await (const batch of consumer.batches()) await this.#apply(pass, batch)
+    // Only closing the client ends the consumer of the current pass.
+    if (pass === this.#pass) this.stop()
+  }
+
+  /** Decodes first, so that the batch takes effect in one step. */
+  async #apply(pass: Pass, batch: TableBatch): Promise<void> {
+    const receivedAt = this.#now()
+    const records: ConsumerRecord[] = []
+    for (const cursor = batch.cursor(); cursor.next(); ) records.push(cursor.record())
+    const decoded = await decodeRows(records, this.source, this.#options)
+    if (pass !== this.#pass) return
+    pass.progress.advance(batch, records, receivedAt)
+    if (this.#reloadIfTombstoneMissed(pass)) return
+    const rows = decoded.filter(
+      ({ partition, offset }) => offset >= (pass.logStartOffsets.get(partition) ?? 0),
+    )
+    const isMisplaced = ({ key, partition }: ConsumerRecord): boolean =>
+      key !== null && partitionForKey(key, pass.partitionsCount) !== partition
+    if (pass.isPublished)
+      this.#publish(
+        pass,
+        rows.flatMap((row) => pass.rows.apply(row) ?? []),
+      )
+    else if (!this.#hasMisplacedKeys && records.some(isMisplaced)) {
+      this.#hasMisplacedKeys = true
+      this.#endPass()
+    } else {
+      for (const row of rows) pass.rows.load(row, this.#hasMisplacedKeys)
+      this.#publish(pass, [])
+    }
+  }
+
+  #publish(pass: Pass, applied: readonly AnyChange[]): void {
+    if (!pass.progress.isLoaded) return
+    let changes = applied
+    if (!pass.isPublished) {
+      pass.rows.finishLoad()
+      changes = this.rows === undefined ? [] : pass.rows.changesSince(this.rows)
+      pass.isPublished = true
+      this.#slowLoadsCount = 0
+      this.lastError = null
+    }
+    this.rows = pass.rows.map
+    if (changes.length > 0) this.onChange(changes)
+    this.notifier.notify()
+  }
+
+  #reloadIfTombstoneMissed({ progress, isPublished }: Pass): boolean {
+    if (!progress.mayHaveMissedTombstone(this.lastLookup!.topic)) return false
+    if (!isPublished && ++this.#slowLoadsCount >= SLOW_LOADS_MAX)
+      this.stop(shortRetentionError(this.lastLookup!))
+    else this.#reload('it was behind for longer than delete.retention.ms')
+    return true
+  }
+
+  #reload(reason: string): void {
+    this.source.environment.log.warn('table-reloading', { topic: this.source.topic, reason })
+    this.#endPass()
+  }
+
+  #endPass(): void {
+    this.#pass = null
+    void this.#consumer?.close()
+  }
+
+  async #checkRegularly(): Promise<void> {
+    while (this.stopReason === null) {
+      const intervalMs = tombstoneLifetimeMs(this.lastLookup!.topic) / CHECKS_PER_TOMBSTONE_LIFETIME
+      await this.#sleeper.sleep(Math.min(Math.ceil(intervalMs), CHECK_INTERVAL_MAX_MS))
+      // The consumer meets the same outage or denial, and reports it.
+      await this.check().catch((thrown: unknown) => {
+        if (!(thrown instanceof VltavaError)) throw thrown
+      })
+    }
+  }
+
+  async #lookUp(): Promise<Lookup> {
+    this.throwIfStopped()
+    const requestedAt = this.#now()
+    const bounds = await this.source.lookUp(({ partitions }) => [
+      ...new Set(this.keys?.map((key) => partitionForKey(key, partitions.length)) ?? partitions.keys()),
+    ])
+    const lookup = { ...bounds, requestedAt }
+    const { topicId, name } = bounds.topic
+    if (topicId !== (this.lastLookup ?? lookup).topic.topicId)
+      this.stop(
+        new VltavaError(
+          'UNKNOWN_TOPIC_OR_PARTITION',
+          `Topic "${name}" was deleted and created again. Open a new table.`,
+        ),
+      )
+    if (tombstoneLifetimeMs(bounds.topic) < TOMBSTONE_LIFETIME_MIN_MS) this.stop(shortRetentionError(lookup))
+    this.throwIfStopped()
+    this.lastLookup = lookup
+    return lookup
+  }
+
+  #now(): Instant {
+    const { clock } = this.source.environment
+    return { monotonicMs: clock.monotonicMs(), wallMs: clock.wallMs() }
+  }
+}
+
+function isCuredByReload({ code, retriable }: VltavaError): boolean {
+  if (code === 'LOG_TRUNCATED' || code === 'OFFSET_OUT_OF_RANGE') return true
+  return retriable && code !== 'UNKNOWN_TOPIC_OR_PARTITION' && code !== 'CORRUPT_MESSAGE'
+}
+
+function shortRetentionError({ topic }: Lookup): VltavaError {
+  return new VltavaError(
+    'INVALID_CONFIG',
+    `Topic "${topic.name}" keeps tombstones for only ${tombstoneLifetimeMs(topic)} ms, so a table could miss deletions. ` +
+      `Raise delete.retention.ms above the time that reading the topic takes, and to at least ${TOMBSTONE_LIFETIME_MIN_MS}.`,
+  )
+}
