@@ -8,6 +8,7 @@ import { closedError } from '../common/options.ts'
 import type { ConsumerRecord } from '../common/records.ts'
 import { toBytes, toMs } from '../common/unit-options.ts'
 import { ChangeNotifier } from '../consumer/change-notifier.ts'
+import { chosenPartitions, encodeFilterKeys } from '../reads/key-filter.ts'
 import { findBlockedPartitions, incompleteReadError } from '../reads/transaction-wait.ts'
 import { decodeRows } from './decode-rows.ts'
 import type { SortedMap } from './sorted-map.ts'
@@ -29,6 +30,8 @@ const CHECKS_PER_TOMBSTONE_LIFETIME = 4
 const TOMBSTONE_LIFETIME_MIN_MS = 1_000
 /** Loads in a row that may outlast the tombstones. One slow load may be due to an outage. */
 const SLOW_LOADS_MAX = 3
+/** With `keys`, a fetch reports the offsets of other keys only when it expires, and `refresh` waits for that. */
+const FETCH_WAIT_MS = 500
 const RETRY_DELAY_MS = 1_000
 
 interface Pass {
@@ -52,7 +55,7 @@ export class TableFeed {
   /** Also called for a failure, without changes. */
   onChange: (changes: readonly AnyChange[]) => void = () => {}
   /** The option `keys`, encoded. */
-  keys: readonly Uint8Array[] | null = null
+  keys: readonly Uint8Array[] | undefined
   readonly #options: ResolvedTableOptions
   readonly #sleeper: InterruptibleSleep
   readonly #removeAbortListener: (() => void) | null
@@ -119,13 +122,9 @@ export class TableFeed {
 
   async #run(): Promise<void> {
     const { source } = this
-    const encode = async (key: unknown): Promise<Uint8Array> => {
-      const encoded = await source.encodeKey(key)
-      return typeof encoded === 'string'
-        ? source.environment.cpu.encodeUtf8(encoded)
-        : new Uint8Array(encoded)
-    }
-    this.keys = this.#options.keys && (await Promise.all(this.#options.keys.map(encode)))
+    const given = this.#options.keys
+    const keys = given && (await Promise.all(given.map(async (key) => await source.encodeKey(key))))
+    this.keys = encodeFilterKeys({ keys, from: 'beginning' }, source.environment.cpu)
     await this.#waitForTransactions()
     await Promise.all([this.#runPasses(), this.#checkRegularly()])
   }
@@ -165,7 +164,13 @@ export class TableFeed {
     const { source, keys } = this
     const { topic } = source
     const { onProblem, maxBytes } = this.#options
-    const consumer = source.createConsumer({ topic, from: 'beginning', onProblem, ...(keys && { keys }) })
+    const consumer = source.createConsumer({
+      topic,
+      from: 'beginning',
+      onProblem,
+      keys,
+      maxWaitMs: Math.min(FETCH_WAIT_MS, checkIntervalMs(lookup) >> 1),
+    })
     this.#consumer = consumer
     const starts = await consumer.positions()
     this.throwIfStopped()
@@ -192,6 +197,15 @@ export class TableFeed {
     if (pass !== this.#pass) return
     pass.progress.advance(batch, records, receivedAt)
     if (this.#reloadIfTombstoneMissed(pass)) return
+    try {
+      this.#addRows(pass, decoded, records)
+    } catch (thrown) {
+      // At once, because the progress already counts the batch as applied.
+      this.stop(toVltavaError(thrown))
+    }
+  }
+
+  #addRows(pass: Pass, decoded: readonly Row[], records: readonly ConsumerRecord[]): void {
     const rows = decoded.filter(
       ({ partition, offset }) => offset >= (pass.logStartOffsets.get(partition) ?? 0),
     )
@@ -246,8 +260,7 @@ export class TableFeed {
 
   async #checkRegularly(): Promise<void> {
     while (this.stopReason === null) {
-      const intervalMs = tombstoneLifetimeMs(this.lastLookup!.topic) / CHECKS_PER_TOMBSTONE_LIFETIME
-      await this.#sleeper.sleep(Math.min(Math.ceil(intervalMs), CHECK_INTERVAL_MAX_MS))
+      await this.#sleeper.sleep(checkIntervalMs(this.lastLookup!))
       // The consumer meets the same outage or denial, and reports it.
       await this.check().catch((thrown: unknown) => {
         if (!(thrown instanceof VltavaError)) throw thrown
@@ -258,9 +271,12 @@ export class TableFeed {
   async #lookUp(): Promise<Lookup> {
     this.throwIfStopped()
     const requestedAt = this.#now()
-    const bounds = await this.source.lookUp(({ partitions }) => [
-      ...new Set(this.keys?.map((key) => partitionForKey(key, partitions.length)) ?? partitions.keys()),
-    ])
+    const bounds = await this.source.lookUp(
+      (topic) =>
+        chosenPartitions({ from: 'beginning', partitions: null }, this.keys, topic) ?? [
+          ...topic.partitions.keys(),
+        ],
+    )
     const lookup = { ...bounds, requestedAt }
     const { topicId, name } = bounds.topic
     if (topicId !== (this.lastLookup ?? lookup).topic.topicId)
@@ -280,6 +296,13 @@ export class TableFeed {
     const { clock } = this.source.environment
     return { monotonicMs: clock.monotonicMs(), wallMs: clock.wallMs() }
   }
+}
+
+function checkIntervalMs({ topic }: Lookup): number {
+  return Math.min(
+    Math.ceil(tombstoneLifetimeMs(topic) / CHECKS_PER_TOMBSTONE_LIFETIME),
+    CHECK_INTERVAL_MAX_MS,
+  )
 }
 
 function isCuredByReload({ code, retriable }: VltavaError): boolean {

@@ -1,9 +1,10 @@
 import type { VltavaError } from '../../model/errors.ts'
 import { SIGNAL_OPTION } from '../common/abort.ts'
-import { booleanOption, customOption, type OptionsInput, type ResolvedOptions } from '../common/options.ts'
+import { booleanOption, type Option, type OptionsInput, type ResolvedOptions } from '../common/options.ts'
 import type { ConsumerRecord } from '../common/records.ts'
 import { durationOption, sizeOption } from '../common/unit-options.ts'
 import { type ConsumerProblem, callbackOption } from '../consumer/basic-consumer-options.ts'
+import { KEYS_OPTION } from '../reads/key-filter.ts'
 
 export const TABLE_CALL_OPTIONS = {
   /** How long to wait for the table to catch up. `'100ms'` to `'1h'`, default `'30s'`. */
@@ -16,11 +17,7 @@ export const TABLE_CALL_OPTIONS = {
 export type TableCallOptions = OptionsInput<typeof TABLE_CALL_OPTIONS>
 
 export const TABLE_OPTIONS = {
-  keys: customOption<readonly unknown[] | null>({
-    fallback: null,
-    allowed: 'a list of at least one key, or null for all',
-    check: (value) => value === null || (Array.isArray(value) && value.length > 0),
-  }),
+  keys: KEYS_OPTION as Option<readonly unknown[] | undefined>,
   /**
    * The limit for the encoded keys and values, plus 200 bytes for each key. Beyond it the table fails with BUFFER_FULL; it never
    * evicts. Default `'64MiB'`.
@@ -46,7 +43,7 @@ export const TABLE_OPTIONS = {
 /** The options of `topic.table()` and `openTable()`. All are optional. */
 export type TableOptions<Key = string> = Omit<OptionsInput<typeof TABLE_OPTIONS>, 'keys'> & {
   /** Loads only these keys, at most 64. The brokers filter the records. Default: all keys. */
-  readonly keys?: readonly Key[] | null | undefined
+  readonly keys?: readonly Key[] | undefined
 }
 
 export type ResolvedTableOptions = ResolvedOptions<typeof TABLE_OPTIONS>

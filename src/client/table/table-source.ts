@@ -40,7 +40,8 @@ export interface TableSource {
   createConsumer(options: {
     readonly topic: string
     readonly from: 'beginning'
-    readonly keys?: readonly Uint8Array[]
+    readonly keys: readonly Uint8Array[] | undefined
+    readonly maxWaitMs: number
     readonly onProblem: ((problem: ConsumerProblem) => void) | null
   }): TableConsumer
 }

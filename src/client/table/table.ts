@@ -189,12 +189,12 @@ export class Table<Value, Key = string, ValueInput = Value, KeyInput = Key>
     feed.throwIfStopped()
     if (key === null || key === undefined)
       throw new VltavaError('INVALID_ARGUMENT', `${call}: needs a key, got ${key}.`)
-    if (feed.keys !== null && !feed.keys.map(rowIdOf).includes(encodeRowId(feed.source, key)))
+    if (feed.keys !== undefined && !feed.keys.map(rowIdOf).includes(encodeRowId(feed.source, key)))
       throw new VltavaError(
         'INVALID_ARGUMENT',
         `${call}: ${showValue(key)} is not among the table's keys. Write it through the topic.`,
       )
-    const usesAppend = feed.keys !== null && hasKeyIndex(feed.lastLookup!.topic.configs)
+    const usesAppend = feed.keys !== undefined && hasKeyIndex(feed.lastLookup!.topic.configs)
     const receipt = await this.#writer({ key, value, signal: options.signal, usesAppend })
     try {
       await waitUntilApplied(feed, wait, async () => await tokenPositions(feed, receipt.token))

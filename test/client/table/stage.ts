@@ -28,12 +28,12 @@ export async function startStage(
   const log = new RecordingLog()
   const { client, timerCountingClock: clock, ...host } = virtual.cluster.client({ options: { log } })
   const transport = virtual.network.endpoint(host)
-  const reader = new Reader({
+  const init = {
     bootstrap: virtual.cluster.bootstrap,
     environment: { clock, log, transport, random: seededRandom(1), cpu: createWebCpu(), hashing: null },
     settings: resolveClientSettings({}),
-    loadCodec: () => null,
-  })
+  }
+  const reader = new Reader({ ...init, loadCodec: () => null })
   const topic = site.client.topic('t', { value: text(), tombstones: true })
   await site.done(topic.create(create))
   const changes: (readonly TableChange<string>[])[] = []
@@ -51,6 +51,7 @@ export async function startStage(
     log,
     clock,
     changes,
+    init,
     startOpening,
     owner: kind === 'client' ? client : reader,
     open: async (...args: Parameters<typeof startOpening>) => {

@@ -44,6 +44,19 @@ describe.each(KINDS)('a table of the %s', (kind) => {
     expect(contentsOf(table)).toEqual({ same: '1', busy: '9' })
   })
 
+  it('KEY-20: compaction has removed the last records of the log -> ready', async () => {
+    const configs = { 'max.compaction.lag.ms': '500' }
+    const { site, virtual, topic, open, write } = await startStage(
+      kind,
+      { configs },
+      { settings: QUICK_COMPACTION },
+    )
+    await write({ a: '1', b: null })
+    await virtual.pass(15_000)
+    expect(await site.done(toArray(topic.records({ follow: false })))).toHaveLength(1)
+    expect(contentsOf(await open())).toEqual({ a: '1' })
+  })
+
   it('idle for longer than delete.retention.ms, then a marker -> no reload', async () => {
     const { site, virtual, open, beginTransaction, log } = await startStage(
       kind,
