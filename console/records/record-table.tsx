@@ -18,9 +18,11 @@ export function formatRecordId({ partition, offset }: Pick<ConsumerRecord, 'part
 
 /** Unlike `Table`, this has no pagination and memoizes each row, so `onOpen` must be a stable reference. */
 export function RecordTable({
+  label = 'Records',
   rows,
   onOpen,
 }: {
+  readonly label?: string
   readonly rows: readonly ConsumerRecord[]
   readonly onOpen: OnOpen
 }): VNode {
@@ -28,7 +30,7 @@ export function RecordTable({
   const time = useMemo(() => timeFormat(timeZone), [timeZone])
   return (
     <div class="table">
-      <table class="records" aria-label="Records">
+      <table class="records" aria-label={label}>
         <thead>
           <tr>
             <th scope="col">Time ({timeZone})</th>

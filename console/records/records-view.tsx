@@ -9,9 +9,12 @@ import { useClient } from '../app/client.ts'
 import { provideConsumer } from '../app/left-out.ts'
 import { useOperations } from '../app/permissions.ts'
 import { setQuery, useRoute } from '../app/route.ts'
+import { useClientParts } from '../app/use-client-parts.ts'
 import { plural } from '../ui/format.ts'
 import { Empty, ErrorNotice } from '../ui/states.tsx'
+import { LatestValue } from './latest-value.tsx'
 import { type Draft, EMPTY_DRAFT, recordToDraft } from './logic/draft.ts'
+import type { KeyQuery } from './logic/key-lookup.ts'
 import type { RecordReader } from './logic/reader.ts'
 import { createReader, parseSearchParams, type SearchParams } from './logic/search-params.ts'
 import { ProduceDialog } from './produce-dialog.tsx'
@@ -100,7 +103,9 @@ function RecordSearch({ topic, round, actions, onSearch, onSendAgain }: RecordSe
   const { query } = useRoute()
   // Opening a record changes the URL but must not restart the search.
   const params = useMemo(() => parseSearchParams(query), [JSON.stringify(parseSearchParams(query))])
-  const reader = useReader(topic, params, round)
+  const { context } = useClientParts()
+  const keyQuery = useMemo(() => ({ context, topic, key: params.key }), [context, topic, params, round])
+  const reader = useReader(keyQuery, params, round)
   const [clicked, setClicked] = useState<ConsumerRecord | null>(null)
   const onOpen = useCallback((record: ConsumerRecord): void => {
     setClicked(record)
@@ -110,6 +115,7 @@ function RecordSearch({ topic, round, actions, onSearch, onSendAgain }: RecordSe
   return (
     <>
       <SearchForm params={params} onSearch={onSearch} />
+      <LatestValue query={keyQuery} onOpen={onOpen} />
       {reader instanceof Error ? (
         <ErrorNotice error={reader} />
       ) : (
@@ -130,16 +136,21 @@ function RecordSearch({ topic, round, actions, onSearch, onSendAgain }: RecordSe
 }
 
 /** Runs a search or live tail while the view is mounted. */
-function useReader(topic: string, params: SearchParams, round: number): RecordReader | Error {
+function useReader(keyQuery: KeyQuery, params: SearchParams, round: number): RecordReader | Error {
   const client = useClient()
   const [, setPhases] = useState(0)
   const reader = useMemo(() => {
     try {
-      return createReader(params, { client, topic, onPhase: () => setPhases((phases) => phases + 1) })
+      return createReader(params, {
+        client,
+        topic: keyQuery.topic,
+        keyQuery,
+        onPhase: () => setPhases((phases) => phases + 1),
+      })
     } catch (error) {
       return error as Error
     }
-  }, [client, topic, params, round])
+  }, [client, keyQuery, params, round])
   useLayoutEffect(() => {
     if (reader instanceof Error) return undefined
     reader.start()

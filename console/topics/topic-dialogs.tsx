@@ -29,6 +29,7 @@ export function CreateTopic({ onClose }: Pick<TopicDialogProps, 'onClose'>): VNo
         partitions: Number(field('partitions')),
         replicationFactor: field('replicas') === '' ? null : Number(field('replicas')),
         queue: field('queue') !== '',
+        keyIndex: field('keyIndex') !== '',
         configs: parseConfigs(field('settings')),
       })
       .catch(throwWithReadableRange)
@@ -54,6 +55,10 @@ export function CreateTopic({ onClose }: Pick<TopicDialogProps, 'onClose'>): VNo
       </Field>
       <label class="check">
         <input type="checkbox" name="queue" /> Job queue: retention waits for unfinished jobs
+      </label>
+      <label class="check">
+        <input type="checkbox" name="keyIndex" /> Key index: lookups, conditional appends and ids. It is
+        permanent, and fixes the partition count.
       </label>
       <Field
         label="Settings"

@@ -4,10 +4,11 @@ import type { TopicHealthSnapshot } from '../../src/client/admin/cluster-summary
 import { hasDeadLetterPrefix } from '../../src/client/dead-letters/dead-letter-names.ts'
 import { isInternalTopicName } from '../../src/model/topic-name.ts'
 import { useClient } from '../app/client.ts'
+import { useHasKeyIndex } from '../app/key-index.ts'
 import { useOperations, usePermissions } from '../app/permissions.ts'
 import { usePoll } from '../app/poll.ts'
 import { href } from '../app/route.ts'
-import { Page } from '../ui/page.tsx'
+import { Badge, Page } from '../ui/page.tsx'
 import { Empty, Loaded } from '../ui/states.tsx'
 import { Tabs } from '../ui/tabs.tsx'
 import { Activity } from './activity.tsx'
@@ -42,6 +43,7 @@ export function TopicPage({
   const { surveys } = useClient().admin
   const polled = usePoll(useCallback((last: TopicHealthSnapshot | null) => surveys.topics(last), [surveys]))
   const found = polled.value?.topics.find(({ name }) => name === topic)
+  const hasKeyIndex = useHasKeyIndex(topic, found?.topicId)
   const allowed = useOperations('topic', topic) ?? []
   const mayAlterCluster = usePermissions().cluster.includes('alter')
   const [action, setAction] = useState<(typeof ACTIONS)[number] | null>(null)
@@ -68,6 +70,7 @@ export function TopicPage({
       key={one.label}
       type="button"
       class={one.needs.startsWith('delete') ? 'danger' : ''}
+      disabled={hasKeyIndex && one.Dialog === AddPartitions}
       onClick={() => setAction(one)}
     >
       {one.label}
@@ -81,6 +84,12 @@ export function TopicPage({
     ) : (
       // Keyed by topic id, so that a recreated topic of the same name inherits no UI state, such as a typed confirmation.
       <Fragment key={found.topicId}>
+        {hasKeyIndex && (
+          <p class="muted">
+            <Badge tone="plain">Key index</Badge> Each key stays in one partition, so this topic cannot get
+            more partitions. It cannot be tiered.
+          </p>
+        )}
         <Tabs
           label="Topic"
           base={['topics', topic]}

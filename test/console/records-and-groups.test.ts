@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs'
 import type { Locator, Page } from 'playwright-core'
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest'
-import type { Client, ProducerRecord } from '../../src/client/node.ts'
+import { type Client, type ProducerRecord, text } from '../../src/client/node.ts'
 import type { TestCluster } from '../../src/testing/index.ts'
 import { DLQ, letter, RETRY, recordsOf, valuesOf } from '../client/dead-letters/letters.ts'
 import { consoleUrl } from './chromium.ts'
@@ -72,6 +72,30 @@ describeInChromium('console: records and groups', (open) => {
     await page.goto(await page.evaluate<string>('navigator.clipboard.readText()'))
     await page.reload()
     await shows(page, '"id": 9007199254740993')
+  })
+
+  it('an indexed topic: created, then searched by key -> the latest value with its version, and the history', async () => {
+    const page = await open(consoleUrl(cluster, '/topics'))
+    await button(page, 'Create topic').click()
+    await field(page, 'Name').fill('accounts')
+    await page.locator('[name=partitions]').fill('3')
+    await page.getByLabel('Key index').check()
+    await button(page, 'Create').click()
+    await shows(page, 'cannot get more partitions')
+    onTestFinished(() => client.admin.deleteTopic('accounts'))
+    expect(await button(page, 'Add partitions').isDisabled()).toBe(true)
+    const accounts = client.topic('accounts', { value: text(), tombstones: true })
+    const { version } = await accounts.append('ada', ['first', MARKUP])
+    await accounts.append('adam', ['other'])
+    await field(page, 'Key').fill('ada ')
+    await page.keyboard.press('Enter')
+    await shows(page, `Version ${version}`)
+    expect(await column(page, 'Latest record', 4)).toEqual([MARKUP])
+    await eventually(() => column(page, 'Records', 4)).toEqual([MARKUP, 'first'])
+    await accounts.append('ada', [null])
+    await button(page, 'Search').click()
+    await shows(page, 'This key has no value')
+    await keys(page).toEqual(['ada', 'ada', 'ada'])
   })
 
   it('SEC-19: line breaks and bidi controls in a record and a group -> escapes in the dialog and the heading', async () => {

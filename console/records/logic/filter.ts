@@ -37,10 +37,19 @@ export function compileFilter({ key, text, header, json }: FilterFields): Record
   return (record) => tests.every((test) => test(record))
 }
 
-/** Also matches the trimmed string (pasted input often has stray spaces) and the 0x… form in which rows show binary data. */
+/** Includes the trimmed string (pasted input often has stray spaces) and the 0x… form in which rows show binary data. */
+export function byteForms(text: string): Uint8Array[] {
+  const forms = [
+    encodeUtf8(text),
+    text === text.trim() ? null : encodeUtf8(text.trim()),
+    /^\s*0x/.test(text) ? parseHex(text) : null,
+  ]
+  return forms.filter((form) => form !== null)
+}
+
 function equalTo(text: string): (bytes: Uint8Array | null) => boolean {
-  const forms = [encodeUtf8(text), encodeUtf8(text.trim()), /^\s*0x/.test(text) ? parseHex(text) : null]
-  return (bytes) => bytes !== null && forms.some((form) => form !== null && equalBytes(form, bytes))
+  const forms = byteForms(text)
+  return (bytes) => bytes !== null && forms.some((form) => equalBytes(form, bytes))
 }
 
 function hasHeader(header: string, separator: string): RecordFilter {

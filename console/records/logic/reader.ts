@@ -2,6 +2,7 @@
 // This file defines the interface shared by search and live tail.
 import type { BlockedPartition, Client, ConsumerRecord, PartitionIndex } from '../../../src/client/browser.ts'
 import type { RecordFilter } from './filter.ts'
+import type { KeyQuery } from './key-lookup.ts'
 
 export interface ReaderOptions {
   readonly client: Client
@@ -9,6 +10,8 @@ export interface ReaderOptions {
   /** null means all partitions. */
   readonly partition: PartitionIndex | null
   readonly filter: RecordFilter
+  /** The key that `filter` requires, for a search of an indexed topic. */
+  readonly keyQuery?: KeyQuery
   /** Called when the phase changes, but not when rows or counts change. */
   readonly onPhase: () => void
 }

@@ -7,6 +7,7 @@ import type {
 } from '../../../src/client/browser.ts'
 import { resolveStartOffset } from '../../../src/client/cluster/start-position.ts'
 import { toVltavaError } from '../../../src/model/errors.ts'
+import { type IndexedKey, locateKey } from './key-lookup.ts'
 import { BUFFER_MAX_BYTES, PAGE_ROWS, READ_MAX_BYTES, TRANSACTION_WAIT_MS } from './limits.ts'
 import type { LogSource } from './partition-cursor.ts'
 import type { Phase, ReaderOptions, ReaderState, RecordReader } from './reader.ts'
@@ -24,6 +25,8 @@ export class Search implements RecordReader {
   readonly #start: SearchStart
   readonly #buffer = new RowBuffer()
   #merge: TimeMerge | null = null
+  /** Without an index the page filters, because the merge needs the timestamps of the other records to show the first matches early. */
+  #indexedKey: IndexedKey | null = null
   #phase: Phase = 'starting'
   #error: unknown = null
   #unreachable: readonly PartitionIndex[] = []
@@ -90,7 +93,9 @@ export class Search implements RecordReader {
   }
 
   async #open(): Promise<TimeMerge> {
-    const { client, topic, filter } = this.#options
+    const { client, topic, filter, keyQuery } = this.#options
+    this.#indexedKey = keyQuery ? await locateKey(keyQuery) : null
+    const keys = this.#indexedKey?.keys
     const isBackward = this.#start === 'end'
     const ranges = [...(await this.#listSettledOffsets())].map(([partition, log]) => ({
       partition,
@@ -99,7 +104,7 @@ export class Search implements RecordReader {
     }))
     const source: LogSource = {
       read: (partition, startOffset, limit) =>
-        client.read({ topic, partition, from: startOffset, limit, maxBytes: READ_MAX_BYTES }),
+        client.read({ topic, partition, keys, from: startOffset, limit, maxBytes: READ_MAX_BYTES }),
       logStart: async (partition) =>
         (await client.admin.listOffsets({ topic, partitions: [partition] })).get(partition)!.logStartOffset,
     }
@@ -130,10 +135,12 @@ export class Search implements RecordReader {
   async #listOffsets(): Promise<ReadonlyMap<PartitionIndex, PartitionOffsets>> {
     const { client, topic, partition } = this.#options
     const query = this.#offsetQuery()
+    const chosen =
+      partition === null ? this.#indexedKey && [...new Set(this.#indexedKey.partitions)] : [partition]
     try {
-      return await client.admin.listOffsets({ ...query, partitions: partition === null ? null : [partition] })
+      return await client.admin.listOffsets({ ...query, partitions: chosen })
     } catch (error) {
-      if (partition !== null || !toVltavaError(error).retriable) throw error
+      if (chosen !== null || !toVltavaError(error).retriable) throw error
       const all = (await client.admin.describeTopic(topic, { timeoutMs: LEADERS_WAIT_MS })).partitions
       const partitions = all.flatMap((one) => (one.highWatermark === null ? [] : one.partition))
       if (partitions.length === 0) throw error
