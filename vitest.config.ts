@@ -76,7 +76,7 @@ const GROUPS: readonly Group[] = [
       'client/group/{fetching,fetching-isolation,model,patterns,retries,topics}',
       'client/{dead-letters,transactions}/exactly-once',
       'client/producer/producer-idempotence',
-      'client/table/table-faults',
+      'client/table/{table-faults,table-keys}',
       'client/queue/{processes,worker}',
       'client/{bundled,typed/under-faults}',
     ],
@@ -96,7 +96,7 @@ const GROUPS: readonly Group[] = [
     files: ['{broker,controller,scenarios,simulation,testing}/**/*', 'raft/simulation'],
     slow: [
       'broker/{groups/group-coordinator,groups/offset-transactions,groups/share-groups,fetch/unread-responses,transactions/transaction-coordinator}',
-      'broker/object-storage/{backup/*,ownership/copies,restore/{restore,downloads}}',
+      'broker/object-storage/{backup/*,ownership/copies,restore/{restore,downloads,key-index}}',
       'broker/fetch/recycled-buffers',
       'broker/share/share-manager',
       'broker/timers/faults',

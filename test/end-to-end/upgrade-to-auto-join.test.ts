@@ -13,7 +13,7 @@ const PRESENT = fileURLToPath(new URL('../..', import.meta.url))
 const SETTINGS = ['log.journal.bytes=0']
 
 it.skipIf(!hasCommit(RELEASE))(
-  'an upgrade from 0.3.0 -> a replaced disk gets its vote, and a removed voter does not',
+  'KEY-16: an upgrade from 0.3.0 -> key.index waits for the last node; a replaced disk gets its vote, and a removed voter does not',
   async () => {
     const old = await buildRelease(RELEASE)
     const cluster = await MixedCluster.create('auto-join', 4)
@@ -29,6 +29,12 @@ it.skipIf(!hasCommit(RELEASE))(
     }
     for (const id of cluster.ids) cluster.start(id, old, SETTINGS)
     for (const id of cluster.ids) await cluster.whenReady(id)
+    const createIndexed = () => client.admin.createTopic({ name: 'indexed', keyIndex: true })
+    const tooOld = {
+      code: 'UNSUPPORTED_VERSION',
+      message: expect.stringContaining('needs a newer release on every node'),
+    }
+    await expect(createIndexed()).rejects.toMatchObject(tooOld)
     await quorum.removeVoter({ nodeId: 4 })
     await restart(3, old, 'replaced')
 
@@ -39,7 +45,9 @@ it.skipIf(!hasCommit(RELEASE))(
     })
 
     await restart(4, PRESENT, 'replaced')
-    for (const id of [1, 2]) await restart(id, PRESENT, 'kept')
+    await restart(1, PRESENT, 'kept')
+    await expect(createIndexed()).rejects.toMatchObject(tooOld)
+    await restart(2, PRESENT, 'kept')
     const { nonVoters } = await eventually('only node 4 has no vote', async () => {
       const described = await quorum.describe()
       const [only, ...more] = described.nonVoters ?? []
@@ -47,6 +55,7 @@ it.skipIf(!hasCommit(RELEASE))(
       return only?.nodeId === 4 && more.length === 0 && voters.length === 3 ? described : null
     })
     expect(nonVoters).toEqual([{ nodeId: 4, state: 'removed' }])
+    await createIndexed()
     expect(cluster.endings).toEqual([])
   },
   180_000,

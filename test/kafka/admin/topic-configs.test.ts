@@ -11,6 +11,7 @@ import { metadataApi } from '../../../src/kafka-wire/apis/metadata.ts'
 import { createTopicsApi, deleteRecordsApi } from '../../../src/kafka-wire/apis/topics.ts'
 import type { ConfigChange } from '../../../src/metadata/decisions/decide-alter-configs.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
+import { partitionForKey } from '../../../src/record/key-partition.ts'
 import { RecordingLog, type TestCluster } from '../../../src/testing/index.ts'
 import { batchOf, record } from '../../record/batches.ts'
 import { produce, startCalmCluster } from '../data/calls.ts'
@@ -92,6 +93,22 @@ describe('key.index', () => {
     expect(await described('indexed')).toContainEqual(
       expect.objectContaining({ name: 'key.index', value: 'true', readOnly: true }),
     )
+  })
+
+  it('KEY-12: a key outside its murmur2 partition -> INVALID_RECORD, with the remedy', async () => {
+    await client.admin.createTopic({ name: 'keyed', keyIndex: true, partitions: 2 })
+    const keys = [...'abcdefgh'].map((key) => Buffer.from(key))
+    const [own, foreign] = [0, 1].map((partition) =>
+      record('v', { key: keys.find((key) => partitionForKey(key, 2) === partition)! }),
+    )
+    expect(await produce(kafka, 'keyed', batchOf([own!, foreign!]))).toMatchObject({
+      errorCode: 87,
+      errorMessage: expect.stringContaining('murmur2_random'),
+    })
+    expect(await produce(kafka, 'keyed', batchOf([own!, record('no key')]))).toMatchObject({
+      errorCode: 0,
+      baseOffset: 0,
+    })
   })
 
   it('KEY-16: an older controller -> refused, not dropped', async () => {

@@ -1,0 +1,72 @@
+import { describe, expect, it } from 'vitest'
+import { topicNamed } from '../../../../src/metadata/cluster-image.ts'
+import { KEY_INDEX_METADATA_VERSION } from '../../../../src/model/metadata-format-changes.ts'
+import { NEW, OLD, Site, writeTransactions } from './site.ts'
+
+async function backedUp() {
+  const old = await Site.start({ url: OLD })
+  await old.fill('t', { 'key.index': 'true' }, 2)
+  const kept = await old.done(old.topic('t').append('ada', ['kept'], { id: 'kept' }))
+  await writeTransactions(old, ['t'])
+  await old.backUp()
+  const lost = await old.done(old.topic('t').append('ada', ['lost'], { id: 'lost' }))
+  return { old, kept, lost }
+}
+
+describe('the restore of an indexed topic', () => {
+  it('KEY-07: into a new cluster, asked to stay in place -> downloaded, with its values and ids; old versions match nothing', async () => {
+    const { old, kept, lost } = await backedUp()
+    const site = await Site.start({ url: NEW, nodes: 3, after: old })
+    const { warnings } = await site.restore({ from: OLD, download: false })
+    expect(warnings.join()).toContain('A key index needs the whole log on disk')
+    expect(site.image.metadataVersion).toBeGreaterThanOrEqual(KEY_INDEX_METADATA_VERSION)
+    expect([...topicNamed(site.image, 't').overrides]).toEqual([['key.index', 'true']])
+    const topic = site.topic('t')
+    const found = await site.done(
+      Promise.all(['ada', 'committed', 'aborted', 'open', 'later'].map((key) => topic.get(key))),
+    )
+    expect(found.map((record) => record?.value)).toEqual(['kept', 'committed', undefined, undefined, 'later'])
+    expect(await site.done(topic.append('ada', ['again'], { id: 'kept' }))).toMatchObject({
+      duplicate: true,
+      offset: kept.offset,
+    })
+    expect(
+      await site.done(topic.append('ada', ['new'], { id: 'lost', ifVersion: found[0]!.version })),
+    ).toMatchObject({ duplicate: false })
+    await expect(site.done(topic.append('ada', ['no'], { ifVersion: lost.version }))).rejects.toMatchObject({
+      code: 'INVALID_TOKEN',
+    })
+    await site.restartAll()
+    expect(await site.done(topic.get('ada'))).toMatchObject({ value: 'new' })
+  })
+
+  it('KEY-07: under its own name, while the download is stuck -> no key reads as absent, and old versions are refused', async () => {
+    const { old: site, kept } = await backedUp()
+    await site.done(site.admin.deleteTopic('t'))
+    for (const configs of [{ 'key.index': 'false' }, { 'min.compaction.lag.ms': '0' }] as Record<
+      string,
+      string
+    >[])
+      await expect(site.restore({ topic: 't', configs })).rejects.toMatchObject({ code: 'INVALID_CONFIG' })
+    let isStuck = true
+    site.bucket(OLD).intercept = ({ operation, key }) =>
+      isStuck && operation === 'get' && site.image.topicIds.has('t') && /\/0{20}-.*\.log$/.test(key)
+        ? { outcome: 'down' }
+        : undefined
+    await site.done(site.admin.restores.start({ topic: 't' }))
+    await site.virtual.until(() => site.image.topicIds.has('t'))
+    const topic = site.topic('t')
+    await expect(site.done(topic.get('ada', { timeout: '3s' }))).rejects.toThrow(/is loading this partition/)
+    await expect(site.done(topic.append('ada', ['no'], { ifVersion: null, timeout: '3s' }))).rejects.toThrow(
+      /is loading this partition/,
+    )
+    isStuck = false
+    expect(await site.done(topic.get('ada', { timeout: '1m' }))).toMatchObject({
+      value: 'kept',
+      offset: kept.offset,
+    })
+    await expect(site.done(topic.append('ada', ['no'], { ifVersion: kept.version }))).rejects.toMatchObject({
+      code: 'INVALID_TOKEN',
+    })
+  })
+})
