@@ -130,7 +130,10 @@ function addCreateCommand(command: Command, terminal: Terminal, run: RunAction):
     .option('--observers <count>', 'the number of additional, asynchronous replicas of each partition', '0')
     .option(...CONFIG_OPTION)
     .option('--queue', 'make retention wait for unfinished jobs; sets retention.wait.for.queues=true')
-    .option('--key-index', 'index keys and ids, for lookups and conditional appends; sets key.index=true')
+    .option(
+      '--key-index',
+      'index keys and ids, for lookups and conditional appends; sets key.index=true, and by default retention.ms=-1 unless it is a queue',
+    )
     .option('--if-not-exists', 'succeed without a change if the topic exists')
     .option('--json', 'print one JSON object for each topic, one per line')
     .addHelpText(
@@ -138,7 +141,7 @@ function addCreateCommand(command: Command, terminal: Terminal, run: RunAction):
       examples(
         'vltava topic create orders --partitions 6',
         'vltava topic create emails --queue',
-        'vltava topic create accounts --key-index --partitions 6 -c retention.ms=-1',
+        'vltava topic create accounts --key-index --partitions 6',
         'vltava topic create clicks views -c retention.ms=7d -c segment.bytes=64MiB',
         'vltava topic create profiles -c cleanup.policy=compact --if-not-exists',
       ),

@@ -26,6 +26,9 @@ export async function requestTopicCreation(
   { queue, keyIndex, ...topic }: NewTopic,
 ): Promise<CreatedTopic> {
   const configs = Object.entries(withPlainNumbers(topic.configs)).map(([name, value]) => ({ name, value }))
+  // The default retention would delete the state of every key that is quiet for a week. A queue deletes only finished jobs.
+  if (keyIndex && !queue && !('retention.ms' in topic.configs))
+    configs.push({ name: 'retention.ms', value: '-1' })
   try {
     const response = await call.send(createTopic, { ...topic, configs, isAutomatic: false }, CONTROLLER)
     const { metadataOffset, topicId, partitions, replicationFactor } = response

@@ -15,7 +15,7 @@ const CREATE_OPTIONS = {
   partitions: CREATE_TOPIC_OPTIONS.partitions,
   /** Replicas per partition, at most one per broker. Default: 3, or the number of brokers if there are fewer. */
   replicationFactor: CREATE_TOPIC_OPTIONS.replicationFactor,
-  /** How long records are kept, such as `'7d'` or `'forever'`. Sets `retention.ms`. Default: that config's default. */
+  /** How long records are kept, such as `'7d'` or `'forever'`. Sets `retention.ms`. Default: `'forever'` with `keyIndex` and no `queue`, else that config's default. */
   retention: orForever(durationOption({ min: 1, fallback: null })),
   /** How much data each partition keeps, such as `'10GiB'`. Sets `retention.bytes`. Default: no limit. */
   retentionSize: sizeOption({ min: 1, fallback: null }),

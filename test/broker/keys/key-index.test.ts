@@ -71,6 +71,17 @@ describe('KEY-02: a write arrives while the lookup waits for a file', () => {
 })
 
 describe('an indexed topic', () => {
+  it('keyIndex without a retention -> no key expires, except in a queue', async () => {
+    const { run, client } = await start({ nodes: 1 })
+    const retentions = []
+    for (const [i, options] of [{}, { retention: '1s' as const }, { queue: true }].entries()) {
+      await run(client.topic(`t${i}`, { value: json() }).create({ keyIndex: true, ...options }))
+      const configs = await run(client.admin.describeConfigs(`t${i}`))
+      retentions.push(configs.find(({ name }) => name === 'retention.ms')!.value)
+    }
+    expect(retentions).toEqual(['-1', '1000', '604800000'])
+  })
+
   it('KEY-06: a full disk fails an item for which its duplicate waits -> stored once, later', async () => {
     const { virtual, run, topic, log } = await start({ nodes: 1 })
     const { disk } = log.leaders[0]!
