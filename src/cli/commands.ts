@@ -17,6 +17,11 @@ export const COMMAND_GROUPS: readonly CommandGroup[] = [
         load: async () => (await import('./consume.ts')).addConsumeCommand,
       },
       {
+        usage: 'get <topic> <key>',
+        summary: 'print the latest value of a key; exits with 3 if it has none',
+        load: async () => (await import('./get.ts')).addGetCommand,
+      },
+      {
         usage: 'topic',
         summary: 'create, alter, list, describe and delete topics, and produce and consume their records',
         load: async (args) => (await import('./topic.ts')).loadTopicCommands(args),

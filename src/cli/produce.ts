@@ -3,8 +3,12 @@ import { stat } from 'node:fs/promises'
 import type { Command } from 'commander'
 import type { ProducerHeader } from '../client/common/records.ts'
 import type { Delayed } from '../client/producer/timer-record.ts'
+import type { AppendOptions } from '../client/typed/key-options.ts'
 import type { VltavaError } from '../model/errors.ts'
+import { APPEND_TIMEOUT_MAX_MS } from '../model/keys.ts'
 import type { CompressionType } from '../record/batch-format.ts'
+import { type AppendFlags, parseAppendFlags, withAppendOptions } from './records/append-options.ts'
+import { runAppend } from './records/append-run.ts'
 import { type DelayFlags, parseDelayFlags } from './records/delay-options.ts'
 import { isLfDelimiter, withLineEndWarning } from './records/line-ends.ts'
 import { ProduceRun } from './records/produce-run.ts'
@@ -25,7 +29,7 @@ import {
   parseQuantity,
 } from './terminal/text-options.ts'
 
-interface ProduceOptions extends CommonOptions, DelayFlags {
+interface ProduceOptions extends CommonOptions, DelayFlags, AppendFlags {
   readonly file?: string
   readonly input?: string
   readonly stripCr?: boolean
@@ -80,7 +84,7 @@ export function addProduceCommand(command: Command, terminal: Terminal, run: Run
       '\\n',
     )
     .option('-p, --partition <index>', 'send all records to this partition')
-  withDeliveryOptions(command)
+  withAppendOptions(withDeliveryOptions(command))
     .option('--json', 'print the summary as one JSON object on standard output')
     .addHelpText(
       'after',
@@ -89,6 +93,7 @@ export function addProduceCommand(command: Command, terminal: Terminal, run: Run
         'vltava produce orders --file orders.txt --key-separator : -H source=import',
         'vltava consume orders -e --json | vltava produce orders-copy --input json',
         "vltava produce emails --delay 10m --timer-id reminder-42 'your cart is waiting'",
+        'vltava produce accounts --key ada --if-absent 100',
       ),
     )
     .action((topic: string, records: readonly string[], options: ProduceOptions) =>
@@ -126,6 +131,7 @@ interface ParsedOptions {
   readonly delimiter: Uint8Array
   readonly dependsOn: string | undefined
   readonly delayed: Delayed | null
+  readonly append: AppendOptions | null
   readonly read: RecordReader
 }
 
@@ -146,12 +152,15 @@ function parseProduceOptions(options: ProduceOptions): ParsedOptions {
     throw new UsageError(
       '--print-token needs offsets, which delayed records get only when they are published',
     )
+  const compression = parseCompression(options.compression)
+  const append = parseAppendFlags(options, { acks, compression })
   return {
+    append,
     delayed,
     delimiter,
     acks,
     dependsOn: parseTokenOption(options.dependsOn, '--depends-on'),
-    compression: parseCompression(options.compression),
+    compression,
     partition: partition === undefined ? undefined : parseId(partition, '--partition'),
     deliveryTimeoutMs:
       deliveryTimeout === undefined
@@ -160,7 +169,7 @@ function parseProduceOptions(options: ProduceOptions): ParsedOptions {
             option: '--delivery-timeout',
             unit: 'ms',
             min: 100,
-            max: 86_400_000,
+            max: append === null ? 86_400_000 : APPEND_TIMEOUT_MAX_MS,
           }),
     read: recordReader({
       isJson: input === 'json',
@@ -205,6 +214,16 @@ async function produce(command: ProduceCommand): Promise<number> {
       throw new UsageError(
         `--partition: topic ${topic} has partitions 0 to ${described.partitions.length - 1}, got ${partition}`,
       )
+    }
+    if (parsed.append !== null) {
+      const append = {
+        ...parsed.append,
+        partition,
+        dependsOn: parsed.dependsOn,
+        timeout: deliveryTimeoutMs ?? '2m',
+      } as const
+      const input = readInput(command, parsed)
+      return runAppend(client, { topic, options: append, input, isJson: options.json === true }, terminal)
     }
     const run = new ProduceRun({
       topic,

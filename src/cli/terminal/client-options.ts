@@ -35,6 +35,7 @@ const READING_COMMANDS: ReadonlySet<string> = new Set([
   'list',
   'describe',
   'consume',
+  'get',
   'explain',
   'export',
   'health',

@@ -10,6 +10,8 @@ const OPTION_TO_FLAG_REPLACEMENTS: readonly (readonly [RegExp, string])[] = [
     /session\.token\(\{ dropOldest: true \}\) leaves them out\./,
     'The records are stored; write fewer partitions in one run to get a token.',
   ],
+  [/^append: (.*)"partition"/, 'append: $1--partition'],
+  [/"ifEndOffset"/, '--if-end-offset'],
   [/^(?:createClient: )?bootstrap: /, '--bootstrap: '],
   [/^(?:admin\.)?(?:users|acls|quotas|tokens)\.\w+: /, ''],
 ]

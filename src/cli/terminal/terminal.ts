@@ -20,7 +20,16 @@ export interface Terminal {
 
 export type RunAction = (action: () => Promise<number>) => Promise<void>
 
-export const EXIT = { done: 0, failed: 1, usage: 2, degraded: 3, unavailable: 4, interrupted: 130 } as const
+export const EXIT = {
+  done: 0,
+  failed: 1,
+  usage: 2,
+  degraded: 3,
+  /** A condition failed, or a key is absent. */
+  unmet: 3,
+  unavailable: 4,
+  interrupted: 130,
+} as const
 
 /** A usage error (exit code 2). The message should say what is wrong, what is allowed, and how to fix it. */
 export class UsageError extends Error {

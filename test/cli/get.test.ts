@@ -1,0 +1,81 @@
+// `vltava get`, and `vltava produce` with an id or a condition.
+import { Readable, Writable } from 'node:stream'
+import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { runCommand } from '../../src/cli/main.ts'
+import { Nodes } from '../kafka/nodes.ts'
+import { capture } from './capture.ts'
+
+const nodes = new Nodes()
+let bootstrap: string
+
+async function vltava(line: string, input = '') {
+  let out = ''
+  const stdout = new Writable({
+    write(chunk: Buffer, _encoding, done) {
+      out += chunk.toString()
+      done()
+    },
+  })
+  const args = [...line.split(' '), '--bootstrap', bootstrap]
+  const result = await capture((terminal) => runCommand(args, terminal), {
+    stdout,
+    stdin: Readable.from([Buffer.from(input)]),
+  })
+  return { ...result, out: out.trimEnd() }
+}
+
+beforeAll(async () => {
+  bootstrap = (await nodes.start({})).url
+  await vltava('topic create t --partitions 2 --config key.index=true')
+  await vltava('topic create plain --partitions 1')
+})
+afterAll(() => nodes.stop())
+
+describe('get and conditional produce', () => {
+  it('several lines with a condition -> one append, whose version get prints', async () => {
+    expect(await vltava('get t a')).toMatchObject({ code: 3, out: '' })
+    const { out: version } = await vltava('produce t -K : --if-absent -H by=me', 'a:1\na:2\n')
+    expect(await vltava(`get t a --after ${version}`)).toEqual({ code: 0, out: '2', text: '' })
+    expect(JSON.parse((await vltava('get t a --json')).out)).toMatchObject({ offset: 1, version })
+    const refused = await vltava('produce t -k a --if-absent --json 3')
+    expect([refused.code, JSON.parse(refused.out)]).toMatchObject([3, { currentVersion: version }])
+    expect(await vltava(`produce t -k a -Z --if-version ${version}`, '\n')).toMatchObject({ code: 0 })
+    expect(await vltava('get t a --json')).toMatchObject({ code: 3, out: 'null' })
+  })
+
+  it('a repeated id -> exit code 0 and the first version', async () => {
+    const { out } = await vltava('produce t --id i 1 2')
+    expect(await vltava('produce t --id i 3')).toEqual({
+      code: 0,
+      out,
+      text: expect.stringContaining('2 records already stored'),
+    })
+  })
+
+  it('a topic without the index -> only --if-end-offset works, and an error is not "absent"', async () => {
+    expect(await vltava('produce plain --if-end-offset 0 1')).toMatchObject({ code: 0 })
+    expect(await vltava('produce plain --if-end-offset 0 2')).toMatchObject({ code: 3 })
+    expect(await vltava('produce plain --id i 3')).toMatchObject({ code: 1 })
+    expect(await vltava('get plain a')).toMatchObject({ code: 1 })
+  })
+
+  it.each([
+    ['-K : --id i x:1 y:2', 'line 2: with an id or a condition, all records need the same key'],
+    ['-k x --id i --input json {"value":"1"} {', 'nothing was sent: line 2'],
+    ['-k x --id i -H h=1 -H h=2 1', 'exactly one value'],
+    ['-k x --id i', 'the input is empty'],
+    ['-k x --id= 1', '--id: must have'],
+    ['-k x --if-version= 1', 'use --if-absent'],
+    ['-k x --if-absent --if-end-offset 0 1', 'only one of'],
+    ['-k x --id i --delay 1s 1', 'leave out --delay'],
+    ['-k x --id i --acks 1 1', '--acks all'],
+    ['--if-absent 1', 'need a key'],
+    ['--if-end-offset 0 1', '--if-end-offset needs a key or --partition'],
+  ])('produce %s -> a usage error', async (flags, message) => {
+    expect(await vltava(`produce t ${flags}`)).toMatchObject({
+      code: 2,
+      text: expect.stringContaining(message),
+    })
+    expect(await vltava('get t x')).toMatchObject({ code: 3 })
+  })
+})
