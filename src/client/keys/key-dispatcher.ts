@@ -253,13 +253,11 @@ export class KeyDispatcher<Call extends KeyCall, Result> {
     while (queues.first !== null) {
       const queue = queues.first.value
       const countBefore = request.calls.length
-      if (!hasRoom(request, queue.calls.first!.value.call) || (queue.needsOwnRequest && countBefore > 0))
-        break
+      if (!hasRoom(request, queue.calls.first!.value.call)) break
       this.#addCalls(request, queue, nowMs)
       const isSent = request.calls.length > countBefore
       queue.moveTo(isSent ? null : this.#unrouted)
       if (isSent) request.queues.push(queue)
-      if (queue.needsOwnRequest) break
     }
     return request
   }
@@ -280,13 +278,13 @@ export class KeyDispatcher<Call extends KeyCall, Result> {
       if (own === null) continue
       if (typeof own === 'function' || own.partition !== target.partition) return
       if (this.#writes) pending.unconfirmedAttempts++
-      request.calls.push(this.#toSentCall(pending, request))
+      request.calls.push(this.#toSentCall(pending))
       request.sizeBytes += sizeBytes
       request.deadlineMs = Math.max(request.deadlineMs, limits.deadlineMs)
     }
   }
 
-  #toSentCall(pending: PendingCall<Call, Result>, request: Request<Call, Result>): SentCall<Call, Result> {
+  #toSentCall(pending: PendingCall<Call, Result>): SentCall<Call, Result> {
     const { call, queue } = pending
     return {
       call,
@@ -299,9 +297,7 @@ export class KeyDispatcher<Call extends KeyCall, Result> {
       fail: (error, effect) => {
         if (effect === 'never') pending.unconfirmedAttempts = 0
         else if (effect === 'none' && this.#writes) pending.unconfirmedAttempts--
-        if (error.code === 'TOPIC_AUTHORIZATION_FAILED' && request.queues.length > 1)
-          queue.needsOwnRequest = true
-        else this.#handleFailure(pending, error)
+        this.#handleFailure(pending, error)
       },
     }
   }

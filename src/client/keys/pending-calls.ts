@@ -37,8 +37,6 @@ export class KeyQueue<Call, Result> {
   failures = 0
   notBeforeMs = 0
   lastError: VltavaError | null = null
-  /** Set once a shared request was denied, to find out whether this key was the cause. */
-  needsOwnRequest = false
 
   constructor(topic: TopicCalls<Call, Result>) {
     this.topic = topic

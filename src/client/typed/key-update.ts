@@ -144,12 +144,12 @@ export class KeyUpdate {
   }
 
   async #readOriginal(
-    { topic, partition, offset, version }: AppendReceipt,
-    { limits }: AppendItem,
+    { topic, offset, version }: AppendReceipt,
+    { key, limits }: AppendItem,
   ): Promise<ConsumerRecord> {
     // The record is in no transaction, but may follow an open one.
     const range = { from: offset, limit: 1, after: version, isolation: 'read_uncommitted' } as const
-    const reading = this.#topic.client.read({ topic, partition, ...range, signal: limits.signal })
+    const reading = this.#topic.client.read({ topic, keys: [key!], ...range, signal: limits.signal })
     const [record] = (await this.#wait(reading, 'the stored record')).records
     if (record?.offset === offset) return record
     throw new VltavaError('OFFSET_OUT_OF_RANGE', 'Compaction has removed the record.')
