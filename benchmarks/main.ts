@@ -16,6 +16,7 @@ import { benchmarkWait } from './groups/wait.js'
 import { benchmarkImport } from './import.js'
 import { benchmarkKafka } from './kafka/kafka.js'
 import { benchmarkTransactions } from './kafka/transactions.js'
+import { benchmarkKeys } from './keys/keys.js'
 import { benchmarkLogin } from './login.js'
 import { benchmarkBrokerMemory } from './memory/memory.js'
 import { benchmarkPartitions } from './partitions.js'
@@ -93,10 +94,12 @@ async function main(args: readonly string[]): Promise<void> {
   }
   const { small } = values
   // Validate the flags before running any benchmark.
-  if (!['kafka', 'queues', 'transactions', 'work'].some((name) => names.includes(name))) planOf(values)
+  if (!['kafka', 'keys', 'queues', 'transactions', 'work'].some((name) => names.includes(name)))
+    planOf(values)
   const all: typeof BENCHMARKS = {
     ...BENCHMARKS,
     kafka: ({ print }) => benchmarkKafka(names.includes('kafka') ? values : { small }, print),
+    keys: ({ print }) => benchmarkKeys(names.includes('keys') ? values : { small }, print),
     peers: ({ print }) => benchmarkPeers(planOf(values), print),
     queues: ({ print }) => benchmarkQueues(names.includes('queues') ? values : { small }, print),
     transactions: ({ print }) =>

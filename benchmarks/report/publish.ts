@@ -21,6 +21,7 @@ import {
 const BAR_PLOTS: readonly ScenarioName[] = ['produce', 'produce-no-fsync', 'produce-1k', 'consume', 'latency']
 const ROW_PAGES = [
   ['queues', 'queues/README.md'],
+  ['keys', 'keys/README.md'],
   ['kafka', 'kafka/README.md'],
   ['transactions', 'kafka/README.md'],
 ] as const

@@ -8,7 +8,7 @@ import { isCompiling } from '../warm-up.js'
 const EPSILON = 1e-9
 
 /** In a comparison, more is better for `/s`, and less for the others. */
-export type Unit = '/s' | ' s' | ' ms' | ' %' | ' B' | ' KiB' | ' MiB'
+export type Unit = '/s' | ' s' | ' ms' | ' %' | ' B' | ' KiB' | ' MiB' | ''
 
 export interface Turn {
   readonly figure: number
@@ -94,7 +94,7 @@ export function rowsTable(rows: readonly Row[], { hasRanges = true } = {}): stri
   ])
 }
 
-export function amountText(figure: number, unit: Unit | '' = ''): string {
+export function amountText(figure: number, unit: Unit = ''): string {
   return Number.isFinite(figure)
     ? `${figure.toLocaleString('en', { maximumSignificantDigits: 3 })}${unit}`
     : '-'

@@ -8,7 +8,7 @@ import { keyedResults, type Result, type Sample } from '../../benchmarks/peers/r
 import { publish } from '../../benchmarks/report/publish.ts'
 import { BENCHMARKS_DIRECTORY, saveRuns } from '../../benchmarks/report/saved-runs.ts'
 
-const PAGES = ['README.md', 'peers/README.md', 'queues/README.md', 'kafka/README.md']
+const PAGES = ['README.md', 'peers/README.md', 'queues/README.md', 'keys/README.md', 'kafka/README.md']
 const CONDITIONS = { commit: 'abc', cores: 2, versions: ['Node 24.0.0'] }
 
 function result(scenario: ScenarioName, contender: ContenderName, ...turns: Partial<Sample>[]): Result {

@@ -64,7 +64,7 @@ export async function connect(ports: readonly number[]): Promise<Driver> {
   }
 }
 
-function retrying(call: () => Promise<unknown>, attempts: number = CREATE_ATTEMPTS): Promise<unknown> {
+export function retrying(call: () => Promise<unknown>, attempts: number = CREATE_ATTEMPTS): Promise<unknown> {
   return call().catch((error: unknown) => {
     if (attempts === 1) throw error
     return delay(250).then(() => retrying(call, attempts - 1))
