@@ -4,6 +4,7 @@ import { InMemorySpanExporter, NodeTracerProvider, SimpleSpanProcessor } from '@
 import { afterEach, describe, expect, it, onTestFinished } from 'vitest'
 import { silentLog } from '../../../src/base/log.ts'
 import { RetryLater } from '../../../src/client/queue/retry-later.ts'
+import { text } from '../../../src/client/typed/text-codecs.ts'
 import { Tracing } from '../../../src/client/typed/tracing.ts'
 import { isTracingSdkRegistered as isSdkRegistered } from '../../../src/platform/web/open-telemetry-sdk.ts'
 import { startCluster } from '../../../src/testing/index.ts'
@@ -46,6 +47,23 @@ describe('tracing', () => {
     expect(await storedHeaders()).toEqual(
       [input, output].map((span) => ({ traceparent: `00-${input!.traceId}-${span!.spanId}-01` })),
     )
+  })
+
+  it('appends, ids and updates -> a span for each call, whose context is in its records', async () => {
+    const { client } = await start()
+    const notes = client.topic('notes', { value: text() })
+    await notes.create({ partitions: 1, configs: { 'key.index': 'true' } })
+    const spans = startSdk()
+    await notes.append('a', ['1', '2'])
+    await notes.sendAll([{ value: '3', id: 'i' }])
+    await notes.update('a', () => '4')
+    await notes.append('a', ['5'], { ifVersion: null }).catch(() => {})
+    const sends = spans('send notes')
+    const records = await toArray(notes.records({ follow: false }))
+    expect(records.map(({ headers }) => headers['traceparent']!.split('-')[2])).toEqual(
+      [0, 0, 1, 2].map((i) => sends[i]!.spanContext().spanId),
+    )
+    expect(sends[3]!.attributes['error.type']).toBe('CONDITION_FAILED')
   })
 
   it('a delayed send -> its span names the timer, and the published record has its context', async () => {

@@ -1,0 +1,117 @@
+import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
+import { bytes, type Client } from '../../../src/index.ts'
+import { Connection } from '../../../src/net/connection.ts'
+import { startCluster } from '../../../src/testing/index.ts'
+import { failureOf } from '../../scenarios/reads/stage.ts'
+import { errorOf } from '../group/stage.ts'
+import { INDEXED, increment, type Numbers, numbersOf, range, storedValues } from './stage.ts'
+
+let cluster: Awaited<ReturnType<typeof startCluster>>
+let client: Client
+let t: Numbers
+
+beforeAll(async () => {
+  cluster = await startCluster({ brokers: 1 })
+  client = cluster.client()
+  t = numbersOf(client)
+  await t.create({ partitions: 2, configs: INDEXED })
+})
+afterAll(() => cluster.stop())
+
+const wrong = (value: unknown): never => value as never
+const RECORD = { topic: 't', value: '1' }
+
+describe('an id or a condition is never ignored', () => {
+  it.each<[string, () => Promise<unknown>]>([
+    ['"ifVersion" must be', () => t.append('a', [1], wrong({ ifVersion: undefined }))],
+    ['"ifEndOffset" must be', () => t.append('a', [1], wrong({ ifEndOffset: undefined }))],
+    ['no option "ifversion"', () => t.append('a', [1], wrong({ ifversion: null }))],
+    ['not both', () => t.append('a', [1], { ifVersion: null, ifEndOffset: 0 })],
+    ['"ifVersion" needs a key', () => t.append(null, [1], { ifVersion: null })],
+    ['needs a key or "partition"', () => t.append(null, [1], { ifEndOffset: 0 })],
+    ['the id chooses', () => t.append(null, [1], { id: 'i', partition: 0 })],
+    ['the key is undefined', () => t.append(wrong(undefined), [1])],
+    ['at least one value', () => t.append('a', [])],
+    ['append: headers must be', () => t.append('a', [1], wrong({ headers: [] }))],
+    ['the key has 4097 bytes', () => t.get('k'.repeat(4097))],
+    ['get: needs a key', () => t.get(wrong(null))],
+    ['needs a function', () => t.update('a', wrong(1))],
+    ['update: cannot check "ifVersion"', () => t.update('a', increment, wrong({ ifVersion: null }))],
+    ['not empty, got undefined', () => t.send(1, wrong({ id: undefined }))],
+    ['not empty, got ""', () => t.send(1, { id: '' })],
+    ['the id has 1025 bytes', () => t.send(1, { id: 'i'.repeat(1025) })],
+    ['leave out "delay"', () => t.send(1, wrong({ id: 'i', delay: 0 }))],
+    ['leave out "timestamp"', () => t.send(1, wrong({ id: 'i', timestamp: 1 }))],
+    ['leave out "tx"', () => client.transaction((tx) => t.append('a', [1], wrong({ tx })))],
+    ['outside of a transaction', () => client.transaction((tx) => t.send(1, wrong({ id: 'i', tx })))],
+    ['without "tx"', () => client.transaction((tx) => t.sendAll(wrong([{ value: 1, id: 'i' }]), { tx }))],
+    ['send: cannot check "ifVersion"', () => t.send(1, wrong({ key: 'a', ifVersion: null }))],
+    ['index 1: it has no "id"', () => t.sendAll(wrong([{ value: 1, id: 'i' }, { value: 2 }]))],
+    ['every record has one', () => t.sendAll(wrong([{ value: 1 }, { value: 2, id: 'i' }]))],
+    ['sendAll: cannot check "id"', () => t.sendAll([{ value: 1 }], wrong({ id: 'i' }))],
+    ['cannot check "id"', () => client.producer().send(RECORD, wrong({ id: 'i' }))],
+    ['cannot check "ifVersion"', () => client.producer().send(wrong({ ...RECORD, ifVersion: null }))],
+    ['cannot check "ifEndOffset"', () => client.session().send(RECORD, wrong({ ifEndOffset: 0 }))],
+    ['of a typed topic', () => client.transaction((tx) => tx.send(RECORD, wrong({ id: 'i' })))],
+  ])('INVALID_ARGUMENT: %s', async (message, call) => {
+    expect(await errorOf(call())).toMatchObject({
+      code: 'INVALID_ARGUMENT',
+      definite: true,
+      message: expect.stringContaining(message),
+    })
+    expect(await storedValues(t)).toEqual([])
+  })
+
+  it('a topic without the index -> KEY_INDEX_REQUIRED', async () => {
+    const plain = numbersOf(client, 'plain')
+    await plain.create()
+    for (const call of [
+      plain.get('a'),
+      plain.append('a', [1]),
+      plain.append('a', [1], { ifVersion: null }),
+      plain.send(1, { id: 'i' }),
+      plain.append('a', [1], { id: 'i', ifEndOffset: 0 }),
+    ].map(errorOf))
+      expect(await call).toMatchObject({ code: 'KEY_INDEX_REQUIRED', definite: true })
+  })
+
+  it('KEY-16: an older broker -> a definite error with the remedy, and no plain send instead', async () => {
+    const spy = vi
+      .spyOn(Connection.prototype, 'supports')
+      .mockImplementation(({ name }) => name !== 'append' && name !== 'get-keys')
+    onTestFinished(() => spy.mockRestore())
+    for (const call of [
+      t.append('a', [1], { ifEndOffset: 0 }),
+      t.send(1, { id: 'i' }),
+      t.get('a'),
+      t.update('a', increment),
+    ].map(errorOf))
+      expect(await call).toMatchObject({
+        code: 'UNSUPPORTED_VERSION',
+        definite: true,
+        message: expect.stringContaining('Upgrade'),
+      })
+    expect(await storedValues(t)).toEqual([])
+  })
+
+  it('an empty version, or a partition that does not exist -> refused', async () => {
+    expect(await failureOf(t.append('a', [1], { ifVersion: '' }))).toMatch(/^INVALID_TOKEN/)
+    expect(await failureOf(t.append(null, [1], { partition: 2 }))).toMatch(/^UNKNOWN_TOPIC_OR_PARTITION/)
+  })
+
+  it('more than 128 MiB in progress -> BUFFER_FULL, until calls end', async () => {
+    const blobs = client.topic('t', { value: bytes() })
+    const value = new Uint8Array(8_000_000)
+    const controller = new AbortController()
+    const calls = range(17).map(() => errorOf(blobs.append('a', [value], { signal: controller.signal })))
+    controller.abort()
+    expect((await Promise.all(calls)).map((error) => error?.code)).toEqual([
+      ...range(16).map(() => 'ABORTED'),
+      'BUFFER_FULL',
+    ])
+    expect(await errorOf(blobs.append('a', [value]))).toMatchObject({
+      code: 'MESSAGE_TOO_LARGE',
+      definite: true,
+    })
+  })
+})

@@ -1,0 +1,122 @@
+import { describe, expect, it } from 'vitest'
+import { bytes, PermanentError } from '../../../src/index.ts'
+import { append, getKeys } from '../../../src/protocol/keys/key-apis.ts'
+import { errorOf } from '../group/stage.ts'
+import { toArray } from '../typed/stage.ts'
+import { increment, numbersOf, playKeys, range, storedValues, tap } from './stage.ts'
+
+describe('append, get and update', () => {
+  it('a key from absent to deleted -> receipts, gets, conflicts and streams agree on its version', () =>
+    playKeys({ partitions: 3 }, async ({ numbers }) => {
+      expect(await numbers.get('a')).toBeNull()
+      const first = await numbers.append('a', [1, 2], { ifVersion: null, headers: { by: 'me' } })
+      const { version, timestampMs } = first
+      expect(first).toMatchObject({ firstOffset: 0, offset: 1, duplicate: false, token: version })
+      expect(await numbers.get('a')).toMatchObject({
+        key: 'a',
+        value: 2,
+        version,
+        timestampMs,
+        headers: { by: 'me' },
+      })
+      expect(await errorOf(numbers.append('a', [3], { ifVersion: null }))).toMatchObject({
+        code: 'CONDITION_FAILED',
+        definite: true,
+        currentVersion: version,
+      })
+      expect(await numbers.update('a', () => null)).toMatchObject({ value: null, offset: 2 })
+      expect(await numbers.get('a')).toBeNull()
+      expect(await errorOf(numbers.append('a', [3], { ifVersion: version }))).toMatchObject({
+        currentVersion: null,
+      })
+      const history = numbers.records({ follow: false })
+      expect((await toArray(history)).slice(1).map(history.versionOf)).toEqual([version, null])
+      const refusal = new Error('no funds')
+      expect(await errorOf(numbers.update('a', () => Promise.reject(refusal)))).toBe(refusal)
+      expect(await numbers.update('a', increment, { id: 'u' })).toMatchObject({ value: 1, duplicate: false })
+      await numbers.update('a', increment)
+      expect(await numbers.update('a', increment, { id: 'u' })).toMatchObject({ value: 1, duplicate: true })
+    }))
+
+  it('KEY-01: 100 appends for one version, in one request and in many -> one wins', () =>
+    playKeys({}, async ({ numbers, other }) => {
+      const { requests } = tap(append)
+      for (const writers of [[numbers], range(10).map(other)]) {
+        const { version } = await numbers.append('a', [-1])
+        requests.length = 0
+        const errors = await Promise.all(
+          range(100).map((i) =>
+            errorOf(writers[i % writers.length]!.append('a', [i], { ifVersion: version })),
+          ),
+        )
+        const current = (await numbers.get('a'))!
+        expect(requests).toHaveLength(writers.length)
+        expect(errors[current.value]).toBeNull()
+        expect(
+          errors.filter((error) => error?.definite && error.currentVersion === current.version),
+        ).toHaveLength(99)
+      }
+    }))
+
+  it('KEY-14: ifEndOffset after a transaction marker, without the index -> nextOffset of a read matches', () =>
+    playKeys(
+      { configs: { 'key.index': 'false' }, settings: { 'transaction.state.log.num.partitions': 1 } },
+      async ({ client, numbers }) => {
+        const { token } = await client.transaction((tx) => numbers.send(1, { tx }))
+        const { nextOffset } = await client.read({ topic: 't', after: token })
+        expect(await errorOf(numbers.append(null, [9], { ifEndOffset: 1 }))).toMatchObject({
+          endOffset: 2,
+          definite: true,
+        })
+        await Promise.all([0, 1].map((i) => numbers.append(null, [2 + i], { ifEndOffset: nextOffset + i })))
+        expect(await storedValues(numbers)).toEqual([1, 2, 3])
+      },
+    ))
+
+  it('KEY-15: copies with the header of an id, by a send, an append and a replay -> stored', () =>
+    playKeys({ settings: { 'offsets.topic.num.partitions': 1 } }, async ({ client, numbers }) => {
+      const original = await numbers.send(1, { key: 'a', id: 'i' })
+      const worker = numbers.consume('g', () => Promise.reject(new PermanentError('no')), {
+        from: 'beginning',
+        deadLetter: true,
+      })
+      await numbers.waitForGroup('g', original)
+      await worker.close()
+      await client.deadLetters.replay({ topic: 't', group: 'g', toSource: true })
+      const { headers } = (await numbers.get('a'))!
+      expect(headers['vltava-id']).toBe('i')
+      await numbers.send(2, { key: 'a', headers })
+      await numbers.append('a', [3], { headers })
+      expect((await numbers.get('a'))!.headers['vltava-id']).toMatch(/^[\w-]{20}$/)
+      expect({ ...(await numbers.send(4, { key: 'a', id: 'i' })) }).toEqual({ ...original, duplicate: true })
+      expect(await storedValues(numbers)).toEqual([1, 1, 2, 3])
+    }))
+
+  it('sendAll with ids from a generator, then gets -> each stored once, and one request for each leader', () =>
+    playKeys({ partitions: 6 }, async ({ client, numbers }) => {
+      function* records(count: number) {
+        const reused = { value: 0, key: '', id: 'i' }
+        for (const value of range(count)) yield Object.assign(reused, { value, key: `k${value}` })
+      }
+      await numbers.sendAll(records(50))
+      expect((await numbers.sendAll(records(100))).map(({ duplicate }) => duplicate)).toEqual(
+        range(100).map((i) => i < 50),
+      )
+      const { addresses } = tap(getKeys)
+      expect(await Promise.all(range(100).map(async (i) => (await numbers.get(`k${i}`))?.value))).toEqual(
+        range(100),
+      )
+      expect(addresses).toEqual([...new Set(addresses)])
+      const keyless = await Promise.all([
+        numbers.send(1, { id: 'j' }),
+        numbersOf(client).send(2, { id: 'j' }),
+      ])
+      expect(keyless[1]).toMatchObject({ duplicate: true, version: keyless[0].version })
+      const blobs = client.topic('t', { key: bytes(), value: bytes() })
+      const buffer = Uint8Array.of(200)
+      const appending = blobs.append(buffer, [buffer])
+      buffer[0] = 0
+      await appending
+      expect([...(await blobs.get(Uint8Array.of(200)))!.value]).toEqual([200])
+    }))
+})
