@@ -24,6 +24,12 @@ import { buildPage, createPageProject } from './page-project.ts'
 /** `read` starts a loop in the background. `state` has what it has read, and its error. */
 const SCRIPT = `
 import * as vltava from 'vltava/client/reader'
+import { openTable } from 'vltava/client/table'
+window.follow = async (options) => {
+  const table = await openTable(vltava.createReader(options).topic('flags', { value: vltava.text() }))
+  window.state = [...table]
+  table.subscribe(() => (window.state = [...table]))
+}
 window.read = (options, topic, codec, from = 'beginning') => {
   const state = (window.state = { values: [], error: null })
   const run = async () => {
@@ -97,6 +103,20 @@ describeInChromium('the reader in a browser', (open) => {
       await stateOf(page).toEqual({ values, error: null })
       await eventually(downloads).toEqual(codec === 'gzip' ? ['gzip'] : ['gzip', 'portable'])
     }
+  })
+
+  it('a table -> loaded, then kept up to date', async () => {
+    const cluster = await startConsoleCluster({ brokers: 1, settings: { 'allowed.origins': origin } })
+    onTestFinished(() => cluster.stop())
+    const client = cluster.client()
+    await client.admin.createTopic({ name: 'flags' })
+    const producer = client.producer()
+    await producer.send({ topic: 'flags', key: 'a', value: 'on' })
+    const page = await open(origin)
+    await page.evaluate(`follow(${JSON.stringify({ bootstrap: cluster.bootstrap })})`)
+    expect(await page.evaluate('state')).toEqual([['a', 'on']])
+    await producer.send({ topic: 'flags', key: 'a', value: null })
+    await stateOf(page).toEqual([])
   })
 
   it('a chunk is not served -> a retriable error and no skipped record; it works after a reload', async () => {
