@@ -32,7 +32,7 @@ export function LatestValue({
     <Card title="Latest value" actions={<CopyButton label="Copy version" text={() => value.version} />}>
       <RecordTable label="Latest record" rows={[value.record]} onOpen={onOpen} />
       <p class="muted">
-        Version <code class="name">{value.version}</code>
+        Version <code class="record-version">{value.version}</code>
       </p>
     </Card>
   )

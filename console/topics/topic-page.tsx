@@ -84,12 +84,7 @@ export function TopicPage({
     ) : (
       // Keyed by topic id, so that a recreated topic of the same name inherits no UI state, such as a typed confirmation.
       <Fragment key={found.topicId}>
-        {hasKeyIndex && (
-          <p class="muted">
-            <Badge tone="plain">Key index</Badge> Each key stays in one partition, so this topic cannot get
-            more partitions. It cannot be tiered.
-          </p>
-        )}
+        {hasKeyIndex && <KeyIndexNote />}
         <Tabs
           label="Topic"
           base={['topics', topic]}
@@ -112,5 +107,14 @@ export function TopicPage({
     <Page title={topic} parent={{ label: 'Topics', href: href(['topics']) }} actions={buttons}>
       <Loaded polled={polled}>{content}</Loaded>
     </Page>
+  )
+}
+
+function KeyIndexNote(): VNode {
+  return (
+    <p class="muted">
+      <Badge tone="plain">Key index</Badge> Each key stays in one partition, so this topic cannot get more
+      partitions. It cannot be tiered.
+    </p>
   )
 }
