@@ -46,8 +46,6 @@ export function applyRecord(draft: ImageDraft, record: MetadataRecord, metadataO
   draft.metadataVersion = Math.max(draft.metadataVersion, metadataVersionNeeded(record))
   switch (record.type) {
     case 'cluster-recovered':
-      draft.recovery = record.recovery
-      return
     case 'cluster-formed':
     case 'voters-changed':
     case 'vote-changed':
@@ -116,8 +114,12 @@ export function applyRecord(draft: ImageDraft, record: MetadataRecord, metadataO
 
 function applyQuorumRecord(
   draft: ImageDraft,
-  record: MetadataRecordOf<'cluster-formed' | 'voters-changed' | 'vote-changed'>,
+  record: MetadataRecordOf<'cluster-recovered' | 'cluster-formed' | 'voters-changed' | 'vote-changed'>,
 ): void {
+  if (record.type === 'cluster-recovered') {
+    draft.recovery = record.recovery
+    return
+  }
   if (record.type === 'cluster-formed') {
     assert(draft.clusterId === null, 'a cluster is formed once')
     draft.clusterId = record.clusterId

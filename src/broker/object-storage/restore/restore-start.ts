@@ -19,7 +19,7 @@ import { checkTopicIsNew, originalConfigs } from '../../../metadata/tiering/rest
 import { VltavaError } from '../../../model/errors.ts'
 import { hasKeyIndex, KEY_INDEX } from '../../../model/keys.ts'
 import type { BackupManifest } from '../../../model/tiering/backup-state.ts'
-import type { RestoreChange } from '../../../model/tiering/restore-change.ts'
+import type { RestoreChange, RestoredTopicPart } from '../../../model/tiering/restore-change.ts'
 import {
   isRestoreRunning,
   PRODUCER_ID_BASE_MAX,
@@ -97,18 +97,8 @@ export async function beginRestore(
   await checkRequiredSpace(context, steps, { download, hasStore })
   const progress = await planProgress(context, { ...request, clusterId, topic, contents }, permissions)
   const parts = steps.flatMap((step) => (step.type === 'topics' ? step.topics : []))
-  for (const part of parts) {
-    checkQueueNotCompacted(part.name, originalConfigs(part))
-    checkKeyIndexConfigs(part.name, originalConfigs(part))
-  }
+  await enableFeatures(context, parts, topic === null ? contents.image : null)
   const partitions = parts.flatMap((part) => part.partitions)
-  // The internal topics arrive as they are, with any schedules and queue policies.
-  const controls = jobControl('The schedules and queue policies that this backup may have')
-  if (topic === null && contents.image.metadataVersion >= controls.metadataVersion)
-    await new VersionGate(context, controls).open()
-  // An older controller would create the topics without checking their configs.
-  if (parts.some((part) => hasKeyIndex(originalConfigs(part))))
-    await new VersionGate(context, INDEXED_TOPICS).open()
   const startedAtMs = environment.clock.wallMs()
   await pinAndCommit(context, manifest, {
     type: 'begin',
@@ -173,6 +163,25 @@ async function planProgress(
     const warning = `The progress of the topic's groups and queues is not restored. ${error.message}`
     return { isRestored: false, warnings: [warning.slice(0, RESTORE_MESSAGE_MAX_CHARACTERS)] }
   }
+}
+
+/** @param cluster the backup's metadata, if all of it is restored */
+async function enableFeatures(
+  context: RestoreContext,
+  parts: readonly RestoredTopicPart[],
+  cluster: ClusterImage | null,
+): Promise<void> {
+  for (const part of parts) {
+    checkQueueNotCompacted(part.name, originalConfigs(part))
+    checkKeyIndexConfigs(part.name, originalConfigs(part))
+  }
+  // The internal topics arrive as they are, with any schedules and queue policies.
+  const controls = jobControl('The schedules and queue policies that this backup may have')
+  if (cluster !== null && cluster.metadataVersion >= controls.metadataVersion)
+    await new VersionGate(context, controls).open()
+  // An older controller would create the topics without checking their configs.
+  if (parts.some((part) => hasKeyIndex(originalConfigs(part))))
+    await new VersionGate(context, INDEXED_TOPICS).open()
 }
 
 /** Whether a policy or a tiering config is valid depends on the topic, so they are left to the usual change of configs. */
