@@ -138,6 +138,10 @@ const PAGES: Readonly<Record<string, Readonly<Record<string, Check>>>> = {
     'Delay many records': leavesTimers({ digests: 6 }),
     'Delay a record in a transaction': leavesTimers({ 'overdue-invoices': 1 }),
   },
+  'docs/guides/state.md': {
+    'State by key': prints('20\n'),
+    'Keep a table in memory': prints(/dark-mode.*\ntrue\n$/),
+  },
   'docs/guides/schedules.md': { 'Run a job on a schedule': leavesTimers({ reports: 1 }) },
   'docs/reference/timers.md': {
     'Delay a record from a Kafka producer': async (run) => {
