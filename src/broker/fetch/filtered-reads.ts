@@ -55,6 +55,11 @@ export class FilteredReads {
     )
   }
 
+  get parkedCount(): number {
+    const watches = Object.values(this.#watches).flatMap((byPartition) => [...byPartition.values()])
+    return watches.reduce((sum, { parkedCount }) => sum + parkedCount, 0)
+  }
+
   /** Starts to watch the keys. A fetch that the watch does not cover waits like one without a filter. */
   waitListsFor({ partition, filter, position }: Omit<FilteredFetch, 'replica'>): readonly ParkedFetches[] {
     const isolation = consumerBound(position.isolation)

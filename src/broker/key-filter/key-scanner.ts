@@ -91,7 +91,7 @@ export class KeyScanner {
       page.skipAcrossEpochs(offset, replica.log.epochs)
       if (offset >= step.candidatesEnd || page.isFull || step.bytesLeft <= 0 || reads === INDEXED_READS_MAX)
         return
-      await this.#read(step, step.atLeastOneBatch ? READ_MIN_BYTES : step.bytesLeft)
+      await this.#read(step, READ_MIN_BYTES)
       requireUnchangedLog(step)
       if (page.nextOffset === offset) return
     }

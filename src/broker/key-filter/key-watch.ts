@@ -53,6 +53,13 @@ export class KeyWatch implements PartitionWatcher {
     options.partition.highWatermarkWaiters.watch(this)
   }
 
+  /** A fetch counts once for each of its keys. */
+  get parkedCount(): number {
+    let count = 0
+    for (const { waiters } of this.#keys.values()) count += waiters.size
+    return count
+  }
+
   onChange(): void {
     this.#update.schedule()
   }
@@ -138,7 +145,8 @@ export class KeyWatch implements PartitionWatcher {
 
   #catchUp(): void {
     const { partition, isolation, environment } = this.#options
-    if (partition.isClosed) this.#close()
+    // A partition without a role would not report that it closes, and the sweep timer would outlive the broker.
+    if (partition.leader === null && partition.follower === null) this.#close()
     const position = this.#currentPosition()
     if (position === null || position.isReading || position.offset >= position.replica.bounds[isolation])
       return

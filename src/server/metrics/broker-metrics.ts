@@ -136,7 +136,7 @@ export const BROKER_METRICS: readonly MetricDefinition[] = [
         produces += localReplica.leader?.pendingAcks.size ?? 0
         fetches += localReplica.highWatermarkWaiters.size + localReplica.logEndWaiters.size
       }
-      fetches += broker.fetchSessions.parked
+      fetches += broker.fetchSessions.parked + broker.services.fetch.filteredReads.parkedCount
       yield { labels: { delayedoperation: 'Produce' }, value: produces }
       yield { labels: { delayedoperation: 'Fetch' }, value: fetches }
     },

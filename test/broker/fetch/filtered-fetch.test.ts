@@ -111,11 +111,11 @@ describe('a fetch with keys', () => {
     expect(watchedKeys.memory.usedBytes).toBeLessThanOrEqual(2_048)
   })
 
-  it('the partition closes -> parked readers fail at once, and no key or timer remains', async () => {
-    const { fetch, partition, watchedKeys, clock } = await leading()
+  it('the partition loses its leader -> parked readers fail at once, and no key or timer remains', async () => {
+    const { fetch, update, watchedKeys, clock } = await leading()
     const { pendingTimers } = clock
     const parked = fetch('ada', 5)
-    await partition.end()
+    await update({ leader: null, leaderEpoch: 4 })
     expect(await parked).toBe(ERRORS.NOT_LEADER_OR_FOLLOWER.code)
     expect([watchedKeys.count, clock.pendingTimers]).toEqual([0, pendingTimers])
   })
