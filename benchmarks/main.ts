@@ -16,6 +16,7 @@ import { benchmarkWait } from './groups/wait.js'
 import { benchmarkImport } from './import.js'
 import { benchmarkKafka } from './kafka/kafka.js'
 import { benchmarkTransactions } from './kafka/transactions.js'
+import { benchmarkKeyReaders } from './key-readers.js'
 import { benchmarkKeys } from './keys/keys.js'
 import { benchmarkLogin } from './login.js'
 import { benchmarkBrokerMemory } from './memory/memory.js'
@@ -57,6 +58,7 @@ const BENCHMARKS: Readonly<Record<string, Benchmark>> = {
   'groups-rebalance': benchmarkRebalance,
   'groups-wait': benchmarkWait,
   import: benchmarkImport,
+  'key-readers': benchmarkKeyReaders,
   login: benchmarkLogin,
   memory: benchmarkBrokerMemory,
   partitions: benchmarkPartitions,
