@@ -89,11 +89,7 @@ export function addConsumeCommand(command: Command, terminal: Terminal, run: Run
       "join this queue and accept the printed records, which its other workers then do not get; the queue's policy stays as it is, and --from applies only to a new queue",
     )
     .option('-p, --partition <index>', 'read only this partition')
-    .option(
-      '--key <key>',
-      'print only the records with this key, which the brokers filter; may be repeated',
-      collectRepeatedOption,
-    )
+    .option('--key <key>', 'print only the records with this key; may be repeated', collectRepeatedOption)
     .option(
       '--read-from <replica>',
       'the replica to read from: leader, any (another in-sync replica or an observer), or a broker id',

@@ -15,7 +15,7 @@ import {
 } from './batch-format.ts'
 import { RecordCursor } from './record-cursor.ts'
 
-const NO_PRODUCER = { producerId: -1, producerEpoch: -1, baseSequence: -1, isTransactional: false }
+const NO_PRODUCER = { producerId: -1, producerEpoch: -1, baseSequence: -1, isTransactional: false } as const
 
 /** A key as a string with one character for each byte, for use in a Map. */
 export function keyString(key: Uint8Array): string {

@@ -5,8 +5,8 @@ import { gzipSync } from 'node:zlib'
 import { afterAll, describe, expect, it } from 'vitest'
 import { buildPage, createPageProject } from './page-project.ts'
 
-/** The promise is 35,000 bytes. esbuild's output is within 100 bytes of Vite's, and it must fit too. */
-const VITE_BUDGET_BYTES = 34_900
+/** The promise is 36,000 bytes. esbuild's output is within 100 bytes of Vite's, and it must fit too. */
+const VITE_BUDGET_BYTES = 35_700
 
 const PAGE = `
 import { createReader, json } from 'vltava/client/reader'

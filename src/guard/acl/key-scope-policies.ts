@@ -15,7 +15,9 @@ import {
 } from './native-policy.ts'
 import type { KeyAccess, Permissions } from './permissions.ts'
 
-const REFUSED_ITEM: Omit<ResponseOf<typeof append>['partitions'][number]['items'][number], 'error'> = {
+type ItemResult = ResponseOf<typeof append>['partitions'][number]['items'][number]
+
+const REFUSED_ITEM: Readonly<Omit<ItemResult, 'error'>> = {
   outcome: 'refused',
   baseOffset: 0,
   nextOffset: 0,
@@ -24,7 +26,7 @@ const REFUSED_ITEM: Omit<ResponseOf<typeof append>['partitions'][number]['items'
   isFinal: false,
 }
 
-const UNREAD_PARTITION = { verdicts: [], committed: { offset: 0, leaderEpoch: -1 }, keys: [] }
+const UNREAD_PARTITION = { verdicts: [], committed: { offset: 0, leaderEpoch: -1 }, keys: [] } as const
 
 interface TopicEntry {
   readonly topicId: TopicId

@@ -45,12 +45,7 @@ function queueCases(topicId: string): readonly Case[] {
   ]
 }
 
-export function nativeCases(topicId: string): readonly Case[] {
-  const place = { topicId, partition: 0, currentLeaderEpoch: -1 }
-  const reading = { maxWaitMs: 0, minBytes: 0, maxBytes: 1, isolation: 'read_committed' }
-  const position = { ...place, fetchOffset: 0, maxBytes: 1, lastFetchedEpoch: -1, fromReplica: false }
-  const stored = { ...place, offset: 0, leaderEpoch: -1, rewind: false }
-  const produce = { acks: 1, timeoutMs, partitions: [{ ...place, batchesBytes: 0, pipelined: false }] }
+function keyCases(place: object, reading: object, position: object): readonly Case[] {
   const keys = [Buffer.from('u10')]
   const item = {
     key: keys[0],
@@ -60,6 +55,24 @@ export function nativeCases(topicId: string): readonly Case[] {
     expectedOffset: 0,
     expectedEpoch: -1,
   }
+  return [
+    ['fetch', ['read topic'], { ...reading, partitions: [position], session: null, forgotten: [], keys }],
+    [
+      'read',
+      ['read topic'],
+      { ...place, ...reading, after: [], from: { type: 'beginning' }, limit: 1, keys },
+    ],
+    ['get-keys', ['read topic'], { maxWaitMs: 0, partitions: [{ ...place, after: [], keys }] }],
+    ['append', ['write topic'], { timeoutMs, partitions: [{ ...place, items: [item] }] }],
+  ]
+}
+
+export function nativeCases(topicId: string): readonly Case[] {
+  const place = { topicId, partition: 0, currentLeaderEpoch: -1 }
+  const reading = { maxWaitMs: 0, minBytes: 0, maxBytes: 1, isolation: 'read_committed' }
+  const position = { ...place, fetchOffset: 0, maxBytes: 1, lastFetchedEpoch: -1, fromReplica: false }
+  const stored = { ...place, offset: 0, leaderEpoch: -1, rewind: false }
+  const produce = { acks: 1, timeoutMs, partitions: [{ ...place, batchesBytes: 0, pipelined: false }] }
   const member = {
     groupId,
     memberId: 'm',
@@ -79,14 +92,7 @@ export function nativeCases(topicId: string): readonly Case[] {
       { ...reading, partitions: [position], session: { id: 1, epoch: 0 }, forgotten: [] },
     ],
     ['read', ['read topic'], { ...place, ...reading, after: [], from: { type: 'beginning' }, limit: 1 }],
-    ['fetch', ['read topic'], { ...reading, partitions: [position], session: null, forgotten: [], keys }],
-    [
-      'read',
-      ['read topic'],
-      { ...place, ...reading, after: [], from: { type: 'beginning' }, limit: 1, keys },
-    ],
-    ['get-keys', ['read topic'], { maxWaitMs: 0, partitions: [{ ...place, after: [], keys }] }],
-    ['append', ['write topic'], { timeoutMs, partitions: [{ ...place, items: [item] }] }],
+    ...keyCases(place, reading, position),
     [
       'list-offsets',
       ['describe topic'],
