@@ -200,6 +200,7 @@ describe('admin options', () => {
       name: 't',
       partitions: 1,
       queue: false,
+      keyIndex: false,
       replicationFactor: null,
       ifNotExists: false,
       observers: 0,

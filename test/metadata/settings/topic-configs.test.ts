@@ -19,6 +19,7 @@ describe('topic settings', () => {
       retentionMs: 604_800_000,
       retentionBytes: null,
       retentionWaitsForQueues: false,
+      hasKeyIndex: false,
       segmentBytes: 1_073_741_824,
       segmentMs: 604_800_000,
       indexIntervalBytes: 4_096,
