@@ -198,6 +198,34 @@ const OPERATIONS_MARKS: readonly string[] = [
   'remedy topic delete-records',
 ]
 
+const KEY_MARKS: readonly string[] = [
+  ...['none', 'absent', 'version', 'value', 'end-offset'].map((kind) => `item stored with condition ${kind}`),
+  'item stored without an index',
+  'repeated id got the first receipt',
+  'id stored again after its removal',
+  'definite conflict',
+  'definite append error',
+  'indefinite append error',
+  'get from a replica with a token',
+  'key followed',
+  'run files merged',
+  'run file rebuilt after compaction',
+  'table refreshed with a token',
+  'KEY-03 receipt after a failover and a later write',
+  'KEY-08 condition held after a transaction committed',
+  'KEY-08 condition held after a transaction aborted',
+  'KEY-08 other key updated during a transaction',
+  'KEY-09 key absent after a tombstone',
+  'KEY-09 key absent after the log start moved',
+  'KEY-09 compacted replica read',
+  'KEY-09 replica read after the log start moved',
+  'records deleted',
+  'log log-retention',
+  'log log-truncated',
+  'replicas moved',
+  ...['power-loss', 'full-disk', 'slow-disk', 'wipe'].map((name) => `fault ${name}`),
+]
+
 /** Too rare for CI to wait for. */
 const SWEEP_ONLY_MARKS: readonly string[] = ['log backup-cut-repeated']
 
@@ -211,6 +239,7 @@ export const COVERAGE: Readonly<
   tiering: { runs: 300, marks: TIERING_MARKS },
   operations: { runs: 200, marks: OPERATIONS_MARKS },
   slow: { runs: 100, marks: FEATURE_NAMES.map((name) => `slow ${name}`) },
+  keys: { runs: 200, marks: KEY_MARKS },
 }
 
 export function missingMarks(

@@ -26,6 +26,7 @@ const USAGE = `npm run sim -- [options]
   --tiering         take fresh seeds that run tiered topics, backups and restores: those from ${FIRST_SEEDS.tiering} on
   --operations      take fresh seeds with an operator who follows the health checks: those from ${FIRST_SEEDS.operations} on
   --slow            take fresh seeds whose disks and links stay slow: those from ${FIRST_SEEDS.slow} on
+  --keys            take fresh seeds that run conditional appends and reads by key: those from ${FIRST_SEEDS.keys} on
   --from S          take the seeds from S on instead of fresh ones
   --twice           run every seed in two processes and compare their traces
   --ci              what CI runs: fixed and fresh seeds of each kind, until every required mark is reached
@@ -78,7 +79,7 @@ interface Flags {
   readonly shrink: boolean
 }
 
-const KIND_FLAGS = ['transactions', 'queues', 'tiering', 'operations', 'slow'] as const
+const KIND_FLAGS = ['transactions', 'queues', 'tiering', 'operations', 'slow', 'keys'] as const
 const TEXT = { type: 'string' } as const
 const FLAG = { type: 'boolean', default: false } as const
 const OPTIONS = {
@@ -94,6 +95,7 @@ const OPTIONS = {
   tiering: FLAG,
   operations: FLAG,
   slow: FLAG,
+  keys: FLAG,
   ci: FLAG,
   verbose: FLAG,
   'no-invariants': FLAG,

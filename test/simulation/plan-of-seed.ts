@@ -1,6 +1,7 @@
 // The plan of a seed that runs a load under faults.
 import type { FaultName } from '../../src/testing/cluster/faults.ts'
 import type { RandomStreams } from '../../src/testing/simulation/random-streams.ts'
+import { withKeys } from './keys/key-plan.ts'
 import { withQueues } from './queues/queue-plan.ts'
 import { withWaitingRetention } from './queues/waiting-retention.ts'
 import { planOf, type SimulationPlan } from './run/simulation-plan.ts'
@@ -9,7 +10,7 @@ import { randomSlowness } from './slow/slowness.ts'
 import { withTiering } from './tiering/tiering-plan.ts'
 import { withTransactions } from './transactions/transaction-plan.ts'
 
-const WITH_LOAD = { transactions: withTransactions, queues: withQueues, tiering: withTiering }
+const WITH_LOAD = { transactions: withTransactions, queues: withQueues, tiering: withTiering, keys: withKeys }
 /** On slow disks, faults are this much rarer and go on this much longer, so that writes complete between them. */
 const SLOW_TIME_FACTOR = 2
 

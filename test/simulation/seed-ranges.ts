@@ -1,6 +1,14 @@
 // Each kind of load has a range of seeds, so that a seed alone decides a run.
 
-export const LOAD_KINDS = ['plain', 'transactions', 'queues', 'tiering', 'operations', 'slow'] as const
+export const LOAD_KINDS = [
+  'plain',
+  'transactions',
+  'queues',
+  'tiering',
+  'operations',
+  'slow',
+  'keys',
+] as const
 
 export type LoadKind = (typeof LOAD_KINDS)[number]
 
@@ -11,16 +19,17 @@ export const FIRST_SEEDS: Readonly<Record<LoadKind, number>> = {
   tiering: 6_000_000_000,
   operations: 7_000_000_000,
   slow: 8_000_000_000,
+  keys: 9_000_000_000,
 }
 
-export const SEED_MAX = 8_999_999_999
+export const SEED_MAX = 9_999_999_999
 
 export function loadKindOf(seed: number): LoadKind {
   return LOAD_KINDS.findLast((kind) => seed >= FIRST_SEEDS[kind]) ?? 'plain'
 }
 
 /** Every fifth slow seed runs the load and the faults of another kind. null for the others, which check progress. */
-export function faultedKindOf(slowSeed: number): Exclude<LoadKind, 'operations' | 'slow'> | null {
+export function faultedKindOf(slowSeed: number): Exclude<LoadKind, 'operations' | 'slow' | 'keys'> | null {
   const kinds = ['queues', 'transactions', 'tiering', 'plain'] as const
   return slowSeed % 5 === 4 ? kinds[Math.floor(slowSeed / 5) % kinds.length]! : null
 }

@@ -1,4 +1,4 @@
-// A load that replaces the recorded clients and is checked against models of the logs: transactions, queues or tiering.
+// A load that replaces the recorded clients and is checked against models of the logs: transactions, queues, tiering or keys.
 import type { Random } from '../../../src/base/random.ts'
 import type { RunningNodeView, SimulatedClient } from '../../../src/testing/simulation/simulated-cluster.ts'
 import { demand } from '../invariants/violation.ts'

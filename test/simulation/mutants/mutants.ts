@@ -3,6 +3,7 @@ import { CANARIES } from './canaries.ts'
 import { CLIENT_MUTANTS } from './client-mutants.ts'
 import { GRAY_MUTANTS } from './gray-mutants.ts'
 import { GROUP_MUTANTS } from './group-mutants.ts'
+import { KEY_MUTANTS } from './keys/key-mutants.ts'
 import type { Mutant } from './mutant.ts'
 import { OPERATIONS_MUTANTS } from './operations/operations-mutants.ts'
 import { PLACEMENT_MUTANTS } from './placement-mutants.ts'
@@ -32,6 +33,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...TIERING_MUTANTS,
   ...OPERATIONS_MUTANTS,
   ...SLOW_MUTANTS,
+  ...KEY_MUTANTS,
   ...CANARIES,
 ]
 

@@ -5,6 +5,7 @@ import { FIRST_SEEDS, SEED_MAX } from '../seed-ranges.ts'
 import { seedsFrom } from '../seeds.ts'
 import { orUsageError, reportUsageError, UsageError } from '../usage.ts'
 import { type Attempts, Judge, type Verdict } from './judge.ts'
+import { KEY_MUTANTS } from './keys/key-mutants.ts'
 import type { Mutant } from './mutant.ts'
 import { MUTANTS, mutantOf } from './mutants.ts'
 import { mutantsTable } from './mutants-table.ts'
@@ -137,6 +138,7 @@ function attemptsFor(mutant: Mutant, options: Options, recorded: RecordedSeeds):
 }
 
 function firstSeedFor(mutant: Mutant): number {
+  if (KEY_MUTANTS.includes(mutant)) return FIRST_SEEDS.keys
   if (SLOW_MUTANTS.includes(mutant)) return FIRST_SEEDS.slow
   if (OPERATIONS_MUTANTS.includes(mutant)) return FIRST_SEEDS.operations
   if (TIERING_MUTANTS.includes(mutant)) return FIRST_SEEDS.tiering

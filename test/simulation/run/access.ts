@@ -65,7 +65,9 @@ export async function prepareAccess(cluster: SimulatedCluster, plan: SimulationP
   const steps = [
     () =>
       acls.add(
-        (plan.transactions ?? plan.queues) === undefined ? RULES : [...RULES, ...TRANSACTION_RULES],
+        (plan.transactions ?? plan.queues ?? plan.keys) === undefined
+          ? RULES
+          : [...RULES, ...TRANSACTION_RULES],
         limit,
       ),
     () => quotas.set({ user: 'writer' }, { producer_byte_rate: bytesPerSecond }, limit),

@@ -20,7 +20,7 @@ export interface TopicPlan {
   readonly observers?: number
   readonly configs: Readonly<Record<string, string>>
   /** Absent: the recorded producers and consumers use the topic. */
-  readonly usedBy?: 'sessions' | 'groups' | 'transactions' | 'queues'
+  readonly usedBy?: 'sessions' | 'groups' | 'transactions' | 'queues' | 'keys'
 }
 
 export interface TransactionsPlan {
@@ -70,6 +70,18 @@ export interface QueuesPlan {
   /** Whether an operator moves leaders and coordinators. */
   readonly hasOperator: boolean
   readonly timedFaults: readonly TimedFault[]
+}
+
+export interface KeysPlan {
+  /** How many keys get most of the writes. */
+  readonly hotKeys: number
+  readonly isCompacted: boolean
+  /** Whether transactions and timers write the keys too. */
+  readonly hasTransactions: boolean
+  /** Whether an operator moves leaders. */
+  readonly hasOperator: boolean
+  /** How often a writer loses its connections just when its item is committed. */
+  readonly lostResponsePercent: number
 }
 
 export const STORE_FAULTS = [
@@ -148,6 +160,8 @@ export interface SimulationPlan extends EnvironmentConfig {
   readonly transactions?: TransactionsPlan
   /** Absent: the run has no queues and no timers. */
   readonly queues?: QueuesPlan
+  /** Absent: the run has no conditional appends and no reads by key. */
+  readonly keys?: KeysPlan
   /** Absent: the cluster has no object store. */
   readonly tiering?: TieringPlan
   /** Lasts as long as the faults. */

@@ -26,6 +26,7 @@ import { consumeLoop, produceLoop } from '../../../src/testing/recording/workloa
 import type { RandomStreams } from '../../../src/testing/simulation/random-streams.ts'
 import type { SimulatedClient, SimulatedCluster } from '../../../src/testing/simulation/simulated-cluster.ts'
 import type { SimulationKernel } from '../../../src/testing/simulation/simulation-kernel.ts'
+import { KeyLoad } from '../keys/key-load.ts'
 import type { ModelledLoad } from '../modelled/modelled-load.ts'
 import { QueueLoad } from '../queues/queue-load.ts'
 import { TieringLoad } from '../tiering/tiering-load.ts'
@@ -85,7 +86,7 @@ export class Workload {
   readonly extraTopics = new Map<string, ExtraTopic>()
   /** The smallest number of partitions that each topic of the plan must have at the end. */
   readonly partitionCounts = new Map<string, number>()
-  /** null in a run without transactions and queues. */
+  /** null in a run with the recorded clients. */
   readonly modelledLoad: ModelledLoad | null
   /** After `start`: resolves when the users and topics exist. */
   ready = Promise.resolve()
@@ -234,11 +235,12 @@ export class Workload {
 
   #newModelledLoad(): ModelledLoad | null {
     const { plan, kernel, copies, onAcknowledged, onDeleted } = this.#options
-    const { topics, transactions, queues, tiering } = plan
+    const { topics, transactions, queues, tiering, keys } = plan
     const options = { ...this.#sideLoad(topics[0]!), ...this.#recording(), onAcknowledged }
     if (transactions !== undefined && tiering !== undefined)
       return new TieringLoad({ ...options, transactions, tiering, kernel, copies, onDeleted })
     if (transactions !== undefined) return new TransactionLoad({ ...options, transactions })
+    if (keys !== undefined) return new KeyLoad({ ...options, keys })
     return queues === undefined ? null : new QueueLoad({ ...options, queues })
   }
 

@@ -1,0 +1,61 @@
+// Bugs in conditional appends and reads by key. Only the seeds with keys can detect them.
+import type { Mutant } from '../mutant.ts'
+
+export const KEY_MUTANTS: readonly Mutant[] = [
+  {
+    id: 'K1',
+    name: 'a condition ignores the records that arrived during its lookup',
+    item: 'KEY-01',
+    edit: {
+      file: 'src/broker/keys/item-search.ts',
+      text: 'this.#keyHash && tail.latest(this.#keyHash, range)',
+      replacement: 'null as KeyEntry | null',
+    },
+    killer: { kind: 'simulation', expected: /CONDITION: / },
+  },
+  {
+    id: 'K2',
+    name: 'an id is forgotten once its entry is in a run file',
+    item: 'KEY-03',
+    edit: {
+      file: 'src/broker/keys/item-search.ts',
+      text: 'lookup.latestEntry(source, this.#idHash, range)',
+      replacement:
+        'lookup.latestEntry(source, this.#idHash, { ...range, startOffset: index.tail.startOffset })',
+    },
+    killer: { kind: 'simulation', expected: /ID-ONCE/ },
+  },
+  {
+    id: 'K3',
+    name: 'an error is definite although one attempt got no response',
+    item: 'KEY-05',
+    edit: {
+      file: 'src/client/keys/pending-calls.ts',
+      text: 'withDefinite(error, pending.unconfirmedAttempts === 0)',
+      replacement: 'withDefinite(error, pending.unconfirmedAttempts <= 1)',
+    },
+    killer: { kind: 'simulation', expected: /DEFINITE/ },
+  },
+  {
+    id: 'K4',
+    name: 'a lookup counts an aborted record',
+    item: 'KEY-08',
+    edit: {
+      file: 'src/broker/keys/key-lookup.ts',
+      text: 'new AbortedBatches(aborted)',
+      replacement: 'new AbortedBatches([])',
+    },
+    killer: { kind: 'simulation', expected: /SAME-AS-SCAN/ },
+  },
+  {
+    id: 'K5',
+    name: "a key's history lacks the oldest run file",
+    item: 'KEY-09',
+    edit: {
+      file: 'src/storage/keys/key-index.ts',
+      text: 'for (const run of this.#runs)',
+      replacement: 'for (const run of this.#runs.slice(1))',
+    },
+    killer: { kind: 'simulation', expected: /SAME-AS-SCAN/ },
+  },
+]
