@@ -28,7 +28,7 @@ const GROUPS: readonly Group[] = [
   {
     name: 'end-to-end',
     files: ['end-to-end/**/*', 'remote/node/real-broker'],
-    slow: ['end-to-end/!(one-failover)', 'end-to-end/backups/*', 'remote/node/real-broker'],
+    slow: ['end-to-end/!(one-failover)', 'end-to-end/{backups,linearizability}/*', 'remote/node/real-broker'],
     slowName: 'slow-end-to-end',
     // Brokers inherit it. Node 20 parses all CA certificates at each start if it is set, and these processes stay on loopback.
     env: { NODE_EXTRA_CA_CERTS: '' },

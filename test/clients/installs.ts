@@ -104,9 +104,14 @@ export async function javaCommand(): Promise<CommandLine> {
   return jvmCommand(await mavenJars(driverFile('pom.xml')))
 }
 
-export async function goDriver(): Promise<string> {
+export function goDriver(): Promise<string> {
+  return goProgram(['go.mod', 'go.sum', 'franz-go.go'].map(driverFile))
+}
+
+/** The executable that the files of a Go module build. */
+export async function goProgram(files: readonly string[]): Promise<string> {
   // Optimising takes longer than it saves in one run.
-  const built = await installed('Go', ['go.mod', 'go.sum', 'franz-go.go'].map(driverFile), (directory) => [
+  const built = await installed('Go', files, (directory) => [
     'go',
     'build',
     '-C',

@@ -91,6 +91,10 @@ export class MixedCluster {
     return how
   }
 
+  signal(id: number, signal: 'SIGSTOP' | 'SIGCONT'): void {
+    this.#node(id).run!.child.kill(signal)
+  }
+
   /** Waits until a node has ended by itself, as it is meant to. @returns the end of its log */
   async whenRefused(id: number): Promise<string> {
     const node = this.#node(id)

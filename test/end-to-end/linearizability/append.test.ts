@@ -1,0 +1,112 @@
+// Porcupine checks that conditional appends to real brokers are linearizable.
+import { spawnSync } from 'node:child_process'
+import { mkdirSync, mkdtempSync } from 'node:fs'
+import { join } from 'node:path'
+import { describe, expect, it, onTestFinished } from 'vitest'
+import type { Client } from '../../../src/client/client.ts'
+import { createClient } from '../../../src/client/node.ts'
+import { packageFile } from '../../../src/server/package-files.ts'
+import { mutantOf } from '../../simulation/mutants/mutants.ts'
+import { removeDirectory } from '../command.ts'
+import { MixedCluster } from '../mixed-cluster.ts'
+import { eventually } from '../numbered-stream.ts'
+import { AppendRecorder, KEYS, TOPIC } from './append-recorder.ts'
+import { buildMutant } from './mutant-build.ts'
+import { checkHistories, type History, type RegisterOperation, type Verdict } from './porcupine.ts'
+
+const lacksGo = process.env['REQUIRE_GO'] === undefined && spawnSync('go', ['version']).status !== 0
+/** The index writes and merges run files all the time. */
+const SETTINGS = ['key.index.max.bytes=16384']
+const APPENDS_PER_STEP = 30
+
+type Fault = 'kill' | 'pause'
+
+/** The histories stay in `.vltava/linearizability/`, because a run cannot be repeated. */
+function check(name: string, histories: readonly History[]): Promise<readonly Verdict[]> {
+  const directory = packageFile('.vltava/linearizability')
+  mkdirSync(directory, { recursive: true })
+  return checkHistories(histories, join(directory, `${name}.json`))
+}
+
+/** A broker that was paused can still name itself, so the receipts tell which metadata is current. */
+function leaderOfFullIsr({ admin }: Client, recorder: AppendRecorder): Promise<number> {
+  return eventually('a leader with a full ISR', async () => {
+    const partition = (await admin.describeTopic(TOPIC).catch(() => null))?.partitions[0]
+    return partition?.isr.length === 3 && partition.leaderEpoch >= recorder.leaderEpoch
+      ? partition.leader
+      : null
+  })
+}
+
+/** Each fault strikes the leader, and lasts until another broker has stored appends of every key. */
+async function recordHistories(release: string, faults: readonly Fault[]): Promise<readonly History[]> {
+  const cluster = await MixedCluster.create('linearizability', 3)
+  onTestFinished(() => cluster.destroy())
+  for (const id of cluster.ids) cluster.start(id, release, SETTINGS)
+  await Promise.all(cluster.ids.map((id) => cluster.whenReady(id)))
+  const clients = [1, 2].map(() => createClient({ bootstrap: cluster.bootstrap }))
+  onTestFinished(async () => void (await Promise.all(clients.map((client) => client.close()))))
+  const configs = { 'key.index': 'true' }
+  await clients[0]!.admin.createTopic({ name: TOPIC, partitions: 1, replicationFactor: 3, configs })
+  const recorder = new AppendRecorder(clients)
+  onTestFinished(() => recorder.stop())
+  for (const fault of faults) {
+    await recorder.progress(APPENDS_PER_STEP)
+    const leader = await leaderOfFullIsr(clients[0]!, recorder)
+    if (fault === 'kill') expect(await cluster.stop(leader, 'SIGKILL')).toBe('SIGKILL')
+    else cluster.signal(leader, 'SIGSTOP')
+    await recorder.progress(APPENDS_PER_STEP)
+    if (fault === 'kill') cluster.start(leader, release, SETTINGS)
+    else cluster.signal(leader, 'SIGCONT')
+    await cluster.whenReady(leader)
+  }
+  await leaderOfFullIsr(clients[0]!, recorder)
+  await recorder.progress(APPENDS_PER_STEP)
+  expect(cluster.endings).toEqual([])
+  return await recorder.finish()
+}
+
+describe.skipIf(lacksGo)('Porcupine (needs Go)', () => {
+  it('appends while leaders are killed and paused -> linearizable', async () => {
+    const faults: readonly Fault[] = ['kill', 'pause', 'kill', 'pause', 'kill', 'pause']
+    const histories = await recordHistories(packageFile('.'), faults)
+    expect(await check('product', histories)).toEqual(KEYS.map(() => 'Ok'))
+    for (const history of histories) {
+      const ofKind = (kind: RegisterOperation['kind']): History => history.filter((one) => one.kind === kind)
+      const leaderEpochs = new Set(ofKind('stored').map(({ version }) => version.split('@')[1]))
+      expect(leaderEpochs.size).toBeGreaterThan(faults.length)
+      expect(ofKind('conflict').length).toBeGreaterThan(APPENDS_PER_STEP)
+    }
+    expect(histories.flat().map(({ kind }) => kind)).toContain('unknown')
+  })
+
+  it('brokers that let two writers of one version win -> rejected', async () => {
+    const release = mkdtempSync(packageFile('dist-mutant-'))
+    onTestFinished(() => removeDirectory(release))
+    await buildMutant(mutantOf('K1'), release)
+    const verdicts = await check('mutant', await recordHistories(release, ['kill']))
+    expect(verdicts).toContain('Illegal')
+    expect(verdicts).not.toContain('Unknown')
+  })
+
+  // An operation reads `kind expected>version call-return`.
+  it.each<[string, string, string, Verdict]>([
+    ['one of two writers wins', 'conflict > 1-3, stored >a 2-4', 'a', 'Ok'],
+    ['both win', 'stored >a 1-3, stored >b 2-4', 'b', 'Illegal'],
+    ['a conflict before its cause', 'conflict > 1-2, stored >a 3-4', 'a', 'Illegal'],
+    ['an acknowledged append is lost', 'stored >a 1-2, stored a>b 3-4', 'a', 'Illegal'],
+    ['a refused append is stored', 'stored >a 1-2, conflict > 3-4', 'b', 'Illegal'],
+    ['an unknown outcome has no effect', 'unknown >a 1-2, stored >b 3-4', 'b', 'Ok'],
+    ['an unknown outcome has an effect', 'unknown >a 1-2, conflict > 3-4', 'a', 'Ok'],
+    ['it has the effect after its return', 'unknown a>b 1-2, stored >a 3-4', 'b', 'Ok'],
+    ['it has the effect before its call', 'conflict > 1-2, unknown >a 3-4', 'a', 'Illegal'],
+    ['it ignores its condition', 'stored >a 1-2, unknown >b 3-4', 'b', 'Illegal'],
+    ['it causes a conflict and is lost', 'unknown >a 1-2, conflict > 3-4', '', 'Illegal'],
+  ])('the model: %s (%s, then "%s" is read) -> %s', async (_, script, final, verdict) => {
+    const history = [...script.split(', '), `final-read >${final} 9-9`].map((line) => {
+      const [, kind, expected, version, call, end] = /^(\S+) (\w*)>(\w*) (\d)-(\d)$/.exec(line)!
+      return { kind, expected, version, call: Number(call), return: Number(end) } as RegisterOperation
+    })
+    expect(await check('model', [history])).toEqual([verdict])
+  })
+})
