@@ -29,6 +29,14 @@ const REQUESTS_IN_FLIGHT = 4
 const EXTRA_REQUEST_AFTER_MS = 250
 const REQUESTS_IN_FLIGHT_MAX = 64
 
+/**
+ * A replicated write costs the brokers as much as dozens of items in it. So after requests with many items, the next ones wait for
+ * all responses, and then leave together and share their fsyncs. They wait at most a millisecond for each item, so that a slow link
+ * still gets several requests in flight.
+ */
+const LINGER_CALLS_MIN = 8
+const LINGER_MAX_MS = 20
+
 /** A larger call is sent alone. */
 const REQUEST_MAX_BYTES = 1024 * 1024
 
@@ -49,6 +57,7 @@ const POLL_BACKOFF_STEPS_MAX = 2
 interface Request<Call, Result> {
   readonly queues: KeyQueue<Call, Result>[]
   readonly calls: SentCall<Call, Result>[]
+  readonly sentAtMs: number
   sizeBytes: number
   deadlineMs: number
   checkAtMs: number
@@ -116,8 +125,9 @@ export class KeyDispatcher<Call extends KeyCall, Result> {
         for (const queue of valuesOf(queues)) queue.moveTo(this.#unrouted)
     if (metadataUpdated || nowMs >= this.#nextBackoffEndMs) this.#resumeWaiting(nowMs, metadataUpdated)
     while (this.#unrouted.first !== null) this.#route(this.#unrouted.first.value, nowMs)
+    const lingerEndMs = this.#writes ? this.#lingerEndMs(nowMs) : nowMs
     for (const [brokerId, state] of this.#brokers) {
-      this.#sendQueued(state, nowMs)
+      this.#sendQueued(state, nowMs, lingerEndMs)
       for (const request of state.requests) this.#checkLeaders(brokerId, request, nowMs)
     }
     if (this.#unrouted.first !== null) this.#loop.wake()
@@ -220,7 +230,19 @@ export class KeyDispatcher<Call extends KeyCall, Result> {
     return state
   }
 
-  #sendQueued(state: BrokerState<Call, Result>, nowMs: number): void {
+  #lingerEndMs(nowMs: number): number {
+    let endMs = nowMs
+    for (const { requests } of this.#brokers.values())
+      for (const { calls, sizeBytes, sentAtMs } of requests) {
+        // Waiting would not make full requests larger.
+        const isFull = calls.length === KEYS_PER_REQUEST_MAX || sizeBytes > REQUEST_MAX_BYTES / 2
+        if (calls.length >= LINGER_CALLS_MIN && !isFull)
+          endMs = Math.max(endMs, sentAtMs + Math.min(LINGER_MAX_MS, calls.length))
+      }
+    return endMs
+  }
+
+  #sendQueued(state: BrokerState<Call, Result>, nowMs: number, lingerEndMs: number): void {
     while (state.queues.first !== null && state.requests.size < REQUESTS_IN_FLIGHT_MAX) {
       const broker = state.queues.first.value.target!.broker!
       const connection = this.#context.connections.connectedTo(broker)
@@ -229,7 +251,7 @@ export class KeyDispatcher<Call extends KeyCall, Result> {
         return
       }
       let notBeforeMs =
-        state.requests.size < REQUESTS_IN_FLIGHT ? nowMs : state.lastSentAtMs + EXTRA_REQUEST_AFTER_MS
+        state.requests.size < REQUESTS_IN_FLIGHT ? lingerEndMs : state.lastSentAtMs + EXTRA_REQUEST_AFTER_MS
       if (this.#throttles?.allowedInFlightBytes(connection, nowMs) === 0)
         notBeforeMs = this.#throttles.nextThrottleEndMs(nowMs)
       if (notBeforeMs > nowMs) {
@@ -245,6 +267,7 @@ export class KeyDispatcher<Call extends KeyCall, Result> {
     const request: Request<Call, Result> = {
       queues: [],
       calls: [],
+      sentAtMs: nowMs,
       sizeBytes: 0,
       deadlineMs: nowMs,
       checkAtMs: nowMs + LEADER_CHECK_INTERVAL_MS,
