@@ -6,6 +6,7 @@ import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
 import type { append } from '../../protocol/keys/key-apis.ts'
 import { toPartitionError } from '../common/partition-error.ts'
 import { LEADER_EPOCH_WAIT_MAX_MS } from '../requests/produce-flow.ts'
+import type { ItemResult } from './append-item.ts'
 import { type KeyServices, requireKeyCount } from './key-requests.ts'
 import { PartitionAppend } from './partition-append.ts'
 
@@ -37,46 +38,58 @@ export async function handleAppend(
   const heldBytes = itemCount * MEMORY_BYTES_PER_ITEM.append + payload.length
   pool?.hold(heldBytes)
   try {
-    return {
-      partitions: await Promise.all(
-        partitions.map((target, i) => appendToPartition(services, target, payloads[i]!, timeoutMs)),
+    const prepared = await Promise.all(
+      partitions.map((target, i) =>
+        prepare(services, target, payloads[i]!, timeoutMs).catch(toPartitionError),
       ),
-    }
+    )
+    // All partitions append in one step, so that they share a fetch and an fsync on each replica.
+    const results = prepared.map(async (one, i) =>
+      one instanceof PartitionAppend
+        ? { error: null, items: counted(await one.finish(), services, partitions[i]!) }
+        : { error: one, items: [] },
+    )
+    return { partitions: await Promise.all(results) }
   } finally {
     pool?.free(heldBytes)
   }
 }
 
-async function appendToPartition(
+async function prepare(
   services: KeyServices,
   target: PartitionRequest,
   payload: Uint8Array,
   timeoutMs: number,
-): Promise<Response['partitions'][number]> {
+): Promise<PartitionAppend> {
   const { registry, environment } = services
   const deadlineMs = environment.clock.monotonicMs() + timeoutMs
-  let operation: PartitionAppend
-  try {
-    const key = registry.keyOf(target.topicId, target.partition)
-    await registry.whenLogCreated(key, timeoutMs)
-    const partition = registry.require(key)
-    await partition.whenEpochKnown(target.currentLeaderEpoch, Math.min(timeoutMs, LEADER_EPOCH_WAIT_MAX_MS))
-    const role = partition.requireLeader()
-    if (role.isInternal || role.limits.topicName === TIMERS_TOPIC)
-      throw new VltavaError('INVALID_TOPIC', 'The topic is internal, so it takes no appends.')
-    role.checkEpoch(target.currentLeaderEpoch)
-    operation = new PartitionAppend(services, role, partition.keyIndex, deadlineMs)
-  } catch (thrown) {
-    return { error: toPartitionError(thrown), items: [] }
-  }
-  const counters = services.counters.topic(target.topicId)
+  const key = registry.keyOf(target.topicId, target.partition)
+  await registry.whenLogCreated(key, timeoutMs)
+  const partition = registry.require(key)
+  await partition.whenEpochKnown(target.currentLeaderEpoch, Math.min(timeoutMs, LEADER_EPOCH_WAIT_MAX_MS))
+  const role = partition.requireLeader()
+  if (role.isInternal || role.limits.topicName === TIMERS_TOPIC)
+    throw new VltavaError('INVALID_TOPIC', 'The topic is internal, so it takes no appends.')
+  role.checkEpoch(target.currentLeaderEpoch)
+  const operation = new PartitionAppend(services, role, partition.keyIndex, deadlineMs)
+  await operation.prepare(target.items, payload)
+  return operation
+}
+
+function counted(
+  items: readonly ItemResult[],
+  services: KeyServices,
+  { topicId }: PartitionRequest,
+): readonly ItemResult[] {
+  // The counters of a deleted topic must not come back.
+  if (!services.registry.appliedImage.topics.has(topicId)) return items
+  const counters = services.counters.topic(topicId)
   counters.produceRequests++
-  const items = await operation.run(target.items, payload)
   if (items.some(({ error }) => error !== null)) counters.failedProduceRequests++
   for (const { outcome } of items) {
     if (outcome === 'stored') counters.storedItems++
     else if (outcome === 'duplicate') counters.duplicateItems++
     else if (outcome === 'conflict') counters.conflictingItems++
   }
-  return { error: null, items }
+  return items
 }

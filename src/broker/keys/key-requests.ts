@@ -15,7 +15,7 @@ import type { KeyLookup } from './key-lookup.ts'
 /** How long a request waits for an index that is behind. Its other partitions wait too, so the client retries after that. */
 export const INDEX_WAIT_MAX_MS = 250
 /** Lookups in flight for one request. More would only queue for the thread pool, ahead of the writes. */
-export const LOOKUPS_IN_FLIGHT_MAX = 4
+export const LOOKUPS_IN_FLIGHT_MAX = 16
 
 export interface KeyServices {
   readonly environment: BrokerEnvironment

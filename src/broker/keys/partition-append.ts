@@ -10,7 +10,6 @@ import { stampLogAppendTime } from '../../record/batch-format.ts'
 import { checkTokenPosition } from '../../replication/token-check.ts'
 import type { KeyIndex } from '../../storage/keys/key-index.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
-import { requireSameLog } from '../partition/replica-read.ts'
 import {
   batchResult,
   blankResult,
@@ -48,6 +47,7 @@ export class PartitionAppend {
   readonly #accepted = new Map<number, Item>()
   /** The errors that hold back the later items of a scope, which would otherwise overtake the client's retry. */
   readonly #blocked = new Map<number, unknown>()
+  #undecided: Item[] = []
 
   constructor(services: KeyServices, role: LeaderRole, index: KeyIndex | null, deadlineMs: number) {
     this.#services = services
@@ -56,17 +56,17 @@ export class PartitionAppend {
     this.#deadlineMs = deadlineMs
   }
 
-  async run(requests: readonly ItemRequest[], payload: Uint8Array): Promise<readonly ItemResult[]> {
-    let items = this.#validate(requests, payload)
-    try {
-      while (items.length > 0) {
-        if (this.#source !== null) await this.#search(this.#source, items)
-        requireSameLog(this.#role, this.#role)
-        items = items.slice(this.#decideAll(items))
-        if (items.length > 0 && this.#remainingMs <= 0) throw logChangedError()
-      }
-    } catch (thrown) {
-      this.#fail(items, 'refused', thrown)
+  /** Validates the items, and looks them up. */
+  prepare(requests: readonly ItemRequest[], payload: Uint8Array): Promise<void> {
+    this.#undecided = this.#validate(requests, payload)
+    return this.#searchUndecided()
+  }
+
+  /** Appends before it returns, unless the index has changed too much since `prepare`. */
+  async finish(): Promise<readonly ItemResult[]> {
+    for (this.#decideSearched(); this.#undecided.length > 0; this.#decideSearched()) {
+      if (this.#remainingMs > 0) await this.#searchUndecided()
+      else this.#refuse(this.#undecided.splice(0), logChangedError())
     }
     await Promise.all(this.#pendingResults)
     return this.#results
@@ -97,6 +97,14 @@ export class PartitionAppend {
     return items
   }
 
+  async #searchUndecided(): Promise<void> {
+    try {
+      if (this.#source !== null) await this.#search(this.#source, this.#undecided)
+    } catch (thrown) {
+      this.#refuse(this.#undecided.splice(0), thrown)
+    }
+  }
+
   async #search(source: IndexedReplica, items: readonly Item[]): Promise<void> {
     const { indexes, lookup, environment } = this.#services
     const deadlineMs = Math.min(this.#deadlineMs, environment.clock.monotonicMs() + INDEX_WAIT_MAX_MS)
@@ -107,10 +115,12 @@ export class PartitionAppend {
     )
   }
 
-  /** Returns how many items it has decided. The rest need another search. */
-  #decideAll(items: readonly Item[]): number {
+  /** Stops at the first item that needs another search. */
+  #decideSearched(): void {
+    if (this.#role.hasEnded)
+      this.#refuse(this.#undecided.splice(0), new VltavaError('NOT_LEADER_OR_FOLLOWER'))
     let count = 0
-    for (const item of items) {
+    for (const item of this.#undecided) {
       const scope = scopeOf(item)
       if (this.#accepted.has(scope) || item.request.condition === 'end-offset') this.#appendAccepted()
       if (this.#blocked.has(scope)) this.#refuse([item], this.#blocked.get(scope))
@@ -119,7 +129,7 @@ export class PartitionAppend {
       count++
     }
     this.#appendAccepted()
-    return count
+    this.#undecided.splice(0, count)
   }
 
   #decide(item: Item): void {
