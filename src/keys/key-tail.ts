@@ -1,9 +1,7 @@
 // The newest entries of a key index, in memory and in offset order, with a chained hash table over them.
 import type { Offset } from '../model/ids.ts'
 import {
-  compareEntries,
   compareToHash,
-  copyEntry,
   ENTRY_WORDS,
   type KeyEntry,
   type KeyHash,
@@ -12,13 +10,12 @@ import {
   readEntry,
   writeEntry,
 } from './key-entry.ts'
+import { sortEntries } from './sort-entries.ts'
 
 /** An entry, its link and its bucket. */
 export const TAIL_BYTES_PER_ENTRY = 4 * (ENTRY_WORDS + 2)
 
 const CAPACITY_MIN = 16
-/** An entry's number fits beside 32 bits of its hash in a float. */
-const ENTRY_NUMBER_LIMIT = 2 ** 20
 
 export class KeyTail implements OffsetRange {
   startOffset: Offset
@@ -65,23 +62,7 @@ export class KeyTail implements OffsetRange {
 
   /** A copy of the entries below the offset, in the order of a run. */
   sortedBelow(endOffset: Offset): Int32Array {
-    const words = this.#words
-    const count = this.#countBelow(endOffset)
-    // The native sort of a typed array is several times faster without a comparator, and one word decides almost every order.
-    const order = new Float64Array(count)
-    for (let i = 0; i < count; i++) order[i] = (words[i * ENTRY_WORDS]! + 2 ** 31) * ENTRY_NUMBER_LIMIT + i
-    order.sort()
-    for (let i = 0; i < count; i++) order[i] = (order[i]! & (ENTRY_NUMBER_LIMIT - 1)) * ENTRY_WORDS
-    const compare = (a: number, b: number): number => compareEntries(words, a, words, b)
-    for (let start = 0, end = 1; start < count; start = end++) {
-      let isSorted = true
-      for (; end < count && words[order[end]!] === words[order[start]!]; end++)
-        isSorted &&= compare(order[end - 1]!, order[end]!) <= 0
-      if (!isSorted) order.subarray(start, end).sort(compare)
-    }
-    const sorted = new Int32Array(count * ENTRY_WORDS)
-    for (let i = 0; i < count; i++) copyEntry(words, order[i]!, sorted, i * ENTRY_WORDS)
-    return sorted
+    return sortEntries(this.#words, this.#countBelow(endOffset))
   }
 
   removeBelow(offset: Offset): void {

@@ -71,7 +71,7 @@ export const MEMORY_BUDGETS = {
   output_buffers: { relativeTo: 'limit', divisor: 16, maxBytes: NO_MAXIMUM },
   producer_state: { relativeTo: 'limit', divisor: 32, maxBytes: 128 * MIB },
   segment_indexes: { relativeTo: 'limit', divisor: 32, maxBytes: NO_MAXIMUM },
-  key_indexes: { relativeTo: 'limit', divisor: 32, maxBytes: 128 * MIB },
+  key_indexes: { relativeTo: 'limit', divisor: 16, maxBytes: 128 * MIB },
   compaction: { relativeTo: 'limit', divisor: 32, maxBytes: 128 * MIB },
   share_reads: { relativeTo: 'limit', divisor: 32, maxBytes: 64 * MIB },
   key_filters: { relativeTo: 'limit', divisor: 32, maxBytes: 64 * MIB },

@@ -105,8 +105,8 @@ describe('inline reads', () => {
   it.each([
     ['the page cache', () => 0.003, 1, 1],
     ['the page cache, and a busy CPU', (i: number) => (i % 1_000 === 0 ? 5 : 0.003), 1, 1],
-    ['an SSD', () => 0.2, 0, 0.02],
-    ['a slow disk', () => 50, 0, 0.02],
+    ['an SSD', () => 0.2, 0, 0.05],
+    ['a slow disk', () => 50, 0, 0.05],
   ])('%s', (_, durationOf, shareMin, shareMax) => {
     const reads = new InlineReads()
     let inlineCount = 0

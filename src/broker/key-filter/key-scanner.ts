@@ -4,12 +4,12 @@ import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
 import { cutByKey } from '../../record/batch-cut.ts'
 import { batchSizeOf, leaderEpochOf, nextOffsetOf } from '../../record/batch-format.ts'
+import type { KeyIndex } from '../../storage/keys/key-index.ts'
 import type { ReadBuffers } from '../../storage/segment/read-buffers.ts'
 import { READ_MIN_BYTES } from '../../storage/segment/segment-reader.ts'
 import type { BrokerCounters } from '../common/broker-counters.ts'
 import type { BrokerEnvironment } from '../common/broker-environment.ts'
 import { ScanQueue } from '../partition/hidden-offsets.ts'
-import type { KeyHistory } from '../partition/key-history.ts'
 import type { Partition } from '../partition/partition.ts'
 import {
   type ConsumerBound,
@@ -73,7 +73,7 @@ export class KeyScanner {
       : this.#lookUp(step, partition.keyIndex)
   }
 
-  async #lookUp(step: ScanStep, index: KeyHistory): Promise<void> {
+  async #lookUp(step: ScanStep, index: KeyIndex): Promise<void> {
     const { replica, filter, page, endOffset } = step
     const startOffset = page.nextOffset
     const found = await index.history({

@@ -10,6 +10,6 @@ export const KEY_INDEX_SETTINGS = {
     min: 16 * 1024,
     max: 2 ** 31 - 1,
     usedAs: 'broker.keyIndexMaxBytes',
-    doc: "The memory for the newest entries of all key indexes; older entries are in files. The default is at most 1/32 of the node's memory.",
+    doc: "The memory of all key indexes, for their newest entries and the Bloom filters of their files. The default is at most 1/16 of the node's memory.",
   },
 } as const

@@ -2,12 +2,12 @@
 // thread pool, but Node cannot ask whether a page is cached. So inline reads may block only as long as earlier ones have saved.
 
 /** About the CPU time of a call through the thread pool. */
-const SAVED_PER_READ_MS = 0.025
+const SAVED_PER_READ_MS = 0.04
 /** Enough to outlast the time slices of other processes, which look like slow reads. */
 const CREDIT_MAX_MS = 25
 const CREDIT_INITIAL_MS = 10
 /** While reads reach the disk, they block the event loop for one part in this many. */
-const PAUSE_FACTOR = 100
+const PAUSE_FACTOR = 25
 
 export class InlineReads {
   #creditMs = CREDIT_INITIAL_MS

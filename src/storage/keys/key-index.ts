@@ -19,7 +19,6 @@ import type { AppendListener } from '../append/log-writer.ts'
 import { storageError } from '../files/storage-failure.ts'
 import type { PartitionLog } from '../partition-log/partition-log.ts'
 import { type RunContext, type RunFile, UnreadableRunError } from './run-file.ts'
-import type { TailBudget } from './tail-budget.ts'
 
 export interface KeyHistoryQuery extends OffsetRange {
   readonly keys: readonly Uint8Array[]
@@ -36,7 +35,6 @@ export interface KeyHistoryPage {
 export interface KeyIndexOptions {
   readonly log: PartitionLog
   readonly context: RunContext
-  readonly budget: TailBudget
   readonly events: Log
   /** Called when the index has grown, or has fallen behind the log. */
   readonly onChange: () => void
@@ -117,7 +115,7 @@ export class KeyIndex implements AppendListener {
   }
 
   get hasSpace(): boolean {
-    return hasSpace({ tail: this.#tail, entriesMax: this.#options.budget.entriesMaxOf(this.#tail) })
+    return hasSpace({ tail: this.#tail, entriesMax: this.context.budget.entriesMaxOf(this.#tail) })
   }
 
   open(runs: readonly RunFile[], hasher: KeyHasher): void {
@@ -167,7 +165,7 @@ export class KeyIndex implements AppendListener {
         tail,
         hasher,
         cpu: context.cpu,
-        entriesMax: this.#options.budget.entriesMaxOf(tail),
+        entriesMax: this.context.budget.entriesMaxOf(tail),
       })
     } finally {
       this.#charge()
@@ -217,7 +215,7 @@ export class KeyIndex implements AppendListener {
       let entry = this.#tail.latest(hash, range)
       try {
         for (let i = runs.length - 1; entry === null && i >= 0; i--)
-          if (overlap(runs[i]!.header, range)) entry = (await runs[i]!.search(hash, endOffset)).predecessor
+          if (mayHave(runs[i]!, hash, range)) entry = (await runs[i]!.search(hash, endOffset)).predecessor
         return entry !== null && entry.offset >= startOffset ? entry : null
       } catch (error) {
         this.onReadError(error)
@@ -283,7 +281,7 @@ export class KeyIndex implements AppendListener {
     const newest = this.#tail.offsetsOf(hash, range)
     let offsets: Offset[] = []
     for (const run of this.#runs)
-      if (offsets.length < limit && overlap(run.header, range))
+      if (offsets.length < limit && mayHave(run, hash, range))
         offsets = offsets.concat(await run.offsetsOf(hash, range, limit - offsets.length))
     return offsets.concat(newest.slice(0, limit - offsets.length))
   }
@@ -315,11 +313,11 @@ export class KeyIndex implements AppendListener {
   }
 
   #charge(): void {
-    this.#options.budget.usedBytes += this.#tail.sizeBytes - this.#chargedBytes
+    this.context.budget.tailBytes += this.#tail.sizeBytes - this.#chargedBytes
     this.#chargedBytes = this.#tail.sizeBytes
   }
 }
 
-function overlap(a: OffsetRange, b: OffsetRange): boolean {
-  return a.startOffset < b.endOffset && b.startOffset < a.endOffset
+function mayHave(run: RunFile, hash: KeyHash, { startOffset, endOffset }: OffsetRange): boolean {
+  return run.header.startOffset < endOffset && startOffset < run.header.endOffset && run.mayContain(hash)
 }

@@ -16,9 +16,9 @@ import { fileErrorCodeOf } from '../files/file-system.ts'
 import type { PartitionLog } from '../partition-log/partition-log.ts'
 import { loadIndex, merge, readLog, reindex, writeTail } from './index-upkeep.ts'
 import { KeyIndex } from './key-index.ts'
+import { KeyIndexBudget } from './key-index-budget.ts'
 import { type RunFile, UnreadableRunError } from './run-file.ts'
 import { SpareBlocks } from './spare-blocks.ts'
-import { TailBudget } from './tail-budget.ts'
 
 /** How soon the tasks notice retention, compaction and commits, and retry a failed step. */
 const CHECK_INTERVAL_MS = 1_000
@@ -31,7 +31,12 @@ const TAIL_LOG_MAX_BYTES = 64 * 1024 * 1024
 /** A run of up to this many tails counts as small. */
 const SMALL_RUN_TAILS = 16
 
-type TaskName = 'key-index-read' | 'key-index-write' | 'key-index-merge' | 'key-index-rewrite'
+type TaskName =
+  | 'key-index-read'
+  | 'key-index-write'
+  | 'key-index-merge'
+  | 'key-index-rewrite'
+  | 'key-index-filter'
 type Step = () => Promise<void>
 
 interface HostedIndex {
@@ -59,7 +64,7 @@ export interface KeyIndexesOptions {
 }
 
 export class KeyIndexes {
-  readonly budget: TailBudget
+  readonly budget: KeyIndexBudget
   /** The runs that were found damaged since the start. */
   damageCount = 0
   readonly #options: KeyIndexesOptions
@@ -70,7 +75,7 @@ export class KeyIndexes {
 
   constructor(options: KeyIndexesOptions) {
     this.#options = options
-    this.budget = new TailBudget(options.maxBytes)
+    this.budget = new KeyIndexBudget(options.maxBytes)
   }
 
   get all(): Iterable<KeyIndex> {
@@ -95,9 +100,9 @@ export class KeyIndexes {
         cpu,
         random,
         diskSpace: log.files.diskSpace,
+        budget: this.budget,
         spareBlocks: this.#spareBlocks,
       },
-      budget: this.budget,
       events,
       onChange: () => {
         if (!index.isCurrent || this.#isTailDue(index)) this.#wake()
@@ -161,6 +166,7 @@ export class KeyIndexes {
         this.#nextMerge(hosted, SMALL_RUN_TAILS * this.budget.runEntries),
       ),
       this.#loop('key-index-rewrite', 1, (hosted) => this.#nextRewrite(hosted)),
+      this.#loop('key-index-filter', 1, nextFilter),
     ]
   }
 
@@ -239,7 +245,7 @@ export class KeyIndexes {
     const { budget } = this
     const { count, sizeBytes } = index.tail
     if (count >= budget.runEntries || index.tailLogBytes >= TAIL_LOG_MAX_BYTES || !index.hasSpace) return true
-    return budget.isLow && sizeBytes * this.#hosted.size >= budget.usedBytes
+    return budget.isLow && sizeBytes * this.#hosted.size >= budget.tailBytes
   }
 
   #nextMerge(hosted: HostedIndex, entriesMax: number): Step | null {
@@ -273,6 +279,11 @@ export class KeyIndexes {
   #pause(): Promise<void> {
     return new Promise((resolve) => this.#options.environment.clock.afterPendingIo(resolve))
   }
+}
+
+function nextFilter({ index }: HostedIndex): Step | null {
+  const run = index.runs.findLast(({ wantsFilter }) => wantsFilter)
+  return run === undefined ? null : () => run.loadFilter()
 }
 
 /** Only these are merged, so that an ordinary truncation never costs a large run. */

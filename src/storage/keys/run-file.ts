@@ -3,10 +3,12 @@ import { type Deferred, deferred } from '../../base/async/deferred.ts'
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import type { Random } from '../../base/random.ts'
 import { compareToHash, ENTRY_WORDS, type KeyHash, type OffsetRange, offsetAt } from '../../keys/key-entry.ts'
+import { filterBytes, RunFilter } from '../../keys/run-filter.ts'
 import {
   BLOCK_ENTRIES,
   BLOCK_WORDS,
   BlockChecksums,
+  blockCountOf,
   blockPosition,
   bytesOfWords,
   decodeRunHeader,
@@ -18,7 +20,11 @@ import type { Offset } from '../../model/ids.ts'
 import type { DiskSpaceLimit } from '../files/disk-space-monitor.ts'
 import { readFully, removeIfPresent } from '../files/file-io.ts'
 import { type FileHandle, type FileSystem, isOutOfDescriptors } from '../files/file-system.ts'
+import type { KeyIndexBudget } from './key-index-budget.ts'
 import type { SpareBlocks } from './spare-blocks.ts'
+
+/** The size of each read of a whole run. */
+export const SCAN_BLOCKS = 64
 
 export interface RunContext {
   readonly fileSystem: FileSystem
@@ -27,6 +33,7 @@ export interface RunContext {
   readonly cpu: ChecksumsAndCodecs
   readonly random: Random
   readonly spareBlocks: SpareBlocks
+  readonly budget: KeyIndexBudget
 }
 
 /** The run is damaged, or was closed during the read. */
@@ -52,6 +59,7 @@ export class RunFile {
   readonly header: RunHeader
   readonly #context: RunContext
   readonly #file: OpenRun
+  #filter: RunFilter | null = null
   #readsInFlight = 0
   /** Set by `close`, which must not free a descriptor that a read still uses. */
   #drained: Deferred<void> | null = null
@@ -80,6 +88,30 @@ export class RunFile {
 
   get isClosed(): boolean {
     return this.#drained !== null
+  }
+
+  /** Whether the run has no filter, and the budget has space for one. */
+  get wantsFilter(): boolean {
+    return this.#filter === null && this.#context.budget.admitsFilter(filterBytes(this.header.count))
+  }
+
+  mayContain(hash: KeyHash): boolean {
+    return this.#filter?.mayContain(hash) ?? true
+  }
+
+  async loadFilter(): Promise<void> {
+    const { count } = this.header
+    const filter = new RunFilter(count)
+    const blockCount = blockCountOf(count)
+    const buffer = new Int32Array(Math.min(SCAN_BLOCKS, blockCount) * BLOCK_WORDS)
+    for (let block = 0; block < blockCount; block += SCAN_BLOCKS) {
+      const blocks = buffer.subarray(0, (blockCount - block) * BLOCK_WORDS)
+      await this.readBlocks(block, blocks, false)
+      filter.addBlocks(blocks)
+    }
+    if (this.isClosed) return
+    this.#filter = filter
+    this.#context.budget.filterBytes += filterBytes(count)
   }
 
   async search(hash: KeyHash, offset: Offset): Promise<RunSearch> {
@@ -130,6 +162,7 @@ export class RunFile {
   async close(): Promise<void> {
     if (this.isClosed) return
     this.#drained = deferred()
+    if (this.#filter !== null) this.#context.budget.filterBytes -= filterBytes(this.header.count)
     if (this.#readsInFlight > 0) await this.#drained.promise
     await this.#file.handle.close()
   }

@@ -19,10 +19,9 @@ import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
 import { removeIfPresent, writeFully } from '../files/file-io.ts'
 import { type FileHandle, joinPath } from '../files/file-system.ts'
-import { type RunContext, RunFile } from './run-file.ts'
+import { type RunContext, RunFile, SCAN_BLOCKS } from './run-file.ts'
 
 const WRITE_BLOCKS = 128
-const READ_BLOCKS = 64
 /** One large fsync would stall those of the logs. */
 const BLOCKS_PER_SYNC = 16 * WRITE_BLOCKS
 
@@ -139,12 +138,12 @@ class RunInput {
 
   constructor(run: RunFile) {
     this.#run = run
-    this.words = new Int32Array(Math.min(READ_BLOCKS, blockCountOf(run.header.count)) * BLOCK_WORDS)
+    this.words = new Int32Array(Math.min(SCAN_BLOCKS, blockCountOf(run.header.count)) * BLOCK_WORDS)
   }
 
   /** Resolves to false at the end of the run. */
   async read(): Promise<boolean> {
-    const count = Math.min(READ_BLOCKS * BLOCK_ENTRIES, this.#run.header.count - this.#readCount)
+    const count = Math.min(SCAN_BLOCKS * BLOCK_ENTRIES, this.#run.header.count - this.#readCount)
     if (count === 0) return false
     await this.#run.readBlocks(
       this.#readCount / BLOCK_ENTRIES,

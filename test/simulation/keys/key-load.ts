@@ -3,7 +3,7 @@ import { KeyTail } from '../../../src/keys/key-tail.ts'
 import { createNodeCpu } from '../../../src/platform/node/node-cpu.ts'
 import { readBatchHeader, readRecords } from '../../../src/record/batch-reader.ts'
 import { partitionForKey } from '../../../src/record/key-partition.ts'
-import { TailBudget } from '../../../src/storage/keys/tail-budget.ts'
+import { KeyIndexBudget } from '../../../src/storage/keys/key-index-budget.ts'
 import type { RunningNodeView, SimulatedClient } from '../../../src/testing/simulation/simulated-cluster.ts'
 import { LogObserver } from '../modelled/log-observer.ts'
 import { LoadDriver, type ModelledLoad, POLL_MS } from '../modelled/modelled-load.ts'
@@ -104,7 +104,7 @@ export class KeyLoad implements ModelledLoad {
   checkFiles(nodes: readonly RunningNodeView[]): void {
     this.#observer.checkFiles(nodes)
     const { onMark, plan } = this.#context
-    const tailEntriesMax = new TailBudget(plan.settings['key.index.max.bytes']!).entriesMaxOf(new KeyTail(0))
+    const tailEntriesMax = new KeyIndexBudget(plan.settings['key.index.max.bytes']!).entriesMaxOf(new KeyTail(0))
     for (const { partition } of this.#observer.replicas(nodes))
       for (const { header } of partition.keyIndex?.runs ?? []) {
         if (header.count > tailEntriesMax) onMark('run files merged')

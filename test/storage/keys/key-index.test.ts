@@ -63,7 +63,7 @@ describe('a key index', () => {
     },
   )
 
-  it('KEY-11: 300,000 records, a third of them of one key -> a lookup and a restart read little', async () => {
+  it('KEY-11: 300,000 records, a third of them of one key -> lookups and a restart take few reads', async () => {
     let reads = 0
     const disk = memoryDisk({ onOperation: ({ kind }) => void (kind === 'read' && reads++) })
     const options = { maxBytes: 8 * 1024 * 1024, segmentBytes: 2 ** 30 }
@@ -82,7 +82,10 @@ describe('a key index', () => {
     reads = 0
     await store.settle()
     expect([store.index.isCurrent, store.runFiles()]).toEqual([true, files])
-    expect(reads).toBeLessThan(10)
+    expect(reads).toBeLessThan(40)
+    reads = 0
+    for (let i = 0; i < 200; i++) expect(await store.get(`absent ${i}`)).toBeNull()
+    expect(reads).toBeLessThan(40)
     expect(await store.get('hot')).toBe('299997')
     for (let i = 1; i < 300_000; i += 3_003) expect(await store.get(`k${i}`)).toBe(String(i))
     expect(reads / 100).toBeLessThan(8)
@@ -191,7 +194,8 @@ describe('KEY-10: damage', () => {
     await store.close()
     expect(disk.flip(`${LOG_PATH}/${name}`, position, 1)).toBe(true)
     const reopened = await openIndexedLog(disk, { seed: 2 })
-    expect(await expectAllFound(reopened)).toBe(rebuilds)
+    await expectAllFound(reopened)
+    expect(reopened.indexes.damageCount).toBe(rebuilds)
     expect(reopened.runFiles()).not.toContain(name)
   })
 
@@ -203,6 +207,12 @@ describe('KEY-10: damage', () => {
     const { disk, store } = await filled()
     disk.flip(segmentPath(0), positionIn(Buffer.from(disk.peek(segmentPath(0))!)), 1)
     await expect(store.get('k150')).rejects.toMatchObject({ code: 'CORRUPT_MESSAGE' })
+  })
+
+  it('a bit flips in a run that is in use -> an error, then the record', async () => {
+    const { disk, store } = await filled()
+    disk.flip(store.index.runs[0]!.path, 4_100, 1)
+    expect(await expectAllFound(store)).toBe(1)
   })
 
   it('a power loss at each file operation of the index -> every key is found', async () => {

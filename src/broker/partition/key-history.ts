@@ -1,4 +1,0 @@
-import type { KeyIndex } from '../../storage/keys/key-index.ts'
-
-export type { KeyHistoryPage, KeyHistoryQuery } from '../../storage/keys/key-index.ts'
-export type KeyHistory = Pick<KeyIndex, 'history'>
