@@ -36,6 +36,8 @@ const REQUESTS_IN_FLIGHT_MAX = 64
  */
 const LINGER_CALLS_MIN = 8
 const LINGER_MAX_MS = 20
+/** For this few calls, a second request costs more than it gains. */
+const UNSPLIT_CALLS_MAX = 64
 
 /** A larger call is sent alone. */
 const REQUEST_MAX_BYTES = 1024 * 1024
@@ -273,7 +275,9 @@ export class KeyDispatcher<Call extends KeyCall, Result> {
       checkAtMs: nowMs + LEADER_CHECK_INTERVAL_MS,
       isLeaderReplaced: false,
     }
-    while (queues.first !== null) {
+    // With all calls in one request, the client and the broker would take turns instead of working at once.
+    const share = Math.max(UNSPLIT_CALLS_MAX, this.#pending.count / 2)
+    while (queues.first !== null && request.calls.length < share) {
       const queue = queues.first.value
       const countBefore = request.calls.length
       if (!hasRoom(request, queue.calls.first!.value.call)) break

@@ -75,12 +75,17 @@ export class PendingCalls<Call extends KeyCall, Result> {
   readonly #all = new LinkedQueue<PendingCall<Call, Result>>()
   readonly #topics = new Map<string, TopicCalls<Call, Result>>()
   readonly #timer: WakeTimer
+  #count = 0
   #sizeBytes = 0
   #drained: Deferred<void> | null = null
 
   constructor(context: ClientContext) {
     this.#context = context
     this.#timer = new WakeTimer(context.environment.clock, () => this.#expireAll())
+  }
+
+  get count(): number {
+    return this.#count
   }
 
   get isEmpty(): boolean {
@@ -103,6 +108,7 @@ export class PendingCalls<Call extends KeyCall, Result> {
     queue.calls.add(pending.inQueue)
     this.#all.add(pending.inAll)
     topic.callsCount++
+    this.#count++
     this.#sizeBytes += sizeBytes + CALL_OVERHEAD_BYTES
     this.#timer.arm(deadlineMs)
     if (signal !== null)
@@ -154,6 +160,7 @@ export class PendingCalls<Call extends KeyCall, Result> {
     const { topic } = queue
     pending.stopListening?.()
     this.#all.delete(pending.inAll)
+    this.#count--
     this.#sizeBytes -= call.sizeBytes + CALL_OVERHEAD_BYTES
     queue.calls.delete(pending.inQueue)
     if (queue.calls.first === null) {

@@ -6,16 +6,11 @@ import type { ClientContext } from '../cluster/client-context.ts'
 import type { TopicView } from '../cluster/cluster-view.ts'
 import { CallAbort } from '../common/abort.ts'
 import { showValue } from '../common/options.ts'
-import {
-  formatToken,
-  parseToken,
-  type TokenPosition,
-  type TopicIdentity,
-  topicIdentity,
-} from '../common/token.ts'
+import { parseToken, type TokenPosition, type TopicIdentity, topicIdentity } from '../common/token.ts'
 import { TokenPositions } from '../reads/token-positions.ts'
 import { recheckTokenWithFreshMetadata } from '../reads/token-validation.ts'
 import type { KeyCall, MetadataCheck, Target } from './key-call.ts'
+import { formatVersion, tryParseVersion } from './version-text.ts'
 
 /** The remedy of other token errors, to go on without the token, would drop the condition. */
 export function versionError(
@@ -28,7 +23,8 @@ export function versionError(
 export function parseVersion(version: string): TokenPosition {
   let positions: readonly TokenPosition[]
   try {
-    positions = parseToken(version)
+    const position = tryParseVersion(version)
+    positions = position === null ? parseToken(version) : [position]
   } catch {
     throw versionError(`${showValue(version)} is damaged, or is not a version`)
   }
@@ -60,7 +56,7 @@ export class Versions {
   }
 
   format({ topic, partition }: Target, { offset, leaderEpoch }: EpochPosition): string {
-    return formatToken([{ topic: this.#identityOf(topic), partition, offset, leaderEpoch }])
+    return formatVersion({ topic: this.#identityOf(topic), partition, offset, leaderEpoch })
   }
 
   /** Returns null if the version can be one of this partition, and throws if it cannot. */
