@@ -1,4 +1,6 @@
 // Conditional appends and gets, through Vltava and through NATS KV.
+
+import { plural } from '../../dist/cli/terminal/output.js'
 import { createClient } from '../../dist/client/node.js'
 import { stopwatch } from '../cpu-time.js'
 import { startVltava } from '../kafka/systems.js'
@@ -11,7 +13,8 @@ import { natsStore } from './nats-store.js'
 import { callRate, IN_FLIGHT, inLoops, randomBelow, type Stage, type Store } from './stage.js'
 import { VltavaStore } from './vltava-store.js'
 
-const PARTITIONS = 6
+/** Partitions and buckets. With 200 calls in flight, one is faster for both systems, because more calls share an fsync. */
+const SHARD_COUNTS = [1, 6] as const
 const KEYS_PER_LOOP = 25
 
 interface Comparison {
@@ -73,24 +76,35 @@ async function compare(
   const [own, other] = [stage.group(), stage.group()]
   const { bootstrap, pids } = await startVltava(own)
   const client = createClient({ bootstrap })
-  const peers = stage.withNats ? await startPeers(stage, other, writes) : []
+  const shardCounts = writes && !stage.pace.small ? SHARD_COUNTS : [1]
+  const peers = stage.withNats ? await startPeers(stage, other, writes, shardCounts) : []
   try {
-    const vltava = await new VltavaStore(client, scenario).create(PARTITIONS)
+    const topics = await Promise.all(
+      shardCounts.map((count) =>
+        new VltavaStore(client, plural(count, 'partition').replace(' ', '-')).create(count),
+      ),
+    )
     const contenders: Contender[] = []
-    for (const store of [vltava, ...peers]) {
+    for (const [i, store] of [...topics, ...peers].entries()) {
       const call = await prepare(store)
       const turn: Contender['turn'] = async (turnMs) => {
-        const watches = [stopwatch(store === vltava ? pids() : other.pids), stopwatch([process.pid])]
+        const watches = [stopwatch(i < topics.length ? pids() : other.pids), stopwatch([process.pid])]
         const rate = await callRate(turnMs / (stage.pace.small ? 3 : 1), call)
         const [servers, caller] = watches.map((watch) =>
           ((1e6 * watch().all) / rate.figure / rate.seconds!).toFixed(1),
         )
         return { ...rate, note: `processor time for a call: servers ${servers} µs, client ${caller} µs` }
       }
-      contenders.push({ title: store.title, warmTurns: 2, isHeadline: true, turn })
+      contenders.push({ title: store.title, warmTurns: 3, isHeadline: i % topics.length === 0, turn })
     }
-    const [first, ...others] = await takeTurns(stage, { scenario, unit: '/s' }, contenders)
-    return comparedRows(measure, first!, others).map((row) => ({ ...row, isHeadline: true }))
+    const series = await takeTurns(stage, { scenario, unit: '/s' }, contenders)
+    return shardCounts.flatMap((count, i) =>
+      comparedRows(
+        `${measure}, ${plural(count, 'partition')}`,
+        series[i]!,
+        series.slice(topics.length).slice(i, i + 1),
+      ).map((row) => ({ ...row, isHeadline: i === 0 })),
+    )
   } finally {
     await Promise.all([client, ...peers].map((one) => one.close()))
     own.end()
@@ -103,16 +117,16 @@ async function startPeers(
   stage: Stage,
   processes: Processes,
   writes: boolean,
+  shardCounts: readonly number[],
 ): Promise<Awaited<ReturnType<typeof natsStore>>[]> {
   try {
     const { ports, version } = await startNats({ processes, fsync: writes, mayDownload: true })
     await installPackages(true)
     stage.versions.add(version!)
-    if (!writes) return [await natsStore(ports, 'NATS KV, direct get', 1)]
-    return [
-      await natsStore(ports, 'NATS KV, fsync', 1),
-      await natsStore(ports, `NATS KV, fsync, ${PARTITIONS} buckets`, PARTITIONS),
-    ]
+    const title = `NATS KV, ${writes ? 'fsync' : 'direct get'}`
+    return await Promise.all(
+      shardCounts.map((count) => natsStore(ports, `${title}, ${plural(count, 'bucket')}`, count)),
+    )
   } catch (error) {
     if (!(error instanceof Missing)) throw error
     stage.print(`keys: NATS is skipped: ${error.message}`)

@@ -5,13 +5,14 @@ import { keyAt, type Store, VALUE } from './stage.js'
 const TIMEOUT = '2m'
 
 export class VltavaStore implements Store {
-  readonly title = 'Vltava'
+  readonly title: string
   readonly topic: Topic<Uint8Array>
   readonly #client: Client
   readonly #value: Uint8Array
 
   constructor(client: Client, name: string, value: Uint8Array = VALUE) {
     this.topic = client.topic(name, { value: bytes() })
+    this.title = `Vltava, topic ${name}`
     this.#client = client
     this.#value = value
   }
