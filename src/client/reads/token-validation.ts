@@ -1,10 +1,10 @@
 // Validates a consistency token against the cluster id, topic ids and leader epochs. A token may be newer than the metadata of
 // the client or of a broker, so it is rejected only on metadata as recent as the controller's.
-import { VltavaError } from '../../model/errors.ts'
+import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { ClusterId } from '../../model/ids.ts'
 import { readMetadataLog } from '../../protocol/metadata-log.ts'
 import type { Call } from '../cluster/call.ts'
-import type { TopicView } from '../cluster/cluster-view.ts'
+import { type TopicView, UNKNOWN_TOPIC_WAIT_MS } from '../cluster/cluster-view.ts'
 import { CONTROLLER, fetchTopic } from '../cluster/routes.ts'
 import { requireSameCluster, type TokenPosition, topicIdentity } from '../common/token.ts'
 import type { TokenPositions } from './token-positions.ts'
@@ -65,8 +65,13 @@ export async function recheckTokenWithFreshMetadata(
   }
   if (rejectedBy(topic).length > 0) {
     const noEntries = { fromOffset: Number.MAX_SAFE_INTEGER, maxBytes: 1 }
-    const { endOffset } = await call.send(readMetadataLog, noEntries, CONTROLLER)
-    metadata.view.observeMetadataOffset(endOffset)
+    try {
+      metadata.view.observeMetadataOffset((await call.send(readMetadataLog, noEntries, CONTROLLER)).endOffset)
+    } catch (thrown) {
+      if (toVltavaError(thrown).code !== 'CLUSTER_AUTHORIZATION_FAILED') throw thrown
+      // A client that may not ask the controller gives the brokers as long as for a new topic.
+      await call.pause(Math.min(UNKNOWN_TOPIC_WAIT_MS, call.remainingMs / 2))
+    }
     topic = (await fetchTopic(call, name)).topic
   }
   metadata.requestRefresh()
