@@ -214,13 +214,14 @@ export class KeyDispatcher<Call extends KeyCall, Result> {
     const { queue } = pending
     queue.moveTo(null)
     queue.target = null
-    void check
+    const release = (): void => this.#release([queue])
+    check
       .then(
         // The cache is stale, and its refresh ends this backoff.
         () => this.#backOff(queue, Number.POSITIVE_INFINITY),
         (thrown: unknown) => this.#pending.reject(pending, toVltavaError(thrown)),
       )
-      .then(() => this.#release([queue]))
+      .then(release, release)
   }
 
   #stateOf({ brokerId }: BrokerView): BrokerState<Call, Result> {

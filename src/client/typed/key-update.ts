@@ -74,10 +74,11 @@ export class KeyUpdate {
     } catch (thrown) {
       throw this.#hasUnknownRound ? this.#withUnknownOutcome(thrown) : thrown
     } finally {
-      void Promise.resolve(earlier).then(() => {
+      const release = (): void => {
         if (lastUpdates.get(name) === ended.promise) lastUpdates.delete(name)
         ended.resolve()
-      })
+      }
+      Promise.resolve(earlier).then(release, release)
     }
   }
 

@@ -107,6 +107,7 @@ export class TopicKeys {
     const encodings = Array.from(records, (record, index) => {
       const call = `sendAll: the record at index ${index}`
       if (!hasId(record)) throw invalidArgument(call, 'it has no "id", but others do. Send it separately')
+      if (!('value' in record)) throw invalidArgument(call, 'it has no "value". Pass each as { value, key }')
       checkOptions(RECORD_WITH_ID_OPTIONS, record, call)
       itemOptions.push(this.itemOptionsOf(record, limits))
       return encodeFields(this.format, record.value, record, index, true)
@@ -245,7 +246,7 @@ export class TopicKeys {
     } finally {
       // A call that gives up must not let later ones overtake the one that it was waiting for.
       if (earlier === null) release()
-      else void earlier.then(release)
+      else earlier.then(release, release)
     }
   }
 }

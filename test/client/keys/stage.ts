@@ -46,7 +46,7 @@ export function tap<A extends AnyApi>(api: A) {
   const requests: RequestOf<A>[] = []
   const addresses: string[] = []
   const next: Interceptor<A>[] = []
-  const original = Connection.prototype.request
+  const original = Reflect.get(Connection.prototype, 'request')
   const spy = vi.spyOn(Connection.prototype, 'request').mockImplementation(function (
     this: Connection,
     ...args

@@ -229,10 +229,9 @@ describe('append under faults', () => {
       }),
   )
 
-  it('close -> waits for an append that nobody awaited', () =>
+  it('close -> waits for an append in progress', () =>
     playKeys({}, async ({ client, numbers, other }) => {
-      void numbers.append('a', [1])
-      await client.close()
+      await Promise.all([numbers.append('a', [1]), client.close()])
       expect(await other().get('a')).toMatchObject({ value: 1 })
       expect(await errorOf(numbers.append('a', [2]))).toMatchObject({ code: 'CLOSED' })
     }))

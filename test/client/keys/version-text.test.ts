@@ -15,7 +15,10 @@ it('versions: numbers of any size -> the same as a token, and a changed characte
     expect(version).toBe(formatToken([position]))
     expect([parseVersion(version)]).toEqual(parseToken(version))
     const at = random.below(version.length)
-    const changed = [...version].with(at, version[at] === '0' ? '1' : '0').join('')
+    const changed = version
+      .split('')
+      .with(at, version[at] === '0' ? '1' : '0')
+      .join('')
     expect(() => parseVersion(changed)).toThrow('is damaged')
   }
 })

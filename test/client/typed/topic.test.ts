@@ -206,7 +206,7 @@ describe('topic.sendAll', () => {
       const error = await errorOf(orders.sendAll([...withIds(1, 2), { value: { id: null as never } }]))
       expect(error?.message).toMatch(/invalid value at index 2: id: /)
       expect(await errorOf(orders.sendAll([{ id: 1 }] as never))).toMatchObject({
-        message: expect.stringContaining('no option "id"'),
+        message: expect.stringContaining('it has no "value"'),
       })
       expect(await errorOf(orders.sendAll(null as never))).toMatchObject({ code: 'INVALID_ARGUMENT' })
       expect(await orders.sendAll([])).toEqual([])
