@@ -48,7 +48,7 @@ export const PAGES: readonly Page[] = [
     title: 'Typed topic',
     purpose: 'Create a topic, and send and read typed values.',
     intro: `A typed topic encodes and validates values with [a codec](codecs.md). For a walkthrough, see ${guide('Typed topics', 'typed-topics')}.`,
-    sources: /^src\/client\/(?:typed|group-wait)\//,
+    sources: /^src\/client\/(?:typed|keys|group-wait)\//,
     main: ['Topic', 'TopicOptions'],
   },
   {
