@@ -255,7 +255,7 @@ export class TableFeed {
 
   #endPass(): void {
     this.#pass = null
-    void this.#consumer?.close()
+    this.#consumer?.close().catch((thrown: unknown) => this.stop(toVltavaError(thrown)))
   }
 
   async #checkRegularly(): Promise<void> {

@@ -41,7 +41,7 @@ export const TABLE_OPTIONS = {
 } as const
 
 /** The options of `topic.table()` and `openTable()`. All are optional. */
-export type TableOptions<Key = string> = Omit<OptionsInput<typeof TABLE_OPTIONS>, 'keys'> & {
+export interface TableOptions<Key = string> extends Omit<OptionsInput<typeof TABLE_OPTIONS>, 'keys'> {
   /** Loads only these keys, at most 64. The brokers filter the records. Default: all keys. */
   readonly keys?: readonly Key[] | undefined
 }

@@ -26,13 +26,12 @@ export async function waitUntilApplied(
     if (found instanceof VltavaError) throw found
     return found !== null && feed.hasApplied(found)
   }
+  const onFound = (result: readonly PartitionPosition[] | VltavaError): void => {
+    found = result
+    notifier.notify()
+  }
   const wait = (): Promise<boolean> => {
-    void findPositions()
-      .catch(toVltavaError)
-      .then((result) => {
-        found = result
-        notifier.notify()
-      })
+    findPositions().then(onFound, (thrown: unknown) => onFound(toVltavaError(thrown)))
     return notifier.until(isApplied, timeoutMs)
   }
   if (await abort.step(wait, () => notifier.notify())) return

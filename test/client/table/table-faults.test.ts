@@ -128,7 +128,7 @@ describe.each(KINDS)('a table of the %s', (kind) => {
   it('added partitions move the keys -> the later record wins, live and in a load', async () => {
     const { site, virtual, open, write } = await startStage(kind, { partitions: 3 })
     const all = (keys: string, value: string | null) =>
-      Object.fromEntries([...keys].map((key) => [key, value]))
+      Object.fromEntries(keys.split('').map((key) => [key, value]))
     await write(all('abcdefghijklmnop', 'old'))
     const table = await open()
     await site.done(site.admin.createPartitions('t', 4))

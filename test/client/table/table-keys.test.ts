@@ -7,7 +7,7 @@ describe('a table of some keys', () => {
     'KEY-20: the $kind, key index $keyIndex, logs that end in other keys -> ready, and refresh returns',
     async ({ kind, keyIndex }) => {
       const { site, topic, open, write } = await startStage(kind, { partitions: 3, keyIndex })
-      const others = () => site.done(topic.sendAll([...'cdefghij'].map((key) => ({ key, value: '' }))))
+      const others = () => site.done(topic.sendAll('cdefghij'.split('').map((key) => ({ key, value: '' }))))
       await write({ a: '1' })
       await others()
       const table = await open({ keys: ['a', 'b'] })

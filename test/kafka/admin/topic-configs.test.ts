@@ -97,7 +97,7 @@ describe('key.index', () => {
 
   it('KEY-12: a key outside its murmur2 partition -> INVALID_RECORD, with the remedy', async () => {
     await client.admin.createTopic({ name: 'keyed', keyIndex: true, partitions: 2 })
-    const keys = [...'abcdefgh'].map((key) => Buffer.from(key))
+    const keys = 'abcdefgh'.split('').map((key) => Buffer.from(key))
     const [own, foreign] = [0, 1].map((partition) =>
       record('v', { key: keys.find((key) => partitionForKey(key, 2) === partition)! }),
     )
