@@ -14,7 +14,7 @@ export const TABLE_CALL_OPTIONS = {
 } as const
 
 /** The options of a table's `set`, `delete` and `refresh`. All are optional. */
-export type TableCallOptions = OptionsInput<typeof TABLE_CALL_OPTIONS>
+export interface TableCallOptions extends OptionsInput<typeof TABLE_CALL_OPTIONS> {}
 
 export const TABLE_OPTIONS = {
   keys: KEYS_OPTION as Option<readonly unknown[] | undefined>,
