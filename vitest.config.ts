@@ -78,7 +78,7 @@ const GROUPS: readonly Group[] = [
       'client/{dead-letters,transactions}/exactly-once',
       'client/producer/producer-idempotence',
       'client/table/{table-faults,table-keys}',
-      'client/queue/{processes,worker}',
+      'client/queue/{processes,results,worker}',
       'client/{bundled,typed/under-faults}',
     ],
   },

@@ -6,6 +6,7 @@ import type { QueueDescription } from '../client/admin/queues/queue-description.
 import { addJobCommands } from './queues/job-commands.ts'
 import { addPolicyCommands } from './queues/policy-commands.ts'
 import { formatQueue, queueTotalsRow, resetNotes, TOTALS_HEADER } from './queues/queue-text.ts'
+import { addResultCommand } from './queues/result-command.ts'
 import {
   type CommonOptions,
   requireYes,
@@ -71,6 +72,7 @@ export function addQueueCommands(queue: Command, terminal: Terminal, run: RunAct
     .addHelpText('after', STATES_HELP)
     .action((name: string, options: CommonOptions) => run(() => describe(name, options, terminal)))
   addJobCommands(named, terminal, run)
+  addResultCommand(named, terminal, run)
   addPolicyCommands(named, terminal, run)
   named('reset')
     .description('make a queue that has no members skip records, or deliver them again')

@@ -288,15 +288,18 @@ export {
   type EncodeContext,
 } from './typed/contextual-codec.ts'
 export type { TopicCreateOptions } from './typed/create-options.ts'
+export type { ResultsTopic } from './typed/job-result-format.ts'
+export type { DelayedJob, ResultKeyOptions, ResultOptions } from './typed/job-result-options.ts'
 export type { AppendOptions, GetOptions, SendWithIdOptions, UpdateOptions } from './typed/key-options.ts'
 export type { UpdateReceipt } from './typed/key-update.ts'
 export { msgpack } from './typed/msgpack-codec.ts'
 export type { QueueWorker, QueueWorkerCloseOptions } from './typed/queue-worker.ts'
-export type { QueueHandler, QueueRecord } from './typed/queue-worker-handler.ts'
+export type { QueueHandler, QueueRecord, ResultHandler, ResultRecord } from './typed/queue-worker-handler.ts'
 export type { QueueRateLimitOptions } from './typed/queue-worker-limits.ts'
 export type {
   FailedQueueAttempt,
   QueueAcknowledgement,
+  QueueResultsOption,
   QueueRetryOptions,
   QueueWorkerOptions,
 } from './typed/queue-worker-options.ts'

@@ -31,8 +31,8 @@ import type { TransactionCallback } from './transactions/transaction.ts'
 import type { TransactionOptions } from './transactions/transaction-options.ts'
 import { TransactionPool } from './transactions/transaction-pool.ts'
 import type { QueueWorker } from './typed/queue-worker.ts'
-import type { QueueHandler } from './typed/queue-worker-handler.ts'
-import type { QueueWorkerOptions } from './typed/queue-worker-options.ts'
+import type { QueueHandler, ResultHandler } from './typed/queue-worker-handler.ts'
+import type { QueueResultsOption, QueueWorkerOptions } from './typed/queue-worker-options.ts'
 import { startQueueWorker } from './typed/queue-worker-start.ts'
 import { Topic, type TopicClient, type TopicKey, type TopicOptions, type TopicValue } from './typed/topic.ts'
 import type { WithTombstones } from './typed/topic-codecs.ts'
@@ -90,6 +90,8 @@ export class Client {
     this.#topicClient = {
       context: this.#context,
       admin: this.admin,
+      deadLetters: this.deadLetters,
+      jobWaits: { count: 0, followingCount: 0 },
       tracing: new Tracing(tracing, init.environment.log, init.settings.clientId),
       sharedProducer: () => (this.#sharedProducer ??= this.producer()),
       createConsumer: (options) => this.consumer(options),
@@ -128,11 +130,13 @@ export class Client {
    * await client.work([resets, newsletters], 'senders', ({ topic, value }) => console.log(topic, value)).done
    * ```
    */
-  work<T extends Topic<unknown, unknown, never, never>>(
+  work<T extends Topic<unknown, unknown, never, never>, Result = never>(
     topics: readonly T[],
     group: string,
-    handler: QueueHandler<TopicValue<T>, TopicKey<T>>,
-    options: QueueWorkerOptions<TopicValue<T>, TopicKey<T>> = {},
+    handler: [Result] extends [never]
+      ? QueueHandler<TopicValue<T>, TopicKey<T>>
+      : ResultHandler<TopicValue<T>, TopicKey<T>, NoInfer<Result>>,
+    options: QueueWorkerOptions<TopicValue<T>, TopicKey<T>> & QueueResultsOption<Result> = {},
   ): QueueWorker {
     const client = this.#topicClient
     return startQueueWorker(client, Topic.formatsOf(client, topics), { group, handler, options })

@@ -277,6 +277,8 @@ export const ERRORS = {
   DEPENDENCY_NOT_MET: row(1123, false, true, 'A record was delivered before one that it depends on.'),
   HANDLER_FAILED: row(1130, false, true, 'A handler or a callback of a consumer has failed.'),
   LOCK_LOST: row(1131, false, true, 'The worker lost the lock of the record.'),
+  JOB_FAILED: row(1132, false, true, 'The job is a dead letter.'),
+  RESULT_UNAVAILABLE: row(1133, false, false, 'The job has no result.'),
   INVALID_VALUE: row(1140, false, true, 'A key or value does not match the codec or schema of its topic.'),
   DECODE_FAILED: row(1141, false, true, 'A stored record does not match the codec or schema of its topic.'),
   ABORTED: row(1142, false, false, 'The signal of the call was aborted.'),

@@ -222,6 +222,29 @@ describe('jobs and policies', () => {
     expect((await vltava('queue status post mail/0@0')).out).toContain('mail/0@0 waiting 2')
   })
 
+  it('queue result -> prints the value, escaped on a terminal, or fails with the error of the job', async () => {
+    const words = client.topic('words', { value: text() })
+    const results = client.topic('echoes', { value: text(), tombstones: true })
+    await words.create({ partitions: 1, queue: true })
+    await results.create({ keyIndex: true })
+    await words.sendAll(['\u001b[2J', '', 'bad'].map((value) => ({ value })))
+    const echo = ({ value }: { value: string }): string | null => {
+      if (value === 'bad') throw new PermanentError('a bad word')
+      return value || null
+    }
+    await words.work('echo', echo, { results, limit: 3 }).done
+    const result = (rest: string, run?: Run) =>
+      vltava(`queue result echo --results echoes words/0@${rest}`, run)
+    expect(await result('0')).toEqual({ code: EXIT.done, out: '\u001b[2J\n', said: '' })
+    expect((await result('0', { isTty: true })).out).toBe('\\u001b[2J\n')
+    expect(JSON.parse((await result('1 --json')).out)).toMatchObject({ offset: 1, value: null })
+    expect(await result('2')).toEqual({
+      code: EXIT.failed,
+      out: '',
+      said: expect.stringContaining('a bad word'),
+    })
+  })
+
   it.each([
     ['status post reminder-42', 'topic/partition@offset'],
     ['jobs post --state done', '--state'],

@@ -26,7 +26,7 @@ import {
 import { parseChoice, parseInteger } from '../terminal/text-options.ts'
 
 const CELL_MAX_CHARACTERS = 40
-const JOB_HELP = 'topic/partition@offset, such as emails/0@41'
+export const JOB_HELP = 'topic/partition@offset, such as emails/0@41'
 const TOPIC_OPTION = ['-t, --topic <topic[/partition]>', 'only this topic or partition'] as const
 
 interface ScopeOptions extends CommonOptions {
@@ -126,7 +126,7 @@ async function retry(
   return isMissed ? EXIT.failed : EXIT.done
 }
 
-function parseJob(name: string): JobAddress {
+export function parseJob(name: string): JobAddress {
   const address = parseJobName(name)
   if (address !== null) return address
   throw new UsageError(

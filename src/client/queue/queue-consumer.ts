@@ -77,7 +77,7 @@ export class QueueConsumer {
       },
       wakeAt: (dueMs) => this.#loop.wakeAt(dueMs),
       renewDueLocks: () => this.#fetcher.renewDueLocks(),
-      fail: (error) => this.#fail(error),
+      fail: (error) => this.fail(error),
     }
     this.#changes = new ChangeNotifier(clock)
     this.#membership = new QueueMembership(this.#context)
@@ -98,7 +98,7 @@ export class QueueConsumer {
     if (signal?.aborted === true) this.#beginClosing()
     else if (signal !== null)
       this.#removeAbortListener = client.abortListeners.add(signal, () => this.#beginClosing())
-    this.#start().catch((thrown: unknown) => this.#fail(thrown))
+    this.#start().catch((thrown: unknown) => this.fail(thrown))
   }
 
   get isClosing(): boolean {
@@ -211,7 +211,7 @@ export class QueueConsumer {
       if (nowMs >= this.#stallCheckAtMs) this.#reportStall(nowMs)
       this.#loop.wakeAt(this.#stallCheckAtMs)
     } catch (thrown) {
-      this.#fail(thrown)
+      this.fail(thrown)
     }
     this.#changes.notify()
   }
@@ -224,7 +224,7 @@ export class QueueConsumer {
       return hasChanged
     } catch (thrown) {
       // The loop goes on, because running handlers still need their locks.
-      this.#fail(thrown)
+      this.fail(thrown)
       return false
     }
   }
@@ -243,7 +243,8 @@ export class QueueConsumer {
     if (this.#isPrepared) this.#partitions.release()
   }
 
-  #fail(thrown: unknown): void {
+  /** Closes the consumer with a fatal error. */
+  fail(thrown: unknown): void {
     if (this.isClosing) return
     this.#fatalError = toVltavaError(thrown)
     this.#beginClosing()
@@ -259,6 +260,8 @@ export class QueueConsumer {
     const failures = [...this.#partitions.problems(nowMs)]
     if (this.#prepareRetryState !== null) failures.push({ ...this.#prepareRetryState, reason: 'topic' })
     if (this.#pool.codecOutage !== null) failures.push({ ...this.#pool.codecOutage, reason: 'handler' })
+    const resultsOutage = this.#context.options.resultsOutage?.() ?? null
+    if (resultsOutage !== null) failures.push({ ...resultsOutage, reason: 'handler' })
     if (retryState !== null) failures.push({ ...retryState, reason: 'coordinator' })
     const detail = 'The worker has not been able to join its group yet. Check "vltava cluster health".'
     const joining = { reason: 'coordinator', sinceMs: this.#createdAtMs, detail } as const

@@ -4,6 +4,7 @@ import type { QueueOptions, QueueStart } from '../../model/queues/queue-policy.t
 import type { ClientContext } from '../cluster/client-context.ts'
 import type { ClientEnvironment } from '../common/client-options.ts'
 import type { ConsumerRecord } from '../common/records.ts'
+import type { RetryState } from '../group/group-context.ts'
 import type { Stall } from '../group/group-options.ts'
 import type { RecordHandler, WorkerHandlerContext } from '../group/run-options.ts'
 
@@ -45,6 +46,8 @@ export interface QueueConsumerOptions {
   /** Runs before the consumer joins, and again after a retriable error. The signal aborts when the consumer closes. */
   readonly prepare: (signal: AbortSignal) => Promise<void>
   readonly handler: RecordHandler
+  /** What keeps running handlers from storing their results. */
+  readonly resultsOutage?: () => RetryState | null
   readonly onStalled: ((stall: Stall) => unknown) | null
   /** Must not reject. */
   readonly onFailure: (attempt: Attempt, thrown: unknown, action: FailureAction) => Promise<void>

@@ -1,11 +1,14 @@
 // Adapts a typed handler and its callbacks to a queue consumer, which knows only raw records.
 import type { Log } from '../../base/log.ts'
 import { describeThrown } from '../group/failure-reason.ts'
+import type { Delivery } from '../queue/delivery.ts'
 import type { QueueConsumerOptions } from '../queue/queue-context.ts'
+import type { ResultWriter } from './job-result-writer.ts'
 import { isPromiseLike } from './maybe-async.ts'
 import type { ResolvedQueueWorkerOptions } from './queue-worker-options.ts'
 import {
   createDeliver,
+  type Deliver,
   type DeliveryParts,
   decodedFields,
   originalRecord,
@@ -27,11 +30,35 @@ export interface QueueRecord<Value, Key = string> extends WorkerRecord<Value, Ke
 /** Processes one record of a queue. Returning accepts the record, and throwing fails the attempt. */
 export type QueueHandler<Value, Key = string> = (record: QueueRecord<Value, Key>) => unknown
 
+/** The argument of the handler of a queue worker with `results`. */
+export interface ResultRecord<Value, Key, Result> extends QueueRecord<Value, Key> {
+  /**
+   * Appends a value to the results topic, under the job's key. It need not be awaited. It rejects only for a value that is invalid or
+   * too large, and logs other errors. After the attempt has ended, it does nothing.
+   */
+  readonly progress: (value: Result) => Promise<void>
+}
+
+/** Processes one record of a queue, and returns its result. It may return nothing if the results topic has `tombstones: true`. */
+export type ResultHandler<Value, Key, Result> = (
+  record: ResultRecord<Value, Key, Result>,
+  // biome-ignore lint/suspicious/noConfusingVoidType: a function without a return statement has this type
+) => Result | PromiseLike<Result> | (null extends Result ? void | PromiseLike<Result | void> : never)
+
 export interface QueueHandlerParts extends Omit<DeliveryParts, 'decoder'> {
   /** By priority. */
   readonly decoders: readonly DeliveryParts['decoder'][]
   readonly options: ResolvedQueueWorkerOptions
   readonly log: Log
+  readonly resultWriter: ResultWriter | null
+}
+
+function createQueueDeliver(parts: DeliveryParts, resultWriter: ResultWriter | null): Deliver {
+  if (resultWriter === null) return createDeliver(parts, { isQueue: true })
+  return (source, raw, context) => {
+    const handler = resultWriter.wrap(parts.handler, source, context as Delivery)
+    return createDeliver({ ...parts, handler }, { isQueue: true })(source, raw, context)
+  }
 }
 
 export function toQueueCallbacks(
@@ -41,7 +68,7 @@ export function toQueueCallbacks(
   const { group, onAcknowledged } = options
   const routes = new Map(
     options.consumer.topics.map(({ topic, priority }) => {
-      const deliver = createDeliver({ ...parts, decoder: parts.decoders[priority]! }, { isQueue: true })
+      const deliver = createQueueDeliver({ ...parts, decoder: parts.decoders[priority]! }, parts.resultWriter)
       return [topic, { source: options.sources[priority]!.topic, deliver }]
     }),
   )

@@ -25,6 +25,7 @@ import type { Stall } from '../group/group-options.ts'
 import { RUN_OPTIONS } from '../group/run-options.ts'
 import type { QueueConsumerOptions } from '../queue/queue-context.ts'
 import { type FailureTopics, resolveFailureTopics } from './failure-topics.ts'
+import { RESULTS_OPTION, type ResultsTopic } from './job-result-format.ts'
 import { LIMIT_OPTIONS, toLimitOptions } from './queue-worker-limits.ts'
 import { type QueueSource, toSubscriptions } from './queue-worker-topics.ts'
 import { requireGroupName, WORKER_OPTIONS } from './worker-options.ts'
@@ -152,6 +153,7 @@ const QUEUE_WORKER_OPTIONS = {
   limit: optionalInteger(1, Number.MAX_SAFE_INTEGER),
   /** Whether `retry` also applies to a record that cannot be decoded, which a newer worker may understand. Default false. */
   retryDecodeErrors: WORKER_OPTIONS.retryDecodeErrors,
+  results: customOption<ResultsTopic<unknown> | null>({ ...RESULTS_OPTION, fallback: null }),
   onError: callbackOption<(error: unknown, failure: FailedQueueAttempt) => unknown>(),
   /** Called when the broker has stored the outcome of an attempt, or has not. It is not awaited, and its errors are logged. */
   onAcknowledged: callbackOption<(acknowledgement: QueueAcknowledgement) => unknown>(),
@@ -169,16 +171,22 @@ const QUEUE_WORKER_OPTIONS = {
 /** The options of `topic.work()` and `client.work()`. All are optional. */
 export type QueueWorkerOptions<Value = unknown, Key = unknown> = Omit<
   OptionsInput<typeof QUEUE_WORKER_OPTIONS>,
-  'onError'
+  'onError' | 'results'
 > & {
   /** Called after every failed attempt, with what the handler threw, DECODE_FAILED or LOCK_LOST. Its own errors are logged. */
   readonly onError?: ((error: unknown, failure: FailedQueueAttempt<Value, Key>) => unknown) | null | undefined
 }
 
+/** The option of `work()` that stores results, in addition to `QueueWorkerOptions`. */
+export interface QueueResultsOption<Result> {
+  /** Where the worker stores what the handler returns, before it accepts the job. Only a job's first result is stored. Default: none. */
+  readonly results?: ResultsTopic<unknown, Result> | undefined
+}
+
 type Resolved = ResolvedOptions<typeof QUEUE_WORKER_OPTIONS>
 
 export interface ResolvedQueueWorkerOptions
-  extends Pick<Resolved, 'retryDecodeErrors' | 'onError' | 'onAcknowledged'> {
+  extends Pick<Resolved, 'retryDecodeErrors' | 'onError' | 'onAcknowledged' | 'results'> {
   readonly group: string
   /** By priority. */
   readonly sources: readonly QueueSource[]
@@ -198,6 +206,11 @@ export function resolveQueueWorkerOptions(
     Object.entries(given).find(([name, value]) => name in GROUP_WIDE_OPTIONS && value !== undefined) ?? []
   if (keepOptions && conflicting !== undefined) {
     const detail = `work: option "${conflicting}" changes the group's options, and keepOptions keeps them. Leave one of the two out.`
+    throw new VltavaError('INVALID_ARGUMENT', detail)
+  }
+  const { results } = options
+  if (results !== null && topics.includes(results.name)) {
+    const detail = `work: the worker reads "${results.name}", so it would get its own results as jobs. Give results another topic.`
     throw new VltavaError('INVALID_ARGUMENT', detail)
   }
   const deadLetter = !keepOptions && options.deadLetter
@@ -222,6 +235,7 @@ export function resolveQueueWorkerOptions(
     consumer,
     onError,
     onAcknowledged,
+    results,
     retryDecodeErrors: options.retryDecodeErrors,
   }
 }

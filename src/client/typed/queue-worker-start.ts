@@ -2,6 +2,7 @@
 import type { ClientContext } from '../cluster/client-context.ts'
 import type { LastAttemptGate } from '../queue/last-attempt-gate.ts'
 import { QueueConsumer } from '../queue/queue-consumer.ts'
+import { ResultWriter } from './job-result-writer.ts'
 import { prepareQueueTopics } from './queue-topics.ts'
 import { QueueWorker } from './queue-worker.ts'
 import { toQueueCallbacks } from './queue-worker-handler.ts'
@@ -36,19 +37,29 @@ export function startQueueWorker(
     group,
     options as QueueWorkerOptions,
   )
+  const { results } = resolved
+  const resultWriter =
+    results && new ResultWriter({ context, group, results, stopWorker: (error) => consumer.fail(error) })
   const callbacks = toQueueCallbacks({
     handler: requireHandler(handler, 'work'),
     options: resolved,
     decoders: formats.map((format) => new RecordDecoder(format)),
     tracing,
+    resultWriter,
     log: context.environment.log,
   })
   const prepare = async (signal: AbortSignal): Promise<void> => {
+    if (resultWriter !== null) await resultWriter.checkTopic(signal)
     for (const { topic, failureTopics } of resolved.sources)
       await prepareQueueTopics(context, topic, failureTopics, signal)
   }
-  const consumer = client.addQueueConsumer(
-    () => new QueueConsumer(context, { ...resolved.consumer, ...callbacks, prepare }, client.lastAttemptGate),
+  const consumer: QueueConsumer = client.addQueueConsumer(
+    () =>
+      new QueueConsumer(
+        context,
+        { ...resolved.consumer, ...callbacks, prepare, resultsOutage: () => resultWriter?.outage ?? null },
+        client.lastAttemptGate,
+      ),
   )
   return new QueueWorker(consumer, context.abortListeners)
 }

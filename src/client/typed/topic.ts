@@ -2,6 +2,7 @@ import type { Duration } from '../../base/units.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Admin } from '../admin/admin.ts'
 import type { CreatedTopic } from '../admin/create-topic.ts'
+import type { JobAddress } from '../admin/queues/job-types.ts'
 import { LIST_TIMERS_OPTIONS, type ListTimersOptions, type TimerList } from '../admin/timers/timer-types.ts'
 import type { AbortOptions } from '../common/abort.ts'
 import { resolveWithDurations } from '../common/duration-names.ts'
@@ -25,11 +26,14 @@ import type { TableOptions } from '../table/table-options.ts'
 import type { AnyTransaction, WorkerTransaction } from '../transactions/transaction.ts'
 import { type TopicCreateOptions, toCreateTopicOptions } from './create-options.ts'
 import { createFailureTopics } from './failure-topics.ts'
+import type { DelayedJob, ResultKeyOptions, ResultOptions } from './job-result-options.ts'
+import { findResultKey, waitForResult } from './job-result-wait.ts'
+import type { JobClient } from './job-tracker.ts'
 import type { AppendOptions, GetOptions, SendWithIdOptions, UpdateOptions } from './key-options.ts'
 import { KeyUpdate, type UpdateReceipt } from './key-update.ts'
 import type { QueueWorker } from './queue-worker.ts'
-import type { QueueHandler } from './queue-worker-handler.ts'
-import type { QueueWorkerOptions } from './queue-worker-options.ts'
+import type { QueueHandler, ResultHandler } from './queue-worker-handler.ts'
+import type { QueueResultsOption, QueueWorkerOptions } from './queue-worker-options.ts'
 import { type QueueWorkerClient, startQueueWorker } from './queue-worker-start.ts'
 import { RecordDecoder } from './record-decoder.ts'
 import type { OutgoingRecord, RecordOptions, SendAllOptions, SendOptions } from './record-encoder.ts'
@@ -96,7 +100,7 @@ export type TopicValue<T> = T extends Topic<infer Value, unknown, never, never> 
 export type TopicKey<T> = T extends Topic<unknown, infer Key, never, never> ? Key : never
 
 /** What a topic needs of its client. */
-export interface TopicClient extends QueueWorkerClient, TopicKeysClient {
+export interface TopicClient extends QueueWorkerClient, TopicKeysClient, JobClient {
   readonly admin: Admin
   readonly sharedProducer: () => Producer
   readonly createConsumer: (options: ConsumerOptions) => Consumer
@@ -420,10 +424,10 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key> {
    * workers than partitions, and a slow or failing record holds up no other. Without `orderByKey`, records run in no particular order.
    * @throws VltavaError INVALID_ARGUMENT, INVALID_GROUP_ID, INVALID_TOPIC, CLOSED. Later errors reject `worker.done`.
    */
-  work(
+  work<Result = never>(
     group: string,
-    handler: QueueHandler<Value, Key>,
-    options: QueueWorkerOptions<Value, Key> = {},
+    handler: [Result] extends [never] ? QueueHandler<Value, Key> : ResultHandler<Value, Key, NoInfer<Result>>,
+    options: QueueWorkerOptions<Value, Key> & QueueResultsOption<Result> = {},
   ): QueueWorker {
     return startQueueWorker(this.#client, [this.#format], { group, handler, options })
   }
@@ -444,6 +448,26 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key> {
           ? this.append(key as KeyInput, [value as ValueInput], { signal })
           : this.send(value as ValueInput, { key: key as KeyInput, signal }),
     )
+  }
+
+  /**
+   * Waits for what the handler of a job returns, in any process. The queue's workers need the option `results`.
+   * @param job what `send` returned, also after JSON, or a `DelayedJob`
+   * @throws VltavaError JOB_FAILED if the job is a dead letter; RESULT_UNAVAILABLE if it has ended and its outcome is unknown;
+   * REQUEST_TIMED_OUT, with the job's state; KEY_INDEX_REQUIRED, UNKNOWN_TOPIC_OR_PARTITION, DECODE_FAILED,
+   * TOPIC_AUTHORIZATION_FAILED, GROUP_AUTHORIZATION_FAILED, INVALID_ARGUMENT, ABORTED, CLOSED
+   */
+  result<Result>(job: JobAddress | DelayedJob, options: ResultOptions<Result>): Promise<Result> {
+    return waitForResult({ client: this.#client, topic: this.name, job, options }) as Promise<Result>
+  }
+
+  /**
+   * Returns the key of a job's progress and result, for `records({ keys })` and for a token's scope. For a delayed job, it waits
+   * until the job is published.
+   * @throws VltavaError RESULT_UNAVAILABLE if it finds no such job; REQUEST_TIMED_OUT, INVALID_ARGUMENT, ABORTED, CLOSED
+   */
+  resultKey(job: JobAddress | DelayedJob, options: ResultKeyOptions): Promise<string> {
+    return findResultKey({ client: this.#client, topic: this.name, job, options })
   }
 
   /** Internal. Checks the topics of `client.work()`. */

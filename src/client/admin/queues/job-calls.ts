@@ -73,7 +73,8 @@ export async function fetchJob(call: Call, queue: string, address: JobAddress): 
 }
 
 /** A receipt that went through JSON has no token. */
-function topicIdOf(address: JobAddress): TopicId | null {
+export function topicIdOf(address: JobAddress & { readonly topicId?: TopicId }): TopicId | null {
+  if (address.topicId !== undefined) return address.topicId
   const token = 'token' in address ? address.token : null
   return typeof token === 'string' ? (parseToken(token)[0]?.topic.topicId ?? null) : null
 }

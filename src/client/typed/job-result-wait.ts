@@ -1,0 +1,144 @@
+// `topic.result()` and `topic.resultKey()`. A wait follows the job's key, and polls the queue to learn that no result will come.
+import { toVltavaError, VltavaError } from '../../model/errors.ts'
+import { checkGroupId } from '../../model/group-names.ts'
+import { REQUESTS_IN_FLIGHT_MAX } from '../../model/limits.ts'
+import type { DeadLetterInfo } from '../../model/queues/dead-letter-format.ts'
+import { attemptWithin, unlessCallEnded } from '../admin/admin-call.ts'
+import { jobName } from '../admin/queues/job-text.ts'
+import { Call } from '../cluster/call.ts'
+import { CallAbort } from '../common/abort.ts'
+import { type OptionsInput, type ResolvedOptions, resolveOptions } from '../common/options.ts'
+import { toMs } from '../common/unit-options.ts'
+import { describeThrown } from '../group/failure-reason.ts'
+import { describeResultsTopic, JOB_HEADER, type JobIdentity, jobKey } from './job-result-format.ts'
+import { RESULT_KEY_OPTIONS, RESULT_OPTIONS, requireJob } from './job-result-options.ts'
+import {
+  findAftermath,
+  identifyJob,
+  type JobClient,
+  type JobWait,
+  poll,
+  unavailableError,
+  untilEnded,
+} from './job-tracker.ts'
+
+/** Each parks a fetch, and a full connection would hold up the client's other requests. Further waits only poll. */
+const FOLLOWING_WAITS_MAX = REQUESTS_IN_FLIGHT_MAX / 2
+
+interface JobRequest {
+  readonly client: JobClient
+  readonly topic: string
+  readonly job: unknown
+  readonly options: object
+}
+
+/** In an object, because a result can be null. */
+interface Found {
+  readonly value: unknown
+}
+
+type ReadResult = (options: { readonly follow: boolean }) => Promise<Found | null>
+
+export async function findResultKey(request: JobRequest): Promise<string> {
+  const job = requireJob(request.job, request.topic, 'resultKey')
+  const given = request.options as OptionsInput<typeof RESULT_KEY_OPTIONS>
+  const options = resolveOptions(RESULT_KEY_OPTIONS, given, { call: 'resultKey', required: ['queue'] })
+  return jobKey(options.queue, await runWait(request, options, 'resultKey', (wait) => identifyJob(wait, job)))
+}
+
+export async function waitForResult(request: JobRequest): Promise<unknown> {
+  const named = requireJob(request.job, request.topic, 'result')
+  const given = request.options as OptionsInput<typeof RESULT_OPTIONS>
+  const options = resolveOptions(RESULT_OPTIONS, given, { call: 'result', required: ['queue', 'results'] })
+  const { value } = await runWait(request, options, 'result', async (wait) => {
+    await poll(wait, (call) => describeResultsTopic(call, options.results.name))
+    const job = await identifyJob(wait, named)
+    const read = createResultReader(wait, jobKey(wait.queue, job), options)
+    return await Promise.race([followKey(wait, read), resultAtEnd(wait, job, read)])
+  })
+  return value
+}
+
+async function runWait<T extends object>(
+  { client, topic }: JobRequest,
+  options: ResolvedOptions<typeof RESULT_KEY_OPTIONS>,
+  method: string,
+  run: (wait: JobWait) => Promise<T>,
+): Promise<T> {
+  const { context } = client
+  const queue = checkGroupId(options.queue)
+  const timeoutMs = toMs(options.timeout)
+  const whole = new Call(context, timeoutMs, new CallAbort(context.abortListeners, options.signal, method))
+  let reason = 'Its state is not known yet.'
+  const onWaiting = (latest: string): void => {
+    reason = latest
+  }
+  client.jobWaits.count++
+  const outcome = await attemptWithin(whole, timeoutMs, (call, signal) =>
+    call.abort.step(() => run({ client, topic, queue, call, signal, onWaiting })),
+  ).finally(() => client.jobWaits.count--)
+  if (!(outcome instanceof VltavaError)) return outcome
+  if (outcome.code !== 'REQUEST_TIMED_OUT') throw outcome
+  const detail = `${method}: waited ${timeoutMs} ms for the job, which is not cancelled. ${reason}`
+  throw new VltavaError(outcome.code, detail)
+}
+
+function createResultReader(
+  { client, signal }: JobWait,
+  key: string,
+  { results, onProgress }: ResolvedOptions<typeof RESULT_OPTIONS>,
+): ReadResult {
+  const { log } = client.context.environment
+  const report = async (value: unknown): Promise<unknown> => await onProgress?.(value)
+  // Workers use no transactions, and that of another writer must not hide a result.
+  const consumer = { isolation: 'read_uncommitted', autoOffsetReset: 'earliest' } as const
+  let reportedOffset = -1
+  return async ({ follow }) => {
+    const records = results.records({ keys: [key], from: 'beginning', follow, signal, consumer })
+    for await (const { value, offset, headers } of records) {
+      if (headers[JOB_HEADER] === 'result') return { value }
+      if (offset <= reportedOffset) continue
+      reportedOffset = offset
+      report(value).catch((thrown: unknown) =>
+        log.warn('on-progress-failed', { key, error: describeThrown(thrown) }),
+      )
+    }
+    return null
+  }
+}
+
+function followKey(wait: JobWait, read: ReadResult): Promise<Found> {
+  const { jobWaits } = wait.client
+  return poll(wait, async () => {
+    if (jobWaits.followingCount >= FOLLOWING_WAITS_MAX) return null
+    jobWaits.followingCount++
+    return await read({ follow: true }).finally(() => jobWaits.followingCount--)
+  })
+}
+
+/** A result is committed before its job ends. So only a read that begins after the end proves that there is none. */
+async function resultAtEnd(wait: JobWait, job: JobIdentity, read: ReadResult): Promise<Found> {
+  const followed = new Set<string>()
+  let ending = untilEnded(wait, job)
+  for (;;) {
+    const reason = await ending.catch(toVltavaError)
+    wait.call.abort.throwIfAborted()
+    wait.onWaiting('It has left the queue, but its result or its dead letter has not been read yet.')
+    const { found } = await poll(wait, async () => ({ found: await read({ follow: false }) }))
+    if (found !== null) return found
+    if (reason instanceof VltavaError) throw reason
+    const { letter, replay } = await findAftermath(wait, job, followed).catch((thrown: unknown) => {
+      const { message } = unlessCallEnded(thrown)
+      throw unavailableError(job, `Its dead letters or replays cannot be read. ${message}`)
+    })
+    if (replay === null) throw letter === null ? unavailableError(job, reason) : failedError(letter)
+    followed.add(jobName(replay))
+    ending = untilEnded(wait, replay)
+  }
+}
+
+function failedError(letter: DeadLetterInfo): VltavaError {
+  const { name, message } = letter.error
+  const detail = `Job ${jobName(letter)} failed in attempt ${letter.attempts}, and is a dead letter: ${name === null ? '' : `${name}: `}${message}`
+  return new VltavaError('JOB_FAILED', detail, { cause: letter.error })
+}

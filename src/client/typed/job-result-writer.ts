@@ -1,0 +1,136 @@
+// Stores what a handler returns before its job is accepted, so that a finished job has its result (ADR 91).
+import { toVltavaError, VltavaError } from '../../model/errors.ts'
+import { startCall } from '../admin/admin-call.ts'
+import { queryPermissions } from '../admin/permissions.ts'
+import type { ClientContext } from '../cluster/client-context.ts'
+import { retryDelayMs } from '../cluster/retry.ts'
+import type { ConsumerRecord } from '../common/records.ts'
+import { nextRetryState, type RetryState } from '../group/group-context.ts'
+import { PermanentError } from '../group/permanent-error.ts'
+import { type Delivery, RETURN } from '../queue/delivery.ts'
+import {
+  describeResultsTopic,
+  JOB_HEADER,
+  jobKey,
+  RESULT_ID,
+  type ResultsTopic,
+} from './job-result-format.ts'
+import { mayBeUnawaited } from './maybe-async.ts'
+import type { WorkerHandler } from './worker-handler.ts'
+
+/** Errors that concern one value. Any other would hit every job. */
+const VALUE_ERRORS: ReadonlySet<string> = new Set(['INVALID_VALUE', 'RECORD_TOO_LARGE', 'MESSAGE_TOO_LARGE'])
+
+export interface ResultWriterOptions {
+  readonly context: ClientContext
+  readonly group: string
+  readonly results: ResultsTopic<unknown>
+  readonly stopWorker: (error: VltavaError) => void
+}
+
+export class ResultWriter {
+  readonly #options: ResultWriterOptions
+  /** At most one entry for each running job. */
+  readonly #retries = new Map<Delivery, RetryState>()
+
+  constructor(options: ResultWriterOptions) {
+    this.#options = options
+  }
+
+  /** Why a result is not stored yet, if an append has failed. */
+  get outage(): RetryState | null {
+    return this.#retries.values().next().value ?? null
+  }
+
+  /** Runs before the first job, whose effects a worker that cannot store results would repeat at each restart. */
+  async checkTopic(signal: AbortSignal): Promise<void> {
+    const { name } = this.#options.results
+    const call = startCall(this.#options.context, { signal }, 'work')
+    const { topics } = await queryPermissions(call, { topics: [name], groups: [] })
+    if (!topics.get(name)?.includes('write'))
+      throw new VltavaError(
+        'TOPIC_AUTHORIZATION_FAILED',
+        `work: the option results needs an ACL for write on "${name}".`,
+      )
+    if ((await describeResultsTopic(call, name)).isCompacted)
+      throw new VltavaError(
+        'INVALID_CONFIG',
+        `work: topic "${name}" is compacted, so the progress of a repeated job could replace its result. Set its cleanup.policy to delete.`,
+      )
+  }
+
+  /** The handler for one delivery. `source` is the job as it was first consumed. */
+  wrap(
+    handler: WorkerHandler<unknown, unknown>,
+    source: ConsumerRecord,
+    delivery: Delivery,
+  ): WorkerHandler<unknown, unknown> {
+    const { context, group } = this.#options
+    // A replay does not name the id of its topic.
+    const origin = source === delivery.record ? null : context.metadata.view.topic(source.topic)
+    const key = jobKey(group, { ...source, topicId: (origin ?? delivery.lock.partition).topicId })
+    let hasReturned = false
+    const progress = (value: unknown): Promise<void> =>
+      hasReturned || delivery.status !== 'open'
+        ? Promise.resolve()
+        : mayBeUnawaited(this.#storeProgress(key, value, delivery.signal))
+    return async (record) => {
+      const result = await handler(Object.assign(record, { progress }))
+      hasReturned = true
+      try {
+        await this.#storeResult(key, result ?? null, delivery)
+      } finally {
+        this.#retries.delete(delivery)
+      }
+    }
+  }
+
+  async #storeProgress(key: string, value: unknown, signal: AbortSignal): Promise<void> {
+    const { context, group, results } = this.#options
+    try {
+      await results.append(key, [value], { headers: { [JOB_HEADER]: 'progress' }, signal })
+    } catch (thrown) {
+      if (signal.aborted) return
+      const error = toVltavaError(thrown)
+      context.environment.log.warn('progress-not-stored', { group, key, detail: error.message })
+      if (VALUE_ERRORS.has(error.code)) throw error
+    }
+  }
+
+  /** Waits out an outage for as long as the job is locked, because failing the attempt would run the handler again. */
+  async #storeResult(key: string, value: unknown, delivery: Delivery): Promise<void> {
+    const { context, results, stopWorker } = this.#options
+    const { clock, random } = context.environment
+    const { signal } = delivery
+    while (delivery.status === 'open') {
+      const startedAtMs = clock.monotonicMs()
+      try {
+        await results.append(key, [value], { id: RESULT_ID, headers: { [JOB_HEADER]: 'result' }, signal })
+        return
+      } catch (thrown) {
+        if (signal.aborted) return
+        const cause = toVltavaError(thrown)
+        if (VALUE_ERRORS.has(cause.code)) throw invalidResultError(results.name, value, cause)
+        const detail = `The result of a job cannot be stored in "${results.name}". ${cause.message}`
+        const error = new VltavaError(cause.code, detail, { cause })
+        if (!cause.retriable && cause.code !== 'DELIVERY_TIMEOUT') {
+          delivery.decide(RETURN)
+          stopWorker(error)
+          return
+        }
+        const state = nextRetryState(this.#retries.get(delivery) ?? null, error, startedAtMs)
+        this.#retries.set(delivery, state)
+        await context.backoffSleeper.sleep(retryDelayMs(state.failures, context.settings, random))
+      }
+    }
+  }
+}
+
+/** Another attempt would repeat the job's effects, and most likely return the same. */
+function invalidResultError(topic: string, value: unknown, cause: VltavaError): PermanentError {
+  const detail =
+    value === null
+      ? `The handler returned no result. Return one, or define "${topic}" with tombstones: true to store null.`
+      : `The handler returned a result that cannot be stored. ${cause.message}`
+  return new PermanentError(detail, { cause })
+}
