@@ -1,40 +1,46 @@
-// Charges each order. Start it several times, with different values of PORT, to share the work.
+// Ships each order. Start it several times, with different values of PORT, to share the work.
 import { createServer } from 'node:http'
-import { createClient, PermanentError } from 'vltava/client'
-import { openOrders } from './orders.ts'
-import { charge } from './payments.ts'
-import { bootstrap, listen, shutdownSignal } from './process.ts'
+import { createClient } from 'vltava/client'
+import { auth, bootstrap, listen, shutdownSignal } from './process.ts'
+import { openShop } from './shop.ts'
+import { bookParcel } from './stand-ins.ts'
 
-await using client = createClient({ bootstrap, clientId: 'billing-worker' })
-const orders = await openOrders(client)
+await using client = createClient({ bootstrap, auth, clientId: 'shop-worker' })
+const shop = await openShop(client)
+// When it aborts, both workers finish their running handlers and leave their groups.
+const shutdown = shutdownSignal()
 
-const worker = orders.consume(
-  'billing',
-  async ({ value: order, signal }) => {
-    if (order.cents < 0) throw new PermanentError('negative amount')
-    // A record can be delivered more than once, so the charge must be idempotent.
-    await charge(order, { idempotencyKey: order.id, signal })
+// If the server sent the job, it could die between the debit and that send. A consumer group gets the order again after a crash.
+const dispatcher = shop.accounts.consume(
+  'dispatch',
+  async ({ key: user, value }) => {
+    if (value.type === 'ordered')
+      await shop.shipments.send({ id: value.id, item: value.item }, { key: user, id: value.id })
   },
-  {
-    from: 'beginning',
-    concurrency: 8,
-    retry: { attempts: 5, backoff: '200ms' },
-    deadLetter: true,
-    onError: (error, { attempt, action }) => console.log(`attempt ${attempt}: ${String(error)} -> ${action}`),
-    // When it aborts, the worker finishes its running handlers, commits and leaves the group.
-    signal: shutdownSignal(),
+  { from: 'beginning', concurrency: 8, retry: { attempts: 10, backoff: '1s' }, signal: shutdown },
+)
+
+const shipper = shop.shipments.work(
+  'shipping',
+  async ({ key: user, value: order, signal }) => {
+    // A job can run twice, so both steps are idempotent.
+    await bookParcel(order.item, { idempotencyKey: `${user}/${order.id}`, signal })
+    await shop.markShipped(user!, order)
   },
+  // The rate limit is the carrier's. It holds for all workers together.
+  { concurrency: 8, rateLimit: { max: 2, per: '1s' }, timeout: '30s', signal: shutdown },
 )
 
 const health = createServer((_request, response) => {
-  const { progressing, stalled, lagRecords } = worker.health()
+  const states = [dispatcher.health(), shipper.health()]
+  const progressing = states.every((state) => state.progressing)
   response.writeHead(progressing ? 200 : 503, { 'content-type': 'application/json' })
-  response.end(`${JSON.stringify({ progressing, stalled, lagRecords })}\n`)
+  response.end(`${JSON.stringify({ progressing, stalls: states.flatMap(({ stalled }) => stalled ?? []) })}\n`)
 })
 
 try {
-  // If the worker stops with an error, `done` rejects, and the process exits with code 1.
-  await Promise.all([listen(health, 8081), worker.done])
+  // If a worker stops with an error, `done` rejects, and the process exits with code 1.
+  await Promise.all([listen(health, 8081), dispatcher.done, shipper.done])
 } finally {
   health.close()
 }

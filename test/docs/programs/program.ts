@@ -61,8 +61,8 @@ export class NodeProcess {
     return stdout
   }
 
-  terminate(): Promise<Outcome> {
-    this.#child.kill('SIGTERM')
+  terminate(signal: NodeJS.Signals = 'SIGTERM'): Promise<Outcome> {
+    this.#child.kill(signal)
     return this.ended
   }
 }
