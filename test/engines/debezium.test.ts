@@ -1,40 +1,12 @@
-import { chmodSync, cpSync, existsSync, mkdirSync, readdirSync } from 'node:fs'
+import { cpSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, it } from 'vitest'
 import { startVltava } from './support/clusters.ts'
 import { startWorker } from './support/connect-worker.ts'
 import { jarDirectory } from './support/java.ts'
+import { startPostgres } from './support/postgres.ts'
 import { latestValues, range, read } from './support/records.ts'
 import { Testbed } from './support/testbed.ts'
-
-/** Debian keeps PostgreSQL's server programs off PATH. */
-function postgresProgram(name: string): string {
-  const root = '/usr/lib/postgresql'
-  return existsSync(root) ? join(root, readdirSync(root).toSorted().at(-1)!, 'bin', name) : name
-}
-
-async function startPostgres(bed: Testbed): Promise<{ port: number; sql(text: string): Promise<string> }> {
-  const port = await bed.port()
-  const parent = join(bed.directory, 'postgres')
-  mkdirSync(parent)
-  // PostgreSQL refuses to run as root, so it runs as nobody, who must be able to write here.
-  chmodSync(bed.directory, 0o711)
-  chmodSync(parent, 0o777)
-  const asUser =
-    process.getuid?.() === 0 ? ['setpriv', '--reuid=65534', '--regid=65534', '--clear-groups'] : []
-  const server = (name: string, ...args: string[]) =>
-    ['env', ...asUser, postgresProgram(name), '-D', join(parent, 'data'), ...args] as const
-  await bed.run('initdb', server('initdb', '--username=shop', '--auth=trust', '--no-sync'))
-  bed.start(
-    'postgres',
-    server('postgres', '-h', '127.0.0.1', '-p', `${port}`, '-k', parent, '--wal_level=logical'),
-    'SIGQUIT',
-  )
-  const sql = (text: string) =>
-    bed.run('psql', [postgresProgram('psql'), `postgres://shop@127.0.0.1:${port}/postgres`, '-c', text])
-  await bed.until('PostgreSQL has started', () => sql('select'))
-  return { port, sql }
-}
 
 it('Debezium: a snapshot, then changes, with heartbeats -> the topic follows the table', async () => {
   const bed = new Testbed()
