@@ -299,7 +299,6 @@ export type { QueueRateLimitOptions } from './typed/queue-worker-limits.ts'
 export type {
   FailedQueueAttempt,
   QueueAcknowledgement,
-  QueueResultsOption,
   QueueRetryOptions,
   QueueWorkerOptions,
 } from './typed/queue-worker-options.ts'

@@ -32,7 +32,7 @@ import type { TransactionOptions } from './transactions/transaction-options.ts'
 import { TransactionPool } from './transactions/transaction-pool.ts'
 import type { QueueWorker } from './typed/queue-worker.ts'
 import type { QueueHandler, ResultHandler } from './typed/queue-worker-handler.ts'
-import type { QueueResultsOption, QueueWorkerOptions } from './typed/queue-worker-options.ts'
+import type { QueueWorkerOptions } from './typed/queue-worker-options.ts'
 import { startQueueWorker } from './typed/queue-worker-start.ts'
 import { Topic, type TopicClient, type TopicKey, type TopicOptions, type TopicValue } from './typed/topic.ts'
 import type { WithTombstones } from './typed/topic-codecs.ts'
@@ -136,7 +136,7 @@ export class Client {
     handler: [Result] extends [never]
       ? QueueHandler<TopicValue<T>, TopicKey<T>>
       : ResultHandler<TopicValue<T>, TopicKey<T>, NoInfer<Result>>,
-    options: QueueWorkerOptions<TopicValue<T>, TopicKey<T>> & QueueResultsOption<Result> = {},
+    options: QueueWorkerOptions<TopicValue<T>, TopicKey<T>, Result> = {},
   ): QueueWorker {
     const client = this.#topicClient
     return startQueueWorker(client, Topic.formatsOf(client, topics), { group, handler, options })

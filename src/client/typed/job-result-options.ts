@@ -1,9 +1,10 @@
 // The arguments of `topic.result()` and `topic.resultKey()`.
 import { isDate } from '../../base/type-checks.ts'
+import type { Duration } from '../../base/units.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { isJobAddress, type JobAddress } from '../admin/queues/job-types.ts'
-import { SIGNAL_OPTION } from '../common/abort.ts'
-import { isNonNegativeInteger, type Option, type OptionsInput, showValue } from '../common/options.ts'
+import { type AbortOptions, SIGNAL_OPTION } from '../common/abort.ts'
+import { isNonNegativeInteger, type Option, showValue } from '../common/options.ts'
 import { durationOption } from '../common/unit-options.ts'
 import { callbackOption } from '../consumer/consumer-options.ts'
 import { RESULTS_OPTION, type ResultsTopic } from './job-result-format.ts'
@@ -17,9 +18,7 @@ export interface DelayedJob {
 }
 
 const WAIT_OPTIONS = {
-  /** How long to wait. The job goes on afterwards. `'1ms'` to `'24h'`, default `'30s'`. */
   timeout: durationOption({ min: '1ms', max: '24h', fallback: '30s' }),
-  /** Aborts the wait, which then rejects with ABORTED. Default: none. */
   signal: SIGNAL_OPTION,
 } as const
 
@@ -37,9 +36,11 @@ export const RESULT_OPTIONS = {
 } as const
 
 /** The options of `topic.resultKey()`. Only `queue` is required. */
-export interface ResultKeyOptions extends OptionsInput<typeof WAIT_OPTIONS> {
+export interface ResultKeyOptions extends AbortOptions {
   /** The name of the queue, as given to `work()`. */
   readonly queue: string
+  /** How long to wait. The job goes on afterwards. `'1ms'` to `'24h'`, default `'30s'`. */
+  readonly timeout?: Duration | undefined
 }
 
 /** The options of `topic.result()`. `queue` and `results` are required. */

@@ -169,16 +169,12 @@ const QUEUE_WORKER_OPTIONS = {
 } as const
 
 /** The options of `topic.work()` and `client.work()`. All are optional. */
-export type QueueWorkerOptions<Value = unknown, Key = unknown> = Omit<
+export type QueueWorkerOptions<Value = unknown, Key = unknown, Result = never> = Omit<
   OptionsInput<typeof QUEUE_WORKER_OPTIONS>,
   'onError' | 'results'
 > & {
   /** Called after every failed attempt, with what the handler threw, DECODE_FAILED or LOCK_LOST. Its own errors are logged. */
   readonly onError?: ((error: unknown, failure: FailedQueueAttempt<Value, Key>) => unknown) | null | undefined
-}
-
-/** The option of `work()` that stores results, in addition to `QueueWorkerOptions`. */
-export interface QueueResultsOption<Result> {
   /** Where the worker stores what the handler returns, before it accepts the job. Only a job's first result is stored. Default: none. */
   readonly results?: ResultsTopic<unknown, Result> | undefined
 }

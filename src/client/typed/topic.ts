@@ -33,7 +33,7 @@ import type { AppendOptions, GetOptions, SendWithIdOptions, UpdateOptions } from
 import { KeyUpdate, type UpdateReceipt } from './key-update.ts'
 import type { QueueWorker } from './queue-worker.ts'
 import type { QueueHandler, ResultHandler } from './queue-worker-handler.ts'
-import type { QueueResultsOption, QueueWorkerOptions } from './queue-worker-options.ts'
+import type { QueueWorkerOptions } from './queue-worker-options.ts'
 import { type QueueWorkerClient, startQueueWorker } from './queue-worker-start.ts'
 import { RecordDecoder } from './record-decoder.ts'
 import type { OutgoingRecord, RecordOptions, SendAllOptions, SendOptions } from './record-encoder.ts'
@@ -427,7 +427,7 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key> {
   work<Result = never>(
     group: string,
     handler: [Result] extends [never] ? QueueHandler<Value, Key> : ResultHandler<Value, Key, NoInfer<Result>>,
-    options: QueueWorkerOptions<Value, Key> & QueueResultsOption<Result> = {},
+    options: QueueWorkerOptions<Value, Key, Result> = {},
   ): QueueWorker {
     return startQueueWorker(this.#client, [this.#format], { group, handler, options })
   }
