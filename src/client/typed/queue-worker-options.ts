@@ -192,7 +192,7 @@ export interface ResolvedQueueWorkerOptions
 export function resolveQueueWorkerOptions(
   topics: readonly string[],
   group: string,
-  given: QueueWorkerOptions,
+  given: QueueWorkerOptions<unknown, unknown, unknown>,
 ): ResolvedQueueWorkerOptions {
   requireGroupName(group, 'work')
   checkGroupId(group)

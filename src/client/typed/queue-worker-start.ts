@@ -35,7 +35,7 @@ export function startQueueWorker(
   const resolved = resolveQueueWorkerOptions(
     formats.map(({ topic }) => topic),
     group,
-    options as QueueWorkerOptions,
+    options as QueueWorkerOptions<unknown, unknown, unknown>,
   )
   const { results } = resolved
   const resultWriter =
