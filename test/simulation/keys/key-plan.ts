@@ -53,6 +53,8 @@ function randomTopics(plan: SimulationPlan, random: Random, isCompacted: boolean
   const configs = {
     ...first.configs,
     ...TINY_SEGMENTS,
+    // A run writes too little for the limits of the other seeds.
+    ...(plan.deletesRecords && { 'retention.bytes': '3000' }),
     [KEY_INDEX]: 'true',
     'cleanup.policy': isCompacted ? compacts : 'delete',
     'min.compaction.lag.ms': String(KEY_INDEX_COMPACTION_LAG_MIN_MS),

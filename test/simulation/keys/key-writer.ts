@@ -144,7 +144,8 @@ export class KeyWriter {
   async #race(count: number, append: () => Promise<void>): Promise<void> {
     const [first, ...others] = Array.from({ length: count }, append)
     const rest = others.map((other) => this.#tolerating(other).catch(this.#context.onFailure))
-    await first!.finally(() => Promise.all(rest))
+    await Promise.allSettled([first!, ...rest])
+    await first
   }
 
   async #append(topic: TextTopic, key: string, options: AppendOptions): Promise<void> {
