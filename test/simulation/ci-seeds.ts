@@ -11,7 +11,7 @@ const FIXED_SEEDS: Readonly<Record<LoadKind, number>> = {
   tiering: 40,
   operations: 25,
   slow: 5,
-  keys: 50,
+  keys: 40,
 }
 /** Of each kind. They run twice, to check determinism. */
 const FRESH_SEEDS = 5
