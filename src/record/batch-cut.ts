@@ -1,5 +1,7 @@
 // Cuts the records of some keys out of a batch. A cut is an uncompressed batch that keeps its offsets, like a compacted one. It
 // shares no memory with its source, names no producer, and has no valid checksum until it is sent.
+
+import { toByteString } from '../base/byte-string.ts'
 import type { ChecksumsAndCodecs } from '../base/cpu.ts'
 import type { Offset } from '../model/ids.ts'
 import { LOOKUP_KEY_MAX_BYTES } from '../model/keys.ts'
@@ -17,11 +19,6 @@ import { RecordCursor } from './record-cursor.ts'
 
 const NO_PRODUCER = { producerId: -1, producerEpoch: -1, baseSequence: -1, isTransactional: false } as const
 
-/** A key as a string with one character for each byte, for use in a Map. */
-export function keyString(key: Uint8Array): string {
-  return Reflect.apply(String.fromCharCode, null, key) as string
-}
-
 export interface BatchCuts<Group> {
   readonly cuts: ReadonlyMap<Group, Uint8Array>
   /** The size of the batch after decompression. */
@@ -30,7 +27,7 @@ export interface BatchCuts<Group> {
 
 /**
  * Opens the batch once, and makes one cut for each group that has records in it.
- * @param groupOf gets the `keyString` of a record; undefined leaves the record out
+ * @param groupOf gets the `toByteString` of a record; undefined leaves the record out
  * @throws VltavaError INVALID_RECORD, MESSAGE_TOO_LARGE
  */
 export function cutByKey<Group>(
@@ -42,7 +39,7 @@ export function cutByKey<Group>(
   const recordsByGroup = new Map<Group, Uint8Array[]>()
   while (cursor.next()) {
     if (cursor.keyBytes < 0 || cursor.keyBytes > LOOKUP_KEY_MAX_BYTES) continue
-    const group = groupOf(keyString(cursor.key()!), cursor.offset)
+    const group = groupOf(toByteString(cursor.key()!), cursor.offset)
     if (group === undefined) continue
     const records = recordsByGroup.get(group)
     if (records === undefined) recordsByGroup.set(group, [currentRecord(cursor)])

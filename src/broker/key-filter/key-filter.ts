@@ -1,5 +1,5 @@
+import { toByteString } from '../../base/byte-string.ts'
 import { VltavaError } from '../../model/errors.ts'
-import { keyString } from '../../record/batch-cut.ts'
 
 /** The keys of one request. */
 export class KeyFilter {
@@ -15,7 +15,7 @@ export class KeyFilter {
         'INVALID_REQUEST',
         'A filter needs at least one key. Leave out "keys" to read all records.',
       )
-    const unique = new Map(keys.map((key) => [keyString(key), key]))
+    const unique = new Map(keys.map((key) => [toByteString(key), key]))
     this.keys = [...unique.values()]
     this.keyStrings = new Set(unique.keys())
   }

@@ -28,9 +28,6 @@ const TOKEN_FORMAT_VERSION = 1
 const RADIX = 36
 const INT32_MAX = 2 ** 31 - 1
 const TOKEN_PATTERN = /^(v1\.((?:[\w-]{33})*)\.([0-9a-z_-]*))\.([0-9a-z]{7})$/
-/** Numbers with so few digits are always in range. */
-const ONE_POSITION_PATTERN =
-  /^(v1\.([\w-]{22})([\w-]{7})([\w-]{4})\.0-([0-9a-z]{1,5})-([0-9a-z]{1,5})-([0-9a-z]{1,10}))\.([0-9a-z]{7})$/
 const TOPIC_PATTERN = /(.{22})(.{7})(.{4})/g
 const POSITION_PATTERN = /^[0-9a-z]{1,11}(-[0-9a-z]{1,11}){3}$/
 
@@ -48,7 +45,6 @@ export function topicIdentity(
 
 /** Encodes log positions as a consistency token, in order. The result may exceed CONSISTENCY_TOKEN_MAX_CHARACTERS. */
 export function formatToken(positions: readonly TokenPosition[]): string {
-  if (positions.length === 1) return formatOnePosition(positions[0]!)
   const topics = new Map<string, number>()
   const entries = positions.map(({ topic, partition, leaderEpoch, offset }) => {
     const text = topic.topicId + topic.nameHash + topic.clusterIdHash
@@ -59,24 +55,6 @@ export function formatToken(positions: readonly TokenPosition[]): string {
   return `${body}.${encodedCrc(body)}`
 }
 
-/** Every append and get makes such a token, and every condition parses one, so both have a direct path. */
-function formatOnePosition({ topic, partition, leaderEpoch, offset }: TokenPosition): string {
-  const entry = `0-${partition.toString(RADIX)}-${(leaderEpoch + 1).toString(RADIX)}-${offset.toString(RADIX)}`
-  const body = `v${TOKEN_FORMAT_VERSION}.${topic.topicId}${topic.nameHash}${topic.clusterIdHash}.${entry}`
-  return `${body}.${encodedCrc(body)}`
-}
-
-function parseOnePosition(text: string): TokenPosition | null {
-  const match = ONE_POSITION_PATTERN.exec(text)
-  if (match === null || match[8] !== encodedCrc(match[1]!)) return null
-  return {
-    topic: { topicId: match[2]!, nameHash: match[3]!, clusterIdHash: match[4]!, name: null },
-    partition: Number.parseInt(match[5]!, RADIX),
-    leaderEpoch: Number.parseInt(match[6]!, RADIX) - 1,
-    offset: Number.parseInt(match[7]!, RADIX),
-  }
-}
-
 /** @throws VltavaError INVALID_TOKEN; INVALID_ARGUMENT if it is not a string */
 export function parseToken(input: string): readonly TokenPosition[] {
   if (typeof input !== 'string')
@@ -84,8 +62,6 @@ export function parseToken(input: string): readonly TokenPosition[] {
       'INVALID_ARGUMENT',
       `A token is text, such as receipt.token; got ${showValue(input)}.`,
     )
-  const only = parseOnePosition(input)
-  if (only !== null) return [only]
   // Cookie values may be quoted (RFC 6265, 4.1.1), and files end with a line break.
   const text = input.trim().replace(/^"(.*)"$/, '$1')
   const invalid = (why: string): VltavaError =>
@@ -161,7 +137,5 @@ export function requireSameCluster(positions: readonly TokenPosition[], clusterI
 function encodedCrc(text: string): string {
   const bytes = new Uint8Array(text.length)
   for (let i = 0; i < text.length; i++) bytes[i] = text.charCodeAt(i)
-  const crc = crc32c(bytes)
-  // V8 converts only signed 32-bit integers quickly.
-  return (Math.floor(crc / RADIX).toString(RADIX) + (crc % RADIX).toString(RADIX)).padStart(7, '0')
+  return crc32c(bytes).toString(RADIX).padStart(7, '0')
 }

@@ -1,4 +1,6 @@
 // Turns the records of one append into the item that every attempt sends.
+
+import { toByteString } from '../../base/byte-string.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset, PartitionIndex } from '../../model/ids.ts'
 import { ID_HEADER, ID_MAX_BYTES, LOOKUP_KEY_MAX_BYTES } from '../../model/keys.ts'
@@ -9,7 +11,7 @@ import type { ClientEnvironment } from '../common/client-options.ts'
 import type { ProducerRecord } from '../common/records.ts'
 import { parseToken, type TokenPosition } from '../common/token.ts'
 import { toRecordInput, withDependsOnHeader } from '../producer/record-input.ts'
-import { bytesAsMapKey, type CallLimits, type KeyCall, type Target } from './key-call.ts'
+import type { CallLimits, KeyCall, Target } from './key-call.ts'
 
 export type Condition =
   | { readonly type: 'none' | 'absent' }
@@ -92,7 +94,7 @@ export function toAppendItem(
   }
   const batch = builder.build()
   const sizeBytes = batch.length + (key?.length ?? 0)
-  const orderKey = key === null ? keylessOrderKey(partition, options) : `k${bytesAsMapKey(key)}`
+  const orderKey = key === null ? keylessOrderKey(partition, options) : `k${toByteString(key)}`
   return {
     topic,
     limits,

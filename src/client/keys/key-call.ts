@@ -56,11 +56,6 @@ export interface KeyApi<Call extends KeyCall, Result> {
   afterFailure?(call: Call, error: VltavaError, target: Target): 'fail' | 'back-off' | 'repeat'
 }
 
-/** A string that is equal for equal bytes, of which there are at most LOOKUP_KEY_MAX_BYTES. */
-export function bytesAsMapKey(bytes: Uint8Array): string {
-  return Reflect.apply(String.fromCharCode, null, bytes)
-}
-
 /** Groups the calls of a request by partition, in their order. */
 export function byPartition<Sent extends { readonly target: Target }>(calls: readonly Sent[]): Sent[][] {
   const groups = new Map<unknown, Sent[]>()

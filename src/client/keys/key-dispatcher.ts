@@ -36,6 +36,7 @@ const REQUESTS_IN_FLIGHT_MAX = 64
  */
 const LINGER_CALLS_MIN = 8
 const LINGER_MAX_MS = 20
+
 /** For this few calls, a second request costs more than it gains. */
 const UNSPLIT_CALLS_MAX = 64
 

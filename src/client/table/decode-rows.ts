@@ -1,7 +1,8 @@
+import { toByteString } from '../../base/byte-string.ts'
 import { toVltavaError, type VltavaError } from '../../model/errors.ts'
 import type { ConsumerRecord } from '../common/records.ts'
 import type { ResolvedTableOptions } from './table-options.ts'
-import { ROW_OVERHEAD_BYTES, type Row, rowIdOf } from './table-rows.ts'
+import { ROW_OVERHEAD_BYTES, type Row } from './table-rows.ts'
 import type { Decoded, TableSource } from './table-source.ts'
 
 /** Leaves out records without a key. A tombstone is not decoded, so it can delete a key that the codec refuses. */
@@ -29,7 +30,7 @@ export async function decodeRows(
     }
     const sizeBytes = ROW_OVERHEAD_BYTES + key.length + (value?.length ?? 0)
     rows.push({
-      id: rowIdOf(key),
+      id: toByteString(key),
       key: decoded?.key,
       value: decoded?.value ?? undefined,
       partition,

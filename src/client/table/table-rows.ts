@@ -30,15 +30,6 @@ export interface TableChange<Value, Key = string> {
 
 export type AnyChange = TableChange<unknown, unknown>
 
-export function rowIdOf(key: Uint8Array): string {
-  // Engines limit the number of arguments.
-  const step = 4096
-  let id = ''
-  for (let at = 0; at < key.length; at += step)
-    id += Reflect.apply(String.fromCharCode, null, key.subarray(at, at + step))
-  return id
-}
-
 export class TableRows {
   map: SortedMap<Row> = null
   readonly #topic: string

@@ -1,7 +1,8 @@
+import { toByteString } from '../../base/byte-string.ts'
 import { isUint8Array } from '../../base/type-checks.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { find, itemsOf, type SortedMap } from './sorted-map.ts'
-import { type Row, rowIdOf } from './table-rows.ts'
+import type { Row } from './table-rows.ts'
 import type { TableSource } from './table-source.ts'
 
 /**
@@ -67,8 +68,8 @@ export class TableSnapshot<Value, Key = string, KeyInput = Key> implements Itera
 export function encodeRowId(source: TableSource, key: unknown): string {
   const encoded = source.encodeKey(key)
   if (typeof encoded === 'string')
-    return /^[ -~]*$/.test(encoded) ? encoded : rowIdOf(source.environment.cpu.encodeUtf8(encoded))
-  if (isUint8Array(encoded)) return rowIdOf(encoded)
+    return /^[ -~]*$/.test(encoded) ? encoded : toByteString(source.environment.cpu.encodeUtf8(encoded))
+  if (isUint8Array(encoded)) return toByteString(encoded)
   encoded.then(undefined, () => {})
   throw new VltavaError(
     'INVALID_ARGUMENT',

@@ -1,4 +1,5 @@
 import { ASYNC_DISPOSE } from '../../base/async/dispose.ts'
+import { toByteString } from '../../base/byte-string.ts'
 import { messageWithCauses } from '../../base/error-causes.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import { hasKeyIndex } from '../../model/keys.ts'
@@ -13,7 +14,7 @@ import {
   type TableCallOptions,
   type TableOptions,
 } from './table-options.ts'
-import { type AnyChange, rowIdOf, type TableChange } from './table-rows.ts'
+import type { AnyChange, TableChange } from './table-rows.ts'
 import { encodeRowId, TableSnapshot } from './table-snapshot.ts'
 import type { TableSource } from './table-source.ts'
 import { currentEnds, type TableWait, tokenPositions, waitUntilApplied } from './table-waits.ts'
@@ -189,7 +190,7 @@ export class Table<Value, Key = string, ValueInput = Value, KeyInput = Key>
     feed.throwIfStopped()
     if (key === null || key === undefined)
       throw new VltavaError('INVALID_ARGUMENT', `${call}: needs a key, got ${key}.`)
-    if (feed.keys !== undefined && !feed.keys.map(rowIdOf).includes(encodeRowId(feed.source, key)))
+    if (feed.keys !== undefined && !feed.keys.map(toByteString).includes(encodeRowId(feed.source, key)))
       throw new VltavaError(
         'INVALID_ARGUMENT',
         `${call}: ${showValue(key)} is not among the table's keys. Write it through the topic.`,

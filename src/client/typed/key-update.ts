@@ -1,6 +1,7 @@
 // One `topic.update()` call: rounds of get, the caller's function, and a conditional append. All rounds share one id, so at most one
 // of them is stored.
 import { deferred } from '../../base/async/deferred.ts'
+import { toByteString } from '../../base/byte-string.ts'
 import { messageWithCauses } from '../../base/error-causes.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import { abortedError } from '../common/abort.ts'
@@ -9,7 +10,6 @@ import type { ConsumerRecord } from '../common/records.ts'
 import { BatchCursor } from '../consumer/batch-cursor.ts'
 import type { AppendReceipt } from '../keys/append-api.ts'
 import type { AppendItem, ItemOptions } from '../keys/append-item.ts'
-import { bytesAsMapKey } from '../keys/key-call.ts'
 import { restated, withDefinite } from '../keys/key-errors.ts'
 import {
   checkOptions,
@@ -21,7 +21,7 @@ import {
 } from './key-options.ts'
 import { isPromiseLike, type MaybeAsync } from './maybe-async.ts'
 import { encodeFields } from './record-encoder.ts'
-import type { TopicKeys } from './topic-keys.ts'
+import type { TopicKeys, VersionedRecord } from './topic-keys.ts'
 import type { SendSpan } from './tracing.ts'
 
 /** The result of `topic.update()`. */
@@ -64,7 +64,7 @@ export class KeyUpdate {
   async #runInTurn(givenKey: unknown): Promise<UpdateReceipt<unknown>> {
     const { lastUpdates } = this.#topic.client.keys
     const key = await this.#topic.keyBytesOf(givenKey, this.#item.limits, this.#options.headers)
-    const name = `${this.#topic.format.topic}/${bytesAsMapKey(key)}`
+    const name = `${this.#topic.format.topic}/${toByteString(key)}`
     const earlier = lastUpdates.get(name)
     const ended = deferred<void>()
     lastUpdates.set(name, ended.promise)
@@ -87,7 +87,13 @@ export class KeyUpdate {
     const { clock, random } = context.environment
     const { attempts = UPDATE_ATTEMPTS_DEFAULT } = this.#options
     for (let round = 1; ; round++) {
-      const item = await this.#prepareItem(key)
+      const current = await this.#topic.lookUp(key, {}, this.#item.limits)
+      let item: AppendItem
+      try {
+        item = await this.#prepareItem(key, current)
+      } catch (thrown) {
+        return await this.#originalOr(thrown, key)
+      }
       const result = await keys.append(item).catch(toVltavaError)
       if (!(result instanceof VltavaError)) return await this.#withStoredValue(result, item)
       if (result.code !== 'CONDITION_FAILED') throw result
@@ -102,11 +108,13 @@ export class KeyUpdate {
     }
   }
 
-  async #prepareItem(key: Uint8Array): Promise<AppendItem> {
+  async #prepareItem(
+    key: Uint8Array,
+    current: VersionedRecord<unknown, unknown> | null,
+  ): Promise<AppendItem> {
     const topic = this.#topic
     const change = this.#change
     const { headers, dependsOn } = this.#options
-    const current = await topic.lookUp(key, {}, this.#item.limits)
     const next = await this.#wait(change(current === null ? null : current.value), 'its function')
     const record = await this.#wait(
       encodeFields(topic.format, next, { headers, dependsOn }, null, true, 'update'),
@@ -116,6 +124,24 @@ export class KeyUpdate {
     // The broker looks for a generated id only where this condition could have stored it.
     const isIdGenerated = this.#item.isIdGenerated && !this.#hasUnknownRound
     return topic.toItem([{ ...record, key }], { ...this.#item, condition, isIdGenerated }, this.#span)
+  }
+
+  /**
+   * The function may have failed only because this update is already applied, as when a purchase has used up the balance. The leader
+   * checks the id before the condition, so an item whose condition never holds looks the id up.
+   */
+  async #originalOr(thrown: unknown, key: Uint8Array): Promise<UpdateReceipt<unknown>> {
+    if (this.#item.isIdGenerated && !this.#hasUnknownRound) throw thrown
+    const topic = this.#topic
+    const condition = toCondition({ ifEndOffset: Number.MAX_SAFE_INTEGER })
+    const probe = topic.toItem(
+      [{ topic: topic.format.topic, key, value: '' }],
+      { ...this.#item, condition, isIdGenerated: false },
+      null,
+    )
+    const result = await topic.client.keys.append(probe).catch(toVltavaError)
+    if (!(result instanceof VltavaError)) return await this.#withStoredValue(result, probe)
+    throw result.code === 'CONDITION_FAILED' ? thrown : result
   }
 
   async #withStoredValue(receipt: AppendReceipt, item: AppendItem): Promise<UpdateReceipt<unknown>> {
