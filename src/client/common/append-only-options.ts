@@ -7,11 +7,13 @@ export function misplacedOptionError(call: string, name: string): VltavaError {
   return new VltavaError('INVALID_ARGUMENT', detail)
 }
 
+const SEND_ONLY_OPTIONS: readonly string[] = ['id', 'tx', 'delay', 'at', 'timerId']
+
 export function refuseAppendOptions(options: unknown, call: string): void {
   if (typeof options !== 'object' || options === null) return
   if ('ifVersion' in options) throw misplacedOptionError(call, 'ifVersion')
   if ('ifEndOffset' in options) throw misplacedOptionError(call, 'ifEndOffset')
-  // An event emitter that calls `send` may add an instance with an id of its own, such as a socket.
-  if ('id' in options && (options.constructor?.name ?? 'Object') === 'Object')
+  // Released programs may pass any object for its signal, such as a request or a job, and that may have an id of its own.
+  if (Object.hasOwn(options, 'id') && Object.keys(options).every((name) => SEND_ONLY_OPTIONS.includes(name)))
     throw misplacedOptionError(call, 'id')
 }

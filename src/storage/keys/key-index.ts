@@ -257,7 +257,7 @@ export class KeyIndex implements AppendListener {
     if (!this.#runs.includes(run)) return
     this.#options.events.warn('key-index-damaged', {
       path: run.path,
-      error: cause,
+      error: cause ?? 'a block is missing or fails its checksum',
       advice: 'It is rebuilt from the log.',
     })
     this.#options.onDamage()
