@@ -179,12 +179,12 @@ describe('router', () => {
     router.handle(fetch, () => EMPTY)
     channel.deliver({ apiKey: 999, correlationId: 1 })
     channel.deliver({ ...PRODUCE, correlationId: 2 })
-    channel.deliver({ ...FETCH, correlationId: 3, apiVersion: 1 })
+    channel.deliver({ ...FETCH, correlationId: 3, apiVersion: 2 })
     const { code } = ERRORS.UNSUPPORTED_VERSION
     expect(answers()).toMatchObject([
       [1, code, expect.stringContaining('API 999 is not known')],
       [2, code, expect.stringContaining('does not serve produce')],
-      [3, code, expect.stringContaining('version 1')],
+      [3, code, expect.stringContaining('version 2')],
     ])
   })
 
@@ -287,6 +287,8 @@ describe('router', () => {
       const sessionsOf: Readonly<Record<string, readonly string[]>> = {
         hello: ['new', 'client', 'peer'],
         produce: client,
+        append: client,
+        'get-keys': client,
         'init-producer-id': client,
         'allocate-producer-ids': peer,
         fetch: client,

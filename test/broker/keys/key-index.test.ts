@@ -1,6 +1,8 @@
 // The key index in a whole cluster. The smallest budget makes the brokers write and merge runs.
 import { describe, expect, it, onTestFinished } from 'vitest'
+import { handleAppend } from '../../../src/broker/keys/append-flow.ts'
 import { json } from '../../../src/client/typed/text-codecs.ts'
+import { BatchBuilder } from '../../../src/record/batch-builder.ts'
 import { HEALTHY_DISK } from '../../../src/testing/simulation/simulated-disk.ts'
 import type { SimulatedNode } from '../../../src/testing/simulation/simulated-node.ts'
 import { VirtualCluster } from '../../scenarios/virtual-cluster.ts'
@@ -71,6 +73,112 @@ describe('KEY-02: a write arrives while the lookup waits for a file', () => {
 })
 
 describe('an indexed topic', () => {
+  it('an update is repeated after it has used up the balance -> its first receipt, not the refusal', async () => {
+    const { run, topic } = await start({ nodes: 1 })
+    const spend = (id: string) =>
+      run(
+        topic.update(
+          'ada',
+          (balance) => {
+            if (balance !== null) throw new Error('Insufficient funds')
+            return 20
+          },
+          { id },
+        ),
+      )
+    const first = await spend('one')
+    expect(await spend('one')).toMatchObject({ value: 20, version: first.version, duplicate: true })
+    await expect(spend('two')).rejects.toThrow('Insufficient funds')
+    expect((await run(topic.get('ada')))!.version).toBe(first.version)
+  })
+
+  it('an item is written, but not committed in time -> its outcome is unknown, and that of its repeat is a refusal', async () => {
+    const { virtual, run, topic, log } = await start()
+    await run(topic.append('other', [0]))
+    const followers = virtual.cluster.nodes.filter((node) => node !== log.leaders[0])
+    for (const node of followers) node.pause()
+    const { registry, counters, keys, responseBudget, services } = log.leaders[0]!.server!.broker!
+    const { environment } = services
+    const key = Uint8Array.of(97)
+    const builder = new BatchBuilder({ cpu: environment.cpu, maxBytes: 1_000 })
+    builder.tryAppend({
+      key,
+      value: Uint8Array.of(49),
+      timestampMs: 0,
+      headers: [{ key: 'vltava-id', value: key }],
+    })
+    const batch = builder.build()
+    const item = {
+      key,
+      batchBytes: batch.length,
+      isIdGenerated: false,
+      condition: 'none',
+      expectedOffset: 0,
+      expectedEpoch: -1,
+    } as const
+    const items = [item, item, { ...item, key: Uint8Array.of(98) }]
+    const request = {
+      timeoutMs: 100,
+      partitions: [{ topicId: log.id, partition: 0, currentLeaderEpoch: -1, items }],
+    }
+    const { partitions } = await run(
+      handleAppend(
+        { ...keys, registry, counters, environment, budget: responseBudget },
+        request,
+        Buffer.concat([batch, batch, batch]),
+      ),
+    )
+    expect(partitions[0]!.items.map(({ outcome, error }) => `${outcome}: ${error?.detail}`)).toEqual([
+      expect.stringMatching(/^unknown: Not committed in time/),
+      expect.stringMatching(/^refused: Not committed in time/),
+      expect.stringMatching(/^refused: An item has a record with another key/),
+    ])
+    for (const node of followers) node.resume()
+    await virtual.pass(100)
+    expect(await run(topic.get('a'))).toMatchObject({ value: 1, offset: 1 })
+  })
+
+  it('a raw send with a job as its options -> stored, as in earlier releases', async () => {
+    const { run, client } = await start({ nodes: 1 })
+    const job = { id: 'job-1', signal: new AbortController().signal }
+    expect((await run(client.producer().send({ topic: 't', value: '1' }, job))).offset).toBe(0)
+  })
+
+  it('KEY-07: an unclean election loses indexed records -> their versions and ids are void on every replica', async () => {
+    const configs = { 'unclean.leader.election.enable': 'true', 'min.insync.replicas': '1' }
+    const { virtual, run, client, topic, log, fill, indexOn } = await start({ nodes: 6, configs })
+    await run(client.admin.reassignPartitions([{ topic: 't', partition: 0, replicas: [4, 5, 6] }]))
+    await virtual.until(() => log.image.reassignment === null && log.leaders[0]?.id === log.image.leader)
+    const old = log.leaders[0]!
+    const others = virtual.cluster.nodes.filter((node) => node.id > 3 && node !== old)
+    for (const node of others) node.kill()
+    const lost = await run(topic.append('ada', ['lost'], { id: 'one' }))
+    await fill()
+    await virtual.until(() => indexOn(old).runs.length > 0)
+    old.kill()
+    for (const node of others) node.start()
+    await virtual.until(() => log.leaders.length > 0, 120_000)
+    expect(await run(topic.append('ada', ['new'], { id: 'one' }))).toMatchObject({
+      offset: lost.offset,
+      duplicate: false,
+    })
+    await expect(run(topic.append('ada', [1], { ifVersion: lost.version }))).rejects.toMatchObject({
+      code: 'TOKEN_TRUNCATED',
+    })
+    await run(
+      topic.append(
+        'bob',
+        Array.from({ length: 300 }, (_, i) => i),
+      ),
+    )
+    old.start()
+    await log.untilFull()
+    const found = await run(
+      Promise.all(['ada', 'bob', 'k1'].map((key) => topic.get(key, { readFrom: old.id }))),
+    )
+    expect(found).toMatchObject([{ value: 'new' }, { value: 299 }, null])
+  })
+
   it('keyIndex without a retention -> no key expires, except in a queue', async () => {
     const { run, client } = await start({ nodes: 1 })
     const retentions = []

@@ -104,7 +104,9 @@ export class KeyLoad implements ModelledLoad {
   checkFiles(nodes: readonly RunningNodeView[]): void {
     this.#observer.checkFiles(nodes)
     const { onMark, plan } = this.#context
-    const tailEntriesMax = new KeyIndexBudget(plan.settings['key.index.max.bytes']!).entriesMaxOf(new KeyTail(0))
+    const tailEntriesMax = new KeyIndexBudget(plan.settings['key.index.max.bytes']!).entriesMaxOf(
+      new KeyTail(0),
+    )
     for (const { partition } of this.#observer.replicas(nodes))
       for (const { header } of partition.keyIndex?.runs ?? []) {
         if (header.count > tailEntriesMax) onMark('run files merged')

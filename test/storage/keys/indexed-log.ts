@@ -8,6 +8,7 @@ import { sliceOf, TOMBSTONE_FLAG } from '../../../src/keys/key-entry.ts'
 import { BatchBuilder } from '../../../src/record/batch-builder.ts'
 import { forEachBatch, visitRecords } from '../../../src/record/batch-reader.ts'
 import type { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
+import type { KeyIndex } from '../../../src/storage/keys/key-index.ts'
 import { KeyIndexes } from '../../../src/storage/keys/key-indexes.ts'
 import { offsetAfter } from '../../../src/storage/partition-log/read-ahead.ts'
 import { ManualClock } from '../../../src/testing/process/manual-clock.ts'
@@ -45,15 +46,6 @@ export async function openIndexedLog(
   const indexes = new KeyIndexes({ environment, tasks, maxBytes })
   const index = indexes.open(log, () => log.logEndOffset)
   const lookup = new KeyLookup(environment as never)
-  const replica: Replica = {
-    log,
-    hasEnded: false,
-    truncations: 0,
-    get bounds() {
-      return replicaBounds(log, log.logEndOffset)
-    },
-    read: (request) => readReplica(replica, request),
-  }
   const until = async (condition: () => boolean) => {
     for (let turns = 0; !condition(); turns++) {
       if (failures.length > 0 || turns > 100_000) throw failures[0] ?? new Error('The condition never held.')
@@ -69,70 +61,7 @@ export async function openIndexedLog(
     await until(() => isDone)
     return await work
   }
-  const get = async (key: string) => {
-    const value = (
-      await lookup.latestRecord({ replica, index }, cpu.encodeUtf8(key), log.logEndOffset)
-    )?.cursor.value()
-    return value ? cpu.decodeUtf8(value) : null
-  }
-  const scan = async () => {
-    const records: { key: string; value: string | null; offset: number }[] = []
-    for (let offset = log.logStartOffset; offset < log.logEndOffset; ) {
-      const parts = await log.read({
-        offset,
-        endOffset: log.logEndOffset,
-        maxBytes: 60_000,
-        atLeastOneBatch: true,
-      })
-      for (const part of parts)
-        forEachBatch(part, (at, size) =>
-          visitRecords(part.subarray(at, at + size), (one) => {
-            records.push({
-              key: cpu.decodeUtf8(one.key()!),
-              value: one.value() && cpu.decodeUtf8(one.value()!),
-              offset: one.offset,
-            })
-          }),
-        )
-      offset = offsetAfter(parts)
-    }
-    return records.filter(({ offset }) => offset >= log.logStartOffset)
-  }
-  const history = async (keys: readonly string[], limit: number) => {
-    const offsets: number[] = []
-    for (let startOffset = log.logStartOffset; startOffset < log.logEndOffset; ) {
-      const page = await index.history({
-        keys: keys.map(cpu.encodeUtf8),
-        startOffset,
-        endOffset: log.logEndOffset,
-        limit,
-      })
-      offsets.push(...page!.offsets)
-      startOffset = page!.endOffset
-    }
-    return offsets
-  }
-  const compareWithScan = async (keys: readonly string[]) => {
-    const records = await scan()
-    const expected = keys
-      .map((key) => records.findLast((record) => record.key === key))
-      .map((last) => (last?.value == null ? [null, null] : [last.value, last.offset]))
-    const actual = []
-    for (const key of keys) {
-      const hash = index.hasher.ofKey(sliceOf(cpu.encodeUtf8(key)))
-      const entry = await lookup.latestEntry({ replica, index }, hash, {
-        startOffset: 0,
-        endOffset: log.logEndOffset,
-      })
-      actual.push([await get(key), entry === null || entry.flags & TOMBSTONE_FLAG ? null : entry.offset])
-    }
-    expect(actual).toEqual(expected)
-    const some = keys.slice(0, 3)
-    const retained = new Set(records.map(({ offset }) => offset))
-    expect((await history(some, 5)).filter((offset) => retained.has(offset))).toEqual(
-      records.filter(({ key }) => some.includes(key)).map(({ offset }) => offset),
-    )
-  }
+  const { get, history, compareWithScan } = readersOf(index, lookup)
   return {
     log,
     index,
@@ -158,4 +87,83 @@ export async function openIndexedLog(
       await log.close()
     },
   }
+}
+
+function readersOf(index: KeyIndex, lookup: KeyLookup) {
+  const { log } = index
+  const replica: Replica = {
+    log,
+    hasEnded: false,
+    truncations: 0,
+    get bounds() {
+      return replicaBounds(log, log.logEndOffset)
+    },
+    read: (request) => readReplica(replica, request),
+  }
+  const get = async (key: string) => {
+    const value = (
+      await lookup.latestRecord({ replica, index }, cpu.encodeUtf8(key), log.logEndOffset)
+    )?.cursor.value()
+    return value ? cpu.decodeUtf8(value) : null
+  }
+  const history = async (keys: readonly string[], limit: number) => {
+    const offsets: number[] = []
+    for (let startOffset = log.logStartOffset; startOffset < log.logEndOffset; ) {
+      const page = await index.history({
+        keys: keys.map(cpu.encodeUtf8),
+        startOffset,
+        endOffset: log.logEndOffset,
+        limit,
+      })
+      offsets.push(...page!.offsets)
+      startOffset = page!.endOffset
+    }
+    return offsets
+  }
+  const compareWithScan = async (keys: readonly string[]) => {
+    const records = await scan(index)
+    const expected = keys
+      .map((key) => records.findLast((record) => record.key === key))
+      .map((last) => (last?.value == null ? [null, null] : [last.value, last.offset]))
+    const actual = []
+    for (const key of keys) {
+      const hash = index.hasher.ofKey(sliceOf(cpu.encodeUtf8(key)))
+      const entry = await lookup.latestEntry({ replica, index }, hash, {
+        startOffset: 0,
+        endOffset: log.logEndOffset,
+      })
+      actual.push([await get(key), entry === null || entry.flags & TOMBSTONE_FLAG ? null : entry.offset])
+    }
+    expect(actual).toEqual(expected)
+    const some = keys.slice(0, 3)
+    const retained = new Set(records.map(({ offset }) => offset))
+    expect((await history(some, 5)).filter((offset) => retained.has(offset))).toEqual(
+      records.filter(({ key }) => some.includes(key)).map(({ offset }) => offset),
+    )
+  }
+  return { get, history, compareWithScan }
+}
+
+async function scan({ log }: KeyIndex) {
+  const records: { key: string; value: string | null; offset: number }[] = []
+  for (let offset = log.logStartOffset; offset < log.logEndOffset; ) {
+    const parts = await log.read({
+      offset,
+      endOffset: log.logEndOffset,
+      maxBytes: 60_000,
+      atLeastOneBatch: true,
+    })
+    for (const part of parts)
+      forEachBatch(part, (at, size) =>
+        visitRecords(part.subarray(at, at + size), (one) => {
+          records.push({
+            key: cpu.decodeUtf8(one.key()!),
+            value: one.value() && cpu.decodeUtf8(one.value()!),
+            offset: one.offset,
+          })
+        }),
+      )
+    offset = offsetAfter(parts)
+  }
+  return records.filter(({ offset }) => offset >= log.logStartOffset)
 }

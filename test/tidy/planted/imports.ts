@@ -42,8 +42,8 @@ export const PLANTED_IMPORTS: readonly Planted[] = [
       'src/client/e.ts': "import { copy } from '../broker/a.ts'",
     },
     findings: [
-      'src/broker/a.ts:1 import-table: broker may import base/async, base, schema, model, protocol, record, log, raft, replication, metadata, groups, transactions, share, timers, tiering, history, access, storage, net, platform, guard, remote; not controller',
-      'src/controller/c.ts:1 import-table: controller may import base/async, base, schema, model, protocol, record, log, raft, replication, metadata, groups, transactions, share, timers, tiering, history, access, storage, net, platform, guard, remote; not client',
+      'src/broker/a.ts:1 import-table: broker may import base/async, base, schema, model, protocol, record, log, raft, replication, metadata, groups, transactions, share, timers, keys, tiering, history, access, storage, net, platform, guard, remote; not controller',
+      'src/controller/c.ts:1 import-table: controller may import base/async, base, schema, model, protocol, record, log, raft, replication, metadata, groups, transactions, share, timers, keys, tiering, history, access, storage, net, platform, guard, remote; not client',
       'src/client/e.ts:1 import-table: client may import base, base/async, schema, model, record, protocol, access, net, platform; not broker',
     ],
   },
@@ -141,7 +141,7 @@ export const PLANTED_IMPORTS: readonly Planted[] = [
     },
     findings: [
       'src/cli/topics.ts:1 import-table: cli may not import testing here: only chaos runs and stories drive testing',
-      'src/server/c.ts:1 import-table: server may import base/async, base, schema, model, protocol, record, log, raft, replication, metadata, groups, transactions, share, timers, tiering, history, access, storage, net, platform, guard, remote, broker, controller, client, kafka; not testing',
+      'src/server/c.ts:1 import-table: server may import base/async, base, schema, model, protocol, record, log, raft, replication, metadata, groups, transactions, share, timers, keys, tiering, history, access, storage, net, platform, guard, remote, broker, controller, client, kafka; not testing',
     ],
   },
   {
