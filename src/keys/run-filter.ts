@@ -1,12 +1,13 @@
-// A Bloom filter of the hashes in a run, so that most lookups need not read it. Each hash sets four bits of one word, and about
-// three in a hundred absent hashes pass.
+// A Bloom filter of the hashes in a run, so that most lookups need not read it. Each hash sets eight bits in four adjacent
+// words, and about three in a thousand absent hashes pass.
 import { ENTRY_WORDS, type KeyHash } from './key-entry.ts'
 import { BLOCK_ENTRIES, BLOCK_WORDS } from './run-format.ts'
 
-const ENTRIES_PER_WORD = 3
+const GROUP_WORDS = 4
+const ENTRIES_PER_GROUP = 8
 
 export function filterBytes(entryCount: number): number {
-  return 4 * (1 + Math.floor(entryCount / ENTRIES_PER_WORD))
+  return 4 * GROUP_WORDS * (1 + Math.floor(entryCount / ENTRIES_PER_GROUP))
 }
 
 export class RunFilter {
@@ -20,19 +21,28 @@ export class RunFilter {
   addBlocks(blocks: Int32Array): void {
     for (let start = 0; start < blocks.length; start += BLOCK_WORDS)
       for (let at = start; at < start + BLOCK_ENTRIES * ENTRY_WORDS; at += ENTRY_WORDS)
-        this.#words[this.#wordOf(blocks[at]!)]! |= maskOf(blocks[at + 1]!)
+        this.#add(blocks[at]!, blocks[at + 1]!)
   }
 
   mayContain({ high, low }: KeyHash): boolean {
-    return (~this.#words[this.#wordOf(high)]! & maskOf(low)) === 0
+    const group = this.#groupOf(high)
+    for (let word = 0; word < GROUP_WORDS; word++)
+      if ((~this.#words[group + word]! & maskOf(high, low, word)) !== 0) return false
+    return true
   }
 
-  #wordOf(high: number): number {
-    return Math.floor((high / 2 ** 32 + 0.5) * this.#words.length)
+  #add(high: number, low: number): void {
+    const group = this.#groupOf(high)
+    for (let word = 0; word < GROUP_WORDS; word++) this.#words[group + word]! |= maskOf(high, low, word)
+  }
+
+  #groupOf(high: number): number {
+    return GROUP_WORDS * Math.floor((high / 2 ** 32 + 0.5) * (this.#words.length / GROUP_WORDS))
   }
 }
 
-/** A shift uses only the lowest five bits of its count. */
-function maskOf(low: number): number {
-  return (1 << low) | (1 << (low >>> 5)) | (1 << (low >>> 10)) | (1 << (low >>> 15))
+/** Each word takes ten other bits of the hash. A shift uses only the lowest five bits of its count. */
+function maskOf(high: number, low: number, word: number): number {
+  const bits = word === GROUP_WORDS - 1 ? high : low >>> (10 * word)
+  return (1 << bits) | (1 << (bits >>> 5))
 }

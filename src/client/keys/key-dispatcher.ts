@@ -30,7 +30,7 @@ const EXTRA_REQUEST_AFTER_MS = 250
 const REQUESTS_IN_FLIGHT_MAX = 64
 
 /**
- * A replicated write costs the brokers as much as dozens of items in it. So after requests with many items, the next ones wait for
+ * A replicated write costs the brokers as much as dozens of items in it. So after requests with many items, small ones wait for
  * all responses, and then leave together and share their fsyncs. They wait at most a millisecond for each item, so that a slow link
  * still gets several requests in flight.
  */
@@ -254,8 +254,8 @@ export class KeyDispatcher<Call extends KeyCall, Result> {
         this.#loop.dial(broker)
         return
       }
-      let notBeforeMs =
-        state.requests.size < REQUESTS_IN_FLIGHT ? lingerEndMs : state.lastSentAtMs + EXTRA_REQUEST_AFTER_MS
+      let notBeforeMs = hasAtLeast(state.queues, UNSPLIT_CALLS_MAX) ? nowMs : lingerEndMs
+      if (state.requests.size >= REQUESTS_IN_FLIGHT) notBeforeMs = state.lastSentAtMs + EXTRA_REQUEST_AFTER_MS
       if (this.#throttles?.allowedInFlightBytes(connection, nowMs) === 0)
         notBeforeMs = this.#throttles.nextThrottleEndMs(nowMs)
       if (notBeforeMs > nowMs) {
@@ -411,6 +411,12 @@ export class KeyDispatcher<Call extends KeyCall, Result> {
     for (const queue of queues) this.#requeue(queue, nowMs)
     this.#loop.wake()
   }
+}
+
+function hasAtLeast<T>(list: LinkedQueue<T>, count: number): boolean {
+  let node = list.first
+  for (let i = 1; i < count && node !== null; i++) node = node.next
+  return node !== null
 }
 
 function hasRoom<Call, Result>({ calls, sizeBytes }: Request<Call, Result>, call: KeyCall): boolean {

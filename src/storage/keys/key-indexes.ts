@@ -109,11 +109,7 @@ export class KeyIndexes {
       },
       onRunsDropped: (runs) => {
         // The next start removes a file that is left behind.
-        for (const run of runs)
-          void track(
-            hosted,
-            run.remove().catch(() => {}),
-          )
+        for (const run of runs) track(hosted, run.remove()).catch(() => {})
       },
       onDamage: () => this.damageCount++,
     })
