@@ -16,6 +16,7 @@ const INDEFINITE: readonly ErrorName[] = [
   'NOT_COORDINATOR',
   'CONNECTION_LOST',
   'ABORTED',
+  'RESULT_UNAVAILABLE',
   'TRANSACTION_OUTCOME_UNKNOWN',
 ]
 
@@ -141,6 +142,11 @@ const DEFINITE: readonly ErrorName[] = [
   'BACKUP_NOT_FOUND',
   'BACKUP_FAILED',
   'RESTORE_REFUSED',
+  'CONDITION_FAILED',
+  'KEY_INDEX_LOADING',
+  'KEY_INDEX_REQUIRED',
+  'KEY_IN_TRANSACTION',
+  'JOB_FAILED',
 ]
 
 describe('errors as outcomes', () => {

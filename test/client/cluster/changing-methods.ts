@@ -279,6 +279,19 @@ export const CHANGING_METHODS: readonly Row[] = [
     'produce',
     ({ client }) => client.producer(producer).cancelTimer({ topic: 't', timerId: 'a' }),
   ],
+  [
+    'topic.append',
+    'append',
+    async ({ client, other }) => {
+      await other.admin.createTopic({ name: 'indexed', keyIndex: true })
+      await topicOf(client, 'indexed').append('k', ['v'], { ifVersion: null, timeout: `${TIMEOUT_MS}ms` })
+    },
+  ],
+  [
+    'topic.update',
+    'append',
+    ({ client }) => topicOf(client, 'indexed').update('k', () => 'w', { timeout: `${TIMEOUT_MS}ms` }),
+  ],
   ['topic.cancelTimer', 'produce', ({ client }) => topicOf(client, 't').cancelTimer('a')],
   ['topic.schedule', 'produce', ({ client }) => topicOf(client, 't').schedule('a', 'v', { every: '1d' })],
 ]

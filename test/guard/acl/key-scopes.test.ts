@@ -1,4 +1,5 @@
-import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
+import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
+import { WebSocket } from 'ws'
 import type { TokenScope } from '../../../src/client/admin/token-admin.ts'
 import type { Client } from '../../../src/client/client.ts'
 import { createClient } from '../../../src/client/node.ts'
@@ -90,6 +91,8 @@ describe('a token with topic-key scopes', () => {
     'records() of a %s -> history, then live; without keys, an error with the remedy',
     async (key) => {
       const auth = { token: await tokenFor({ ...READ_U1, key }) }
+      vi.stubGlobal('WebSocket', WebSocket)
+      onTestFinished(() => void vi.unstubAllGlobals())
       const reader = createReader({ bootstrap: cluster.broker.url, auth, log: null })
       onTestFinished(() => reader.close())
       const carts = key === 'reader' ? reader.topic(name, CODECS) : clientWith(auth).topic(name, CODECS)

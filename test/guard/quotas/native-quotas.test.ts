@@ -181,6 +181,8 @@ describe('request time', () => {
     const special = apis.filter((api) => nativeQuotaClass(api) !== 'request')
     expect(Object.fromEntries(special.map((api) => [api.name, nativeQuotaClass(api)]))).toEqual({
       produce: 'produce',
+      append: 'produce',
+      'get-keys': 'read',
       fetch: 'fetch',
       read: 'read',
       hello: 'exempt',

@@ -55,9 +55,10 @@ export async function openIndexedLog(
   }
   const done = async <T>(work: Promise<T>): Promise<T> => {
     let isDone = false
-    void Promise.allSettled([work]).then(() => {
+    const settle = () => {
       isDone = true
-    })
+    }
+    work.then(settle, settle)
     await until(() => isDone)
     return await work
   }
@@ -110,7 +111,7 @@ function readersOf(index: KeyIndex, lookup: KeyLookup) {
     const offsets: number[] = []
     for (let startOffset = log.logStartOffset; startOffset < log.logEndOffset; ) {
       const page = await index.history({
-        keys: keys.map(cpu.encodeUtf8),
+        keys: keys.map((key) => cpu.encodeUtf8(key)),
         startOffset,
         endOffset: log.logEndOffset,
         limit,
