@@ -28,6 +28,8 @@ const STALLED_FAILURES = 2
 const REWRITE_RETRY_MS = 30_000
 /** A tail that covers this much of the log becomes a run, so that a restart is quick even with large records. */
 const TAIL_LOG_MAX_BYTES = 64 * 1024 * 1024
+/** Below what the budget guarantees to each tail. */
+const RUN_ENTRIES_MIN = 16
 /** A run of up to this many tails counts as small. */
 const SMALL_RUN_TAILS = 16
 
@@ -240,8 +242,9 @@ export class KeyIndexes {
   #isTailDue(index: KeyIndex): boolean {
     const { budget } = this
     const { count, sizeBytes } = index.tail
-    if (count >= budget.runEntries || index.tailLogBytes >= TAIL_LOG_MAX_BYTES || !index.hasSpace) return true
-    return budget.isLow && sizeBytes * this.#hosted.size >= budget.tailBytes
+    if (count >= budget.runEntries || index.tailLogBytes >= TAIL_LOG_MAX_BYTES) return true
+    // A small tail waits for the memory of larger ones, because a file costs as much as thousands of entries.
+    return budget.isLow && count >= RUN_ENTRIES_MIN && sizeBytes * this.#hosted.size >= budget.tailBytes
   }
 
   #nextMerge(hosted: HostedIndex, entriesMax: number): Step | null {

@@ -43,7 +43,7 @@ export function writeSortedRun(
   )
 }
 
-/** Leaves out the entries below the log start. The result is fsynced, because it replaces runs that may cover the whole log. */
+/** Leaves out the entries below the log start. A result larger than a tail is fsynced, because it may cover the whole log. */
 export function mergeRuns(
   context: RunContext,
   runs: readonly RunFile[],
@@ -53,18 +53,23 @@ export function mergeRuns(
   const { endOffset, leaderEpoch } = runs.at(-1)!.header
   const startOffset = Math.max(firstOffset, Math.min(logStartOffset, endOffset - 1))
   const description = { startOffset, endOffset, leaderEpoch, cleanedBelow, seed }
-  return writeRun(context, { description, countMax: entryCountOf(runs), syncs: true }, async (output) => {
-    const inputs: RunInput[] = []
-    for (const run of runs) {
-      const input = new RunInput(run)
-      if (await input.read()) inputs.push(input)
-    }
-    while (inputs.length > 0) {
-      const exhausted = mergeBuffered(inputs, output, startOffset)
-      if (output.isFull) await output.write()
-      if (exhausted !== null && !(await exhausted.read())) inputs.splice(inputs.indexOf(exhausted), 1)
-    }
-  })
+  const countMax = entryCountOf(runs)
+  return writeRun(
+    context,
+    { description, countMax, syncs: countMax > context.budget.runEntries },
+    async (output) => {
+      const inputs: RunInput[] = []
+      for (const run of runs) {
+        const input = new RunInput(run)
+        if (await input.read()) inputs.push(input)
+      }
+      while (inputs.length > 0) {
+        const exhausted = mergeBuffered(inputs, output, startOffset)
+        if (output.isFull) await output.write()
+        if (exhausted !== null && !(await exhausted.read())) inputs.splice(inputs.indexOf(exhausted), 1)
+      }
+    },
+  )
 }
 
 /** Stops when the output is full, or returns the input whose buffer is used up. */

@@ -2,10 +2,10 @@ import { describe, expect, it } from 'vitest'
 import type { KeyHasher } from '../../../src/keys/key-entry.ts'
 import { entryCountOf } from '../../../src/keys/run-plan.ts'
 import { posixError, randomPowerLoss } from '../../../src/storage/files/memory-file-system.ts'
-import { LOG_PATH, seededRandom, segmentPath } from '../fixtures.ts'
+import { LOG_PATH, openTestLog, seededRandom, segmentPath } from '../fixtures.ts'
 import { memoryDisk } from '../memory-disk.ts'
 import { compact } from '../upkeep/compaction-fixtures.ts'
-import { openIndexedLog, type Pair } from './indexed-log.ts'
+import { keyedBatch, openIndexedLog, type Pair } from './indexed-log.ts'
 
 const keysOf = (count: number) => Array.from({ length: count }, (_, i) => `k${i}`)
 const pairsOf = (count: number, value = 'v'): Pair[] => keysOf(count).map((key) => [key, `${value} ${key}`])
@@ -91,6 +91,19 @@ describe('a key index', () => {
     expect(reads / 100).toBeLessThan(8)
     expect(store.lookup.batchReadCount).toBe(0)
     expect(await store.history(['hot'], 10_000)).toHaveLength(100_000)
+  })
+
+  it('KEY-11: more indexes than the budget has space for -> all catch up', async () => {
+    const store = await openIndexedLog(memoryDisk())
+    const indexes = []
+    for (let i = 0; i < 20; i++) {
+      const { log } = await openTestLog(memoryDisk())
+      indexes.push(store.indexes.open(log, () => log.logEndOffset))
+      await log.appendAsLeader(keyedBatch(pairsOf(10 * i + 1)), 0).written
+    }
+    await store.settle()
+    expect(indexes.map(({ lag }) => lag)).toEqual(Array(20).fill(0))
+    expect(store.indexes.budget.usedBytes).toBeLessThanOrEqual(16 * 1024)
   })
 
   it('compaction and retention -> the entries of removed records leave the disk', async () => {
