@@ -1,5 +1,7 @@
 // KEY-11: the key index on brokers of 256 MiB, with many keys, one long history, and many partitions.
 import { readdirSync } from 'node:fs'
+import { open, readdir } from 'node:fs/promises'
+import { join } from 'node:path'
 import type { LocalCluster } from '../../dist/cli/local/local-cluster.js'
 import { type Client, createClient } from '../../dist/client/node.js'
 import { LIMIT_BYTES, MIB, sampleMemory, withLimitedCluster } from '../memory/container.js'
@@ -60,18 +62,32 @@ export function measureManyPartitions(stage: Stage): Promise<readonly Row[]> {
   })
 }
 
-async function getRows({ stage, store }: Scene, size: string, keysCount: number): Promise<readonly Row[]> {
+async function getRows(
+  { stage, store, cluster, client }: Scene,
+  size: string,
+  keysCount: number,
+): Promise<readonly Row[]> {
+  const get = (): Promise<void> => store.get(randomBelow(keysCount))
+  const { partitions } = await client.admin.describeTopic(store.topic.name)
+  const leaders = cluster.nodes.filter(({ id }) => partitions.some(({ leader }) => leader === id))
+  const first = await callRate(stage.pace.turnMs / (stage.pace.small ? 5 : 1), get)
   const [many, lone] = await takeTurns(
     stage,
     { scenario: size, unit: '/s' },
     [IN_FLIGHT, 1].map((loops) => ({
       title: `get, ${loops} in flight`,
       warmTurns: 2,
-      turn: (turnMs) =>
-        callRate(turnMs / (stage.pace.small ? 5 : 1), () => store.get(randomBelow(keysCount)), loops),
+      async turn(turnMs) {
+        for (const { dataDir } of leaders) await readIntoPageCache(join(dataDir, 'topics'))
+        return await callRate(turnMs / (stage.pace.small ? 5 : 1), get, loops)
+      },
     })),
   )
   return [
+    soleRow(`${size}: \`get\` right after the load, ${IN_FLIGHT} in flight`, {
+      unit: '/s',
+      samples: [first.figure],
+    }),
     soleRow(`${size}: \`get\`, ${IN_FLIGHT} in flight`, many!),
     soleRow(`${size}: a lone \`get\`, mean`, {
       ...lone!,
@@ -79,6 +95,18 @@ async function getRows({ stage, store }: Scene, size: string, keysCount: number)
       samples: lone!.samples.map((rate) => 1_000 / rate),
     }),
   ]
+}
+
+/** A machine may evict idle pages during a long load, and only the larger size would then measure the disk. */
+async function readIntoPageCache(directory: string): Promise<void> {
+  const buffer = Buffer.allocUnsafe(MIB)
+  for (const name of await readdir(directory, { recursive: true })) {
+    // A merge may have removed the file.
+    const file = /\.(log|keyindex)$/.test(name) ? await open(join(directory, name)).catch(() => null) : null
+    if (file === null) continue
+    for (let bytesRead = MIB; bytesRead === MIB; ) ({ bytesRead } = await file.read(buffer))
+    await file.close()
+  }
 }
 
 /** Kills the leader under load, and waits for the first append that was called afterwards. */
