@@ -147,6 +147,7 @@ transactional.id.expiration.ms: {"min":10,"max":2147483647,"pattern":"^([0-9]+([
 transaction.remove.expired.transaction.cleanup.interval.ms: {"min":10,"max":2147483647,"pattern":"^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$","allowed":"10 ms to 2^31-1, as an integer or a duration such as 500ms, 30s, 15m, 12h, 7d or 2w"}
 timer.topic.num.partitions: {"min":1,"max":100,"pattern":"^[0-9]+$","allowed":"an integer, 1 to 100"}
 timer.topic.replication.factor: {"min":0,"max":64,"pattern":"^[0-9]+$","allowed":"an integer, 0 to 64"}
+key.index.max.bytes: {"min":16384,"max":2147483647,"pattern":"^[0-9]+([.][0-9]+)? ?([KkMGT]i?)?B$","allowed":"16 KiB to 2^31-1 bytes, as an integer or a size such as 512KiB, 64MiB, 10GiB or 500MB"}
 recovery.cleanup.hold.ms: {"min":0,"max":2592000000,"pattern":"^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$","allowed":"0 to 30 days, as an integer or a duration such as 500ms, 30s, 15m, 12h, 7d or 2w"}
 backup.interval.ms: {"instead":"use the value backup"}
 backup.retention.count: {"instead":"use the value backup"}
