@@ -2,7 +2,8 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { expect, it, onTestFinished } from 'vitest'
+import { expect, it, onTestFinished, vi } from 'vitest'
+import { WebSocket } from 'ws'
 import { createClient, text } from '../../src/client/node.ts'
 import { createReader } from '../../src/client/reader.ts'
 import { createNodeClock } from '../../src/platform/node/node-clock.ts'
@@ -42,6 +43,8 @@ it.skipIf(!hasCommit(RELEASE))(
     )!
     const orders = client.topic(topic, { value: text() })
     await orders.send('of bob', { key: 'bob', partition })
+    vi.stubGlobal('WebSocket', WebSocket)
+    onTestFinished(() => void vi.unstubAllGlobals())
     const reader = createReader({ bootstrap: oldUrl, log: null })
     onTestFinished(() => reader.close())
     for (const source of [orders, reader.topic(topic, { value: text() })]) {
