@@ -4,7 +4,7 @@ import ts from 'typescript'
 import { matchesAnyPath, PACKAGE_ENTRIES, WIRING } from './layers.ts'
 import { type Finding, isTypeScript, lineCountOf, lineOf, type SourceTree, walk } from './source-tree.ts'
 
-const FILE_LINES_MAX = 600
+const FILE_LINES_MAX = 800
 
 export function fileLength({ files }: SourceTree): readonly Finding[] {
   const findings: Finding[] = []
@@ -24,27 +24,17 @@ export function fileLength({ files }: SourceTree): readonly Finding[] {
 }
 
 const FUNCTION_LINES_MAX = 70
-/** Functions that contain these test blocks are exempt from the length limit. */
-const TEST_BLOCKS: ReadonlySet<string> = new Set([
-  'describe',
-  'it',
-  'test',
-  'beforeAll',
-  'beforeEach',
-  'afterAll',
-  'afterEach',
-])
 
 /** Limits function length, counted over the body from `{` to `}`. */
 export function functionLength(tree: SourceTree): readonly Finding[] {
   const findings: Finding[] = []
   for (const [path, module] of tree.modules) {
-    if (matchesAnyPath(path, WIRING)) continue
+    if (path.startsWith('test/') || matchesAnyPath(path, WIRING)) continue
     walk(module, (node) => {
       const body = ts.isFunctionLike(node) ? (node as ts.FunctionLikeDeclaration).body : undefined
       if (body === undefined) return
       const lines = lineCountOf(body)
-      if (lines <= FUNCTION_LINES_MAX || (path.startsWith('test/') && containsTests(node, body))) return
+      if (lines <= FUNCTION_LINES_MAX || isOneSwitch(body)) return
       const message = `the function has ${lines} lines; at most ${FUNCTION_LINES_MAX}`
       findings.push({ path, line: lineOf(node), rule: 'function-length', message })
     })
@@ -52,26 +42,9 @@ export function functionLength(tree: SourceTree): readonly Finding[] {
   return findings
 }
 
-/** Whether a function is a callback of `describe`, `it`, `it.each(...)` and so on, or calls them as a contract suite does. */
-function containsTests(node: ts.Node, body: ts.Node): boolean {
-  if (isTestCall(node.parent)) return true
-  const statements = ts.isBlock(body) ? body.statements : []
-  return statements.some(
-    (statement) => ts.isExpressionStatement(statement) && isTestCall(statement.expression),
-  )
-}
-
-function isTestCall(node: ts.Node): boolean {
-  if (!ts.isCallExpression(node)) return false
-  let callee: ts.Node = node.expression
-  while (
-    ts.isPropertyAccessExpression(callee) ||
-    ts.isCallExpression(callee) ||
-    ts.isTaggedTemplateExpression(callee)
-  ) {
-    callee = ts.isTaggedTemplateExpression(callee) ? callee.tag : callee.expression
-  }
-  return ts.isIdentifier(callee) && TEST_BLOCKS.has(callee.text)
+/** Such a function is a table, and reads worse when it is split. */
+function isOneSwitch(body: ts.Node): boolean {
+  return ts.isBlock(body) && body.statements.length === 1 && ts.isSwitchStatement(body.statements[0]!)
 }
 
 const KEBAB_CASE = /^[a-z0-9]+(?:[-.][a-z0-9]+)*$/

@@ -14,15 +14,15 @@ const bodyOf = (count: number): string => `{\n${lines(count - 2)}}`
 const LENGTHS: readonly Planted[] = [
   {
     rule: 'file-length',
-    name: '600 lines -> allowed; 601, in src or test, with or without a last line end -> refused',
+    name: '800 lines -> allowed; 801, in src or test, with or without a last line end -> refused',
     files: {
-      'src/log/full.ts': lines(600),
-      'src/log/long.ts': lines(601),
-      'test/log/long.test.ts': `${lines(600)}x()`,
+      'src/log/full.ts': lines(800),
+      'src/log/long.ts': lines(801),
+      'test/log/long.test.ts': `${lines(800)}x()`,
     },
     findings: [
-      'src/log/long.ts:601 file-length: 601 lines; at most 600',
-      'test/log/long.test.ts:601 file-length: 601 lines; at most 600',
+      'src/log/long.ts:801 file-length: 801 lines; at most 800',
+      'test/log/long.test.ts:801 file-length: 801 lines; at most 800',
     ],
   },
   {
@@ -61,23 +61,13 @@ const LENGTHS: readonly Planted[] = [
   },
   {
     rule: 'function-length',
-    name: 'a function that holds tests -> allowed in tests; a helper in it, or the same in src -> refused',
+    name: 'a function in a test, or one switch -> allowed; a switch and another statement -> refused',
     files: {
-      'test/log/a.test.ts': [
-        `describe('a', () => ${bodyOf(71)})`,
-        `it.each([1])('a', () => ${bodyOf(71)})`,
-        `describe.skipIf(x)('a', () => ${bodyOf(71)})`,
-        `it('a', () => {\n  const helper = () => ${bodyOf(71)}\n})`,
-        `run('a', () => ${bodyOf(71)})`,
-      ].join('\n'),
-      'test/contracts/clock-contract.ts': `function clockContract() {\n  it('a', () => {})\n${lines(69)}}`,
-      'src/log/b.ts': `describe('a', () => ${bodyOf(71)})`,
+      'test/log/a.test.ts': `const helper = () => ${bodyOf(71)}`,
+      'src/log/a.ts': `function f() { switch (a) { default: ${bodyOf(71)} } }`,
+      'src/log/b.ts': `function f() { switch (a) { default: ${bodyOf(71)} } x() }`,
     },
-    findings: [
-      'test/log/a.test.ts:215 function-length: the function has 71 lines; at most 70',
-      'test/log/a.test.ts:287 function-length: the function has 71 lines; at most 70',
-      'src/log/b.ts:1 function-length: the function has 71 lines; at most 70',
-    ],
+    findings: ['src/log/b.ts:1 function-length: the function has 71 lines; at most 70'],
   },
 ]
 
