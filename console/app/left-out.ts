@@ -1,6 +1,6 @@
 // The page joins no group, has no session, typed topic or causal order, consumes only from leaders, writes no gzip, creates no
 // tokens and keeps no log. vite.config.ts puts this file in place of those parts of the client, and of the parts that views load
-// on demand. That keeps the first view below 170 KB.
+// on demand. That keeps the first view within its size budget.
 import { type Log, silentLog } from '../../src/base/log.ts'
 import type { drainPlan as realDrainPlan } from '../../src/client/admin/drain-plan.ts'
 import type { changeReplicationFactor as realChangeFactor } from '../../src/client/admin/replication-factor.ts'

@@ -9,7 +9,7 @@ import type { ResponseOf } from '../../protocol/api.ts'
 import { fromWireError } from '../../protocol/error-schema.ts'
 import { fetch } from '../../protocol/fetch.ts'
 import { listOffsets } from '../../protocol/list-offsets.ts'
-import { type BrokerView, leaderOf, type TopicView } from '../cluster/cluster-view.ts'
+import { type BrokerView, leaderOf, noLeaderError, type TopicView } from '../cluster/cluster-view.ts'
 import {
   readsAllPartitions,
   resolveStartOffset,
@@ -124,8 +124,7 @@ export class ReaderFetcher {
       const leaderEpoch = topic.partitions[partition]!.leaderEpoch
       const request = { state, brokerId: leader?.brokerId, leaderEpoch, hasFailed: false }
       state.request = request
-      // Without the operator's remedy of `noLeaderError`, which does not fit the reader's size budget.
-      if (leader === null) this.#retry(request, new VltavaError('LEADER_NOT_AVAILABLE'))
+      if (leader === null) this.#retry(request, noLeaderError(view, topic.name, partition))
       // A leader that is older than the last record read has been deposed (KIP-320).
       else if (leaderEpoch < position.leaderEpoch)
         this.#retry(request, new VltavaError('UNKNOWN_LEADER_EPOCH'))
