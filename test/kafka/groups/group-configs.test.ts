@@ -5,6 +5,7 @@ import {
   describeConfigsApi,
   incrementalAlterConfigsApi,
 } from '../../../src/kafka-wire/apis/configs.ts'
+import { GROUP_CONFIGS } from '../../../src/metadata/settings/group-configs.ts'
 import { groupHeartbeat } from '../../../src/protocol/groups/membership.ts'
 import { groupId, WiredGroup } from '../../broker/groups/wired-group.ts'
 import { JOIN_848, KafkaGroup } from './kafka-group.ts'
@@ -53,7 +54,9 @@ it("Kafka's config APIs -> set, replace and describe them as Kafka does", async 
         includeSynonyms: true,
       })
     ).results[0]!.configs
-  expect(await describe(null)).toHaveLength(31)
+  const listed = Object.keys(GROUP_CONFIGS).filter((name) => !GROUP_CONFIGS[name]!.isHidden)
+  const named = (names: string[]) => names.toSorted().map((name) => ({ name }))
+  expect(await describe(null)).toMatchObject(named(listed))
   expect([
     await alter(SESSION, '50000'),
     await alter('streams.num.warmup.replicas', '3'),
@@ -63,7 +66,7 @@ it("Kafka's config APIs -> set, replace and describe them as Kafka does", async 
     await alter(SESSION, '1', 2),
     await alter(SESSION, '50000', 0, ''),
   ]).toEqual([0, 0, 0, 40, 40, 40, 42])
-  expect(await describe(null)).toHaveLength(32)
+  expect(await describe(null)).toMatchObject(named([...listed, 'streams.num.warmup.replicas']))
   expect(await describe([SESSION])).toMatchObject([
     {
       value: '50000',

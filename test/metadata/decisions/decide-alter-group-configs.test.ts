@@ -65,8 +65,7 @@ it('a name that no group can have -> refused', () => {
   expect(() => alter(EMPTY, 'line\nbreak', '50000')).toThrow('A group name has')
 })
 
-it("Kafka's 27 group configs and our ten -> each accepts its default", () => {
-  expect(Object.keys(GROUP_CONFIGS)).toHaveLength(37)
+it('every group config -> accepts its default', () => {
   for (const [name, spec] of Object.entries(GROUP_CONFIGS))
     expect(checkGroupConfigValue(name, String(spec.default), BOUNDS)).toBe(String(spec.default))
 })

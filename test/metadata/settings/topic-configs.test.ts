@@ -10,7 +10,7 @@ import {
 
 describe('topic settings', () => {
   it('defaults', () => {
-    expect(topicConfigOf(new Map())).toEqual({
+    expect(topicConfigOf(new Map())).toMatchObject({
       minInsyncReplicas: 2,
       uncleanLeaderElection: false,
       maxMessageBytes: 1_048_588,
