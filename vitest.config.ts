@@ -56,13 +56,13 @@ const GROUPS: readonly Group[] = [
   },
   {
     name: 'docs-and-structure',
-    files: ['docs/**/*', 'public-exports', 'simulation/mutants/*', 'testing/guide', 'tidy'],
+    files: ['docs/**/*', 'public-exports', 'simulation/mutants/*', 'testing/guide*', 'tidy'],
     slow: [
       'docs/{acceptance,client-api,samples,security}',
       'docs/programs/*',
       'public-exports',
       'simulation/mutants/*',
-      'testing/guide',
+      'testing/guide*',
       'tidy',
     ],
   },

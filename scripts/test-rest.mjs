@@ -1,4 +1,4 @@
-// Runs every check that `npm test` does not, on the build that `npm test` left in dist/. All steps run even if one fails.
+// Runs what `npm run check` and `npm test` do not, on the build that they left in dist/. All steps run even if one fails.
 // Arguments are passed on to Vitest.
 import { execFileSync, spawn, spawnSync } from 'node:child_process'
 import { delimiter, dirname } from 'node:path'
@@ -48,12 +48,6 @@ function vitestStep(name, reportSuffix, selection, options = {}) {
   return step(name, `vitest run ${selection} "$@"`, { ...options, args })
 }
 
-/** First, so that their failures appear early. */
-async function sourceSteps() {
-  await step('lint', 'npm run --silent lint')
-  await step('types', 'npm run --silent typecheck')
-}
-
 async function buildSteps() {
   await step('compile the simulation', 'npm run --silent build:simulation')
   await step('package lint', 'npm run --silent lint:package', ON_NODE_24)
@@ -98,7 +92,7 @@ async function kafkaSteps() {
   )
 }
 
-await Promise.all([sourceSteps(), buildSteps()])
+await buildSteps()
 // They keep every core busy themselves.
 await vitestStep('slow tests', 'tests', '--project "slow:*"', ON_NODE_24)
 const computing = computingSteps()

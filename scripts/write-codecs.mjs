@@ -8,7 +8,7 @@ const { generateCodecs } = await import('./codec-generator.ts')
 for (const { url, source } of await generateCodecs()) {
   if (!process.argv.includes('--check')) writeFileSync(url, source)
   else if (readFileSync(url, 'utf8') !== source) {
-    console.error(`${fileURLToPath(url)} does not match its schemas. Run "npm run codecs".`)
+    console.error(`${fileURLToPath(url)} does not match its schemas. Run "npm run generate".`)
     process.exitCode = 1
   }
 }

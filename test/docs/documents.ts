@@ -5,7 +5,7 @@
 //   ...
 //   <!-- end of generated: errors -->
 //
-// UPDATE_DOCS=1 writes the sections anew; review the difference.
+// `npm run generate` rewrites them: it runs every test file that calls `expectGenerated` or `expectGeneratedPage` with UPDATE_DOCS=1.
 import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join, posix } from 'node:path'
 import { expect } from 'vitest'
@@ -49,12 +49,12 @@ export function expectGenerated(section: GeneratedSection): void {
     if (expected !== text) writeFileSync(join(REPOSITORY_ROOT, section.path), expected)
     return
   }
-  const hint = `${section.path}, section "${section.name}": made from the code; run the tests with UPDATE_DOCS=1`
+  const hint = `${section.path}, section "${section.name}" is stale; run "npm run generate"`
   expect(text, hint).toBe(expected)
 }
 
 /** Compares a whole page with what the code says now; with UPDATE_DOCS=1 it writes the page instead. */
 export function expectGeneratedPage(path: string, expected: string): void {
   if (process.env['UPDATE_DOCS'] === '1') writeFileSync(join(REPOSITORY_ROOT, path), expected)
-  expect(readDocument(path), `${path}: made from the code; run the tests with UPDATE_DOCS=1`).toBe(expected)
+  expect(readDocument(path), `${path} is stale; run "npm run generate"`).toBe(expected)
 }

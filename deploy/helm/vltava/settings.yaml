@@ -1,5 +1,5 @@
 # The broker settings, for the checks of the value `config`. This file is generated:
-# UPDATE_DOCS=1 npx vitest run test/deploy/helm/settings.test.ts
+# npm run generate
 node.id: {"instead":"the node id is the ordinal of the pod"}
 node.id.from.hostname: {"instead":"the node id is the ordinal of the pod"}
 process.roles: {"instead":"use the value controllers"}

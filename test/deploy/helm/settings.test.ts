@@ -15,7 +15,7 @@ import { expectGeneratedPage } from '../../docs/documents.ts'
 import { readableRange, type Unit } from '../../docs/readable-values.ts'
 
 const HEADER = `# The broker settings, for the checks of the value \`config\`. This file is generated:
-# UPDATE_DOCS=1 npx vitest run test/deploy/helm/settings.test.ts
+# npm run generate
 `
 
 /** The settings that the chart decides, and what to do instead. */
