@@ -2,7 +2,7 @@
 
 /** Distinguishes a process from a later one with the same pid. */
 export interface ProcessIdentity {
-  /** Identifies the boot of the machine; a lock from an earlier boot is stale. */
+  /** Identifies the boot of the machine. */
   readonly bootId: string
   readonly pid: number
   /** The start time of the process as the kernel counts it; distinguishes re-used pids. */
@@ -11,6 +11,8 @@ export interface ProcessIdentity {
 
 export interface Process {
   readonly identity: ProcessIdentity
+  /** Equal for processes that see each other's pids. Absent if no other container or machine can reach the disk, as in memory. */
+  readonly pidNamespace?: string
   /** The name of the machine or container; absent if unknown. */
   readonly hostName?: string
   /** The file descriptor limit; Infinity if there is none. */

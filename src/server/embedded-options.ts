@@ -63,6 +63,8 @@ const START_BROKER_OPTIONS = {
   log: LOG_OPTION,
   /** Other settings of the broker, by name. `VLTAVA_*` environment variables are not read. Default: none. */
   settings: nodeSettingsOption<EmbeddedBrokerSettings>({}),
+  /** How long to wait for another broker to release `dataDir`, such as the previous container of a deployment. Default 0. */
+  lockTimeout: durationOption({ min: 0, fallback: 0 }),
   /** How long the broker may take to become ready once it listens, which includes recovering its logs. Default `'5m'`. */
   readyTimeout: durationOption({ min: 0, fallback: '5m' }),
 } as const
@@ -76,13 +78,17 @@ export type StartBrokerOptions = OptionsInput<typeof START_BROKER_OPTIONS> & {
 }
 
 export interface ResolvedBrokerOptions
-  extends Pick<ResolvedOptions<typeof START_BROKER_OPTIONS>, 'log' | 'readyTimeout'> {
+  extends Pick<ResolvedOptions<typeof START_BROKER_OPTIONS>, 'log' | 'lockTimeout' | 'readyTimeout'> {
   readonly config: NodeConfig
 }
 
 export function resolveBrokerOptions(options: StartBrokerOptions): ResolvedBrokerOptions {
   const { dataDir, ...rest } = requireObject(options, SIGNATURE)
-  const { port, host, log, settings, readyTimeout } = resolveOptions(START_BROKER_OPTIONS, rest, SIGNATURE)
+  const { port, host, log, settings, lockTimeout, readyTimeout } = resolveOptions(
+    START_BROKER_OPTIONS,
+    rest,
+    SIGNATURE,
+  )
   if (!isNonBlankText(dataDir)) {
     const detail = `startBroker: option "dataDir" must be a path such as "./data", got ${showValue(dataDir)}.`
     throw new VltavaError('INVALID_ARGUMENT', detail)
@@ -97,7 +103,7 @@ export function resolveBrokerOptions(options: StartBrokerOptions): ResolvedBroke
     'listener.port': settings.listeners === undefined ? port : options.port,
     'kafka.listener.port': options.kafkaPort,
   }
-  return { config: readConfig({ flags, environment: {}, file: null }), log, readyTimeout }
+  return { config: readConfig({ flags, environment: {}, file: null }), log, lockTimeout, readyTimeout }
 }
 
 function reservedReason(name: string): string | null {

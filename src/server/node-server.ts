@@ -69,6 +69,8 @@ export interface NodeServerOptions {
   readonly threadPoolSize?: number
   /** The port to try if neither `kafka.listener.port` nor `kafka.listeners` is set; falls back to a free port if it is in use. Default: no listener. */
   readonly defaultKafkaPort?: number
+  /** How long to wait for another process to release the data directory. Default 0. */
+  readonly lockTimeoutMs?: number
   /** Internal. Leaves it to the caller to start the broker role, with `inProcess.startBrokerRole()`. */
   readonly defersBrokerRole?: boolean
 }
@@ -177,6 +179,7 @@ export class NodeServer {
         descriptorsMax: environment.process.descriptorsMax,
         memoryMaxBytes: environment.process.memoryMaxBytes,
       }),
+      lockTimeoutMs: options.lockTimeoutMs,
       onFailure: (error) => environment.process.fail(`the data directory ${path} failed`, error),
     })
     try {
@@ -466,6 +469,7 @@ function makeRoles(parts: {
   const controller = config.roles.controller
     ? new ControllerNode({
         ...environment,
+        fileSystem: directory.fileSystem,
         nodeId,
         incarnationId: identity.incarnationId,
         voters,

@@ -11,7 +11,7 @@ import type { NodeId } from '../model/ids.ts'
 import { createNodeClock } from '../platform/node/node-clock.ts'
 import { threadPoolSize } from '../platform/node/thread-pool.ts'
 import { warnOnConsole } from '../platform/web/web-console.ts'
-import { readLockOwnerPid } from '../storage/directory/directory-lock.ts'
+import { isInOtherPidNamespace, readLockOwner } from '../storage/directory/lock-owner.ts'
 import { readClusterSecret } from './cluster-secret.ts'
 import type { NodeConfig } from './config.ts'
 import { EmbeddedBroker } from './embedded-broker.ts'
@@ -25,8 +25,8 @@ const READY_POLL_MS = 5
  * Starts a cluster of one broker in this process, and resolves when it is ready. Call `stop()` when done, or declare it with
  * `await using`. A start that fails leaves no port open and the data directory unlocked.
  * @throws VltavaError INVALID_ARGUMENT for an invalid option, an unknown setting or a port in use; INVALID_CONFIG for an invalid
- * setting value or a data directory of a larger cluster; INVALID_REQUEST if the data directory is in use; STORAGE_ERROR;
- * REQUEST_TIMED_OUT after `readyTimeout`
+ * setting value or a data directory of a larger cluster; INVALID_REQUEST if the data directory is still in use after
+ * `lockTimeout`; STORAGE_ERROR; REQUEST_TIMED_OUT after `readyTimeout`
  * @example
  * ```ts
  * import { text } from 'vltava/client'
@@ -39,11 +39,11 @@ const READY_POLL_MS = 5
  * ```
  */
 export async function startBroker(options: StartBrokerOptions): Promise<EmbeddedBroker> {
-  const { config, log, readyTimeout } = resolveBrokerOptions(options)
+  const { config, log, lockTimeout, readyTimeout } = resolveBrokerOptions(options)
   const environment = createNodeEnvironment(
     withRoutineFencing(log === undefined ? createDefaultLog(createNodeClock(), warnOnConsole) : toLog(log)),
   )
-  const server = await startServer(environment, config)
+  const server = await startServer(environment, config, toMs(lockTimeout))
   try {
     await becomeReady(server, {
       clock: environment.clock,
@@ -65,7 +65,11 @@ function withRoutineFencing(log: Log): Log {
   })
 }
 
-async function startServer(environment: Environment, config: NodeConfig): Promise<NodeServer> {
+async function startServer(
+  environment: Environment,
+  config: NodeConfig,
+  lockTimeoutMs: number,
+): Promise<NodeServer> {
   try {
     return await NodeServer.start({
       environment,
@@ -73,12 +77,15 @@ async function startServer(environment: Environment, config: NodeConfig): Promis
       secret: readClusterSecret(config, environment.log),
       software: `vltava/${VERSION}`,
       threadPoolSize: threadPoolSize(),
+      lockTimeoutMs,
       defersBrokerRole: true,
     })
   } catch (cause) {
     const path = resolve(config.texts['log.dir']!)
     const isInUse = cause instanceof VltavaError && cause.message.includes(`${path} is in use`)
-    if (!isInUse || (await readLockOwnerPid(environment, path)) !== environment.process.identity.pid)
+    const owner = isInUse ? await readLockOwner(environment, path) : null
+    const { pid, startTime } = environment.process.identity
+    if (owner?.pid !== pid || owner.startTime !== startTime || isInOtherPidNamespace(environment, owner))
       throw cause
     throw new VltavaError(
       'INVALID_REQUEST',

@@ -95,7 +95,9 @@ export interface LogDirectoryOptions {
   readonly log: Log
   readonly nodeId: NodeId
   readonly settings: LogDirectorySettings
-  /** Called once if the directory fails. The broker must then stop leading and acknowledging. */
+  /** How long to wait for another process to release the directory. Default 0. */
+  readonly lockTimeoutMs?: number | undefined
+  /** Called once if the directory fails or its lock is lost. The broker must then stop leading and acknowledging. */
   readonly onFailure: (error: unknown) => void
 }
 
@@ -151,7 +153,7 @@ export class LogDirectory {
       ...parts.environment,
       path: parts.options.path,
       settings: parts.options.settings.journal,
-      unpooledFileSystem: parts.options.fileSystem,
+      unpooledFileSystem: parts.lock.fileSystem,
       diskSpace: parts.diskSpace,
       setHasJournal: (hasJournal) => this.#setHasJournal(hasJournal),
     })
@@ -179,10 +181,11 @@ export class LogDirectory {
       log.error('data-directory-failed', { path, error })
       options.onFailure(error)
     })
+    const onLost = (error: unknown): void => failure.markFailed(error)
+    const lock = await DirectoryLock.acquire({ ...options, directory: path, onLost })
     const limiter = new FlushLimiter(settings.flushesMax)
-    const guarded = guardFileSystemFsyncs(options.fileSystem, { failure, limiter })
+    const guarded = guardFileSystemFsyncs(lock.fileSystem, { failure, limiter })
     const fileSystem = new FilePool({ fileSystem: guarded, openFilesMax: settings.openFilesMax, log })
-    const lock = await DirectoryLock.acquire({ ...options, fileSystem, directory: path })
     try {
       const logs = new Map<PartitionKey, PartitionLog>()
       const files = new DirectoryFiles({ fileSystem, cpu, path, log, failure, logs })
@@ -231,6 +234,11 @@ export class LogDirectory {
 
   get path(): string {
     return this.#options.path
+  }
+
+  /** For files that others keep in this directory. It refuses changes once the lock is lost. */
+  get fileSystem(): FileSystem {
+    return this.#lock.fileSystem
   }
 
   get readBuffers(): ReadBuffers {
@@ -495,6 +503,7 @@ export class LogDirectory {
     const { failure, removals } = this.#environment
     this.#diskSpace.stop()
     try {
+      await this.#lock.verify()
       await this.#journalManager.stop()
       await removals.close()
       await this.#directoryChangeQueue.close()

@@ -1,8 +1,7 @@
-import { mkdirSync, mkdtempSync, readdirSync, rmSync, utimesSync, writeFileSync } from 'node:fs'
+import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import { isUsedByContainer } from '../../src/cli/cluster/running-container.ts'
 import { runCommand } from '../../src/cli/main.ts'
 import { capture } from './capture.ts'
 
@@ -36,19 +35,4 @@ describe('vltava cluster recover', () => {
     })
     expect(readdirSync(path, { recursive: true })).toHaveLength(2)
   })
-
-  it.each([
-    [1, true, true],
-    [1, false, false],
-    [4711, true, false],
-  ])(
-    'a lock of pid %i, checkpoints are saved: %s -> used by a container: %s',
-    async (pid, saves, expected) => {
-      writeFileSync(join(path, 'lock'), JSON.stringify({ id: 'x', bootId: 'b', pid, startTime: '1' }))
-      writeFileSync(join(path, 'recovery-points'), '')
-      const wait = (): Promise<void> =>
-        Promise.resolve(saves ? utimesSync(join(path, 'recovery-points'), 1, 1) : undefined)
-      expect(await isUsedByContainer(path, wait)).toBe(expected)
-    },
-  )
 })

@@ -1,12 +1,12 @@
 // The lock of a data directory on Windows and macOS, where a reused pid looks like the running owner.
-import { spawn } from 'node:child_process'
+import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { seededRandom } from '../../src/base/random.ts'
-import { readLockOwnerPid } from '../../src/storage/directory/directory-lock.ts'
+import { readLockOwnerPid } from '../../src/storage/directory/lock-owner.ts'
 import type { FileHolds, FileSystem } from '../../src/storage/files/file-system.ts'
 import { type MemoryFileSystem, posixError } from '../../src/storage/files/memory-file-system.ts'
 import { NODE_FILE_HOLDS } from '../../src/storage/files/node-file-holds.ts'
@@ -97,7 +97,9 @@ describe('log directory: lock with holds', () => {
   })
 })
 
-it.skipIf(NODE_FILE_HOLDS === undefined)(
+const LACKS_FLOCK = process.platform === 'linux' && spawnSync('flock').error !== undefined
+
+it.skipIf(NODE_FILE_HOLDS === undefined || LACKS_FLOCK)(
   'STO-22: a real hold -> lasts until its process is killed',
   async () => {
     const directory = await mkdtemp(join(tmpdir(), 'vltava-test-holds-'))

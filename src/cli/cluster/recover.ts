@@ -4,7 +4,6 @@ import { resolve } from 'node:path'
 import { type Command, Option } from 'commander'
 import { silentLog } from '../../base/log.ts'
 import { printable } from '../../base/printable.ts'
-import { VltavaError } from '../../model/errors.ts'
 import { expandTilde } from '../../server/config.ts'
 import { createNodeEnvironment } from '../../server/node-environment.ts'
 import type { OfflineEnvironment } from '../../server/recovery/stopped-directory.ts'
@@ -13,7 +12,6 @@ import { examples } from '../terminal/help-text.ts'
 import { EXIT, printJson, type RunAction, type Terminal, UsageError, write } from '../terminal/terminal.ts'
 import { parseId } from '../terminal/text-options.ts'
 import { joinPlanText, recoveredText, recoveryPlanText } from './recover-text.ts'
-import { isUsedByContainer } from './running-container.ts'
 
 interface RecoverCommandOptions {
   readonly dataDir: string
@@ -89,11 +87,6 @@ async function planAndApply<Report extends object>(
   { run, planText, doneText }: Procedure<Report>,
 ): Promise<number> {
   const print = (text: string): Promise<void> => write(terminal.stdout, printable(`${text}\n`))
-  if (await isUsedByContainer(path).catch(explainFileError))
-    throw new VltavaError(
-      'INVALID_REQUEST',
-      `The data directory ${path} is in use by a node in another container. Stop that node first.`,
-    )
   const plan = await run(false).catch(explainFileError)
   if (yes) requireOwner(path)
   if (!json) await print(`${planText(plan)}\n`)

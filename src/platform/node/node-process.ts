@@ -1,5 +1,5 @@
 // Node implementations of the interfaces in base/: process (this file), clock, randomness, checksums, hashes, codecs.
-import { readFileSync, writeSync } from 'node:fs'
+import { readFileSync, readlinkSync, writeSync } from 'node:fs'
 import { hostname, totalmem } from 'node:os'
 import { inspect } from 'node:util'
 import type { Process, ProcessIdentity } from '../../base/process.ts'
@@ -30,6 +30,7 @@ export function createNodeProcess(options: NodeProcessOptions = {}): Process {
   let memoryMaxBytes: number | null = null
   return {
     identity,
+    pidNamespace: `${identity.bootId || hostname()}/${readPidNamespace(procDirectory)}`,
     hostName: hostname(),
     get descriptorsMax() {
       return readDescriptorsMax(procDirectory)
@@ -57,6 +58,15 @@ export function createNodeProcess(options: NodeProcessOptions = {}): Process {
 export function readProcessIdentity(pid: number, procDirectory = '/proc'): ProcessIdentity {
   const bootId = readText(`${procDirectory}/sys/kernel/random/boot_id`)?.trim() ?? UNKNOWN_IDENTITY_FIELD
   return { bootId, pid, startTime: readStartTime(pid, procDirectory) ?? UNKNOWN_IDENTITY_FIELD }
+}
+
+/** The kernel reuses the number of a namespace only after all its processes have ended. */
+function readPidNamespace(procDirectory: string): string {
+  try {
+    return process.platform === 'linux' ? readlinkSync(`${procDirectory}/self/ns/pid`) : process.platform
+  } catch {
+    return hostname()
+  }
 }
 
 /** Reads the soft limit on open files (Node raises it to the hard limit) from /proc, or else Node's diagnostic report. */

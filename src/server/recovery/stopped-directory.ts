@@ -6,7 +6,7 @@ import type { LocalLog } from '../../metadata/recovery/assess-survivor.ts'
 import { topicConfigOf } from '../../metadata/settings/topic-configs.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { NodeId, TopicPartition } from '../../model/ids.ts'
-import { readLockOwnerPid } from '../../storage/directory/directory-lock.ts'
+import { readLockOwnerPid } from '../../storage/directory/lock-owner.ts'
 import { readNodeId } from '../../storage/directory/meta-file.ts'
 import { joinPath } from '../../storage/files/file-system.ts'
 import { OverlayFileSystem } from '../../storage/files/overlay-file-system.ts'
@@ -50,7 +50,11 @@ export async function withStoppedDirectory<T>(
   // The operation that meets a failure of the directory also throws it.
   const directory = await LogDirectory.open({ ...environment, path, nodeId, settings, onFailure: () => {} })
   try {
-    return await work({ environment, directory, nodeId })
+    return await work({
+      environment: { ...environment, fileSystem: directory.fileSystem },
+      directory,
+      nodeId,
+    })
   } finally {
     await directory.close({ cleanBrokerEpoch: directory.cleanShutdownBrokerEpoch })
   }

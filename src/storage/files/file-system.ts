@@ -73,7 +73,7 @@ export interface FileHolds {
 }
 
 export interface FileSystem {
-  /** Not implemented on Linux, where the start time of a process reveals a reused pid. */
+  /** Implemented on Linux, macOS and Windows. */
   readonly holds?: FileHolds | undefined
   open(path: string, mode: OpenMode): Promise<FileHandle>
   /**

@@ -31,7 +31,6 @@ export function guardFileSystemFsyncs(fileSystem: FileSystem, guard: FsyncGuard)
       }
     })
   return {
-    holds: fileSystem.holds,
     async open(path, mode) {
       return guardHandleFsyncs(await fileSystem.open(path, mode), guardedSync)
     },

@@ -2,6 +2,7 @@
 // file in a shared mode, so that the directory can still be copied and watched, and a probe tries to open it exclusively.
 import { closeSync, constants, openSync, rmSync } from 'node:fs'
 import type { FileHolds } from './file-system.ts'
+import { FLOCK_HOLDS } from './node-flock-holds.ts'
 
 interface HoldFlags {
   readonly hold: number
@@ -26,10 +27,13 @@ const FLAGS_BY_PLATFORM: Readonly<Partial<Record<NodeJS.Platform, HoldFlags>>> =
 }
 const FLAGS: HoldFlags | undefined = FLAGS_BY_PLATFORM[process.platform]
 
-export const NODE_FILE_HOLDS: FileHolds | undefined = FLAGS && {
-  hold: (path) => holdFile(path, FLAGS),
-  isHeld: isFileHeld,
-}
+export const NODE_FILE_HOLDS: FileHolds | undefined =
+  process.platform === 'linux'
+    ? FLOCK_HOLDS
+    : FLAGS && {
+        hold: (path) => holdFile(path, FLAGS),
+        isHeld: isFileHeld,
+      }
 
 /** See `FileHolds.isHeld`. Always null on Linux. */
 export function isFileHeld(path: string): boolean | null {

@@ -37,6 +37,8 @@ class OverlayError extends Error {
 /** Renames only files, not directories. */
 export class OverlayFileSystem implements FileSystem {
   readonly holds: FileHolds | undefined
+  /** Of the real files. */
+  readonly identify?: NonNullable<FileSystem['identify']>
   readonly #base: FileSystem
   /** By directory and name. */
   readonly #entries = new Map<string, Map<string, Entry>>()
@@ -44,6 +46,7 @@ export class OverlayFileSystem implements FileSystem {
   constructor(base: FileSystem) {
     this.#base = base
     this.holds = base.holds && { ...base.holds, hold: () => null }
+    if (base.identify !== undefined) this.identify = base.identify.bind(base)
   }
 
   async open(path: string, mode: OpenMode): Promise<FileHandle> {

@@ -1,7 +1,7 @@
 // Tells a data directory from the directory of one log, and lists the logs.
 import { VltavaError } from '../../model/errors.ts'
 import { type PartitionKey, partitionKey } from '../../model/ids.ts'
-import { isLockName } from '../directory/directory-lock.ts'
+import { isLockName } from '../directory/lock-owner.ts'
 import { isPartitionName, isTopicId } from '../directory/topic-directories.ts'
 import { baseNameOf, directoryOf, type FileSystem, joinPath } from '../files/file-system.ts'
 import { baseOffsetOfLogFile } from '../segment/segment-files.ts'

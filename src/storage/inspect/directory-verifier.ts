@@ -1,6 +1,6 @@
 // Implements `log verify`: checks a data directory or the directory of one log, without changing anything.
 import type { Process } from '../../base/process.ts'
-import { readLockOwnerPid } from '../directory/directory-lock.ts'
+import { readLockOwnerPid } from '../directory/lock-owner.ts'
 import { type FileDependencies, isObject } from '../files/atomic-file.ts'
 import { joinPath } from '../files/file-system.ts'
 import { JOURNAL_FILE } from '../journal/journal-format.ts'

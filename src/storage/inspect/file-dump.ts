@@ -7,7 +7,7 @@ import type { TransactionMarker } from '../../model/transactions/transaction.ts'
 import { type BatchHeader, type RecordView, readBatchHeader, readRecords } from '../../record/batch-reader.ts'
 import { readMarker } from '../../record/transaction-marker.ts'
 import { ABORTED_INDEX_FORMAT, decodeAborts } from '../append/transaction-snapshot.ts'
-import { isLockName } from '../directory/directory-lock.ts'
+import { isLockName } from '../directory/lock-owner.ts'
 import { AtomicFile, type FileDependencies } from '../files/atomic-file.ts'
 import { readSmallFile } from '../files/file-io.ts'
 import {

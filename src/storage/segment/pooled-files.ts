@@ -5,7 +5,7 @@
 // open at the time (STO-12). So a file without a descriptor has nothing to sync.
 import { type Deferred, deferred } from '../../base/async/deferred.ts'
 import type { Log } from '../../base/log.ts'
-import { type FileHolds, isOutOfDescriptors, type OpenMode } from '../files/file-system.ts'
+import { isOutOfDescriptors, type OpenMode } from '../files/file-system.ts'
 import type { FsyncGuardedFileHandle, FsyncGuardedFileSystem } from '../files/fsync-guarded-file-system.ts'
 import { type DescriptorPool, type FileOwner, PooledFile } from './pooled-file.ts'
 
@@ -32,10 +32,6 @@ export class FilePool implements PooledFileSystem, DescriptorPool {
 
   constructor(options: FilePoolOptions) {
     this.#options = options
-  }
-
-  get holds(): FileHolds | undefined {
-    return this.#options.fileSystem.holds
   }
 
   async open(path: string, mode: OpenMode, owner: FileOwner = PERMANENT_FILE_OWNER): Promise<PooledFile> {

@@ -1,0 +1,57 @@
+// File holds on Linux. Node has no flock, but a flock belongs to the open file and not to the process that took it. So the `flock`
+// command of util-linux or BusyBox locks a descriptor that it inherits, and the lock lasts until this process closes it or dies.
+import { spawnSync } from 'node:child_process'
+import { closeSync, fstatSync, openSync, readFileSync, rmSync, writeSync } from 'node:fs'
+import type { FileHolds } from './file-system.ts'
+
+/** How long a stalled volume may block the event loop of a starting node. */
+const FLOCK_TIMEOUT_MS = 5_000
+
+export const FLOCK_HOLDS: FileHolds = { hold, isHeld }
+
+function hold(path: string): (() => void) | null {
+  let fd: number | null = null
+  try {
+    const opened = openSync(path, 'w', 0o640)
+    fd = opened
+    writeSync(fd, deviceNumber(fd))
+    // A volume may drop the lock when the command exits, and the file would then declare a running owner dead.
+    if (tryFlock(fd, '-x') === true && isHeld(path) === true) return () => closeSync(opened)
+  } catch {
+    // This process may not spawn others. Any other cause also fails the next write, which reports it.
+  }
+  if (fd !== null) closeSync(fd)
+  rmSync(path, { force: true })
+  return null
+}
+
+function isHeld(path: string): boolean | null {
+  let fd: number | null = null
+  try {
+    fd = openSync(path, 'r')
+    // Shared, so that two probes do not take each other for the holder.
+    const isFree = tryFlock(fd, '-s')
+    if (isFree === false) return true
+    // Two mounts of one network volume may each keep their own locks.
+    return isFree === true && readFileSync(fd, 'utf8') === deviceNumber(fd) ? false : null
+  } catch {
+    return null
+  } finally {
+    if (fd !== null) closeSync(fd)
+  }
+}
+
+function deviceNumber(fd: number): string {
+  return `${fstatSync(fd, { bigint: true }).dev}\n`
+}
+
+/** False if another lock conflicts; null if the command is missing or fails. */
+function tryFlock(fd: number, mode: '-x' | '-s'): boolean | null {
+  const { status, stderr } = spawnSync('flock', [mode, '-n', '0'], {
+    stdio: [fd, 'ignore', 'pipe'],
+    timeout: FLOCK_TIMEOUT_MS,
+  })
+  if (status === 0) return true
+  // BusyBox exits with 1 after any error, but is silent only about a conflict.
+  return status === 1 && stderr.length === 0 ? false : null
+}
