@@ -73,7 +73,7 @@ const GROUPS: readonly Group[] = [
     slow: [
       'cli/{access/access,apply/apply,bench/bench,local/local-lock,stale-metadata,stories/stories,wrong-files}',
       'cli/{kafka-client/reading,migrate/commands,queue}',
-      'client/keys/under-faults',
+      'client/keys/{linearizable,under-faults}',
       'client/group/{fetching,fetching-isolation,model,patterns,retries,topics}',
       'client/{dead-letters,transactions}/exactly-once',
       'client/producer/producer-idempotence',

@@ -289,6 +289,7 @@ describe('router', () => {
         produce: client,
         append: client,
         'get-keys': client,
+        'confirm-leader': peer,
         'init-producer-id': client,
         'allocate-producer-ids': peer,
         fetch: client,

@@ -3,6 +3,7 @@ import { forEachConcurrently } from '../../base/async/for-each-concurrently.ts'
 import { concatBytes } from '../../base/bytes.ts'
 import type { OffsetRange } from '../../keys/key-entry.ts'
 import { VltavaError } from '../../model/errors.ts'
+import type { Offset } from '../../model/ids.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES } from '../../model/limits.ts'
 import type { Connection, OutgoingMessage } from '../../net/connection.ts'
 import type { PendingResponse } from '../../net/pending-response.ts'
@@ -37,6 +38,7 @@ const DEFERRED: KeyResult = { error: null, batchBytes: -1 }
 
 /** A replica at the high watermark at which its keys are read. */
 interface Snapshot extends IndexedReplica, OffsetRange {
+  readonly lastStableOffset: Offset
   readonly counters: TopicCounters
   /** Throws if the log has changed so that a lookup may have missed a record. */
   requireIntact(): void
@@ -61,15 +63,12 @@ export class GetHandler {
     this.#services = services
   }
 
-  async handle(
-    { partitions, maxWaitMs }: Request,
-    connection: Connection,
-    response: PendingResponse,
-  ): Promise<Response> {
+  async handle(request: Request, connection: Connection, response: PendingResponse): Promise<Response> {
+    const { partitions } = request
     const keyCount = partitions.reduce((sum, { keys }) => sum + keys.length, 0)
     requireKeyCount(keyCount)
     const prepared = await Promise.all(
-      partitions.map((target) => this.#prepare(target, maxWaitMs, connection).catch(failedPartition)),
+      partitions.map((target) => this.#prepare(target, request, connection).catch(failedPartition)),
     )
     const maxBytes = Math.min(RESPONSE_MAX_BYTES, (keyCount + 1) * RESERVED_BYTES_PER_KEY)
     const options = {
@@ -80,16 +79,16 @@ export class GetHandler {
       maxBytes,
     } as const
     return await this.#connectionReads.enqueue(connection, () =>
-      readWithinBudget(options, () => this.#readAll(prepared, maxBytes)),
+      readWithinBudget(options, () => this.#readAll(prepared, maxBytes, request)),
     )
   }
 
   async #prepare(
     target: Request['partitions'][number],
-    maxWaitMs: number,
+    { maxWaitMs, linearizable }: Request,
     connection: Connection,
   ): Promise<PreparedPartition> {
-    const { registry, indexes, environment } = this.#services
+    const { registry, indexes, environment, leadership } = this.#services
     const { currentLeaderEpoch, after } = target
     const partition = registry.require(registry.keyOf(target.topicId, target.partition))
     // As a read of the last record, it waits until a new leader knows how much is committed.
@@ -101,10 +100,13 @@ export class GetHandler {
       isolation: 'read_uncommitted',
     } as const
     await whenReplicaReady(partition, request, { clock: environment.clock, connection })
+    const leader = linearizable === true ? partition.requireLeader() : null
+    if (leader !== null) await leadership.confirm(leader)
     const index = partition.keyIndex
     const deadlineMs = environment.clock.monotonicMs() + INDEX_WAIT_MAX_MS
     if (index !== null)
       while (index.coveredBelow < partition.highWatermark) await indexes.whenAdvanced(index, deadlineMs)
+    if (leader?.hasEnded) throw new VltavaError('NOT_LEADER_OR_FOLLOWER')
     const { replica, tokenCheckResults: verdicts } = requireReadyReplica(partition, request)
     if (index === null) throw indexRequiredError(this.#services, target, 'get')
     const { log, bounds, truncations } = replica
@@ -126,6 +128,7 @@ export class GetHandler {
       index,
       startOffset: bounds.logStartOffset,
       endOffset,
+      lastStableOffset: bounds.lastStableOffset,
       requireIntact,
       counters: this.#services.counters.topic(target.topicId),
     }
@@ -137,7 +140,11 @@ export class GetHandler {
     }
   }
 
-  async #readAll(prepared: readonly PreparedPartition[], maxBytes: number): Promise<Response> {
+  async #readAll(
+    prepared: readonly PreparedPartition[],
+    maxBytes: number,
+    { linearizable }: Request,
+  ): Promise<Response> {
     const { lookup, environment } = this.#services
     const allReads = prepared.flatMap(({ reads }) => reads)
     let sizeBytes = 0
@@ -148,7 +155,7 @@ export class GetHandler {
       const { log } = snapshot.replica
       try {
         requireKeyPartition(this.#services, log, key)
-        const found = await lookup.latestRecord(snapshot, key, snapshot.endOffset)
+        const found = await lookup.latestRecord(snapshot, key, snapshot.endOffset, snapshot.lastStableOffset)
         snapshot.requireIntact()
         // Retention may have deleted the record after a newer one arrived.
         if (found === null && log.logStartOffset > snapshot.startOffset) throw logChangedError()
@@ -174,7 +181,7 @@ export class GetHandler {
       keys: reads.map(({ result }) => result),
     }))
     const batches = allReads.map(({ batch }) => batch).filter((batch) => batch !== null)
-    return { body: { partitions }, payload: batches.length === 0 ? [] : [concatBytes(batches)] }
+    return { body: { partitions, linearizable }, payload: batches.length === 0 ? [] : [concatBytes(batches)] }
   }
 }
 

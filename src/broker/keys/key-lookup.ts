@@ -71,12 +71,14 @@ export class KeyLookup {
 
   /**
    * The key's newest record below the offset, which may be a tombstone.
+   * @param lastStableOffset from the same moment as `belowOffset`. A transaction that has ended since may have written the key again.
    * @throws VltavaError KEY_IN_TRANSACTION, KEY_INDEX_LOADING, and the errors of a read
    */
   async latestRecord(
     source: IndexedReplica,
     key: Uint8Array,
     belowOffset: Offset,
+    lastStableOffset: Offset,
   ): Promise<FoundRecord | null> {
     const { replica, index } = source
     if (!index.isOpen) throw index.loadingError()
@@ -84,7 +86,8 @@ export class KeyLookup {
     for (let endOffset = belowOffset; ; ) {
       const entry = await index.latest(hash, { startOffset: replica.log.logStartOffset, endOffset })
       if (entry === null) return null
-      if (isUnstable(replica, entry)) throw this.transactionError(replica, entry)
+      if (isTransactional(entry) && entry.offset >= lastStableOffset)
+        throw this.transactionError(replica, entry)
       const read = await this.readEntry(source, entry)
       if (typeof read !== 'number' && hasKey(read.cursor, key)) return read
       endOffset = typeof read === 'number' ? read : entry.offset

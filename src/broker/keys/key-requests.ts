@@ -11,6 +11,7 @@ import { toPartitionError } from '../common/partition-error.ts'
 import type { ResponseMemoryBudget } from '../fetch/response-memory-budget.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
 import type { KeyLookup } from './key-lookup.ts'
+import type { LeadershipConfirmer } from './leadership-confirmer.ts'
 
 /** How long a request waits for an index that is behind. Its other partitions wait too, so the client retries after that. */
 export const INDEX_WAIT_MAX_MS = 250
@@ -24,6 +25,7 @@ export interface KeyServices {
   readonly budget: ResponseMemoryBudget
   readonly indexes: KeyIndexes
   readonly lookup: KeyLookup
+  readonly leadership: LeadershipConfirmer
 }
 
 export function requireKeyCount(count: number): void {

@@ -1,5 +1,6 @@
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
 import type { NodeFinding } from '../../model/problems.ts'
+import { confirmLeader } from '../../protocol/keys/confirm-leader.ts'
 import { append, getKeys } from '../../protocol/keys/key-apis.ts'
 import type { KeyIndexes } from '../../storage/keys/key-indexes.ts'
 import type { BrokerContext, BrokerFeature } from '../feature/broker-feature.ts'
@@ -7,28 +8,33 @@ import { handleAppend } from './append-flow.ts'
 import { GetHandler } from './get-flow.ts'
 import { KeyLookup } from './key-lookup.ts'
 import type { KeyServices } from './key-requests.ts'
+import { LeadershipConfirmer } from './leadership-confirmer.ts'
 
 /** An index that is further behind takes noticeable time to catch up. */
 const LAG_REPORTED_MIN_RECORDS = 500_000
 
-export type KeysFeature = BrokerFeature & Pick<KeyServices, 'indexes' | 'lookup'>
+export type KeysFeature = BrokerFeature & Pick<KeyServices, 'indexes' | 'lookup' | 'leadership'>
 
 export function keysFeature(
-  { environment, registry }: BrokerContext,
+  context: BrokerContext,
   parts: Pick<KeyServices, 'counters' | 'budget' | 'indexes'>,
 ): KeysFeature {
+  const { environment, registry } = context
   const { indexes } = parts
   const lookup = new KeyLookup(environment)
-  const services = { ...parts, environment, registry, lookup }
+  const leadership = new LeadershipConfirmer(context)
+  const services = { ...parts, environment, registry, lookup, leadership }
   const gets = new GetHandler(services)
   return {
     indexes,
     lookup,
+    leadership,
     addHandlers(router) {
       router.handle(append, async ({ body, payload }) => ({
         body: await handleAppend(services, body, payload),
       }))
       router.handle(getKeys, ({ body, connection, response }) => gets.handle(body, connection, response))
+      router.handle(confirmLeader, ({ body }) => ({ body: leadership.handle(body) }))
     },
     memory: () => ({ key_indexes: indexes.budget }),
     problems: () => findProblems(indexes, registry.appliedImage),

@@ -1,5 +1,6 @@
 // Decides and appends the items of one request for one partition. The id is checked before the condition, so that a retry finds its
 // original. No result is reported before the record that caused it is committed, because a failover could still lose it (KEY-04).
+// A failed condition also waits until the leadership is confirmed, because it may hold at a successor (KEY-23).
 import { forEachConcurrently } from '../../base/async/for-each-concurrently.ts'
 import { concatBytes, equalBytes } from '../../base/bytes.ts'
 import { itemIdOf } from '../../keys/index-batches.ts'
@@ -47,6 +48,8 @@ export class PartitionAppend {
   readonly #accepted = new Map<number, Item>()
   /** The errors that hold back the later items of a scope, which would otherwise overtake the client's retry. */
   readonly #blocked = new Map<number, unknown>()
+  readonly #commits: Promise<void>[] = []
+  readonly #failedConditions: Item[] = []
   #undecided: Item[] = []
 
   constructor(services: KeyServices, role: LeaderRole, index: KeyIndex | null, deadlineMs: number) {
@@ -68,8 +71,29 @@ export class PartitionAppend {
       if (this.#remainingMs > 0) await this.#searchUndecided()
       else this.#refuse(this.#undecided.splice(0), logChangedError())
     }
-    await Promise.all(this.#pendingResults)
+    const settled = Promise.all(this.#pendingResults)
+    if (this.#failedConditions.length > 0) await this.#confirmFailedConditions(settled)
+    await settled
     return this.#results
+  }
+
+  /**
+   * The commit of any item of this request confirms the leadership too. So a stored item waits for no extra round, and never
+   * overtakes the retry of an earlier item of its key.
+   */
+  async #confirmFailedConditions(settled: Promise<unknown>): Promise<void> {
+    try {
+      await Promise.any(this.#commits).catch(() =>
+        this.#services.leadership.confirm(this.#role, this.#remainingMs),
+      )
+    } catch (thrown) {
+      await settled
+      const unconfirmed = this.#failedConditions.filter(({ position }) => {
+        const { outcome } = this.#results[position]!
+        return outcome !== 'duplicate' && outcome !== 'refused'
+      })
+      this.#refuse(unconfirmed, thrown)
+    }
   }
 
   get #remainingMs(): number {
@@ -141,7 +165,12 @@ export class PartitionAppend {
     else if (latest?.isUnstable === true)
       this.#refuse([item], this.#services.lookup.transactionError(this.#role, latest))
     else if (this.#conditionHolds(request, versionOffsetOf(latest))) this.#accepted.set(scopeOf(item), item)
-    else if (request.condition === 'end-offset') {
+    else this.#onFailedCondition(item, latest)
+  }
+
+  #onFailedCondition(item: Item, latest: LatestEntry | null): void {
+    this.#failedConditions.push(item)
+    if (item.request.condition === 'end-offset') {
       const endOffset = this.#role.log.endOffsetWithQueued
       this.#respondOnceCommitted(item, endOffset, () => this.#endOffsetConflict(item, endOffset))
     } else this.#onVersionConflict(item, latest)
@@ -234,8 +263,10 @@ export class PartitionAppend {
         this.#results[position] = batchResult('stored', batches, at)
         at += batch.length
       }
+      const commit = this.#whenCommitted(endOffset, written)
+      this.#commits.push(commit)
       this.#pendingResults.push(
-        this.#whenCommitted(endOffset, written).catch((thrown: unknown) => {
+        commit.catch((thrown: unknown) => {
           if (thrown instanceof VltavaError && thrown.definite) this.#refuse(items, thrown)
           else this.#fail(items, 'unknown', thrown)
         }),

@@ -36,6 +36,7 @@ export interface Lookup extends KeyCall {
   readonly key: Uint8Array
   readonly after: TokenPositions | null
   readonly readFrom: ReadFrom
+  readonly linearizable: boolean
   /** Until when the chosen replica may catch up. */
   readonly waitEndMs: number
   /** Why the leader is next. It replaces a follower; for a named broker it only judges the positions. */
@@ -125,7 +126,13 @@ export class GetApi implements KeyApi<Lookup, FoundRecord | null> {
       keys: group.map(({ call }) => call.key),
     }))
     const { maxWaitMs, timeoutMs } = this.#timesOf(calls, remainingMs)
-    const { body, payload } = await connection.request(getKeys, { maxWaitMs, partitions }, { timeoutMs })
+    const linearizable = calls.some(({ call }) => call.linearizable) || undefined
+    const { body, payload } = await connection.request(
+      getKeys,
+      { maxWaitMs, partitions, linearizable },
+      { timeoutMs },
+    )
+    const unsupported = linearizable && body.linearizable !== true ? notLinearizableError(connection) : null
     const results = body.partitions
     if (
       results.length !== groups.length ||
@@ -135,7 +142,10 @@ export class GetApi implements KeyApi<Lookup, FoundRecord | null> {
     return () => {
       let position = 0
       for (const [i, result] of results.entries()) {
-        this.#reportGroup(groups[i]!, result, payload.subarray(position))
+        // An older broker's own error comes first, because it may only be a former leader.
+        if (unsupported !== null && result.error === null)
+          for (const sent of groups[i]!.calls) sent.fail(unsupported, 'none')
+        else this.#reportGroup(groups[i]!, result, payload.subarray(position))
         position += payloadBytesOf(result)
       }
     }
@@ -234,6 +244,11 @@ export class GetApi implements KeyApi<Lookup, FoundRecord | null> {
     if (record.value === null) return null
     return { record, version: this.#versions.format(target, { offset: record.offset + 1, leaderEpoch }) }
   }
+}
+
+function notLinearizableError({ remoteAddress }: Connection): VltavaError {
+  const detail = `${remoteAddress} runs an older release, which has no linearizable get. Upgrade all nodes first.`
+  return new VltavaError('UNSUPPORTED_VERSION', detail)
 }
 
 function isLeader({ topic, partition, broker }: Target): boolean {

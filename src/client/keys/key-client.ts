@@ -17,6 +17,8 @@ export class KeyClient {
   readonly #waits = new Set<(error: VltavaError) => void>()
   #appends: KeyDispatcher<AppendItem, AppendReceipt> | null = null
   #gets: KeyDispatcher<Lookup, FoundRecord | null> | null = null
+  /** Separate, so that a plain get never waits for a leader's confirmation. */
+  #linearizableGets: KeyDispatcher<Lookup, FoundRecord | null> | null = null
   #isClosed = false
 
   constructor(context: ClientContext) {
@@ -31,6 +33,10 @@ export class KeyClient {
 
   get(lookup: Lookup): Promise<FoundRecord | null> {
     if (this.#isClosed) throw closedError('client')
+    if (lookup.linearizable) {
+      this.#linearizableGets ??= new KeyDispatcher(this.#context, new GetApi(this.#context))
+      return this.#linearizableGets.submit(lookup)
+    }
     this.#gets ??= new KeyDispatcher(this.#context, new GetApi(this.#context))
     return this.#gets.submit(lookup)
   }
@@ -68,6 +74,10 @@ export class KeyClient {
   async close(timeoutMs: number): Promise<void> {
     this.#isClosed = true
     for (const reject of this.#waits) reject(closedError('client'))
-    await Promise.all([this.#appends?.close(timeoutMs), this.#gets?.close(0)])
+    await Promise.all([
+      this.#appends?.close(timeoutMs),
+      this.#gets?.close(0),
+      this.#linearizableGets?.close(0),
+    ])
   }
 }

@@ -8,6 +8,7 @@ import { APPEND_TIMEOUT_MAX_MS } from '../../model/keys.ts'
 import { SIGNAL_OPTION } from '../common/abort.ts'
 import { misplacedOptionError } from '../common/append-only-options.ts'
 import {
+  booleanOption,
   integerOption,
   isNonNegativeInteger,
   type Option,
@@ -62,6 +63,11 @@ export interface UpdateOptions extends WriteOptions {
 
 /** The options of `topic.get()`. All are optional. */
 export interface GetOptions {
+  /**
+   * Sees every write that was committed before the call, by any client and also during a failover. It reads from the leader, and costs
+   * a round trip to the followers. Default false.
+   */
+  readonly linearizable?: boolean | undefined
   /** A consistency token or a version: the result is no older. The client's own writes need none. Default: none. */
   readonly after?: string | null | undefined
   /** The replica to read. If it lags, the leader is read instead; with a broker id the call fails. Default `'leader'`. */
@@ -123,6 +129,7 @@ export const UPDATE_OPTIONS: OptionTable = {
 }
 
 export const GET_OPTIONS: OptionTable = {
+  linearizable: booleanOption(false),
   after: tokenOption(),
   readFrom: readFromOption(),
   maxWait: durationOption({ min: 0, max: 300_000, fallback: null }),

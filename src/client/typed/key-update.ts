@@ -1,8 +1,10 @@
 // One `topic.update()` call: rounds of get, the caller's function, and a conditional append. All rounds share one id, so at most one
-// of them is stored.
+// of them is stored. The get is a plain one, because the condition catches a stale value. Only a function that throws needs a
+// linearizable one (KEY-23).
 import { deferred } from '../../base/async/deferred.ts'
 import { toByteString } from '../../base/byte-string.ts'
 import { messageWithCauses } from '../../base/error-causes.ts'
+import type { ErrorName } from '../../model/error-codes.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import { abortedError } from '../common/abort.ts'
 import { showValue } from '../common/options.ts'
@@ -10,6 +12,7 @@ import type { ConsumerRecord } from '../common/records.ts'
 import { BatchCursor } from '../consumer/batch-cursor.ts'
 import type { AppendReceipt } from '../keys/append-api.ts'
 import type { AppendItem, ItemOptions } from '../keys/append-item.ts'
+import type { FoundRecord } from '../keys/get-api.ts'
 import { restated, withDefinite } from '../keys/key-errors.ts'
 import {
   checkOptions,
@@ -21,7 +24,7 @@ import {
 } from './key-options.ts'
 import { isPromiseLike, type MaybeAsync } from './maybe-async.ts'
 import { encodeFields } from './record-encoder.ts'
-import type { TopicKeys, VersionedRecord } from './topic-keys.ts'
+import type { TopicKeys } from './topic-keys.ts'
 import type { SendSpan } from './tracing.ts'
 
 /** The result of `topic.update()`. */
@@ -31,6 +34,8 @@ export interface UpdateReceipt<Value> extends AppendReceipt {
 }
 
 const CONFLICT_BACKOFF_MAX_MS = 500
+/** These end a round whatever the key's value is. */
+const INTERRUPTIONS: ReadonlySet<ErrorName> = new Set<ErrorName>(['REQUEST_TIMED_OUT', 'ABORTED', 'CLOSED'])
 
 export class KeyUpdate {
   readonly #topic: TopicKeys
@@ -86,13 +91,20 @@ export class KeyUpdate {
     const { keys, context } = this.#topic.client
     const { clock, random } = context.environment
     const { attempts = UPDATE_ATTEMPTS_DEFAULT } = this.#options
+    let current = await this.#topic.lookUp(key, {}, this.#item.limits)
+    let isConfirmed = false
     for (let round = 1; ; round++) {
-      const current = await this.#topic.lookUp(key, {}, this.#item.limits)
       let item: AppendItem
       try {
         item = await this.#prepareItem(key, current)
       } catch (thrown) {
-        return await this.#originalOr(thrown, key)
+        const isInterrupted = thrown instanceof VltavaError && INTERRUPTIONS.has(thrown.code)
+        const latest = isConfirmed || isInterrupted ? current : await this.#readLatest(key)
+        if (latest?.version === current?.version) return await this.#originalOr(thrown, key)
+        if (round === attempts) return await this.#originalOr(staleValueError(latest, thrown), key)
+        current = latest
+        isConfirmed = true
+        continue
       }
       const result = await keys.append(item).catch(toVltavaError)
       if (!(result instanceof VltavaError)) return await this.#withStoredValue(result, item)
@@ -105,16 +117,27 @@ export class KeyUpdate {
         throw restated(result, detail, result.definite)
       }
       if (pauseMs > 0) await this.#wait(context.backoffSleeper.sleep(pauseMs), 'its next attempt')
+      current = await this.#topic.lookUp(key, {}, this.#item.limits)
+      isConfirmed = false
     }
   }
 
-  async #prepareItem(
-    key: Uint8Array,
-    current: VersionedRecord<unknown, unknown> | null,
-  ): Promise<AppendItem> {
+  /** A leader of an older release cannot confirm a value, so its plain get has to do. */
+  async #readLatest(key: Uint8Array): Promise<FoundRecord | null> {
+    try {
+      return await this.#topic.lookUp(key, { linearizable: true }, this.#item.limits)
+    } catch (error) {
+      if (error instanceof VltavaError && error.code === 'UNSUPPORTED_VERSION')
+        return await this.#topic.lookUp(key, {}, this.#item.limits)
+      throw error
+    }
+  }
+
+  async #prepareItem(key: Uint8Array, found: FoundRecord | null): Promise<AppendItem> {
     const topic = this.#topic
     const change = this.#change
     const { headers, dependsOn } = this.#options
+    const current = await topic.decode(found, this.#item.limits)
     const next = await this.#wait(change(current === null ? null : current.value), 'its function')
     const record = await this.#wait(
       encodeFields(topic.format, next, { headers, dependsOn }, null, true, 'update'),
@@ -197,4 +220,12 @@ export class KeyUpdate {
   #wait<T>(step: MaybeAsync<T>, what: string): MaybeAsync<T> {
     return isPromiseLike(step) ? this.#topic.client.keys.wait(step, this.#item.limits, what) : step
   }
+}
+
+function staleValueError(latest: FoundRecord | null, cause: unknown): VltavaError {
+  const detail =
+    'update: in the last attempt, the function threw on a value that another writer has replaced. Raise "attempts".'
+  return Object.assign(new VltavaError('CONDITION_FAILED', detail, { cause }), {
+    currentVersion: latest?.version ?? null,
+  })
 }

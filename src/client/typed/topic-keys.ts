@@ -15,6 +15,7 @@ import {
   toIdBytes,
   toKeyBytes,
 } from '../keys/append-item.ts'
+import type { FoundRecord } from '../keys/get-api.ts'
 import { ItemWindow } from '../keys/item-window.ts'
 import type { CallLimits } from '../keys/key-call.ts'
 import type { KeyClient } from '../keys/key-client.ts'
@@ -129,23 +130,22 @@ export class TopicKeys {
 
   async get(key: unknown, options: GetOptions): Promise<VersionedRecord<unknown, unknown> | null> {
     checkOptions(GET_OPTIONS, options, 'get')
+    const { linearizable, readFrom = 'leader' } = options
+    if (linearizable && readFrom !== 'leader')
+      throw invalidArgument('get', `"linearizable" reads from the leader, so leave out "readFrom"`)
     const limits = this.limitsOf(options, 'get')
     const encoding = this.keyBytesOf(key, limits)
-    if (!isPromiseLike(encoding)) return await this.lookUp(encoding, options, limits)
+    if (!isPromiseLike(encoding))
+      return await this.decode(await this.lookUp(encoding, options, limits), limits)
     // The caller may reuse its options while the codec runs.
-    const copy = { ...options }
-    return await this.lookUp(await encoding, copy, limits)
+    const copy = { ...options, linearizable }
+    return await this.decode(await this.lookUp(await encoding, copy, limits), limits)
   }
 
-  async lookUp(
-    key: Uint8Array,
-    options: GetOptions,
-    limits: CallLimits,
-  ): Promise<VersionedRecord<unknown, unknown> | null> {
-    const { keys } = this.client
+  lookUp(key: Uint8Array, options: GetOptions, limits: CallLimits): Promise<FoundRecord | null> {
     const { after = null, readFrom = 'leader', maxWait, timeout = TIMEOUT_DEFAULT_MS } = options
     const timeoutMs = toMs(timeout)
-    const found = await keys.get({
+    return this.client.keys.get({
       topic: this.format.topic,
       limits,
       orderKey: null,
@@ -153,10 +153,18 @@ export class TopicKeys {
       key,
       after: after === null ? null : new TokenPositions().addToken(after),
       readFrom,
+      linearizable: options.linearizable ?? false,
       waitEndMs: limits.deadlineMs - timeoutMs + toMs(maxWait ?? defaultMaxWaitMs(readFrom, timeoutMs)),
       replicaFailure: null,
     })
+  }
+
+  async decode(
+    found: FoundRecord | null,
+    limits: CallLimits,
+  ): Promise<VersionedRecord<unknown, unknown> | null> {
     if (found === null) return null
+    const { keys } = this.client
     const decoding = this.decoder.decode(found.record)
     const record = isPromiseLike(decoding) ? await keys.wait(decoding, limits, 'the codec') : decoding
     return Object.assign(record, { version: found.version })

@@ -307,7 +307,7 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key> {
 
   /**
    * Reads the latest committed record of a key. The result is no older than this client's acknowledged writes and earlier gets.
-   * For another client's write, pass its token as `after`.
+   * For another client's write, pass its token as `after`, or set `linearizable`.
    * @returns null if the key has no record, or its latest is a tombstone
    * @throws VltavaError KEY_INDEX_REQUIRED, DECODE_FAILED, REPLICA_BEHIND, INVALID_TOKEN, TOKEN_TRUNCATED, INVALID_ARGUMENT,
    * BUFFER_FULL, UNSUPPORTED_VERSION, ABORTED, CLOSED, or the last error after `timeout`
@@ -319,7 +319,8 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key> {
   /**
    * Replaces the value of a key with what `change` returns for it, and starts over if another writer came first. At most one result
    * is stored. A client's updates of one key run one at a time.
-   * @param change gets null for an absent key. It may run several times, so it should have no side effects. Throw to store nothing.
+   * @param change gets null for an absent key. It may run several times, so it should have no side effects. Throw to store nothing;
+   * if its value turns out to be stale, it runs again.
    * @throws VltavaError CONDITION_FAILED after the last of `attempts`; otherwise what `change`, `get` or `append` throws
    */
   async update(

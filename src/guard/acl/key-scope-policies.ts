@@ -91,7 +91,7 @@ export const KEY_SCOPE_POLICIES: readonly Policy[] = [
           ? { ...result, keys: withDenied(result.keys, denials[i]!, { batchBytes: -1 }) }
           : result,
     )
-    return { ...served, body: { partitions: results } }
+    return { ...served, body: { ...served.body, partitions: results } }
   }),
 ]
 

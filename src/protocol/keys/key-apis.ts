@@ -6,7 +6,7 @@ import {
 } from '../../model/id-schemas.ts'
 import { KEYS_PER_REQUEST_MAX, LOOKUP_KEY_MAX_BYTES } from '../../model/keys.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES, CONSISTENCY_TOKEN_EPOCHS_MAX } from '../../model/limits.ts'
-import { boolean, bytes, integer, list, nullable, oneOf, struct } from '../../schema/schema.ts'
+import { boolean, bytes, integer, list, nullable, oneOf, optional, struct } from '../../schema/schema.ts'
 import { defineApi } from '../api.ts'
 import { errorOrNoneSchema } from '../error-schema.ts'
 import { logPositionSchema } from '../fetch.ts'
@@ -95,6 +95,7 @@ export const append = defineApi({
     'NOT_LEADER_OR_FOLLOWER',
     'FENCED_LEADER_EPOCH',
     'UNKNOWN_LEADER_EPOCH',
+    'LEADER_NOT_AVAILABLE',
     'CORRUPT_MESSAGE',
     'INVALID_RECORD',
     'INVALID_TOPIC',
@@ -135,6 +136,8 @@ export const getKeys = defineApi({
       }),
       KEYS_PER_REQUEST_MAX,
     ),
+    /** If true, only the leader serves a partition, and only after it has confirmed its leadership. */
+    linearizable: optional(boolean()),
   }),
   response: struct({
     /** In the order of the request. */
@@ -161,6 +164,8 @@ export const getKeys = defineApi({
       }),
       KEYS_PER_REQUEST_MAX,
     ),
+    /** As in the request. A broker that leaves it out has ignored that field, so its results may be stale. */
+    linearizable: optional(boolean()),
   }),
   payload: { response: 'the batches of the keys, one after the other' },
   errors: [
@@ -168,6 +173,7 @@ export const getKeys = defineApi({
     'KEY_INDEX_LOADING',
     'KEY_IN_TRANSACTION',
     'REPLICA_BEHIND',
+    'LEADER_NOT_AVAILABLE',
     'UNKNOWN_TOPIC_ID',
     'NOT_LEADER_OR_FOLLOWER',
     'FENCED_LEADER_EPOCH',

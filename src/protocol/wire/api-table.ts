@@ -16,6 +16,7 @@ import { measureLag } from '../groups/measure-lag.ts'
 import { findCoordinator, groupChanged, groupHeartbeat, leaveGroup } from '../groups/membership.ts'
 import { commitPositions, fetchPositions } from '../groups/positions.ts'
 import { authenticate, hello } from '../hello.ts'
+import { confirmLeader } from '../keys/confirm-leader.ts'
 import { enableKeyIndex } from '../keys/enable-key-index.ts'
 import { append, getKeys } from '../keys/key-apis.ts'
 import { listOffsets } from '../list-offsets.ts'
@@ -197,6 +198,7 @@ export const APIS: readonly AnyApi[] = [
   listShareTopics,
   append,
   getKeys,
+  confirmLeader,
   findSlowestQueues,
   expectDeadLetters,
   describeLogEnds,

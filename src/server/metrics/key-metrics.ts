@@ -50,6 +50,17 @@ export const KEY_METRICS: readonly MetricDefinition[] = [
     'Keys whose latest record this broker has looked up for a client.',
     'keyLookups',
   ),
+  {
+    name: 'vltava_leadership_confirmations_total',
+    help: 'Leadership checks for linearizable gets and failed conditions. The outcome is `replicas` or `controller` for who confirmed, or `failed`.',
+    type: 'counter',
+    labels: ['outcome'],
+    samples: ({ broker }) =>
+      Object.entries(broker?.keys.leadership.counts ?? {}).map(([outcome, value]) => ({
+        labels: { outcome },
+        value,
+      })),
+  },
   brokerCounter(
     'vltava_key_batch_reads_total',
     'Lookups that had to read a whole batch, as for compressed or transactional records. They are much slower than others.',

@@ -103,7 +103,12 @@ function readersOf(index: KeyIndex, lookup: KeyLookup) {
   }
   const get = async (key: string) => {
     const value = (
-      await lookup.latestRecord({ replica, index }, cpu.encodeUtf8(key), log.logEndOffset)
+      await lookup.latestRecord(
+        { replica, index },
+        cpu.encodeUtf8(key),
+        log.logEndOffset,
+        replica.bounds.lastStableOffset,
+      )
     )?.cursor.value()
     return value ? cpu.decodeUtf8(value) : null
   }

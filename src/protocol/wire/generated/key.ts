@@ -303,17 +303,23 @@ function readGetKeysRequestPartitions(reader: MsgpackReader): GetKeysRequestPart
 
 type GetKeysRequest = Infer<typeof getKeys.request>
 function writeGetKeysRequest(writer: MsgpackWriter, value: GetKeysRequest): void {
-  writer.arrayLength(2)
+  let length = 2
+  if (value.linearizable !== undefined) length = 3
+  writer.arrayLength(length)
   writer.integer(value.maxWaitMs)
   writeGetKeysRequestPartitions(writer, value.partitions)
+  if (length === 2) return
+  if (value.linearizable === undefined) writer.nil()
+  else writer.boolean(value.linearizable)
 }
 function readGetKeysRequest(reader: MsgpackReader): GetKeysRequest {
   const length = reader.arrayLength(2, Infinity)
   const value: GetKeysRequest = {
     maxWaitMs: reader.integer(0, 300000),
     partitions: readGetKeysRequestPartitions(reader),
+    linearizable: length <= 2 ? undefined : reader.takeNil() ? undefined : reader.boolean(),
   }
-  if (length > 2) reader.skip(length - 2)
+  if (length > 3) reader.skip(length - 3)
   return value
 }
 
@@ -405,14 +411,20 @@ function readGetKeysResponsePartitions(reader: MsgpackReader): GetKeysResponsePa
 
 type GetKeysResponse = Infer<typeof getKeys.response>
 function writeGetKeysResponse(writer: MsgpackWriter, value: GetKeysResponse): void {
-  writer.arrayLength(1)
+  let length = 1
+  if (value.linearizable !== undefined) length = 2
+  writer.arrayLength(length)
   writeGetKeysResponsePartitions(writer, value.partitions)
+  if (length === 1) return
+  if (value.linearizable === undefined) writer.nil()
+  else writer.boolean(value.linearizable)
 }
 function readGetKeysResponse(reader: MsgpackReader): GetKeysResponse {
   const length = reader.arrayLength(1, Infinity)
   const value: GetKeysResponse = {
     partitions: readGetKeysResponsePartitions(reader),
+    linearizable: length <= 1 ? undefined : reader.takeNil() ? undefined : reader.boolean(),
   }
-  if (length > 1) reader.skip(length - 1)
+  if (length > 2) reader.skip(length - 2)
   return value
 }

@@ -1,0 +1,228 @@
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
+import { deferred } from '../../../src/base/async/deferred.ts'
+import { KeyLookup } from '../../../src/broker/keys/key-lookup.ts'
+import { VltavaError } from '../../../src/model/errors.ts'
+import { confirmLeader } from '../../../src/protocol/keys/confirm-leader.ts'
+import { getKeys } from '../../../src/protocol/keys/key-apis.ts'
+import { errorOf } from '../group/stage.ts'
+import {
+  connectionLost,
+  increment,
+  type KeyStage,
+  type Numbers,
+  numbersOf,
+  playKeys,
+  range,
+  tap,
+} from './stage.ts'
+
+const LINEARIZABLE = { linearizable: true } as const
+const CONTROLLER = 1
+const INSUFFICIENT = new RangeError('insufficient funds')
+
+function pay(cents: number | null): number {
+  if (cents === null || cents < 80) throw INSUFFICIENT
+  return cents - 80
+}
+
+/** Stores 0 under the key `a`, through a client that is connected only to the leader. */
+async function clientOfLeader({ virtual, leader }: KeyStage): Promise<Numbers> {
+  const topic = numbersOf(virtual.cluster.client({ bootstrapNodes: [leader] }).client)
+  await topic.append('a', [0])
+  return topic
+}
+
+/** A follower takes over and stores the value, while the leader and its allies learn nothing of it. */
+async function replaceLeader(
+  { virtual, leader, followers, sleep }: KeyStage,
+  value: number | null,
+  allies: readonly number[] = [],
+): Promise<void> {
+  const { cluster, network } = virtual
+  const cutOff = [leader, ...allies].map((id) => `node-${id}`)
+  const rest = cluster.nodes.map(({ name }) => name).filter((name) => !cutOff.includes(name))
+  network.partition([cutOff, rest])
+  // The controller fences a broker soon after its connection closes.
+  for (const name of cutOff) for (const other of rest) network.breakChannels(name, other)
+  const { client } = cluster.client({ bootstrapNodes: [CONTROLLER] })
+  await client.admin.electLeaders({ topic: 't', election: { kind: 'replica', replica: followers[0] } })
+  await sleep(10)
+  await numbersOf(client).append('a', [value])
+}
+
+describe('a replaced leader that still serves plain gets', () => {
+  const stale = (value: number | null, scene: (topic: Numbers) => Promise<void>): Promise<void> =>
+    playKeys({}, async (stage) => {
+      const topic = await clientOfLeader(stage)
+      await replaceLeader(stage, value)
+      expect(await topic.get('a')).toMatchObject({ value: 0 })
+      await scene(topic)
+    })
+
+  it.each<[string, number | null, (topic: Numbers) => Promise<unknown>, object]>([
+    ['KEY-22: a linearizable get', 100, (topic) => topic.get('a', LINEARIZABLE), { value: 100 }],
+    ['KEY-23: a function that throws', 100, (topic) => topic.update('a', pay), { value: 20 }],
+    ['KEY-23: the same with an id', 100, (topic) => topic.update('a', pay, { id: 'i' }), { value: 20 }],
+    [
+      'KEY-23: a function that returns nothing',
+      100,
+      (topic) => topic.update('a', (cents) => (cents || undefined) as number),
+      { value: 100 },
+    ],
+    [
+      'KEY-23: the same in the last attempt',
+      100,
+      (topic) => errorOf(topic.update('a', pay, { attempts: 1 })),
+      { code: 'CONDITION_FAILED', definite: true, cause: INSUFFICIENT },
+    ],
+    ['KEY-23: ifVersion', null, (topic) => topic.append('a', [1], { ifVersion: null }), { offset: 2 }],
+    ['KEY-23: ifEndOffset', 100, (topic) => topic.append('a', [1], { ifEndOffset: 2 }), { offset: 2 }],
+  ])('%s -> decided by the new value %s', (_, value, call, expected) =>
+    stale(value, async (topic) => expect(await call(topic)).toMatchObject(expected)),
+  )
+
+  it('the function throws on the new value too -> its error, after one more call', () =>
+    stale(50, async (topic) => {
+      const change = vi.fn(pay)
+      await expect(topic.update('a', change)).rejects.toBe(INSUFFICIENT)
+      expect(change.mock.calls).toEqual([[0], [50]])
+    }))
+
+  it('KEY-22: a majority of the old ISR still follows it -> no confirmation', () =>
+    playKeys({ configs: { 'min.insync.replicas': '1' } }, async (stage) => {
+      const topic = await clientOfLeader(stage)
+      await replaceLeader(stage, 100, [stage.followers[1]])
+      expect(await topic.get('a', LINEARIZABLE)).toMatchObject({ value: 100 })
+    }))
+
+  it('KEY-22: the responses of an earlier round arrive late -> they confirm no later get', () =>
+    playKeys({}, async (stage) => {
+      const topic = await clientOfLeader(stage)
+      const released = deferred<void>()
+      const { next } = tap(confirmLeader)
+      for (const _ of stage.followers)
+        next.push((send) => send().then((response) => released.promise.then(() => response)))
+      const earlier = topic.get('a', LINEARIZABLE)
+      await stage.sleep(20)
+      await replaceLeader(stage, 100)
+      const later = topic.get('a', LINEARIZABLE)
+      await stage.sleep(20)
+      released.resolve()
+      expect(await Promise.all([earlier, later])).toMatchObject([{ value: 0 }, { value: 100 }])
+    }))
+})
+
+describe('a leader that was not replaced', () => {
+  async function expectConfirmed(topic: Numbers): Promise<void> {
+    const timeout = '1s'
+    expect(await topic.get('a', { ...LINEARIZABLE, timeout })).toMatchObject({ value: 0 })
+    expect(await errorOf(topic.append('a', [1], { ifVersion: null, timeout }))).toMatchObject({
+      code: 'CONDITION_FAILED',
+      definite: true,
+    })
+    const change = vi.fn(pay)
+    await expect(topic.update('a', change, { timeout })).rejects.toBe(INSUFFICIENT)
+    expect(change).toHaveBeenCalledOnce()
+  }
+
+  it.each<[string, (stage: KeyStage) => unknown]>([
+    [
+      'the controller and the observer are down',
+      ({ virtual, observer, sleep }) => {
+        for (const id of [CONTROLLER, observer]) virtual.cluster.node(id).kill()
+        return sleep(20_000)
+      },
+    ],
+    ['an in-sync follower is silent', ({ virtual, followers }) => virtual.cluster.node(followers[0]).pause()],
+    [
+      'the ISR is below its minimum',
+      ({ virtual, followers, sleep }) => {
+        for (const id of followers) virtual.cluster.node(id).kill()
+        return sleep(10_000)
+      },
+    ],
+    [
+      'the followers run an older release',
+      () =>
+        tap(confirmLeader).next.push(
+          ...range(20).map(() => () => Promise.reject(new VltavaError('UNSUPPORTED_VERSION'))),
+        ),
+    ],
+  ])('%s -> confirmed', (_, fault) =>
+    playKeys({}, async (stage) => {
+      const topic = await clientOfLeader(stage)
+      await fault(stage)
+      await expectConfirmed(topic)
+    }),
+  )
+
+  it('nobody confirms -> a definite error instead of a refusal, unless the same request commits an item', () =>
+    playKeys({}, async (stage) => {
+      const topic = await clientOfLeader(stage)
+      stage.virtual.cluster.node(CONTROLLER).kill()
+      tap(confirmLeader).next.push(...range(200).map(() => connectionLost))
+      const timeout = '5s'
+      const create = () => errorOf(topic.append('a', [1], { ifVersion: null, timeout }))
+      const calls = [
+        create(),
+        errorOf(topic.get('a', { ...LINEARIZABLE, timeout })),
+        errorOf(topic.update('a', pay, { timeout })),
+      ]
+      for (const call of calls)
+        expect(await call).toMatchObject({ code: 'LEADER_NOT_AVAILABLE', definite: true })
+      expect(await Promise.all([create(), topic.append('a', [null])])).toMatchObject([
+        { code: 'CONDITION_FAILED' },
+        { offset: 1 },
+      ])
+    }))
+
+  it('successful writes and plain gets -> no round; concurrent linearizable gets -> one request for each follower', () =>
+    playKeys({ partitions: 12 }, async ({ numbers }) => {
+      const { requests } = tap(confirmLeader)
+      const keys = range(60).map(String)
+      await Promise.all(keys.map((key) => numbers.update(key, increment)))
+      expect(requests).toEqual([])
+      await Promise.all(keys.map((key) => numbers.get(key, LINEARIZABLE)))
+      expect(requests.flatMap(({ partitions }) => partitions)).toHaveLength(12 * 2)
+      // Each of four brokers has three peers.
+      expect(requests.length).toBeLessThanOrEqual(4 * 3)
+    }))
+
+  it('KEY-16: it runs an older release -> no linearizable get, and update refuses as before', () =>
+    playKeys({}, async ({ numbers }) => {
+      const { next } = tap(getKeys)
+      for (const _ of range(9))
+        next.push((send) =>
+          send().then((response) => ({ ...response, body: { partitions: response.body.partitions } })),
+        )
+      expect(await errorOf(numbers.get('a', LINEARIZABLE))).toMatchObject({ code: 'UNSUPPORTED_VERSION' })
+      await expect(numbers.update('a', pay)).rejects.toBe(INSUFFICIENT)
+    }))
+
+  it('KEY-08: a transaction writes the key again and commits during the lookup -> never its first value', () =>
+    playKeys(
+      { settings: { 'transaction.state.log.num.partitions': 1 } },
+      async ({ client, numbers, other, sleep }) => {
+        const [started, committed] = [deferred<void>(), deferred<void>()]
+        const spy = vi.spyOn(KeyLookup.prototype, 'latestRecord').mockImplementationOnce(async function (
+          this: KeyLookup,
+          ...args
+        ) {
+          started.resolve()
+          await committed.promise
+          return await this.latestRecord(...args)
+        })
+        onTestFinished(() => spy.mockRestore())
+        const [found] = await client.transaction(async (tx) => {
+          await numbers.send(1, { key: 'a', tx })
+          const getting = other().get('a', LINEARIZABLE)
+          await started.promise
+          await numbers.send(2, { key: 'a', tx })
+          return [getting]
+        })
+        await sleep(200)
+        committed.resolve()
+        expect(await found).toMatchObject({ value: 2 })
+      },
+    ))
+})
