@@ -41,7 +41,7 @@ export function addQuorumCommands(quorum: Command, terminal: Terminal, run: RunA
 }
 
 export function formatQuorum(description: QuorumDescription): string {
-  const { leaderId, term, committedOffset, members, heldBackBy, nonVoters } = description
+  const { leaderId, term, committedOffset, members, heldBackBy, nonVoters, isFinalized } = description
   const rows = members.map((member) => [
     String(member.nodeId),
     roleOf(member, leaderId),
@@ -58,7 +58,8 @@ export function formatQuorum(description: QuorumDescription): string {
     (nonVoters ?? [])
       .map(({ nodeId, state }) => `\nController ${nodeId} has no vote: ${NON_VOTER_REASONS[state]}.`)
       .join('') +
-    outdatedNodesText(heldBackBy)
+    outdatedNodesText(heldBackBy) +
+    (isFinalized === false ? '\nThe upgrade is not finalized; see "vltava cluster finalize".' : '')
   )
 }
 

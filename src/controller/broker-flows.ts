@@ -6,6 +6,7 @@ import {
   decideAlterPartition,
 } from '../metadata/decisions/decide-alter-partition.ts'
 import { enableJournalRecords } from '../metadata/decisions/decide-enable-journal.ts'
+import { autoFinalizeRecords } from '../metadata/decisions/decide-finalize.ts'
 import { decideHeartbeat, type HeartbeatResponse } from '../metadata/decisions/decide-heartbeat.ts'
 import { decideProducerIds } from '../metadata/decisions/decide-producer-ids.ts'
 import { decideRegisterBroker } from '../metadata/decisions/decide-register-broker.ts'
@@ -34,6 +35,7 @@ export interface BrokerHandlersOptions {
   readonly nodeId: NodeId
   readonly controller: Controller
   readonly replicaAdjuster: Pick<ReplicaAdjuster, 'onHeartbeat'>
+  readonly autoFinalize: string
   readonly log: Log
 }
 
@@ -88,7 +90,11 @@ export class BrokerHandlers {
         sessions === null || decision.records.length > 0 ? decision : sessions.leaderHandover.decide(context)
       return {
         ...decision,
-        records: body.wantsJournal ? [...records, ...enableJournalRecords(context)] : records,
+        records: [
+          ...records,
+          ...(body.wantsJournal ? enableJournalRecords(context) : []),
+          ...autoFinalizeRecords(context, this.#options.autoFinalize),
+        ],
       }
     }
     // The defaults are proposed first, so that a broker that this heartbeat unfences never serves without them.

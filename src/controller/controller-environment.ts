@@ -20,7 +20,10 @@ export interface ControllerEnvironment {
 }
 
 /** The controller's settings from src/metadata/settings/node-settings.ts. Each field is a getter for the current value. */
-export type ControllerSettings = ComponentSettings<'controller'>
+export type ControllerSettings = ComponentSettings<'controller'> & {
+  /** The value of auto.finalize. */
+  readonly autoFinalize: string
+}
 
 export type ControllerDirectory = Pick<
   LogDirectory,

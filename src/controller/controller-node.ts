@@ -27,7 +27,13 @@ import { readMetadataLog } from '../protocol/metadata-log.ts'
 import { allocateProducerIds } from '../protocol/produce.ts'
 import { enableJobControls, enableShareGroups } from '../protocol/queues/share-group-peer-apis.ts'
 import { findController, quorumProbe, raftMessage } from '../protocol/quorum.ts'
-import { addVoter, describeQuorum, removeVoter, transferController } from '../protocol/quorum-admin.ts'
+import {
+  addVoter,
+  describeQuorum,
+  finalizeUpgrade,
+  removeVoter,
+  transferController,
+} from '../protocol/quorum-admin.ts'
 import { alterPartitionReassignments, listPartitionReassignments } from '../protocol/reassign.ts'
 import { changeReplicaRole } from '../protocol/replica-role.ts'
 import { alterReplicationFactor, describeReplicationFactor } from '../protocol/replication-factor.ts'
@@ -233,6 +239,7 @@ export class ControllerNode {
   #addQuorumHandlers(router: Pick<Router, 'handle'>): void {
     const quorum = (): Voter['quorumHandlers'] => this.#requireVoter().quorumHandlers
     router.handle(describeQuorum, (call) => quorum().describe(call))
+    router.handle(finalizeUpgrade, (call) => quorum().finalizeUpgrade(call))
     router.handle(addVoter, (call) => quorum().addVoter(call))
     router.handle(removeVoter, (call) => quorum().removeVoter(call))
     router.handle(transferController, (call) => quorum().transferLeadership(call))

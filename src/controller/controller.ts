@@ -11,12 +11,14 @@ import { applyBatch } from '../metadata/image-apply.ts'
 import { type MetadataRecord, metadataBatchSchema } from '../metadata/metadata-records.ts'
 import {
   downgradeRecords,
+  inFinalizedFormats,
   nodesBelowMetadataVersion,
   type QuorumMember,
 } from '../metadata/readable-records.ts'
 import { SpeculativeImage } from '../metadata/speculative-image.ts'
 import { VltavaError } from '../model/errors.ts'
 import type { IncarnationId, NodeId } from '../model/ids.ts'
+import { METADATA_VERSION } from '../model/metadata-format-changes.ts'
 import { decodeWire, encodeWire } from '../protocol/wire/codec.ts'
 import type { Entry, Snapshot, VoterKey } from '../raft/types.ts'
 import { BrokerSessions } from './broker-sessions.ts'
@@ -179,7 +181,8 @@ export class Controller implements StateMachine {
     try {
       const context = this.#decisionContext(speculativeImage)
       const decision = decide(context)
-      outcome = { ...decision, records: downgradeRecords(decision.records, context.nodesBelowVersion) }
+      const records = inFinalizedFormats(context.image, decision.records)
+      outcome = { ...decision, records: downgradeRecords(records, context.nodesBelowVersion) }
     } catch (thrown) {
       if (!(thrown instanceof VltavaError)) throw thrown
       outcome = thrown
@@ -239,7 +242,9 @@ export class Controller implements StateMachine {
     const { voterSet, followers } = this.#driver()
     const ids = new Set([...voterSet.ids, ...followers.map(({ id }) => id)])
     ids.delete(own)
-    return [...ids].map((nodeId) => ({ nodeId, metadataVersion: peers.metadataVersionOf(nodeId) }))
+    // A new cluster has nothing to roll back to, so only a voter that is known to be older keeps it from starting finalized.
+    const assumed = this.#imageWithUncommitted.clusterId === null ? METADATA_VERSION : null
+    return [...ids].map((nodeId) => ({ nodeId, metadataVersion: peers.metadataVersionOf(nodeId) ?? assumed }))
   }
 
   #publishImage(): void {
@@ -340,9 +345,9 @@ export class Controller implements StateMachine {
     this.#activeTermState.uncleanElections.onImage()
     environment.log.info('controller-active', { term, metadataOffset: lastIndex })
     if (this.#image.clusterId === null) {
-      this.#runInternalCommand('form-cluster', (context) => decideFormCluster(context, formation)).catch(
-        this.#failProcess,
-      )
+      this.#runInternalCommand('form-cluster', (context) =>
+        decideFormCluster(context, formation, settings.autoFinalize),
+      ).catch(this.#failProcess)
     }
   }
 

@@ -6,6 +6,7 @@ import {
   decideRemoveVoter,
   type VotersChanged,
 } from '../metadata/decisions/decide-change-voters.ts'
+import { decideFinalize } from '../metadata/decisions/decide-finalize.ts'
 import { hasVote } from '../metadata/vote-changes.ts'
 import { VltavaError } from '../model/errors.ts'
 import type { DirectoryId, NodeId } from '../model/ids.ts'
@@ -14,7 +15,13 @@ import { METADATA_VERSION } from '../model/metadata-format-changes.ts'
 import type { Call } from '../net/router.ts'
 import type { RequestOf, ResponseOf } from '../protocol/api.ts'
 import type { raftMessage } from '../protocol/quorum.ts'
-import type { addVoter, describeQuorum, removeVoter, transferController } from '../protocol/quorum-admin.ts'
+import type {
+  addVoter,
+  describeQuorum,
+  finalizeUpgrade,
+  removeVoter,
+  transferController,
+} from '../protocol/quorum-admin.ts'
 import { type Message, raftMessageSchema } from '../raft/messages.ts'
 import { SchemaError } from '../schema/schema.ts'
 import type { AutoJoiner } from './auto-joiner.ts'
@@ -69,8 +76,13 @@ export class QuorumHandlers {
         metadataVersion: controller.metadataVersion,
         heldBackBy: controller.nodesBelowMetadataVersion(METADATA_VERSION),
         nonVoters: autoJoiner.nonVoters().slice(0, QUORUM_MEMBERS_MAX),
+        isFinalized: controller.metadataVersion >= METADATA_VERSION,
       },
     }
+  }
+
+  async finalizeUpgrade({ body }: Call<typeof finalizeUpgrade>): Reply<typeof finalizeUpgrade> {
+    return { body: await this.#options.controller.run(decideFinalize, body.timeoutMs) }
   }
 
   addVoter({ body }: Call<typeof addVoter>): Reply<typeof addVoter> {

@@ -98,7 +98,11 @@ export class Voter {
       groupConfigBounds: settings,
       brokersExpectedToRegister: this.expectedBrokers,
     })
-    this.brokerHandlers = new BrokerHandlers({ ...parts, replicaAdjuster })
+    this.brokerHandlers = new BrokerHandlers({
+      ...parts,
+      replicaAdjuster,
+      autoFinalize: settings.autoFinalize,
+    })
     this.autoJoiner = new AutoJoiner({
       ...parts,
       environment,

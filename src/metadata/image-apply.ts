@@ -44,6 +44,10 @@ export function applyBatch(
 
 export function applyRecord(draft: ImageDraft, record: MetadataRecord, metadataOffset: MetadataOffset): void {
   draft.metadataVersion = Math.max(draft.metadataVersion, metadataVersionNeeded(record))
+  applyByType(draft, record, metadataOffset)
+}
+
+function applyByType(draft: ImageDraft, record: MetadataRecord, metadataOffset: MetadataOffset): void {
   switch (record.type) {
     case 'cluster-recovered':
     case 'cluster-formed':
@@ -78,6 +82,7 @@ export function applyRecord(draft: ImageDraft, record: MetadataRecord, metadataO
     case 'restores-extended':
     case 'job-controls-enabled':
     case 'key-index-enabled':
+    case 'upgrade-finalized':
       return
     case 'topic-created':
     case 'topic-configs-changed':

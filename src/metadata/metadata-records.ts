@@ -407,6 +407,8 @@ export const metadataRecordSchema = union({
   'job-controls-enabled': struct({}),
   /** Locks out older nodes, which would accept a key in any partition of an indexed topic, and add partitions to it. */
   'key-index-enabled': struct({}),
+  /** Allows every format up to this version, and so ends the possibility of a rollback. */
+  'upgrade-finalized': struct({ metadataVersion: metadataVersionSchema }),
 })
 
 export type MetadataRecord = Infer<typeof metadataRecordSchema>

@@ -1,8 +1,9 @@
 // Metadata version gating for rolling upgrades. Decisions always produce the newest record format; this module downgrades records
-// to what the oldest node can read, or rejects the change and names the nodes to upgrade.
+// to what the oldest node can read, or rejects the change and names the nodes to upgrade. Until an upgrade is finalized, it does
+// the same for the release to which the operator may roll back.
 import { VltavaError } from '../model/errors.ts'
 import type { NodeId } from '../model/ids.ts'
-import { METADATA_FORMAT_CHANGES } from '../model/metadata-format-changes.ts'
+import { LAST_AUTOMATIC_METADATA_VERSION, METADATA_FORMAT_CHANGES } from '../model/metadata-format-changes.ts'
 import type { ClusterImage } from './cluster-image.ts'
 import type { Cause, MetadataRecord } from './metadata-records.ts'
 
@@ -66,6 +67,7 @@ function versionForTypeAndFields(
   record: MetadataRecord,
   { versionByRecordType, addedFieldsByRecordType }: FormatVersionIndex,
 ): number {
+  if (record.type === 'upgrade-finalized') return record.metadataVersion
   let version = versionByRecordType.get(record.type) ?? 0
   for (const { field, without, version: since } of addedFieldsByRecordType.get(record.type) ?? []) {
     if ((record as unknown as Record<string, unknown>)[field] !== without) version = Math.max(version, since)
@@ -86,6 +88,33 @@ export function downgradeRecords(
     if (outdated.length > 0) throw unsupportedVersionError(record, outdated)
     return 'cause' in record ? downgradeCause(record, below, formats) : record
   })
+}
+
+/** The newest metadata version that may be written without finalizing an upgrade. */
+export function finalizedVersion({ metadataVersion }: Pick<ClusterImage, 'metadataVersion'>): number {
+  return Math.max(metadataVersion, LAST_AUTOMATIC_METADATA_VERSION)
+}
+
+/** Downgrades records so that a rollback stays possible. Throws UNSUPPORTED_VERSION if one has no older format. */
+export function inFinalizedFormats(
+  image: Pick<ClusterImage, 'metadataVersion'>,
+  records: readonly MetadataRecord[],
+  formats = FORMAT_VERSION_INDEX,
+): readonly MetadataRecord[] {
+  if (records.some(({ type }) => type === 'upgrade-finalized')) return records
+  const version = finalizedVersion(image)
+  const tooNew = records.find((record) => versionForTypeAndFields(record, formats) > version)
+  if (tooNew !== undefined) throw notFinalizedError(`This change (${tooNew.type})`)
+  return recordsForVersion(version, records, formats)
+}
+
+/** @param feature the subject of the message */
+export function notFinalizedError(feature: string): VltavaError {
+  return new VltavaError(
+    'UNSUPPORTED_VERSION',
+    `${feature} needs a format that the previous release cannot read. Once every node is upgraded and you need no rollback, ` +
+      'run "vltava cluster finalize".',
+  )
 }
 
 /** Downgrades records for a reader of the given version, omitting record types that it does not know. */

@@ -50,10 +50,14 @@ export const METADATA_FORMAT_CHANGES = [
   { record: 'restores-extended' },
   { record: 'job-controls-enabled' },
   { record: 'key-index-enabled' },
+  { record: 'upgrade-finalized' },
 ] as const satisfies readonly MetadataFormatChange[]
 
 /** The newest metadata version that this release reads. 0.1.0 has version 0, and does not send it. */
 export const METADATA_VERSION = METADATA_FORMAT_CHANGES.length
+
+/** The version of 0.4.0. Formats up to it are used once every node can read them; later ones wait for `vltava cluster finalize`. */
+export const LAST_AUTOMATIC_METADATA_VERSION = versionOfRecord('key-index-enabled')
 
 /** Brokers use their journals once the cluster's metadata has reached this version. */
 export const JOURNAL_METADATA_VERSION = versionOfRecord('journal-enabled')

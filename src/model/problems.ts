@@ -33,6 +33,7 @@ export const PROBLEMS = {
   'voter-silent': kind('degraded', 'A voter does not respond, or lags'),
   'voter-missing': kind('degraded', 'A controller has no vote'),
   'quorum-fragile': kind('warning', 'The quorum would not survive the loss of one node'),
+  'quorum-in-one-rack': kind('warning', 'The quorum would not survive the loss of one rack'),
 
   // After a forced recovery
   'cleanup-held': kind('notice', 'Retention and compaction wait after a forced recovery'),
@@ -48,6 +49,7 @@ export const PROBLEMS = {
   'certificate-expiring': kind('warning', 'A TLS certificate is about to expire, or has expired'),
   'tls-files-unusable': kind('warning', 'A node cannot use its changed TLS files'),
   'mixed-versions': kind('warning', 'The nodes run different releases'),
+  'upgrade-not-finalized': kind('notice', 'The upgrade is not finalized'),
 
   // Disks
   'disk-full': kind('degraded', 'A broker has a full disk'),

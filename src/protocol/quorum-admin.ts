@@ -62,8 +62,29 @@ export const describeQuorum = defineApi({
       ),
       null,
     ),
+    /** Whether every format of the active controller's release may be used. null if an earlier release responded or forwarded. */
+    isFinalized: withFallback(nullable(boolean()), null),
   }),
   errors: ['NOT_CONTROLLER', 'REQUEST_TIMED_OUT', 'SERVER_BUSY'],
+})
+
+export const finalizeUpgrade = defineApi({
+  key: 212,
+  name: 'finalize-upgrade',
+  effect: 'change',
+  version: 0,
+  caller: 'client',
+  servedBy: 'controller through any broker',
+  respondsAfterApply: true,
+  oneWay: false,
+  doc: 'Allows every format of the release that all nodes run. Earlier releases cannot start in the cluster afterwards.',
+  request: struct({ timeoutMs }),
+  response: struct({
+    metadataOffset: metadataOffsetSchema,
+    /** The metadata version that a node must support from now on. */
+    metadataVersion: metadataVersionSchema,
+  }),
+  errors: ['UNSUPPORTED_VERSION', 'SERVER_BUSY', 'NOT_CONTROLLER', 'REQUEST_TIMED_OUT'],
 })
 
 const voterChangeFields = {

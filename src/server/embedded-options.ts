@@ -1,6 +1,7 @@
 // The options of `startBroker`, and the node configuration that follows from them.
 import { LOG_OPTION } from '../client/common/client-options.ts'
 import {
+  booleanOption,
   customOption,
   integerOption,
   type OptionsInput,
@@ -24,6 +25,7 @@ const RESERVED_SETTINGS = {
   'listener.host': 'use the option host',
   'listener.port': 'use the option port',
   'kafka.listener.port': 'use the option kafkaPort',
+  'auto.finalize': 'use the option finalize',
   'process.roles': USE_NODE_SERVER,
   'controller.quorum.voters': USE_NODE_SERVER,
 } as const
@@ -65,6 +67,8 @@ const START_BROKER_OPTIONS = {
   settings: nodeSettingsOption<EmbeddedBrokerSettings>({}),
   /** How long to wait for another broker to release `dataDir`, such as the previous container of a deployment. Default 0. */
   lockTimeout: durationOption({ min: 0, fallback: 0 }),
+  /** Whether to use the formats of this release. With `false`, the previous release can still open the directory. Default `true`. */
+  finalize: booleanOption(true),
   /** How long the broker may take to become ready once it listens, which includes recovering its logs. Default `'5m'`. */
   readyTimeout: durationOption({ min: 0, fallback: '5m' }),
 } as const
@@ -84,7 +88,7 @@ export interface ResolvedBrokerOptions
 
 export function resolveBrokerOptions(options: StartBrokerOptions): ResolvedBrokerOptions {
   const { dataDir, ...rest } = requireObject(options, SIGNATURE)
-  const { port, host, log, settings, lockTimeout, readyTimeout } = resolveOptions(
+  const { port, host, log, settings, finalize, lockTimeout, readyTimeout } = resolveOptions(
     START_BROKER_OPTIONS,
     rest,
     SIGNATURE,
@@ -98,6 +102,7 @@ export function resolveBrokerOptions(options: StartBrokerOptions): ResolvedBroke
     ...DEFAULT_SETTINGS,
     ...settings,
     'log.dir': dataDir,
+    'auto.finalize': finalize ? 'always' : 'never',
     'listener.host': host,
     // Named listeners replace the ports, so a port that the caller did not give must not conflict with them.
     'listener.port': settings.listeners === undefined ? port : options.port,

@@ -45,7 +45,7 @@ import { makeSecurityServices } from './node-guard.ts'
 import { openHistoryGate } from './node-history.ts'
 import { PeerConnections } from './peer-connections.ts'
 import { addProblemSurvey } from './problems/problem-survey.ts'
-import { brokerSettings, roundTripTimeoutMs, storageSettings } from './role-settings.ts'
+import { brokerSettings, controllerSettings, roundTripTimeoutMs, storageSettings } from './role-settings.ts'
 import { type SecuredNetwork, secureNetwork } from './secured-network.ts'
 import { metricsWithAccessControl } from './security/metrics-access.ts'
 import { operatorToken } from './security/operator-token.ts'
@@ -465,7 +465,7 @@ function makeRoles(parts: {
     parts.peers.connect(id, url)
   const { nodeId } = identity
   // The controller has its own settings object, because each role applies the metadata log independently.
-  const controllerSettings = new CurrentSettings(config)
+  const currentOfController = new CurrentSettings(config)
   const controller = config.roles.controller
     ? new ControllerNode({
         ...environment,
@@ -476,12 +476,12 @@ function makeRoles(parts: {
         url: identity.url,
         directory,
         connectPeer,
-        settings: controllerSettings.forComponent('controller'),
+        settings: controllerSettings(currentOfController),
         authorizer: config.rules,
       })
     : null
   // Register this listener first, so that settings are updated before the controller reacts to new metadata.
-  controller?.onImage((image) => void controllerSettings.onImage(image))
+  controller?.onImage((image) => void currentOfController.onImage(image))
   if (!config.roles.broker) controller?.onImage((image) => guard.metadata.update(image))
   // Try the local controller first: it needs no network round trip.
   const ordered = [...voters].sort((a, b) => Number(b.nodeId === nodeId) - Number(a.nodeId === nodeId))

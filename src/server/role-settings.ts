@@ -1,4 +1,5 @@
 import type { BrokerSettings } from '../broker/common/broker-environment.ts'
+import type { ControllerSettings } from '../controller/controller-environment.ts'
 import type { CurrentSettings } from '../metadata/settings/current-settings.ts'
 import { storeSettings } from '../metadata/settings/remote-storage-settings.ts'
 import { splitFileDescriptorLimit } from '../model/file-descriptor-limits.ts'
@@ -11,6 +12,12 @@ const HEARTBEATS_PER_SESSION = 4
 
 export function roundTripTimeoutMs(current: CurrentSettings): number {
   return Math.max(ROUND_TRIP_TIMEOUT_MS, current.value('controller.quorum.election.timeout.ms'))
+}
+
+export function controllerSettings(current: CurrentSettings): ControllerSettings {
+  return Object.assign(current.forComponent('controller'), {
+    autoFinalize: String(current.get('auto.finalize').value),
+  })
 }
 
 export function brokerSettings(current: CurrentSettings): BrokerSettings {

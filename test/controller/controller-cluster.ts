@@ -18,6 +18,7 @@ import type { Listener } from '../../src/net/transport.ts'
 import { createNodeCpu } from '../../src/platform/node/node-cpu.ts'
 import { createNodeMac } from '../../src/platform/node/node-crypto.ts'
 import { readConfig } from '../../src/server/config.ts'
+import { controllerSettings } from '../../src/server/role-settings.ts'
 import { MemoryFileSystem, type MemoryFileSystemOptions } from '../../src/storage/files/memory-file-system.ts'
 import { LOG_DIRECTORY_SETTINGS_DEFAULT, LogDirectory } from '../../src/storage/log-directory.ts'
 import { ManualClock } from '../../src/testing/process/manual-clock.ts'
@@ -62,7 +63,7 @@ export function runId(label: string): string {
 }
 
 const CONFIG = readConfig({ flags: {}, environment: {}, file: null })
-export const CONTROLLER_DEFAULTS: ControllerSettings = new CurrentSettings(CONFIG).forComponent('controller')
+export const CONTROLLER_DEFAULTS: ControllerSettings = controllerSettings(new CurrentSettings(CONFIG))
 
 export class ControllerCluster {
   readonly clock = new ManualClock()

@@ -9,7 +9,7 @@ import { ControllerCluster } from './controller-cluster.ts'
 import { TestBroker } from './test-broker.ts'
 
 it('a new form of metadata waits for a broker of 0.1.0; once it is written, 0.1.0 gets none of the metadata', async () => {
-  const cluster = new ControllerCluster([1, 2, 3])
+  const cluster = new ControllerCluster([1, 2, 3], { autoFinalize: 'never' })
   await cluster.startAll()
   const { controller } = (await cluster.active()).node.voter!
   const seen: string[] = []
@@ -47,4 +47,10 @@ it('a new form of metadata waits for a broker of 0.1.0; once it is written, 0.1.
   await expect(earlier.register({ metadataVersion: 0 })).rejects.toThrow(refused)
   await expect(cluster.answer(earlier.fetch({}))).rejects.toThrow(refused)
   expect((await cluster.answer(broker.fetch({}))).entries.length).toBeGreaterThan(0)
+})
+
+it('a new cluster -> is finalized before any broker registers', async () => {
+  const cluster = new ControllerCluster([1, 2, 3])
+  await cluster.startAll()
+  expect((await cluster.active()).node.voter!.controller.metadataVersion).toBe(METADATA_VERSION)
 })

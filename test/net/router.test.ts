@@ -318,6 +318,7 @@ describe('router', () => {
         'list-group-configs': client,
         'create-partitions': client,
         'describe-quorum': client,
+        'finalize-upgrade': client,
         'add-voter': client,
         'remove-voter': client,
         'transfer-controller': client,

@@ -42,7 +42,12 @@ describe('the Kafka port of a node', () => {
     }
     const environment = { ...nodes.environment, frameListeners }
     const server = await nodes.start(
-      { 'kafka.advertised.host': '[::1]', 'kafka.advertised.port': 9, 'log.journal.bytes': 0 },
+      {
+        'kafka.advertised.host': '[::1]',
+        'kafka.advertised.port': 9,
+        'log.journal.bytes': 0,
+        'auto.finalize': 'never',
+      },
       { environment, secret: null },
     )
     const kafka = await KafkaSocket.open(`127.0.0.1:${port}`)

@@ -2,6 +2,7 @@ import type { Command } from 'commander'
 import type { RunAction, Terminal } from '../terminal/terminal.ts'
 import { addBalanceCommand } from './balance.ts'
 import { addDownCommand } from './down.ts'
+import { addFinalizeCommand } from './finalize.ts'
 import { addHealthCommand } from './health.ts'
 import { addLogsCommand } from './logs.ts'
 import { addRecoverCommand } from './recover.ts'
@@ -15,5 +16,6 @@ export function addClusterCommands(cluster: Command, terminal: Terminal, run: Ru
   addDownCommand(cluster, terminal, run)
   addHealthCommand(cluster, terminal, run)
   addBalanceCommand(cluster, terminal, run)
+  addFinalizeCommand(cluster, terminal, run)
   addRecoverCommand(cluster, terminal, run)
 }

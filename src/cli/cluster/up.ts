@@ -41,6 +41,7 @@ interface UpOptions {
   readonly set: readonly string[]
   readonly tls?: boolean
   readonly locked?: boolean
+  readonly finalize: boolean
   readonly detach?: boolean
 }
 
@@ -66,6 +67,10 @@ export function addUpCommand(cluster: Command, terminal: Terminal, run: RunActio
     )
     .option('--tls', 'create a local CA and certificates, and require TLS from now on')
     .option('--locked', 'like --tls, and also require authentication and ACLs from now on')
+    .option(
+      '--no-finalize',
+      'keep the formats of the release that ran the cluster before, so that it can run it again',
+    )
     .option('-d, --detach', 'return when the brokers are ready, and leave them running in the background')
     .addHelpText(
       'after',
@@ -83,6 +88,11 @@ function firstKafkaPort({ kafkaPort }: UpOptions, config: NodeConfig): number {
   const setting = config.named.has('kafka.listener.port') ? config.integers['kafka.listener.port'] : 0
   const option = kafkaPort === undefined ? 'kafka.listener.port' : '--kafka-port'
   return parseInteger(kafkaPort ?? String(setting), { option, min: -1, max: PORT_MAX - 8 })
+}
+
+function autoFinalize({ finalize }: UpOptions, config: NodeConfig): string {
+  if (!finalize) return 'never'
+  return config.named.has('auto.finalize') ? config.texts['auto.finalize']! : 'always'
 }
 
 async function createOrLoadCluster(
@@ -151,7 +161,8 @@ async function up(options: UpOptions, terminal: Terminal): Promise<number> {
       terminal.interrupted.aborted ? 'Still stopping ...' : `${signal} ignored: no terminal`,
     ),
   )
-  const { fromSetFlags: settings, config } = parseUpSettings(options.set, terminal.env)
+  const { fromSetFlags, config } = parseUpSettings(options.set, terminal.env)
+  const settings = { ...fromSetFlags, 'auto.finalize': autoFinalize(options, config) }
   const kafkaPort = firstKafkaPort(options, config)
   const cluster = await createOrLoadCluster(options, config, kafkaPort)
   if (options.locked === true) prepareAuth(cluster)

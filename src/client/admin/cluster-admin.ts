@@ -1,4 +1,6 @@
+import { finalizeUpgrade } from '../../protocol/quorum-admin.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
+import { CONTROLLER } from '../cluster/routes.ts'
 import { startCall } from './admin-call.ts'
 import type { TimeoutOptions } from './admin-options.ts'
 import { type BalanceOptions, balanceCluster } from './balance/balance-cluster.ts'
@@ -9,7 +11,7 @@ import { type ClusterHealthOptions, checkHealth } from './health/check-health.ts
 import type { ClusterHealth } from './health/health-report.ts'
 
 /**
- * Checks and balances the cluster as a whole: `client.admin.cluster`.
+ * Checks, balances and finalizes the cluster as a whole: `client.admin.cluster`.
  * @example
  * ```ts
  * import { createClient } from 'vltava/client'
@@ -36,6 +38,19 @@ export class ClusterAdmin {
    */
   health(options: ClusterHealthOptions = {}): Promise<ClusterHealth> {
     return checkHealth(this.#context, options)
+  }
+
+  /**
+   * Finalizes an upgrade: the cluster starts to use the formats of its release, and can no longer be rolled back. It changes
+   * nothing in a cluster that is finalized already. The client needs `alter` on the cluster.
+   * @returns the metadata version that a node must support from now on
+   * @throws VltavaError UNSUPPORTED_VERSION while a node runs an earlier release, INVALID_ARGUMENT
+   */
+  async finalize(options: TimeoutOptions = {}): Promise<{ readonly metadataVersion: number }> {
+    const { metadataVersion } = await startCall(this.#context, options, 'cluster.finalize').run((call) =>
+      call.send(finalizeUpgrade, {}, CONTROLLER),
+    )
+    return { metadataVersion }
   }
 
   /**

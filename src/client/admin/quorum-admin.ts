@@ -53,6 +53,8 @@ export interface QuorumDescription {
   readonly heldBackBy: readonly NodeId[] | null
   /** The learners, and the expected controllers that are absent. null if the responding broker or the active controller is too old. */
   readonly nonVoters?: readonly NonVoter[] | null
+  /** False from an upgrade until `cluster.finalize`. null if the responding broker or the active controller is too old. */
+  readonly isFinalized?: boolean | null
 }
 
 /** The options of `quorum.addVoter` and `quorum.removeVoter`. */

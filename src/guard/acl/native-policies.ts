@@ -20,7 +20,13 @@ import { authenticate, hello } from '../../protocol/hello.ts'
 import { listOffsets } from '../../protocol/list-offsets.ts'
 import { readMetadataLog } from '../../protocol/metadata-log.ts'
 import { initProducerId, produce } from '../../protocol/produce.ts'
-import { addVoter, describeQuorum, removeVoter, transferController } from '../../protocol/quorum-admin.ts'
+import {
+  addVoter,
+  describeQuorum,
+  finalizeUpgrade,
+  removeVoter,
+  transferController,
+} from '../../protocol/quorum-admin.ts'
 import { alterPartitionReassignments, listPartitionReassignments } from '../../protocol/reassign.ts'
 import { changeReplicaRole } from '../../protocol/replica-role.ts'
 import { alterReplicationFactor, describeReplicationFactor } from '../../protocol/replication-factor.ts'
@@ -219,7 +225,12 @@ const CLUSTER_POLICIES: readonly Policy[] = [
     alterPartitionReassignments,
     alterReplicationFactor,
   ]),
-  ...policiesWithoutTarget(ACTIONS.alterCluster, [addVoter, removeVoter, transferController]),
+  ...policiesWithoutTarget(ACTIONS.alterCluster, [
+    addVoter,
+    removeVoter,
+    transferController,
+    finalizeUpgrade,
+  ]),
   ...policiesWithoutTarget(ACTIONS.alterCluster, [
     cordonBroker,
     unregisterBroker,

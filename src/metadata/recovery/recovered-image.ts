@@ -5,7 +5,6 @@ import { VltavaError } from '../../model/errors.ts'
 import { INT32_MAX } from '../../model/id-schemas.ts'
 import type { BrokerEpoch, DirectoryId, NodeId } from '../../model/ids.ts'
 import { PRODUCER_IDS_PER_BLOCK } from '../../model/limits.ts'
-import { METADATA_VERSION } from '../../model/metadata-format-changes.ts'
 import type { Recovery } from '../../model/recovery.ts'
 import { PRODUCER_ID_BASE_MAX } from '../../model/tiering/restore-state.ts'
 import {
@@ -17,6 +16,7 @@ import {
   type TopicImage,
 } from '../cluster-image.ts'
 import { partitionsOf } from '../partition-change.ts'
+import { finalizedVersion } from '../readable-records.ts'
 import { recoveredOwnership } from '../tiering/decide-store-ownership.ts'
 import { withVoteChange } from '../vote-changes.ts'
 import type { Assessment, PartitionOutcome, Survivor, TopicAssessment } from './assess-survivor.ts'
@@ -96,7 +96,7 @@ export function recoverImage(input: RecoveryInput, assessment: Assessment, rando
     // The lost nodes may have completed it. Forgotten, it stays in the store, and its id is not used for other contents.
     backups: new Map([...image.backups].filter(([, { status }]) => status !== 'running')),
     ...(storeOwnership && { storeOwnership }),
-    metadataVersion: METADATA_VERSION,
+    metadataVersion: finalizedVersion(image),
   }
   return { image: recovered, term }
 }
@@ -120,7 +120,7 @@ function recoverBroker(input: RecoveryInput, broker: BrokerImage, recovery: Reco
     stateOffset: recovery.metadataOffset,
     cordoned: !isSurvivor,
     // No older release can join, so a broker that is down must not hold back new metadata.
-    metadataVersion: METADATA_VERSION,
+    metadataVersion: Math.max(broker.metadataVersion, finalizedVersion(input.image)),
   }
 }
 

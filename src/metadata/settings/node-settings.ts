@@ -185,6 +185,17 @@ export const NODE_SETTINGS = {
   ),
   ...LISTENER_SETTINGS,
   ...LOGIN_SETTINGS,
+  'auto.finalize': {
+    type: 'text',
+    fallback: 'new-cluster',
+    form: 'name',
+    pattern: {
+      regex: /^(new-cluster|always|never|[0-9]+[.][0-9]+[.][0-9]+)$/,
+      meaning: 'new-cluster, always, never or a release such as 0.5.0',
+    },
+    doc: 'When the active controller finalizes without `vltava cluster finalize`, which rules out a rollback. With new-cluster, only when it forms the cluster. With always, also once every node is upgraded; with a release, once every node runs that one.',
+    clusterWide: false,
+  },
   'auto.create.topics.enable': {
     type: 'text',
     fallback: 'true',

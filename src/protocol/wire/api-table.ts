@@ -37,7 +37,13 @@ import {
   writeShareState,
 } from '../queues/share-peer-apis.ts'
 import { findController, quorumProbe, raftMessage } from '../quorum.ts'
-import { addVoter, describeQuorum, removeVoter, transferController } from '../quorum-admin.ts'
+import {
+  addVoter,
+  describeQuorum,
+  finalizeUpgrade,
+  removeVoter,
+  transferController,
+} from '../quorum-admin.ts'
 import { alterPartitionReassignments, listPartitionReassignments } from '../reassign.ts'
 import { closeRelay, openRelay, relayMessage } from '../relay.ts'
 import {
@@ -128,6 +134,7 @@ export const APIS: readonly AnyApi[] = [
   addVoter,
   removeVoter,
   transferController,
+  finalizeUpgrade,
   cordonBroker,
   initProducerId,
   allocateProducerIds,

@@ -77,7 +77,7 @@ class WiredQueue extends WiredGroup {
 }
 
 it('a queue -> locks older releases out, is hidden from the APIs of consumer groups, and loses a worker with its connection', async () => {
-  const queue = await new WiredQueue().start()
+  const queue = await new WiredQueue({ 'auto.finalize': 'never' }).start()
   const { virtual, wire } = queue
   const { broker } = queue.coordinator.server!
   const { partition } = queue.store

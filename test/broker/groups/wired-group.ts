@@ -76,7 +76,7 @@ export class WiredGroup {
   topics: readonly string[] = ['orders']
   readonly #answers = new Map<string, ResponseOf<typeof groupHeartbeat>>()
 
-  constructor(settings: Readonly<Record<string, number>> = {}) {
+  constructor(settings: Readonly<Record<string, number | string>> = {}) {
     this.virtual = new VirtualCluster({
       seed: 1,
       nodes: 3,

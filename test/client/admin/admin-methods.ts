@@ -103,6 +103,7 @@ export const CHANGES: Readonly<Record<string, Call>> = {
   'queues.unpin': ({ queues }, options) => queues.unpin('q', options),
   'queues.delete': ({ queues }, options) => queues.delete('q', options),
   'queues.reset': ({ queues }, options) => queues.reset({ queue: 'q', to: 'end', topics: ['t'], ...options }),
+  'cluster.finalize': ({ cluster }, options) => cluster.finalize(options),
   'quorum.addVoter': ({ quorum }, options) => quorum.addVoter({ nodeId: 3, ...options }),
   'quorum.removeVoter': ({ quorum }, options) => quorum.removeVoter({ nodeId: 9, ...options }),
   'quorum.transferController': ({ quorum }, options) => quorum.transferController({ nodeId: 9, ...options }),

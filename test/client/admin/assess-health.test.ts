@@ -45,6 +45,38 @@ const reported = (code: string, severity: ProblemSeverity): Change =>
 const SILENT = { kind: 'silent', reason: 'refused' } as const
 
 describe('assessHealth', () => {
+  it.each([
+    ['abc', 3, []],
+    ['aaa', 3, []],
+    ['aa-', 3, []],
+    ['aabbc', 5, []],
+    ['aabc', 3, ['warning Rack a has 2 of the 3 voters (1, 2)']],
+    ['abbc', 4, ['warning Rack b has 2 of the 4 voters (2, 3)']],
+    ['aba', 3, ['notice Rack a has 2 of the 3 voters (1, 3)']],
+  ])('brokers in the racks %s, of which the first %i vote -> %j', (racks, voterCount, expected) => {
+    const brokers = racks
+      .split('')
+      .map((rack, i) => ({ ...HEALTHY.brokers[0]!, brokerId: i + 1, rack: rack === '-' ? null : rack }))
+    const voters = brokers.slice(0, voterCount).map(({ brokerId }) => brokerId)
+    const { problems, notices = [] } = assessHealth(
+      { ...HEALTHY, brokers, quorum: { ...QUORUM, voters } },
+      true,
+    )
+    expect(
+      [...problems, ...notices].map(({ severity, message }) => `${severity} ${message.split(', so')[0]}`),
+    ).toEqual(expected)
+  })
+
+  it.each([
+    [{ isFinalized: false }, ['vltava cluster finalize']],
+    [{ isFinalized: false, olderNodes: [2] }, []],
+    [{ isFinalized: true }, []],
+    [{ isFinalized: null }, []],
+  ])('an upgrade with %j -> notices that name %j', (change, commands) => {
+    const { notices = [] } = assessHealth({ ...HEALTHY, quorum: { ...QUORUM, ...change } }, true)
+    expect(notices.map(({ command }) => command)).toEqual(commands)
+  })
+
   it('offline partitions with two causes -> a remedy for each, and no election of those that wait for a broker', () => {
     const offline = [
       { topic: 't', partition: 0, cause: { kind: 'complete-down', down: [2] } },

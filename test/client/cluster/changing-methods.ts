@@ -155,6 +155,7 @@ export const CHANGING_METHODS: readonly Row[] = [
     'remove-voter',
     ({ admin }) => admin.quorum.removeVoter({ nodeId: 3, ...timeout }),
   ],
+  ['admin.cluster.finalize', 'finalize-upgrade', ({ admin }) => admin.cluster.finalize(timeout)],
   ['admin.quorum.addVoter', 'add-voter', ({ admin }) => admin.quorum.addVoter({ nodeId: 3, ...timeout })],
   ['producer.send', 'produce', ({ client }) => client.producer(producer).send(record)],
   [

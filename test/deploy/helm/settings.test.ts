@@ -22,6 +22,7 @@ const HEADER = `# The broker settings, for the checks of the value \`config\`. T
 const DECIDED_BY_CHART: readonly (readonly [RegExp, string])[] = [
   [/^node\.id/, 'the node id is the ordinal of the pod'],
   [/^(process\.roles|controller\.quorum\.voters)$/, 'use the value controllers'],
+  [/^auto\.finalize$/, 'use the value finalizedVersion'],
   [/^log\.dir$/, 'use the value persistence'],
   [/^listener\.host$/, 'use the value listenerHost'],
   [/^(kafka\.)?(listener|advertised)|^inter\.broker\.listener/, 'use the value external'],

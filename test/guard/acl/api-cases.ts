@@ -252,6 +252,7 @@ const NATIVE_BY_NAME: readonly Case[] = [
   ['survey-traffic', ['describe cluster'], { topic: null }],
   ['survey-traffic', ['describe topic'], { topic }],
   ['describe-quorum', ['describe cluster'], {}],
+  ['finalize-upgrade', ['alter cluster'], {}],
   ['add-voter', ['alter cluster'], { nodeId: 1, directoryId: null }],
   ['remove-voter', ['alter cluster'], { nodeId: 9, directoryId: null }],
   ['transfer-controller', ['alter cluster'], { nodeId: 9 }],

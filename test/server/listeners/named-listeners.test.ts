@@ -149,12 +149,12 @@ describe('a broker with the settings of a single listener beside one with two', 
 
 describe('the metadata', () => {
   it('a cluster without named listeners -> nothing that the previous release cannot read', async () => {
-    const [one] = await startPair({})
+    const [one] = await startPair({ 'auto.finalize': 'never' })
     expect(one.broker!.image.metadataVersion).toBeLessThanOrEqual(JOURNAL_METADATA_VERSION)
   })
 
   it('a single node with named listeners -> nothing either, and each client gets its own listener', async () => {
-    const server = await fixture.start(TWO_LISTENERS, { secret: null })
+    const server = await fixture.start({ ...TWO_LISTENERS, 'auto.finalize': 'never' }, { secret: null })
     const { address } = listenerOf(server, 'native', 'EXTERNAL')
     expect(await brokerUrls(address)).toEqual([address])
     expect(server.broker!.image.metadataVersion).toBeLessThanOrEqual(JOURNAL_METADATA_VERSION)

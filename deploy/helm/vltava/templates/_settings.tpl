@@ -113,6 +113,10 @@ them too. Nothing here may depend on `replicas`, or scaling would restart every 
   value: {{ int . | quote }}
 {{- end }}
 {{- end }}
+{{- with .Values.finalizedVersion }}
+- name: VLTAVA_AUTO_FINALIZE
+  value: {{ quote . }}
+{{- end }}
 # The broker ignores the rest. It connects the commands that you run with `kubectl exec`.
 - name: VLTAVA_BOOTSTRAP
   value: {{ join "," $bootstrap | quote }}

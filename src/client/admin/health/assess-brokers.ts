@@ -110,6 +110,15 @@ export function* versionProblems({ brokers, quorum }: ObservedCluster): Iterable
     }),
   )
   const olderNodes = typeof quorum === 'string' ? [] : quorum.olderNodes
+  if (olderNodes.length === 0 && typeof quorum !== 'string' && quorum.isFinalized === false) {
+    yield {
+      code: 'upgrade-not-finalized',
+      message: 'The upgrade is not finalized, so features that need new formats are unavailable',
+      advice:
+        'Finalize it once you are satisfied with this release. After that, the cluster cannot be rolled back.',
+      command: 'cluster finalize',
+    }
+  }
   if (versions.size <= 1 && olderNodes.length === 0) return
   yield {
     code: 'mixed-versions',

@@ -1,9 +1,11 @@
 // The problems of the controller quorum. No I/O.
+
+import type { NodeId } from '../../../model/ids.ts'
 import type { Finding } from '../../../model/problems.ts'
 import { voteProblems } from './assess-votes.ts'
 import { brokerState } from './broker-state.ts'
 import { NO_CONTROLLER_ADVICE, SILENT_VOTER_ADVICE } from './conditions.ts'
-import type { ObservedCluster } from './observation.ts'
+import type { ObservedBroker, ObservedCluster } from './observation.ts'
 
 export function* quorumProblems({ quorum, brokers }: ObservedCluster): Iterable<Finding> {
   if (
@@ -31,11 +33,30 @@ export function* quorumProblems({ quorum, brokers }: ObservedCluster): Iterable<
     quorum,
     brokers.map(({ brokerId }) => brokerId),
   )
+  yield* rackProblems(quorum.voters, brokers)
   for (const nodeId of quorum.silentVoters.filter((id) => !reported.has(id))) {
     yield {
       code: 'voter-silent',
       message: `Controller ${nodeId} does not respond to the active controller, or lags behind it`,
       advice: SILENT_VOTER_ADVICE,
+      command: 'quorum describe',
+    }
+  }
+}
+
+function* rackProblems(voters: readonly NodeId[], brokers: readonly ObservedBroker[]): Iterable<Finding> {
+  const racks = new Set(brokers.flatMap(({ rack }) => rack ?? []))
+  // Fewer than three voters do not even survive the loss of a node, which is `quorum-fragile`.
+  if (racks.size < 2 || voters.length < 3) return
+  const isAvoidable = racks.size > 2
+  for (const rack of racks) {
+    const inRack = voters.filter((id) => brokers.some((one) => one.brokerId === id && one.rack === rack))
+    if (2 * inRack.length < voters.length) continue
+    yield {
+      code: 'quorum-in-one-rack',
+      severity: isAvoidable ? 'warning' : 'notice',
+      message: `Rack ${rack} has ${inRack.length} of the ${voters.length} voters (${inRack.join(', ')}), so its loss would stop the quorum`,
+      advice: `Add a controller in ${isAvoidable ? 'another' : 'a third'} rack, and then remove one of these voters.`,
       command: 'quorum describe',
     }
   }

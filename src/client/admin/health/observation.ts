@@ -26,12 +26,15 @@ export type BrokerContact =
     }
 
 export interface ObservedBroker extends Pick<BrokerView, 'brokerId' | 'url' | 'fenced'> {
+  readonly rack?: string | null
   readonly contact: BrokerContact
 }
 
 export interface ObservedQuorum extends QuorumHealth {
   /** Nodes whose release holds back the metadata version. */
   readonly olderNodes: readonly NodeId[]
+  /** Null if an earlier release responded. */
+  readonly isFinalized?: boolean | null
   readonly nonVoters?: readonly NonVoter[]
   /** The non-voters that follow the quorum. */
   readonly learners?: readonly NodeId[]

@@ -86,8 +86,8 @@ export async function observeCluster(call: Call, timeoutMs: number): Promise<Obs
   ])
   const contacts = new Map(probes.map(({ broker, contact }) => [broker.brokerId, contact]))
   const brokers = (current ?? first).brokers
-    .map(({ brokerId, url, fenced }) => ({
-      ...{ brokerId, url, fenced },
+    .map(({ brokerId, url, fenced, rack }) => ({
+      ...{ brokerId, url, fenced, rack },
       // A broker without a probe registered during this check.
       contact: contacts.get(brokerId) ?? { kind: 'starting' as const },
     }))
@@ -207,6 +207,7 @@ function observedQuorum(description: QuorumDescription, elapsedMs: number): Obse
     voters: voters.map(({ nodeId }) => nodeId),
     silentVoters: silent.map(({ nodeId }) => nodeId),
     olderNodes: heldBackBy ?? [],
+    isFinalized: description.isFinalized ?? null,
     nonVoters: nonVotersIn(description),
     learners: members.filter(({ isVoter }) => !isVoter).map(({ nodeId }) => nodeId),
   }

@@ -1,0 +1,17 @@
+import type { Command } from 'commander'
+import { type CommonOptions, withClient, withConnectionOptions } from '../terminal/client-options.ts'
+import { EXIT, printJson, printToStderr, type RunAction, type Terminal } from '../terminal/terminal.ts'
+
+export function addFinalizeCommand(cluster: Command, terminal: Terminal, run: RunAction): void {
+  withConnectionOptions(cluster.command('finalize'))
+    .description('finish an upgrade: use the formats of the new release, which rules out a rollback')
+    .option('--json', 'print one JSON object')
+    .action((options: CommonOptions) => run(() => finalize(options, terminal)))
+}
+
+async function finalize(options: CommonOptions, terminal: Terminal): Promise<number> {
+  const result = await withClient(options, terminal, ({ admin }) => admin.cluster.finalize())
+  if (options.json === true) printJson(terminal, result)
+  else printToStderr(terminal, `The cluster is finalized at metadata version ${result.metadataVersion}.`)
+  return EXIT.done
+}
