@@ -51,6 +51,7 @@ import { addNativeHandlers } from './native-handlers.ts'
 import { createRemoteReaders, RemoteStorage } from './object-storage/remote-storage.ts'
 import { IsrProposer } from './partition/isr-proposer.ts'
 import { LagCheck } from './partition/lag-check.ts'
+import { LogConflicts } from './partition/log-conflicts.ts'
 import type { Partition } from './partition/partition.ts'
 import { PartitionRegistry } from './partition/partition-registry.ts'
 import { DeleteRecordsHandler } from './requests/delete-records-flow.ts'
@@ -211,6 +212,12 @@ export class BrokerNode {
         sleeper: this.#isrProposerSleeper,
         brokerEpoch,
         counters,
+      }),
+      conflicts: new LogConflicts({
+        nodeId,
+        environment,
+        wasCleanShutdown: this.#wasCleanShutdown,
+        onConflict: () => this.#lifecycle.heartbeatNow(),
       }),
       followerNotifier: new FollowerNotifier({ clock, connect }),
       fetchers: this.fetchers,

@@ -7,7 +7,8 @@ import {
 } from '../metadata/decisions/decide-alter-partition.ts'
 import { enableJournalRecords } from '../metadata/decisions/decide-enable-journal.ts'
 import { autoFinalizeRecords } from '../metadata/decisions/decide-finalize.ts'
-import { decideHeartbeat, type HeartbeatResponse } from '../metadata/decisions/decide-heartbeat.ts'
+import { decideHeartbeat } from '../metadata/decisions/decide-heartbeat.ts'
+import { comparesLogsOnSuspicion } from '../metadata/decisions/decide-log-comparison.ts'
 import { decideProducerIds } from '../metadata/decisions/decide-producer-ids.ts'
 import { decideRegisterBroker } from '../metadata/decisions/decide-register-broker.ts'
 import { checkMetadataVersion } from '../metadata/readable-records.ts'
@@ -82,19 +83,22 @@ export class BrokerHandlers {
     sessions?.heartbeat({ brokerId, brokerEpoch: body.brokerEpoch }, body)
     this.#options.replicaAdjuster.onHeartbeat(brokerId, body)
     const appliedByOthers = sessions?.minAppliedOffsetExcluding(brokerId) ?? 0
-    const decide: DecideCommand<HeartbeatResponse> = (context) => {
-      const decision = decideHeartbeat(context, { ...body, brokerId, appliedByOthers })
+    const isIncarnationRunning = (id: IncarnationId): boolean => sessions?.isAlive(id) ?? false
+    const decide: DecideCommand<ResponseOf<typeof brokerHeartbeat>> = (context) => {
+      const decision = decideHeartbeat(context, { ...body, brokerId, appliedByOthers, isIncarnationRunning })
       // A heartbeat may report a full disk or unreachable peers, which requires moving partition leaders. If this heartbeat
       // already produces metadata records, the move is left to the next heartbeat.
       const { records } =
         sessions === null || decision.records.length > 0 ? decision : sessions.leaderHandover.decide(context)
       return {
-        ...decision,
         records: [
           ...records,
           ...(body.wantsJournal ? enableJournalRecords(context) : []),
           ...autoFinalizeRecords(context, this.#options.autoFinalize),
         ],
+        response: body.logConflicts
+          ? { ...decision.response, comparesLogs: comparesLogsOnSuspicion(context) }
+          : decision.response,
       }
     }
     // The defaults are proposed first, so that a broker that this heartbeat unfences never serves without them.

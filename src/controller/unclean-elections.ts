@@ -3,6 +3,7 @@
 import { NEVER, type TaskLoop, TaskScope } from '../base/async/task-scope.ts'
 import { type ClusterImage, partitionOf } from '../metadata/cluster-image.ts'
 import { decideElectLeaders } from '../metadata/decisions/decide-elect-leader.ts'
+import { awaitsComparison } from '../metadata/decisions/decide-log-comparison.ts'
 import {
   decidePlannedElections,
   planUncleanElection,
@@ -151,10 +152,12 @@ export class UncleanElections {
     this.#recoverableSinceMs = new Map(targets.map(waitKey).map((key) => [key, before.get(key) ?? nowMs]))
     // No replica is asked while the metadata alone shows that its partition must wait.
     const unasked: LogSurvey = { reports: new Map(), isRunning: (id) => sessions.isAlive(id) }
-    const due = targets.filter((target) =>
-      replicaLogs(image, target, unasked).every(
-        (replica) => replica.state === 'silent' || !waitsFor(replica, this.#waitOf(target)),
-      ),
+    const due = targets.filter(
+      (target) =>
+        awaitsComparison(image, target.partition) ||
+        replicaLogs(image, target, unasked).every(
+          (replica) => replica.state === 'silent' || !waitsFor(replica, this.#waitOf(target)),
+        ),
     )
     for (const page of electionPages(due, replicaCount)) {
       const { survey } = await this.#survey(page, Number.POSITIVE_INFINITY)

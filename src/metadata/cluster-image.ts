@@ -74,6 +74,14 @@ export interface Reassignment {
   readonly target: readonly NodeId[]
 }
 
+/** The last decision that may have given up committed records: an unclean or longest-log election, or a forced recovery. */
+export interface AcceptedLoss {
+  /** The leader epoch that it began. */
+  readonly leaderEpoch: LeaderEpoch
+  /** The replicas that have been in the ISR since. */
+  readonly rejoined: readonly NodeId[]
+}
+
 export interface PartitionImage {
   readonly partition: PartitionIndex
   readonly replicas: readonly NodeId[]
@@ -100,6 +108,8 @@ export interface PartitionImage {
   readonly reassignment: Reassignment | null
   /** Absent until the first upload or a restore, and never afterwards. Its changes do not bump the partition epoch. */
   readonly remoteLog?: RemoteLog | undefined
+  /** Absent if there was none. A snapshot of an older release does not say, so one is assumed in its leader epoch. */
+  readonly acceptedLoss?: AcceptedLoss | undefined
 }
 
 /** What the owner of a topic has said about its replication factor (ADR 66). */

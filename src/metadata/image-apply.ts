@@ -5,6 +5,7 @@ import { assert } from '../base/assert.ts'
 import type { MetadataOffset, NodeId } from '../model/ids.ts'
 import { damageWithin, type LogDamage } from '../model/tiering/log-damage.ts'
 import type { RemoteLog } from '../model/tiering/remote-log.ts'
+import { trackAcceptedLoss } from './accepted-loss.ts'
 import {
   type ClusterImage,
   isBrokerActive,
@@ -305,7 +306,9 @@ function applyPartitionCreated(draft: ImageDraft, record: MetadataRecordOf<'part
   const none = { leaderEpoch, partitionEpoch: 0, elr: [], lastKnownElr: [], droppedTails: [] }
   const created = { partition, replicas, isr, leader, synced, observers, reassignment: null, ...none }
   assertValidIsr(created)
-  draft.setPartition(topicId, created)
+  // The first ISR of such a partition has not compared its logs yet.
+  const acceptedLoss = { leaderEpoch, rejoined: [] }
+  draft.setPartition(topicId, leaderEpoch === 0 ? created : { ...created, acceptedLoss })
 }
 
 function applyPartitionChanged(draft: ImageDraft, record: MetadataRecordOf<'partition-changed'>): void {
@@ -337,7 +340,7 @@ function applyPartitionChanged(draft: ImageDraft, record: MetadataRecordOf<'part
   )
   assertValidReplicas(changed)
   assertValidIsr(changed)
-  draft.setPartition(record.topicId, changed)
+  draft.setPartition(record.topicId, trackAcceptedLoss(changed, record.cause.kind))
 }
 
 function assertValidReplicas({ partition, replicas, reassignment }: PartitionImage): void {

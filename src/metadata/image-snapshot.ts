@@ -5,6 +5,7 @@ import { unreachable } from '../base/assert.ts'
 import { copyMapWithChanges } from '../base/sharded-immutable-map.ts'
 import { VltavaError } from '../model/errors.ts'
 import type { MetadataOffset, NodeId, TopicId, TopicName } from '../model/ids.ts'
+import { withAcceptedLoss } from './accepted-loss.ts'
 import { AccessDraft, accessRecordsOf } from './access-draft.ts'
 import {
   type BrokerImage,
@@ -31,7 +32,7 @@ export function* recordsOfImage(image: ClusterImage): Generator<SnapshotRecord> 
 
 function* headerAndStateRecords(image: ClusterImage): Generator<SnapshotRecord> {
   const { metadataOffset, clusterId, voters, metadataVersion } = image
-  yield { type: 'snapshot', metadataOffset, clusterId, voters, metadataVersion }
+  yield { type: 'snapshot', metadataOffset, clusterId, voters, metadataVersion, tracksAcceptedLoss: true }
   for (const broker of image.brokers.values()) yield { type: 'broker', ...broker }
   for (const { topicId, name, overrides, partitions, replication } of image.topics.values()) {
     yield {
@@ -175,12 +176,13 @@ class ImageBuilder {
   }
 
   #addPartition(record: Extract<SnapshotRecord, { readonly type: 'partition' }>): void {
-    const { type: _, remoteLog, ...partition } = record
+    const { type: _, remoteLog, acceptedLoss, ...partition } = record
     requireValidSnapshot(
       this.#topics.size > 0 && partition.partition === this.#partitions.length,
       `has partition ${partition.partition} in the wrong place`,
     )
-    this.#partitions.push(remoteLog === undefined ? partition : { ...partition, remoteLog })
+    const loaded = { ...partition, ...(remoteLog && { remoteLog }), ...(acceptedLoss && { acceptedLoss }) }
+    this.#partitions.push(this.#header!.tracksAcceptedLoss ? loaded : withAcceptedLoss(loaded))
   }
 
   finish(): ClusterImage {

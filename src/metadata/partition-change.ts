@@ -41,6 +41,8 @@ export interface PartitionChange extends TopicAndPartitionImage {
   readonly droppedTails?: readonly TruncatedLogEnd[]
   /** Elect a new leader even though the current one stays in the ISR. Default false. */
   readonly handsOver?: boolean
+  /** Leave the election of an intact ELR member to decide-log-comparison.ts. Default false. */
+  readonly comparesLogs?: boolean
   readonly cause: Cause
 }
 
@@ -92,7 +94,8 @@ export function changePartition(change: PartitionChange): PartitionChanged | nul
   const { elr, lastKnownElr } = computeElr(partition, { isr: [], minIsr, distrusted })
   const tails = change.droppedTails ?? partition.droppedTails
   const inElr = electFromElr({ replicas, elr, tails, mayLead: brokers.mayLead })
-  if (inElr !== null) {
+  const isDeferred = change.comparesLogs === true && inElr?.longestTruncatedLog === null
+  if (inElr !== null && !isDeferred) {
     const { leader, longestTruncatedLog } = inElr
     if (longestTruncatedLog === null) return electAsOnlyIsrMember(change, leader)
     // With no replica outside the ELR, the metadata has the ends of all logs.
@@ -125,7 +128,7 @@ function changeAndFinishReassignment(
 }
 
 /** An elected observer becomes a regular replica. */
-function electAsOnlyIsrMember(change: PartitionChange, leader: NodeId): PartitionChanged | null {
+export function electAsOnlyIsrMember(change: PartitionChange, leader: NodeId): PartitionChanged | null {
   const { topic, partition, distrusted = [] } = change
   const isr = [leader]
   const observers = partition.observers.filter((observer) => observer !== leader)

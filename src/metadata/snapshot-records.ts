@@ -102,6 +102,15 @@ const partitionFields = {
   reassignment: nullable(struct({ original: replicas, target: replicas })),
   /** The part of the partition that is in the object store, if there ever was one. */
   remoteLog: optional(remoteLogSchema),
+  /** The last decision that may have given up committed records, if there was one. */
+  acceptedLoss: optional(
+    struct({
+      /** The leader epoch that the decision began. */
+      leaderEpoch: leaderEpochSchema,
+      /** The replicas that have been in the ISR since. */
+      rejoined: replicas,
+    }),
+  ),
 } as const satisfies FieldsOf<PartitionImage>
 
 export const snapshotRecordSchema = union({
@@ -111,6 +120,8 @@ export const snapshotRecordSchema = union({
     clusterId: nullable(clusterIdSchema),
     voters: list(struct(voterFields), VOTERS_MAX),
     metadataVersion: withOmittedFallback(metadataVersionSchema, 0),
+    /** False in the snapshots of releases that do not write `acceptedLoss`. */
+    tracksAcceptedLoss: withOmittedFallback(boolean(), false),
   }),
   broker: struct(brokerFields),
   /** Followed by the topic's partition records, in order. */

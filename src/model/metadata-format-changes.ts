@@ -92,6 +92,9 @@ export const JOB_CONTROLS_METADATA_VERSION = versionOfRecord('job-controls-enabl
 /** From this version on, topics may have a key index. */
 export const KEY_INDEX_METADATA_VERSION = versionOfRecord('key-index-enabled')
 
+/** A controller that reads this version elects a leader for a partition that awaits a comparison of its logs. */
+export const LOG_COMPARISON_METADATA_VERSION = versionOfRecord('upgrade-finalized')
+
 function versionOfRecord(type: string): number {
   return METADATA_FORMAT_CHANGES.findIndex((change) => 'record' in change && change.record === type) + 1
 }

@@ -56,7 +56,7 @@ export function offlineRemedy({ kind, down }: OfflineCause, election: string): s
     case 'some-down':
       return `No replica is known to be complete. ${start} if you can, where most records may be. Then ${elect}`
     case 'none-complete':
-      return `All replicas run, but none is known to be complete, as after journal damage, a lost disk or a crash without fsync. ${elect}`
+      return `All replicas run, but none is known to be complete, as after journal damage, a lost or rolled-back disk, or a crash without fsync. ${elect}`
   }
 }
 

@@ -37,7 +37,7 @@ export const PROBLEMS = {
 
   // After a forced recovery
   'cleanup-held': kind('notice', 'Retention and compaction wait after a forced recovery'),
-  'unused-logs-kept': kind('notice', 'A broker keeps logs from before a forced recovery'),
+  'unused-logs-kept': kind('notice', 'A broker keeps logs from before a forced recovery or a conflict'),
 
   // Brokers
   'broker-down': kind('degraded', 'A broker is down'),
@@ -57,6 +57,7 @@ export const PROBLEMS = {
   'disks-unchecked': kind('warning', 'A broker does not report its disk'),
   'logs-offline': kind('degraded', 'A broker has damaged or missing logs'),
   'logs-damaged': kind('degraded', 'A replica has corrupt or missing records'),
+  'logs-conflict': kind('degraded', 'A replica has committed records that its leader lacks'),
   'logs-unreadable': kind('warning', 'A broker cannot read a log from its disk'),
 
   // Partitions

@@ -1,5 +1,5 @@
 // What replicas report for an unclean election, and what the controller makes of it (KIP-966, unclean recovery).
-import { boolean, type Infer, list, nullable, oneOf, struct, text } from '../schema/schema.ts'
+import { boolean, type Infer, list, nullable, oneOf, optional, struct, text } from '../schema/schema.ts'
 import {
   leaderEpochOrNoneSchema,
   leaderEpochSchema,
@@ -37,6 +37,8 @@ export const logReportSchema = struct({
   damagedRecords: offsetSchema,
   /** Whether the log ends before the partition's objects or contradicts them, so that a leader would load it from the store. */
   isBehindObjects: boolean(),
+  /** The last leader, if the replica found that it lacks committed records. */
+  refusedLeader: optional(nodeIdSchema),
 })
 
 export type LogReport = Infer<typeof logReportSchema>

@@ -18,6 +18,7 @@ import {
   REPORTED_TRUNCATED_LOGS_MAX,
 } from '../model/limits.ts'
 import { advertisedListenersSchema } from '../model/listeners/advertised-listeners.ts'
+import { logConflictSchema } from '../model/log-conflict.ts'
 import { METADATA_VERSION, metadataVersionSchema } from '../model/metadata-format-changes.ts'
 import { rackSchema } from '../model/rack.ts'
 import { internalTopicFactorsSchema } from '../model/topic-replication.ts'
@@ -133,8 +134,17 @@ export const brokerHeartbeat = defineApi({
     topicDefaults: withOmittedFallback(nullable(configListSchema), null),
     /** The replication factors of the internal topics in the broker's configuration; absent from older releases. */
     internalTopicFactors: optional(internalTopicFactorsSchema),
+    /** Sent while the broker is fenced: whether it found no clean-shutdown marker. */
+    uncleanStart: optional(boolean()),
+    /** The partitions whose leader lacks records of another replica; absent if there are none. */
+    logConflicts: optional(list(logConflictSchema, PARTITIONS_PER_REQUEST_MAX)),
   }),
-  response: struct({ fenced: boolean(), mayShutDown: boolean() }),
+  response: struct({
+    fenced: boolean(),
+    mayShutDown: boolean(),
+    /** Sent in response to `logConflicts`: whether the controller also acts on those that a leader reports. */
+    comparesLogs: optional(boolean()),
+  }),
   errors: ['NOT_CONTROLLER', 'BROKER_ID_NOT_REGISTERED', 'STALE_BROKER_EPOCH'],
 })
 

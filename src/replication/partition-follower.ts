@@ -2,7 +2,8 @@
 // (broker/partition/follower-role.ts) executes each step and reports its completion before the next fetch.
 //
 // A follower truncates only at the divergence point found through leader epochs, never to its high watermark. The high watermark
-// lags the records, so a restarted follower would drop committed ones (REP-01).
+// lags the records, so a restarted follower would drop committed ones (REP-01). It discards committed records only if the metadata
+// has a decision to do so (ADR 92).
 import { assert, unreachable } from '../base/assert.ts'
 import type { ReadonlyEpochHistory } from '../log/epoch-history.ts'
 import type { ErrorName } from '../model/error-codes.ts'
@@ -21,6 +22,8 @@ export interface InitialLogState extends LogBounds {
 export interface PartitionFollowerOptions extends InitialLogState {
   readonly leaderId: NodeId
   readonly leaderEpoch: LeaderEpoch
+  /** Committed records of lower leader epochs may be discarded. By default, none may. */
+  readonly discardableBelowEpoch?: LeaderEpoch
 }
 
 /** A fetch for one partition, which also reports the follower's progress: `fetchOffset` is its log end offset. */
@@ -57,11 +60,13 @@ export type FollowerAction<B> =
   | ({ readonly kind: 'idle' } & FollowerUpdate)
   /**
    * Truncate the log and the leader epoch cache (even if no record is removed), then call `truncated`. `belowHighWatermark` means
-   * that committed records are lost, which only an unclean election causes; log it.
+   * that committed records are lost, as the metadata has decided; log it.
    */
   | { readonly kind: 'truncate'; readonly offset: Offset; readonly belowHighWatermark: boolean }
   /** Delete the whole log and its epochs, start an empty log at the offset, then call `restarted`. */
   | { readonly kind: 'restart-at'; readonly offset: Offset; readonly belowHighWatermark: boolean }
+  /** The leader lacks the committed records from the offset on. Keep the log, report the conflict, and back off. */
+  | { readonly kind: 'conflict'; readonly offset: Offset }
   /** The response is stale: the log changed after the fetch was sent. */
   | { readonly kind: 'ignore' }
   /** Fetch again after a backoff. Usually this broker or the leader has stale metadata. */
@@ -84,6 +89,7 @@ export class PartitionFollower {
   readonly leaderId: NodeId
   readonly leaderEpoch: LeaderEpoch
   readonly #epochs: ReadonlyEpochHistory
+  readonly #discardableBelowEpoch: LeaderEpoch
   #highWatermark: HighWatermark
   #logStartOffset: Offset
   #logEndOffset: Offset
@@ -101,6 +107,7 @@ export class PartitionFollower {
     this.leaderId = options.leaderId
     this.leaderEpoch = options.leaderEpoch
     this.#epochs = options.epochs
+    this.#discardableBelowEpoch = options.discardableBelowEpoch ?? -1
     this.#highWatermark = new HighWatermark(options.highWatermark, options)
     this.#logStartOffset = options.logStartOffset
     this.#logEndOffset = options.logEndOffset
@@ -253,10 +260,20 @@ export class PartitionFollower {
       const reason = `leader ${this.leaderId} says that the logs part in epoch ${response.epoch}, where they agree`
       return { kind: 'retry-later', code: 'PROTOCOL_VIOLATION', reason }
     }
+    if (this.#isProtected(offset)) return { kind: 'conflict', offset }
     // The logs diverge below the local log start offset, so the whole log must be refetched.
     if (offset < this.#logStartOffset) return this.#restartAt(response.logStartOffset)
     this.#beginLogOperation('truncating', offset)
     return { kind: 'truncate', offset, belowHighWatermark: offset < this.#highWatermark.offset }
+  }
+
+  /** Whether a truncation would discard committed records that no decision has given up. */
+  #isProtected(offset: Offset): boolean {
+    const committedEnd = this.#highWatermark.offset
+    if (offset >= committedEnd || this.#logStartOffset === this.#logEndOffset) return false
+    return (
+      this.#epochs.epochAt(Math.max(committedEnd - 1, this.#logStartOffset)) >= this.#discardableBelowEpoch
+    )
   }
 
   #onError<B>(response: Extract<FetchResponse<B>, { kind: 'error' }>): FollowerAction<B> {

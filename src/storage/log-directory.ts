@@ -461,10 +461,11 @@ export class LogDirectory {
   }
 
   /** Keeps the files of a log that is not open under another name, and forgets the log. Resolves to their path. */
-  setPartitionAside(partition: TopicPartition): Promise<string> {
+  setPartitionAside(partition: TopicPartition, label = this.recovery!.recoveryId): Promise<string> {
     const key = partitionKey(partition.topicId, partition.partition)
     return this.#directoryChangeQueue.run(async () => {
-      const path = await this.topicDirectories.setAside(partition, this.recovery!.recoveryId)
+      const path = await this.topicDirectories.setAside(partition, label)
+      this.#closedLogs.delete(key)
       this.#partitionsOnDisk.delete(key)
       await this.#removeFromCheckpoints(key)
       return path
@@ -482,11 +483,23 @@ export class LogDirectory {
     this.#closedLogs.set(key, { settings: log.settings, isClean: true })
   }
 
+  /**
+   * Await it before appending to a log that has shrunk. Otherwise the new records would count as committed after a crash.
+   * @returns null if the checkpoint is not beyond the log end
+   */
+  lowerHighWatermark(key: PartitionKey, logEndOffset: Offset): Promise<void> | null {
+    return (this.#files.highWatermark(key) ?? 0) > logEndOffset
+      ? this.#files.saveHighWatermark(key, logEndOffset)
+      : null
+  }
+
   /** Saves the recovery points and the high watermarks. Partitions that are not in the map keep their previous high watermark. */
   async checkpoint(highWatermarks: ReadonlyMap<PartitionKey, Offset>): Promise<void> {
     this.#journalManager.prepare().catch(() => {})
+    // Before any await, so that these values cannot undo a later `lowerHighWatermark`.
+    this.#files.setHighWatermarks(highWatermarks)
     for (const log of this.#openLogs.values()) await this.#writeIndexes(log)
-    await this.#files.saveCheckpoints(highWatermarks)
+    await this.#files.saveCheckpoints()
     await this.#environment.fileSystem.closeUnused()
   }
 
@@ -512,7 +525,8 @@ export class LogDirectory {
       await this.#journalManager.journal.close()
       for (const outcome of closed) if (outcome.status === 'rejected') throw outcome.reason
       if (failure.hasFailed) return
-      await this.#files.saveCheckpoints(options.highWatermarks ?? new Map())
+      this.#files.setHighWatermarks(options.highWatermarks ?? new Map())
+      await this.#files.saveCheckpoints()
       // Write the clean shutdown marker last, because it asserts that everything else is on disk.
       if (options.cleanBrokerEpoch !== null) await this.#files.writeCleanShutdown(options.cleanBrokerEpoch)
     } finally {

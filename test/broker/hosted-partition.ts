@@ -6,6 +6,7 @@ import { silentLog } from '../../src/base/log.ts'
 import { FollowerLivenessTracker } from '../../src/broker/cluster/follower-liveness-tracker.ts'
 import type { BrokerEnvironment, BrokerSettings } from '../../src/broker/common/broker-environment.ts'
 import { ResponseMemoryBudget } from '../../src/broker/fetch/response-memory-budget.ts'
+import { LogConflicts } from '../../src/broker/partition/log-conflicts.ts'
 import { Partition, type RemoteTargetState } from '../../src/broker/partition/partition.ts'
 import type { PartitionRegistry } from '../../src/broker/partition/partition-registry.ts'
 import type { TopicLimits } from '../../src/broker/partition/topic-limits.ts'
@@ -28,6 +29,8 @@ const FIRST_IMAGE: Omit<PartitionImage, 'isr' | 'leader'> = {
   droppedTails: [],
   observers: [],
   reassignment: null,
+  // So that tests can truncate committed records.
+  acceptedLoss: { leaderEpoch: 3, rejoined: [] },
 }
 
 const BROKER_STATES = REPLICAS.map(
@@ -92,6 +95,8 @@ export async function hostedPartition(
     settings: { replicaLagTimeMaxMs: 30_000 } as unknown as BrokerSettings,
     tasks: new TaskScope(environment),
     keyIndexes: { open: () => expect.unreachable(), close: async () => {} },
+    conflicts: new LogConflicts({ nodeId: 1, environment, wasCleanShutdown: true, onConflict: ignore }),
+    directory: { lowerHighWatermark: () => null },
     isrProposer: { propose: ignore },
     followerLiveness: contacts,
     followerNotifier: { notify: ignore },

@@ -163,6 +163,7 @@ export class ModelReplica {
       case 'idle':
         this.#follow(step)
         break
+      case 'conflict':
       case 'ignore':
       case 'retry-later':
         break
@@ -224,7 +225,13 @@ export class ModelReplica {
       epochs: log.epochs,
     }
     if (!isLeader) {
-      const core = new PartitionFollower({ leaderId: leader, leaderEpoch, ...own })
+      // The guard is off, so that `losses` shows what the protocol alone would discard.
+      const core = new PartitionFollower({
+        leaderId: leader,
+        leaderEpoch,
+        discardableBelowEpoch: leaderEpoch,
+        ...own,
+      })
       this.role = { kind: 'follower', core }
       return
     }

@@ -94,8 +94,21 @@ describe('high watermark', () => {
     expect(followerOf(logOf(5), { highWatermark: 9 }).highWatermark).toBe(5)
   })
 
-  it('truncated below it -> says so and follows the log end', () => {
-    const follower = followerOf(logOf(5), { highWatermark: 4 })
+  it.each([
+    ['no decision', 0, -1],
+    ['a decision from before the records', 0, 2],
+    ['no decision, and a divergence below the log start', 4, -1],
+  ])('the leader lacks committed records, with %s -> a conflict', (_, start, discardableBelowEpoch) => {
+    const log = logOf(5)
+    log.deleteBefore(start)
+    const follower = followerOf(log, { highWatermark: 4, discardableBelowEpoch })
+    const diverging = { kind: 'diverging', epoch: 2, endOffset: 3, logStartOffset: 0 } as const
+    expect(deliver(follower, diverging)).toEqual({ kind: 'conflict', offset: 3 })
+    expect(follower).toMatchObject({ highWatermark: 4, logEndOffset: 5, matchesLeader: false })
+  })
+
+  it('truncated below it after an unclean election -> says so and follows the log end', () => {
+    const follower = followerOf(logOf(5), { highWatermark: 4, discardableBelowEpoch: 4 })
     const diverging = { kind: 'diverging', epoch: 2, endOffset: 3, logStartOffset: 0 } as const
     expect(deliver(follower, diverging)).toEqual({ kind: 'truncate', offset: 3, belowHighWatermark: true })
     follower.truncated(3)
@@ -190,7 +203,7 @@ describe('steps', () => {
   it('a divergence below our log start -> a whole copy from the log start of the leader', () => {
     const log = logOf(9)
     log.deleteBefore(6)
-    const follower = followerOf(log, { highWatermark: 8 })
+    const follower = followerOf(log, { highWatermark: 8, discardableBelowEpoch: 4 })
     const diverging = { kind: 'diverging', epoch: 1, endOffset: 4, logStartOffset: 2 } as const
     expect(deliver(follower, diverging)).toEqual({ kind: 'restart-at', offset: 2, belowHighWatermark: true })
     expect(follower.nextFetch()).toBeNull()

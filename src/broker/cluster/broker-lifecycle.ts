@@ -7,6 +7,7 @@ import type { ErrorName } from '../../model/error-codes.ts'
 import { toVltavaError } from '../../model/errors.ts'
 import type { BrokerEpoch, DirectoryId, MetadataOffset, TopicPartition } from '../../model/ids.ts'
 import { PARTITIONS_PER_REQUEST_MAX } from '../../model/limits.ts'
+import type { LogConflict } from '../../model/log-conflict.ts'
 import { hostedReplicasMax } from '../../model/memory-budgets.ts'
 import { METADATA_VERSION } from '../../model/metadata-format-changes.ts'
 import { internalTopicFactorsOf } from '../../model/topic-replication.ts'
@@ -49,6 +50,7 @@ interface LogStatusSource {
   readonly damagedLogs: readonly TopicPartition[]
   /** Logs whose tail was truncated by recovery; complete once `offlineLogs` is not null. */
   readonly logsTruncatedByRecovery: readonly TruncationReport[]
+  readonly conflicts: { readonly reports: readonly LogConflict[]; controllerComparesLogs: boolean }
   /** Applies the metadata image that was held back until this broker registered. */
   applyDeferredImage(): void
 }
@@ -187,7 +189,8 @@ export class BrokerLifecycle {
     const brokerEpoch = this.#brokerEpoch
     if (brokerEpoch === null) return
     const timeoutMaxMs = this.#wantsShutdown ? SHUTDOWN_HEARTBEAT_TIMEOUT_MS : Number.POSITIVE_INFINITY
-    const { offlineLogs } = registry
+    const { offlineLogs, conflicts } = registry
+    const logConflicts = conflicts.reports.slice(0, PARTITIONS_PER_REQUEST_MAX)
     try {
       const response = await controllerChannel.request(
         brokerHeartbeat,
@@ -208,6 +211,8 @@ export class BrokerLifecycle {
           listeners: this.#options.identity.listeners ?? null,
           topicDefaults: settings.topicDefaults.length === 0 ? null : settings.topicDefaults,
           internalTopicFactors: internalTopicFactorsOf(settings),
+          uncleanStart: this.#isFenced ? !this.#options.previousRun.cleanShutdown : undefined,
+          logConflicts: logConflicts.length > 0 ? logConflicts : undefined,
         },
         // The heartbeat must time out before the broker's session does, even if queued behind a large fetch response.
         {
@@ -220,6 +225,7 @@ export class BrokerLifecycle {
       this.#lastHeartbeatResponseAtMs = environment.clock.monotonicMs()
       this.#isFenced = response.fenced
       this.#mayShutDown = response.mayShutDown
+      if (logConflicts.length > 0) conflicts.controllerComparesLogs = response.comparesLogs === true
       run.recordSuccess()
     } catch (thrown) {
       run.recordFailure(thrown)

@@ -139,6 +139,14 @@ class FollowerStrategy implements FetchStrategy<Request, FollowerPosition, Conne
       })
       if (result.kind === 'accepted') role = leader
       else if (result.kind === 'error') rejection = readErrorResult(leader, new VltavaError(result.code))
+      else if (
+        registry.conflicts.holdsBack(hosted.key, leader.stateMachine, {
+          replicaId,
+          fetchOffset,
+          diverging: result,
+        })
+      )
+        rejection = readErrorResult(leader, new VltavaError('OFFSET_NOT_AVAILABLE'))
       else {
         const diverging = { epoch: result.epoch, endOffset: result.endOffset }
         rejection = errorResult({ diverging }, leader.bounds, leader.log.compaction.compactedBelow)

@@ -22,6 +22,7 @@ import type { LeaderCompaction } from '../../storage/upkeep/log-compaction.ts'
 import type { BrokerEnvironment } from '../common/broker-environment.ts'
 import type { ParkedFetches } from './delayed-requests.ts'
 import type { LocalStartLoader } from './local-start-loader.ts'
+import type { RefusedTruncation } from './log-conflicts.ts'
 import { ReadableFollower, type ReadableFollowerOptions } from './readable-replica.ts'
 import { type WriteListener, WriteWatcher } from './write-watcher.ts'
 
@@ -43,6 +44,9 @@ export interface FollowerRoleOptions extends Omit<ReadableFollowerOptions, 'cloc
   readonly environment: BrokerEnvironment
   /** Called only for a partition with objects. */
   readonly createStartLoader: () => LocalStartLoader
+  readonly onTruncationRefused: (refusal: RefusedTruncation) => void
+  /** Awaited before the next append. */
+  readonly onTruncated: () => Promise<void> | null
 }
 
 export class FollowerRole implements TopicPartition, WriteListener {
@@ -53,6 +57,8 @@ export class FollowerRole implements TopicPartition, WriteListener {
   readonly #environment: BrokerEnvironment
   readonly #highWatermarkWaiters: ParkedFetches
   readonly #createStartLoader: () => LocalStartLoader
+  readonly #onTruncationRefused: FollowerRoleOptions['onTruncationRefused']
+  readonly #onTruncated: FollowerRoleOptions['onTruncated']
   #localStartLoader: LocalStartLoader | null = null
   #hasGap: boolean
   #hasEnded = false
@@ -71,6 +77,8 @@ export class FollowerRole implements TopicPartition, WriteListener {
     this.log = options.log
     this.#environment = options.environment
     this.#createStartLoader = options.createStartLoader
+    this.#onTruncationRefused = options.onTruncationRefused
+    this.#onTruncated = options.onTruncated
     this.#hasGap = options.log.hasGap
     this.#highWatermarkWaiters = options.highWatermarkWaiters
     this.replica = new ReadableFollower({ ...options, clock: options.environment.clock })
@@ -248,6 +256,12 @@ export class FollowerRole implements TopicPartition, WriteListener {
         return localStart === null
           ? this.#truncateFullyAndStartAt(action.offset)
           : this.#startAfterObjects(localStart)
+      case 'conflict': {
+        const { leaderId, leaderEpoch, highWatermark } = this.stateMachine
+        this.#onTruncationRefused({ leaderId, leaderEpoch, offset: action.offset, highWatermark })
+        this.#backOff('OFFSET_OUT_OF_RANGE', `leader ${leaderId} lacks committed records`)
+        return null
+      }
       case 'retry-later':
         this.#backOff(action.code, action.reason)
         return null
@@ -432,6 +446,7 @@ export class FollowerRole implements TopicPartition, WriteListener {
     for (;;) {
       try {
         await truncate()
+        await this.#onTruncated()
         return true
       } catch (thrown) {
         if (thrown instanceof AssertionError) throw thrown

@@ -173,6 +173,8 @@ export class LocalLogs {
       })
       // A queue drains only if its progress is stored, and the transactions that block it can end (JOB-04).
       if (isWrittenOnlyByBrokers(topic.name)) log.grantDiskReserve('coordinator')
+      await directory.lowerHighWatermark(key, log.logEndOffset)
+      this.#options.conflicts.onLogOpened(key, image, log.logEndOffset)
       const stored = Math.min(directory.highWatermark(target) ?? 0, log.logEndOffset)
       // Only committed records are deleted, so the log start offset is a lower bound if the checkpointed high watermark is stale.
       const highWatermark = Math.max(stored, log.localLogStartOffset)
@@ -200,11 +202,19 @@ export class LocalLogs {
 
   /** `topic` is null if the topic was deleted; otherwise the partition was reassigned to other brokers. */
   async delete(key: PartitionKey, topic: TopicImage | null): Promise<void> {
-    const { directory, environment } = this.#options
+    const { directory, environment, conflicts } = this.#options
     const target = partitionOfKey(key)
     const delayMs = topic === null ? undefined : topicConfigOf(topic.configs).fileDeleteDelayMs
     if (this.#unsortedLogs.has(key)) return await this.#setAside(key)
-    await directory.deletePartition(target, delayMs)
+    const refusal = conflicts.refusals.get(key)
+    // A reassignment decides to move records, not to give up those that the new replicas lack.
+    if (topic !== null && refusal !== undefined) {
+      await directory.closePartition(target)
+      const path = await directory.setPartitionAside(target, `conflict-${refusal.leaderEpoch}`)
+      const advice = 'it has committed records that the new replicas may lack; delete it once you need none'
+      environment.log.warn('log-set-aside', { ...target, path, advice })
+    } else await directory.deletePartition(target, delayMs)
+    conflicts.onLogDeleted(key)
     this.#partitionsOnDisk.delete(key)
     this.#offlinePartitions.delete(key)
     environment.log.info(topic === null ? 'partition-deleted' : 'partition-moved-away', { ...target })

@@ -26,6 +26,7 @@ import { isOperatorFixable } from '../../storage/files/storage-failure.ts'
 import type { PartitionHistory } from '../object-storage/reads/partition-history.ts'
 import { ImagePublisher } from './image-publisher.ts'
 import { LocalLogs, type LocalLogsOptions, type LocalPartitionAssignment } from './local-logs.ts'
+import type { LogConflicts } from './log-conflicts.ts'
 import type { Partition, RemoteTargetState } from './partition.ts'
 import {
   type LogCreationPriority,
@@ -135,6 +136,10 @@ export class PartitionRegistry {
       reports.push({ topicId: log.topicId, partition: log.partition, leaderEpoch, endOffset })
     }
     return reports
+  }
+
+  get conflicts(): LogConflicts {
+    return this.#options.conflicts
   }
 
   get pendingLogCount(): number {

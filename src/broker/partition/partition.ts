@@ -4,6 +4,7 @@ import { assert } from '../../base/assert.ts'
 import type { TaskScope } from '../../base/async/task-scope.ts'
 import { ThresholdWaiters } from '../../base/async/threshold-waiters.ts'
 import { rangeInPlace } from '../../log/remote-part.ts'
+import { discardableBelowEpoch } from '../../metadata/accepted-loss.ts'
 import type { PartitionImage } from '../../metadata/cluster-image.ts'
 import { VltavaError } from '../../model/errors.ts'
 import {
@@ -25,6 +26,7 @@ import { PartitionFollower } from '../../replication/partition-follower.ts'
 import { PartitionLeader } from '../../replication/partition-leader.ts'
 import type { KeyIndex } from '../../storage/keys/key-index.ts'
 import type { KeyIndexes } from '../../storage/keys/key-indexes.ts'
+import type { LogDirectory } from '../../storage/log-directory.ts'
 import type { PartitionLog } from '../../storage/partition-log/partition-log.ts'
 import type { FollowerNotifier } from '../cluster/follower-notifier.ts'
 import type { BrokerSettings } from '../common/broker-environment.ts'
@@ -34,6 +36,7 @@ import { FollowerRole } from './follower-role.ts'
 import type { Tickable } from './lag-check.ts'
 import { LeaderRole, type LeaderRoleOptions } from './leader-role.ts'
 import { LocalStartLoader } from './local-start-loader.ts'
+import type { LogConflicts } from './log-conflicts.ts'
 import type { ReadableReplica } from './readable-replica.ts'
 import { RemoteReplica } from './remote-replica.ts'
 import { type ReadRequest, type ReadResult, readReplica, replicaBounds } from './replica-read.ts'
@@ -73,6 +76,8 @@ export interface PartitionServices
   readonly settings: BrokerSettings
   readonly followerNotifier: Pick<FollowerNotifier, 'notify'>
   readonly fetchers: LeaderFetchers
+  readonly conflicts: LogConflicts
+  readonly directory: Pick<LogDirectory, 'lowerHighWatermark'>
   readonly keyIndexes: Pick<KeyIndexes, 'open' | 'close'>
   readonly tasks: TaskScope
 }
@@ -258,6 +263,7 @@ export class Partition implements TopicPartition, Tickable {
   async update(target: PartitionTargetState): Promise<void> {
     if (this.#isClosed) return
     const { image } = target
+    this.#services.conflicts.onImage(this.key, image)
     if (target.limits.keyPartition)
       this.keyIndex ??= this.#services.keyIndexes.open(this.log, () => this.highWatermark)
     if (this.#isRoleUnchanged(image)) {
@@ -371,6 +377,7 @@ export class Partition implements TopicPartition, Tickable {
     this.#highWatermark = Math.min(this.#highWatermark, log.logEndOffset)
     if (!(await this.#useRemoteReplica().prepareToLead())) return false
     this.#highWatermark = Math.max(this.#highWatermark, log.remoteRange?.endOffset ?? 0)
+    await this.#services.directory.lowerHighWatermark(this.key, log.logEndOffset)
     return true
   }
 
@@ -455,6 +462,7 @@ export class Partition implements TopicPartition, Tickable {
     const stateMachine = new PartitionFollower({
       leaderId,
       leaderEpoch: image.leaderEpoch,
+      discardableBelowEpoch: discardableBelowEpoch(image, nodeId),
       logStartOffset: log.localLogStartOffset,
       logEndOffset: log.logEndOffset,
       flushedOffset: log.flushedOffset,
@@ -469,6 +477,8 @@ export class Partition implements TopicPartition, Tickable {
       highWatermarkWaiters,
       servesConsumers: servesConsumers(image, nodeId),
       remoteReads: this.#services.remoteReads,
+      onTruncationRefused: (refusal) => this.#services.conflicts.onTruncationRefused(this.key, refusal),
+      onTruncated: () => this.#services.directory.lowerHighWatermark(this.key, log.logEndOffset),
       createStartLoader: () =>
         new LocalStartLoader({ ...this.#services, log, history: () => this.#requireRemote().history() }),
     })

@@ -21,8 +21,13 @@ export function handleDescribeLogEnds(
     partitions: partitions.map(({ topicId, partition, leaderEpoch }) => {
       const key = partitionKey(topicId, partition)
       const hosted = registry.find(key)
-      if (hosted !== null)
-        return hosted.isWithoutRoleIn(leaderEpoch) ? { isPending: false, log: reportOf(hosted) } : PENDING
+      if (hosted !== null) {
+        if (!hosted.isWithoutRoleIn(leaderEpoch)) return PENDING
+        const refusal = registry.conflicts.refusals.get(key)
+        // An earlier leader may have caught up since.
+        const refusedLeader = refusal?.leaderEpoch === leaderEpoch - 1 ? refusal.leaderId : undefined
+        return { isPending: false, log: { ...reportOf(hosted), refusedLeader } }
+      }
       registry.prioritizeLogCreation(key, 'write')
       return { isPending: !offline.has(key), log: null }
     }),

@@ -17,8 +17,12 @@ export async function checkpointLogs(
   { directory, environment, settings, registry }: CheckpointerOptions,
   run?: TaskRun,
 ): Promise<void> {
+  // A follower lowers its high watermark only when its truncation has ended.
   const highWatermarks = new Map(
-    [...registry.hostedPartitions].map(({ key, highWatermark }) => [key, highWatermark]),
+    [...registry.hostedPartitions].map(({ key, highWatermark, log }) => [
+      key,
+      Math.min(highWatermark, log.logEndOffset),
+    ]),
   )
   try {
     await directory.checkpoint(highWatermarks)

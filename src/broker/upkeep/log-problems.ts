@@ -1,7 +1,8 @@
 // Reports the damage that the scrubber, a read or the startup has found in this broker's logs. No I/O.
 import { messageWithCauses } from '../../base/error-causes.ts'
 import { operand, shellQuote } from '../../base/printable.ts'
-import { type NodeId, partitionKey, type TopicId } from '../../model/ids.ts'
+import { type NodeId, partitionKey, partitionOfKey, type TopicId } from '../../model/ids.ts'
+import { electionCommand } from '../../model/offline-cause.ts'
 import type { NodeFinding } from '../../model/problems.ts'
 import type { LogDirectory } from '../../storage/log-directory.ts'
 import type { LogScrub } from '../../storage/upkeep/log-scrub.ts'
@@ -15,6 +16,7 @@ export function* logProblems(
   scrub: LogScrub,
 ): Iterable<NodeFinding> {
   const { topics } = registry.appliedImage
+  yield* conflictProblems(nodeId, registry)
   for (const { topicId, partition } of registry.damagedLogs) {
     const topic = topics.get(topicId)
     const replicas = topic?.partitions[partition]?.replicas
@@ -70,8 +72,26 @@ export function* logProblems(
   }
 }
 
+function* conflictProblems(nodeId: NodeId, registry: PartitionRegistry): Iterable<NodeFinding> {
+  for (const [key, { leaderId, offset, highWatermark }] of registry.conflicts.refusals) {
+    const { topicId, partition } = partitionOfKey(key)
+    const topic = registry.appliedImage.topics.get(topicId)
+    if (topic === undefined) continue
+    const isOffline = topic.partitions[partition]?.leader === null
+    yield {
+      code: 'logs-conflict',
+      message: `Broker ${nodeId} keeps committed records of ${topic.name}/${partition} that broker ${leaderId} lacked as leader, at offsets ${offset} to ${highWatermark - 1}`,
+      advice: isOffline
+        ? 'A disk was probably rolled back. Start the replicas that are down. If the partition stays offline, no log contains the others: save what you need with `vltava log dump PATH --records`, and choose a log with `--to`.'
+        : 'A disk was probably rolled back. The active controller compares the logs by itself; upgrade it if it runs an older release.',
+      command: isOffline ? electionCommand(topic.name, partition) : undefined,
+      topics: [topic.name],
+    }
+  }
+}
+
 /**
- * The logs that a forced recovery has left on the disk.
+ * The logs that a forced recovery, or a reassignment during a conflict, has left on the disk.
  * @param startupTopics the topics that had logs at startup. A later log may exist before the image with its topic is published.
  */
 export function* unusedLogProblems(
@@ -80,19 +100,16 @@ export function* unusedLogProblems(
   startupTopics: ReadonlySet<TopicId>,
 ): Iterable<NodeFinding> {
   const { recovery, topics, deletedTopics } = registry.appliedImage
-  if (recovery === undefined) return
-  const unknown = directory
-    .partitions()
-    .filter(
-      ({ topicId }) => startupTopics.has(topicId) && !topics.has(topicId) && !deletedTopics.has(topicId),
-    )
+  const unknown = (recovery === undefined ? [] : directory.partitions()).filter(
+    ({ topicId }) => startupTopics.has(topicId) && !topics.has(topicId) && !deletedTopics.has(topicId),
+  )
   const { topicDirectories } = directory
   const paths = [...topicDirectories.setAsidePaths, ...unknown.map((log) => topicDirectories.pathOf(log))]
   if (paths.length === 0) return
   const more = paths.length > PATHS_SHOWN_MAX ? `, and ${paths.length - PATHS_SHOWN_MAX} more` : ''
   yield {
     code: 'unused-logs-kept',
-    message: `Broker ${nodeId} keeps logs from before the forced recovery that it does not serve: ${paths.slice(0, PATHS_SHOWN_MAX).join(', ')}${more}`,
+    message: `Broker ${nodeId} keeps logs from before ${recovery === undefined ? 'a conflict' : 'the forced recovery'} that it does not serve: ${paths.slice(0, PATHS_SHOWN_MAX).join(', ')}${more}`,
     advice:
       'They may be the only copy of their records, which `vltava log dump PATH --records` prints. They use disk space until you remove them, which the broker notices at its next start.',
     mayNameAnything: true,

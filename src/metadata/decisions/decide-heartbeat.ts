@@ -3,13 +3,15 @@
 import { VltavaError } from '../../model/errors.ts'
 import {
   type BrokerEpoch,
+  type IncarnationId,
   type MetadataOffset,
   type NodeId,
   partitionKey,
   type TopicPartition,
 } from '../../model/ids.ts'
 import { type AdvertisedListeners, isSameListeners } from '../../model/listeners/advertised-listeners.ts'
-import { type BrokerImage, isInIsrOrElr } from '../cluster-image.ts'
+import type { LogConflict } from '../../model/log-conflict.ts'
+import { type BrokerImage, isInIsrOrElr, type PartitionImage } from '../cluster-image.ts'
 import type { Cause, MetadataRecord } from '../metadata-records.ts'
 import {
   brokerEligibilityWithOverride,
@@ -19,6 +21,7 @@ import {
 } from '../partition-change.ts'
 import { metadataVersionNeeded } from '../readable-records.ts'
 import { type TruncatedLogEnd, withTruncatedLogEnd } from '../truncated-log-ends.ts'
+import { awaitsComparison, comparesLogsOnSuspicion, suspendLeaders } from './decide-log-comparison.ts'
 import { causeOf, type Decision, type DecisionContext } from './decision.ts'
 
 /** A partition whose log tail was truncated by crash recovery, with its new log end. */
@@ -43,6 +46,11 @@ export interface Heartbeat {
   /** host:port of the broker's Kafka listener, if any. */
   readonly kafkaAddress?: string | null
   readonly listeners?: AdvertisedListeners | null
+  readonly logConflicts?: readonly LogConflict[] | undefined
+  /** Whether this process found no clean-shutdown marker, so that its disk may be a snapshot of a running broker. */
+  readonly uncleanStart?: boolean | undefined
+  /** Whether the controller is in contact with the given broker process. */
+  readonly isIncarnationRunning?: (incarnationId: IncarnationId) => boolean
 }
 
 export interface HeartbeatResponse {
@@ -67,6 +75,8 @@ export function decideHeartbeat(context: DecisionContext, heartbeat: Heartbeat):
     records.push(fencingRecord(broker, { fenced: false, cause: brokerCaughtUpCause(context, broker) }))
   // Ignore the failed logs that a fenced broker reports: it reports them all again when it asks to be unfenced.
   if (serves) records.push(...partitionChanges(context, { broker, unfencesBroker, heartbeat }))
+  const { brokerId, logConflicts: conflicts } = heartbeat
+  if (serves && conflicts) records.push(...suspendLeaders(context, { brokerId, conflicts, earlier: records }))
   return { records, response: { fenced: !serves, mayShutDown: false } }
 }
 
@@ -193,6 +203,7 @@ function partitionChanges(
       brokers: isReplaced
         ? brokerEligibilityWithOverride(context.image, { brokerId, serves: false, mayLead: false })
         : brokers,
+      comparesLogs: isElected && needsComparison(context, partition, heartbeat),
       distrusted: isOffline ? [brokerId] : [],
       cause: isOffline
         ? offlineCause
@@ -205,6 +216,19 @@ function partitionChanges(
     if (changed !== null) records.push(changed)
   }
   return records
+}
+
+/** Before a broker leads after an unclean start, its log is compared with those of the replicas that run. */
+function needsComparison(context: DecisionContext, partition: PartitionImage, heartbeat: Heartbeat): boolean {
+  const { image } = context
+  if (awaitsComparison(image, partition)) return true
+  const { brokerId, brokerEpoch, uncleanStart, isIncarnationRunning } = heartbeat
+  if (uncleanStart !== true || image.brokers.get(brokerId)!.unfencedEpoch === brokerEpoch) return false
+  const isWitness = (id: NodeId): boolean => {
+    const other = image.brokers.get(id)
+    return id !== brokerId && other !== undefined && isIncarnationRunning?.(other.incarnationId) === true
+  }
+  return partition.replicas.some(isWitness) && comparesLogsOnSuspicion(context)
 }
 
 /**

@@ -1,5 +1,6 @@
 // The elections that the controller starts by itself although no live replica is known to be complete (ADR 67): where a topic has
-// unclean.leader.election.enable, and where crash recovery has truncated the logs of all ELR members.
+// unclean.leader.election.enable, and where crash recovery has truncated the logs of all ELR members. The same task runs the
+// elections of decide-log-comparison.ts.
 import type { NodeId } from '../../model/ids.ts'
 import { type ClusterImage, nonObserverReplicas, type PartitionImage } from '../cluster-image.ts'
 import {
@@ -21,11 +22,14 @@ import {
 } from '../replica-logs.ts'
 import { topicConfigOf } from '../settings/topic-configs.ts'
 import { electableReplicaWithLongestLog, electFromElr, type TruncatedLogEnd } from '../truncated-log-ends.ts'
+import { awaitsComparison, electByComparison } from './decide-log-comparison.ts'
 import { describeLogEnds } from './decide-unclean-election.ts'
 import { causeOf, type DecisionContext } from './decision.ts'
 
 /** How long a broker that runs may take to open and report its logs. */
 export const RUNNING_REPLICA_WAIT_MS = 300_000
+/** The same while an ELR member could lead. A replica that misses this comparison causes another if it has more. */
+export const COMPARISON_WAIT_MS = 1_000
 
 export interface RecoveryWait {
   /** The time since the partition first had a replica to elect. */
@@ -42,7 +46,10 @@ export function* recoverablePartitions(image: ClusterImage): Generator<TopicAndP
     for (const partition of topic.partitions) {
       if (partition.leader !== null) continue
       allowsUnclean ??= topicConfigOf(topic.configs).uncleanLeaderElection
-      if (allowsUnclean ? nonObserverReplicas(partition).some(mayLead) : longestInElr(image, partition))
+      if (
+        awaitsComparison(image, partition) ||
+        (allowsUnclean ? nonObserverReplicas(partition).some(mayLead) : longestInElr(image, partition))
+      )
         yield { topic, partition }
     }
   }
@@ -64,7 +71,13 @@ export function recoverPartition(
   const { image } = context
   const { partition } = target
   const logs = replicaLogs(image, target, survey)
-  if (logs.some((replica) => waitsFor(replica, wait))) return null
+  const mayGrow = logs.some((replica) => waitsFor(replica, wait))
+  if (awaitsComparison(image, partition)) {
+    const isEarly = wait.waitedMs < COMPARISON_WAIT_MS
+    if (isEarly && logs.some(({ state }) => state === 'starting' || state === 'silent')) return null
+    return electByComparison(context, target, { logs, mayGrow })
+  }
+  if (mayGrow) return null
   const ends = describeLogEnds(logs.map((one) => ({ ...one, logEndOffset: one.log?.logEndOffset ?? null })))
   const longest = longestInElr(image, partition)
   if (longest !== null) {

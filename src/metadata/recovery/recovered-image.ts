@@ -134,6 +134,7 @@ function recoverTopic(input: RecoveryInput, assessed: TopicAssessment, recovery:
       droppedTails: [],
       leaderEpoch: recovery.leaderEpoch,
       partitionEpoch: recovery.leaderEpoch as number,
+      acceptedLoss: { leaderEpoch: recovery.leaderEpoch, rejoined: [] },
       ...recoverReplicas(input, partition, assessed.partitions[i]!.outcome),
     }),
   )

@@ -152,12 +152,21 @@ export class DirectoryFiles {
     }
   }
 
-  async saveCheckpoints(highWatermarks: ReadonlyMap<PartitionKey, Offset>): Promise<void> {
+  setHighWatermarks(highWatermarks: ReadonlyMap<PartitionKey, Offset>): void {
     for (const [key, offset] of highWatermarks) {
       if (this.#highWatermarks.get(key) === offset) continue
       this.#highWatermarks.set(key, offset)
       this.#highWatermarksVersion++
     }
+  }
+
+  /** On a full disk, the next checkpoint saves the value. */
+  async saveHighWatermark(key: PartitionKey, offset: Offset): Promise<void> {
+    this.#highWatermarks.set(key, offset)
+    await this.#saveCheckpoint(this.#highWatermarksFile).catch(() => this.#options.failure.throwIfFailed())
+  }
+
+  async saveCheckpoints(): Promise<void> {
     // This file is written even if it is unchanged. That reveals a failed disk to an idle broker, and shows tools in other
     // containers that the directory is in use.
     await this.#saveCheckpoint(this.#recoveryPointsFile)

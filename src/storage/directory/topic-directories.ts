@@ -120,10 +120,10 @@ export class TopicDirectories {
   }
 
   /** Durably renames a partition directory to a name that no node opens or deletes. Returns the new path. */
-  async setAside(partition: TopicPartition, recoveryId: string): Promise<string> {
+  async setAside(partition: TopicPartition, label: string): Promise<string> {
     const { fileSystem } = this.#options
     const path = this.pathOf(partition)
-    const keptPath = path + SET_ASIDE_INFIX + recoveryId
+    const keptPath = path + SET_ASIDE_INFIX + label
     // An earlier attempt may have failed after the rename.
     if (await fileSystem.exists(path)) await fileSystem.rename(path, keptPath)
     await fileSystem.syncDirectory(this.#topicPath(partition.topicId))

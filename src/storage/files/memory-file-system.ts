@@ -198,8 +198,17 @@ export class MemoryFileSystem implements FileSystem {
     return this.#afterCrash(options, treeAfterPowerLoss(this.#root, { loss, path: '', copies: new Map() }))
   }
 
+  /** A copy with everything that was written so far. This file system goes on. */
+  snapshot(options: MemoryFileSystemOptions = {}): MemoryFileSystem {
+    return this.#withRoot(options, copyTree(this.#root, new Map()))
+  }
+
   #afterCrash(options: MemoryFileSystemOptions, root: MemoryDirectory): MemoryFileSystem {
     this.halt()
+    return this.#withRoot(options, root)
+  }
+
+  #withRoot(options: MemoryFileSystemOptions, root: MemoryDirectory): MemoryFileSystem {
     const rules = options.rules ?? (this.#windows === null ? 'posix' : 'windows')
     const successor = new MemoryFileSystem({ ...options, rules })
     successor.#root = root

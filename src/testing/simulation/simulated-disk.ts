@@ -100,6 +100,15 @@ export class SimulatedDisk {
     )
   }
 
+  /** Takes a snapshot of the volume. Call the result once, while the node is down, to roll the disk back. */
+  snapshot(): () => void {
+    const copy = this.#fileSystem.snapshot(this.#fileSystemOptions)
+    return () => {
+      this.#fileSystem.halt()
+      this.#fileSystem = copy
+    }
+  }
+
   replaceWithEmptyDisk(): void {
     this.#fileSystem.halt()
     this.#fileSystem = new MemoryFileSystem(this.#fileSystemOptions)

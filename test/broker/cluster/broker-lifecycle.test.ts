@@ -81,6 +81,7 @@ function lifecycleAt(
       appliedOffset: 1,
       offlineLogs: [],
       damagedLogs: [],
+      conflicts: { reports: [], controllerComparesLogs: true },
       logsTruncatedByRecovery: [],
       applyDeferredImage: () => {},
     },

@@ -225,6 +225,42 @@ function readBrokerHeartbeatRequestInternalTopicFactors(reader: MsgpackReader): 
   return value
 }
 
+type BrokerHeartbeatRequestLogConflictsItem = NonNullable<BrokerHeartbeatRequestLogConflicts[number]>
+function writeBrokerHeartbeatRequestLogConflictsItem(writer: MsgpackWriter, value: BrokerHeartbeatRequestLogConflictsItem): void {
+  writer.arrayLength(4)
+  writer.text(value.topicId)
+  writer.integer(value.partition)
+  writer.integer(value.leaderEpoch)
+  writer.integer(value.replicaId)
+}
+function readBrokerHeartbeatRequestLogConflictsItem(reader: MsgpackReader): BrokerHeartbeatRequestLogConflictsItem {
+  const length = reader.arrayLength(4, Infinity)
+  const value: BrokerHeartbeatRequestLogConflictsItem = {
+    topicId: reader.text(22, PATTERN_0),
+    partition: reader.integer(0, 2147483647),
+    leaderEpoch: reader.integer(0, 2147483647),
+    replicaId: reader.integer(0, 2147483647),
+  }
+  if (length > 4) reader.skip(length - 4)
+  return value
+}
+
+type BrokerHeartbeatRequestLogConflicts = NonNullable<BrokerHeartbeatRequest['logConflicts']>
+function writeBrokerHeartbeatRequestLogConflicts(writer: MsgpackWriter, value: BrokerHeartbeatRequestLogConflicts): void {
+  writer.arrayLength(value.length)
+  for (let i = 0; i < value.length; i++) {
+    const item = value[i] as BrokerHeartbeatRequestLogConflicts[number]
+    writeBrokerHeartbeatRequestLogConflictsItem(writer, item)
+  }
+}
+function readBrokerHeartbeatRequestLogConflicts(reader: MsgpackReader): BrokerHeartbeatRequestLogConflicts {
+  const length = reader.arrayLength(0, 10000)
+  if (length === 0) return []
+  const items: BrokerHeartbeatRequestLogConflicts[number][] = [readBrokerHeartbeatRequestLogConflictsItem(reader)]
+  while (items.length < length) items.push(readBrokerHeartbeatRequestLogConflictsItem(reader))
+  return items
+}
+
 type BrokerHeartbeatRequest = Infer<typeof brokerHeartbeat.request>
 function writeBrokerHeartbeatRequest(writer: MsgpackWriter, value: BrokerHeartbeatRequest): void {
   let length = 10
@@ -234,6 +270,8 @@ function writeBrokerHeartbeatRequest(writer: MsgpackWriter, value: BrokerHeartbe
   if (value.listeners !== null) length = 14
   if (value.topicDefaults !== null) length = 15
   if (value.internalTopicFactors !== undefined) length = 16
+  if (value.uncleanStart !== undefined) length = 17
+  if (value.logConflicts !== undefined) length = 18
   writer.arrayLength(length)
   writer.integer(value.brokerEpoch)
   writer.integer(value.metadataOffset)
@@ -261,6 +299,12 @@ function writeBrokerHeartbeatRequest(writer: MsgpackWriter, value: BrokerHeartbe
   if (length === 15) return
   if (value.internalTopicFactors === undefined) writer.nil()
   else writeBrokerHeartbeatRequestInternalTopicFactors(writer, value.internalTopicFactors)
+  if (length === 16) return
+  if (value.uncleanStart === undefined) writer.nil()
+  else writer.boolean(value.uncleanStart)
+  if (length === 17) return
+  if (value.logConflicts === undefined) writer.nil()
+  else writeBrokerHeartbeatRequestLogConflicts(writer, value.logConflicts)
 }
 function readBrokerHeartbeatRequest(reader: MsgpackReader): BrokerHeartbeatRequest {
   const length = reader.arrayLength(7, Infinity)
@@ -281,23 +325,31 @@ function readBrokerHeartbeatRequest(reader: MsgpackReader): BrokerHeartbeatReque
     listeners: length <= 13 ? null : reader.takeNil() ? null : readBrokerHeartbeatRequestListeners(reader),
     topicDefaults: length <= 14 ? null : reader.takeNil() ? null : readBrokerHeartbeatRequestTopicDefaults(reader),
     internalTopicFactors: length <= 15 ? undefined : reader.takeNil() ? undefined : readBrokerHeartbeatRequestInternalTopicFactors(reader),
+    uncleanStart: length <= 16 ? undefined : reader.takeNil() ? undefined : reader.boolean(),
+    logConflicts: length <= 17 ? undefined : reader.takeNil() ? undefined : readBrokerHeartbeatRequestLogConflicts(reader),
   }
-  if (length > 16) reader.skip(length - 16)
+  if (length > 18) reader.skip(length - 18)
   return value
 }
 
 type BrokerHeartbeatResponse = Infer<typeof brokerHeartbeat.response>
 function writeBrokerHeartbeatResponse(writer: MsgpackWriter, value: BrokerHeartbeatResponse): void {
-  writer.arrayLength(2)
+  let length = 2
+  if (value.comparesLogs !== undefined) length = 3
+  writer.arrayLength(length)
   writer.boolean(value.fenced)
   writer.boolean(value.mayShutDown)
+  if (length === 2) return
+  if (value.comparesLogs === undefined) writer.nil()
+  else writer.boolean(value.comparesLogs)
 }
 function readBrokerHeartbeatResponse(reader: MsgpackReader): BrokerHeartbeatResponse {
   const length = reader.arrayLength(2, Infinity)
   const value: BrokerHeartbeatResponse = {
     fenced: reader.boolean(),
     mayShutDown: reader.boolean(),
+    comparesLogs: length <= 2 ? undefined : reader.takeNil() ? undefined : reader.boolean(),
   }
-  if (length > 2) reader.skip(length - 2)
+  if (length > 3) reader.skip(length - 3)
   return value
 }

@@ -1,0 +1,104 @@
+// The partitions of this broker whose leader lacks records of another replica. Heartbeats report them, and the controller then
+// compares the logs (ADR 92).
+import { discardableBelowEpoch } from '../../metadata/accepted-loss.ts'
+import type { PartitionImage } from '../../metadata/cluster-image.ts'
+import {
+  type LeaderEpoch,
+  type NodeId,
+  type Offset,
+  type PartitionKey,
+  partitionOfKey,
+} from '../../model/ids.ts'
+import type { LogConflict } from '../../model/log-conflict.ts'
+import type { PartitionLeader } from '../../replication/partition-leader.ts'
+import { type DivergingFollower, UnconfirmedLog } from '../../replication/unconfirmed-log.ts'
+import type { BrokerEnvironment } from '../common/broker-environment.ts'
+
+/** A follower's refusal to discard its committed records from `offset` to `highWatermark`. */
+export interface RefusedTruncation {
+  readonly leaderId: NodeId
+  readonly leaderEpoch: LeaderEpoch
+  readonly offset: Offset
+  readonly highWatermark: Offset
+}
+
+export interface LogConflictsOptions {
+  readonly nodeId: NodeId
+  readonly environment: Pick<BrokerEnvironment, 'log'>
+  readonly wasCleanShutdown: boolean
+  readonly onConflict: () => void
+}
+
+export class LogConflicts {
+  /** From the last heartbeat response. Otherwise a follower that is held back would wait forever. */
+  controllerComparesLogs = true
+  readonly #options: LogConflictsOptions
+  /** Each lasts until the partition has its next leader. */
+  readonly #refusals = new Map<PartitionKey, RefusedTruncation>()
+  /** Each lasts until its leader epoch ends. */
+  readonly #reports = new Map<PartitionKey, LogConflict>()
+  /** The logs that have shared no ISR with another replica since an unclean start. */
+  readonly #unconfirmed = new Map<PartitionKey, { readonly log: UnconfirmedLog; image: PartitionImage }>()
+
+  constructor(options: LogConflictsOptions) {
+    this.#options = options
+  }
+
+  get refusals(): ReadonlyMap<PartitionKey, RefusedTruncation> {
+    return this.#refusals
+  }
+
+  get reports(): readonly LogConflict[] {
+    return [...this.#reports.values()]
+  }
+
+  onLogOpened(key: PartitionKey, image: PartitionImage, logEndOffset: Offset): void {
+    if (!this.#options.wasCleanShutdown && image.elr.includes(this.#options.nodeId))
+      this.#unconfirmed.set(key, { log: new UnconfirmedLog(logEndOffset), image })
+  }
+
+  /** Call before the partition takes its role from the image. */
+  onImage(key: PartitionKey, image: PartitionImage): void {
+    const { leader, leaderEpoch, isr } = image
+    if (this.#reports.get(key)?.leaderEpoch !== leaderEpoch) this.#reports.delete(key)
+    if (leader !== null && this.#refusals.get(key)?.leaderEpoch !== leaderEpoch) this.#refusals.delete(key)
+    const unconfirmed = this.#unconfirmed.get(key)
+    if (unconfirmed === undefined) return
+    unconfirmed.image = image
+    if (isr.length > 1 && isr.includes(this.#options.nodeId)) this.#unconfirmed.delete(key)
+  }
+
+  onLogDeleted(key: PartitionKey): void {
+    this.#refusals.delete(key)
+    this.#reports.delete(key)
+    this.#unconfirmed.delete(key)
+  }
+
+  onTruncationRefused(key: PartitionKey, refusal: RefusedTruncation): void {
+    const { environment, nodeId } = this.#options
+    if (this.#refusals.get(key)?.leaderEpoch === refusal.leaderEpoch) return
+    this.#refusals.set(key, refusal)
+    const advice = 'the leader lacks committed records, which this replica keeps; see vltava cluster health'
+    environment.log.error('log-conflict', { ...partitionOfKey(key), ...refusal, advice })
+    this.#report(key, refusal.leaderEpoch, nodeId)
+  }
+
+  /** Whether this leader must not yet tell the follower to truncate. */
+  holdsBack(key: PartitionKey, leader: PartitionLeader, follower: DivergingFollower): boolean {
+    const unconfirmed = this.#unconfirmed.get(key)
+    if (unconfirmed === undefined || !this.controllerComparesLogs) return false
+    const { image, log } = unconfirmed
+    const { replicaId, diverging } = follower
+    const isOverruled = diverging.epoch < discardableBelowEpoch(image, replicaId)
+    if (isOverruled || image.observers.includes(replicaId) || !log.holdsBack(follower, leader)) return false
+    this.#report(key, leader.leaderEpoch, replicaId)
+    return true
+  }
+
+  /** The latest follower replaces an earlier one, which may be down by now. */
+  #report(key: PartitionKey, leaderEpoch: LeaderEpoch, replicaId: NodeId): void {
+    const isNew = !this.#reports.has(key)
+    this.#reports.set(key, { ...partitionOfKey(key), leaderEpoch, replicaId })
+    if (isNew) this.#options.onConflict()
+  }
+}

@@ -1,0 +1,14 @@
+// A broker's report that the leader of a partition lacks records of another replica (ADR 92).
+import { type Infer, struct } from '../schema/schema.ts'
+import { leaderEpochSchema, nodeIdSchema, partitionIndexSchema, topicIdSchema } from './id-schemas.ts'
+
+export const logConflictSchema = struct({
+  topicId: topicIdSchema,
+  partition: partitionIndexSchema,
+  /** The epoch of the leader that lacks the records. */
+  leaderEpoch: leaderEpochSchema,
+  /** The replica that has them. If that is the sender, they are committed; otherwise they may be. */
+  replicaId: nodeIdSchema,
+})
+
+export type LogConflict = Infer<typeof logConflictSchema>

@@ -1,0 +1,141 @@
+// A broker returns on a snapshot that was taken while it ran, so its broker epoch is the current one. Node 1 is the controller.
+import { describe, expect, it, onTestFinished } from 'vitest'
+import type { SimulatedNode } from '../../../src/testing/simulation/simulated-node.ts'
+import { VirtualCluster } from '../virtual-cluster.ts'
+import { lines, VirtualTopic } from '../virtual-topic.ts'
+
+const OLD = lines('yesterday', 2)
+const ALL = [...OLD, ...lines('today', 4)]
+const ALONE = { 'min.insync.replicas': '1' }
+
+/** Stops the replicas with all records. `old` is the last leader, and `second` leaves the ISR before it. */
+async function stoppedCluster(how: 'stop' | 'kill', configs: Readonly<Record<string, string>> = {}) {
+  const settings = { 'replica.high.watermark.checkpoint.interval.ms': 86_400_000 }
+  const virtual = new VirtualCluster({ seed: 5, nodes: 4, voters: 1, settings })
+  onTestFinished(() => expect(virtual.failures).toEqual([]))
+  for (const node of virtual.cluster.nodes) node.start()
+  await virtual.untilAllReady()
+  const { admin } = virtual.cluster.client({ bootstrapNodes: [1] }).client
+  await virtual.done(admin.brokers.cordon({ broker: 1 }))
+  const topic = await VirtualTopic.create(virtual, { name: 't', configs })
+  const replica = (index: number): SimulatedNode => virtual.cluster.node(topic.image.replicas[index]!)
+  const [old, second, third] = [replica(0), replica(1), replica(2)]
+  const down = async (way: typeof how, ...nodes: SimulatedNode[]): Promise<void> => {
+    await virtual.pass(200)
+    for (const node of nodes) {
+      node[way]()
+      await virtual.until(() => node.currentIncarnation === null && !topic.image.isr.includes(node.id))
+    }
+  }
+  const up = async (...nodes: SimulatedNode[]): Promise<void> => {
+    for (const node of nodes) {
+      node.start()
+      await virtual.until(() => node.isReady)
+      await virtual.pass(1_500)
+    }
+  }
+  const expectEverywhere = async (values: readonly string[]): Promise<void> => {
+    await topic.untilFull()
+    expect(await topic.readAll()).toEqual(values)
+    expect(ends()).toEqual(Array(3).fill(values.length))
+  }
+  const ends = () => [old, second, third].map((node) => topic.replicaOn(node)?.log.logEndOffset)
+  const problems = async () =>
+    (await virtual.done(admin.cluster.health({ strict: true }))).problems.filter(
+      ({ code }) => code !== 'quorum-fragile',
+    )
+  const elect = async ({ id }: SimulatedNode): Promise<void> => {
+    const plans = await virtual.done(admin.planUncleanElections({ topic: 't', replica: id }))
+    expect(await virtual.done(admin.electUncleanLeaders(plans))).toMatchObject([{ leader: id }])
+  }
+  await topic.send(OLD)
+  const rollBack = old.disk.snapshot()
+  await topic.send(ALL.slice(OLD.length))
+  await down(how, third, second, old)
+  rollBack()
+  return { virtual, admin, topic, old, second, third, up, down, ends, problems, elect, expectEverywhere }
+}
+
+describe.each(['stop', 'kill'] as const)('a rolled-back disk after a %s of all replicas', (how) => {
+  it('it leads before the others start -> they keep their records, and one takes over', async () => {
+    const { topic, old, second, third, up, expectEverywhere } = await stoppedCluster(how)
+    await up(old)
+    expect(topic.image.leader).toBe(old.id)
+    await up(third, second)
+    await expectEverywhere(ALL)
+  })
+
+  it('it is the only eligible replica, and the others run -> it never leads', async () => {
+    const { topic, old, second, third, up, expectEverywhere } = await stoppedCluster(how, ALONE)
+    await up(third, second)
+    const { leaderEpoch } = topic.image
+    await up(old)
+    expect(topic.image).toMatchObject({ leader: second.id, leaderEpoch: leaderEpoch + 1 })
+    await expectEverywhere(ALL)
+  })
+})
+
+describe('a rolled-back disk', () => {
+  async function forkedCluster() {
+    const stage = await stoppedCluster('stop', ALONE)
+    await stage.up(stage.old)
+    await stage.topic.send(['fork'])
+    return stage
+  }
+
+  it('of a topic without fsync -> is not eligible', async () => {
+    const { topic, old, second, third, up, expectEverywhere } = await stoppedCluster('stop', {
+      'flush.messages': '1000',
+    })
+    await up(old, third)
+    expect(topic.image.leader).toBeNull()
+    await up(second)
+    await expectEverywhere(ALL)
+  })
+
+  it('has committed other records -> all logs stay, and the command that health names ends the conflict', async () => {
+    const { virtual, second, third, up, ends, problems, elect, expectEverywhere } = await forkedCluster()
+    await up(second, third)
+    await virtual.pass(15_000)
+    expect(ends()).toEqual([3, 6, 6])
+    expect(await problems()).toMatchObject([
+      { code: 'partitions-offline' },
+      { code: 'logs-conflict', command: 'vltava partition elect t --partition 0 --unclean' },
+    ])
+    await elect(second)
+    await expectEverywhere(ALL)
+    expect(await problems()).toEqual([])
+  })
+
+  it('wins an unclean election -> a replica that was down through it and later elections follows', async () => {
+    const { virtual, topic, old, second, third, up, down, elect, expectEverywhere } = await forkedCluster()
+    await up(second)
+    await elect(old)
+    for (const node of [old, second]) {
+      await down('kill', node)
+      await up(node)
+    }
+    const { leaderEpoch } = topic.image
+    await up(third)
+    await expectEverywhere([...OLD, 'fork'])
+    expect(topic.image.leaderEpoch).toBe(leaderEpoch)
+    expect(virtual.events.filter((event) => event === 'log-conflict')).toHaveLength(1)
+  })
+
+  it('wins an unclean election -> after a crash, the old checkpoint does not commit the new records', async () => {
+    const { topic, old, second, up, down, elect } = await forkedCluster()
+    await up(second)
+    await elect(old)
+    await down('kill', second, old)
+    await up(second)
+    expect(topic.replicaOn(second)).toMatchObject({ highWatermark: 2, log: { logEndOffset: 3 } })
+  })
+
+  it('is the target of a reassignment during the conflict -> the other log stays', async () => {
+    const { virtual, admin, old, second, third, up, ends } = await forkedCluster()
+    await up(second, third)
+    await virtual.done(admin.reassignPartitions([{ topic: 't', partition: 0, replicas: [old.id] }]))
+    await virtual.pass(15_000)
+    expect(ends()).toEqual([3, 6, 6])
+  })
+})
