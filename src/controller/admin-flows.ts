@@ -52,6 +52,10 @@ import type { Reply } from './controller-environment.ts'
 import { withoutCredentials } from './credential-secrecy.ts'
 import { RefusedTopics } from './refused-topics.ts'
 import type { ReplicaAdjuster } from './replica-adjuster.ts'
+import type { ReplicaRemovals } from './replica-removals.ts'
+
+/** Small logs are checked within this time, so their replicas are gone when the reassignment is acknowledged. */
+const REMOVAL_WAIT_MS = 1_000
 
 export interface AdminHandlersOptions {
   readonly controller: Controller
@@ -60,6 +64,7 @@ export interface AdminHandlersOptions {
   readonly groupConfigBounds: GroupConfigBounds
   readonly brokersExpectedToRegister: (image: ClusterImage) => BrokersExpectedToRegister
   readonly replicaAdjuster: ReplicaAdjuster
+  readonly replicaRemovals: ReplicaRemovals
   readonly log: Log
 }
 
@@ -197,8 +202,8 @@ export class AdminHandlers {
   async alterPartitionReassignments({
     body: request,
   }: Call<typeof alterPartitionReassignments>): Reply<typeof alterPartitionReassignments> {
-    const { controller, replicaAdjuster } = this.#options
-    const { metadataOffset, partitions } = await controller.runNonIdempotent((context) => {
+    const { controller, replicaAdjuster, replicaRemovals } = this.#options
+    const { partitions } = await controller.runNonIdempotent((context) => {
       const decision = decideReassign(context, request.partitions, (brokerId, log) =>
         replicaAdjuster.isKnownDamaged(brokerId, log),
       )
@@ -207,7 +212,9 @@ export class AdminHandlers {
       return decision
     }, request.timeoutMs)
     const results = partitions.map(({ error, ...row }) => ({ ...row, error: wireErrorOrNone(error) }))
-    return { body: { metadataOffset, partitions: results } }
+    const topics = new Set(partitions.flatMap(({ topic, error }) => (error === null ? [topic] : [])))
+    await replicaRemovals.whenChecked(topics, Math.min(REMOVAL_WAIT_MS, Math.floor(request.timeoutMs / 4)))
+    return { body: { metadataOffset: controller.image.metadataOffset, partitions: results } }
   }
 
   async listPartitionReassignments({

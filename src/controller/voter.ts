@@ -16,6 +16,7 @@ import { RaftDriver, type RaftStore } from './raft-driver.ts'
 import type { StoredLog } from './raft-log-store.ts'
 import { RaftPeers, type RaftPeersOptions } from './raft-peers.ts'
 import { ReplicaAdjuster } from './replica-adjuster.ts'
+import { ReplicaRemovals } from './replica-removals.ts'
 import type { SnapshotFiles } from './snapshot-files.ts'
 
 /** The leader steps down if a disk write takes longer than this many election timeouts. */
@@ -46,6 +47,7 @@ export class Voter {
   readonly autoJoiner: AutoJoiner
   readonly expectedBrokers: AdminHandlersOptions['brokersExpectedToRegister']
   readonly #options: VoterOptions
+  readonly #replicaRemovals: ReplicaRemovals
   readonly #initialVoters: readonly NodeId[]
   readonly #startedAtMs: number
   readonly #peers: RaftPeers
@@ -90,8 +92,14 @@ export class Voter {
       brokersExpectedToRegister(image, { uptimeMs: this.#uptimeMs, isNewCluster })
     const replicaAdjuster = new ReplicaAdjuster({ ...environment, controller: this.controller })
     this.replicaAdjuster = replicaAdjuster
+    this.#replicaRemovals = new ReplicaRemovals({
+      environment,
+      controller: this.controller,
+      isKnownDamaged: (brokerId, target) => replicaAdjuster.isKnownDamaged(brokerId, target),
+    })
     this.adminHandlers = new AdminHandlers({
       ...parts,
+      replicaRemovals: this.#replicaRemovals,
       replicaAdjuster,
       clock,
       random,
@@ -147,6 +155,7 @@ export class Voter {
   async stop(): Promise<void> {
     this.quorumHandlers.stop()
     this.replicaAdjuster.stop()
+    this.#replicaRemovals.stop()
     const stopped = this.driver.stop()
     const written = this.controller.stop()
     this.#peers.stop()

@@ -11,6 +11,7 @@ import {
 } from './cluster-image.ts'
 import { computeElr, minIsrOf } from './eligible-replicas.ts'
 import { type Cause, DETAIL_MAX_CHARACTERS, type MetadataRecordOf } from './metadata-records.ts'
+import { mayRemoveLastCopy } from './reassignment.ts'
 import {
   electFromElr,
   sameTruncations,
@@ -175,9 +176,18 @@ export type PartitionState = Pick<PartitionImage, 'leader' | 'isr' | 'elr' | 'la
 /**
  * Completes the reassignment if there is a leader and all non-observer target replicas are in the ISR; otherwise returns `state`.
  * A leader outside the target replicas is replaced by the first electable non-observer among them.
+ * One that could delete a last copy also needs `isRemovalChecked`.
  */
 export function maybeCompleteReassignment(
-  { partition, brokers }: { readonly partition: PartitionImage; readonly brokers: BrokerEligibility },
+  {
+    partition,
+    brokers,
+    isRemovalChecked = false,
+  }: {
+    readonly partition: PartitionImage
+    readonly brokers: BrokerEligibility
+    readonly isRemovalChecked?: boolean
+  },
   state: PartitionState,
 ): PartitionState {
   const { reassignment, leader: current, observers } = { ...partition, ...state }
@@ -185,6 +195,7 @@ export function maybeCompleteReassignment(
   const { target } = reassignment
   const voters = nonObserverReplicas({ replicas: target, observers })
   if (!voters.every((brokerId) => state.isr.includes(brokerId))) return state
+  if (!isRemovalChecked && mayRemoveLastCopy(partition, reassignment)) return state
   const leader = voters.includes(current) ? current : voters.find(brokers.mayLead)
   if (leader === undefined) return state
   const isr = state.isr.filter((brokerId) => target.includes(brokerId))

@@ -24,6 +24,15 @@ export function removingReplicas({ reassignment }: PartitionImage): readonly Nod
   return reassignment.original.filter((brokerId) => !reassignment.target.includes(brokerId))
 }
 
+/** A new replica has verified every record as it copied it, but copies none that the leader has only in the object store. */
+export function mayRemoveLastCopy(
+  { remoteLog }: PartitionImage,
+  { original, target }: Reassignment,
+): boolean {
+  if (original.every((brokerId) => target.includes(brokerId))) return false
+  return Boolean(remoteLog?.range.manifest) || target.every((brokerId) => original.includes(brokerId))
+}
+
 /** The replica list during a reassignment. The original replicas come first, so the preferred leader does not change yet. */
 export function combinedReplicas(original: readonly NodeId[], target: readonly NodeId[]): readonly NodeId[] {
   return [...original, ...target.filter((brokerId) => !original.includes(brokerId))]

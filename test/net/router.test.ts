@@ -303,6 +303,8 @@ describe('router', () => {
         'elect-leaders': client,
         'plan-unclean-elections': client,
         'elect-unclean-leaders': client,
+        'verify-replica': peer,
+        'find-last-copies': peer,
         'describe-log-ends': peer,
         'check-store': client,
         'report-damage': peer,

@@ -13,6 +13,7 @@ import { backupProblems, historyProblems } from './check/damage-problems.ts'
 import { StoreChecker } from './check/store-checker.ts'
 import { DamageReporter } from './damage/damage-reporter.ts'
 import { LocalCopyGuard } from './damage/local-copy-guard.ts'
+import { RemovalChecks } from './damage/removal-checks.ts'
 import { ObjectStores } from './reads/object-stores.ts'
 import { partitionObjectsOf } from './reads/partition-objects-of.ts'
 import { RemoteHistory } from './reads/remote-history.ts'
@@ -90,6 +91,7 @@ export class RemoteStorage implements BrokerFeature {
   readonly guard: LocalCopyGuard
   readonly checker: StoreChecker
   readonly #backups: Backups
+  readonly #removalChecks: RemovalChecks
   readonly #cacheLimitBytes: number
   readonly #context: TakeoverContext
   readonly #temporaryUrl: string | null
@@ -110,6 +112,7 @@ export class RemoteStorage implements BrokerFeature {
     this.#temporaryUrl = isTemporary ? url : null
     this.checker = new StoreChecker({ ...context, tasks: options.tasks.child() })
     this.tiering = new TieringManager(context)
+    this.#removalChecks = new RemovalChecks(options, this.guard)
     this.#backups = new Backups(context)
     this.restores = new RestoreManager(context)
     // A scope of its own, so that no other component can end its wait for readers early.
@@ -150,6 +153,7 @@ export class RemoteStorage implements BrokerFeature {
     this.probe.addHandlers(router)
     addTakeoverHandlers(router, this.#context)
     this.#backups.addHandlers(router)
+    this.#removalChecks.addHandlers(router)
     this.checker.addHandlers(router)
     this.restores.addHandlers(router)
   }

@@ -2,7 +2,6 @@
 // follower keeps fetching meanwhile, so each response tells whether the loaded border is still of use.
 import type { TaskRun } from '../../base/async/task-monitor.ts'
 import type { Offset } from '../../model/ids.ts'
-import type { RemoteRange } from '../../model/tiering/remote-log.ts'
 import type { LocalStart } from '../../storage/partition-log/log-truncation.ts'
 import { isWorthLogging, type RemoteReplicaOptions } from './remote-replica.ts'
 
@@ -38,17 +37,21 @@ export class LocalStartLoader {
     )
       return null
     // Every second attempt takes the newest border: local retention may outrun the oldest, or its object may be damaged.
-    const offset = this.#loadCount++ % 2 === 0 ? leaderLocalStartOffset : range.endOffset
-    tasks.spawn({ name: 'tiering-local-start', onError: 'fatal' }, (run) => this.#load(range, offset, run))
+    const offset = this.#loadCount++ % 2 === 0 ? leaderLocalStartOffset : null
+    tasks.spawn({ name: 'tiering-local-start', onError: 'fatal' }, (run) => this.#load(offset, run))
     return null
   }
 
-  async #load(range: RemoteRange, offset: Offset, run: TaskRun): Promise<void> {
+  async #load(offset: Offset | null, run: TaskRun): Promise<void> {
     const { environment, log, history } = this.#options
     this.#isLoading = true
     try {
       await history().beforeDiscard(log, 'follower')
-      this.#loaded = await history().localStartFrom(range, offset)
+      // That has read the objects of the whole log, and the range may have moved on meanwhile.
+      const range = log.remoteRange
+      if (range === null) return
+      const border = offset !== null && offset > range.startOffset ? offset : range.endOffset
+      this.#loaded = await history().localStartFrom(range, border)
     } catch (error) {
       run.recordFailure(error)
       const { topicId, partition } = log

@@ -186,7 +186,6 @@ class Step {
       if (partition.remoteLog?.damage !== undefined)
         return 'has damaged history in the object store; "vltava cluster health" says how to repair it'
       const log = { topicId: topic.topicId, partition: partition.partition }
-      // With only these left, the reassignment ends in the record that starts it, so nothing can fail in between.
       const intact = partition.isr.filter(
         (id) => isBrokerActive(image.brokers.get(id)) && this.#facts.isKnownIntact(id, log),
       )

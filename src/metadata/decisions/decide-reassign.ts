@@ -102,7 +102,7 @@ function reassign(
   const target = { topic, partition }
   const label = `${topic.name}/${partition.partition}`
   const { replicas } = wanted
-  if (replicas === null) return cancelReassignment(context, target, label)
+  if (replicas === null) return cancelReassignment(context, target, label, isKnownDamaged)
   if (sameOrder(replicas, partition.reassignment?.target ?? partition.replicas)) return null
   if (partition.reassignment !== null) {
     const { original, target: inProgress } = partition.reassignment
@@ -119,7 +119,7 @@ function reassign(
   return startReassignment(context, { ...target, cause: causeOf(context, 'operator', detail) }, replicas)
 }
 
-/** The reassignment completes in the same record if all its replicas are in sync already. */
+/** The reassignment completes in the same record if all its replicas are in sync already, and it removes none. */
 export function startReassignment(
   context: DecisionContext,
   target: TopicAndPartitionImage & { readonly cause: Cause },
@@ -147,6 +147,7 @@ function cancelReassignment(
   context: DecisionContext,
   target: TopicAndPartitionImage,
   label: string,
+  isKnownDamaged: IsKnownDamaged,
 ): PartitionError | PartitionChanged | null {
   const { topic, partition } = target
   if (partition.reassignment === null) {
@@ -166,6 +167,13 @@ function cancelReassignment(
       `of them only [${isr.join(', ')}] are in sync, where min.insync.replicas asks for ${minIsr}.`,
     )
   }
+  const isDamaged = (id: NodeId): boolean =>
+    isKnownDamaged(id, { topicId: topic.topicId, partition: partition.partition })
+  if (isr.every(isDamaged) && !partition.isr.every(isDamaged))
+    return {
+      code: 'INVALID_REPLICA_ASSIGNMENT',
+      detail: `${label} cannot go back to [${original.join(', ')}]: its log is damaged on [${isr.join(', ')}], so an added replica may have the last intact copy. Try again after the repair.`,
+    }
   // An added replica may hold the batch that crash recovery cut from the others.
   const isIntact = (id: NodeId): boolean => !partition.droppedTails.some(({ brokerId }) => brokerId === id)
   if (isr.length === 0 && !eligible.elr.some(isIntact)) return reject('none of them surely has all records.')

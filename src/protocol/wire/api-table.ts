@@ -53,6 +53,7 @@ import {
   replicaFetch,
 } from '../replica-fetch.ts'
 import { replicaRead } from '../replica-read.ts'
+import { findLastCopies, verifyReplica } from '../replica-removal.ts'
 import { changeReplicaRole } from '../replica-role.ts'
 import { alterReplicationFactor, describeReplicationFactor } from '../replication-factor.ts'
 import {
@@ -208,6 +209,8 @@ export const APIS: readonly AnyApi[] = [
   confirmLeader,
   findSlowestQueues,
   expectDeadLetters,
+  verifyReplica,
+  findLastCopies,
   describeLogEnds,
   planUncleanElections,
   electUncleanLeaders,

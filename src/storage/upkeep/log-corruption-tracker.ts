@@ -173,6 +173,18 @@ export class LogCorruptionTracker {
     }
   }
 
+  /** Unlike a scrub, it skips nothing when the log changes. Resolves to whether `corruptRanges` now has all corruption. */
+  async verifyAll(isCancelled: () => boolean): Promise<boolean> {
+    for (const segment of [...this.#options.segments.all]) {
+      if (this.#isClosed || isCancelled()) return false
+      if (!this.#options.segments.all.includes(segment)) continue
+      const found = await nullIfSegmentRemoved(findCorruption(segment, this.validationContext))
+      if (found?.some((range) => this.#isAboveLogStart(range)) && !(await this.verifySegment(segment)))
+        return false
+    }
+    return !this.#isClosed
+  }
+
   /** Resolves when the last attempt to save the corrupt ranges has ended. */
   close(): Promise<void> {
     this.#isClosed = true

@@ -1,7 +1,7 @@
 // The network fails after the cluster has applied a change. No method may then report an error without effect.
 import { afterEach, describe, expect, it, vi } from 'vitest'
+import { PolledCalls } from '../../../src/broker/feature/polled-calls.ts'
 import { GroupCoordinator } from '../../../src/broker/groups/group-coordinator.ts'
-import { PolledCalls } from '../../../src/broker/object-storage/backup/polled-calls.ts'
 import { Client } from '../../../src/client/client.ts'
 import { DeadLetters } from '../../../src/client/dead-letters/dead-letters.ts'
 import { GroupConsumer } from '../../../src/client/group/group-consumer.ts'

@@ -3,6 +3,7 @@ import type { ClusterImage } from '../../../src/metadata/cluster-image.ts'
 import { decideAlterPartition } from '../../../src/metadata/decisions/decide-alter-partition.ts'
 import { decideFenceBroker } from '../../../src/metadata/decisions/decide-fence-broker.ts'
 import { decideReassign } from '../../../src/metadata/decisions/decide-reassign.ts'
+import { decideReplicaRemoval } from '../../../src/metadata/decisions/decide-replica-removal.ts'
 import { imageOfRecords, recordsOfImage } from '../../../src/metadata/image-snapshot.ts'
 import { addingReplicas, reassignmentsOf, removingReplicas } from '../../../src/metadata/reassignment.ts'
 import type { NodeId } from '../../../src/model/ids.ts'
@@ -130,8 +131,32 @@ describe('starting a move', () => {
     ])
   })
 
-  it('only replicas go, and the others are in sync -> done at once; the leader moves with it', () => {
-    expect(shown(move(base(), [2, 3]))).toBe('2,3: leader 2 isr 2,3 epochs 1/1')
+  it('only replicas go, and the others are in sync -> done after their check; the leader moves with it', () => {
+    const image = move(base(), [2, 3])
+    expect(shown(inSync(image, [1, 2, 3]))).toBe('1,2,3 moving: leader 1 isr 1,2,3 epochs 0/1')
+    const removal = decideReplicaRemoval(contextOf(image), image, { topicId: TOPIC, partition: 0 })
+    expect(shown(decided(image, removal))).toBe('2,3: leader 2 isr 2,3 epochs 1/2')
+  })
+
+  it.each<[string, (image: ClusterImage) => ClusterImage]>([
+    ['a kept replica has left the ISR', (image) => inSync(image, [1, 2])],
+    ['the move was cancelled', (image) => move(image, null)],
+    ['other replicas are kept', (image) => move(move(image, null), [1, 2])],
+  ])('%s since the check -> nothing is removed', (_, change) => {
+    const checked = move(base(), [2, 3])
+    expect(
+      decideReplicaRemoval(contextOf(change(checked)), checked, { topicId: TOPIC, partition: 0 }),
+    ).toEqual({ records: [], response: false })
+  })
+
+  it('only an added replica is undamaged -> the move cannot be cancelled', () => {
+    const image = inSync(move(base([1]), [4, 5]), [1, 4])
+    const { response } = decideReassign(
+      contextOf(image),
+      [{ topic: NAME, partition: 0, replicas: null }],
+      (id) => id === 1,
+    )
+    expect(response.partitions[0]!.error?.detail).toContain('last intact copy')
   })
 
   it('only the order changes -> done at once, the leader stays', () => {

@@ -9,6 +9,7 @@ import {
 } from '../../../src/metadata/decisions/decide-adjust-replicas.ts'
 import { decideCordonBroker } from '../../../src/metadata/decisions/decide-broker-removal.ts'
 import { decideReassign } from '../../../src/metadata/decisions/decide-reassign.ts'
+import { decideReplicaRemoval } from '../../../src/metadata/decisions/decide-replica-removal.ts'
 import { decideReplicationFactor } from '../../../src/metadata/decisions/decide-replication-factor.ts'
 import { imageOfRecords, recordsOfImage } from '../../../src/metadata/image-snapshot.ts'
 import type { MetadataRecord } from '../../../src/metadata/metadata-records.ts'
@@ -216,9 +217,13 @@ describe('a change of the replication factor', () => {
     let image = step(
       alter(withTopic(THREE, { replicas: [1, 2, 3], partitions: RECORDS_PER_STEP_MAX + 1 }), 1),
     )
-    expect(partition(image, RECORDS_PER_STEP_MAX).replicas).toHaveLength(3)
+    expect(moving(image, 't')).toBe(RECORDS_PER_STEP_MAX)
     expect(imageOfRecords(recordsOfImage(image))).toEqual(image)
-    image = step(step(image))
+    const checked = step(image)
+    const removals = topicNamed(checked, 't').partitions.flatMap(
+      (each) => decideReplicaRemoval(contextOf(checked), checked, { ...each, topicId: TOPIC }).records,
+    )
+    image = step(apply(checked, removals))
     expect(replicationOf(image)).toEqual({ requested: 1, target: null })
     expect(replicationOf(alter(image, null))).toEqual({ requested: null, target: 3 })
   })

@@ -23,6 +23,7 @@ import {
   type UploadStep,
 } from '../../../protocol/tiering/backup-peer-apis.ts'
 import { BackupCatalog } from '../../../remote/backups/backup-catalog.ts'
+import { PolledCalls } from '../../feature/polled-calls.ts'
 import type { TransactionCoordinator } from '../../transactions/transaction-coordinator.ts'
 import { BackupChores } from './backup-chores.ts'
 import {
@@ -35,7 +36,6 @@ import {
 import { UPLOADS_PER_LEADER } from './backup-run.ts'
 import { BackupVerifier } from './backup-verifier.ts'
 import { cutPartition, type PartitionBackupContext, takeUploadStep } from './partition-backup.ts'
-import { PolledCalls } from './polled-calls.ts'
 
 /** The listings, and the verifications, that a broker works on at once. */
 const CLIENT_CALLS_MAX = 4

@@ -24,7 +24,7 @@ export function* historyProblems(
 function* partitionProblems(
   { brokers }: ClusterImage,
   topic: string,
-  { partition, replicas }: PartitionImage,
+  { partition, replicas, reassignment }: PartitionImage,
   { range, damage }: RemoteLog,
 ): Iterable<NodeFinding> {
   const { damaged, lost, resumeOffset, hasUnaskedReplica, problem } = damage!
@@ -44,22 +44,17 @@ function* partitionProblems(
   const down = replicas.filter((brokerId) => !isBrokerActive(brokers.get(brokerId)))
   const putBack = 'the objects back from an earlier version or a copy of the bucket'
   const deleted = describeRanges([{ startOffset: range.startOffset, endOffset: resumeOffset }])
-  // A deletion is advised only once every replica has been asked.
-  if (down.length > 0)
-    yield {
-      ...finding,
-      advice: `Start broker ${down.join(' and ')} with its disk, which may still have the records. Or put ${putBack}.`,
-    }
-  else if (hasUnaskedReplica || damaged.length > 0)
+  const giveUp =
+    `If there is none, you can give up offsets ${deleted}, including the intact records among them, so that consumers and backups go on: ` +
+    `\`vltava ${withOptions(`topic delete-records ${operand(shellQuote(topic))}`, ` --partition ${partition} --before ${resumeOffset}`)}\`.`
+  // A deletion is advised only once every replica has been asked, or is being removed, which waits for the end of the loss.
+  if (down.length > 0) {
+    const start = `Start broker ${down.join(' and ')} with its disk, which may still have the records. Or put ${putBack}.`
+    const areLeaving = down.every((brokerId) => reassignment?.target.includes(brokerId) === false)
+    yield { ...finding, advice: areLeaving ? `${start} ${giveUp}` : start }
+  } else if (hasUnaskedReplica || damaged.length > 0)
     yield { ...finding, advice: 'Wait while the leader searches for copies, and then check again.' }
-  else
-    yield {
-      ...finding,
-      advice:
-        `Put ${putBack}, and run \`vltava backup check-store\`. ` +
-        `If there is none, you can give up offsets ${deleted}, including the intact records among them, so that consumers and backups go on: ` +
-        `\`vltava ${withOptions(`topic delete-records ${operand(shellQuote(topic))}`, ` --partition ${partition} --before ${resumeOffset}`)}\`.`,
-    }
+  else yield { ...finding, advice: `Put ${putBack}, and run \`vltava backup check-store\`. ${giveUp}` }
 }
 
 /** Only the latest backup makes the cluster unhealthy, because a new one cannot heal the others. */

@@ -1,4 +1,4 @@
-// Confirms that the store has records before a replica deletes its own copy of them. It asks the store and not the metadata, so it
+// Confirms that the store has records before a replica deletes its own copy of them. It reads the objects in full, so it
 // also protects against damage that nobody has noticed or could record.
 import { RateLimitedLog } from '../../../base/rate-limited-log.ts'
 import { VltavaError } from '../../../model/errors.ts'
@@ -29,10 +29,16 @@ export class LocalCopyGuard {
 
   /** For local retention. Resolves to `offset`, or to the start of the first damaged object below it. */
   async deletableBelow(log: PartitionLog, offset: Offset): Promise<Offset> {
+    const known = this.#damage.knownDamage(log).find(({ endOffset }) => endOffset > log.firstReadableOffset)
+    const limit = Math.min(offset, known?.startOffset ?? offset)
+    return (await this.damagedBelow(log, limit))[0]?.startOffset ?? limit
+  }
+
+  /** Empty only if the store has an intact copy of the log's uploaded records below the offset. */
+  async damagedBelow(log: PartitionLog, offset: Offset): Promise<readonly OffsetRange[]> {
     const damage = await this.#findDamage(log, offset)
-    if (damage === null) return offset
-    await this.#record(log, damage)
-    return damage.ranges[0]!.startOffset
+    if (damage !== null) await this.#record(log, damage)
+    return damage?.ranges ?? []
   }
 
   /**
@@ -56,20 +62,24 @@ export class LocalCopyGuard {
   /** The records stay even if this fails, and the next attempt to delete them comes here again. */
   async #record(log: PartitionLog, { ranges }: RangeDamage): Promise<void> {
     const { topicId, partition } = log
-    await this.#damage.confirm(log, ranges, false).catch((error: unknown) => {
+    await this.#damage.confirm(log, ranges).catch((error: unknown) => {
       if (!(error instanceof VltavaError)) throw error
       this.#warnings.warn('remote-damage-not-recorded', { topicId, partition, reason: error.message })
     })
   }
 
   async #findDamage(log: PartitionLog, endOffset: Offset): Promise<RangeDamage | null> {
-    if (log.remoteRange === null) return null
-    const check = new RangeCheck(this.#damage.readContextOf(log), {
-      // An object that is known to be corrupt may have the right size.
-      readsRecords: ({ baseOffset: startOffset, endOffset: end }) =>
-        this.#damage.knownDamage(log).some((range) => overlaps(range, { startOffset, endOffset: end })),
-    })
-    return await check.check(log.remoteRange, { startOffset: log.firstReadableOffset, endOffset })
+    const range = log.remoteRange
+    const local = { startOffset: log.firstReadableOffset, endOffset }
+    if (range === null) return null
+    const check = new RangeCheck(this.#damage.readContextOf(log), { readsRecords: () => true })
+    // A replica that waits for a repair asks again and again, and must not download everything each time.
+    const known = this.#damage.knownDamage(log).find((each) => overlaps(each, local))
+    if (known !== undefined) {
+      const damage = await check.check(range, intersection(local, known))
+      if (damage !== null) return damage
+    }
+    return await check.check(range, local)
   }
 
   async #putBack(log: PartitionLog, range: OffsetRange): Promise<void> {

@@ -25,7 +25,7 @@ import {
   restoreGroupProgress,
   startRestore,
 } from '../../../protocol/tiering/restore-apis.ts'
-import { PolledCalls } from '../backup/polled-calls.ts'
+import { PolledCalls } from '../../feature/polled-calls.ts'
 import { HistoryDownloader } from './history-downloader.ts'
 import {
   activeBrokerIds,

@@ -8,7 +8,7 @@ import {
 } from '../../../protocol/tiering/store-ownership.ts'
 import type { ObjectStore } from '../../../remote/store/object-store.ts'
 import type { BrokerContext } from '../../feature/broker-feature.ts'
-import { PolledCalls } from '../backup/polled-calls.ts'
+import { PolledCalls } from '../../feature/polled-calls.ts'
 import type { PrefixOwnership } from '../ownership/prefix-ownership.ts'
 import type { ObjectStores } from '../reads/object-stores.ts'
 import type { StoreProbe } from '../tiering/store-probe.ts'

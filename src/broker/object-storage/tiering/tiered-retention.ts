@@ -64,6 +64,16 @@ export async function planLocalRetention(partition: Partition, limits: TimedLimi
   return plan?.logStartOffset ?? null
 }
 
+/** The end of the first segments that together have this size. */
+export async function endOfFirstSegments(log: PartitionLog, sizeBytes: number): Promise<Offset> {
+  let leftBytes = sizeBytes
+  for (const segment of await log.retentionStats.list({ sizes: true, needsNext: () => false })) {
+    leftBytes -= segment.sizeBytes
+    if (leftBytes <= 0) return segment.endOffset
+  }
+  return log.logEndOffset
+}
+
 async function segmentsAfter(
   log: PartitionLog,
   offset: Offset,

@@ -16,7 +16,7 @@ import type { LocalCopyGuard } from '../damage/local-copy-guard.ts'
 import { createRemoteLogCommitter } from './remote-log-committer.ts'
 import type { RemoteLogServices } from './remote-log-writer.ts'
 import { TieredLeader, type TieredLeaderServices, type UploadCounters } from './tiered-leader.ts'
-import { planLocalRetention } from './tiered-retention.ts'
+import { endOfFirstSegments, planLocalRetention } from './tiered-retention.ts'
 
 export interface TieringManagerOptions
   extends Omit<RemoteLogServices, 'commit'>,
@@ -33,6 +33,8 @@ export interface TieringStats extends Readonly<UploadCounters> {
 
 const PARTITIONS_PER_TURN = 100
 const CONCURRENT_LOCAL_DELETIONS = 8
+/** Objects are read before their segments go. Steps free the disk early, and a failed request wastes only one of them. */
+const LOCAL_DELETION_STEP_BYTES = 256 * 1024 * 1024
 
 export class TieringManager {
   readonly #options: TieringManagerOptions
@@ -167,11 +169,14 @@ export class TieringManager {
   async #deleteExpired(run: TaskRun): Promise<number> {
     const { tasks, probe } = this.#options
     await forEachConcurrently([...this.#expired], CONCURRENT_LOCAL_DELETIONS, async (partition) => {
-      if (!tasks.isStopped && probe.problem === null)
-        await this.#applyLocalRetention(partition).catch((error: unknown) =>
+      const hasMore =
+        !tasks.isStopped &&
+        probe.problem === null &&
+        (await this.#applyLocalRetention(partition).catch((error: unknown) =>
           this.#report(partition, error, run),
-        )
-      this.#expired.delete(partition)
+        ))
+      if (hasMore === true) this.#localDeletions.wake()
+      else this.#expired.delete(partition)
     })
     return NEVER
   }
@@ -183,18 +188,21 @@ export class TieringManager {
       : await planLocalRetention(partition, { ...localRetentionOf(configs), time })
   }
 
-  async #applyLocalRetention(partition: Partition): Promise<void> {
+  /** Resolves to whether another step is due. */
+  async #applyLocalRetention(partition: Partition): Promise<boolean> {
     const { clockCheck, guard, probe } = this.#options
     const expiredBelow = await this.#expiredBelow(partition, await clockCheck.now())
-    if (expiredBelow === null || !(await probe.ownership?.mayDelete())) return
-    const storedBelow = await guard.deletableBelow(partition.log, expiredBelow)
+    if (expiredBelow === null || !(await probe.ownership?.mayDelete())) return false
+    const stepEnd = await endOfFirstSegments(partition.log, LOCAL_DELETION_STEP_BYTES)
+    const storedBelow = await guard.deletableBelow(partition.log, Math.min(expiredBelow, stepEnd))
     // The store may have been slow enough for an operator to raise the limits.
     const offset = Math.min(storedBelow, (await this.#expiredBelow(partition, await clockCheck.now())) ?? 0)
     const previousStartOffset = partition.log.localLogStartOffset
     await partition.deleteLocalBefore(offset)
     const { topicId, partition: index, localLogStartOffset } = partition.log
-    if (localLogStartOffset === previousStartOffset) return
+    if (localLogStartOffset === previousStartOffset) return false
     this.#options.environment.log.info('local-retention', { topicId, partition: index, localLogStartOffset })
+    return stepEnd < expiredBelow
   }
 
   #report({ topicId, partition, isClosed }: Partition, error: unknown, run: TaskRun): void {

@@ -1,8 +1,8 @@
 // Work that can take longer than a request may. The caller repeats its request until the result is there, so it notices a dead
 // broker as quickly as with any other request, and a timeout wastes no work.
-import { settledWithin } from '../../../base/async/settled-within.ts'
-import { VltavaError } from '../../../model/errors.ts'
-import type { BrokerContext } from '../../feature/broker-feature.ts'
+import { settledWithin } from '../../base/async/settled-within.ts'
+import { VltavaError } from '../../model/errors.ts'
+import type { BrokerContext } from './broker-feature.ts'
 
 const POLL_WAIT_MS = 1_000
 

@@ -1,0 +1,95 @@
+// A broker's part in the removal of replicas: it verifies a log that stays, or looks for last copies in one that goes. Damage that
+// either finds is recorded as usual, which starts its repair while all replicas are still there.
+import type { AuthorizingRouter } from '../../../guard/acl/native-authorization.ts'
+import { partitionOf } from '../../../metadata/cluster-image.ts'
+import { VltavaError } from '../../../model/errors.ts'
+import { partitionKey } from '../../../model/ids.ts'
+import { untrustedRanges } from '../../../model/tiering/log-damage.ts'
+import { intersection, type OffsetRange, subtract, unionOf } from '../../../model/tiering/offset-ranges.ts'
+import type { RequestOf } from '../../../protocol/api.ts'
+import {
+  CONCURRENT_REMOVAL_CHECKS_MAX,
+  findLastCopies,
+  type KeptLog,
+  verifyReplica,
+} from '../../../protocol/replica-removal.ts'
+import { storageError } from '../../../storage/files/storage-failure.ts'
+import type { PartitionLog } from '../../../storage/partition-log/partition-log.ts'
+import type { BrokerContext } from '../../feature/broker-feature.ts'
+import { PolledCalls } from '../../feature/polled-calls.ts'
+import type { LocalCopyGuard } from './local-copy-guard.ts'
+
+/** Leaves room for the checks of a former controller. */
+const CALLS_MAX = 2 * CONCURRENT_REMOVAL_CHECKS_MAX
+
+export class RemovalChecks {
+  readonly #context: BrokerContext
+  readonly #guard: LocalCopyGuard
+  /** The change count of a log's corrupt ranges after it was read. A removal that waits for a repair asks again and again. */
+  readonly #verifiedAt = new WeakMap<PartitionLog, number>()
+
+  constructor(context: BrokerContext, guard: LocalCopyGuard) {
+    this.#context = context
+    this.#guard = guard
+  }
+
+  addHandlers(router: AuthorizingRouter): void {
+    const verifications = new PolledCalls<KeptLog>(this.#context, 'replica-verification', CALLS_MAX)
+    const searches = new PolledCalls<OffsetRange[]>(this.#context, 'last-copy-search', CALLS_MAX)
+    router.handle(verifyReplica, async ({ body }) => ({
+      body: { result: await verifications.poll(body, () => this.#verify(body)) },
+    }))
+    router.handle(findLastCopies, async ({ body }) => ({
+      body: { result: await searches.poll(body, () => this.#findLastCopies(body)) },
+    }))
+  }
+
+  async #verify({ topicId, partition, readsRecords }: RequestOf<typeof verifyReplica>): Promise<KeptLog> {
+    const { registry, tasks } = this.#context
+    const { log } = registry.require(partitionKey(topicId, partition))
+    const { health } = log
+    const isStillDamaged =
+      health.corruptRanges.length > 0 && this.#verifiedAt.get(log) === health.corruptRangeChangeCount
+    if (readsRecords && !isStillDamaged) {
+      const isComplete = await health
+        .verifyAll(() => tasks.isStopped)
+        .catch((error: unknown) => {
+          throw storageError(error)
+        })
+      if (!isComplete)
+        throw new VltavaError('NOT_LEADER_OR_FOLLOWER', 'The log changed or closed during its verification.')
+      this.#verifiedAt.set(log, health.corruptRangeChangeCount)
+    }
+    const localStartOffset = log.firstReadableOffset
+    const gap = { startOffset: log.remoteRange?.endOffset ?? localStartOffset, endOffset: localStartOffset }
+    return { localStartOffset, damaged: unionOf([gap, ...corruptOffsets(log)]) }
+  }
+
+  async #findLastCopies({
+    topicId,
+    partition,
+    kept,
+  }: RequestOf<typeof findLastCopies>): Promise<OffsetRange[]> {
+    const { registry, image } = this.#context
+    const log = registry.find(partitionKey(topicId, partition))?.log
+    // A log that is not open may have anything.
+    if (log === undefined)
+      return unionOf([
+        ...kept.damaged,
+        ...untrustedRanges(partitionOf(image(), { topicId, partition })?.remoteLog?.damage),
+      ])
+    const inStore = await this.#guard.damagedBelow(log, Math.min(kept.localStartOffset, log.logEndOffset))
+    const local = { startOffset: log.firstReadableOffset, endOffset: log.logEndOffset }
+    // The repair of the other replica reads these offsets here, and so finds out if they are corrupt too.
+    return unionOf(
+      subtract(
+        [...kept.damaged, ...inStore].map((range) => intersection(range, local)),
+        corruptOffsets(log),
+      ),
+    )
+  }
+}
+
+function corruptOffsets({ health }: PartitionLog): OffsetRange[] {
+  return health.corruptRanges.map(({ offset, endOffset }) => ({ startOffset: offset, endOffset }))
+}

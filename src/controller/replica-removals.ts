@@ -1,0 +1,228 @@
+// Ends the reassignments that could delete a last copy (ADR 94). A replica in the ISR may be corrupt without knowing, so one that stays
+// reads its log, and those that go compare theirs with the result. It keeps no durable state: the next controller checks again.
+import { type Deferred, deferred } from '../base/async/deferred.ts'
+import { settledWithin } from '../base/async/settled-within.ts'
+import { NEVER, type TaskLoop, TaskScope } from '../base/async/task-scope.ts'
+import { type Backoff, backoffDelayMs } from '../base/backoff.ts'
+import { RateLimitedLog } from '../base/rate-limited-log.ts'
+import {
+  type ClusterImage,
+  isBrokerUnfenced,
+  type PartitionImage,
+  partitionOf,
+} from '../metadata/cluster-image.ts'
+import {
+  awaitsRemovalCheck,
+  decideReplicaRemoval,
+  isRemovalCheckCurrent,
+} from '../metadata/decisions/decide-replica-removal.ts'
+import { addingReplicas, removingReplicas } from '../metadata/reassignment.ts'
+import { VltavaError } from '../model/errors.ts'
+import { type NodeId, type PartitionKey, partitionKey, type TopicPartition } from '../model/ids.ts'
+import { untrustedRanges } from '../model/tiering/log-damage.ts'
+import { describeRanges, type OffsetRange } from '../model/tiering/offset-ranges.ts'
+import type { Connection } from '../net/connection.ts'
+import {
+  CONCURRENT_REMOVAL_CHECKS_MAX,
+  findLastCopies,
+  type KeptLog,
+  verifyReplica,
+} from '../protocol/replica-removal.ts'
+import type { Controller } from './controller.ts'
+import type { ControllerEnvironment } from './controller-environment.ts'
+
+const REQUEST_TIMEOUT = { timeoutMs: 10_000 } as const
+const BACKOFF: Backoff = { baseMs: 100, maxMs: 30_000 }
+/** A look reads all partitions, so one serves many changes of the metadata. */
+const LOOK_PAUSE_MS = 50
+
+export interface ReplicaRemovalsOptions {
+  readonly environment: ControllerEnvironment
+  readonly controller: Controller
+  readonly isKnownDamaged: (brokerId: NodeId, log: TopicPartition) => boolean
+}
+
+interface Removal {
+  readonly target: TopicPartition
+  readonly topic: string
+  readonly ended: Deferred<void>
+  failureCount: number
+  retryAtMs: number
+}
+
+interface Check {
+  readonly image: ClusterImage
+  readonly request: TopicPartition & { readonly checkId: number }
+}
+
+export class ReplicaRemovals {
+  readonly #options: ReplicaRemovalsOptions
+  readonly #tasks: TaskScope
+  readonly #loop: TaskLoop
+  readonly #warnings: RateLimitedLog
+  readonly #running = new Set<PartitionKey>()
+  #removals = new Map<PartitionKey, Removal>()
+
+  constructor(options: ReplicaRemovalsOptions) {
+    const { environment, controller } = options
+    this.#options = options
+    this.#tasks = new TaskScope(environment)
+    this.#warnings = new RateLimitedLog(environment)
+    this.#loop = this.#tasks.whenWoken({ name: 'replica-removals', onError: 'fatal' }, async () => {
+      await this.#tasks.sleep(LOOK_PAUSE_MS)
+      this.#look()
+      return this.#removals.size === 0 ? NEVER : BACKOFF.baseMs
+    })
+    // A new controller publishes its first image just before it becomes active, and looks after that.
+    controller.onImage(() => this.#loop.wake())
+  }
+
+  /** Resolves when none of the topics waits for a check, or after the timeout. */
+  async whenChecked(topics: ReadonlySet<string>, timeoutMs: number): Promise<void> {
+    this.#look()
+    const pending = [...this.#removals.values()].flatMap(({ topic, ended }) =>
+      topics.has(topic) ? [ended.promise] : [],
+    )
+    if (pending.length > 0)
+      await settledWithin(this.#options.environment.clock, [Promise.all(pending)], timeoutMs)
+  }
+
+  stop(): void {
+    this.#tasks.cancel()
+    for (const { ended } of this.#removals.values()) ended.resolve()
+  }
+
+  #look(): void {
+    const { image, activeTerm } = this.#options.controller
+    const before = this.#removals
+    this.#removals = new Map()
+    for (const { topicId, name: topic, partitions } of activeTerm === null ? [] : image.topics.values())
+      for (const each of partitions) {
+        if (!awaitsRemovalCheck(image, each)) continue
+        const target = { topicId, partition: each.partition }
+        const key = partitionKey(topicId, each.partition)
+        this.#removals.set(
+          key,
+          before.get(key) ?? {
+            target,
+            topic,
+            ended: deferred(),
+            failureCount: 0,
+            retryAtMs: Number.NEGATIVE_INFINITY,
+          },
+        )
+      }
+    for (const [key, { ended }] of before) if (!this.#removals.has(key)) ended.resolve()
+    this.#startChecks()
+  }
+
+  #startChecks(): void {
+    const nowMs = this.#options.environment.clock.monotonicMs()
+    for (const [key, removal] of this.#removals) {
+      if (this.#tasks.isStopped || this.#running.size === CONCURRENT_REMOVAL_CHECKS_MAX) return
+      if (this.#running.has(key) || nowMs < removal.retryAtMs) continue
+      this.#running.add(key)
+      this.#tasks.spawn({ name: 'replica-removal-check', onError: 'fatal' }, () =>
+        this.#attempt(key, removal),
+      )
+    }
+  }
+
+  async #attempt(key: PartitionKey, removal: Removal): Promise<void> {
+    const { clock } = this.#options.environment
+    const startedAtMs = clock.monotonicMs()
+    const reason = await this.#checkAndRemove(removal.target).catch(reasonOf)
+    if (reason === null) {
+      if (this.#removals.get(key) === removal) this.#removals.delete(key)
+      removal.ended.resolve()
+    } else {
+      // The pause grows with the check, so that large logs that keep failing leave the disks and the slots to others.
+      const nowMs = clock.monotonicMs()
+      removal.retryAtMs =
+        nowMs + Math.max(nowMs - startedAtMs, backoffDelayMs(BACKOFF, ++removal.failureCount))
+      if (removal.failureCount > 1)
+        this.#warnings.warn('replica-removal-waits', { topic: removal.topic, ...removal.target, reason })
+    }
+    this.#running.delete(key)
+    this.#startChecks()
+  }
+
+  /** Resolves to the reason why the replicas stay; null if they no longer wait for a check. */
+  async #checkAndRemove(target: TopicPartition): Promise<string | null> {
+    const { controller, environment } = this.#options
+    const { image } = controller
+    const partition = partitionOf(image, target)
+    if (partition === null || !awaitsRemovalCheck(image, partition)) return null
+    const check = { image, request: { ...target, checkId: environment.random.u32() } }
+    const kept = [...new Set([...addingReplicas(partition), ...partition.reassignment!.target])]
+    const reasons: string[] = []
+    // One is enough, because the others can be repaired from it.
+    for (const brokerId of kept.filter((id) => partition.isr.includes(id))) {
+      const reason = await this.#compareWith(brokerId, check).catch(reasonOf)
+      if (reason === null) {
+        const hasEnded = await controller.run((context) => decideReplicaRemoval(context, image, target))
+        return hasEnded ? null : 'The replicas changed during the check.'
+      }
+      reasons.push(reason)
+    }
+    return reasons.join(' ')
+  }
+
+  /** Resolves to null if this replica and the object store have all that the removed replicas have. */
+  async #compareWith(keptId: NodeId, check: Check): Promise<string | null> {
+    const { image, request } = check
+    const partition = partitionOf(image, request)!
+    const readsRecords = !addingReplicas(partition).includes(keptId)
+    const kept: KeptLog | null = await this.#poll(keptId, check, (connection) =>
+      connection.request(verifyReplica, { ...request, readsRecords }, REQUEST_TIMEOUT),
+    )
+    if (kept === null)
+      return this.#options.isKnownDamaged(keptId, request) ? `The log is damaged on broker ${keptId}.` : null
+    if (kept.damaged.length === 0 && !partition.remoteLog?.range.manifest) return null
+    for (const brokerId of removingReplicas(partition)) {
+      const found = isBrokerUnfenced(image.brokers.get(brokerId))
+        ? await this.#poll(brokerId, check, (connection) =>
+            connection.request(findLastCopies, { ...request, kept }, REQUEST_TIMEOUT),
+          )
+        : null
+      const lastCopies = found ?? knownLacks(partition, kept)
+      if (lastCopies.length > 0)
+        return `Broker ${brokerId} may have the last intact copy of offsets ${describeRanges(lastCopies)}; "vltava cluster health" says how to repair them.`
+    }
+    return null
+  }
+
+  /** Resolves to null if the broker's release lacks the request. */
+  async #poll<Result>(
+    brokerId: NodeId,
+    { image, request }: Check,
+    send: (connection: Connection) => Promise<{ readonly body: { readonly result: Result | null } }>,
+  ): Promise<Result | null> {
+    const { controller } = this.#options
+    while (!this.#tasks.isStopped && isRemovalCheckCurrent(controller.image, image, request)) {
+      const connection = controller.sessions?.connectionOf(image.brokers.get(brokerId)!.incarnationId)
+      if (!connection) break
+      try {
+        const { result } = (await send(connection)).body
+        if (result !== null) return result
+      } catch (error) {
+        if (error instanceof VltavaError && error.code === 'UNSUPPORTED_VERSION') return null
+        throw error
+      }
+    }
+    throw new VltavaError('CONNECTION_LOST', `The check of broker ${brokerId} was interrupted.`)
+  }
+}
+
+/** A replica that cannot be asked may have any of these offsets. */
+function knownLacks({ remoteLog }: PartitionImage, { localStartOffset, damaged }: KeptLog): OffsetRange[] {
+  return [
+    ...untrustedRanges(remoteLog?.damage).filter(({ startOffset }) => startOffset < localStartOffset),
+    ...damaged,
+  ]
+}
+
+function reasonOf(error: unknown): string {
+  if (error instanceof VltavaError) return error.message
+  throw error
+}
