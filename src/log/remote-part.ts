@@ -1,8 +1,8 @@
 // How the objects of a partition relate to the log of one replica. Everything in the objects was committed, so where the two
 // disagree after an unclean election, the objects win (OBJ-05).
-import type { Offset } from '../model/ids.ts'
+import type { LeaderEpoch, Offset } from '../model/ids.ts'
 import type { RemoteLog, RemoteRange } from '../model/tiering/remote-log.ts'
-import type { ReadonlyEpochHistory } from './epoch-history.ts'
+import type { EpochEntry, ReadonlyEpochHistory } from './epoch-history.ts'
 
 export interface LocalPart {
   readonly localLogStartOffset: Offset
@@ -37,6 +37,11 @@ export function leaderPreparation(
   if (range.manifest === null) return null
   if (source?.download === true) return log.logEndOffset < range.endOffset ? 'download' : null
   return continuesRange(log, range) ? null : 'start-at-remote-end'
+}
+
+/** A log that has reached the last leader epoch of the objects has their history up to there. Of any other, that is not known. */
+export function sharedEpochs({ epochs }: LocalPart, lastEpoch: LeaderEpoch): readonly EpochEntry[] {
+  return epochs.entries.slice(0, epochs.entries.findIndex(({ epoch }) => epoch === lastEpoch) + 1)
 }
 
 function continuesRange({ logEndOffset, epochs }: LocalPart, range: RemoteRange): boolean {

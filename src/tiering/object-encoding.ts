@@ -41,6 +41,18 @@ export function unseal(object: ObjectIdentity, bytes: Uint8Array, cpu: Checksums
   return bytes.subarray(1, end)
 }
 
+/** Like `unseal`, for an envelope of these tables that other bytes follow. */
+export function unsealTables(
+  object: ObjectIdentity,
+  bytes: Uint8Array,
+  tables: readonly (readonly string[])[],
+  cpu: ChecksumsAndCodecs,
+): Uint8Array {
+  const reader = new TableReader(object, bytes.subarray(1))
+  for (const columns of tables) reader.table(columns)
+  return unseal(object, bytes.subarray(0, bytes.length - reader.rest.length + CRC_BYTES), cpu)
+}
+
 function envelopeChecksum(name: string, sealed: Uint8Array, cpu: ChecksumsAndCodecs): number {
   return cpu.crc32c(sealed.subarray(0, -CRC_BYTES), cpu.crc32c(cpu.encodeUtf8(name)))
 }

@@ -13,6 +13,7 @@ import {
   seal,
   TableReader,
   unseal,
+  unsealTables,
 } from './object-encoding.ts'
 
 /** A block starts where the previous one ends. */
@@ -62,6 +63,16 @@ export function decodeIndex(
   if (!ascends || last?.endPosition !== entry.sizeBytes || last.endOffset !== entry.endOffset)
     throw damagedObjectError(object, 'does not match its manifest')
   return index
+}
+
+/** Reads a whole `.index` object, without the sizes from its manifest. @throws VltavaError REMOTE_OBJECT_DAMAGED */
+export function decodeIndexAlone(
+  object: ObjectIdentity,
+  bytes: Uint8Array,
+  cpu: ChecksumsAndCodecs,
+): Omit<ObjectIndex, 'baseOffset'> {
+  const reader = new TableReader(object, unsealTables(object, bytes, [BLOCK_COLUMNS, ABORTED_COLUMNS], cpu))
+  return { blocks: reader.table(BLOCK_COLUMNS), aborted: reader.table(ABORTED_COLUMNS) }
 }
 
 /** Where a block starts. The number of blocks stands for the end of the object. */

@@ -2,11 +2,14 @@
 // the name alone that it will never be committed. Its random part ensures that no key is written twice (OBJ-01).
 import type { Random } from '../base/random.ts'
 import type { ClusterId, LeaderEpoch, Offset, PartitionIndex, TopicId, TopicPartition } from '../model/ids.ts'
+import { WRITER_ID_DIGITS } from '../model/tiering/remote-log.ts'
 
 export interface WriterTag {
   readonly leaderEpoch: LeaderEpoch
   /** The version of the remote log that the commit will create. No other version may introduce the object. */
   readonly version: number | 'backup'
+  /** Not part of a parsed name, which does not say whether it has one. */
+  readonly writerId?: number
 }
 
 export interface ParsedObjectName extends WriterTag {
@@ -42,10 +45,12 @@ export function parsePartitionDirectory(clusterId: ClusterId, directory: string)
 
 export function newObjectName(
   kind: 'log' | 'manifest',
-  { baseOffset, leaderEpoch, version }: ParsedObjectName,
+  { baseOffset, leaderEpoch, version, writerId }: ParsedObjectName,
   random: Random,
 ): string {
-  const unique = [random.u32(), random.u32()].map((word) => word.toString(16).padStart(8, '0')).join('')
+  const writer = writerId?.toString(16).padStart(WRITER_ID_DIGITS, '0') ?? ''
+  const digits = [random.u32(), random.u32()].map((word) => word.toString(16).padStart(8, '0')).join('')
+  const unique = writer + digits.slice(writer.length)
   const purpose = version === 'backup' ? 'b' : `v${version}`
   return `${String(baseOffset).padStart(20, '0')}-${leaderEpoch}-${purpose}-${unique}.${kind}`
 }
@@ -56,6 +61,12 @@ export function parseObjectName(name: string): ParsedObjectName | null {
   if (match === null) return null
   const version = match[3] === undefined ? 'backup' : Number(match[3])
   return { baseOffset: Number(match[1]), leaderEpoch: Number(match[2]), version }
+}
+
+/** Random if the name was written without one. */
+export function writerIdOf(name: string): number {
+  const start = name.lastIndexOf('-') + 1
+  return Number.parseInt(name.slice(start, start + WRITER_ID_DIGITS), 16)
 }
 
 export function indexNameOf(dataObjectName: string): string {

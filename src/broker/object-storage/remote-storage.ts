@@ -68,7 +68,7 @@ export function createRemoteReaders(
     stores,
     reader,
     onDamage,
-    beforeDiscard: (log, role) => storage().guard.beforeDiscard(log, role),
+    beforeDiscard: (log) => storage().guard.beforeDiscard(log),
   })
   return { stores, reader, remoteReads, history }
 }

@@ -46,7 +46,7 @@ export class LocalStartLoader {
     const { environment, log, history } = this.#options
     this.#isLoading = true
     try {
-      await history().beforeDiscard(log, 'follower')
+      await history().beforeDiscard(log)
       // That has read the objects of the whole log, and the range may have moved on meanwhile.
       const range = log.remoteRange
       if (range === null) return

@@ -111,7 +111,7 @@ export class RemoteReplica {
     const { topicId, partition, logEndOffset } = log
     const preparation = leaderPreparation(remoteLog(), log)
     if (preparation === 'start-at-remote-end') {
-      await history().beforeDiscard(log, 'leader')
+      await history().beforeDiscard(log)
       const start = await history().localStartFrom(range, range.endOffset)
       await this.changeLog(async () => {
         await log.startAfterObjects(start)

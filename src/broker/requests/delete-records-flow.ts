@@ -47,6 +47,14 @@ export class DeleteRecordsHandler {
   async #delete(request: PartitionRequest, deadlineMs: number): Promise<PartitionResponse> {
     try {
       const partition = this.#registry.require(partitionKey(request.topicId, request.partition))
+      const givenUp = this.#giveUpObjects(partition, request.beforeOffset)
+      if (givenUp !== null) {
+        await this.#whenCommitted(givenUp, deadlineMs)
+        return {
+          error: null,
+          logStartOffset: Math.max(request.beforeOffset!, partition.remoteLog!.range.startOffset),
+        }
+      }
       const role = partition.requireLeader()
       role.checkEpoch(request.currentLeaderEpoch)
       const { log } = role
@@ -73,6 +81,22 @@ export class DeleteRecordsHandler {
     } catch (thrown) {
       return { error: toPartitionError(thrown), logStartOffset: 0 }
     }
+  }
+
+  /**
+   * Lost objects can keep an elected leader from taking its role, and this is the way out. Their records are committed and stable,
+   * and every leader starts at the committed log start offset. Returns null in any other case.
+   */
+  #giveUpObjects(partition: Partition, beforeOffset: Offset | null): Promise<void> | null {
+    const { remoteRange, settings } = partition.log
+    if (
+      partition.leader !== null ||
+      remoteRange === null ||
+      (settings.cleanupCompacts && !settings.cleanupDeletes)
+    )
+      return null
+    if (beforeOffset === null || beforeOffset > remoteRange.endOffset) return null
+    return this.#commitLogStart?.(partition, beforeOffset) ?? null
   }
 
   async #waitForMarkers(

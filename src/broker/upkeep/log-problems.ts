@@ -1,6 +1,7 @@
 // Reports the damage that the scrubber, a read or the startup has found in this broker's logs. No I/O.
 import { messageWithCauses } from '../../base/error-causes.ts'
-import { operand, shellQuote } from '../../base/printable.ts'
+import { operand, shellQuote, withOptions } from '../../base/printable.ts'
+import type { PartitionImage } from '../../metadata/cluster-image.ts'
 import { type NodeId, partitionKey, partitionOfKey, type TopicId } from '../../model/ids.ts'
 import { electionCommand } from '../../model/offline-cause.ts'
 import type { NodeFinding } from '../../model/problems.ts'
@@ -55,8 +56,7 @@ export function* logProblems(
     yield {
       code: 'leader-cannot-load',
       message: `Broker ${nodeId} cannot lead ${topic.name}/${partition}, because its log is behind the object store and cannot be loaded from there: ${remoteProblem.replace(/\.$/, '')}`,
-      advice:
-        'Fix the access to the store, or put the object back from an earlier version or a copy of the bucket. If there is none, restore the topic from a backup under a new name.',
+      advice: loadAdvice(topic.name, assigned),
       topics: [topic.name],
     }
   }
@@ -114,4 +114,16 @@ export function* unusedLogProblems(
       'They may be the only copy of their records, which `vltava log dump PATH --records` prints. They use disk space until you remove them, which the broker notices at its next start.',
     mayNameAnything: true,
   }
+}
+
+function loadAdvice(topic: string, { partition, remoteLog }: PartitionImage): string {
+  const damage = remoteLog?.damage
+  const putBack = 'put the object back from an earlier version or a copy of the bucket'
+  if (damage === undefined) return `Fix the access to the store, or ${putBack}.`
+  if (damage.lost.length === 0) return 'Wait while it repairs the objects, and replace no disk meanwhile.'
+  const command = withOptions(
+    `topic delete-records ${operand(shellQuote(topic))}`,
+    ` --partition ${partition} --before ${damage.resumeOffset}`,
+  )
+  return `Start the replicas that are down, or ${putBack}. If neither is possible, give up all records before offset ${damage.resumeOffset}, including the intact ones: \`vltava ${command}\`.`
 }

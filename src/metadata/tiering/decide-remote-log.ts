@@ -1,7 +1,7 @@
 // Commits the manifests that leaders have uploaded. An object counts only from here on, so these checks are what keeps a remote
 // log free of gaps and overlaps, whatever a deposed leader still writes to the store.
 import type { NodeId } from '../../model/ids.ts'
-import type { RemoteRange } from '../../model/tiering/remote-log.ts'
+import { REMEMBERED_WRITERS_MAX, type RemoteLog, type RemoteRange } from '../../model/tiering/remote-log.ts'
 import type { RemoteLogCommit } from '../../model/tiering/remote-log-commit.ts'
 import type { PartitionImage, TopicImage } from '../cluster-image.ts'
 import {
@@ -40,13 +40,30 @@ export function decideRemoteLogCommits(
     if (isRepeated(partition, commit)) return { error: null, version }
     const error = checkSender(partition, commit, request.brokerId) ?? checkChange(topic, partition, commit)
     if (error !== null) return { error, version }
-    const remoteLog = { ...partition.remoteLog, version: version + 1, range, source }
+    const remoteLog = {
+      ...partition.remoteLog,
+      version: version + 1,
+      range,
+      source,
+      ...newWriter(partition, commit),
+    }
     const record: MetadataRecord = { type: 'remote-log-changed', topicId, partition: index, remoteLog }
     applyRecord(draft, record, context.nextOffset)
     records.push(record)
     return { error: null, version: remoteLog.version }
   })
   return { records, response: { ...decisionOf(context, records).response, partitions } }
+}
+
+function newWriter({ remoteLog }: PartitionImage, commit: RemoteLogCommit): Pick<RemoteLog, 'writers'> {
+  const writers = remoteLog?.writers ?? []
+  const writerId = commit.writerId ?? null
+  if (writerId === (writers.at(-1)?.writerId ?? null)) return {}
+  return {
+    writers: [...writers, { fromVersion: commit.previousVersion + 1, writerId }].slice(
+      -REMEMBERED_WRITERS_MAX,
+    ),
+  }
 }
 
 /** The name of a manifest is unique, so with the start offset it identifies a range (OBJ-02). */

@@ -1,6 +1,6 @@
-import { type Infer, integer, nullable, struct } from '../../schema/schema.ts'
+import { type Infer, integer, nullable, optional, struct } from '../../schema/schema.ts'
 import { leaderEpochSchema, offsetSchema, partitionIndexSchema, topicIdSchema } from '../id-schemas.ts'
-import { remoteRangeSchema } from './remote-log.ts'
+import { remoteRangeSchema, writerIdSchema } from './remote-log.ts'
 
 export const remoteLogVersionSchema = integer(0, Number.MAX_SAFE_INTEGER)
 
@@ -15,6 +15,8 @@ export const remoteLogCommitSchema = struct({
   range: remoteRangeSchema,
   /** The base offset of the first added object; null if none is added. */
   appendedFrom: nullable(offsetSchema),
+  /** As in the names of the objects that this leader writes. */
+  writerId: optional(writerIdSchema),
 })
 
 export type RemoteLogCommit = Infer<typeof remoteLogCommitSchema>

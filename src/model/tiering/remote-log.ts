@@ -1,7 +1,17 @@
 // What the cluster metadata holds about the part of a partition that is in an object store. It is a pointer to a manifest, so its
 // size does not depend on the number of objects.
 
-import { boolean, type Infer, integer, nullable, oneOf, optional, struct, text } from '../../schema/schema.ts'
+import {
+  boolean,
+  type Infer,
+  integer,
+  list,
+  nullable,
+  oneOf,
+  optional,
+  struct,
+  text,
+} from '../../schema/schema.ts'
 import { leaderEpochOrNoneSchema, leaderEpochSchema, offsetSchema } from '../id-schemas.ts'
 import type { LeaderEpoch, Offset } from '../ids.ts'
 import { logDamageSchema } from './log-damage.ts'
@@ -53,6 +63,13 @@ export const remoteSourceSchema = struct({
 
 export type RemoteSource = Infer<typeof remoteSourceSchema>
 
+/** The leaderships that a remote log remembers. Each adds about 10 bytes to every commit. */
+export const REMEMBERED_WRITERS_MAX = 8
+export const WRITER_ID_DIGITS = 6
+
+/** Random for each leadership. Its hexadecimal digits begin the random part of the names that the leader writes. */
+export const writerIdSchema = integer(0, 16 ** WRITER_ID_DIGITS - 1)
+
 export const remoteLogSchema = struct({
   /** Incremented by every change, from 1. A commit names the version that it replaces. */
   version: count,
@@ -66,6 +83,18 @@ export const remoteLogSchema = struct({
   restoredEpoch: optional(leaderEpochSchema),
   /** What the operator chose for restored records that are read in place: `kept` there, or `downloading` to the replicas. */
   inPlace: optional(oneOf(['kept', 'downloading'])),
+  /** Who committed the latest versions, oldest first. It identifies the objects of a lost manifest. Release 0.4.0 drops the whole list. */
+  writers: optional(
+    list(
+      struct({
+        /** The first version that it committed. */
+        fromVersion: count,
+        /** null for a leader of release 0.4.0 or older. */
+        writerId: nullable(writerIdSchema),
+      }),
+      REMEMBERED_WRITERS_MAX,
+    ),
+  ),
 })
 
 export type RemoteLog = Infer<typeof remoteLogSchema>

@@ -1,8 +1,12 @@
 // Reads data objects whose index or manifest is lost. Nothing vouches for their bytes, nor that they were ever committed, so the
 // caller must check the checksum and the leader epoch of every batch.
-import type { LeaderEpoch, Offset } from '../../model/ids.ts'
+
+import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
+import type { AbortedTransaction } from '../../log/aborted-index.ts'
+import type { Offset } from '../../model/ids.ts'
 import { batchSizeOf, HEADER_BYTES, nextOffsetOf } from '../../record/batch-format.ts'
-import { parseObjectName } from '../../tiering/object-names.ts'
+import { decodeIndexAlone } from '../../tiering/object-index.ts'
+import { indexNameOf, parseObjectName } from '../../tiering/object-names.ts'
 import type { ObjectPage } from '../store/object-store.ts'
 import type { PartitionObjects } from './partition-objects.ts'
 import { asDamage } from './range-check.ts'
@@ -21,10 +25,9 @@ export interface UnindexedObject {
   readonly sizeBytes: number
 }
 
-/** Leaves out the objects of backups, which may have abort markers that the log never had, unless the log was restored from them. */
 export async function listDataObjects(
   objects: PartitionObjects,
-  restoredEpoch: LeaderEpoch = 0,
+  isWanted: (name: string) => boolean,
 ): Promise<UnindexedObject[]> {
   const { store, key: directory } = objects.locateOwn('')
   const listed: UnindexedObject[] = []
@@ -34,8 +37,7 @@ export async function listDataObjects(
     for (const { key, sizeBytes } of page.objects) {
       const name = key.slice(directory.length)
       const parsed = name.endsWith('.log') ? parseObjectName(name) : null
-      if (parsed !== null && (parsed.version !== 'backup' || parsed.leaderEpoch < restoredEpoch))
-        listed.push({ name, baseOffset: parsed.baseOffset, sizeBytes })
+      if (parsed !== null && isWanted(name)) listed.push({ name, baseOffset: parsed.baseOffset, sizeBytes })
     }
     token = page.nextToken
   } while (token !== null && listed.length < LISTED_OBJECTS_MAX)
@@ -50,16 +52,38 @@ export class UnindexedObjects {
 
   constructor(objects: PartitionObjects, candidates: readonly UnindexedObject[]) {
     this.#objects = objects
-    this.#candidates = candidates.toSorted((a, b) => a.baseOffset - b.baseOffset)
+    const epochOf = ({ name }: UnindexedObject): number => parseObjectName(name)!.leaderEpoch
+    // Of two objects with one start, that of the earlier leader was never committed, or has been replaced.
+    this.#candidates = candidates.toSorted((a, b) => a.baseOffset - b.baseOffset || epochOf(a) - epochOf(b))
   }
 
   /** For each object that seems to have the offset, whole batches from the one that contains it. */
   async *copiesOf(offset: Offset): AsyncGenerator<Uint8Array> {
-    const end = this.#candidates.findLastIndex(({ baseOffset }) => baseOffset <= offset) + 1
-    for (const object of this.#candidates.slice(Math.max(0, end - CANDIDATES_MAX), end).reverse()) {
+    for (const object of this.#candidatesFor(offset)) {
       const batches = await this.#read(object, offset).catch(asDamage)
       if (batches instanceof Uint8Array) yield batches
     }
+  }
+
+  /** The aborted transactions of an object that ends at this offset; null if there is no intact index of one. */
+  async abortedAtEnd(
+    endOffset: Offset,
+    cpu: ChecksumsAndCodecs,
+  ): Promise<readonly AbortedTransaction[] | null> {
+    for (const object of this.#candidatesFor(endOffset - 1)) {
+      const identity = this.#objects.identify(indexNameOf(object.name))
+      const index = await this.#objects
+        .get(identity.name)
+        .then((bytes) => decodeIndexAlone(identity, bytes, cpu))
+        .catch(asDamage)
+      if ('blocks' in index && index.blocks.at(-1)?.endOffset === endOffset) return index.aborted
+    }
+    return null
+  }
+
+  #candidatesFor(offset: Offset): UnindexedObject[] {
+    const end = this.#candidates.findLastIndex(({ baseOffset }) => baseOffset <= offset) + 1
+    return this.#candidates.slice(Math.max(0, end - CANDIDATES_MAX), end).reverse()
   }
 
   async #read(object: UnindexedObject, offset: Offset): Promise<Uint8Array | null> {

@@ -9,20 +9,16 @@ import {
   type OffsetRange,
   overlaps,
 } from '../../../model/tiering/offset-ranges.ts'
-import { UPLOAD_READ_BYTES } from '../../../model/tiering/upload-limits.ts'
-import { putBackObject } from '../../../remote/log/object-writer.ts'
-import { leavesOf, RangeCheck, type RangeDamage } from '../../../remote/log/range-check.ts'
+import { RangeCheck, type RangeDamage } from '../../../remote/log/range-check.ts'
 import type { PartitionLog } from '../../../storage/partition-log/partition-log.ts'
 import type { BrokerEnvironment } from '../../common/broker-environment.ts'
 import type { DamageReporter } from './damage-reporter.ts'
 
 export class LocalCopyGuard {
-  readonly #environment: BrokerEnvironment
   readonly #damage: DamageReporter
   readonly #warnings: RateLimitedLog
 
   constructor(environment: BrokerEnvironment, damage: DamageReporter) {
-    this.#environment = environment
     this.#damage = damage
     this.#warnings = new RateLimitedLog(environment)
   }
@@ -42,17 +38,14 @@ export class LocalCopyGuard {
   }
 
   /**
-   * For a replica that has fallen behind the objects, and must empty its log to start after them. A follower is refused until the
-   * leader has repaired the damage, perhaps from this very log. A replica that is to lead cannot wait for that, so it puts back what
-   * it can, and goes on.
+   * For a replica that has fallen behind the objects, and must empty its log to start after them. It is refused until the
+   * damage has been repaired, perhaps from this very log, or an operator has given up those records.
    * @throws VltavaError REMOTE_OBJECT_DAMAGED, and the errors of the store
    */
-  async beforeDiscard(log: PartitionLog, role: 'leader' | 'follower'): Promise<void> {
+  async beforeDiscard(log: PartitionLog): Promise<void> {
     const damage = await this.#findDamage(log, log.logEndOffset)
     if (damage === null) return
-    if (role === 'leader') for (const range of damage.ranges) await this.#putBack(log, range)
     await this.#record(log, damage)
-    if (role === 'leader') return
     throw new VltavaError(
       'REMOTE_OBJECT_DAMAGED',
       `This replica keeps its log, because the objects of the offsets ${describeRanges(damage.ranges)} are damaged. ${damage.problem}`,
@@ -80,22 +73,5 @@ export class LocalCopyGuard {
       if (damage !== null) return damage
     }
     return await check.check(range, local)
-  }
-
-  async #putBack(log: PartitionLog, range: OffsetRange): Promise<void> {
-    const { topicId, partition, remoteRange, firstReadableOffset, logEndOffset } = log
-    if (remoteRange === null) return
-    const environment = this.#environment
-    const context = this.#damage.readContextOf(log)
-    const local = intersection(range, { startOffset: firstReadableOffset, endOffset: logEndOffset })
-    const read = (offset: Offset): ReturnType<PartitionLog['read']> =>
-      log.read({ offset, endOffset: logEndOffset, maxBytes: UPLOAD_READ_BYTES, atLeastOneBatch: true })
-    for await (const { name, found } of leavesOf(context, remoteRange, local)) {
-      if (
-        found instanceof VltavaError ||
-        !(await putBackObject({ ...context, environment }, found, { read }))
-      )
-        environment.log.warn('remote-object-not-put-back', { topicId, partition, name })
-    }
   }
 }

@@ -4,11 +4,12 @@
 
 import type { ChecksumsAndCodecs } from '../../../base/cpu.ts'
 import type { AbortedTransaction } from '../../../log/aborted-index.ts'
-import type { ReadonlyEpochHistory } from '../../../log/epoch-history.ts'
+import { EpochHistory } from '../../../log/epoch-history.ts'
+import { sharedEpochs } from '../../../log/remote-part.ts'
 import { TransactionScan } from '../../../log/transaction-state.ts'
 import { type ClusterImage, isBrokerActive, partitionOf } from '../../../metadata/cluster-image.ts'
 import { VltavaError } from '../../../model/errors.ts'
-import type { NodeId, Offset, TopicPartition } from '../../../model/ids.ts'
+import type { LeaderEpoch, NodeId, Offset, TopicPartition } from '../../../model/ids.ts'
 import type { OffsetRange } from '../../../model/tiering/offset-ranges.ts'
 import { UPLOAD_READ_BYTES } from '../../../model/tiering/upload-limits.ts'
 import { fromWireError } from '../../../protocol/error-schema.ts'
@@ -25,12 +26,13 @@ import {
   nextOffsetOf,
 } from '../../../record/batch-format.ts'
 import type { PartitionObjects } from '../../../remote/log/partition-objects.ts'
-import { asDamage } from '../../../remote/log/range-check.ts'
+import { asDamage, leavesOf } from '../../../remote/log/range-check.ts'
 import type { RemoteLogReader } from '../../../remote/log/remote-log-reader.ts'
 import { listDataObjects, UnindexedObjects } from '../../../remote/log/unindexed-objects.ts'
 import { offsetAfter } from '../../../storage/partition-log/read-ahead.ts'
+import { mayBelongTo } from '../../../tiering/provenance.ts'
 import type { BrokerContext } from '../../feature/broker-feature.ts'
-import type { LeaderRole } from '../../partition/leader-role.ts'
+import type { Replica } from '../../partition/replica-read.ts'
 
 const REQUEST_TIMEOUT = { timeoutMs: 5_000 } as const
 const PIECE = { maxBytes: UPLOAD_READ_BYTES, atLeastOneBatch: true } as const
@@ -43,9 +45,21 @@ const LACKS_OFFSET: ReadonlySet<string> = new Set([
 
 type Batches = readonly Uint8Array[]
 
+/** The replica that may commit changes of the remote log. */
+export interface ElectedLeader extends Replica, TopicPartition {
+  /** A `loading` log is behind the objects or diverges from them, and its high watermark is their end. */
+  readonly kind: 'leader' | 'loading'
+  readonly leaderEpoch: LeaderEpoch
+  readonly highWatermark: Offset
+}
+
+type BatchTest = (offset: Offset, nextOffset: Offset, epoch: LeaderEpoch) => boolean
+/** -1 if it is not known. */
+type EpochAt = (offset: Offset) => LeaderEpoch
+
 export interface RecordCopiesOptions
   extends Pick<BrokerContext, 'nodeId' | 'environment' | 'peers' | 'image'> {
-  readonly role: LeaderRole
+  readonly role: ElectedLeader
   readonly reader: RemoteLogReader
   readonly objects: PartitionObjects
   /** The objects that were unknown at a takeover or a recovery; null if there is no such list. */
@@ -63,8 +77,9 @@ export interface Survey {
 
 export class RecordCopies {
   readonly #options: RecordCopiesOptions
-  /** The last object that was read without its index. Its name is null for all that a listing has found. */
-  #unindexed: { readonly name: string | null; readonly sources: readonly UnindexedObjects[] } | null = null
+  /** The last data object that was read without its index, or those of the last lost manifest. */
+  #unindexed: (OffsetRange & { readonly source: UnindexedObjects }) | null = null
+  #epochAt: EpochAt | null = null
 
   constructor(options: RecordCopiesOptions) {
     this.#options = options
@@ -106,11 +121,11 @@ export class RecordCopies {
         (scan.open.values().next().value?.firstOffset ?? endOffset) < endOffset
       let offset = readableFrom
       while (offset < endOffset || isUndecided()) {
-        if (offset >= this.#options.role.highWatermark)
-          throw new VltavaError(
-            'OFFSET_NOT_AVAILABLE',
-            'The leader has yet to commit the end of a transaction.',
-          )
+        if (offset >= this.#options.role.highWatermark) {
+          const unmarked = await this.#abortedAfter(offset)
+          if (unmarked === null) return { readableFrom: endOffset, aborted: [] }
+          return { readableFrom, aborted: [...aborted, ...unmarked] }
+        }
         const batches = await this.read(offset)
         if (batches.length === 0) break
         for (const bytes of batches) scan.applyAll(bytes, 0)
@@ -121,6 +136,16 @@ export class RecordCopies {
       readableFrom = await this.#afterHole(offset, endOffset)
     }
     return { readableFrom: endOffset, aborted: [] }
+  }
+
+  /** A loading leader has no markers beyond the objects, but the last index has their outcomes. null if that is lost too. */
+  async #abortedAfter(offset: Offset): Promise<readonly AbortedTransaction[] | null> {
+    const { role, environment } = this.#options
+    if (role.kind === 'leader')
+      throw new VltavaError('OFFSET_NOT_AVAILABLE', 'The leader has yet to commit the end of a transaction.')
+    const source = await this.#unindexedAt(role.highWatermark - 1)
+    const aborted = await source?.abortedAtEnd(role.highWatermark, environment.cpu)
+    return aborted?.filter(({ lastOffset }) => lastOffset >= offset) ?? null
   }
 
   /** Binary search for a readable offset that follows an unreadable one. */
@@ -136,9 +161,16 @@ export class RecordCopies {
 
   async #readLocal(offset: Offset): Promise<Batches> {
     const { role } = this.#options
-    if (offset < role.log.firstReadableOffset) return []
-    return (await role.read({ ...PIECE, offset, endOffset: role.highWatermark, isolation: 'logEndOffset' }))
-      .batches
+    if (offset < role.log.firstReadableOffset || offset >= role.log.logEndOffset) return []
+    const { batches } = await role.read({
+      ...PIECE,
+      offset,
+      endOffset: role.highWatermark,
+      isolation: 'logEndOffset',
+    })
+    return role.kind === 'leader' || batches.length === 0
+      ? batches
+      : await this.#verified(batches[0]!, offset, 'replica')
   }
 
   async #readReplica(brokerId: NodeId, offset: Offset): Promise<Batches> {
@@ -151,7 +183,7 @@ export class RecordCopies {
       REQUEST_TIMEOUT,
     )
     if (body.error !== null) throw fromWireError(body.error)
-    return this.#verified(payload, offset)
+    return await this.#verified(payload, offset, 'replica')
   }
 
   async #readIndexed(offset: Offset): Promise<Batches> {
@@ -162,35 +194,60 @@ export class RecordCopies {
   }
 
   async #readUnindexed(offset: Offset): Promise<Batches> {
-    const { role, reader, objects } = this.#options
-    const range = role.log.remoteRange
-    if (range === null || offset < range.startOffset || offset >= range.endOffset) return []
-    const entry = await reader.objectAt(objects, range, offset).catch(asDamage)
-    const name = entry instanceof VltavaError ? null : entry.name
-    if (this.#unindexed === null || this.#unindexed.name !== name) {
-      const restoredEpoch = partitionOf(this.#options.image(), role)?.remoteLog?.restoredEpoch
-      const candidates =
-        entry instanceof VltavaError ? await listDataObjects(objects, restoredEpoch) : [entry]
-      // Another history of the cluster can have other records under the same offsets and epochs. Its objects come last, but they
-      // are needed: those of this history are among them if their manifest was lost before the takeover.
-      const kept = name === null ? await this.#options.keptObjects() : null
-      const groups = [false, true].map((isKept) =>
-        candidates.filter((each) => (kept?.has(each.name) ?? false) === isKept),
-      )
-      this.#unindexed = { name, sources: groups.map((group) => new UnindexedObjects(objects, group)) }
+    for await (const bytes of (await this.#unindexedAt(offset))?.copiesOf(offset) ?? []) {
+      const batches = await this.#verified(bytes, offset, 'object')
+      if (batches.length > 0) return batches
     }
-    for (const source of this.#unindexed.sources)
-      for await (const bytes of source.copiesOf(offset)) {
-        const batches = this.#verified(bytes, offset)
-        if (batches.length > 0) return batches
-      }
     return []
   }
 
-  #verified(bytes: Uint8Array, offset: Offset): Batches {
+  async #unindexedAt(offset: Offset): Promise<UnindexedObjects | null> {
+    const { role, objects, environment, image, keptObjects } = this.#options
+    const known = this.#unindexed
+    if (known !== null && known.startOffset <= offset && offset < known.endOffset) return known.source
+    const remoteLog = partitionOf(image(), role)?.remoteLog
+    if (remoteLog === undefined) return null
+    const within = { startOffset: offset, endOffset: offset + 1 }
+    const { done, value: leaf } = await leavesOf(
+      { objects, cpu: environment.cpu },
+      remoteLog.range,
+      within,
+    ).next()
+    if (done) return null
+    const { name, found, startOffset, endOffset } = leaf
+    const kept = found instanceof VltavaError ? await keptObjects() : null
+    const candidates =
+      found instanceof VltavaError
+        ? await listDataObjects(objects, (each) => mayBelongTo({ name, remoteLog, kept }, each))
+        : [found]
+    this.#unindexed = { startOffset, endOffset, source: new UnindexedObjects(objects, candidates) }
+    return this.#unindexed.source
+  }
+
+  async #verified(bytes: Uint8Array, offset: Offset, source: 'replica' | 'object'): Promise<Batches> {
     const { role, environment } = this.#options
-    const sizeBytes = verifiedBytes(bytes, offset, { epochs: role.log.epochs, cpu: environment.cpu })
+    const epochAt = this.#epochAt ?? (await this.#loadEpochs())
+    this.#epochAt = epochAt
+    const { lastEpoch = -1, endOffset = 0 } = role.log.remoteRange ?? {}
+    // Without the epochs of the root, an object's name vouches for it. Of a replica, which may diverge, only the last epoch is certain.
+    const isOwn: BatchTest = (first, next, epoch) => {
+      if (epochAt(first) >= 0) return epoch === epochAt(first)
+      return source === 'object' && next < endOffset ? epoch >= 0 && epoch <= lastEpoch : epoch === lastEpoch
+    }
+    const sizeBytes = verifiedBytes(bytes, offset, { isOwn, cpu: environment.cpu })
     return sizeBytes === 0 ? [] : [bytes.subarray(0, sizeBytes)]
+  }
+
+  async #loadEpochs(): Promise<EpochAt> {
+    const { role, reader, objects } = this.#options
+    const { log } = role
+    const range = log.remoteRange
+    if (role.kind === 'leader' || range === null) return (offset) => log.epochs.epochAt(offset)
+    const stored = await reader.epochs(objects, range).catch(asDamage)
+    const epochs = new EpochHistory(
+      stored instanceof VltavaError ? sharedEpochs(log, range.lastEpoch) : stored,
+    )
+    return (offset) => epochs.epochAt(offset)
   }
 }
 
@@ -202,7 +259,7 @@ export function activeReplicas(image: ClusterImage, target: TopicPartition): Nod
 function verifiedBytes(
   bytes: Uint8Array,
   fromOffset: Offset,
-  { epochs, cpu }: { readonly epochs: ReadonlyEpochHistory; readonly cpu: ChecksumsAndCodecs },
+  { isOwn, cpu }: { readonly isOwn: BatchTest; readonly cpu: ChecksumsAndCodecs },
 ): number {
   let at = 0
   for (let offset = fromOffset; at + HEADER_BYTES <= bytes.length; ) {
@@ -214,7 +271,7 @@ function verifiedBytes(
       (at === 0 ? baseOffset <= offset : baseOffset === offset) &&
       nextOffsetOf(bytes, at) > offset &&
       magicOf(bytes, at) === MAGIC &&
-      leaderEpochOf(bytes, at) === epochs.epochAt(offset) &&
+      isOwn(offset, nextOffsetOf(bytes, at), leaderEpochOf(bytes, at)) &&
       cpu.crc32c(bytes.subarray(at + ATTRIBUTES_POSITION, end)) === crcOf(bytes, at)
     if (!isValid) break
     offset = nextOffsetOf(bytes, at)

@@ -10,7 +10,7 @@ export interface PartitionHistory {
   /** The first end of an object at or after the offset, which must be above the start of the range and not above its end. */
   localStartFrom(range: RemoteRange, offset: Offset): Promise<LocalStart>
   /** Resolves once the log may be emptied, in order to start after the objects. */
-  beforeDiscard(log: PartitionLog, role: 'leader' | 'follower'): Promise<void>
+  beforeDiscard(log: PartitionLog): Promise<void>
   /** Buffers of whole batches, from the one that contains the offset to the end of the range. The caller owns them. */
   download(range: RemoteRange, fromOffset: Offset): AsyncIterable<Uint8Array>
 }

@@ -14,6 +14,7 @@ import { BackupCatalog, isPublished } from '../../../remote/backups/backup-catal
 import { rangesOfBackupPartition } from '../../../remote/backups/backup-format.ts'
 import { loadManifest } from '../../../remote/log/object-loads.ts'
 import { PartitionObjects } from '../../../remote/log/partition-objects.ts'
+import { isDamage } from '../../../remote/log/range-check.ts'
 import type { ObjectStore } from '../../../remote/store/object-store.ts'
 import { GarbageCandidates, type ObjectOwner } from '../../../tiering/garbage.ts'
 import { type ManifestReference, rootOf } from '../../../tiering/manifest.ts'
@@ -27,6 +28,8 @@ export interface GarbageSearch {
   readonly image: ClusterImage
   /** A manifest could not be read, so the objects of its partition stay. */
   readonly onUnreadable: (error: VltavaError) => void
+  /** For `findUnknownObjects`: the objects of this manifest count as unknown. */
+  readonly onLostManifest?: (name: string) => void
 }
 
 export interface Garbage {
@@ -77,7 +80,7 @@ export function findUnknownObjects(
   keys: readonly string[],
 ): Promise<Garbage[]> {
   const onUnreadable = (error: VltavaError): void => {
-    if (error.code !== 'REMOTE_OBJECT_DAMAGED') throw error
+    throw error
   }
   return findGarbage({ ...search, onUnreadable, findsUnknown: true }, keys)
 }
@@ -131,21 +134,25 @@ function findOwner(image: ClusterImage, partition: TopicPartition): ObjectOwner 
 }
 
 async function keepRange(
-  { store, cpu, onUnreadable, findsUnknown }: Search,
+  { store, cpu, onUnreadable, onLostManifest, findsUnknown }: Search,
   { directory, candidates }: ListedPartition,
   range: RemoteRange,
 ): Promise<void> {
   const context = { objects: new PartitionObjects({ store, directory }), cpu }
   const keepEntries = async (reference: ManifestReference): Promise<void> => {
-    for (const entry of (await loadManifest(context, reference)).entries)
-      if (candidates.keep(entry)) await keepEntries(entry)
+    const { entries } = await loadManifest(context, reference).catch((error: unknown) => {
+      if (!findsUnknown || !isDamage(error)) throw error
+      onLostManifest?.(reference.name)
+      return { entries: [] }
+    })
+    for (const entry of entries) if (candidates.keep(entry)) await keepEntries(entry)
   }
   const root = rootOf(range)
   try {
     if (root !== null && candidates.keep(root)) await keepEntries(root)
   } catch (error) {
     if (!(error instanceof VltavaError)) throw error
-    if (!findsUnknown) candidates.keepAll()
+    candidates.keepAll()
     onUnreadable(error)
   }
 }

@@ -165,11 +165,13 @@ export class ObjectCollector {
     const stored = await KeptObjects.load(list)
     if (stored !== null) return stored
     const kept = new KeptObjects()
+    // A repair must know that the list has the objects of such a manifest, although they are of this history.
+    const onLostManifest = (name: string): void => kept.add(name)
     for await (const objects of listInBatches(store, logsDirectory(clusterId), batchKeys)) {
       const image = await this.#imageWithoutRunningBackup()
       if (image === null) return null
       const keys = objects.map(({ key }) => key)
-      for (const { key } of await findUnknownObjects({ ...list, image }, keys)) kept.add(key)
+      for (const { key } of await findUnknownObjects({ ...list, image, onLostManifest }, keys)) kept.add(key)
     }
     await kept.save(list)
     environment.log.info('remote-objects-kept', { objects: kept.dataObjectCount })

@@ -11,8 +11,7 @@ import type { Offset } from '../../../model/ids.ts'
 import { type OffsetRange, unionOf } from '../../../model/tiering/offset-ranges.ts'
 import { putBackObject } from '../../../remote/log/object-writer.ts'
 import { damageText, findObjectDamage, type Leaf, leavesOf } from '../../../remote/log/range-check.ts'
-import type { LeaderRole } from '../../partition/leader-role.ts'
-import { activeReplicas, RecordCopies } from '../damage/record-copies.ts'
+import { activeReplicas, type ElectedLeader, RecordCopies } from '../damage/record-copies.ts'
 import { KeptObjects } from './kept-objects.ts'
 import type { RemoteLogServices, RemoteLogWriter, Replacement } from './remote-log-writer.ts'
 
@@ -33,7 +32,7 @@ interface Loss extends OffsetRange {
 }
 
 export class RemoteLogRepair {
-  readonly #role: LeaderRole
+  readonly #role: ElectedLeader
   readonly #writer: RemoteLogWriter
   readonly #services: RepairServices
   #failureCount = 0
@@ -42,7 +41,7 @@ export class RemoteLogRepair {
   #search: { readonly count: number; readonly atMs: number; readonly replicas: readonly number[] } | null =
     null
 
-  constructor(role: LeaderRole, writer: RemoteLogWriter, services: RepairServices) {
+  constructor(role: ElectedLeader, writer: RemoteLogWriter, services: RepairServices) {
     this.#role = role
     this.#writer = writer
     this.#services = services

@@ -5,7 +5,12 @@ import type { AbortedTransaction } from '../../../log/aborted-index.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import type { Offset } from '../../../model/ids.ts'
 import type { OffsetRange } from '../../../model/tiering/offset-ranges.ts'
-import { emptyRange, type RemoteLog, type RemoteRange } from '../../../model/tiering/remote-log.ts'
+import {
+  emptyRange,
+  type RemoteLog,
+  type RemoteRange,
+  WRITER_ID_DIGITS,
+} from '../../../model/tiering/remote-log.ts'
 import { fromWireError } from '../../../protocol/error-schema.ts'
 import { type ManifestContext, replaceObjects, updateRange } from '../../../remote/log/manifest-writer.ts'
 import type { WrittenObject } from '../../../remote/log/object-writer.ts'
@@ -16,9 +21,9 @@ import type { RemoteLogReader } from '../../../remote/log/remote-log-reader.ts'
 import { partitionDirectory } from '../../../tiering/object-names.ts'
 import { uploadTimeOf } from '../../../tiering/remote-retention.ts'
 import type { BrokerContext } from '../../feature/broker-feature.ts'
-import type { LeaderRole } from '../../partition/leader-role.ts'
 import type { Partition } from '../../partition/partition.ts'
 import type { DamageReporter } from '../damage/damage-reporter.ts'
+import type { ElectedLeader } from '../damage/record-copies.ts'
 import type { ObjectStores } from '../reads/object-stores.ts'
 import { partitionObjectsOf } from '../reads/partition-objects-of.ts'
 import type { LogUploader } from './log-uploader.ts'
@@ -52,18 +57,20 @@ interface UnfinishedAppend {
 
 export class RemoteLogWriter {
   readonly #partition: Partition
-  readonly #role: LeaderRole
+  readonly #role: ElectedLeader
   readonly #services: RemoteLogServices
+  readonly #writerId: number
   #unfinished: UnfinishedAppend | null = null
   /** The highest version that the controller has reported. */
   #reportedVersion = 0
   /** The highest version for which something may have been written to the store. */
   #attemptedVersion = 0
 
-  constructor(partition: Partition, role: LeaderRole, services: RemoteLogServices) {
+  constructor(partition: Partition, role: ElectedLeader, services: RemoteLogServices) {
     this.#partition = partition
     this.#role = role
     this.#services = services
+    this.#writerId = services.environment.random.below(16 ** WRITER_ID_DIGITS)
   }
 
   get current(): RemoteLog {
@@ -149,7 +156,7 @@ export class RemoteLogWriter {
     this.#requireVersion(version)
     if (probe.problem !== null) throw new VltavaError('REMOTE_STORAGE_UNAVAILABLE', probe.problem)
     this.#attemptedVersion = version + 1
-    const tag = { leaderEpoch: this.#role.leaderEpoch, version: version + 1 }
+    const tag = { leaderEpoch: this.#role.leaderEpoch, version: version + 1, writerId: this.#writerId }
     return { environment, reader, objects: this.objects, tag }
   }
 
@@ -255,7 +262,15 @@ export class RemoteLogWriter {
   async #commit(previousVersion: number, range: RemoteRange, appendedFrom: Offset | null): Promise<void> {
     this.#requireVersion(previousVersion)
     const { topicId, partition, leaderEpoch } = this.#role
-    const commit = { topicId, partition, leaderEpoch, previousVersion, range, appendedFrom }
+    const commit = {
+      topicId,
+      partition,
+      leaderEpoch,
+      previousVersion,
+      range,
+      appendedFrom,
+      writerId: this.#writerId,
+    }
     const { error, version } = await this.#services.commit(commit)
     this.#reportedVersion = Math.max(this.#reportedVersion, version)
     if (error !== null) throw fromWireError(error)

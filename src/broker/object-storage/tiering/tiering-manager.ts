@@ -7,12 +7,14 @@ import type { TaskRun } from '../../../base/async/task-monitor.ts'
 import { NEVER, type PeriodicTask, type TaskLoop } from '../../../base/async/task-scope.ts'
 import { RateLimitedLog } from '../../../base/rate-limited-log.ts'
 import type { RetentionClockReading } from '../../../log/retention-plan.ts'
+import { partitionOf } from '../../../metadata/cluster-image.ts'
 import { type ConfigMap, isTiered, localRetentionOf } from '../../../metadata/settings/topic-configs.ts'
 import type { Offset } from '../../../model/ids.ts'
 import type { NodeFinding } from '../../../model/problems.ts'
 import { SegmentRemovedError } from '../../../storage/segment/pooled-file.ts'
 import type { Partition } from '../../partition/partition.ts'
 import type { LocalCopyGuard } from '../damage/local-copy-guard.ts'
+import { LoadingLeader } from './loading-leader.ts'
 import { createRemoteLogCommitter } from './remote-log-committer.ts'
 import type { RemoteLogServices } from './remote-log-writer.ts'
 import { TieredLeader, type TieredLeaderServices, type UploadCounters } from './tiered-leader.ts'
@@ -41,7 +43,8 @@ export class TieringManager {
   readonly #services: TieredLeaderServices
   readonly #checks: PeriodicTask
   readonly #leaders = new Map<Partition, TieredLeader>()
-  readonly #queue = new Set<TieredLeader>()
+  readonly #loadingLeaders = new WeakMap<Partition, LoadingLeader>()
+  readonly #queue = new Set<TieredLeader | LoadingLeader>()
   /** The replicas with expired segments, whose objects have yet to be confirmed. */
   readonly #expired = new Set<Partition>()
   readonly #localDeletions: TaskLoop
@@ -109,7 +112,7 @@ export class TieringManager {
 
   /** Commits the log start offset. Returns null, and does nothing, for a log that is only local. */
   commitLogStart(partition: Partition, offset: Offset): Promise<void> | null {
-    const leader = this.#leaderOf(partition)
+    const leader = this.#leaderOf(partition) ?? this.#loadingLeaderOf(partition)
     return leader?.deleteBefore(offset).finally(() => this.#schedule(leader)) ?? null
   }
 
@@ -123,6 +126,18 @@ export class TieringManager {
     const leader = new TieredLeader(partition, role, this.#services)
     this.#leaders.set(partition, leader)
     this.#checks.reschedule()
+    return leader
+  }
+
+  #loadingLeaderOf(partition: Partition): LoadingLeader | null {
+    if (partition.remoteLog?.damage === undefined || partition.remoteProblem === null) return null
+    const known = this.#loadingLeaders.get(partition)
+    if (known?.role.hasEnded === false) return known
+    const assigned = partitionOf(this.#options.image(), partition)
+    if (assigned?.leader !== this.#options.nodeId || !partition.isWithoutRoleIn(assigned.leaderEpoch))
+      return null
+    const leader = new LoadingLeader(partition, assigned.leaderEpoch, this.#services)
+    this.#loadingLeaders.set(partition, leader)
     return leader
   }
 
@@ -147,6 +162,8 @@ export class TieringManager {
     for (const partition of [...registry.hostedPartitions]) {
       if (this.#options.tasks.isStopped) return
       const leader = this.#leaderOf(partition)
+      const loading = this.#loadingLeaderOf(partition)
+      if (loading !== null) this.#schedule(loading)
       const hasCopies =
         probe.problem === null && partition.localDeletableBelow > partition.log.localLogStartOffset
       if (leader === null && !hasCopies) continue
@@ -212,7 +229,7 @@ export class TieringManager {
     this.#services.warnings.warn('retention-failed', { topicId, partition, error })
   }
 
-  #schedule(leader: TieredLeader): void {
+  #schedule(leader: TieredLeader | LoadingLeader): void {
     if (this.#options.tasks.isStopped) return
     if (leader.hasWork) this.#queue.add(leader)
     for (const next of this.#queue) {
@@ -225,7 +242,7 @@ export class TieringManager {
     }
   }
 
-  async #step(leader: TieredLeader, run: TaskRun): Promise<void> {
+  async #step(leader: TieredLeader | LoadingLeader, run: TaskRun): Promise<void> {
     this.#runningSteps++
     await leader.step(run)
     // A step may need no I/O either.

@@ -138,6 +138,34 @@ describe('a copy of a cluster', () => {
     expect(await copy.read()).toBe('abcxy')
   })
 
+  it.each([0, WAIT_MS + 5_000])(
+    'a manifest and its last object are lost %i ms after a takeover -> lost, not taken from the other history',
+    async (ms) => {
+      const original = await Twin.original()
+      const copy = await original.copy(FILE_COPY).start()
+      original.kill()
+      await original.start()
+      await original.send('d', 'e')
+      original.kill()
+      await copy.done(copy.admin.store.takeOver())
+      await copy.done(copy.admin.backups.checkStore())
+      await copy.pass(3_000 + ms)
+      const before = dataKeys(copy)
+      await copy.send('x')
+      const [hosted] = copy.brokers[0]!.registry.hostedPartitions
+      await copy.done(hosted!.deleteLocalBefore(4))
+      expect(copy.localStartOffset).toBe(4)
+      copy.kill()
+      for (const key of copy.bucket.keys())
+        if (key.endsWith('.manifest') || (key.endsWith('.log') && !before.includes(key)))
+          copy.bucket.remove(key)
+      await copy.start()
+      await copy.done(copy.admin.backups.checkStore())
+      await copy.pass(2_000)
+      expect(copy.problems).toContain('history-lost')
+    },
+  )
+
   it('a copy takes over -> the former owner deletes nothing from then on, and stays fenced after a restart', async () => {
     const original = await Twin.original()
     const copy = await original.copy(FILE_COPY).start()

@@ -52,8 +52,8 @@ export const TIERING_MUTANTS: readonly Mutant[] = [
     item: 'OBJ-01',
     edit: {
       file: 'src/tiering/object-names.ts',
-      text: '[random.u32(), random.u32()]',
-      replacement: '[0, 0]',
+      text: 'writer + digits.slice(writer.length)',
+      replacement: "'0'.repeat(16)",
     },
     killer: { kind: 'simulation', expected: /IMMUTABLE/ },
   },

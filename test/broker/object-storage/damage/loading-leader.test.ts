@@ -1,0 +1,116 @@
+// Broker 2 is elected while its log is behind damaged objects.
+import { describe, expect, it } from 'vitest'
+import { DamageStage, OLD } from './damage-stage.ts'
+
+async function elect({ stage, admin, topic }: DamageStage): Promise<void> {
+  stage.node(2).start()
+  await stage.virtual.until(() => stage.node(2).isReady && topic.image.leader === null)
+  await stage.done(admin.electLeaders({ topic: 't', election: { kind: 'unclean', replica: 2 } }))
+}
+
+async function untilLeading(site: DamageStage): Promise<void> {
+  await site.stage.virtual.until(() => site.topic.leaders.length > 0 && site.damage === undefined)
+}
+
+/** Broker 2 has missed the last record, and the leader is gone. */
+async function startBehind(): Promise<DamageStage> {
+  const site = await DamageStage.start({ replicas: [3, 2] })
+  site.stage.node(2).kill()
+  await site.topic.send(['later'])
+  await site.untilUploaded()
+  site.stage.node(3).kill()
+  return site
+}
+
+describe('a leader that is behind the objects has the last copy', () => {
+  it.each<[string, (site: DamageStage) => unknown]>([
+    [
+      'a data object and its index are missing',
+      (site) => site.remove([site.keys('log')[1]!, site.keys('index')[1]!]),
+    ],
+    [
+      'a data object and the manifests are missing',
+      (site) => site.remove([site.keys('log')[1]!, ...site.keys('manifest')]),
+    ],
+    [
+      'an object is corrupt, and the store forbids overwrites',
+      (site) => {
+        const { bucket } = site.stage
+        site.corrupt(site.keys('log')[1]!)
+        bucket.intercept = ({ operation, key }) =>
+          operation === 'put' && key.includes('/logs/') && bucket.peek(key) !== null
+            ? { outcome: 'denied' }
+            : undefined
+      },
+    ],
+  ])('%s -> it uploads the records before it empties its log', async (_, lose) => {
+    const site = await startBehind()
+    lose(site)
+    await elect(site)
+    await untilLeading(site)
+    expect(await site.storedValues()).toEqual([...OLD, 'later'])
+  })
+
+  it('it cannot repair everything -> it keeps its log until an operator gives up the records', async () => {
+    const site = await startBehind()
+    const { stage } = site
+    site.remove(stage.keys(site.topic.id))
+    await elect(site)
+    await stage.virtual.until(() => site.damage?.lost.length === 1)
+    await stage.virtual.pass(3_000)
+    expect(site.logOn(2)).toMatchObject({ localLogStartOffset: 0, logEndOffset: OLD.length })
+    const { problems } = await stage.done(site.admin.cluster.health())
+    expect(problems.find(({ code }) => code === 'leader-cannot-load')?.advice).toContain(
+      'delete-records t --partition 0 --before 46`',
+    )
+    expect(await stage.done(site.admin.deleteRecords({ topic: 't', partition: 0, before: 46 }))).toEqual({
+      logStartOffset: 46,
+    })
+    await untilLeading(site)
+    await site.topic.send(['new'])
+    await site.untilUploaded()
+    expect(await site.storedValues()).toEqual(['new'])
+  })
+})
+
+describe('an empty leader', () => {
+  it.each(['manifest', 'index'] as const)(
+    'each %s is missing -> rebuilt from the data objects, and it leads',
+    async (kind) => {
+      const site = await startBehind()
+      site.stage.node(2).wipeDisk()
+      site.remove(site.keys(kind))
+      await elect(site)
+      await untilLeading(site)
+      await site.checkAndRepair()
+      expect(await site.storedValues()).toEqual([...OLD, 'later'])
+    },
+  )
+
+  it('the root is missing, and the objects end inside an aborted transaction -> its records stay aborted', async () => {
+    const site = await DamageStage.start({ replicas: [3, 2], values: ['first'] })
+    const { stage, topic } = site
+    const work = stage.client.transaction(async (transaction) => {
+      for (const value of OLD.slice(0, 20)) await transaction.send({ topic: 't', value })
+      throw new Error('abort')
+    })
+    await stage.done(work.catch(() => {}))
+    await stage.virtual.until(() => topic.image.remoteLog!.range.endOffset > 1)
+    for (const id of [2, 3]) stage.node(id).kill()
+    stage.node(2).wipeDisk()
+    site.remove(site.keys('manifest'))
+    await elect(site)
+    await untilLeading(site)
+    const { range } = topic.image.remoteLog!
+    const { readers, damage } = stage.node(2).server!.broker!.remote
+    const read = readers.reader.read(damage.readContextOf(site.logOn(2)).objects, range, {
+      offset: 1,
+      maxBytes: 1,
+      atLeastOneBatch: true,
+    })
+    expect(range.endOffset).toBeLessThan(21)
+    expect((await stage.done(Promise.resolve(read))).aborted).toMatchObject([
+      { firstOffset: 1, lastOffset: 21 },
+    ])
+  })
+})
