@@ -97,7 +97,7 @@ const GROUPS: readonly Group[] = [
     files: ['{broker,controller,scenarios,simulation,testing}/**/*', 'raft/simulation'],
     slow: [
       'broker/{groups/group-coordinator,groups/offset-transactions,groups/share-groups,fetch/unread-responses,transactions/transaction-coordinator}',
-      'broker/object-storage/{backup/*,ownership/copies,restore/{restore,downloads,key-index}}',
+      'broker/object-storage/{backup/*,damage/{last-copies,loading-leader},ownership/copies,restore/{restore,downloads,key-index}}',
       'broker/fetch/recycled-buffers',
       'broker/share/share-manager',
       'broker/timers/faults',

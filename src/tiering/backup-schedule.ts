@@ -1,5 +1,7 @@
 // When the next scheduled backup starts, and which backups expire. Retention counts backups instead of measuring their age, so
 // neither a clock that jumps nor a long run of failures deletes the last good one.
+
+import { wasUnavailable } from '../model/tiering/backup-damage.ts'
 import { type BackupState, isIntact, isWhole } from '../model/tiering/backup-state.ts'
 
 const RETRY_AFTER_FAILURE_MS = 5 * 60_000
@@ -12,17 +14,22 @@ export interface BackupSchedule {
 
 /**
  * @param backups oldest first
+ * @param hasAllLeaders whether a backup that lacked some is worth repeating
  * @returns 0 if one is due; Infinity without a schedule, or while a backup is running
  */
 export function msUntilScheduledBackup(
   backups: readonly BackupState[],
   { intervalMs }: BackupSchedule,
   wallMs: number,
+  hasAllLeaders: () => boolean = () => false,
 ): number {
   if (intervalMs === 0 || backups.some(({ status }) => status === 'running')) return Number.POSITIVE_INFINITY
   const last = backups.findLast(({ isScheduled }) => isScheduled)
   if (last === undefined) return 0
-  const pauseMs = last.status === 'failed' ? Math.min(intervalMs, RETRY_AFTER_FAILURE_MS) : intervalMs
+  const isRepeated =
+    last.status === 'failed' ||
+    (last.manifest?.omissions?.partitions.some(wasUnavailable) === true && hasAllLeaders())
+  const pauseMs = isRepeated ? Math.min(intervalMs, RETRY_AFTER_FAILURE_MS) : intervalMs
   // A start far in the future comes from a wrong clock, and must not suspend the schedule.
   return Math.abs(wallMs - last.startedAtMs) >= pauseMs ? 0 : last.startedAtMs + pauseMs - wallMs
 }

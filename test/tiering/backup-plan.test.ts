@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { EpochHistory } from '../../src/log/epoch-history.ts'
+import { ALL_OFFSETS } from '../../src/model/tiering/backup-damage.ts'
 import type { PartitionCut, StablePrefix } from '../../src/model/tiering/backup-partition.ts'
 import type { BackupState } from '../../src/model/tiering/backup-state.ts'
 import { emptyRange } from '../../src/model/tiering/remote-log.ts'
@@ -118,6 +119,19 @@ describe('the schedule of backups', () => {
     ['a clock that went far back', backup('complete'), 2, 0],
   ])('%s -> the time until the next', (_, last, hours, expectedMs) => {
     expect(msUntilScheduledBackup([last], schedule, hours * HOUR_MS)).toBe(expectedMs)
+  })
+
+  it('the last one lacks a partition without a leader -> repeated early, but only once all have one', () => {
+    const omissions = {
+      partitions: [{ topicId: 'id', topic: 't', partition: 0, ...ALL_OFFSETS }],
+      hasMore: false,
+    }
+    const whole = backup('complete')
+    const last = { ...whole, manifest: { ...whole.manifest!, omissions } }
+    const waits = [false, true].map((hasAll) =>
+      msUntilScheduledBackup([last], schedule, last.startedAtMs, () => hasAll),
+    )
+    expect(waits).toEqual([schedule.intervalMs, 5 * 60_000])
   })
 
   it('failures follow -> the last good backup and the last failure stay; without a schedule, all good ones', () => {

@@ -2,6 +2,7 @@
 import { type Deferred, deferred } from '../../base/async/deferred.ts'
 import type { Clock, Timer } from '../../base/clock.ts'
 import { VltavaError } from '../../model/errors.ts'
+import { type PartitionKey, partitionKey, type TopicPartition } from '../../model/ids.ts'
 
 interface Hold {
   readonly holdId: string
@@ -10,6 +11,7 @@ interface Hold {
   readonly drained: Deferred<boolean>
   readonly released: Deferred<void>
   readonly waiting: object[]
+  readonly omitted: ReadonlySet<PartitionKey>
 }
 
 export class MarkerGate {
@@ -19,6 +21,7 @@ export class MarkerGate {
   readonly #inFlight = new Set<object>()
   /** Those that have outlasted a lease. Until they end, another hold would stop all other transactions in vain. */
   readonly #stuck = new Set<object>()
+  readonly #unmarked = new Map<object, ReadonlySet<TopicPartition>>()
 
   constructor(clock: Clock) {
     this.#clock = clock
@@ -36,23 +39,33 @@ export class MarkerGate {
     return this.whenReleased
   }
 
+  /** Reports the partitions that still lack the marker of a committed decision. */
+  awaits(decision: object, unmarked: ReadonlySet<TopicPartition>): void {
+    this.#unmarked.set(decision, unmarked)
+    this.#checkDrained()
+  }
+
   leave(decision: object): void {
     this.#inFlight.delete(decision)
     this.#stuck.delete(decision)
-    if (this.#inFlight.size === 0) this.#hold?.drained.resolve(true)
+    this.#unmarked.delete(decision)
+    this.#checkDrained()
   }
 
-  /** Resolves once the earlier decisions have all their markers. Holds never overlap, so one lease bounds a transaction's delay. */
-  async hold(holdId: string, leaseMs: number): Promise<void> {
+  /**
+   * Resolves once the earlier decisions have all their markers. Holds never overlap, so one lease bounds a transaction's delay.
+   * @param omitted the partitions that the backup leaves out, and whose markers it does not wait for
+   */
+  async hold(holdId: string, leaseMs: number, omitted: ReadonlySet<PartitionKey> = new Set()): Promise<void> {
     if (this.#hold !== null) throw new VltavaError('SERVER_BUSY', 'Markers are already held for another cut.')
-    if (this.#stuck.size > 0) throw markersPendingError()
+    if (this.#lacksMarkers(this.#stuck, omitted)) throw markersPendingError()
     const lease = this.#clock.setTimer(leaseMs, () => {
       for (const decision of this.#inFlight) this.#stuck.add(decision)
       this.release(holdId)
     })
     const drained = deferred<boolean>()
-    this.#hold = { holdId, lease, drained, released: deferred(), waiting: [] }
-    if (this.#inFlight.size > 0 && !(await drained.promise)) throw markersPendingError()
+    this.#hold = { holdId, lease, drained, released: deferred(), waiting: [], omitted }
+    if (this.#lacksMarkers(this.#inFlight, omitted) && !(await drained.promise)) throw markersPendingError()
   }
 
   /** Returns whether the hold lasted until now. */
@@ -69,6 +82,21 @@ export class MarkerGate {
 
   stop(): void {
     if (this.#hold !== null) this.release(this.#hold.holdId)
+  }
+
+  #checkDrained(): void {
+    const hold = this.#hold
+    if (hold !== null && !this.#lacksMarkers(this.#inFlight, hold.omitted)) hold.drained.resolve(true)
+  }
+
+  #lacksMarkers(decisions: ReadonlySet<object>, omitted: ReadonlySet<PartitionKey>): boolean {
+    for (const decision of decisions) {
+      const unmarked = this.#unmarked.get(decision)
+      if (unmarked === undefined) return true
+      for (const { topicId, partition } of unmarked)
+        if (!omitted.has(partitionKey(topicId, partition))) return true
+    }
+    return false
   }
 }
 

@@ -14,6 +14,7 @@ import { PeerRequestBatcher } from '../cluster/peer-request-batcher.ts'
 import { RESPONSE_GRACE_MS } from '../cluster/peers.ts'
 import type { ShardLoader } from '../coordinator-runtime/shard-loader.ts'
 import type { BrokerContext } from '../feature/broker-feature.ts'
+import type { MarkerGate } from './marker-gate.ts'
 import type { MarkerRequest } from './marker-writer.ts'
 
 const TASK: Task<VltavaError> = {
@@ -51,9 +52,19 @@ export class MarkerSender {
   }
 
   /** Resolves when every partition has its marker, or when the coordinator's leadership has ended. */
-  async send(prepared: TransactionMetadata, leadership: Leadership): Promise<void> {
+  async send(
+    prepared: TransactionMetadata,
+    leadership: Leadership,
+    gate: Pick<MarkerGate, 'awaits'>,
+  ): Promise<void> {
+    const unmarked = new Set(prepared.partitions)
+    gate.awaits(prepared, unmarked)
     await Promise.all(
-      prepared.partitions.map((target) => this.#sendUntilCommitted(prepared, target, leadership)),
+      prepared.partitions.map(async (target) => {
+        await this.#sendUntilCommitted(prepared, target, leadership)
+        unmarked.delete(target)
+        gate.awaits(prepared, unmarked)
+      }),
     )
   }
 

@@ -4,7 +4,7 @@ import type { TaskRun } from '../../base/async/task-monitor.ts'
 import { NEVER, type PeriodicTask } from '../../base/async/task-scope.ts'
 import { skippedMs } from '../../base/time-skips.ts'
 import { VltavaError } from '../../model/errors.ts'
-import type { LeaderEpoch, PartitionIndex, TopicPartition } from '../../model/ids.ts'
+import type { LeaderEpoch, PartitionIndex, PartitionKey, TopicPartition } from '../../model/ids.ts'
 import { TRANSACTIONS_TOPIC } from '../../model/topic-name.ts'
 import type { ProducerIdAndEpoch } from '../../model/transactions/transaction.ts'
 import {
@@ -148,6 +148,7 @@ export class TransactionCoordinator {
     holdId: string,
     leaseMs: number,
     partitions: readonly { readonly partition: PartitionIndex; readonly leaderEpoch: LeaderEpoch }[],
+    omitted: ReadonlySet<PartitionKey>,
   ): Promise<void> {
     const requireShards = (): void => {
       for (const { partition, leaderEpoch } of partitions)
@@ -155,7 +156,7 @@ export class TransactionCoordinator {
           throw new VltavaError('NOT_COORDINATOR')
     }
     requireShards()
-    await this.#gate.hold(holdId, leaseMs)
+    await this.#gate.hold(holdId, leaseMs, omitted)
     // A shard that ended meanwhile has given up its markers.
     requireShards()
   }

@@ -231,7 +231,7 @@ export class TransactionShard {
     try {
       // Until the decision is committed, a failover can lose it, and the next coordinator can decide otherwise.
       if (!(await this.#writer.whenCommitted(transactionalId))) return
-      await markers.send(prepared, loader)
+      await markers.send(prepared, loader, gate)
     } finally {
       gate.leave(prepared)
     }

@@ -30,6 +30,6 @@ export const BACKUP_SETTINGS = {
     min: 1_000,
     max: DAY_MS,
     usedAs: 'backup.stallTimeoutMs',
-    doc: 'A backup fails if it makes no progress for this long, as when the store is down or a partition has no leader.',
+    doc: 'A backup fails if it makes no progress for this long, as when the store is down.',
   },
 } as const

@@ -1,12 +1,27 @@
 // What a backup lacks: records that were already unreadable when it was made, and objects that were damaged later.
 import { boolean, type Infer, list, struct, text } from '../../schema/schema.ts'
+import { OFFSETS_TOPIC } from '../group-names.ts'
 import { metadataOffsetSchema, offsetSchema, partitionIndexSchema, topicIdSchema } from '../id-schemas.ts'
 import { TOPIC_NAME_MAX_CHARACTERS } from '../limits.ts'
+import { TIMERS_TOPIC, TRANSACTIONS_TOPIC } from '../topic-name.ts'
 import { damageProblemSchema } from './log-damage.ts'
-import { describeRanges } from './offset-ranges.ts'
+import { describeRanges, type OffsetRange } from './offset-ranges.ts'
 
 /** The partitions that the metadata names for one backup. `backup verify` lists all of them. */
 export const AFFECTED_PARTITIONS_MAX = 10
+
+/** What a backup lacks of a partition that had no leader, and so no known end. */
+export const ALL_OFFSETS: OffsetRange = { startOffset: 0, endOffset: Number.MAX_SAFE_INTEGER }
+
+export function wasUnavailable({ endOffset }: OffsetRange): boolean {
+  return endOffset === ALL_OFFSETS.endOffset
+}
+
+const CONSEQUENCES: ReadonlyMap<string, string> = new Map([
+  [OFFSETS_TOPIC, ' (the progress of some groups and queues)'],
+  [TIMERS_TOPIC, ' (some delayed records and schedules)'],
+  [TRANSACTIONS_TOPIC, ' (a transaction that was being committed may be restored only in part)'],
+])
 
 const affectedPartitionSchema = struct({
   topicId: topicIdSchema,
@@ -71,14 +86,26 @@ export function mergeFindings(known: BackupFindings | undefined, found: BackupFi
 /** Such as `offsets 0 to 99 of partition 0 of orders`. */
 export function describeAffected({ partitions, hasMore }: AffectedPartitions): string {
   if (partitions.length === 0) return 'records of any topic'
-  const named = partitions.map(
-    (each) => `offsets ${describeRanges([each])} of partition ${each.partition} of ${each.topic}`,
+  const named = partitions.map((each) =>
+    wasUnavailable(each)
+      ? `all of partition ${each.partition} of ${each.topic}${CONSEQUENCES.get(each.topic) ?? ''}`
+      : `offsets ${describeRanges([each])} of partition ${each.partition} of ${each.topic}`,
   )
   return named.join(', ') + (hasMore ? ', and more' : '')
 }
 
 export function describeOmissions(omissions: AffectedPartitions): string {
-  return `It lacks ${describeAffected(omissions)}, because of damage at the time of the backup.`
+  const { partitions, hasMore } = omissions
+  const causes = [
+    ...(hasMore || !partitions.every(wasUnavailable) ? ['damage'] : []),
+    ...(hasMore || partitions.some(wasUnavailable) ? ['a missing leader'] : []),
+  ]
+  return `It lacks ${describeAffected(omissions)}, because of ${causes.join(' or ')} at the time of the backup.`
+}
+
+/** Without a coordinator's hold, a commit may have had only some of its markers at the cut. */
+export function omittedCoordinators(omissions: AffectedPartitions | undefined): AffectedPartition[] {
+  return omissions?.partitions.filter(({ topic }) => topic === TRANSACTIONS_TOPIC) ?? []
 }
 
 export function describeBackupDamage(damage: BackupFindings): string {

@@ -79,6 +79,8 @@ export const holdMarkers = defineApi({
     partitions: leaderships,
     /** Replaces `leaseMs` if it is longer. */
     longLeaseMs: withFallback(integer(0, MARKER_LONG_LEASE_MAX_MS), 0),
+    /** The backup leaves these partitions out, so their markers may be missing. */
+    omitted: withFallback(leaderships, []),
   }),
   response: struct({}),
   errors: ['CONCURRENT_TRANSACTIONS', 'COORDINATOR_LOAD_IN_PROGRESS', 'NOT_COORDINATOR', 'SERVER_BUSY'],
@@ -117,10 +119,25 @@ export const cutPartitions = defineApi({
     /** The broker must have applied this offset, at which the backup is running. */
     metadataOffset: metadataOffsetSchema,
     partitions: leaderships,
+    /** Whether to list the partitions that cannot be cut, instead of failing. The response then has no cuts. */
+    isTrial: withFallback(boolean(), false),
   }),
   response: struct({
     /** In the order of the request. */
     cuts: list(partitionCutSchema, PARTITIONS_PER_REQUEST_MAX),
+    /** The result of a trial. */
+    unavailable: withFallback(
+      list(
+        struct({
+          topicId: topicIdSchema,
+          partition: partitionIndexSchema,
+          /** Why it cannot be cut. */
+          problem: text(BACKUP_PROBLEM_MAX_CHARACTERS),
+        }),
+        PARTITIONS_PER_REQUEST_MAX,
+      ),
+      [],
+    ),
   }),
   errors: ['FENCED_LEADER_EPOCH', 'NOT_LEADER_OR_FOLLOWER', 'OFFSET_NOT_AVAILABLE', 'UNKNOWN_LEADER_EPOCH'],
 })

@@ -5,6 +5,7 @@ import { decodeRecord } from '../../../src/groups/record-format.ts'
 import type { ClusterImage } from '../../../src/metadata/cluster-image.ts'
 import { OFFSETS_TOPIC } from '../../../src/model/group-names.ts'
 import { type Offset, partitionKey } from '../../../src/model/ids.ts'
+import { omittedCoordinators, wasUnavailable } from '../../../src/model/tiering/backup-damage.ts'
 import type { BackupManifest } from '../../../src/model/tiering/backup-state.ts'
 import type { RemoteRange } from '../../../src/model/tiering/remote-log.ts'
 import { TRANSACTIONS_TOPIC } from '../../../src/model/topic-name.ts'
@@ -38,6 +39,8 @@ export interface CheckedBackup {
   /** Without the partitions that never had a record. */
   readonly cuts: readonly LogCut[]
   readonly keys: readonly string[]
+  /** Whether it says that it lacks a partition without a leader. */
+  readonly isPartial: boolean
 }
 
 export interface BackupCheckOptions extends StoreCheckOptions {
@@ -54,6 +57,10 @@ export class BackupInvariants {
 
   constructor(options: BackupCheckOptions) {
     this.#options = options
+  }
+
+  get lastWhole(): readonly [string, CheckedBackup] | undefined {
+    return [...this.complete].findLast(([, { isPartial }]) => !isPartial)
   }
 
   /** Call it whenever newer metadata is committed. */
@@ -78,7 +85,7 @@ export class BackupInvariants {
     }
   }
 
-  #check({ clusterId, backupId, contents }: BackupManifest, image: ClusterImage): CheckedBackup {
+  #check({ clusterId, backupId, contents, omissions }: BackupManifest, image: ClusterImage): CheckedBackup {
     const {
       ledger: { bucket },
       logs,
@@ -94,6 +101,7 @@ export class BackupInvariants {
       cpu,
     )
     const cuts = new Map<string, LogCut>()
+    const omitted = new Set<string>()
     for (const stored of partitions) {
       const { topicId, partition, range, highWatermark } = stored
       const directory = partitionDirectory(clusterId, topicId, partition)
@@ -106,6 +114,11 @@ export class BackupInvariants {
         () => `${who} has uncommitted records in ${directory}`,
       )
       if (log === undefined) continue
+      if (stored.omitted !== undefined && wasUnavailable(stored.omitted)) {
+        demand(omissions !== undefined, 'BACKUP-CUT', () => `${who} lacks ${directory}, but is not partial`)
+        omitted.add(log.model.name)
+        continue
+      }
       const cut = { log, highWatermark, startOffset: range.startOffset, endOffset: range.endOffset }
       cuts.set(partitionKey(topicId, partition), cut)
       this.#checkBatches(who, cut, ranges[0]!.batches)
@@ -116,15 +129,18 @@ export class BackupInvariants {
     for (const [key, endOffset] of this.#endsAtStart.get(backupId)!) {
       const { name, topic } = logs.get(key)!.model
       const cutAt = cuts.get(key)?.highWatermark ?? 0
-      if (topic === TRANSACTIONS_TOPIC || !image.topics.has(key.split('/')[0]!)) continue
+      if (topic === TRANSACTIONS_TOPIC || omitted.has(name) || !image.topics.has(key.split('/')[0]!)) continue
       demand(
         cutAt >= endOffset,
         'BACKUP-CUT',
         () => `${name}: ${who} ends at ${cutAt}, but ${endOffset} was committed when it started`,
       )
     }
-    checkCut(who, [...cuts.values()])
-    return { cuts: [...cuts.values()], keys }
+    checkCut(who, [...cuts.values()], {
+      omitted,
+      lacksCoordinator: omittedCoordinators(omissions).length > 0,
+    })
+    return { cuts: [...cuts.values()], keys, isPartial: omissions?.partitions.some(wasUnavailable) === true }
   }
 
   #checkBatches(
@@ -183,8 +199,12 @@ export class BackupInvariants {
   }
 }
 
-/** Each transaction is whole or absent, and no committed offset is ahead of its data. */
-export function checkCut(who: string, cuts: readonly LogCut[]): void {
+/** Each transaction is whole or absent, and no committed offset is ahead of its data, except as the backup says. */
+export function checkCut(
+  who: string,
+  cuts: readonly LogCut[],
+  { omitted = new Set<string>(), lacksCoordinator = false } = {},
+): void {
   const firstParts = new Map<string, { readonly name: string; readonly isCommitted: boolean }>()
   for (const cut of cuts) {
     const { name, topic, transactions } = cut.log.model
@@ -194,7 +214,7 @@ export function checkCut(who: string, cuts: readonly LogCut[]): void {
       const first = firstParts.get(id) ?? { name, isCommitted }
       firstParts.set(id, first)
       demand(
-        first.isCommitted === isCommitted,
+        lacksCoordinator || first.isCommitted === isCommitted,
         'BACKUP-CUT',
         () => `${who} commits the transaction of ${id} in only one of ${first.name} and ${name}`,
       )
@@ -208,7 +228,7 @@ export function checkCut(who: string, cuts: readonly LogCut[]): void {
       const committed = record.value.offset
       const endOffset = cuts.find(({ log }) => log.model.name === consumed)?.highWatermark ?? 0
       demand(
-        committed <= endOffset,
+        omitted.has(consumed) || committed <= endOffset,
         'BACKUP-CUT',
         () => `${consumed}: ${who} ends at ${endOffset}, but has the committed offset ${committed}`,
       )

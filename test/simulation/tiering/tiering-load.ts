@@ -115,7 +115,7 @@ export class TieringLoad implements ModelledLoad {
 
   async checkRestore(): Promise<void> {
     if (this.#context.tiering.restore === null) return
-    const [backupId, { cuts }] = [...this.#backups.complete].at(-1)!
+    const [backupId, { cuts }] = this.#backups.lastWhole!
     await new RestoredCluster(this.#context).check(backupId, cuts)
   }
 
@@ -181,8 +181,8 @@ export class TieringLoad implements ModelledLoad {
   /** Prefers a backup that was taken under load and faults. */
   async #checkLastBackup(): Promise<void> {
     const { backups } = this.#driver.process.client.admin
-    if (this.#backups.complete.size === 0) await this.#eventually(() => backups.create(LIMIT))
-    const [backupId] = [...this.#backups.complete].at(-1)!
+    if (this.#backups.lastWhole === undefined) await this.#eventually(() => backups.create(LIMIT))
+    const [backupId] = this.#backups.lastWhole!
     await this.#eventually(async () => {
       const { problems } = await backups.verify({ backupId, ...LIMIT })
       demand(

@@ -156,7 +156,11 @@ export class BackupChores {
     const { settings, environment, image } = this.#context
     // A new cluster may be waiting for a restore, and its empty backup would be the latest in the store.
     if (image().topics.size === 0) return Number.POSITIVE_INFINITY
-    return msUntilScheduledBackup(this.#backups, settings.backup, environment.clock.wallMs())
+    return msUntilScheduledBackup(this.#backups, settings.backup, environment.clock.wallMs(), () =>
+      [...image().topics.values()].every(({ partitions }) =>
+        partitions.every(({ leader }) => leader !== null),
+      ),
+    )
   }
 
   #startRun(backup: BackupState): void {

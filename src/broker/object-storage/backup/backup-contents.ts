@@ -3,7 +3,7 @@
 import { EMPTY_IMAGE } from '../../../metadata/cluster-image.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import { type LeaderEpoch, type MetadataOffset, type PartitionKey, partitionKey } from '../../../model/ids.ts'
-import { summarizeAffected } from '../../../model/tiering/backup-damage.ts'
+import { ALL_OFFSETS, summarizeAffected } from '../../../model/tiering/backup-damage.ts'
 import type { BackupPartition, StablePrefix } from '../../../model/tiering/backup-partition.ts'
 import type { BackupManifest, BackupState } from '../../../model/tiering/backup-state.ts'
 import { isInternalTopicName, TRANSACTIONS_TOPIC } from '../../../model/topic-name.ts'
@@ -95,10 +95,20 @@ export function contentsOf({ image }: ClusterCut, uploaded: readonly UploadedPar
 export function manifestOf(
   fields: Pick<BackupManifest, 'clusterId' | 'backupId' | 'cutAtMs' | 'contents'>,
   { image, partitions }: BackupContents,
+  { unavailable }: ClusterCut,
 ): BackupManifest {
   const omitted = partitions.flatMap(({ topicId, partition, omitted: offsets }) =>
     offsets === undefined ? [] : [{ topicId, topic: image.topics.get(topicId)!.name, partition, ...offsets }],
   )
+  // The contents have no place for it, so it must be among the few that the manifest names.
+  const coordinator = unavailable.find(({ topic }) => topic.name === TRANSACTIONS_TOPIC)
+  if (coordinator !== undefined)
+    omitted.unshift({
+      topicId: coordinator.topicId,
+      topic: TRANSACTIONS_TOPIC,
+      partition: coordinator.partition,
+      ...ALL_OFFSETS,
+    })
   return {
     ...fields,
     metadataOffset: image.metadataOffset,

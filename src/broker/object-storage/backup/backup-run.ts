@@ -10,6 +10,7 @@ import { partitionOf } from '../../../metadata/cluster-image.ts'
 import { topicConfigOf } from '../../../metadata/settings/topic-configs.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import { type MetadataOffset, type PartitionKey, partitionKey } from '../../../model/ids.ts'
+import { ALL_OFFSETS } from '../../../model/tiering/backup-damage.ts'
 import type { StablePrefix } from '../../../model/tiering/backup-partition.ts'
 import { type BackupProgress, type BackupState, newBackupToken } from '../../../model/tiering/backup-state.ts'
 import { emptyRange } from '../../../model/tiering/remote-log.ts'
@@ -26,6 +27,7 @@ import {
 } from './backup-context.ts'
 import { type ClusterCut, ClusterCutter, type CutPartition, partitionName } from './cluster-cut.ts'
 import { DamageHandling, damagedInBackupsSince } from './damage-handling.ts'
+import { Outages } from './outages.ts'
 
 export const UPLOADS_PER_LEADER = 4
 /** Each cut leaves less to upload than the one before. A log that outruns this many will do so for ever. */
@@ -35,6 +37,11 @@ const BACKOFF: Backoff = { baseMs: 50, maxMs: 2_000 }
 const REPORT_MIN_MS = 500
 const REPORT_MAX_MS = 10_000
 const CHECKPOINT_INTERVAL_MS = 10_000
+const NO_LEADER: ReadonlySet<string> = new Set([
+  'LEADER_NOT_AVAILABLE',
+  'NOT_LEADER_OR_FOLLOWER',
+  'OFFSET_NOT_AVAILABLE',
+])
 
 export class BackupRun {
   readonly #context: BackupContext
@@ -45,6 +52,9 @@ export class BackupRun {
   /** The partitions that outdated an earlier cut. */
   readonly #shortLived = new Set<PartitionKey>()
   readonly #damage: DamageHandling
+  readonly #outages: Outages
+  /** Whether a partition has lost its leader since the cut, so that no other upload need wait for one. */
+  #hasOutage = false
   #prefixes = new Map<PartitionKey, StablePrefix>()
   /** The prefixes have no object whose damage was known at this offset. */
   #prefixesAsOf: MetadataOffset = 0
@@ -57,6 +67,7 @@ export class BackupRun {
     this.#tasks = context.tasks.child()
     this.#progress = { ...backup.progress }
     this.#progressedAtMs = this.#nowMs()
+    this.#outages = new Outages(context)
     this.#damage = new DamageHandling(context, {
       isFull: backup.isFull,
       retry: (step) => this.#retry(step),
@@ -91,7 +102,7 @@ export class BackupRun {
   }
 
   async #cutAndUpload(): Promise<void> {
-    const cutter = new ClusterCutter(this.#context, (delayMs) => this.#tasks.sleep(delayMs))
+    const cutter = new ClusterCutter(this.#context, this.#outages, (delayMs) => this.#tasks.sleep(delayMs))
     const earlier = await this.#retry(() => loadPrefixes(this.#context, this.#backup))
     this.#prefixes = earlier.prefixes
     this.#prefixesAsOf = earlier.metadataOffset
@@ -103,6 +114,7 @@ export class BackupRun {
       const isDamaged = damagedInBackupsSince(cut.image, this.#prefixesAsOf)
       for (const key of this.#prefixes.keys()) if (isDamaged(key)) this.#prefixes.delete(key)
       this.#prefixesAsOf = cut.image.metadataOffset
+      this.#hasOutage = false
       const reused = new Set(this.#prefixes.keys())
       const results = await this.#uploadAll(cut)
       const reason = results.find((result) => typeof result === 'string') ?? this.#damageSince(cut, reused)
@@ -163,8 +175,10 @@ export class BackupRun {
       const step = await this.#retry(() => this.#requestStep(target, key), `${partitionName(target)}: `)
       if (step === null) return `Topic ${target.topic.name} was deleted.`
       if (step === 'cut-again') return `${partitionName(target)} has damaged objects.`
+      if (step === 'no-leader') return `${partitionName(target)} has lost its leader.`
       if (step === 'omit') return omittedPartition(target)
       this.#damage.onStepDone(key)
+      this.#outages.noteAvailable(key)
       const { prefix, outcome, leaderEpoch } = step
       if (prefix === null) this.#prefixes.delete(key)
       else this.#prefixes.set(key, prefix)
@@ -190,7 +204,7 @@ export class BackupRun {
   async #requestStep(
     target: CutPartition,
     key: PartitionKey,
-  ): Promise<(UploadStep & Pick<CutPartition, 'leaderEpoch'>) | 'cut-again' | 'omit' | null> {
+  ): Promise<(UploadStep & Pick<CutPartition, 'leaderEpoch'>) | 'cut-again' | 'no-leader' | 'omit' | null> {
     const { topicId, partition, cut } = target
     const request = {
       backupId: this.backupId,
@@ -213,6 +227,10 @@ export class BackupRun {
         )
         if (body.result !== null) return { ...body.result, leaderEpoch }
       } catch (error) {
+        if (error instanceof VltavaError && NO_LEADER.has(error.code)) {
+          this.#hasOutage = this.#outages.noteUnavailable(key) || this.#hasOutage
+          if (this.#hasOutage) return 'no-leader'
+        }
         const reaction = await this.#damage.onStepFailed(target, error)
         if (reaction !== 'retry') this.#prefixes.delete(key)
         if (reaction === 'cut-again' || reaction === 'omit') return reaction
@@ -223,12 +241,22 @@ export class BackupRun {
 
   async #seal(cut: ClusterCut, partitions: readonly UploadedPartition[]): Promise<void> {
     const context = this.#context
-    const contents = contentsOf(cut, partitions)
+    // A restore creates these empty. They keep their earlier uploads, so that the next backup is still incremental.
+    const unavailable = cut.unavailable.map(({ key, topicId, partition, leaderEpoch }) => ({
+      topicId,
+      partition,
+      leaderEpoch,
+      range: emptyRange(0),
+      highWatermark: 0,
+      prefix: this.#prefixes.get(key) ?? null,
+      omitted: ALL_OFFSETS,
+    }))
+    const contents = contentsOf(cut, [...partitions, ...unavailable])
     const manifest = await this.#retry(async () => {
       // A new name for each attempt, so that a failed write that lands late cannot bring back a deleted backup.
       const name = `contents-${newBackupToken(context.environment.random)}`
       await (await readyCatalog(context)).write(this.#ref, name, CONTENTS_FILE, contents)
-      return manifestOf({ ...this.#ref, cutAtMs: cut.atMs, contents: name }, contents)
+      return manifestOf({ ...this.#ref, cutAtMs: cut.atMs, contents: name }, contents, cut)
     })
     await this.#retry(() =>
       commitBackupChange(context, this.backupId, { type: 'seal', manifest, progress: this.#progress }),

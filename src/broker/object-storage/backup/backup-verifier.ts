@@ -1,7 +1,13 @@
 // Verifies a backup in steps. The client keeps the cursor, so a verification survives the broker that began it.
 import { forEachConcurrently } from '../../../base/async/for-each-concurrently.ts'
 import { VltavaError } from '../../../model/errors.ts'
-import { type AffectedPartition, summarizeAffected } from '../../../model/tiering/backup-damage.ts'
+import {
+  type AffectedPartition,
+  describeOmissions,
+  omittedCoordinators,
+  summarizeAffected,
+  wasUnavailable,
+} from '../../../model/tiering/backup-damage.ts'
 import type { BackupManifest } from '../../../model/tiering/backup-state.ts'
 import { describeRanges, type OffsetRange } from '../../../model/tiering/offset-ranges.ts'
 import type { RequestOf } from '../../../protocol/api.ts'
@@ -66,8 +72,16 @@ export class BackupVerifier {
     const { manifest, store, contents } = backup
     const isFirst = cursor.partitionCount === 0 && cursor.offset === 0
     const since = isFirst ? this.#context.image().metadataOffset : cursor.intactSince
-    const { leaves, end, ...totals } = await this.#nextLeaves(backup, cursor)
-    const problems: VerifyStep['problems'][number][] = []
+    const problems = omittedCoordinators(isFirst ? manifest.omissions : undefined).map((each) => ({
+      topic: each.topic,
+      partition: each.partition,
+      problem: describeOmissions({ partitions: [each], hasMore: false }),
+    }))
+    const { leaves, end, ...totals } = await this.#nextLeaves(
+      backup,
+      cursor,
+      VERIFY_STEP_OBJECTS_MAX - problems.length,
+    )
     const damaged: Damage[] = []
     await forEachConcurrently(
       leaves,
@@ -76,7 +90,9 @@ export class BackupVerifier {
         const { topicId, partition } = contents.partitions[partitionCount]!
         const topic = contents.image.topics.get(topicId)!.name
         if (found === 'omitted') {
-          const problem = `The backup lacks the offsets ${describeRanges([leaf])}, which could not be read when it was made.`
+          const problem = wasUnavailable(leaf)
+            ? 'The backup lacks this partition, which had no leader when it was made.'
+            : `The backup lacks the offsets ${describeRanges([leaf])}, which could not be read when it was made.`
           problems.push({ topic, partition, problem })
           return
         }
@@ -105,6 +121,7 @@ export class BackupVerifier {
   async #nextLeaves(
     backup: OpenBackup,
     cursor: VerifyCursor,
+    leavesMax: number,
   ): Promise<{ leaves: PlacedLeaf[]; end: VerifyCursor | null; objectCount: number; sizeBytes: number }> {
     const leaves: PlacedLeaf[] = []
     const totals = { objectCount: 0, sizeBytes: 0 }
@@ -113,7 +130,7 @@ export class BackupVerifier {
         totals.objectCount++
         totals.sizeBytes += leaf.found.sizeBytes
       }
-      if (leaves.push(leaf) < VERIFY_STEP_OBJECTS_MAX && totals.sizeBytes < STEP_BYTES) continue
+      if (leaves.push(leaf) < leavesMax && totals.sizeBytes < STEP_BYTES) continue
       return { leaves, end: { partitionCount: leaf.partitionCount, offset: leaf.endOffset }, ...totals }
     }
     return { leaves, end: null, ...totals }

@@ -2,6 +2,7 @@
 
 import type { AuthorizingRouter } from '../../../guard/acl/native-authorization.ts'
 import { VltavaError } from '../../../model/errors.ts'
+import { partitionKey } from '../../../model/ids.ts'
 import type { NodeFinding } from '../../../model/problems.ts'
 import { describeOmissions } from '../../../model/tiering/backup-damage.ts'
 import { BACKUPS_MAX, type BackupState, tokenOfBackupId } from '../../../model/tiering/backup-state.ts'
@@ -35,7 +36,12 @@ import {
 } from './backup-context.ts'
 import { UPLOADS_PER_LEADER } from './backup-run.ts'
 import { BackupVerifier } from './backup-verifier.ts'
-import { cutPartition, type PartitionBackupContext, takeUploadStep } from './partition-backup.ts'
+import {
+  cutPartition,
+  findUnavailable,
+  type PartitionBackupContext,
+  takeUploadStep,
+} from './partition-backup.ts'
 
 /** The listings, and the verifications, that a broker works on at once. */
 const CLIENT_CALLS_MAX = 4
@@ -105,6 +111,7 @@ export class Backups {
         body.holdId,
         Math.max(body.leaseMs, body.longLeaseMs),
         body.partitions,
+        new Set(body.omitted.map(({ topicId, partition }) => partitionKey(topicId, partition))),
       )
       return { body: {} }
     })
@@ -113,7 +120,10 @@ export class Backups {
     }))
     router.handle(cutPartitions, async ({ body }) => {
       await requireApplied(context, body.metadataOffset)
-      return { body: { cuts: body.partitions.map((partition) => cutPartition(context, partition)) } }
+      if (body.isTrial) return { body: { cuts: [], unavailable: findUnavailable(context, body.partitions) } }
+      return {
+        body: { cuts: body.partitions.map((partition) => cutPartition(context, partition)), unavailable: [] },
+      }
     })
     router.handle(backUpPartition, async ({ body }) => ({
       body: { result: await uploads.poll(body, () => takeUploadStep(context, body)) },

@@ -4,17 +4,28 @@
 // 2. The leaders of `__consumer_offsets` note their high watermarks, and then all others. So no committed offset is ahead of its data.
 // 3. The coordinators go on, and confirm that their holds have lasted.
 // 4. The quorum confirms that no leader was deposed, and that no partition was missed.
+//
+// Partitions that have had no leader for a while take no part, and make the backup partial.
 
 import { groupBy } from '../../../base/group-by.ts'
 import { type ClusterImage, partitionOf, type TopicImage } from '../../../metadata/cluster-image.ts'
+import { notFinalizedError } from '../../../metadata/readable-records.ts'
 import { requireNoRestoreInProgress } from '../../../metadata/tiering/decide-backup.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import { OFFSETS_TOPIC } from '../../../model/group-names.ts'
-import type { LeaderEpoch, NodeId, TopicPartition } from '../../../model/ids.ts'
+import {
+  type LeaderEpoch,
+  type NodeId,
+  type PartitionKey,
+  partitionKey,
+  type TopicPartition,
+} from '../../../model/ids.ts'
 import { PARTITIONS_PER_REQUEST_MAX } from '../../../model/limits.ts'
+import { LAST_AUTOMATIC_METADATA_VERSION } from '../../../model/metadata-format-changes.ts'
 import type { PartitionCut } from '../../../model/tiering/backup-partition.ts'
 import { newBackupToken } from '../../../model/tiering/backup-state.ts'
 import { TRANSACTIONS_TOPIC } from '../../../model/topic-name.ts'
+import type { ResponseOf } from '../../../protocol/api.ts'
 import {
   cutPartitions,
   holdMarkers,
@@ -23,16 +34,22 @@ import {
   releaseMarkers,
 } from '../../../protocol/tiering/backup-peer-apis.ts'
 import { type BackupContext, PEER_TIMEOUT } from './backup-context.ts'
+import type { Outages } from './outages.ts'
 
 /** Short, in case this broker dies during the hold. It doubles whenever a cut turns out to need more. */
 const FIRST_LEASE_MS = 1_000
 /** After a failed cut, transactions run this many times as long as they were held. */
 const PAUSE_PER_HOLD = 10
 
-interface Leadership extends TopicPartition {
+export interface AssignedPartition extends TopicPartition {
+  readonly key: PartitionKey
   readonly topic: TopicImage
-  readonly leader: NodeId
+  readonly leader: NodeId | null
   readonly leaderEpoch: LeaderEpoch
+}
+
+interface Leadership extends AssignedPartition {
+  readonly leader: NodeId
 }
 
 export interface CutPartition extends Leadership {
@@ -42,18 +59,21 @@ export interface CutPartition extends Leadership {
 export interface ClusterCut {
   readonly image: ClusterImage
   readonly atMs: number
-  /** All partitions of the image, except those of `__transaction_state`. */
+  readonly unavailable: readonly AssignedPartition[]
+  /** All other partitions of the image, except those of `__transaction_state`. */
   readonly partitions: readonly CutPartition[]
 }
 
 export class ClusterCutter {
   readonly #context: BackupContext
+  readonly #outages: Outages
   readonly #sleep: (delayMs: number) => Promise<void>
   #leaseMs = FIRST_LEASE_MS
   #nextHoldAtMs = Number.NEGATIVE_INFINITY
 
-  constructor(context: BackupContext, sleep: (delayMs: number) => Promise<void>) {
+  constructor(context: BackupContext, outages: Outages, sleep: (delayMs: number) => Promise<void>) {
     this.#context = context
+    this.#outages = outages
     this.#sleep = sleep
   }
 
@@ -65,21 +85,22 @@ export class ClusterCutter {
     if (pauseMs > 0) await this.#sleep(pauseMs)
     const before = await freshImage()
     requireNoRestoreInProgress(before)
-    const all = leadershipsOf(before)
+    const omitted = await this.#findUnavailable(before)
+    const all = assignedPartitions(before)
+      .filter(hasLeader)
+      .filter(({ key }) => !omitted.has(key))
     const coordinators = all.filter(({ topic }) => topic.name === TRANSACTIONS_TOPIC)
     const offsets = all.filter(({ topic }) => topic.name === OFFSETS_TOPIC)
     const others = all.filter(
       ({ topic }) => topic.name !== TRANSACTIONS_TOPIC && topic.name !== OFFSETS_TOPIC,
     )
-    // A trial run, so that no transaction is held for a leader that is not ready.
-    if (coordinators.length > 0) await this.#noteEnds(before, all)
     const atMs = Math.max(0, Math.floor(clock.wallMs()))
-    const partitions = await this.#whileMarkersHeld(coordinators, async () => [
+    const partitions = await this.#whileMarkersHeld(coordinators, [...omitted.values()], async () => [
       ...(await this.#noteEnds(before, offsets)),
       ...(await this.#noteEnds(before, others)),
     ])
     const image = await freshImage()
-    const changed = leadershipsOf(image).find(
+    const changed = assignedPartitions(image).find(
       (now) => partitionOf(before, now)?.leaderEpoch !== now.leaderEpoch,
     )
     if (changed !== undefined)
@@ -87,10 +108,48 @@ export class ClusterCutter {
         'FENCED_LEADER_EPOCH',
         `${partitionName(changed)} got a new leader during the cut.`,
       )
-    return { image, atMs, partitions: partitions.filter(({ topicId }) => image.topics.has(topicId)) }
+    const exists = ({ topicId }: TopicPartition): boolean => image.topics.has(topicId)
+    return {
+      image,
+      atMs,
+      partitions: partitions.filter(exists),
+      unavailable: [...omitted.values()].filter(exists),
+    }
   }
 
-  async #whileMarkersHeld<T>(coordinators: readonly Leadership[], work: () => Promise<T>): Promise<T> {
+  /** A trial run, so that no transaction is held for a leader that is not ready. It throws while one is still worth waiting for. */
+  async #findUnavailable(image: ClusterImage): Promise<Map<PartitionKey, AssignedPartition>> {
+    const all = assignedPartitions(image)
+    const problems = new Map<PartitionKey, string>()
+    await this.#askLeaders(
+      image,
+      { leaderships: all.filter(hasLeader), isTrial: true },
+      (_, { unavailable }) => {
+        for (const { topicId, partition, problem } of unavailable)
+          problems.set(partitionKey(topicId, partition), problem)
+      },
+    )
+    const omitted = new Map<PartitionKey, AssignedPartition>()
+    let awaited: string | undefined
+    for (const each of all) {
+      const problem = each.leader === null ? `${partitionName(each)} has no leader.` : problems.get(each.key)
+      if (problem === undefined) this.#outages.noteAvailable(each.key)
+      else if (this.#outages.noteUnavailable(each.key)) omitted.set(each.key, each)
+      else awaited ??= problem
+    }
+    if (awaited !== undefined) throw new VltavaError('LEADER_NOT_AVAILABLE', awaited)
+    // Release 0.4.0 would restore such a backup without a warning.
+    const lacksCoordinator = [...omitted.values()].some(({ topic }) => topic.name === TRANSACTIONS_TOPIC)
+    if (lacksCoordinator && image.metadataVersion <= LAST_AUTOMATIC_METADATA_VERSION)
+      throw notFinalizedError(`A partition of ${TRANSACTIONS_TOPIC} has no leader, and a backup without it`)
+    return omitted
+  }
+
+  async #whileMarkersHeld<T>(
+    coordinators: readonly Leadership[],
+    unavailable: readonly AssignedPartition[],
+    work: () => Promise<T>,
+  ): Promise<T> {
     const context = this.#context
     const { clock, random } = context.environment
     const brokers = [...groupBy(coordinators, ({ leader }) => leader)]
@@ -99,8 +158,9 @@ export class ClusterCutter {
     const startedMs = clock.monotonicMs()
     const lease = { holdId, leaseMs: Math.min(leaseMs, MARKER_LEASE_MAX_MS), longLeaseMs: leaseMs }
     const timeoutMs = PEER_TIMEOUT.timeoutMs + leaseMs - lease.leaseMs
+    const omitted = unavailable.slice(0, PARTITIONS_PER_REQUEST_MAX)
     const holds = brokers.map(([brokerId, partitions]) =>
-      context.peers.toBroker(brokerId, holdMarkers, { ...lease, partitions }, { timeoutMs }),
+      context.peers.toBroker(brokerId, holdMarkers, { ...lease, partitions, omitted }, { timeoutMs }),
     )
     const [outcome] = await Promise.allSettled([Promise.all(holds).then(work)])
     const releases = await Promise.allSettled(
@@ -121,22 +181,28 @@ export class ClusterCutter {
     return outcome.value
   }
 
-  async #noteEnds(
+  async #noteEnds(image: ClusterImage, leaderships: readonly Leadership[]): Promise<CutPartition[]> {
+    const noted: CutPartition[] = []
+    await this.#askLeaders(image, { leaderships, isTrial: false }, (partitions, { cuts }) => {
+      for (const [i, partition] of partitions.entries()) noted.push({ ...partition, cut: cuts[i]! })
+    })
+    return noted
+  }
+
+  async #askLeaders(
     { metadataOffset }: ClusterImage,
-    leaderships: readonly Leadership[],
-  ): Promise<CutPartition[]> {
-    const noteAt = async ([brokerId, led]: [NodeId, Leadership[]]): Promise<CutPartition[]> => {
-      const noted: CutPartition[] = []
-      while (noted.length < led.length) {
-        const partitions = led.slice(noted.length, noted.length + PARTITIONS_PER_REQUEST_MAX)
-        const request = { metadataOffset, partitions }
-        const { cuts } = (await this.#context.peers.toBroker(brokerId, cutPartitions, request, PEER_TIMEOUT))
-          .body
-        for (const [i, partition] of partitions.entries()) noted.push({ ...partition, cut: cuts[i]! })
+    { leaderships, isTrial }: { readonly leaderships: readonly Leadership[]; readonly isTrial: boolean },
+    onResponse: (partitions: readonly Leadership[], response: ResponseOf<typeof cutPartitions>) => void,
+  ): Promise<void> {
+    const ask = async ([brokerId, led]: [NodeId, Leadership[]]): Promise<void> => {
+      for (let i = 0; i < led.length; i += PARTITIONS_PER_REQUEST_MAX) {
+        const partitions = led.slice(i, i + PARTITIONS_PER_REQUEST_MAX)
+        const request = { metadataOffset, partitions, isTrial }
+        const { body } = await this.#context.peers.toBroker(brokerId, cutPartitions, request, PEER_TIMEOUT)
+        onResponse(partitions, body)
       }
-      return noted
     }
-    return (await Promise.all([...groupBy(leaderships, ({ leader }) => leader)].map(noteAt))).flat()
+    await Promise.all([...groupBy(leaderships, ({ leader }) => leader)].map(ask))
   }
 }
 
@@ -144,12 +210,19 @@ export function partitionName({ topic, partition }: Pick<Leadership, 'topic' | '
   return `Partition ${partition} of ${topic.name}`
 }
 
-function leadershipsOf({ topics }: ClusterImage): Leadership[] {
-  return [...topics.values()].flatMap((topic) =>
-    topic.partitions.map(({ partition, leader, leaderEpoch }) => {
-      if (leader === null)
-        throw new VltavaError('LEADER_NOT_AVAILABLE', `${partitionName({ topic, partition })} has no leader.`)
-      return { topic, topicId: topic.topicId, partition, leader, leaderEpoch }
-    }),
+function assignedPartitions({ topics }: ClusterImage): AssignedPartition[] {
+  return [...topics].flatMap(([topicId, topic]) =>
+    topic.partitions.map(({ partition, leader, leaderEpoch }) => ({
+      key: partitionKey(topicId, partition),
+      topic,
+      topicId,
+      partition,
+      leader,
+      leaderEpoch,
+    })),
   )
+}
+
+function hasLeader(partition: AssignedPartition): partition is Leadership {
+  return partition.leader !== null
 }

@@ -24,7 +24,7 @@ import { BackupTail } from '../../../tiering/backup-tail.ts'
 import type { LeaderRole } from '../../partition/leader-role.ts'
 import { partitionObjectsOf } from '../reads/partition-objects-of.ts'
 import { type LogUploader, readForUpload } from '../tiering/log-uploader.ts'
-import type { BackupContext } from './backup-context.ts'
+import { type BackupContext, problemText } from './backup-context.ts'
 
 export interface PartitionBackupContext extends BackupContext {
   readonly reader: RemoteLogReader
@@ -63,6 +63,21 @@ export function cutPartition(context: BackupContext, target: Leadership): Partit
     const topic = context.image().topics.get(target.topicId)?.name ?? target.topicId
     throw new VltavaError(error.code, `Partition ${target.partition} of ${topic}: ${error.message}`)
   }
+}
+
+export function findUnavailable(
+  context: BackupContext,
+  targets: readonly Leadership[],
+): (TopicPartition & { readonly problem: string })[] {
+  return targets.flatMap((target) => {
+    try {
+      cutPartition(context, target)
+      return []
+    } catch (error) {
+      if (!(error instanceof VltavaError)) throw error
+      return [{ topicId: target.topicId, partition: target.partition, problem: problemText(error.message) }]
+    }
+  })
 }
 
 /** Uploads one object below the cut's last stable offset, or everything above it. */

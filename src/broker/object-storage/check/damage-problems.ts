@@ -76,7 +76,7 @@ export function* backupProblems({ backups }: ClusterImage): Iterable<NodeFinding
       code: 'backup-partial',
       message: `The latest backup, ${latest!.backupId}, lacks ${describeAffected(omissions)}, which could not be read`,
       advice:
-        'Resolve the damage of those partitions first, and then make a new backup. Keep the earlier ones until then.',
+        'Give those partitions a leader or resolve their damage, and then make a new backup. Keep the earlier ones until then.',
       command: 'backup create',
       topics: omissions.partitions.map(({ topic }) => topic),
     }

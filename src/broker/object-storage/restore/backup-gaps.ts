@@ -1,30 +1,42 @@
 // What a restore must say about a partial or damaged backup.
 import type { ClusterImage } from '../../../metadata/cluster-image.ts'
 import { VltavaError } from '../../../model/errors.ts'
+import { OFFSETS_TOPIC } from '../../../model/group-names.ts'
 import {
+  type AffectedPartitions,
   describeAffected,
   describeBackupDamage,
+  omittedCoordinators,
   summarizeAffected,
 } from '../../../model/tiering/backup-damage.ts'
 import { RESTORE_MESSAGE_MAX_CHARACTERS } from '../../../model/tiering/restore-state.ts'
 import type { BackupContents } from '../../../remote/backups/backup-format.ts'
 import { type PlanOptions, selectedTopics } from './restore-plan.ts'
 
-/**
- * @param isNamed whether the operator chose this backup. An earlier one may be whole, and a cluster can be restored only once.
- * @throws VltavaError RESTORE_REFUSED if the latest backup lacks records of the restored topics
- */
+interface GapOptions extends PlanOptions {
+  /** Whether the operator chose this backup. An earlier one may be whole, and a cluster can be restored only once. */
+  readonly isNamed: boolean
+  /** Whether a single topic gets the progress of its groups. */
+  readonly restoresProgress: boolean
+  /** Those of the manifest. */
+  readonly omissions: AffectedPartitions | undefined
+}
+
+/** @throws VltavaError RESTORE_REFUSED if the latest backup lacks something that is to be restored */
 export function gapWarnings(
   image: ClusterImage,
   contents: BackupContents,
-  { isNamed, ...options }: PlanOptions & { readonly isNamed: boolean },
+  { isNamed, restoresProgress, omissions, ...options }: GapOptions,
 ): string[] {
   const { backupId, clusterId } = options
   const names = new Map(selectedTopics(contents, options).map(({ topicId, name }) => [topicId, name]))
+  const offsetsTopicId = contents.image.topicIds.get(OFFSETS_TOPIC)
+  if (restoresProgress && offsetsTopicId !== undefined) names.set(offsetsTopicId, OFFSETS_TOPIC)
   const omitted = contents.partitions.flatMap(({ topicId, partition, omitted: offsets }) => {
     const topic = names.get(topicId)
     return offsets === undefined || topic === undefined ? [] : [{ topicId, topic, partition, ...offsets }]
   })
+  omitted.unshift(...omittedCoordinators(omissions))
   const warnings: string[] = []
   if (omitted.length > 0) {
     const lack = `Backup ${backupId} is partial: it lacks ${describeAffected(summarizeAffected(omitted))}.`

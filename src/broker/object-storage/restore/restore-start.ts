@@ -119,7 +119,12 @@ export async function beginRestore(
       ...(progress.isRestored && { groups: { count: 0, names: [] } }),
       pin: request.pin ? newPinName(context, restoreId) : null,
       warnings: [
-        ...gapWarnings(image, contents, { ...options, isNamed: request.backupId !== null }),
+        ...gapWarnings(image, contents, {
+          ...options,
+          isNamed: request.backupId !== null,
+          restoresProgress: progress.isRestored,
+          omissions: manifest.omissions,
+        }),
         ...warningsOf(image, contents, { ...options, ageMs: startedAtMs - cutAtMs, inPlace }),
         ...progress.warnings,
       ],

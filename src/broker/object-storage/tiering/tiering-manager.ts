@@ -208,10 +208,11 @@ export class TieringManager {
   /** Resolves to whether another step is due. */
   async #applyLocalRetention(partition: Partition): Promise<boolean> {
     const { clockCheck, guard, probe } = this.#options
-    const expiredBelow = await this.#expiredBelow(partition, await clockCheck.now())
-    if (expiredBelow === null || !(await probe.ownership?.mayDelete())) return false
+    const plannedBelow = await this.#expiredBelow(partition, await clockCheck.now())
+    if (plannedBelow === null || !(await probe.ownership?.mayDelete())) return false
     const stepEnd = await endOfFirstSegments(partition.log, LOCAL_DELETION_STEP_BYTES)
-    const storedBelow = await guard.deletableBelow(partition.log, Math.min(expiredBelow, stepEnd))
+    const expiredBelow = Math.min(plannedBelow, stepEnd)
+    const storedBelow = await guard.deletableBelow(partition.log, expiredBelow)
     // The store may have been slow enough for an operator to raise the limits.
     const offset = Math.min(storedBelow, (await this.#expiredBelow(partition, await clockCheck.now())) ?? 0)
     const previousStartOffset = partition.log.localLogStartOffset
@@ -219,7 +220,7 @@ export class TieringManager {
     const { topicId, partition: index, localLogStartOffset } = partition.log
     if (localLogStartOffset === previousStartOffset) return false
     this.#options.environment.log.info('local-retention', { topicId, partition: index, localLogStartOffset })
-    return stepEnd < expiredBelow
+    return stepEnd < plannedBelow
   }
 
   #report({ topicId, partition, isClosed }: Partition, error: unknown, run: TaskRun): void {

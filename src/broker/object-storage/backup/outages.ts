@@ -1,0 +1,28 @@
+import type { PartitionKey } from '../../../model/ids.ts'
+import type { BackupContext } from './backup-context.ts'
+
+/** Longer than a failover or a quick restart, which should not make a backup partial. */
+const PATIENCE_MS = 30_000
+
+/** How long one backup has found partitions without a leader that can serve it. */
+export class Outages {
+  readonly #context: Pick<BackupContext, 'environment' | 'settings'>
+  readonly #sinceMs = new Map<PartitionKey, number>()
+
+  constructor(context: Pick<BackupContext, 'environment' | 'settings'>) {
+    this.#context = context
+  }
+
+  /** Returns whether the backup has waited long enough for the partition. */
+  noteUnavailable(key: PartitionKey): boolean {
+    const { environment, settings } = this.#context
+    const nowMs = environment.clock.monotonicMs()
+    const sinceMs = this.#sinceMs.get(key) ?? nowMs
+    this.#sinceMs.set(key, sinceMs)
+    return nowMs >= sinceMs + Math.min(PATIENCE_MS, settings.backup.stallTimeoutMs / 2)
+  }
+
+  noteAvailable(key: PartitionKey): void {
+    this.#sinceMs.delete(key)
+  }
+}
