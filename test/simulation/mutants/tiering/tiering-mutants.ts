@@ -128,4 +128,68 @@ export const TIERING_MUTANTS: readonly Mutant[] = [
     },
     killer: { kind: 'simulation', expected: /RESTORE/ },
   },
+  {
+    id: 'O12',
+    name: 'a replica trusts the size of an object',
+    item: 'OBJ-20',
+    edit: {
+      file: 'src/broker/object-storage/damage/local-copy-guard.ts',
+      text: 'readsRecords: () => true',
+      replacement: 'readsRecords: () => false',
+    },
+    killer: {
+      kind: 'tests',
+      files: ['test/broker/object-storage/damage/last-copies.test.ts'],
+      expected: /before the records leave the disk/,
+      reason: 'no seed corrupts an object just before its local copies go',
+    },
+  },
+  {
+    id: 'O13',
+    name: 'replicas are dropped without a check of the others',
+    item: 'STO-10',
+    edit: {
+      file: 'src/metadata/partition-change.ts',
+      text: '!isRemovalChecked && mayRemoveLastCopy(partition, reassignment)',
+      replacement: 'false',
+    },
+    killer: {
+      kind: 'tests',
+      files: ['test/broker/object-storage/damage/last-copies.test.ts'],
+      expected: /before the other replica goes/,
+      reason: 'no seed corrupts the only replica that stays',
+    },
+  },
+  {
+    id: 'O14',
+    name: 'a leader behind damaged objects empties its log',
+    item: 'OBJ-05',
+    edit: {
+      file: 'src/broker/partition/remote-replica.ts',
+      text: 'await history().beforeDiscard(log)',
+      replacement: 'await Promise.resolve()',
+    },
+    killer: {
+      kind: 'tests',
+      files: ['test/broker/object-storage/damage/loading-leader.test.ts'],
+      expected: /before it empties its log/,
+      reason: 'it takes lost objects and an unclean election at once',
+    },
+  },
+  {
+    id: 'O15',
+    name: 'a lost manifest is rebuilt from the objects of any writer',
+    item: 'OBJ-20',
+    edit: {
+      file: 'src/tiering/provenance.ts',
+      text: 'writerIdOf(name) === writerId',
+      replacement: 'true',
+    },
+    killer: {
+      kind: 'tests',
+      files: ['test/broker/object-storage/ownership/copies.test.ts'],
+      expected: /not taken from the other history/,
+      reason: 'no seed runs two histories of a cluster',
+    },
+  },
 ]
