@@ -1,7 +1,7 @@
 // Derives the entries of a key index from record batches.
 import type { ChecksumsAndCodecs } from '../base/cpu.ts'
 import { keySlice } from '../log/compaction-record-filter.ts'
-import { ID_HEADER } from '../model/keys.ts'
+import { ID_HEADER, JOB_HEADER } from '../model/keys.ts'
 import { decompressRecords } from '../record/batch-compression.ts'
 import {
   baseOffsetOf,
@@ -67,9 +67,16 @@ export function itemIdOf(batch: Uint8Array, cursor: RecordCursor): Uint8Array | 
 }
 
 const ID_HEADER_BYTES = Uint8Array.from(ID_HEADER, (character) => character.charCodeAt(0))
+const JOB_HEADER_BYTES = Uint8Array.from(JOB_HEADER, (character) => character.charCodeAt(0))
 
 export function idHeaderOf(cursor: RecordCursor): Uint8Array | null {
   return lastHeaderValue(cursor, ID_HEADER_BYTES)
+}
+
+/** Whether a valid, uncompressed batch has the result or the progress of a job. */
+export function isJobBatch(batch: Uint8Array): boolean {
+  const cursor = new RecordCursor(batch)
+  return cursor.next() && lastHeaderValue(cursor, JOB_HEADER_BYTES) !== null
 }
 
 /** Unlike `cursor.headers`, it decodes no names. */

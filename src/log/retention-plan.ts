@@ -33,7 +33,7 @@ export function wallTimeAt(time: RetentionClockReading, monotonicMs: number): nu
 
 export type RetentionCause = 'retention.ms' | 'retention.bytes'
 
-interface RetentionPlan {
+export interface RetentionPlan {
   readonly logStartOffset: Offset
   readonly cause: RetentionCause
   /** The number of segments to delete, which may include the active one. */

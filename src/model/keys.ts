@@ -26,3 +26,6 @@ export const KEY_INDEX_COMPACTION_LAG_MIN_MS = 2 * APPEND_TIMEOUT_MAX_MS
 export function hasKeyIndex(configs: ReadonlyMap<string, string>): boolean {
   return configs.get(KEY_INDEX) === 'true'
 }
+
+/** Marks the records that a queue worker appends for a job. Its value is `result` or `progress`. */
+export const JOB_HEADER = 'vltava-job'

@@ -25,6 +25,8 @@ export interface KeyServices {
   readonly budget: ResponseMemoryBudget
   readonly indexes: KeyIndexes
   readonly lookup: KeyLookup
+  /** Lets every replica of the partition use the disk reserve for a while. */
+  readonly requestDiskReserve: (target: TopicPartition) => void
   readonly leadership: LeadershipConfirmer
 }
 

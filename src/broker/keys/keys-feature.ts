@@ -4,6 +4,7 @@ import { confirmLeader } from '../../protocol/keys/confirm-leader.ts'
 import { append, getKeys } from '../../protocol/keys/key-apis.ts'
 import type { KeyIndexes } from '../../storage/keys/key-indexes.ts'
 import type { BrokerContext, BrokerFeature } from '../feature/broker-feature.ts'
+import { announceJobOutcomes } from '../share/dead-letter-space.ts'
 import { handleAppend } from './append-flow.ts'
 import { GetHandler } from './get-flow.ts'
 import { KeyLookup } from './key-lookup.ts'
@@ -23,7 +24,9 @@ export function keysFeature(
   const { indexes } = parts
   const lookup = new KeyLookup(environment)
   const leadership = new LeadershipConfirmer(context)
-  const services = { ...parts, environment, registry, lookup, leadership }
+  const requestDiskReserve: KeyServices['requestDiskReserve'] = ({ topicId, partition }) =>
+    announceJobOutcomes(context, { topicId, partition })
+  const services = { ...parts, environment, registry, lookup, leadership, requestDiskReserve }
   const gets = new GetHandler(services)
   return {
     indexes,

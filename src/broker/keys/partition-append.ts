@@ -3,7 +3,7 @@
 // A failed condition also waits until the leadership is confirmed, because it may hold at a successor (KEY-23).
 import { forEachConcurrently } from '../../base/async/for-each-concurrently.ts'
 import { concatBytes, equalBytes } from '../../base/bytes.ts'
-import { itemIdOf } from '../../keys/index-batches.ts'
+import { isJobBatch, itemIdOf } from '../../keys/index-batches.ts'
 import { type KeyEntry, TOMBSTONE_FLAG } from '../../keys/key-entry.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, Offset } from '../../model/ids.ts'
@@ -62,6 +62,9 @@ export class PartitionAppend {
   /** Validates the items, and looks them up. */
   prepare(requests: readonly ItemRequest[], payload: Uint8Array): Promise<void> {
     this.#undecided = this.#validate(requests, payload)
+    // A job is finished only once its result is stored, so results need the disk reserve as dead letters do (JOB-04).
+    if (this.#role.isAnyDiskFull && this.#undecided.some(({ batch }) => isJobBatch(batch)))
+      this.#services.requestDiskReserve(this.#role)
     return this.#searchUndecided()
   }
 

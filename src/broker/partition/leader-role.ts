@@ -104,14 +104,20 @@ export class LeaderRole implements ReadableReplica, TopicPartition {
    * because the coordinator may need free space to end it.
    */
   get deletableBelow(): Offset {
-    const { log, highWatermark, stateMachine } = this
+    const { log, highWatermark } = this
     const offset = log.transactions.deletableBelow(highWatermark)
-    if (offset === highWatermark || log.isDiskFull) return highWatermark
+    return offset === highWatermark || this.isAnyDiskFull ? highWatermark : offset
+  }
+
+  get isAnyDiskFull(): boolean {
+    return this.log.isDiskFull || this.isFollowerDiskFull
+  }
+
+  get isFollowerDiskFull(): boolean {
     const { followerLiveness } = this.#options
-    const isFollowerFull = stateMachine
+    return this.stateMachine
       .describeReplicas()
       .some(({ replicaId }) => followerLiveness.isDiskFull(replicaId))
-    return isFollowerFull ? highWatermark : offset
   }
 
   checkPosition({ fetchOffset, lastFetchedEpoch }: FetchPosition): ReadError | DivergingEpoch | null {

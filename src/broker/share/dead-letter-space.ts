@@ -1,6 +1,7 @@
 // A failed job is finished only once its dead letter is written, so a backlog that has filled the disks could never drain
 // without space for letters (JOB-04). Any topic can take dead letters, and a follower cannot tell them from other records. So
-// their writer announces them to every replica, which then lets that log use the disk reserve for a while.
+// their writer announces them to every replica, which then lets that log use the disk reserve for a while. The results
+// of jobs are announced in the same way.
 import { partitionOf } from '../../metadata/cluster-image.ts'
 import { partitionKey, type TopicPartition } from '../../model/ids.ts'
 import { expectDeadLetters } from '../../protocol/queues/queue-retention-apis.ts'
@@ -10,7 +11,7 @@ import type { BrokerContext } from '../feature/broker-feature.ts'
 const GRANT_MS = 60_000
 
 /** A notification that is lost is repeated with the next attempt. */
-export function announceDeadLetters(
+export function announceJobOutcomes(
   { peers, newestImage }: Pick<BrokerContext, 'peers' | 'newestImage'>,
   target: TopicPartition,
 ): void {
@@ -18,9 +19,9 @@ export function announceDeadLetters(
     peers.notifyBroker(brokerId, expectDeadLetters, target)
 }
 
-export function onDeadLettersAnnounced(
+export function onJobOutcomesAnnounced(
   { registry }: Pick<BrokerContext, 'registry'>,
   { topicId, partition }: TopicPartition,
 ): void {
-  registry.find(partitionKey(topicId, partition))?.log.grantDiskReserve('dead-letters', GRANT_MS)
+  registry.find(partitionKey(topicId, partition))?.log.grantDiskReserve('job-outcomes', GRANT_MS)
 }

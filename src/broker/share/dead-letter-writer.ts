@@ -20,7 +20,7 @@ import type { RecordRange } from '../../share/record-ranges.ts'
 import type { SharePartition } from '../../share/share-partition.ts'
 import type { BrokerContext } from '../feature/broker-feature.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
-import { announceDeadLetters } from './dead-letter-space.ts'
+import { announceJobOutcomes } from './dead-letter-space.ts'
 import type { ShareLogReader } from './share-log-reader.ts'
 import type { SharePartitionId } from './share-state-client.ts'
 import type { ShareStateWriter } from './share-state-writer.ts'
@@ -160,7 +160,7 @@ export class DeadLetterWriter {
     const { peers, id, role } = this.#options
     if (this.#tasks.isStopped) throw new VltavaError('NOT_LEADER_OR_FOLLOWER')
     const partition = id.partition % partitions.length
-    if (role.log.settings.retentionWaitsForQueues) announceDeadLetters(this.#options, { topicId, partition })
+    if (role.log.settings.retentionWaitsForQueues) announceJobOutcomes(this.#options, { topicId, partition })
     const [error] = await this.#timeout.run(PRODUCE_TIMEOUT_MS, (timeoutMs) =>
       peers.produce([{ topicId, partition, batch }], { timeoutMs, transactionalId: null }),
     )

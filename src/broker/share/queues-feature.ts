@@ -4,7 +4,7 @@ import type { BrokerContext, BrokerFeature } from '../feature/broker-feature.ts'
 import type { GroupCoordinator } from '../groups/group-coordinator.ts'
 import { addQueueHandlers } from '../groups/native-queues.ts'
 import { readSlowestQueues } from '../groups/slowest-queues.ts'
-import { onDeadLettersAnnounced } from './dead-letter-space.ts'
+import { onJobOutcomesAnnounced } from './dead-letter-space.ts'
 import { addJobHandlers, addShareHandlers } from './native-shares.ts'
 import { QueueRetention } from './queue-retention.ts'
 import { holdFinding } from './retention-holds.ts'
@@ -33,7 +33,7 @@ export function queuesFeature(
         body: { queues: await readSlowestQueues(parts.groups, body, context.environment) },
       }))
       router.handle(expectDeadLetters, ({ body }) => {
-        onDeadLettersAnnounced(context, body)
+        onJobOutcomesAnnounced(context, body)
         return null
       })
     },

@@ -3,7 +3,12 @@
 // without a leader deletes nothing.
 import type { TaskRun } from '../../base/async/task-monitor.ts'
 import type { PeriodicTask, TaskScope } from '../../base/async/task-scope.ts'
-import { isExpired, planRetention, type RetentionClockReading } from '../../log/retention-plan.ts'
+import {
+  isExpired,
+  planRetention,
+  type RetentionClockReading,
+  type RetentionPlan,
+} from '../../log/retention-plan.ts'
 import type { Offset } from '../../model/ids.ts'
 import { SegmentRemovedError } from '../../storage/segment/pooled-file.ts'
 import type { BrokerEnvironment, BrokerSettings } from '../common/broker-environment.ts'
@@ -99,7 +104,9 @@ export class RetentionCheck {
     const { deletableBelow } = leader
     const { logStartOffset } = log
     const limits = { retentionMs, retentionBytes, time }
-    const plan = planRetention({ segments, logStartOffset, deletableBelow }, limits)
+    const plan =
+      planRetention({ segments, logStartOffset, deletableBelow }, limits) ??
+      (await planForFullFollower(leader))
     if (plan === null) return
     const offset = settings.retentionWaitsForQueues
       ? await queueRetention().deletableBelow(leader, plan.logStartOffset)
@@ -124,6 +131,19 @@ export class RetentionCheck {
       this.#options.environment.log.warn('retention-failed', { topicId, partition: index, error })
     }
   }
+}
+
+/** A follower with a smaller disk has smaller segments. So it gains from a log start inside a segment of the leader (JOB-04). */
+async function planForFullFollower(
+  leader: LeaderRole,
+): Promise<Pick<RetentionPlan, 'logStartOffset' | 'cause'> | null> {
+  const { settings, logStartOffset: low, retentionStats } = leader.log
+  if (settings.retentionBytes === null || !leader.isFollowerDiskFull) return null
+  const logStartOffset = await retentionStats.lastOffsetKeeping(settings.retentionBytes, {
+    low,
+    high: leader.deletableBelow,
+  })
+  return logStartOffset > low ? { logStartOffset, cause: 'retention.bytes' } : null
 }
 
 function waitsForQueues({ leader, log }: Partition): boolean {

@@ -10,8 +10,6 @@ import type { AbortOptions } from '../common/abort.ts'
 import type { Option } from '../common/options.ts'
 import type { RecordStream, RecordsOptions } from './record-stream.ts'
 
-/** Its value is `result` or `progress`. */
-export const JOB_HEADER = 'vltava-job'
 /** An id is scoped to its key, so this one admits one result for each job. */
 export const RESULT_ID = 'result'
 

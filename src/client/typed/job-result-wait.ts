@@ -1,6 +1,7 @@
 // `topic.result()` and `topic.resultKey()`. A wait follows the job's key, and polls the queue to learn that no result will come.
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import { checkGroupId } from '../../model/group-names.ts'
+import { JOB_HEADER } from '../../model/keys.ts'
 import { REQUESTS_IN_FLIGHT_MAX } from '../../model/limits.ts'
 import type { DeadLetterInfo } from '../../model/queues/dead-letter-format.ts'
 import { attemptWithin, unlessCallEnded } from '../admin/admin-call.ts'
@@ -10,7 +11,7 @@ import { CallAbort } from '../common/abort.ts'
 import { type OptionsInput, type ResolvedOptions, resolveOptions } from '../common/options.ts'
 import { toMs } from '../common/unit-options.ts'
 import { describeThrown } from '../group/failure-reason.ts'
-import { describeResultsTopic, JOB_HEADER, type JobIdentity, jobKey } from './job-result-format.ts'
+import { describeResultsTopic, type JobIdentity, jobKey } from './job-result-format.ts'
 import { RESULT_KEY_OPTIONS, RESULT_OPTIONS, requireJob } from './job-result-options.ts'
 import {
   findAftermath,

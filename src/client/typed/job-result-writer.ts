@@ -1,5 +1,6 @@
 // Stores what a handler returns before its job is accepted, so that a finished job has its result (ADR 91).
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
+import { JOB_HEADER } from '../../model/keys.ts'
 import { startCall } from '../admin/admin-call.ts'
 import { queryPermissions } from '../admin/permissions.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
@@ -8,13 +9,7 @@ import type { ConsumerRecord } from '../common/records.ts'
 import { nextRetryState, type RetryState } from '../group/group-context.ts'
 import { PermanentError } from '../group/permanent-error.ts'
 import { type Delivery, RETURN } from '../queue/delivery.ts'
-import {
-  describeResultsTopic,
-  JOB_HEADER,
-  jobKey,
-  RESULT_ID,
-  type ResultsTopic,
-} from './job-result-format.ts'
+import { describeResultsTopic, jobKey, RESULT_ID, type ResultsTopic } from './job-result-format.ts'
 import { mayBeUnawaited } from './maybe-async.ts'
 import type { WorkerHandler } from './worker-handler.ts'
 

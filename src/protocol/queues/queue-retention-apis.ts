@@ -83,7 +83,7 @@ export const expectDeadLetters = defineApi({
   caller: 'peer',
   servedBy: 'broker',
   oneWay: true,
-  doc: 'Lets a replica of a dead-letter topic use the disk reserve for a while, so that a queue can drain on a full disk.',
+  doc: 'Lets a replica of a dead-letter or results topic use the disk reserve for a while, so that a queue can drain on a full disk.',
   request: struct({ topicId: topicIdSchema, partition: partitionIndexSchema }),
   response: struct({}),
   errors: [],

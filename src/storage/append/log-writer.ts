@@ -83,7 +83,14 @@ export class LogWriter {
     const onWritten = (endOffset: Offset): void => this.#makeReadable(endOffset)
     const journalAppender = new JournalAppender({ journal, encodedKey, localLog, flusher, onWritten })
     this.journalAppender = journalAppender
-    this.#roller = new SegmentRoller({ localLog, flusher, journalAppender, derived, clock })
+    this.#roller = new SegmentRoller({
+      localLog,
+      flusher,
+      journalAppender,
+      derived,
+      clock,
+      diskSpace: options.diskSpace,
+    })
     this.#endOffset = options.localLog.active.endOffset
     this.#endOffsetWithQueued = this.#endOffset
     this.#latestEpochWithQueued = options.epochs.view.latestEpoch
@@ -125,7 +132,7 @@ export class LogWriter {
     if (hasOnlyMarkers(batches)) return
     if (this.#reserveGrant !== null && this.#reserveGrant.untilMs <= this.#options.clock.monotonicMs())
       this.#reserveGrant = null
-    this.#options.diskSpace.reserve(batches.length, this.#reserveGrant?.user)
+    this.#options.diskSpace.reserveAppend(batches.length, this.#reserveGrant?.user)
   }
 
   grantDiskReserve(user: ReserveUser, forMs: number): void {

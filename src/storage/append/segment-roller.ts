@@ -1,8 +1,10 @@
 // Decides when the active segment is full or old enough, and rolls it. No call may overlap with a write to the log.
 import type { Clock } from '../../base/clock.ts'
 import { agingTimeMs } from '../../base/time-skips.ts'
+import { segmentRollBytes } from '../../log/segment-size.ts'
 import type { Offset } from '../../model/ids.ts'
 import { HEADER_BYTES } from '../../record/batch-format.ts'
+import type { DiskSpaceLimit } from '../files/disk-space-monitor.ts'
 import { readRange } from '../files/file-io.ts'
 import { parseBatchHeader } from '../segment/batch-scan.ts'
 import type { LocalLog } from '../segment/local-log.ts'
@@ -18,6 +20,7 @@ interface SegmentRollerOptions {
   readonly journalAppender: JournalAppender
   readonly derived: LogDerivedStateManager
   readonly clock: Clock
+  readonly diskSpace: Pick<DiskSpaceLimit, 'space'>
 }
 
 export class SegmentRoller {
@@ -36,13 +39,13 @@ export class SegmentRoller {
     this.#firstAppendAtMs = agingTimeMs(this.#options.clock)
   }
 
-  mustRollBefore(addedBytes: number, endOffset: Offset, { segmentBytes, segmentMs }: LogSettings): boolean {
-    const { localLog } = this.#options
+  mustRollBefore(addedBytes: number, endOffset: Offset, settings: LogSettings): boolean {
+    const { localLog, diskSpace } = this.#options
     const { sizeBytes, baseOffset } = localLog.activeSegmentView
     if (sizeBytes === 0) return false
     return (
-      sizeBytes + addedBytes > segmentBytes ||
-      this.isOlderThan(segmentMs) ||
+      sizeBytes + addedBytes > segmentRollBytes(settings, diskSpace.space?.totalBytes) ||
+      this.isOlderThan(settings.segmentMs) ||
       localLog.isIndexFull ||
       endOffset - baseOffset > RELATIVE_OFFSET_MAX
     )

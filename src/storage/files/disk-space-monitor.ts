@@ -27,23 +27,33 @@ export const DISK_SPACE_SETTINGS_DEFAULT: DiskSpaceSettings = {
 }
 
 /**
- * The writes that a queue needs to drain a full disk, and the share of the reserve that each must leave free. Dead letters stop
- * first, so that they cannot crowd out acknowledgements.
+ * The writes that a queue needs to drain a full disk, and the share of the reserve that each must leave free. Dead letters and
+ * results stop first, so that they cannot crowd out acknowledgements.
  */
-const RESERVE_KEPT_FREE = { 'dead-letters': 1 / 2, coordinator: 1 / 4 } as const
+const RESERVE_KEPT_FREE = { 'job-outcomes': 1 / 2, coordinator: 1 / 4 } as const
 
 export type ReserveUser = keyof typeof RESERVE_KEPT_FREE
 
 export interface DiskSpaceLimit {
   /** Why appends are rejected; null while they are accepted. */
   readonly rejectionReason: string | null
+  /** As of the last check; null if unknown. */
+  readonly space: DiskSpace | null
   /** Counts the bytes as used. Throws DISK_FULL (definite, retriable) if the disk is too full. */
   reserve(bytes: number, user?: ReserveUser): void
+  /** Like `reserve`, for records. Unlike background work that can wait, records that do not fit make the disk count as full. */
+  reserveAppend(bytes: number, user?: ReserveUser): void
   /** Reports a failed write. Only ENOSPC and EDQUOT have an effect. */
   writeFailed(thrown: unknown): void
 }
 
-export const NO_SPACE_LIMIT: DiskSpaceLimit = { rejectionReason: null, reserve() {}, writeFailed() {} }
+export const NO_SPACE_LIMIT: DiskSpaceLimit = {
+  rejectionReason: null,
+  space: null,
+  reserve() {},
+  reserveAppend() {},
+  writeFailed() {},
+}
 
 interface DiskSpaceMonitorOptions {
   readonly fileSystem: Pick<FileSystem, 'space'>
@@ -77,6 +87,8 @@ export class DiskSpaceMonitor implements DiskSpaceLimit {
   /** The result of the last check; null before the first one, or if it failed. */
   #space: DiskSpace | null = null
   #bytesReservedSinceCheck = 0
+  /** The largest refused append. The disk counts as full until a check finds space for it. */
+  #refusedAppendBytes = 0
   #writesBlockedUntilMs = Number.NEGATIVE_INFINITY
   #isSpaceUnknown = false
   #isChecking = false
@@ -130,6 +142,19 @@ export class DiskSpaceMonitor implements DiskSpaceLimit {
     this.#bytesReservedSinceCheck = bytesReservedSinceCheck
   }
 
+  reserveAppend(bytes: number, user?: ReserveUser): void {
+    try {
+      this.reserve(bytes, user)
+    } catch (error) {
+      // The check that `reserve` has started decides, because the estimate may be too high. An append that would not even fit on
+      // the empty disk must not block the others for ever.
+      const totalBytes = this.#space?.totalBytes ?? 0
+      if (bytes < totalBytes - this.#minFreeBytesForWrites(totalBytes))
+        this.#refusedAppendBytes = Math.max(this.#refusedAppendBytes, bytes)
+      throw error
+    }
+  }
+
   writeFailed(thrown: unknown): void {
     if (!isOutOfSpace(thrown)) return
     const { clock, settings } = this.#options
@@ -162,6 +187,7 @@ export class DiskSpaceMonitor implements DiskSpaceLimit {
       this.#bytesReservedSinceCheck -= reservedBefore
       this.#isSpaceUnknown = false
       this.#setUsageLevel(this.#usageLevel(this.#space))
+      if (this.#currentUsageLevel !== 'full') this.#refusedAppendBytes = 0
     } catch (error) {
       this.#onSpaceCheckFailed(error)
     }
@@ -194,7 +220,8 @@ export class DiskSpaceMonitor implements DiskSpaceLimit {
     const marginFor = (level: UsageLevel): number =>
       this.#currentUsageLevel === level ? this.#hysteresisBytes(totalBytes) : 0
     if (this.#areWritesBlocked()) return 'full'
-    if (availableBytes < this.#minFreeBytesForWrites(totalBytes) + marginFor('full')) return 'full'
+    const neededBytes = this.#minFreeBytesForWrites(totalBytes) + this.#refusedAppendBytes
+    if (availableBytes < neededBytes + marginFor('full')) return 'full'
     const isHigh = availableBytes < this.#minFreeBytesWithoutWarning(totalBytes) + marginFor('high')
     return isHigh ? 'high' : 'low'
   }
@@ -245,7 +272,9 @@ export class DiskSpaceMonitor implements DiskSpaceLimit {
     const found = `its disk is ${usedPercent} % full and has ${formatBytes(availableBytes)} left`
     if (this.#areWritesBlocked()) return `${found}, but a write found no room`
     const needed = formatBytes(this.#minFreeBytesForWrites(totalBytes))
-    return `${found}, and ${needed} must stay free (log.disk.usage.max.percent, log.disk.reserve.bytes)`
+    const refused =
+      this.#refusedAppendBytes > 0 ? ` after a write of ${formatBytes(this.#refusedAppendBytes)}` : ''
+    return `${found}, and ${needed} must stay free${refused} (log.disk.usage.max.percent, log.disk.reserve.bytes)`
   }
 }
 

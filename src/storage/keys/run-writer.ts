@@ -17,6 +17,7 @@ import {
 import { entryCountOf } from '../../keys/run-plan.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
+import type { ReserveUser } from '../files/disk-space-monitor.ts'
 import { removeIfPresent, writeFully } from '../files/file-io.ts'
 import { type FileHandle, joinPath } from '../files/file-system.ts'
 import { type RunContext, RunFile, SCAN_BLOCKS } from './run-file.ts'
@@ -33,7 +34,7 @@ export function writeSortedRun(
 ): Promise<RunFile> {
   return writeRun(
     context,
-    { description, countMax: sorted.length / ENTRY_WORDS, syncs: false },
+    { description, countMax: sorted.length / ENTRY_WORDS, syncs: false, reserveUser: 'job-outcomes' },
     async (output) => {
       for (let at = 0; at < sorted.length; at += ENTRY_WORDS) {
         output.add(sorted, at)
@@ -94,6 +95,8 @@ interface RunPlan {
   readonly description: RunDescription
   readonly countMax: number
   readonly syncs: boolean
+  /** A log takes no appends while its tail cannot be written, not even the results that drain a queue. Merges can wait. */
+  readonly reserveUser?: ReserveUser
 }
 
 async function writeRun(
@@ -102,7 +105,7 @@ async function writeRun(
   fill: (output: RunOutput) => Promise<void>,
 ): Promise<RunFile> {
   const { fileSystem, directory, diskSpace, random, cpu } = context
-  diskSpace.reserve(blockPosition(blockCountOf(plan.countMax)))
+  diskSpace.reserve(blockPosition(blockCountOf(plan.countMax)), plan.reserveUser)
   const runId = random.u32()
   const path = joinPath(directory, runFileName(plan.description.startOffset, runId))
   const unfinishedPath = path + UNFINISHED_RUN_SUFFIX

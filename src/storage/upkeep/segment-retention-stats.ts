@@ -84,6 +84,16 @@ export class SegmentRetentionStats {
     return bytes
   }
 
+  /** The highest offset from `low` to `high` at which the log could start and keep this many bytes; else `low`. */
+  async lastOffsetKeeping(bytes: number, { low, high }: { low: Offset; high: Offset }): Promise<Offset> {
+    while (low < high) {
+      const middle = low + Math.ceil((high - low) / 2)
+      if ((await this.bytesFrom(middle, { isExact: true })) >= bytes) low = middle
+      else high = middle - 1
+    }
+    return low
+  }
+
   async #loadRetentionInfo(
     segment: LogSegment,
     wanted: { readonly size: boolean; readonly time: boolean },

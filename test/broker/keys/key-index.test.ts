@@ -123,7 +123,7 @@ describe('an indexed topic', () => {
     }
     const { partitions } = await run(
       handleAppend(
-        { ...keys, registry, counters, environment, budget: responseBudget },
+        { ...keys, registry, counters, environment, budget: responseBudget, requestDiskReserve() {} },
         request,
         Buffer.concat([batch, batch, batch]),
       ),

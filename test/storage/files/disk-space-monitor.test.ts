@@ -201,13 +201,42 @@ describe('disk room', () => {
   })
 })
 
+describe('a refused append', () => {
+  it('STO-16: it would cross the limit -> full, without further attempts, until it fits with a percent to spare', async () => {
+    used(93)
+    const monitor = await started()
+    expect(() => monitor.reserveAppend(3 * GIB)).toThrow('takes no records')
+    await pass(0)
+    for (const percent of [93, 93, 91.5, 94.5]) {
+      expect(monitor.rejectionReason).toContain('after a write of 3.0 GiB')
+      await later(percent)
+    }
+    await later(90.9)
+    await later(94)
+    expect(events()).toEqual(['disk-filling', 'disk-full', 'disk-has-room'])
+  })
+
+  it.each([
+    ['only the estimate was too high', 'reserveAppend', 1],
+    ['it exceeds the empty disk', 'reserveAppend', 96],
+    ['it is background work', 'reserve', 3],
+  ] as const)('%s -> not full', async (_name, method, gibibytes) => {
+    used(93)
+    const monitor = await started()
+    monitor.reserve(1.5 * GIB)
+    expect(() => monitor[method](gibibytes * GIB)).toThrow('takes no records')
+    await pass(0)
+    expect(events()).toEqual(['disk-filling'])
+  })
+})
+
 describe('the reserve', () => {
   it('JOB-04: a full disk -> dead letters get half of it, and coordinators a further quarter', async () => {
     used(96)
     const monitor = await started()
     expect(() => monitor.reserve(1)).toThrow('takes no records')
-    monitor.reserve(1.5 * GIB, 'dead-letters')
-    expect(() => monitor.reserve(1, 'dead-letters')).toThrow('takes no records')
+    monitor.reserve(1.5 * GIB, 'job-outcomes')
+    expect(() => monitor.reserve(1, 'job-outcomes')).toThrow('takes no records')
     monitor.reserve(1.25 * GIB, 'coordinator')
     expect(() => monitor.reserve(1, 'coordinator')).toThrow('takes no records')
   })

@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest'
+import { topicNamed } from '../../../../src/metadata/cluster-image.ts'
 import { Stage } from './stage.ts'
 
 const BACKLOG = Array.from({ length: 40 }, (_, i) => (i % 10 === 0 ? `bad-${i}` : `ok-${i}`))
@@ -75,4 +76,57 @@ describe('a backlog that has filled the disks', () => {
     await expectToDrain(stage)
     expect(stage.handled).not.toContain('open')
   })
+})
+
+describe('ordinary writes fill a disk', () => {
+  const JOB = 'job'.padEnd(300_000)
+
+  /** Leaves space for eight jobs and a half. */
+  async function shrink(stage: Stage, nodeIds: readonly number[]): Promise<void> {
+    for (const id of nodeIds) {
+      const { fileSystem } = stage.node(id).disk
+      const { totalBytes, availableBytes } = await stage.site.done(fileSystem.space('/data'))
+      fileSystem.capacityBytes = Math.ceil((totalBytes - availableBytes + 8.5 * JOB.length) / 0.95)
+    }
+    await stage.site.virtual.pass(2_000)
+  }
+
+  it('STO-16: of the leader -> it hands over once, and health fails', async () => {
+    const stage = await Stage.start({ nodes: 3 })
+    const { site } = stage
+    const partition = () => topicNamed(site.image, 'jobs').partitions[0]!
+    const { leader } = partition()
+    await shrink(stage, [leader!])
+    await stage.send(Array.from({ length: 10 }, () => JOB))
+    const handedOver = partition()
+    expect(handedOver.isr).not.toContain(leader)
+    await site.virtual.pass(20_000)
+    expect(partition()).toEqual(handedOver)
+    const { problems } = await site.done(site.admin.cluster.health())
+    expect(problems.map(({ code }) => code)).toContain('disk-full')
+  })
+
+  it.each([
+    [1, [1]],
+    [3, [1, 2, 3]],
+    [3, [1, 2]],
+    [3, [2, 3]],
+  ])(
+    'JOB-04: %i brokers, of which %j; default segments, and results -> the queue drains',
+    async (nodes, full) => {
+      const stage = await Stage.start({ nodes }, { retentionSize: JOB.length })
+      const { site } = stage
+      const results = site.topic('results')
+      await site.done(results.create({ keyIndex: true, partitions: 3 }))
+      await shrink(stage, full)
+      await stage.send(Array.from({ length: 8 }, () => JOB))
+      const blocked = site.topic('jobs').send(JOB)
+      await site.virtual.pass(5_000)
+      expect(stage.logs().filter(({ isDiskFull }) => isDiskFull)).toHaveLength(Math.min(nodes, 2))
+      site.topic('jobs').work('a', ({ progress }) => progress('begun').then(() => 'done'), { results })
+      const receipt = await site.done(blocked)
+      expect(await site.done(site.topic('jobs').result(receipt, { queue: 'a', results }))).toBe('done')
+      expect(new Set(await stage.starts())).toEqual(new Set([8]))
+    },
+  )
 })
