@@ -105,7 +105,7 @@ const GROUPS: readonly Group[] = [
       'controller/{crash-sweep,formation,raft-log-store,voter-changes}',
       'raft/simulation',
       'scenarios/faults/{cluster-recovery,controller-link,damaged-logs,dropped-tails,flips-above-high-watermark,gray-failures}',
-      'scenarios/faults/{last-node-stops,restart-order,rolled-back-disk,starting-cluster,storage-faults,unclean-elections}',
+      'scenarios/faults/{last-node-stops,leader-lease,restart-order,rolled-back-disk,starting-cluster,storage-faults,unclean-elections}',
       'scenarios/{history/many-readers,random-faults}',
       'scenarios/links/*',
       'scenarios/reads/key-filter-faults',

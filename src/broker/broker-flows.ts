@@ -4,6 +4,7 @@ import type { NodeId } from '../model/ids.ts'
 import type { AnyApi, RequestOf, ResponseOf } from '../protocol/api.ts'
 import type { describeConfigs } from '../protocol/configs.ts'
 import type { LogDirectory } from '../storage/log-directory.ts'
+import type { LeaseKeeper } from './cluster/lease-keeper.ts'
 import type { Peers } from './cluster/peers.ts'
 import type { BrokerEnvironment, BrokerSettings } from './common/broker-environment.ts'
 import type { ConsumerFetch } from './fetch/consumer-fetch.ts'
@@ -31,6 +32,7 @@ export interface BrokerServices {
   /** The newest metadata image; briefly ahead of `image` while partitions change their roles. */
   readonly newestImage: ClusterImage
   readonly registry: PartitionRegistry
+  readonly lease: LeaseKeeper
   readonly directory: LogDirectory
   readonly guard: SecurityServices
   readonly groups: GroupCoordinator

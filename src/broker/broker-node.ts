@@ -24,6 +24,7 @@ import { type ControllerAddress, ControllerChannel, knownControllers } from './c
 import type { ConnectViaRelay } from './cluster/controller-relay.ts'
 import { FollowerLivenessTracker } from './cluster/follower-liveness-tracker.ts'
 import { FollowerNotifier } from './cluster/follower-notifier.ts'
+import { LeaseKeeper } from './cluster/lease-keeper.ts'
 import { MetadataFollower } from './cluster/metadata-follower.ts'
 import { MetadataNotifier } from './cluster/metadata-notifier.ts'
 import { PeerProber } from './cluster/peer-prober.ts'
@@ -70,6 +71,7 @@ import type { MarkerWriterOptions } from './transactions/marker-writer.ts'
 import type { TransactionCoordinator } from './transactions/transaction-coordinator.ts'
 import { transactionsFeature } from './transactions/transactions-feature.ts'
 import type { RemovalBlocker } from './upkeep/compaction-peers.ts'
+import { CutOffCheck } from './upkeep/cut-off-check.ts'
 import { LogMaintenance } from './upkeep/log-maintenance.ts'
 
 export interface BrokerNodeOptions {
@@ -105,6 +107,7 @@ export class BrokerNode {
   readonly queueRetention: QueueRetention
   readonly keys: KeysFeature
   readonly remote: RemoteStorage
+  readonly cutOffCheck: CutOffCheck
   readonly services: BrokerServices
   readonly #options: BrokerNodeOptions
   readonly #features: BrokerFeature[] = []
@@ -198,7 +201,17 @@ export class BrokerNode {
     )
     const { remoteReads, history } = remoteReaders
     const keyIndexes = new KeyIndexes({ environment, tasks, maxBytes: settings.keyIndexMaxBytes })
+    const lease: LeaseKeeper = new LeaseKeeper({
+      nodeId,
+      clock,
+      peers,
+      tasks: tasks.child(),
+      durationMs: settings.leaderLeaseMs,
+      maximalIsrOf: ({ topicId, partition }) =>
+        registry.find(registry.keyOf(topicId, partition))?.leader?.stateMachine.isr.maximalIsr,
+    })
     const registry = new PartitionRegistry({
+      lease,
       tasks,
       nodeId,
       environment,
@@ -257,6 +270,7 @@ export class BrokerNode {
       environment,
       controllerChannel,
       tasks: tasks.child(),
+      onFetched: (offset, requestedAtMs) => lease.onMetadataFetched(offset, requestedAtMs),
       onImage: ({ after, deletedTopics }) => {
         directory.raiseMetadataVersion(after.metadataVersion)
         if (after.metadataVersion >= JOURNAL_METADATA_VERSION) directory.enableJournal().catch(() => {})
@@ -310,6 +324,14 @@ export class BrokerNode {
 
     // Features are started, notified and stopped in this order.
     this.#add(this.#maintenance)
+    this.cutOffCheck = this.#add(
+      new CutOffCheck({
+        ...context(),
+        lease,
+        metadataNotifier: this.#metadataNotifier,
+        onSteppedAside: () => this.#onPartitionRolesChanged(),
+      }),
+    )
     const { groups, lagTrends } = this.#add(
       groupsFeature(context(), { verifier, lagMeter: this.lagMeter, authorizer: guard.authorizer }),
     )
@@ -344,6 +366,7 @@ export class BrokerNode {
       environment,
       settings,
       registry,
+      lease,
       directory,
       guard,
       get image() {
@@ -525,6 +548,7 @@ export class BrokerNode {
 
   #checkPeersAndDisk(): void {
     this.#followerLiveness.tick()
+    this.cutOffCheck.tick()
     if (this.fetchers.checkLeaders(this.#peerProber.unreachablePeers)) this.#peerProber.start()
     if (this.#isDiskFull === this.#wasDiskFull) return
     this.#wasDiskFull = this.#isDiskFull
@@ -532,6 +556,7 @@ export class BrokerNode {
   }
 
   #onImagePublished(before: ClusterImage, after: ClusterImage): void {
+    this.services.lease.onImagePublished(after)
     this.#adoptClusterId(after)
     this.#applySettings(after)
     this.#options.guard.metadata.update(after)

@@ -39,6 +39,7 @@ import { describeCluster } from './requests/describe-cluster.ts'
 import { groupConfigsPage } from './requests/describe-configs.ts'
 import { handleDescribeLogEnds } from './requests/describe-log-ends.ts'
 import type { LagMeter } from './requests/lag-meter.ts'
+import { StaleMetadataGate } from './requests/stale-metadata-gate.ts'
 import type { CompactionPeers } from './upkeep/compaction-peers.ts'
 
 export interface NativeHandlerOptions {
@@ -85,9 +86,11 @@ function addClusterHandlers(router: AuthorizingRouter, options: NativeHandlerOpt
       return { body: { ...changed, voters: addressesFor(connection).inQuorum(changed.voters) } }
     })
   }
+  const staleMetadataGate = new StaleMetadataGate(services.environment.clock, services.lease)
   router.handle(clusterMetadata, ({ connection, body }) => {
     options.requireMetadata()
     if (connection.identity === null) metadataNotifier.subscribe(connection)
+    staleMetadataGate.check(connection, body, services.image)
     const images = { applied: services.image, newest: services.newestImage }
     const metadata = describeCluster(images, body, options.controllerId())
     return { body: addressesFor(connection).inMetadata(metadata) }

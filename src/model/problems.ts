@@ -44,6 +44,7 @@ export const PROBLEMS = {
   'broker-not-ready': kind('degraded', 'A broker is starting or stopping'),
   'broker-unreachable': kind('degraded', 'A broker does not respond'),
   'broker-cut-off': kind('degraded', 'A broker has no contact with the active controller'),
+  'replicas-cut-off': kind('degraded', 'A broker refuses clients because it cannot confirm who leads'),
   'memory-low': kind('warning', 'A node has nearly used up a memory budget'),
   'task-failing': kind('warning', 'A background task keeps failing'),
   'certificate-expiring': kind('warning', 'A TLS certificate is about to expire, or has expired'),

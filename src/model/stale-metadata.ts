@@ -5,7 +5,7 @@ export const STALE_METADATA_CAUSE =
   'No active controller can be reached: the controller quorum has no leader, or is cut off. Brokers, leaders and in-sync replicas are as last known.'
 
 export const STALE_METADATA_EFFECT =
-  'Writes have stopped on every partition whose leader is down. Where another in-sync replica is down, writes with acks=all (the default) and offset commits have stopped too. No leader is elected, and no topic, config, user or ACL can change.'
+  'Writes have stopped on every partition whose leader or another in-sync replica is down, and so have reads and offset commits. No leader is elected, and no topic, config, user or ACL can change.'
 
 export const STALE_METADATA_WARNING = `The metadata is stale. ${STALE_METADATA_CAUSE} ${STALE_METADATA_EFFECT}`
 

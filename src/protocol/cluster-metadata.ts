@@ -92,6 +92,8 @@ export const clusterMetadata = defineApi({
   request: struct({
     /** null: all topics. An empty list: no topics, only the cluster. */
     topics: nullable(list(text(TOPIC_NAME_MAX_CHARACTERS), TOPICS_PER_REQUEST_MAX)),
+    /** The caller checks `controllerId` and tries other brokers by itself, so a cut-off broker need not refuse it. */
+    allowsStale: optional(boolean()),
   }),
   response: struct({
     clusterId: clusterIdSchema,
@@ -152,7 +154,7 @@ export const metadataChanged = defineApi({
       }),
       PARTITIONS_PER_TOPIC_MAX,
     ),
-    /** Topics whose configs changed; clients that use one should refresh its metadata. */
+    /** Topics whose configs changed, or whose leaders this broker cannot confirm; clients that use one should refresh its metadata. */
     configuredTopics: withFallback(list(topicIdSchema, TOPICS_PER_REQUEST_MAX), []),
   }),
   response: struct({}),

@@ -19,6 +19,8 @@ export interface HealthOptions {
   /** Why the node rejects writes; null if it accepts them. */
   readonly readOnlyReason: () => string | null
   readonly isMetadataStale?: () => boolean
+  /** Whether the broker is cut off, and serves as the leader of no partition. */
+  readonly isCutOff?: () => boolean
   readonly warnings?: (() => readonly string[]) | undefined
 }
 
@@ -26,6 +28,7 @@ export interface HealthOptions {
  * Serves /healthz (liveness), /readyz (readiness of each role as JSON; 503 until ready), /readyz/in-sync (the same, but also 503
  * until the node has its vote and its ISRs) and /metrics (Prometheus). Read-only mode and stale metadata are reported but do not
  * change the status: the node still serves reads, and a lost quorum would otherwise take all brokers out of service at once.
+ * Only a broker that has had to step aside as a leader everywhere is unready.
  */
 export function healthHandler(options: HealthOptions): HttpHandler {
   return (request) => {
@@ -41,7 +44,9 @@ export function healthHandler(options: HealthOptions): HttpHandler {
     if (path !== '/readyz' && path !== '/readyz/in-sync') return null
     const warnings = options.warnings?.() ?? []
     const serving = options.readiness()
-    const reason = serving.reason ?? (path === '/readyz' ? null : options.outOfSyncReason())
+    const cutOff =
+      options.isCutOff?.() === true ? 'the broker is cut off, and cannot confirm who leads' : null
+    const reason = serving.reason ?? cutOff ?? (path === '/readyz' ? null : options.outOfSyncReason())
     const readiness = { ...serving, ready: reason === null, reason }
     const report = {
       ...(isStale && { stale: STALE_METADATA_WARNING }),

@@ -233,7 +233,7 @@ export class NodeServer {
     return this.#components.controller
   }
 
-  /** Whether the node is ready to serve requests, as GET /readyz reports it. */
+  /** Whether the node is ready to serve requests, as GET /readyz reports it. Unlike that, it stays true while the broker is cut off. */
   get isReady(): boolean {
     return this.#stopping === null && readiness(this.#components, this.#components.bootstrapAdmin).ready
   }
@@ -431,6 +431,7 @@ function listen(
     outOfSyncReason: () => inSync.outOfSyncReason(roles),
     metrics: metricsWithAccessControl(roles.guard, config, () => metrics.scrape()),
     warnings,
+    isCutOff: () => roles.broker?.cutOffCheck.isOutOfService ?? false,
     isMetadataStale: () => roles.broker?.isMetadataStale ?? false,
     readOnlyReason: () => directory.readOnlyReason,
   })

@@ -29,6 +29,10 @@ export function brokerSettings(current: CurrentSettings): BrokerSettings {
     controllerRequestTimeoutMs,
     roundTripTimeoutMs: roundTripTimeoutMs(current),
     heartbeatTimeoutMs: Math.min(controllerRequestTimeoutMs, Math.max(1, heartbeatShareMs)),
+    // Outlasts the broker's session, and a parked metadata fetch plus the election of a controller: 5 s by default.
+    leaderLeaseMs:
+      Math.max(current.value('broker.session.timeout.ms'), 3 * roundTripTimeoutMs(current)) +
+      controllerRequestTimeoutMs,
     responsesMaxBytes: current.forComponent('fetch').responsesMaxBytes,
     autoCreatesTopics: current.get('auto.create.topics.enable').value === 'true',
     topicDefaults: current.staticTopicDefaults(),

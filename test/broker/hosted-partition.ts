@@ -90,6 +90,7 @@ export async function hostedPartition(
   }
   const ignore = (): void => {}
   const partition = new Partition(log, 2, {
+    lease: { hasExpired: () => false, possibleLeaders: () => [] },
     nodeId: 1,
     environment,
     settings: { replicaLagTimeMaxMs: 30_000 } as unknown as BrokerSettings,

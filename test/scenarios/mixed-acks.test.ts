@@ -7,7 +7,9 @@ describe('REP-36: records of different acks in one partition', () => {
   it.each([1, 2, 3])(
     'REP-36: the leader is replaced while it goes on to take acks 0 and 1 (seed %i) -> only those are lost, and they are counted',
     async (seed) => {
-      const virtual = new VirtualCluster({ seed, nodes: 3 })
+      // The leader's lease must outlast the writers' attempts to reach the other nodes.
+      const settings = { 'broker.session.timeout.ms': 25_000 }
+      const virtual = new VirtualCluster({ seed, nodes: 3, settings })
       const { nodes } = virtual.cluster
       for (const node of nodes) node.start()
       await virtual.untilAllReady()

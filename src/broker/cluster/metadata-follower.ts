@@ -22,6 +22,8 @@ export interface MetadataFollowerOptions {
   readonly tasks: TaskScope
   readonly controllerChannel: ControllerChannel
   readonly onImage: (change: ImageChange) => void
+  /** Called with the offset that the active controller had committed at that time or later, before `onImage`. */
+  readonly onFetched?: (committedOffset: MetadataOffset, requestedAtMs: number) => void
 }
 
 export interface ImageChange {
@@ -78,10 +80,12 @@ export class MetadataFollower {
     const { controllerChannel, environment } = this.#options
     try {
       const request = { fromOffset, maxWaitMs: FETCH_WAIT_MS, maxBytes: FETCH_MAX_BYTES }
+      const requestedAtMs = environment.clock.monotonicMs()
       const response = await controllerChannel.request(fetchMetadata, request, {
         timeoutMs: FETCH_WAIT_MS + controllerChannel.roundTripTimeoutMs,
       })
       this.#imageConfirmedAtMs = environment.clock.monotonicMs()
+      this.#options.onFetched?.(response.committedOffset, requestedAtMs)
       if (response.snapshot === null) return { kind: 'entries', entries: response.entries }
       if (response.snapshot.metadataOffset < fromOffset) return null
       const image = await downloadSnapshot(controllerChannel, environment.cpu, response.snapshot)

@@ -47,10 +47,24 @@ export class MetadataNotifier {
       }))
     const topics = reconfiguredTopics.slice(0, TOPICS_PER_REQUEST_MAX).map(({ topicId }) => topicId)
     if (partitions.length === 0 && topics.length === 0) return
-    const unfiltered = { metadataOffset: images.after.metadataOffset, partitions, configuredTopics: topics }
+    this.#send(
+      { metadataOffset: images.after.metadataOffset, partitions, configuredTopics: topics },
+      images.after,
+    )
+  }
+
+  /** Makes the clients that use these topics request metadata. Released clients do so only for changed configs. */
+  requestRefresh(topicIds: readonly TopicId[], image: ClusterImage): void {
+    for (let start = 0; start < topicIds.length; start += TOPICS_PER_REQUEST_MAX) {
+      const configuredTopics = topicIds.slice(start, start + TOPICS_PER_REQUEST_MAX)
+      this.#send({ metadataOffset: image.metadataOffset, partitions: [], configuredTopics }, image)
+    }
+  }
+
+  #send(unfiltered: Notification, image: ClusterImage): void {
     for (const connection of this.#connections) {
       const message = this.#authorizer.needsAuthorization(connection.login)
-        ? this.#visibleTo(connection, unfiltered, images.after)
+        ? this.#visibleTo(connection, unfiltered, image)
         : unfiltered
       if (message.partitions.length > 0 || message.configuredTopics.length > 0)
         connection.notify(metadataChanged, message)

@@ -38,6 +38,8 @@ export interface BrokerSettings extends ComponentSettings<'broker'> {
   readonly roundTripTimeoutMs: number
   /** Well below the session timeout, so that a broker can retry with a new controller before its session expires. */
   readonly heartbeatTimeoutMs: number
+  /** How long a replica serves clients after its leader was last confirmed. */
+  readonly leaderLeaseMs: number
   /** `queued.max.response.bytes`, or a default derived from the memory limit. */
   readonly responsesMaxBytes: number
   readonly autoCreatesTopics: boolean

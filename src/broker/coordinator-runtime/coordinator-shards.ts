@@ -19,6 +19,8 @@ export interface Shard {
   load(): Promise<void>
   /** Called when the loader's scope stops. */
   stop?(): void
+  /** Called when the leader's lease has expired. Must fail the requests that wait without a short timeout. */
+  stepAside?(): void
 }
 
 export interface CoordinatorShardsOptions<S extends Shard> extends Omit<BrokerContext, 'settings'> {
@@ -49,7 +51,9 @@ export class CoordinatorShards<S extends Shard> {
     const topic = this.#topicImage()
     if (topic === null || this.#options.tasks.isStopped) return
     for (const { partition } of topic.partitions) {
-      const role = this.#options.registry.find(partitionKey(topic.topicId, partition))?.leader ?? null
+      const hosted = this.#options.registry.find(partitionKey(topic.topicId, partition))
+      const role = hosted?.leader ?? null
+      if (hosted?.hasSteppedAside) this.#byPartition.get(partition)?.shard.stepAside?.()
       if (this.#byPartition.get(partition)?.loader.role === role) continue
       this.#byPartition.get(partition)?.loader.tasks.cancel()
       if (role !== null) this.#startShard(role)
@@ -72,7 +76,7 @@ export class CoordinatorShards<S extends Shard> {
   /** The partitions that this broker leads. Throws while any of them is still loading. */
   loadedPartitions(): readonly PartitionIndex[] {
     const led = [...this.#byPartition].filter(([, { loader }]) => !loader.hasEnded)
-    for (const [, { loader }] of led) loader.requireLoaded()
+    for (const [, { loader }] of led) this.#requireServing(loader)
     return led.map(([partition]) => partition)
   }
 
@@ -81,7 +85,7 @@ export class CoordinatorShards<S extends Shard> {
     const partitions = this.#topicImage()?.partitions ?? []
     return partitions.some(({ partition, leader }) => {
       const loader = this.#byPartition.get(partition)?.loader
-      if (leader === null) return true
+      if (leader === null || (loader !== undefined && this.#isCutOff(loader))) return true
       return loader === undefined || loader.hasEnded ? this.#isAboutToLoad(partition) : !loader.isLoaded
     })
   }
@@ -115,7 +119,7 @@ export class CoordinatorShards<S extends Shard> {
         'NOT_COORDINATOR',
         `This broker does not lead partition ${partition} of ${name}; find the coordinator again.`,
       )
-    found.loader.requireLoaded()
+    this.#requireServing(found.loader)
     return found.shard
   }
 
@@ -136,6 +140,20 @@ export class CoordinatorShards<S extends Shard> {
     const deadlineMs = clock.monotonicMs() + timeoutMs
     while (this.isLoading(target) && clock.monotonicMs() < deadlineMs)
       await this.#loadWaiters.sleep(Math.ceil(deadlineMs - clock.monotonicMs()))
+  }
+
+  #isCutOff({ role }: ShardLoader): boolean {
+    const { registry } = this.#options
+    return registry.find(registry.keyOf(role.topicId, role.partition))?.isCutOff === true
+  }
+
+  #requireServing(loader: ShardLoader): void {
+    if (this.#isCutOff(loader))
+      throw new VltavaError(
+        'NOT_COORDINATOR',
+        `This broker reaches no active controller, and partition ${loader.role.partition} of ${this.#options.topic.name} may have a new leader. If this lasts, check "vltava cluster health".`,
+      )
+    loader.requireLoaded()
   }
 
   #topicImage(): TopicImage | null {

@@ -303,7 +303,7 @@ export class ShardWriter<R> {
 export function whenOffsetCommitted(role: LeaderRole, endOffset: Offset): Promise<boolean> {
   if (role.hasEnded) return Promise.resolve(false)
   return new Promise((resolve) => {
-    role.pendingAcks.add({ endOffset, settle: (error) => resolve(error === null) })
+    role.pendingAcks.add({ endOffset, isInternal: true, settle: (error) => resolve(error === null) })
     role.pendingAcks.release(role.highWatermark)
   })
 }

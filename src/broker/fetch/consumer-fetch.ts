@@ -247,7 +247,7 @@ class ConsumerStrategy implements FetchStrategy<Request, ConsumerPosition> {
 
   isCaughtUp(position: ConsumerPosition): boolean {
     const { fetchOffset, currentLeaderEpoch, permissions } = position
-    const leader = this.#find(position)?.leader ?? null
+    const leader = this.#find(position)?.readableReplica(false) ?? null
     return (
       leader !== null &&
       fetchOffset === leader.highWatermark &&

@@ -122,7 +122,8 @@ class FollowerStrategy implements FetchStrategy<Request, FollowerPosition, Conne
     try {
       const { registry } = this.#options
       hosted = registry.require(registry.keyOf(topicId, partition), 'background')
-      const leader = hosted.requireLeader()
+      // Replication needs no lease: leader epochs fence it.
+      const leader = hosted.leader ?? hosted.requireLeader()
       const { fetchOffset, flushedOffset, lastFetchedEpoch, currentLeaderEpoch, logStartOffset } = request
       requireComparableEpoch(leader, lastFetchedEpoch)
       isFirstFetchInEpoch = leader.stateMachine.followerLogStartOffset(replicaId) === UNKNOWN

@@ -263,6 +263,11 @@ export class GroupShard {
       for (const groupId of groups.keys()) this.#applyNow(groupId, operation)
   }
 
+  stepAside(): void {
+    this.offsetWaiters.stop()
+    this.#waitingRequests.rejectAll()
+  }
+
   stop(): void {
     this.#expiryTimer.cancel()
     this.#stabilityWaiters.stop()

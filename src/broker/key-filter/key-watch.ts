@@ -123,7 +123,7 @@ export class KeyWatch implements PartitionWatcher {
   }
 
   #servingReplica(): Replica | undefined {
-    if (this.#isClosed) return undefined
+    if (this.#isClosed || this.#options.partition.hasSteppedAside) return undefined
     const { leader, follower } = this.#options.partition
     const replica = follower?.replica
     return leader ?? (replica?.unavailableError(replica.highWatermark) === null ? replica : undefined)

@@ -8,6 +8,8 @@ import type { PartitionLeader } from '../../replication/partition-leader.ts'
 /** A produce request that waits for the high watermark, or with acks=1 the leader's fsync, to reach `endOffset`. */
 export interface PendingAck {
   readonly endOffset: Offset
+  /** Set for the broker's own writes, which take an error to mean that the leadership has ended. */
+  readonly isInternal?: true
   /** Called exactly once; null means success. */
   settle(error: VltavaError | null): void
 }
@@ -46,6 +48,14 @@ export class PendingAcks {
   remove(ack: PendingAck): void {
     const at = this.#pending.indexOf(ack, this.#firstPendingIndex)
     if (at >= 0) this.#pending.splice(at, 1)
+  }
+
+  /** Fails all but the internal ones. */
+  failRequests(error: VltavaError): void {
+    const pending = this.#pending.slice(this.#firstPendingIndex)
+    this.#pending = pending.filter(({ isInternal }) => isInternal)
+    this.#firstPendingIndex = 0
+    for (const ack of pending) if (!ack.isInternal) ack.settle(error)
   }
 
   failAll(error: VltavaError): void {

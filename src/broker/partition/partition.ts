@@ -29,6 +29,7 @@ import type { KeyIndexes } from '../../storage/keys/key-indexes.ts'
 import type { LogDirectory } from '../../storage/log-directory.ts'
 import type { PartitionLog } from '../../storage/partition-log/partition-log.ts'
 import type { FollowerNotifier } from '../cluster/follower-notifier.ts'
+import type { LeaseKeeper } from '../cluster/lease-keeper.ts'
 import type { BrokerSettings } from '../common/broker-environment.ts'
 import type { PartitionHistory } from '../object-storage/reads/partition-history.ts'
 import { ParkedFetches } from './delayed-requests.ts'
@@ -78,6 +79,7 @@ export interface PartitionServices
   readonly fetchers: LeaderFetchers
   readonly conflicts: LogConflicts
   readonly directory: Pick<LogDirectory, 'lowerHighWatermark'>
+  readonly lease: Pick<LeaseKeeper, 'hasExpired' | 'possibleLeaders'>
   readonly keyIndexes: Pick<KeyIndexes, 'open' | 'close'>
   readonly tasks: TaskScope
 }
@@ -101,6 +103,7 @@ export class Partition implements TopicPartition, Tickable {
   #remote: RemoteTargetState | null = null
   #remoteReplica: RemoteReplica | null = null
   #isClosed = false
+  #hasSteppedAside = false
 
   /** `highWatermark` is the last checkpointed value, clamped between the log start and log end offsets. */
   constructor(log: PartitionLog, highWatermark: Offset, services: PartitionServices) {
@@ -122,6 +125,17 @@ export class Partition implements TopicPartition, Tickable {
     return this.#isClosed
   }
 
+  /** Whether the leader may have been replaced without this broker's knowledge. The replica then serves no client. */
+  get isCutOff(): boolean {
+    return this.#role !== null && this.#services.lease.hasExpired(this)
+  }
+
+  /** Whether the periodic check has confirmed `isCutOff`, which is also true for a moment after a stall of the process. */
+  get hasSteppedAside(): boolean {
+    return this.#hasSteppedAside && this.isCutOff
+  }
+
+  /** For replication and upkeep. Requests of clients use `requireLeader` or `readableReplica`, which check the lease. */
   get leader(): LeaderRole | null {
     return this.#role?.kind === 'leader' ? this.#role : null
   }
@@ -183,6 +197,7 @@ export class Partition implements TopicPartition, Tickable {
 
   /** The replica that serves a consumer, or null. `fromReplica` says whether the consumer accepts a follower. */
   readableReplica(fromReplica: boolean): ReadableReplica | null {
+    if (this.isCutOff) return null
     if (!fromReplica || this.#role?.kind !== 'follower') return this.leader
     this.#role.replica.onConsumerRead()
     return this.#role.replica
@@ -202,6 +217,7 @@ export class Partition implements TopicPartition, Tickable {
 
   /** Throws NOT_LEADER_OR_FOLLOWER, marked definite (nothing was appended), unless this broker leads the partition. */
   requireLeader(): LeaderRole {
+    if (this.isCutOff) throw new VltavaError('NOT_LEADER_OR_FOLLOWER', this.#cutOffDetail, { definite: true })
     if (this.#role?.kind === 'leader') return this.#role
     throw new VltavaError(
       'NOT_LEADER_OR_FOLLOWER',
@@ -220,6 +236,27 @@ export class Partition implements TopicPartition, Tickable {
     if (leaderEpoch <= this.#leaderEpoch || this.#isClosed) return null
     this.#epochWaiters ??= new ThresholdWaiters(this.#services.environment.clock, this.#leaderEpoch)
     return this.#epochWaiters.waitUntilReached(leaderEpoch, timeoutMs)
+  }
+
+  /** Ends the requests that wait here, and returns true, when it begins. The role lasts, because the lease may be renewed. */
+  setSteppedAside(hasSteppedAside: boolean): boolean {
+    const begins = hasSteppedAside && !this.#hasSteppedAside
+    this.#hasSteppedAside = hasSteppedAside
+    if (!hasSteppedAside) return false
+    // Not only when it begins: the lease may have held for a moment since the last check.
+    const acks = this.leader?.pendingAcks
+    if (acks !== undefined && acks.size > 0)
+      acks.failRequests(
+        new VltavaError('NOT_LEADER_OR_FOLLOWER', `${this.#cutOffDetail} The records may still appear.`),
+      )
+    this.highWatermarkWaiters.wakeAll()
+    return begins
+  }
+
+  get #cutOffDetail(): string {
+    const { nodeId, lease } = this.#services
+    const others = lease.possibleLeaders(this).map((id) => `broker ${id}`)
+    return `Broker ${nodeId} reaches no active controller, and ${others.join(' or ')} may lead the partition by now. If this lasts, check "vltava cluster health".`
   }
 
   written(endOffset: Offset): void {

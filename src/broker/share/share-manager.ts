@@ -206,6 +206,7 @@ export class ShareManager implements ShareSessions {
     const host = new SharePartitionHost(this.#context, {
       id: { groupId, topicId, partition },
       role,
+      hosted,
       highWatermarkWaiters: hosted.highWatermarkWaiters,
       onEnded: () => this.#hosts.delete(key),
     })

@@ -21,6 +21,7 @@ import type { BrokerContext } from '../feature/broker-feature.ts'
 import { toConsumerError } from '../object-storage/reads/read-errors.ts'
 import type { ParkedFetches, PartitionWatcher } from '../partition/delayed-requests.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
+import type { Partition } from '../partition/partition.ts'
 import { blockingTransaction, consumerBound } from '../partition/replica-read.ts'
 import type { ListOffsetsHandler } from '../requests/list-offsets-flow.ts'
 import { BlockageTracker } from './blockage-tracker.ts'
@@ -58,6 +59,7 @@ export interface ShareContext extends BrokerContext {
 export interface SharePartitionHostOptions {
   readonly id: SharePartitionId
   readonly role: LeaderRole
+  readonly hosted: Pick<Partition, 'isCutOff' | 'hasSteppedAside'>
   readonly highWatermarkWaiters: ParkedFetches
   readonly onEnded: () => void
 }
@@ -308,15 +310,22 @@ export class SharePartitionHost implements PartitionWatcher {
     acknowledgements: readonly ShareAcknowledgement[],
     mayWait: boolean,
   ): Promise<VltavaError | null> {
-    if (this.#options.role.hasEnded) this.#endLeadership()
+    this.#endUnlessLeading()
     if (this.endError !== null || this.#loaded === null) return this.endError ?? noLocksError()
+    const isRenewal = acknowledgements.every(({ type }) => type === 'renew')
+    // The coordinator fences every other acknowledgement. This error leaves the lock to the worker until it expires.
+    if (isRenewal && this.#options.hosted.isCutOff)
+      return new VltavaError(
+        'REQUEST_TIMED_OUT',
+        'This broker could not confirm that it still leads; try again.',
+      )
     const { core, stateWriter, controls, predecessorStopped } = this.#loaded
     const nowMs = this.#context.environment.clock.monotonicMs()
     const isDelayed =
       mayWait && !controls.needsPromptWrites && acknowledgements.every(({ type }) => type === 'accept')
     if (isDelayed) stateWriter.storeChanges()
     const error = core.acknowledge(memberId, acknowledgements, nowMs)
-    if (error !== null || acknowledgements.every(({ type }) => type === 'renew')) return error
+    if (error !== null || isRenewal) return error
     this.#activeAtMs = nowMs
     this.onChange()
     const storeError = await (isDelayed ? stateWriter.whenStoredLater() : stateWriter.whenStored())
@@ -503,8 +512,7 @@ export class SharePartitionHost implements PartitionWatcher {
   }
 
   #applyEffects(): void {
-    const { role } = this.#options
-    if (role.hasEnded) this.#endLeadership()
+    this.#endUnlessLeading()
     if (this.endError !== null || this.#loaded === null) return
     const { core, stateWriter, deadLetters, controls } = this.#loaded
     this.#followLogStart(core)
@@ -549,6 +557,10 @@ export class SharePartitionHost implements PartitionWatcher {
     if (this.#loaded?.stateWriter.isIdle === false || this.#loaded?.core.hasDeadLetters)
       this.#armUnloadTimer()
     else this.end(noLocksError())
+  }
+
+  #endUnlessLeading(): void {
+    if (this.#options.role.hasEnded || this.#options.hosted.hasSteppedAside) this.#endLeadership()
   }
 
   #endLeadership(): void {

@@ -443,7 +443,7 @@ export class Admin {
     const call = startCall(this.#context, options, 'describeTopic')
     requireTopicName(name, 'describeTopic')
     const read = async (): Promise<TopicSnapshot & { readonly controllerId: NodeId | null }> => {
-      const found = await fetchTopic(call, name)
+      const found = await fetchTopic(call, name, { allowsStale: true })
       return { ...found, controllerId: found.view.controllerId }
     }
     let snapshot = await readWithFreshMetadata(call, read)

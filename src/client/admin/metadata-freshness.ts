@@ -35,7 +35,7 @@ export function freshestMetadata(
   call: Call,
   topics: readonly string[] | null,
 ): Promise<MetadataResponse & MetadataFreshness> {
-  return readWithFreshMetadata(call, () => fetchMetadata(call, topics))
+  return readWithFreshMetadata(call, () => fetchMetadata(call, topics, { allowsStale: true }))
 }
 
 /** Reads metadata, and reads it again if it was stale and another broker's is current. */

@@ -14,6 +14,11 @@ import { isAuthenticationError, retryAction } from './retry.ts'
 
 export type BrokerRequest<T, C = Connection> = (connection: C, timeoutMs: number) => Promise<T>
 
+export interface MetadataOptions {
+  /** For a caller that marks stale results. Others are sent on by a cut-off broker. */
+  readonly allowsStale: true
+}
+
 interface ConnectionPool<C> {
   dial(address: BrokerAddress): Promise<C>
   connectedTo(address: BrokerAddress): C | null
@@ -134,9 +139,10 @@ export class AnyBrokerSender<C = Connection> {
 export function metadataRequest(
   view: ClusterView,
   topics: readonly string[] | null,
+  options?: MetadataOptions,
 ): BrokerRequest<MetadataResponse, RequestChannel> {
   return async (connection, timeoutMs) => {
-    const { body } = await connection.request(clusterMetadata, { topics }, { timeoutMs })
+    const { body } = await connection.request(clusterMetadata, { topics, ...options }, { timeoutMs })
     // Even a stale first response completes the bootstrap and lists other brokers to try.
     if (view.clusterId === null) view.applyClusterAndBrokers(body)
     // Metadata offsets of different clusters are not comparable; ClusterView later rejects another cluster's response.

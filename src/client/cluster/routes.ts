@@ -3,7 +3,7 @@ import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, PartitionIndex, TopicId } from '../../model/ids.ts'
 import type { Connection } from '../../net/connection.ts'
 import { tlsFailureCause } from '../../net/tls.ts'
-import { metadataRequest } from './any-broker.ts'
+import { type MetadataOptions, metadataRequest } from './any-broker.ts'
 import type { Call, Route } from './call.ts'
 import {
   type BrokerView,
@@ -96,8 +96,12 @@ export function dial({ context, abort }: Call, broker: BrokerView): Promise<Conn
 }
 
 /** Fetches metadata of these topics (null: all) that is no older than any seen before. */
-export async function fetchMetadata(call: Call, topics: readonly string[] | null): Promise<MetadataResponse> {
-  const request = metadataRequest(call.view, topics)
+export async function fetchMetadata(
+  call: Call,
+  topics: readonly string[] | null,
+  options?: MetadataOptions,
+): Promise<MetadataResponse> {
+  const request = metadataRequest(call.view, topics, options)
   const response = await call.exchange(ANY_BROKER, ({ connection, timeoutMs }) =>
     request(connection, timeoutMs),
   )
@@ -106,11 +110,15 @@ export async function fetchMetadata(call: Call, topics: readonly string[] | null
 }
 
 /** Fetches a topic's latest metadata. Throws UNKNOWN_TOPIC_OR_PARTITION after UNKNOWN_TOPIC_WAIT_MS. */
-export function fetchTopic(call: Call, name: string): Promise<TopicSnapshot> {
+export function fetchTopic(call: Call, name: string, options?: MetadataOptions): Promise<TopicSnapshot> {
   const { clock } = call.context.environment
   const view = new ClusterView()
   const attempt = async (): Promise<TopicSnapshot | VltavaError> => {
-    view.applyResponse(await fetchMetadata(call, [name]), clock.monotonicMs(), (other) => other === name)
+    view.applyResponse(
+      await fetchMetadata(call, [name], options),
+      clock.monotonicMs(),
+      (other) => other === name,
+    )
     const topic = view.topic(name)
     if (topic !== null) return { view, topic }
     const unknown = view.unknownTopic(name)

@@ -22,6 +22,7 @@ export class LeaderHints {
   forError(errorCode: number, { topicId, partition }: TopicPartition): LeaderHint {
     if (errorCode !== KAFKA_ERRORS.NOT_LEADER_OR_FOLLOWER && errorCode !== KAFKA_ERRORS.FENCED_LEADER_EPOCH)
       return {}
+    if (this.#broker.lease.hasExpired({ topicId, partition })) return {}
     const found = this.#broker.newestImage.topics.get(topicId)?.partitions[partition]
     if (found === undefined || found.leader === null) return {}
     const leader = kafkaBroker(this.#broker, this.#connection, found.leader)

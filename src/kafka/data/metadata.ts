@@ -115,6 +115,10 @@ function buildResponse(
     isInternal: isCoordinatorTopic(name),
     partitions: partitions.map((partition) => {
       const metadata = partitionMetadata(image, partition)
+      // Kafka's clients cannot be told to request metadata elsewhere. They do so once they are connected to another leader.
+      const leaderId = broker.lease.redirectFor({ topicId, partition: partition.partition })
+      if (leaderId !== null && reachable.has(leaderId))
+        return { ...metadata, errorCode: KAFKA_ERRORS.NONE, leaderId }
       if (partition.leader === null || reachable.has(partition.leader)) return metadata
       return { ...metadata, errorCode: noListener, leaderId: -1 }
     }),

@@ -1,8 +1,8 @@
 import type { BrokerServices } from '../../broker/broker-flows.ts'
+import type { FoundCoordinator } from '../../broker/cluster/coordinator-topic.ts'
 import type { findCoordinatorApi } from '../../kafka-wire/apis/classic-groups.ts'
 import type { ResponseOf } from '../../kafka-wire/codec/api.ts'
 import { VltavaError } from '../../model/errors.ts'
-import type { NodeId } from '../../model/ids.ts'
 import { checkTransactionalId } from '../../model/transactions/transaction.ts'
 import { kafkaBroker } from '../serving/brokers.ts'
 import type { KafkaCall } from '../serving/call.ts'
@@ -17,7 +17,8 @@ export async function findCoordinator(
 ): Promise<ResponseOf<typeof findCoordinatorApi>> {
   const find = async (key: string): Promise<ResponseOf<typeof findCoordinatorApi>> => {
     try {
-      const { brokerId } = await findByKey(broker, request.keyType, key)
+      const found = await findByKey(broker, request.keyType, key)
+      const brokerId = broker.lease.redirectFor(found) ?? found.brokerId
       const address = kafkaBroker(broker, connection, brokerId)
       if (address !== null) return address
       const { name } = connection.listener
@@ -47,7 +48,7 @@ function findByKey(
   { groups, transactions }: BrokerServices,
   keyType: number,
   key: string,
-): Promise<{ readonly brokerId: NodeId }> {
+): Promise<FoundCoordinator> {
   if (keyType === GROUP_KEY_TYPE) return groups.find(key, { create: true })
   if (keyType === TRANSACTION_KEY_TYPE) return transactions.find(checkTransactionalId(key), { create: true })
   throw new VltavaError(

@@ -31,6 +31,13 @@ export const CLUSTER_METRICS: readonly MetricDefinition[] = [
     labels: [],
     samples: ({ broker }) => (broker === null ? [] : [{ value: Number(broker.isMetadataStale) }]),
   },
+  {
+    name: 'vltava_replicas_cut_off',
+    help: 'Replicas on this broker that refuse clients, because their partition may have a leader that the broker has not heard of.',
+    type: 'gauge',
+    labels: [],
+    samples: ({ broker }) => (broker === null ? [] : [{ value: broker.cutOffCheck.cutOffCount }]),
+  },
   clusterMetric(
     { name: 'kafka_brokers', help: 'Brokers that are registered and not fenced.', labels: [] },
     ({ brokers }) => [{ value: countWhere(brokers.values(), isBrokerUnfenced) }],

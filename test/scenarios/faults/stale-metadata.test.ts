@@ -46,6 +46,9 @@ describe('stale metadata', () => {
     const { partitions } = await done(admin.describeTopic('t'))
     const partition = partitions.findIndex(({ leader }) => leader === 2)
     await done(admin.groups.reset({ group: 'g', to: 'end', topics: ['t'] }))
+    // With broker 1 in its ISR, the coordinator would step aside.
+    await done(admin.reassignPartitions([{ topic: '__consumer_offsets', partition: 0, replicas: [2, 3] }]))
+    await virtual.pass(2_000)
     await done(admin.electLeaders({ topic: '__consumer_offsets', election: { kind: 'replica', replica: 2 } }))
     const marks = async (): Promise<unknown> =>
       [
@@ -55,7 +58,6 @@ describe('stale metadata', () => {
         (await done(admin.listTopics()))[0]!,
         (await done(admin.groups.list()))[0]!,
       ].map(({ isStale }) => isStale)
-    // The new coordinator needs broker 1 to finish loading.
     expect(await marks()).toEqual(Array(5).fill(undefined))
     virtual.cluster.node(1).pause()
     await virtual.pass(4_000)
@@ -67,7 +69,8 @@ describe('stale metadata', () => {
     ])
     const send = (acks: 1 | 'all'): Promise<unknown> =>
       done(client.producer({ acks, deliveryTimeoutMs: 30_000 }).send({ topic: 't', partition, value: 'v' }))
-    await send(1)
+    // For all that broker 2 knows, broker 1 has replaced it.
+    await expect(send(1)).rejects.toMatchObject({ code: 'DELIVERY_TIMEOUT' })
     await expect(send('all')).rejects.toMatchObject({ code: 'DELIVERY_TIMEOUT' })
     virtual.cluster.node(1).resume()
     await virtual.pass(10_000)

@@ -92,7 +92,7 @@ describe('cluster health', () => {
     // A new client starts at a random broker.
     for (let i = 0; i < 6; i++) {
       const found = await health({}, virtual.cluster.client().client)
-      expect(summary(found)).toBe('degraded broker-cut-off partitions-under-replicated')
+      expect(summary(found)).toBe('degraded broker-cut-off partitions-under-replicated replicas-cut-off')
     }
   })
 

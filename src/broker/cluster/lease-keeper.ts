@@ -1,0 +1,147 @@
+// Feeds the leader lease (replication/leader-lease.ts): from the metadata fetches, and without a controller from the other
+// brokers. They are polled with cluster-metadata, which every release serves from memory.
+import type { TaskScope } from '../../base/async/task-scope.ts'
+import type { Clock } from '../../base/clock.ts'
+import { type ClusterImage, EMPTY_IMAGE } from '../../metadata/cluster-image.ts'
+import { topicConfigOf } from '../../metadata/settings/topic-configs.ts'
+import { VltavaError } from '../../model/errors.ts'
+import type { MetadataOffset, NodeId, TopicId, TopicPartition } from '../../model/ids.ts'
+import { clusterMetadata } from '../../protocol/cluster-metadata.ts'
+import { LeaderLease, type Leadership, type LeasedPartition } from '../../replication/leader-lease.ts'
+import type { Peers } from './peers.ts'
+
+export interface LeaseKeeperOptions {
+  readonly nodeId: NodeId
+  readonly clock: Clock
+  readonly tasks: TaskScope
+  readonly peers: Pick<Peers, 'toBroker'>
+  readonly durationMs: number
+  /** Of a partition that this broker leads: the controller may have committed a proposed member. */
+  readonly maximalIsrOf: (partition: TopicPartition) => readonly NodeId[] | undefined
+}
+
+interface PeerMetadata {
+  readonly metadataOffset: MetadataOffset
+  readonly leaderships: ReadonlyMap<TopicId, readonly Leadership[]>
+}
+
+export class LeaseKeeper {
+  readonly #options: LeaseKeeperOptions
+  readonly #lease: LeaderLease
+  readonly #polledPeers = new Set<NodeId>()
+  #image = EMPTY_IMAGE
+  #needsLease = false
+  #unappliedRenewal: { readonly offset: MetadataOffset; readonly requestedAtMs: number } | null = null
+  /** The newest that a peer has reported, while it is ahead of `#image`. */
+  #peerMetadata: PeerMetadata | null = null
+
+  constructor(options: LeaseKeeperOptions) {
+    this.#options = options
+    this.#lease = new LeaderLease(options.nodeId, options.durationMs)
+  }
+
+  get coversAllPartitions(): boolean {
+    return !this.#needsLease || this.#lease.coversAllPartitions(this.#options.clock.monotonicMs())
+  }
+
+  /** Whether the partition may have a leader that this broker has not heard of. It need not be hosted here. */
+  hasExpired(target: TopicPartition): boolean {
+    return !this.coversAllPartitions && this.possibleLeaders(target).length > 0
+  }
+
+  /** The reason for `hasExpired`. */
+  possibleLeaders(target: TopicPartition): readonly NodeId[] {
+    const partition = this.#describe(target)
+    return partition === null ? [] : this.#lease.possibleLeaders(partition, this.#options.clock.monotonicMs())
+  }
+
+  /** The broker to name as the leader to a client that must be led away from here; null while the lease holds. */
+  redirectFor(target: TopicPartition): NodeId | null {
+    if (!this.hasExpired(target)) return null
+    return this.#lease.probableLeader(this.#describe(target)!, this.#options.clock.monotonicMs())
+  }
+
+  /** The renewal waits until the partitions have applied the offset, which may end their leaderships. */
+  onMetadataFetched(offset: MetadataOffset, requestedAtMs: number): void {
+    this.#unappliedRenewal = { offset, requestedAtMs }
+    this.#renewIfApplied()
+  }
+
+  onImagePublished(image: ClusterImage): void {
+    this.#image = image
+    // With one or two voters, no election is committed without each of them.
+    const { voters } = image
+    this.#needsLease = voters.length > 2 || !voters.some(({ nodeId }) => nodeId === this.#options.nodeId)
+    if (this.#knownOffset === image.metadataOffset) this.#peerMetadata = null
+    this.#renewIfApplied()
+  }
+
+  /** Call several times per lease. Sends nothing while the controller responds. */
+  tick(): void {
+    const { nodeId, clock, tasks } = this.#options
+    if (!this.#needsLease || !this.#lease.needsConfirmations(clock.monotonicMs())) return
+    for (const peerId of this.#image.brokers.keys())
+      if (peerId !== nodeId && !this.#polledPeers.has(peerId))
+        tasks.spawn({ name: 'lease-confirmation', onError: 'fatal' }, () => this.#poll(peerId))
+  }
+
+  get #knownOffset(): MetadataOffset {
+    return Math.max(this.#image.metadataOffset, this.#peerMetadata?.metadataOffset ?? 0)
+  }
+
+  #renewIfApplied(): void {
+    const renewal = this.#unappliedRenewal
+    if (renewal === null || renewal.offset > this.#image.metadataOffset) return
+    this.#unappliedRenewal = null
+    this.#lease.renew(renewal.requestedAtMs)
+  }
+
+  async #poll(peerId: NodeId): Promise<void> {
+    const { clock, peers, durationMs: timeoutMs } = this.#options
+    const requestedAtMs = clock.monotonicMs()
+    this.#polledPeers.add(peerId)
+    try {
+      const { body } = await peers.toBroker(peerId, clusterMetadata, { topics: [] }, { timeoutMs })
+      if (body.metadataOffset > this.#knownOffset) await this.#readLeaderships(peerId)
+      this.#lease.confirm(peerId, requestedAtMs)
+    } catch (error) {
+      if (!(error instanceof VltavaError)) throw error
+    } finally {
+      this.#polledPeers.delete(peerId)
+    }
+  }
+
+  /** A newer offset alone proves no election: the controllers may have failed while they spread an unrelated change. */
+  async #readLeaderships(peerId: NodeId): Promise<void> {
+    const { peers, durationMs: timeoutMs } = this.#options
+    const { body } = await peers.toBroker(peerId, clusterMetadata, { topics: null }, { timeoutMs })
+    if (body.metadataOffset <= this.#knownOffset) return
+    const leaderships = new Map<TopicId, readonly Leadership[]>()
+    for (const { topicId, partitions } of body.topics)
+      if (topicId !== null)
+        leaderships.set(
+          topicId,
+          partitions.map(({ leader, leaderEpoch }) => ({ leader, leaderEpoch })),
+        )
+    this.#peerMetadata = { metadataOffset: body.metadataOffset, leaderships }
+  }
+
+  #describe(target: TopicPartition): LeasedPartition | null {
+    const topic = this.#image.topics.get(target.topicId)
+    const partition = topic?.partitions[target.partition]
+    if (topic === undefined || partition === undefined) return null
+    const { leader, leaderEpoch, replicas, elr, observers } = partition
+    const isr = this.#options.maximalIsrOf(target) ?? partition.isr
+    const isElectable = (id: NodeId): boolean =>
+      isr.includes(id) ||
+      elr.includes(id) ||
+      (!observers.includes(id) && topicConfigOf(topic.configs).uncleanLeaderElection)
+    const successors = replicas.filter((id) => id !== leader && isElectable(id))
+    return {
+      leader,
+      leaderEpoch,
+      candidates: leader === null ? successors : [leader, ...successors],
+      reported: this.#peerMetadata?.leaderships.get(target.topicId)?.[target.partition],
+    }
+  }
+}

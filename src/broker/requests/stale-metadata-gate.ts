@@ -1,0 +1,57 @@
+// Clients of all releases prefer a connected broker for metadata, and try the others only after an error. So a cut-off broker must
+// refuse, or they would never find the new leader. It cannot refuse for good: a new client needs the list of brokers, and if the
+// others are really down, this metadata is the best there is. So each connection gets refusals and responses in turns.
+import type { Clock } from '../../base/clock.ts'
+import type { ClusterImage } from '../../metadata/cluster-image.ts'
+import { VltavaError } from '../../model/errors.ts'
+import type { RequestOf } from '../../protocol/api.ts'
+import type { clusterMetadata } from '../../protocol/cluster-metadata.ts'
+import type { LeaseKeeper } from '../cluster/lease-keeper.ts'
+
+/** Outlasts a client's backoff, so that all brokers on this side of a cut refuse it in the same round. */
+const REFUSE_MS = 2_000
+const RESPOND_MS = 250
+
+type Lease = Pick<LeaseKeeper, 'coversAllPartitions' | 'hasExpired'>
+
+export class StaleMetadataGate {
+  readonly #clock: Clock
+  readonly #lease: Lease
+  readonly #turnByConnection = new WeakMap<object, { readonly refuses: boolean; readonly endMs: number }>()
+
+  constructor(clock: Clock, lease: Lease) {
+    this.#clock = clock
+    this.#lease = lease
+  }
+
+  /** @throws VltavaError BROKER_FENCED if the client should try the other brokers first */
+  check(
+    connection: object,
+    { topics, allowsStale }: RequestOf<typeof clusterMetadata>,
+    image: ClusterImage,
+  ): void {
+    const isStale = !this.#lease.coversAllPartitions && topics?.some((name) => this.#isInDoubt(name, image))
+    const nowMs = this.#clock.monotonicMs()
+    let turn = this.#turnByConnection.get(connection)
+    // A turn begins with a request, so a client that has spent long on dead brokers gets a response when it returns.
+    if (turn === undefined || this.#lease.coversAllPartitions)
+      turn = { refuses: false, endMs: nowMs + RESPOND_MS }
+    else if (!isStale || allowsStale === true) return
+    else if (nowMs >= turn.endMs)
+      turn = { refuses: !turn.refuses, endMs: nowMs + (turn.refuses ? RESPOND_MS : REFUSE_MS) }
+    this.#turnByConnection.set(connection, turn)
+    if (!turn.refuses) return
+    throw new VltavaError(
+      'BROKER_FENCED',
+      'This broker reaches no active controller, so the leaders that it knows may have been replaced. Try another broker, or check "vltava cluster health".',
+    )
+  }
+
+  #isInDoubt(name: string, { topics, topicIds }: ClusterImage): boolean {
+    const topic = topics.get(topicIds.get(name) ?? '')
+    if (topic === undefined) return false
+    return topic.partitions.some(({ partition }) =>
+      this.#lease.hasExpired({ topicId: topic.topicId, partition }),
+    )
+  }
+}

@@ -1,0 +1,219 @@
+// Broker 2 leads everything, brokers 3 and 4 follow, and node 1 is the only controller. Clients reach all of them.
+import { afterEach, describe, expect, it } from 'vitest'
+import type { BrokerNode } from '../../../src/broker/broker-node.ts'
+import type { Partition } from '../../../src/broker/partition/partition.ts'
+import type { Client } from '../../../src/client/client.ts'
+import { text } from '../../../src/client/typed/text-codecs.ts'
+import type { Topic } from '../../../src/client/typed/topic.ts'
+import { UNRESTRICTED } from '../../../src/guard/acl/permissions.ts'
+import { LeaderHints } from '../../../src/kafka/data/leader-hints.ts'
+import { addMetadataHandler } from '../../../src/kafka/data/metadata.ts'
+import { findCoordinator } from '../../../src/kafka/groups/find-coordinator.ts'
+import { KAFKA_ERRORS } from '../../../src/kafka/serving/kafka-errors.ts'
+import { partitionKey } from '../../../src/model/ids.ts'
+import { MetricsEndpoint } from '../../../src/server/metrics/metrics-endpoint.ts'
+import { VirtualCluster } from '../virtual-cluster.ts'
+
+let virtual: VirtualCluster
+let admin: Client['admin']
+const done = <T>(work: Promise<T>): Promise<T> => virtual.done(work, 60_000)
+const broker = (id: number): BrokerNode => virtual.cluster.node(id).server!.broker!
+const clientOf = (id: number): Client => virtual.cluster.client({ bootstrapNodes: [id] }).client
+/** In a new client, whose only connection is to that broker. */
+const open = (name: string, id = 2): Topic<string> => clientOf(id).topic(name, { value: text() })
+const replica = (id: number, name = 't'): Partition =>
+  broker(id).registry.find(partitionKey(broker(id).image.topicIds.get(name)!, 0))!
+
+async function place(topic: string, replicas: number[]): Promise<void> {
+  await done(admin.reassignPartitions([{ topic, partition: 0, replicas }]))
+  await virtual.pass(1_500)
+  await done(admin.electLeaders({ topic }))
+  await virtual.pass(500)
+  expect(replica(2, topic).leader).not.toBeNull()
+}
+
+async function start(seed = 1): Promise<void> {
+  const settings = { 'offsets.topic.num.partitions': 1, 'min.insync.replicas': 1 }
+  virtual = new VirtualCluster({ seed, nodes: 4, voters: 1, settings })
+  for (const node of virtual.cluster.nodes) node.start()
+  await virtual.untilAllReady()
+  admin = clientOf(1).admin
+  await done(admin.createTopic({ name: 't', partitions: 1, keyIndex: true }))
+  await done(admin.createTopic({ name: 'jobs', partitions: 1 }))
+  await done(admin.groups.reset({ group: 'g', to: 'end', topics: ['t'] }))
+  for (const topic of ['t', 'jobs', '__consumer_offsets']) await place(topic, [2, 3, 4])
+  await done(open('t').send('old', { key: 'k' }))
+}
+
+function cut(side: number[], others = [1, 2, 3, 4].filter((id) => !side.includes(id))): void {
+  virtual.network.partition([side, others].map((ids) => ids.map((id) => virtual.cluster.node(id).name)))
+}
+
+/** Returns the signal of a job that runs until it is aborted. */
+async function startJob(queue: string, lockDuration: '5s' | '60s'): Promise<AbortSignal> {
+  const signals: AbortSignal[] = []
+  await done(admin.queues.reset({ queue, topics: ['jobs'], to: 'end' }))
+  await done(open('jobs').send('job'))
+  const handler = ({ signal }: { signal: AbortSignal }): Promise<void> => {
+    signals.push(signal)
+    return new Promise((resolve) => signal.addEventListener('abort', () => resolve()))
+  }
+  open('jobs').work(queue, handler, { lockDuration, concurrency: 1, deadLetter: false })
+  await virtual.until(() => signals.length > 0)
+  return signals[0]!
+}
+
+afterEach(() => expect(virtual.failures).toEqual([]))
+
+describe('leader lease', () => {
+  it.each([
+    ['alone', [2], [1, 3, 4]],
+    ['with a follower', [2, 3], [1, 4]],
+    ['from the controller only', [2], [1]],
+  ])('the leader is cut off %s -> every kind of client has left it after 10 s', async (_, side, others) => {
+    await start()
+    const seen: Record<string, unknown> = {}
+    const follow = async (name: string, records: AsyncIterable<{ value: string }>): Promise<void> => {
+      for await (const { value } of records) seen[name] = value
+    }
+    void follow('stream', open('t').records({ from: 'beginning' }))
+    void follow('filter', open('t').records({ from: 'beginning', keys: ['k'] }))
+    open('t').consume('g', ({ value }) => void Object.assign(seen, { group: value }))
+    const [getter, offsets] = [open('t'), clientOf(2).admin]
+    await done(getter.get('k'))
+    await done(offsets.describeTopic('t'))
+    const producers = ([0, 1, 'all'] as const).map((acks) => clientOf(2).producer({ acks }))
+    const send = (i: number): Promise<unknown> => producers[i]!.send({ topic: 'jobs', value: 'v' })
+    await done(Promise.all([0, 1, 2].map(send)))
+    const signals = [await startJob('short', '5s'), await startJob('long', '60s')]
+    await virtual.until(() => Object.keys(seen).length === 3)
+
+    cut(side, others)
+    const endMs = virtual.kernel.nowMs + 10_000
+    await virtual.until(() => [3, 4].some((id) => !side.includes(id) && replica(id).leader !== null))
+    void send(2).then(() => Object.assign(seen, { pending: 'acknowledged' }))
+    await done(open('t', 1).send('new', { key: 'k' }))
+    await virtual.pass(endMs - virtual.kernel.nowMs)
+
+    expect(seen).toEqual({ stream: 'new', filter: 'new', group: 'new', pending: 'acknowledged' })
+    expect(signals.map(({ aborted }) => aborted)).toEqual([true, true])
+    expect(side.map((id) => replica(id).readableReplica(true))).toEqual(side.map(() => null))
+    expect(() => broker(2).groups.requireShard(0)).toThrow('may have a new leader')
+    expect((await done(getter.get('k')))?.value).toBe('new')
+    expect((await done(open('t').get('k')))?.value).toBe('new')
+    expect((await done(offsets.describeTopic('t'))).partitions[0]!.highWatermark).toBe(2)
+    const { logEndOffset } = replica(4, 'jobs').log
+    await done(Promise.all([0, 1].map(send)))
+    await virtual.until(() => replica(4, 'jobs').log.logEndOffset === logEndOffset + 2)
+  })
+
+  it("the leader is cut off -> health and metrics say so, and Kafka's clients are sent to a successor", async () => {
+    await start()
+    cut([2, 3])
+    await virtual.pass(7_000)
+    const { problems } = await done(admin.cluster.health())
+    expect(problems.map(({ code }) => code)).toContain('replicas-cut-off')
+    const { body } = await done(new MetricsEndpoint(virtual.cluster.node(2).server!).scrape())
+    expect(String(body)).toContain('\nvltava_replicas_cut_off 3\n')
+    expect(broker(2).cutOffCheck.isOutOfService).toBe(true)
+
+    // Simulated nodes have no Kafka listener.
+    const { image } = broker(2)
+    const brokers = new Map(
+      [...image.brokers].map(([id, one]) => [id, { ...one, kafkaAddress: `n${id}:9092` }]),
+    )
+    const services = { ...broker(2).services, image: { ...image, brokers } }
+    const connection = {
+      listener: { name: null, protocol: 'kafka' },
+      brokerAddress: { host: 'n2', port: 9092 },
+    } as never
+    const call = (request: object): never =>
+      ({ request, version: 3, connection, permissions: UNRESTRICTED }) as never
+    let metadata: unknown
+    addMetadataHandler(
+      {
+        handle: (_, handler) => {
+          metadata = handler(call({ topics: [{ name: 't' }] }))
+        },
+      },
+      services,
+    )
+    expect(await done(Promise.resolve(metadata))).toMatchObject({
+      topics: [{ partitions: [{ leaderId: 4 }] }],
+    })
+    expect(await done(findCoordinator(services, call({ keyType: 0, key: 'g' })))).toMatchObject({ nodeId: 4 })
+    expect(
+      new LeaderHints(services, connection).forError(KAFKA_ERRORS.NOT_LEADER_OR_FOLLOWER, replica(2)),
+    ).toEqual({})
+
+    virtual.network.heal()
+    await virtual.until(() => [2, 3].every((id) => broker(id).cutOffCheck.cutOffCount === 0))
+  })
+
+  it('the controller is down, and only the followers have its last change -> nothing is interrupted', async () => {
+    await start()
+    const signal = await startJob('q', '5s')
+    cut([2], [1])
+    void clientOf(1)
+      .admin.createTopic({ name: 'unrelated' })
+      .catch(() => {})
+    await virtual.until(() => broker(3).image.metadataOffset > broker(2).image.metadataOffset)
+    virtual.cluster.node(1).kill()
+    await expect(virtual.until(() => replica(2).isCutOff || replica(3).isCutOff, 20_000)).rejects.toThrow(
+      'not within',
+    )
+    await done(open('t').send('new', { key: 'k' }))
+    expect((await done(open('t').get('k')))?.value).toBe('new')
+    expect(signal.aborted).toBe(false)
+  })
+
+  it('the controller is down, and a follower is away for a while -> the same leader and coordinator resume', async () => {
+    await start()
+    virtual.cluster.node(1).kill()
+    cut([4])
+    const reset = (): Promise<unknown> =>
+      clientOf(2).admin.groups.reset({ group: 'g', to: 'end', topics: ['t'] })
+    void reset().catch(() => {})
+    const sent = open('t').send('new', { key: 'k' })
+    await virtual.until(() => replica(2).hasSteppedAside)
+    virtual.network.heal()
+    await done(sent)
+    await done(reset())
+    expect(replica(2).highWatermark).toBe(2)
+  })
+
+  it('a partition has no other replica -> its cut-off leader serves on, and stays ready', async () => {
+    await start()
+    await place('t', [2])
+    cut([2])
+    await virtual.pass(15_000)
+    await done(open('t').send('new', { key: 'k' }))
+    expect((await done(open('t').get('k')))?.value).toBe('new')
+    expect(broker(2).cutOffCheck).toMatchObject({ cutOffCount: 2, isOutOfService: false })
+  })
+
+  it('a leader was replaced while it stalled -> it refuses the first request after the stall', async () => {
+    await start()
+    const getter = open('t')
+    await done(getter.get('k'))
+    virtual.cluster.node(2).pause()
+    await virtual.pass(8_000)
+    cut([2])
+    await done(open('t', 1).send('new', { key: 'k' }))
+    const got = getter.get('k')
+    await virtual.pass(50)
+    virtual.cluster.node(2).resume()
+    expect((await done(got))?.value).toBe('new')
+  })
+
+  it('a leader stalls, and is not replaced -> its locks last', async () => {
+    await start()
+    const signal = await startJob('q', '60s')
+    virtual.cluster.node(1).kill()
+    virtual.cluster.node(2).pause()
+    await virtual.pass(6_000)
+    virtual.cluster.node(2).resume()
+    await virtual.pass(25_000)
+    expect(signal.aborted).toBe(false)
+  })
+})
