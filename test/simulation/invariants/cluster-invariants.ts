@@ -20,6 +20,7 @@
 // - RACKS, REMOVAL: new replicas use as many racks as they can, and no cordoned broker; a removed broker hosts none
 // - GROWTH: topics never lose partitions
 // - GRAY: a partition that can do without a lost link or a full disk acknowledges within 8 s
+// - STALE-LEADER, SINGLE-CONNECTION: within 10 s a replaced leader stops serving, and its clients are with the new one
 // - OWN-WRITES, MONOTONIC, CAUSAL, FALSE-LOSS: the promises to sessions (session-promises.ts)
 // - TXN-12, TXN-15, ONE-OWNER, AT-LEAST-ONCE: the promises of a group (group-promises.ts)
 // - ATOMICITY, ABORTED-READ, EXACTLY-ONCE, HANGING, STABLE-OFFSET, TX-18, TX-20: the promises of transactions (../transactions/)

@@ -63,4 +63,26 @@ export const GRAY_MUTANTS: readonly Mutant[] = [
         'the simulation cuts only what a partition can do without, so that there is always a better leader',
     },
   },
+  {
+    id: 'G6',
+    name: 'a cut-off leader serves on without its lease',
+    item: 'STALE-LEADER',
+    edit: {
+      file: 'src/broker/partition/partition.ts',
+      text: 'return this.#role !== null && this.#services.lease.hasExpired(this)',
+      replacement: 'return false',
+    },
+    killer: { kind: 'simulation', expected: /STALE-LEADER/ },
+  },
+  {
+    id: 'G7',
+    name: 'a cut-off broker never sends clients elsewhere for metadata',
+    item: 'SINGLE-CONNECTION',
+    edit: {
+      file: 'src/broker/requests/stale-metadata-gate.ts',
+      text: 'if (!turn.refuses) return',
+      replacement: 'if (turn.endMs > 0) return',
+    },
+    killer: { kind: 'simulation', expected: /SINGLE-CONNECTION/ },
+  },
 ]

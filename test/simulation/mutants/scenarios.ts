@@ -11,6 +11,8 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
   G2: scenario('metadata/decisions/decide-hand-over', /no link to either follower/),
   G3: scenario('metadata/decisions/decide-hand-over', /one without room hands over/),
   G4: scenario('replication/partition-leader', /removed at once where enough others stay/),
+  G6: scenario('scenarios/faults/leader-lease', /is cut off alone/),
+  G7: scenario('scenarios/faults/leader-lease', /is cut off alone/),
   H1: scenario('server/in-sync-latch', /waits whenever a vote is due/),
   H3: scenario('client/admin/assess-votes', /controller 3 is/),
   H5: scenario('broker/object-storage/damage/repair', /lost unnoticed before local retention/),

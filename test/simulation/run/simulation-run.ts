@@ -22,6 +22,7 @@ import type {
   StopReason,
 } from '../../../src/testing/simulation/simulation-kernel.ts'
 import { ClusterInvariants } from '../invariants/cluster-invariants.ts'
+import { StaleLeaders } from '../invariants/stale-leaders.ts'
 import { planOfSeed } from '../plan-of-seed.ts'
 import { hasWaitingRetention } from '../queues/waiting-retention.ts'
 import { slowDown } from '../slow/slowness.ts'
@@ -32,6 +33,7 @@ import { ClusterAtRest } from './cluster-at-rest.ts'
 import { ForeignFiles } from './foreign-files.ts'
 import { GrayFailure } from './gray-failure.ts'
 import { KeptCopies } from './kept-copies.ts'
+import { checkSingleConnections, cutOffMinority, LONG_CUT_MS, type LongCutOptions } from './long-cuts.ts'
 import type { SimulationPlan } from './simulation-plan.ts'
 import { SpareNodes } from './spare-nodes.ts'
 import { recordKeyOf, Workload } from './workload.ts'
@@ -110,6 +112,7 @@ class SimulationRun {
   readonly #foreignFiles: ForeignFiles
   readonly #workload: Workload
   readonly #invariants = new ClusterInvariants()
+  readonly #staleLeaders = new StaleLeaders()
   readonly #marks = new Map<string, number>()
   /** The largest log start offset of any replica of each key. */
   readonly #logStarts = new Map<TopicPartitionKey, number>()
@@ -173,8 +176,10 @@ class SimulationRun {
     try {
       this.#world.log(`seed ${this.#options.seed} ${JSON.stringify(this.#plan)}`)
       await this.#safetyPhase()
+      await this.#cutUnderLoad()
       await this.#livenessPhase()
       await this.#finalPhase()
+      await this.#cutAtRest()
       await this.#shutDown()
       const load = this.#workload.modelledLoad
       if (load?.checkRestore !== undefined) await this.#whenDone('the restore', () => load.checkRestore!())
@@ -220,6 +225,38 @@ class SimulationRun {
         this.#kernel.schedule(this.#kernel.nowMs + safetyMs, slowDown(this.#world, slowness)),
       )
     await this.#advance(safetyMs)
+  }
+
+  /** null for the seeds that go without this cut. */
+  #drawLongCut(stream: string, percent: number): LongCutOptions | null {
+    const random = this.#streams.stream(stream)
+    const isAllowed = this.#plan.nodes >= 3 && (this.#options.faults?.includes('partition') ?? true)
+    if (!isAllowed || !randomChance(random, percent)) return null
+    return {
+      cluster: this.#cluster,
+      network: this.#network,
+      random,
+      image: () => this.#invariants.newestMetadata!,
+    }
+  }
+
+  async #cutUnderLoad(): Promise<void> {
+    const options = this.#drawLongCut('long-cut', 20)
+    if (options === null || this.#marks.has('fault wipe')) return
+    this.#mark('long cut')
+    this.#inTurn(() => {
+      this.#world.nemesis.stop()
+      cutOffMinority(options)
+    })
+    await this.#advance(LONG_CUT_MS)
+  }
+
+  async #cutAtRest(): Promise<void> {
+    const options = this.#drawLongCut('single-connection', 30)
+    // A later restore is compared with the topics of the load.
+    if (options === null || this.#plan.tiering !== undefined) return
+    if (await this.#whenDone('clients leave a cut-off leader', () => checkSingleConnections(options)))
+      this.#mark('single connections moved')
   }
 
   async #livenessPhase(): Promise<void> {
@@ -356,6 +393,7 @@ class SimulationRun {
     const nodes = this.#cluster.runningNodes()
     if (changed?.size !== 0) this.#noteLogStarts(nodes)
     if (checks) this.#invariants.check(nodes, changed)
+    if (checks) this.#staleLeaders.check(nodes, this.#kernel.nowMs)
     this.#workload.modelledLoad?.observe(nodes.filter(({ id }) => changed?.has(id) ?? true))
   }
 
