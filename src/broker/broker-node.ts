@@ -16,6 +16,7 @@ import type { NodeFinding } from '../model/problems.ts'
 import { NO_METADATA_YET_MESSAGE } from '../model/stale-metadata.ts'
 import { type InternalTopicFactors, internalTopicFactorsOf } from '../model/topic-replication.ts'
 import { describeQuorum } from '../protocol/quorum-admin.ts'
+import type { MetadataCheckpoint } from '../storage/directory/metadata-checkpoint.ts'
 import { KeyIndexes } from '../storage/keys/key-indexes.ts'
 import type { LogDirectory } from '../storage/log-directory.ts'
 import type { BrokerServices } from './broker-flows.ts'
@@ -83,6 +84,7 @@ export interface BrokerNodeOptions {
   readonly guard: SecurityServices
   readonly identity: BrokerIdentity
   readonly directory: LogDirectory
+  readonly metadataCheckpoint: MetadataCheckpoint
   readonly voters: readonly Omit<ControllerAddress, 'isVoter'>[]
   readonly connectPeer: ConnectPeer
   readonly connectVia: ConnectViaRelay
@@ -267,6 +269,8 @@ export class BrokerNode {
       requestTieredRetention: (partition) => this.remote.tiering.requestRetention(partition),
     })
     const metadataFollower = new MetadataFollower({
+      nodeId,
+      checkpoint: options.metadataCheckpoint,
       environment,
       controllerChannel,
       tasks: tasks.child(),
@@ -295,6 +299,7 @@ export class BrokerNode {
         directoryId: directory.directoryId,
         brokerEpoch: directory.lastBrokerEpoch,
         cleanShutdown: this.#wasCleanShutdown,
+        appliedMetadata: options.metadataCheckpoint.position ?? undefined,
       },
     })
     const producerIds = new ProducerIdAllocator({
@@ -487,7 +492,8 @@ export class BrokerNode {
   /** Throws until the broker has replayed its own registration: before that, clients may have newer metadata (REP-27). */
   requireMetadata(): void {
     if (this.registry.areStartupLogsOpen) return
-    const why = this.isMetadataStale ? ` ${NO_METADATA_YET_MESSAGE}` : ''
+    const reason = this.#metadataFollower.conflict ?? (this.isMetadataStale ? NO_METADATA_YET_MESSAGE : null)
+    const why = reason === null ? '' : ` ${reason}`
     throw new VltavaError('BROKER_FENCED', `Broker ${this.#options.identity.nodeId} is starting.${why}`)
   }
 
@@ -530,6 +536,7 @@ export class BrokerNode {
     this.fetchers.stop()
     this.#leaderThrottle.stop()
     await this.registry.stop()
+    await this.#options.metadataCheckpoint.close()
     // Checkpoint before the logs close, so that the clean-shutdown marker never comes with stale high watermarks.
     await this.#maintenance.writeLastCheckpoint()
     await this.registry.close()

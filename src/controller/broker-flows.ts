@@ -14,6 +14,7 @@ import { decideRegisterBroker } from '../metadata/decisions/decide-register-brok
 import { checkMetadataVersion } from '../metadata/readable-records.ts'
 import { VltavaError } from '../model/errors.ts'
 import type { IncarnationId, NodeId } from '../model/ids.ts'
+import { lastPositionOf } from '../model/metadata-lineage.ts'
 import type { Connection, PeerIdentity } from '../net/connection.ts'
 import type { Call } from '../net/router.ts'
 import type { alterPartition } from '../protocol/alter-partition.ts'
@@ -149,6 +150,7 @@ export class BrokerHandlers {
         committedOffset: committedLog.lastOffset,
         entries: isCompacted ? [] : committedLog.read(body),
         snapshot: isCompacted ? toWireSnapshot(committedLog.snapshot!) : null,
+        committed: lastPositionOf(controller.lineage) ?? undefined,
       },
     }
   }

@@ -9,6 +9,7 @@ import { hasVote } from '../metadata/vote-changes.ts'
 import { VltavaError } from '../model/errors.ts'
 import type { ClusterId, DirectoryId, IncarnationId, NodeId } from '../model/ids.ts'
 import { METADATA_LOG_MEMORY_FACTOR, type MemoryUse } from '../model/memory-budgets.ts'
+import type { NodeFinding } from '../model/problems.ts'
 import type { Router } from '../net/router.ts'
 import { alterPartition } from '../protocol/alter-partition.ts'
 import type { ResponseOf } from '../protocol/api.ts'
@@ -41,6 +42,7 @@ import { createTimersTopic } from '../protocol/timers/timers.ts'
 import { changeTopic, createPartitions, createTopic, deleteTopic } from '../protocol/topics.ts'
 import { createTransactionsTopic } from '../protocol/transactions/create-transactions-topic.ts'
 import { electUncleanLeaders, planUncleanElections } from '../protocol/unclean-elections.ts'
+import { MetadataCheckpoint } from '../storage/directory/metadata-checkpoint.ts'
 import { makeDurableDirectory } from '../storage/files/file-io.ts'
 import { joinPath } from '../storage/files/file-system.ts'
 import { addAccessHandlers } from './access-flows.ts'
@@ -51,7 +53,7 @@ import type {
   ControllerSettings,
 } from './controller-environment.ts'
 import { restrictDirectoryIfUsersExist } from './credential-secrecy.ts'
-import { ClusterFormation } from './formation.ts'
+import { ClusterFormation, type FormationOptions, voterListProblems } from './formation.ts'
 import type { QuorumMembership } from './formation-file.ts'
 import { HardStateFile } from './hard-state-file.ts'
 import type { OwnVote } from './own-vote.ts'
@@ -63,7 +65,7 @@ import { addRemoteLogHandlers } from './tiering/remote-log-handlers.ts'
 import { addRestoreHandlers } from './tiering/restore-handlers.ts'
 import { Voter, type VoterOptions } from './voter.ts'
 
-export interface ControllerNodeOptions extends ControllerEnvironment {
+export interface ControllerNodeOptions extends ControllerEnvironment, Pick<FormationOptions, 'callers'> {
   readonly nodeId: NodeId
   readonly incarnationId: IncarnationId
   /** The configured controllers, including this one. */
@@ -85,6 +87,7 @@ export class ControllerNode {
   #voter: Voter | null = null
   #formationTask: Promise<void> = Promise.resolve()
   #formationWrite: Promise<void> = Promise.resolve()
+  #storedLogOpened: Promise<void> = Promise.resolve()
   #isDirectoryLoaded = false
   #hadClusterIdAtStart = false
   #stopped = false
@@ -104,6 +107,7 @@ export class ControllerNode {
       metadataPath,
       electionTimeoutMs: options.settings.electionTimeoutMs,
       connectPeer: options.connectPeer,
+      callers: options.callers,
       createHardState: () => this.#hardStateFile.createIfAbsent(),
     })
   }
@@ -153,6 +157,16 @@ export class ControllerNode {
     return this.#voter
   }
 
+  get problems(): readonly NodeFinding[] {
+    if (this.#voter === null) return []
+    const { nodeId, voters } = this.#options
+    return [
+      ...this.#voter.lineageGuard.problems,
+      ...this.#voter.brokerConflicts.problems,
+      ...voterListProblems(nodeId, { listed: voters, voters: this.image.voters }),
+    ]
+  }
+
   get logMemory(): MemoryUse {
     const usedBytes = this.#voter?.controller.committedLog.memoryBytes ?? 0
     return {
@@ -178,7 +192,9 @@ export class ControllerNode {
     this.#isDirectoryLoaded = true
     this.#hadClusterIdAtStart = directory.clusterId !== null
     if (membership !== null) {
-      await this.#joinQuorum(membership)
+      const joined = this.#joinQuorum(membership)
+      this.#storedLogOpened = joined.catch(() => {})
+      await joined
       return
     }
     this.#formationTask = this.#formOrDiscoverCluster().catch((error: unknown) => {
@@ -197,6 +213,7 @@ export class ControllerNode {
 
   addHandlers(router: Pick<Router, 'handle'>): void {
     const brokers = (): Voter['brokerHandlers'] => this.#requireVoter().brokerHandlers
+    const conflicts = (): Voter['brokerConflicts'] => this.#requireVoter().brokerConflicts
     const admin = (): Voter['adminHandlers'] => this.#requireVoter().adminHandlers
     this.#addQuorumHandlers(router)
     const handlerOptions = { ...this.#options, controller: () => this.#requireVoter().controller }
@@ -205,11 +222,19 @@ export class ControllerNode {
     addRemoteLogHandlers(router, handlerOptions)
     addBackupHandlers(router, handlerOptions)
     addRestoreHandlers(router, handlerOptions, (image) => this.#requireVoter().expectedBrokers(image))
-    router.handle(registerBroker, (call) => brokers().registerBroker(call))
-    router.handle(brokerHeartbeat, (call) => brokers().brokerHeartbeat(call))
-    router.handle(alterPartition, (call) => brokers().alterPartition(call))
+    router.handle(registerBroker, (call) =>
+      conflicts().unlessInConflict(call.connection, call.body.applied, () => brokers().registerBroker(call)),
+    )
+    router.handle(brokerHeartbeat, (call) =>
+      conflicts().unlessInConflict(call.connection, undefined, () => brokers().brokerHeartbeat(call)),
+    )
+    router.handle(alterPartition, (call) =>
+      conflicts().unlessInConflict(call.connection, undefined, () => brokers().alterPartition(call)),
+    )
     router.handle(allocateProducerIds, (call) => brokers().allocateProducerIds(call))
-    router.handle(fetchMetadata, (call) => brokers().fetchMetadata(call))
+    router.handle(fetchMetadata, (call) =>
+      conflicts().unlessInConflict(call.connection, call.body.applied, () => brokers().fetchMetadata(call)),
+    )
     router.handle(fetchSnapshot, (call) => brokers().fetchSnapshot(call))
     router.handle(createTopic, (call) => admin().createTopic(call))
     router.handle(createOffsetsTopic, (call) => admin().createOffsetsTopic(call))
@@ -251,7 +276,7 @@ export class ControllerNode {
         wallMs: Math.max(0, this.#options.clock.wallMs()),
       },
     }))
-    router.handle(quorumProbe, () => ({ body: this.#handleDiscoveryRequest() }))
+    router.handle(quorumProbe, async () => ({ body: await this.#handleDiscoveryRequest() }))
   }
 
   #requireVoter(): Voter {
@@ -264,11 +289,12 @@ export class ControllerNode {
     throw new VltavaError('NOT_CONTROLLER', `Node ${this.#options.nodeId} ${why}.`)
   }
 
-  #handleDiscoveryRequest(): ResponseOf<typeof quorumProbe> {
+  async #handleDiscoveryRequest(): Promise<ResponseOf<typeof quorumProbe>> {
     // Until the data directory is loaded, this node would wrongly report that it belongs to no cluster.
     if (!this.#isDirectoryLoaded)
       throw new VltavaError('SERVER_BUSY', `Node ${this.#options.nodeId} is starting.`)
-    return this.#formation.discoveryResponse()
+    await this.#storedLogOpened
+    return { ...this.#formation.discoveryResponse(), summary: this.#voter?.lineageGuard.summary }
   }
 
   async #formOrDiscoverCluster(): Promise<void> {
@@ -288,14 +314,18 @@ export class ControllerNode {
         segmentBytes: segmentBytesFor(settings.bytesBetweenSnapshots),
       })
       const storedLog = await store.open()
+      const checkpoint = new MetadataCheckpoint(this.#options, metadataPathOf(directory))
+      await checkpoint.load()
       if (this.#stopped) return
-      this.#voter = this.#newVoter({ formation, store, storedLog, snapshotFiles })
+      this.#voter = this.#newVoter({ formation, store, storedLog, snapshotFiles, checkpoint })
       this.#voter.start()
     }
     this.#clusterFormed.resolve(formation.clusterId)
   }
 
-  #newVoter(parts: Pick<VoterOptions, 'formation' | 'store' | 'storedLog' | 'snapshotFiles'>): Voter {
+  #newVoter(
+    parts: Pick<VoterOptions, 'formation' | 'store' | 'storedLog' | 'snapshotFiles' | 'checkpoint'>,
+  ): Voter {
     const { nodeId, incarnationId, settings, connectPeer, url, directory, voters } = this.#options
     const voter = new Voter({
       environment: this.#options,

@@ -19,13 +19,14 @@ import { SpeculativeImage } from '../metadata/speculative-image.ts'
 import { VltavaError } from '../model/errors.ts'
 import type { IncarnationId, NodeId } from '../model/ids.ts'
 import { METADATA_VERSION } from '../model/metadata-format-changes.ts'
+import { EMPTY_LINEAGE, extendLineage, type Lineage } from '../model/metadata-lineage.ts'
 import { decodeWire, encodeWire } from '../protocol/wire/codec.ts'
 import type { Entry, Snapshot, VoterKey } from '../raft/types.ts'
 import { BrokerSessions } from './broker-sessions.ts'
 import { CommittedLog } from './committed-log.ts'
 import type { ControllerEnvironment, ControllerSettings } from './controller-environment.ts'
 import { LeaderBalancer } from './leader-balancer.ts'
-import { decodeSnapshot, voterKeysOf } from './metadata-snapshot.ts'
+import { decodeSnapshot, lineageOfSnapshot, voterKeysOf } from './metadata-snapshot.ts'
 import { PendingCommands } from './pending-commands.ts'
 import type { RaftDriver, StateMachine } from './raft-driver.ts'
 import { proposalRejectedError } from './raft-errors.ts'
@@ -64,6 +65,7 @@ export class Controller implements StateMachine {
   readonly #snapshotGenerator: SnapshotGenerator
   readonly #imageListeners = new Set<(image: ClusterImage) => void>()
   #image: ClusterImage = EMPTY_IMAGE
+  #lineage: Lineage = EMPTY_LINEAGE
   #activeTermState: ActiveControllerState | null = null
   #uncleanElectionCount = 0
 
@@ -74,6 +76,7 @@ export class Controller implements StateMachine {
     this.committedLog = new CommittedLog(options.environment.clock)
     if (options.loadedSnapshot !== null) {
       this.#image = options.loadedSnapshot.image
+      this.#lineage = lineageOfSnapshot(options.loadedSnapshot.snapshot, options.environment.cpu)
       this.committedLog.restore(options.loadedSnapshot.snapshot)
       this.#checkClusterId()
     }
@@ -90,6 +93,11 @@ export class Controller implements StateMachine {
 
   get image(): ClusterImage {
     return this.#image
+  }
+
+  /** Of the entries that `image` reflects. */
+  get lineage(): Lineage {
+    return this.#lineage
   }
 
   /** The metadata version that a node must support to read the log, including uncommitted records. */
@@ -136,6 +144,7 @@ export class Controller implements StateMachine {
     assert(this.#activeTermState === null, 'INV-21: the active controller loads a snapshot')
     const { environment } = this.#options
     this.#image = decodeSnapshot(snapshot, environment.cpu)
+    this.#lineage = lineageOfSnapshot(snapshot, environment.cpu)
     if (snapshot.voters !== undefined) assertSameVoters(this.#image, snapshot.voters)
     this.committedLog.restore(snapshot)
     this.#snapshotGenerator.resetSnapshotTriggers()
@@ -152,7 +161,12 @@ export class Controller implements StateMachine {
       if (entry.voters !== undefined) assertSameVoters(this.#image, entry.voters)
     }
     this.#checkClusterId()
-    this.#snapshotGenerator.maybeSnapshot(entries, { image: this.#image, term: entries.at(-1)!.term })
+    this.#lineage = extendLineage(this.#lineage, entries, this.#options.environment.cpu)
+    this.#snapshotGenerator.maybeSnapshot(entries, {
+      lineage: this.#lineage,
+      image: this.#image,
+      term: entries.at(-1)!.term,
+    })
     const active = this.#activeTermState
     if (active !== null) {
       for (const { index, term } of entries) active.pendingCommands.settleUpTo(index, term)

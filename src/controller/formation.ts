@@ -6,8 +6,9 @@ import { InterruptibleSleep } from '../base/async/interruptible-sleep.ts'
 import { toBase64Url } from '../base/bytes.ts'
 import { sameMembers } from '../metadata/partition-change.ts'
 import { toVltavaError, VltavaError } from '../model/errors.ts'
-import type { NodeId } from '../model/ids.ts'
+import type { ClusterId, NodeId } from '../model/ids.ts'
 import { ROUND_TRIP_TIMEOUT_MS } from '../model/limits.ts'
+import type { NodeFinding } from '../model/problems.ts'
 import { backoffMs } from '../net/backoff.ts'
 import type { ResponseOf } from '../protocol/api.ts'
 import { quorumProbe } from '../protocol/quorum.ts'
@@ -16,10 +17,12 @@ import { type Formation, FormationFile, type QuorumMembership } from './formatio
 
 /** Maximum backoff between polls of the other voters, and thus the bootstrap delay after the last node has started. */
 const BACKOFF_MAX_MS = 500
+/** Nodes redial a voter at least once a second. */
+const CALLER_WAIT_MS = 1_500
 const WARNING_INTERVAL_MS = 10_000
 const ID_BYTES = 16
 /** The files that exist before the node has stored anything of the metadata log. */
-const FILES_WITHOUT_LOG = /^(formation|hard-state)(\.tmp)?$/
+const FILES_WITHOUT_LOG = /^(formation|hard-state|applied-metadata)(\.tmp)?$/
 const JOINS_BY_ITSELF = 'It gets a vote once it has caught up, unless an operator has removed this node.'
 
 type DiscoveryResponse = ResponseOf<typeof quorumProbe>
@@ -39,6 +42,15 @@ export interface FormationOptions {
   readonly connectPeer: ConnectPeer
   /** Creates the initial hard state (term 0, no vote) if there is none. */
   readonly createHardState: () => Promise<void>
+  readonly callers?: Callers | undefined
+}
+
+/** A voter list may be outdated, but the nodes of an existing cluster keep dialing the address of each of their voters. */
+interface Callers {
+  /** An authenticated node that has connected as a member of a cluster, if there was one. */
+  readonly member: () => { readonly nodeId: NodeId; readonly clusterId: ClusterId | null } | null
+  /** Whether a node that lists only itself gives them the time to connect. */
+  readonly areAwaited: boolean
 }
 
 export class ClusterFormation {
@@ -86,6 +98,9 @@ export class ClusterFormation {
 
   /** Retries until the cluster is bootstrapped or discovered. Resolves to null after `stop`. */
   async run(): Promise<QuorumMembership | null> {
+    const { voters, callers } = this.#options
+    if (voters.length === 1 && callers?.areAwaited === true)
+      await this.#retryBackoffSleeper.sleep(CALLER_WAIT_MS)
     for (let attempt = 1; !this.#retryBackoffSleeper.isStopped; attempt++) {
       const membership = await this.#tryJoinOrBootstrap()
       if (membership !== null) return membership
@@ -222,6 +237,16 @@ export class ClusterFormation {
       return null
     }
     if (responses.length < voters.length - 1 || voters.some((voter) => voter < nodeId)) return null
+    const member = this.#options.callers?.member() ?? null
+    if (member !== null) {
+      this.#warn(
+        'cluster-exists',
+        `No new cluster is formed: node ${member.nodeId} of cluster ${member.clusterId} expects this node at its address. To join ` +
+          'that cluster, list its controllers in controller.quorum.voters and restart this node. For a new cluster, stop the nodes ' +
+          'of the old one and restart this node.',
+      )
+      return null
+    }
     const directories = new Map(responses.map((response) => [response.nodeId, response.directoryId]))
     directories.set(nodeId, directory.directoryId)
     if (new Set(directories.values()).size < voters.length) {
@@ -275,6 +300,22 @@ export class ClusterFormation {
     this.#lastWarning = { text: reason, atMs: nowMs }
     this.#options.environment.log.warn(event, { reason })
   }
+}
+
+/** A controller finds its cluster from an empty disk only through another voter in its list. */
+export function voterListProblems(
+  nodeId: NodeId,
+  { listed, voters }: Record<'listed' | 'voters', readonly { readonly nodeId: NodeId }[]>,
+): readonly NodeFinding[] {
+  const others = voters.map((voter) => voter.nodeId).filter((id) => id !== nodeId)
+  if (others.length === 0 || listed.some((known) => others.includes(known.nodeId))) return []
+  return [
+    {
+      code: 'voter-list-stale',
+      message: `Controller ${nodeId} lists none of the voters ${formatNodeIds(others)}, so on an empty disk it would not find this cluster`,
+      advice: 'Add them to its controller.quorum.voters (--peers), and restart it.',
+    },
+  ]
 }
 
 function formatNodeIds(voters: readonly NodeId[]): string {

@@ -5,6 +5,7 @@ import type { ClusterImage } from '../metadata/cluster-image.ts'
 import { imageOfRecords, recordsOfImage } from '../metadata/image-snapshot.ts'
 import { type SnapshotRecord, snapshotRecordSchema } from '../metadata/snapshot-records.ts'
 import { VltavaError } from '../model/errors.ts'
+import type { Lineage } from '../model/metadata-lineage.ts'
 import { decodeWire, encodeWire } from '../protocol/wire/codec.ts'
 import type { Snapshot, VoterKey } from '../raft/types.ts'
 import { packValues, unpackValues } from '../record/batch-values.ts'
@@ -13,14 +14,15 @@ export interface SnapshotState {
   readonly image: ClusterImage
   /** The term of the last applied entry. */
   readonly term: number
+  readonly lineage?: Lineage
 }
 
 /** Yields the snapshot batch by batch, so that encoding does not block the event loop. */
 export function encodeSnapshot(
-  { image, term }: SnapshotState,
+  { image, term, lineage }: SnapshotState,
   { cpu, wallMs }: { readonly cpu: ChecksumsAndCodecs; readonly wallMs: number },
 ): Generator<Uint8Array> {
-  return packValues(encodeRecords(recordsOfImage(image)), {
+  return packValues(encodeRecords(recordsOfImage(image), lineage), {
     cpu,
     leaderEpoch: term,
     timestampMs: Math.max(0, wallMs),
@@ -46,8 +48,19 @@ export function decodeSnapshot({ index, term, data }: Snapshot, cpu: ChecksumsAn
   return image
 }
 
-function* encodeRecords(records: Iterable<SnapshotRecord>): Generator<Uint8Array> {
-  for (const record of records) yield encodeWire(snapshotRecordSchema, record)
+/** The snapshot must have passed `decodeSnapshot`. */
+export function lineageOfSnapshot({ index, term, data }: Snapshot, cpu: ChecksumsAndCodecs): Lineage {
+  const [header] = decodeRecords(unpackValues(data, { cpu, leaderEpoch: term }))
+  const stored = header?.type === 'snapshot' ? header.lineage : undefined
+  return stored ?? { base: { index, term }, termEnds: [] }
+}
+
+function* encodeRecords(
+  records: Iterable<SnapshotRecord>,
+  lineage: Lineage | undefined,
+): Generator<Uint8Array> {
+  for (const record of records)
+    yield encodeWire(snapshotRecordSchema, record.type === 'snapshot' ? { ...record, lineage } : record)
 }
 
 function* decodeRecords(values: Iterable<Uint8Array>): Generator<SnapshotRecord> {

@@ -28,6 +28,7 @@ import type { AutoJoiner } from './auto-joiner.ts'
 import { peerIdentity } from './broker-flows.ts'
 import type { Controller } from './controller.ts'
 import type { Reply } from './controller-environment.ts'
+import type { LineageGuard } from './lineage-guard.ts'
 import type { RaftDriver } from './raft-driver.ts'
 import { leaderTransferRefusedError } from './raft-errors.ts'
 import type { RaftPeers } from './raft-peers.ts'
@@ -42,6 +43,7 @@ export interface QuorumHandlersOptions {
   readonly driver: RaftDriver
   readonly peers: RaftPeers
   readonly autoJoiner: AutoJoiner
+  readonly lineageGuard: LineageGuard
   readonly clock: Clock
   readonly log: Log
 }
@@ -123,8 +125,8 @@ export class QuorumHandlers {
    * since this node may not have seen the change that promoted it (RAFT-26).
    */
   raftMessage({ body, connection }: Call<typeof raftMessage>): null {
-    const { nodeId, driver, peers, autoJoiner, log } = this.#options
-    const sender = peerIdentity(connection).nodeId
+    const { nodeId, driver, peers, autoJoiner, lineageGuard, log } = this.#options
+    const { nodeId: sender, incarnationId } = peerIdentity(connection)
     const message = decodeMessage(body.message)
     if (message.from !== sender || message.to !== nodeId) {
       const { type, from, to } = message
@@ -136,6 +138,7 @@ export class QuorumHandlers {
     }
     const { directoryId, url, isNewcomer } = body
     if (url !== null) peers.recordUrl(sender, url)
+    if (!lineageGuard.admits(message, incarnationId, body.summary)) return null
     driver.step({ ...message, directoryId })
     autoJoiner.onMessage({ nodeId: sender, directoryId, url, isNewcomer })
     return null

@@ -152,6 +152,18 @@ export class RaftDriver {
     this.#runAndFlush(() => this.#node.onPeerDisconnected(peer, this.#nowMs()))
   }
 
+  onPeerRestarted(peer: number): void {
+    this.#runAndFlush(() => this.#node.onPeerRestarted(peer, this.#nowMs()))
+  }
+
+  campaignSoon(): void {
+    this.#runAndFlush(() => this.#node.campaignSoon(this.#nowMs()))
+  }
+
+  entriesAfter(index: number): readonly Entry[] {
+    return this.#node.entriesAfter(index)
+  }
+
   /** Appends an entry if this node leads. Nothing is sent, written or applied until `flush`, so the caller can track it first. */
   propose(data: Uint8Array, voterChange?: MetadataVoterChange): VoterChangeResult {
     if (this.#stopped) return { kind: 'not-leader', leader: null }

@@ -3,6 +3,7 @@
 import type { Timer } from '../base/clock.ts'
 import { toVltavaError } from '../model/errors.ts'
 import type { DirectoryId, IncarnationId, NodeId } from '../model/ids.ts'
+import type { LogSummary } from '../model/metadata-lineage.ts'
 import { backoffMs } from '../net/backoff.ts'
 import type { Connection } from '../net/connection.ts'
 import { raftMessage } from '../protocol/quorum.ts'
@@ -51,6 +52,7 @@ export interface RaftPeersOptions {
   readonly urlInMetadata: (nodeId: NodeId) => string | null
   /** The metadata version that a peer must support to receive the log. */
   readonly metadataVersion: () => number
+  readonly summaryFor: (message: Message, receiver: IncarnationId | undefined) => LogSummary | undefined
   readonly onPeerConnected: (nodeId: NodeId) => void
   readonly onPeerDisconnected: (nodeId: NodeId) => void
 }
@@ -201,6 +203,7 @@ export class RaftPeers {
         directoryId,
         url: MESSAGES_WITH_URL.has(message.type) ? url : null,
         isNewcomer: this.#options.isNewcomer(),
+        summary: this.#options.summaryFor(message, connection.identity?.incarnationId),
       })
     } catch (thrown) {
       const { code, message: reason } = toVltavaError(thrown)

@@ -1,15 +1,21 @@
 // Wires up one running member (voter or learner) of the controller quorum.
 import { brokersExpectedToRegister } from '../metadata/placement/awaited-brokers.ts'
+import { isSoleVoter } from '../metadata/vote-changes.ts'
 import type { IncarnationId, NodeId } from '../model/ids.ts'
+import { extendLineage, type LogSummary, lacksPosition, lastPositionOf } from '../model/metadata-lineage.ts'
+import { quorumProbe } from '../protocol/quorum.ts'
 import { chooseIdleHeartbeatIntervalMs, RAFT_DEFAULTS, type RaftConfig } from '../raft/config.ts'
 import { APPEND_ABSOLUTE_MAX_BYTES, ENTRY_ABSOLUTE_MAX_BYTES } from '../raft/messages.ts'
 import { RaftNode } from '../raft/raft-node.ts'
+import type { MetadataCheckpoint } from '../storage/directory/metadata-checkpoint.ts'
 import { AdminHandlers, type AdminHandlersOptions } from './admin-flows.ts'
 import { AutoJoiner } from './auto-joiner.ts'
+import { BrokerConflicts } from './broker-conflicts.ts'
 import { BrokerHandlers } from './broker-flows.ts'
 import { Controller } from './controller.ts'
 import type { ControllerEnvironment, ControllerSettings } from './controller-environment.ts'
 import type { Formation } from './formation-file.ts'
+import { LineageGuard } from './lineage-guard.ts'
 import { type OwnVote, ownVoteOf } from './own-vote.ts'
 import { QuorumHandlers } from './quorum-flows.ts'
 import { RaftDriver, type RaftStore } from './raft-driver.ts'
@@ -35,6 +41,7 @@ export interface VoterOptions
   readonly store: RaftStore
   readonly storedLog: StoredLog
   readonly snapshotFiles: SnapshotFiles
+  readonly checkpoint: MetadataCheckpoint
 }
 
 export class Voter {
@@ -45,6 +52,8 @@ export class Voter {
   readonly replicaAdjuster: ReplicaAdjuster
   readonly driver: RaftDriver
   readonly autoJoiner: AutoJoiner
+  readonly lineageGuard: LineageGuard
+  readonly brokerConflicts: BrokerConflicts
   readonly expectedBrokers: AdminHandlersOptions['brokersExpectedToRegister']
   readonly #options: VoterOptions
   readonly #replicaRemovals: ReplicaRemovals
@@ -60,12 +69,8 @@ export class Voter {
     this.#startedAtMs = clock.monotonicMs()
     const config = toRaftConfig(settings)
     const peers = new RaftPeers({
-      environment,
-      nodeId,
-      directoryId,
-      url,
-      connectPeer: options.connectPeer,
-      isNewcomer: options.isNewcomer,
+      ...options,
+      summaryFor: (message, receiver) => this.lineageGuard.summaryFor(message, receiver),
       voterIds: this.#initialVoters,
       bootstrapNodeIds: options.configuredVoters,
       urlInMetadata: (id) => this.controller.urlOf(id),
@@ -80,13 +85,15 @@ export class Voter {
     )
     this.driver = new RaftDriver({
       ...environment,
-      node: createRaftNode(options, config),
+      node: this.#createRaftNode(config),
       store: options.store,
       peers,
       stateMachine: this.controller,
       diskStallMs: settings.electionTimeoutMs * DISK_STALL_ELECTION_TIMEOUTS,
     })
     const parts = { nodeId, controller: this.controller, driver: this.driver, peers, log }
+    this.lineageGuard = new LineageGuard({ ...parts, environment })
+    this.brokerConflicts = new BrokerConflicts(parts)
     const isNewCluster = storedLog.loadedSnapshot === null && storedLog.entries.length === 0
     this.expectedBrokers = (image) =>
       brokersExpectedToRegister(image, { uptimeMs: this.#uptimeMs, isNewCluster })
@@ -122,6 +129,7 @@ export class Voter {
     this.quorumHandlers = new QuorumHandlers({
       ...parts,
       autoJoiner: this.autoJoiner,
+      lineageGuard: this.lineageGuard,
       directoryId,
       url,
       clock,
@@ -147,13 +155,22 @@ export class Voter {
   }
 
   start(): void {
+    const { nodeId, configuredVoters, settings, checkpoint } = this.#options
+    this.controller.onImage((image) => {
+      if (!isSoleVoter(image, nodeId)) checkpoint.update(lastPositionOf(this.controller.lineage))
+    })
     this.#peers.start()
+    const others = [...new Set([...this.driver.voterSet.ids, ...configuredVoters])].filter(
+      (id) => id !== nodeId,
+    )
+    this.lineageGuard.survey(others, (id) => this.#querySummary(id), settings.electionTimeoutMs / 2)
     this.driver.start()
   }
 
   /** Resigns leadership. Resolves when no write is in flight. */
   async stop(): Promise<void> {
     this.quorumHandlers.stop()
+    this.lineageGuard.stop()
     this.replicaAdjuster.stop()
     this.#replicaRemovals.stop()
     const stopped = this.driver.stop()
@@ -161,23 +178,38 @@ export class Voter {
     this.#peers.stop()
     await stopped
     await written
+    await this.#options.checkpoint.close()
   }
-}
 
-function createRaftNode(options: VoterOptions, config: RaftConfig): RaftNode {
-  const { environment, nodeId, directoryId, configuredVoters, formation, storedLog } = options
-  return new RaftNode({
-    id: nodeId,
-    directoryId,
-    bootstrapNodeIds: configuredVoters,
-    voters: formation.voters.map((voter) => ({ id: voter.nodeId, directoryId: voter.directoryId })),
-    hardState: storedLog.hardState,
-    snapshot: storedLog.loadedSnapshot?.snapshot ?? null,
-    entries: storedLog.entries,
-    config,
-    random: environment.random,
-    nowMs: environment.clock.monotonicMs(),
-  })
+  async #querySummary(peerId: NodeId): Promise<LogSummary | undefined> {
+    const { connectPeer, directoryId, configuredVoters: voters, settings } = this.#options
+    const connection = await connectPeer(peerId, this.#peers.urlOf(peerId))
+    const timeoutMs = settings.electionTimeoutMs
+    return (await connection.request(quorumProbe, { directoryId, voters }, { timeoutMs })).body.summary
+  }
+
+  #createRaftNode(config: RaftConfig): RaftNode {
+    const { environment, nodeId, directoryId, configuredVoters, formation, storedLog } = this.#options
+    const { position } = this.#options.checkpoint
+    const lineage = extendLineage(this.controller.lineage, storedLog.entries, environment.cpu)
+    // The log may have been replaced since the checkpoint, by a forced recovery or under an earlier release.
+    const isInLog =
+      position !== null && position.term > lineage.base.term && !lacksPosition(lineage, position)
+    return new RaftNode({
+      id: nodeId,
+      directoryId,
+      bootstrapNodeIds: configuredVoters,
+      voters: formation.voters.map((voter) => ({ id: voter.nodeId, directoryId: voter.directoryId })),
+      hardState: storedLog.hardState,
+      snapshot: storedLog.loadedSnapshot?.snapshot ?? null,
+      entries: storedLog.entries,
+      commitIndex: isInLog ? position.index : 0,
+      mayLead: (candidate, last) => this.lineageGuard.mayLead(candidate, last),
+      config,
+      random: environment.random,
+      nowMs: environment.clock.monotonicMs(),
+    })
+  }
 }
 
 function toRaftConfig(settings: ControllerSettings): RaftConfig {

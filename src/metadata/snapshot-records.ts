@@ -23,6 +23,7 @@ import {
 } from '../model/limits.ts'
 import { advertisedListenersSchema } from '../model/listeners/advertised-listeners.ts'
 import { metadataVersionSchema } from '../model/metadata-format-changes.ts'
+import { lineageSchema } from '../model/metadata-lineage.ts'
 import { rackSchema } from '../model/rack.ts'
 import { remoteLogSchema } from '../model/tiering/remote-log.ts'
 import { topicReplicationSchema } from '../model/topic-replication.ts'
@@ -122,6 +123,8 @@ export const snapshotRecordSchema = union({
     metadataVersion: withOmittedFallback(metadataVersionSchema, 0),
     /** False in the snapshots of releases that do not write `acceptedLoss`. */
     tracksAcceptedLoss: withOmittedFallback(boolean(), false),
+    /** Of the log that the snapshot replaces. Earlier releases and a forced recovery write none. */
+    lineage: optional(lineageSchema),
   }),
   broker: struct(brokerFields),
   /** Followed by the topic's partition records, in order. */

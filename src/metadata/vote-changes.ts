@@ -39,3 +39,8 @@ export function isRemovedByOperator(
   if (recorded !== undefined) return recorded.change === 'removed'
   return initialVoters.includes(nodeId) || !isNewcomer
 }
+
+/** Such a node needs no checkpoint of the metadata that it has applied: no other disk can contradict its own. */
+export function isSoleVoter({ voters }: Pick<ClusterImage, 'voters'>, nodeId: NodeId): boolean {
+  return voters.length === 1 && voters[0]!.nodeId === nodeId
+}

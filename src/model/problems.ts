@@ -32,6 +32,8 @@ export const PROBLEMS = {
   'no-controller': kind('unavailable', 'No controller is active'),
   'voter-silent': kind('degraded', 'A voter does not respond, or lags'),
   'voter-missing': kind('degraded', 'A controller has no vote'),
+  'metadata-conflict': kind('degraded', 'A node has metadata that the active controller has lost'),
+  'voter-list-stale': kind('warning', 'The settings of a controller list no other voter'),
   'quorum-fragile': kind('warning', 'The quorum would not survive the loss of one node'),
   'quorum-in-one-rack': kind('warning', 'The quorum would not survive the loss of one rack'),
 

@@ -209,6 +209,7 @@ function verifyClusterSecretProof(
   }
   const refusal = options.history?.refusalOf(transcript.history)
   if (refusal) throw refusal
+  options.history?.onCallerAdmitted(transcript.history)
   const { nodeId, incarnationId } = transcript.dialer
   connection.admitPeer({ nodeId, incarnationId })
   return {}

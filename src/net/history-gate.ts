@@ -13,14 +13,15 @@ export interface HistoryGateOptions {
   readonly own: () => PeerHistory
   /** Durably stores the recovery id, unless the node has joined a cluster or a later recovery meanwhile. */
   readonly adopt: (recoveryId: string) => Promise<void>
-  /** Must end the node: with other old nodes, it could serve clients a second history. */
-  readonly onSuperseded: (reason: string) => void
+  /** Must end the node, and keep it from starting again: with other old nodes, it could serve clients a second history. */
+  readonly onSuperseded: (reason: string) => Promise<void> | void
 }
 
 export class HistoryGate {
   readonly #options: HistoryGateOptions
   /** The connections that opened before this node joined a cluster, and that its choice of a history can invalidate. */
   readonly #earlyConnections = new Map<Connection, NodeHistory>()
+  #firstClusterMember: PeerHistory | null = null
 
   constructor(options: HistoryGateOptions) {
     this.#options = options
@@ -28,6 +29,15 @@ export class HistoryGate {
 
   get recoveryId(): string | undefined {
     return this.#options.own().recoveryId ?? undefined
+  }
+
+  /** The first node that has dialed this one as a member of a cluster, and has proved the cluster secret. */
+  get firstClusterMember(): PeerHistory | null {
+    return this.#firstClusterMember
+  }
+
+  onCallerAdmitted(peer: PeerHistory): void {
+    if (peer.clusterId !== null) this.#firstClusterMember ??= peer
   }
 
   /** Call for every handshake with another node, as soon as that node has stated its history. */
@@ -60,7 +70,7 @@ export class HistoryGate {
     const relation = compareHistories(own(), peer)
     if (relation === 'compatible') return
     const error = historyMismatchError(own(), peer)
-    if (relation === 'superseded') onSuperseded(error.message)
+    if (relation === 'superseded') await onSuperseded(error.message)
     throw error
   }
 
@@ -84,6 +94,7 @@ function historyMismatchError(one: PeerHistory, other: PeerHistory): VltavaError
       : `The cluster was recovered (recovery ${recovered.recoveryId}, on node ${recovered.nodeId}), and the data directory of ` +
         `node ${old.nodeId} is from before that. Its data is untouched. To bring it back with its logs, stop it and run ` +
         `\`vltava cluster recover --data-dir DIR --join ${recovered.recoveryId}\` with the current release. If the recovery ` +
-        `was a mistake, stop node ${recovered.nodeId} instead.`
+        `was a mistake, stop node ${recovered.nodeId} and the nodes that have joined it instead, and delete the file DIR/superseded ` +
+        `of node ${old.nodeId}.`
   return new VltavaError('INCONSISTENT_CLUSTER_ID', detail)
 }

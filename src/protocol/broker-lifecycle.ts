@@ -20,6 +20,7 @@ import {
 import { advertisedListenersSchema } from '../model/listeners/advertised-listeners.ts'
 import { logConflictSchema } from '../model/log-conflict.ts'
 import { METADATA_VERSION, metadataVersionSchema } from '../model/metadata-format-changes.ts'
+import { metadataPositionSchema } from '../model/metadata-lineage.ts'
 import { rackSchema } from '../model/rack.ts'
 import { internalTopicFactorsSchema } from '../model/topic-replication.ts'
 import {
@@ -60,9 +61,12 @@ export const registerBroker = defineApi({
     rack: rackSchema,
     /** The highest metadata version that the broker supports. */
     metadataVersion: withOmittedFallback(metadataVersionSchema, 0),
+    /** The latest committed metadata that the broker has seen, also before a restart. A controller that lacks it refuses. */
+    applied: optional(metadataPositionSchema),
   }),
   response: struct({ brokerEpoch: brokerEpochSchema }),
   errors: [
+    'INCONSISTENT_CLUSTER_ID',
     'NOT_CONTROLLER',
     'DUPLICATE_BROKER_REGISTRATION',
     'INVALID_REQUEST',
@@ -163,6 +167,8 @@ export const fetchMetadata = defineApi({
     fromOffset: metadataOffsetSchema,
     maxWaitMs: integer(0, 60_000),
     maxBytes: integer(1, 4 * 1024 * 1024),
+    /** The latest committed metadata that the broker has seen, also before a restart. A controller that lacks it refuses. */
+    applied: optional(metadataPositionSchema),
   }),
   response: struct({
     controllerId: nodeIdSchema,
@@ -182,8 +188,10 @@ export const fetchMetadata = defineApi({
         sizeBytes: integer(1, METADATA_SNAPSHOT_MAX_BYTES),
       }),
     ),
+    /** The last committed entry that has records. */
+    committed: optional(metadataPositionSchema),
   }),
-  errors: ['NOT_CONTROLLER', 'OFFSET_OUT_OF_RANGE', 'UNSUPPORTED_VERSION'],
+  errors: ['NOT_CONTROLLER', 'OFFSET_OUT_OF_RANGE', 'INCONSISTENT_CLUSTER_ID', 'UNSUPPORTED_VERSION'],
 })
 
 export const fetchSnapshot = defineApi({

@@ -1,11 +1,13 @@
 import { clusterIdSchema, directoryIdSchema, nodeIdSchema } from '../model/id-schemas.ts'
 import { VOTERS_MAX } from '../model/limits.ts'
 import { METADATA_VERSION } from '../model/metadata-format-changes.ts'
+import { logSummarySchema } from '../model/metadata-lineage.ts'
 import {
   boolean,
   integer,
   list,
   nullable,
+  optional,
   struct,
   text,
   wire,
@@ -20,7 +22,7 @@ export const clusterBootstrapSchema = struct({
   voters: list(struct({ nodeId: nodeIdSchema, directoryId: directoryIdSchema }), VOTERS_MAX),
 })
 
-/** Sent by a controller with an empty data directory, which may not vote yet. */
+/** Sent by a controller that has just started, and may not vote yet. */
 export const quorumProbe = defineApi({
   key: 57,
   name: 'quorum-probe',
@@ -39,6 +41,8 @@ export const quorumProbe = defineApi({
     directoryId: directoryIdSchema,
     voters: list(nodeIdSchema, VOTERS_MAX),
     formation: nullable(clusterBootstrapSchema),
+    /** The node's metadata log, if it has one. */
+    summary: optional(logSummarySchema),
   }),
   errors: [],
 })
@@ -61,6 +65,8 @@ export const raftMessage = defineApi({
     url: nullable(text(500)),
     /** Whether the sender's directory is new to the quorum. Earlier releases do not send it, and their learners stay learners. */
     isNewcomer: withOmittedFallback(boolean(), false),
+    /** The metadata log of a candidate, or of a leader that the receiver has not accepted yet. */
+    summary: optional(logSummarySchema),
   }),
   response: struct({}),
   errors: [],

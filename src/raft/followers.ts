@@ -40,6 +40,14 @@ export function senderProgress(raft: RaftState, { from, directoryId }: ReceivedM
   return other
 }
 
+/** Probes the follower from the start, as if it had never acknowledged an entry. */
+export function resetProgress(raft: RaftState, id: number): void {
+  const { followers } = raft.leadership
+  const directoryId = followers.get(id)?.directoryId
+  if (directoryId !== undefined)
+    followers.set(id, newProgress(raft, { directoryId, nextIndex: raft.log.last.index + 1 }))
+}
+
 export function onLearnerJoinRequest(raft: RaftState, message: ReceivedMessage): void {
   const live = raft.leadership.followers.get(message.from)
   if (live !== undefined && live.directoryId !== message.directoryId) {

@@ -137,6 +137,11 @@ export class RaftLog {
     return this.#entries.slice(start, end)
   }
 
+  /** Empty if the entry after `index` is compacted. */
+  entriesAfter(index: number): readonly Entry[] {
+    return index < this.#idBeforeFirstEntry.index ? [] : this.#entries.slice(this.#arrayIndex(index + 1))
+  }
+
   /** Total size of the entries in (afterIndex, lastIndex], none of which may be compacted. */
   bytesBetween(afterIndex: number, lastIndex: number): number {
     let bytes = 0

@@ -2,7 +2,7 @@
 // Outputs are Ready values, which the Raft driver executes.
 import { assert } from '../base/assert.ts'
 import { validateConfig } from './config.ts'
-import { followerStatuses, sendJoinRequests } from './followers.ts'
+import { followerStatuses, resetProgress, sendJoinRequests } from './followers.ts'
 import type { ReceivedMessage } from './messages.ts'
 import { changeVoters, propose, type VoterProposal } from './propose.ts'
 import { RaftLog } from './raft-log.ts'
@@ -23,6 +23,8 @@ export interface RaftNodeOptions extends Omit<RaftStateOptions, 'bootstrapNodeId
   readonly snapshot?: Snapshot | null
   /** The recovered log after the snapshot, or from index 1 without a snapshot. */
   readonly entries: readonly Entry[]
+  /** An index of that log that is known to be committed. */
+  readonly commitIndex?: number
 }
 
 /**
@@ -42,6 +44,7 @@ export class RaftNode {
       log.last.term <= hardState.term,
       `raft: the log ends in term ${log.last.term} but the stored term is ${hardState.term}: was the vote lost?`,
     )
+    log.commitTo(options.commitIndex ?? 0)
     this.#raft = new RaftState({ ...options, bootstrapNodeIds: options.bootstrapNodeIds ?? [], log })
     // A sole voter campaigns immediately, and a learner sends its join requests immediately.
     if (this.#raft.voters.length === 1 || !this.#raft.isVoter) this.#raft.electionDueMs = options.nowMs
@@ -61,7 +64,7 @@ export class RaftNode {
     return this.#raft.leader
   }
 
-  /** The last index known to be committed; the snapshot index at startup. Never decreases. */
+  /** The last index known to be committed. Never decreases. */
   get commitIndex(): number {
     return this.#raft.log.commitIndex
   }
@@ -111,6 +114,10 @@ export class RaftNode {
   /** The replication status of each follower; empty on a non-leader. */
   get followers(): readonly types.FollowerStatus[] {
     return this.role === 'leader' ? followerStatuses(this.#raft) : []
+  }
+
+  entriesAfter(index: number): readonly Entry[] {
+    return this.#raft.log.entriesAfter(index)
   }
 
   /**
@@ -199,17 +206,29 @@ export class RaftNode {
     }
   }
 
+  /** The peer may have come back on an old copy of its disk, so a leader forgets what it has acknowledged. */
+  onPeerRestarted(peer: number, nowMs: number): void {
+    this.#advanceTimeTo(nowMs)
+    this.#ifLeader((raft) => resetProgress(raft, peer))
+  }
+
   /**
    * Without a known leader, a new connection may mean that a majority just became reachable, so start a pre-vote early. Voters
    * reject it if a leader is alive.
    */
   onPeerConnected(peer: number, nowMs: number): void {
     const raft = this.#advanceTimeTo(nowMs)
-    const { role } = raft.roleState
     if (raft.leader !== null) return
     // The peer may be the leader, so a learner sends its join requests now.
     if (!raft.isVoter) raft.electionDueMs = raft.nowMs
-    if (!raft.isVoter || !raft.peers.includes(peer)) return
+    if (raft.peers.includes(peer)) this.campaignSoon(nowMs)
+  }
+
+  /** Call when an election may have become possible. Does nothing while there is a leader or an election. */
+  campaignSoon(nowMs: number): void {
+    const raft = this.#advanceTimeTo(nowMs)
+    const { role } = raft.roleState
+    if (raft.leader !== null || !raft.isVoter) return
     if (role !== 'follower' && role !== 'pre-candidate') return
     raft.fastElectionRetryUntilMs = raft.nowMs + raft.config.electionTimeoutMs
     raft.scheduleFastElectionRetry()

@@ -6,7 +6,7 @@ import type { Message, ReceivedMessageOf, VoterKey } from './messages.ts'
 import type { Progress } from './progress.ts'
 import type { RaftLog } from './raft-log.ts'
 import type { ReadQueue } from './read-queue.ts'
-import type { HardState } from './types.ts'
+import type { EntryId, HardState } from './types.ts'
 import { createVoterSet, type VoterSet } from './voter-history.ts'
 
 export interface Leadership {
@@ -77,6 +77,8 @@ export interface RaftStateOptions {
   readonly config: RaftConfig
   readonly random: Random
   readonly nowMs: number
+  /** A further condition for a vote and for an own election, given the end of the candidate's log. Default: none. */
+  readonly mayLead?: (candidate: number, last: EntryId) => boolean
 }
 
 export class RaftState {
@@ -87,6 +89,7 @@ export class RaftState {
   readonly #initialVoters: VoterSet
   readonly config: RaftConfig
   readonly log: RaftLog
+  readonly mayLead: NonNullable<RaftStateOptions['mayLead']>
   readonly #random: Random
 
   /** The latest monotonic time passed to the Raft node; never decreases. */
@@ -117,6 +120,7 @@ export class RaftState {
     this.#initialVoters = createVoterSet(0, options.voters)
     this.config = options.config
     this.log = options.log
+    this.mayLead = options.mayLead ?? (() => true)
     this.#random = options.random
     this.nowMs = options.nowMs
     this.term = options.hardState.term

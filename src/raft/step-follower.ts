@@ -36,7 +36,10 @@ function onAppend(raft: RaftState, message: MessageOf<'append'>): void {
 
 function onHeartbeat(raft: RaftState, message: MessageOf<'heartbeat'>): void {
   // Ignore a commitIndex meant for a previous disk of this node. The response reports the current directory id (RAFT-27).
-  if (message.toDirectoryId === raft.directoryId) raft.log.commitTo(message.commitIndex)
+  // A rolled-back disk has the same id, but not what it acknowledged. Only a log that ends in this term is a prefix of the leader's.
+  const { last } = raft.log
+  if (message.toDirectoryId === raft.directoryId && last.term === raft.term)
+    raft.log.commitTo(Math.min(message.commitIndex, last.index))
   const { id: from, term } = raft
   raft.send({ type: 'heartbeat-response', from, to: message.from, term, round: message.round })
 }

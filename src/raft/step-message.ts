@@ -1,7 +1,7 @@
 // Dispatches a message by its term, then by its type.
 import { assert, unreachable } from '../base/assert.ts'
 import { onLearnerJoinRequest } from './followers.ts'
-import type { ReceivedMessage, ReceivedMessageOf } from './messages.ts'
+import type { Message, ReceivedMessage, ReceivedMessageOf } from './messages.ts'
 import type { RaftState } from './raft-state.ts'
 import { stepFollower } from './step-follower.ts'
 import { stepLeader } from './step-leader.ts'
@@ -75,6 +75,6 @@ function stepCurrentTerm(raft: RaftState, message: TermCheckedMessage): void {
   }
 }
 
-function isLeaderMessage({ type }: ReceivedMessage): boolean {
+export function isLeaderMessage({ type }: Message): boolean {
   return type === 'append' || type === 'heartbeat' || type === 'snapshot' || type === 'timeout-now'
 }

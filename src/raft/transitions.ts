@@ -65,7 +65,7 @@ export function recordVote(raft: RaftState, vote: { voter: number; granted: bool
   const outcome = voteOutcome(raft.voters, roleState.votes)
   if (outcome === 'won') {
     if (roleState.role === 'candidate') becomeLeader(raft)
-    else startElection(raft, false)
+    else if (raft.mayLead(raft.id, raft.log.last)) startElection(raft, false)
     return
   }
   if (outcome === 'lost') becomeFollower(raft, { term: raft.term, leader: null })

@@ -10,10 +10,7 @@ export function handlePreVote(raft: RaftState, message: ReceivedMessageOf<'pre-v
   // The sender may have been removed from the voters while unreachable. Replicate to it, or it would campaign forever.
   if (raft.roleState.role === 'leader') addLearner(raft, message)
   clearStaleLeaderLease(raft, { candidate: from, term: campaignTerm })
-  const granted =
-    campaignTerm > raft.term &&
-    !inLeaderLease(raft) &&
-    raft.log.isUpToDate({ index: message.lastIndex, term: message.lastTerm })
+  const granted = campaignTerm > raft.term && !inLeaderLease(raft) && isElectable(raft, message)
   raft.send({ type: 'pre-vote-response', from: raft.id, to: from, term: raft.term, campaignTerm, granted })
 }
 
@@ -31,12 +28,17 @@ export function handleVote(raft: RaftState, message: MessageOf<'vote'>): void {
   const granted =
     term === raft.term &&
     (raft.votedFor === from || (raft.votedFor === null && raft.leader === null)) &&
-    raft.log.isUpToDate({ index: message.lastIndex, term: message.lastTerm })
+    isElectable(raft, message)
   if (granted) {
     raft.votedFor = from
     raft.resetElectionTimer()
   }
   raft.send({ type: 'vote-response', from: raft.id, to: from, term: raft.term, granted })
+}
+
+function isElectable(raft: RaftState, message: MessageOf<'pre-vote' | 'vote'>): boolean {
+  const last = { index: message.lastIndex, term: message.lastTerm }
+  return raft.log.isUpToDate(last) && raft.mayLead(message.from, last)
 }
 
 /** Whether this node is the leader, or heard from the leader within the election timeout. */

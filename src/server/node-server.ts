@@ -17,12 +17,14 @@ import { VltavaError } from '../model/errors.ts'
 import type { IncarnationId, NodeId } from '../model/ids.ts'
 import type { Connection } from '../net/connection.ts'
 import { type Acceptor, registerHandshake } from '../net/handshake.ts'
+import type { HistoryGate } from '../net/history-gate.ts'
 import { MemoryNetwork } from '../net/memory-transport.ts'
 import { type Handler, Router } from '../net/router.ts'
 import type { Channel, Listener, Transport } from '../net/transport.ts'
 import type { AnyApi } from '../protocol/api.ts'
 import { readMetadataLog } from '../protocol/metadata-log.ts'
 import { APIS } from '../protocol/wire/api-table.ts'
+import { MetadataCheckpoint } from '../storage/directory/metadata-checkpoint.ts'
 import { LogDirectory } from '../storage/log-directory.ts'
 import { BootstrapAdmin, readBootstrapAdmin } from './bootstrap-admin.ts'
 import type { NodeConfig } from './config.ts'
@@ -73,6 +75,8 @@ export interface NodeServerOptions {
   readonly lockTimeoutMs?: number
   /** Internal. Leaves it to the caller to start the broker role, with `inProcess.startBrokerRole()`. */
   readonly defersBrokerRole?: boolean
+  /** Internal. No existing cluster can know this node, so it founds one without waiting for calls. */
+  readonly isNewAddress?: boolean
 }
 
 interface OptionsWithSecuredNetwork extends NodeServerOptions {
@@ -313,7 +317,12 @@ async function assembleNodeComponents(
   const { environment, config, software, bootstrapAdmin } = options
   const { clock, log } = environment
   const identity = { nodeId: config.integers['node.id'], incarnationId: randomId(environment) }
-  const history = openHistoryGate(directory, identity.nodeId, environment.process)
+  const history = await openHistoryGate(directory, identity.nodeId, environment)
+  const metadataCheckpoint = new MetadataCheckpoint(
+    { ...environment, fileSystem: directory.fileSystem },
+    directory.path,
+  )
+  await metadataCheckpoint.load()
   const guard = makeSecurityServices({ ...options, secret, broker: () => roles.broker })
   const router = new Router(log, nativeAuthorization(guard.authorizer))
   router.setQuotas(new NativeQuotas(guard.quotas))
@@ -371,7 +380,20 @@ async function assembleNodeComponents(
     if (config.roles.broker) guard.metadata.onImage(missingListenerLogger(log, own))
     const addresses = brokerAddresses(native, kafka.listeners, { isSingleNode })
     const broker = { ...identity, ...addresses, rack: config.texts['broker.rack'] }
-    Object.assign(roles, makeRoles({ options, directory, current, peers, voters, guard, identity: broker }))
+    Object.assign(
+      roles,
+      makeRoles({
+        options,
+        directory,
+        current,
+        peers,
+        voters,
+        guard,
+        history,
+        metadataCheckpoint,
+        identity: broker,
+      }),
+    )
     addHandlers(authentication.wrap(router), roles)
     kafka.serve(roles.broker)
     const traffic = roles.broker && addStatsHandlers(router, { ...options, directory, broker: roles.broker })
@@ -459,6 +481,8 @@ function makeRoles(parts: {
   readonly voters: readonly PeerAddress[]
   readonly guard: SecurityServices
   readonly identity: BrokerIdentity
+  readonly history: HistoryGate
+  readonly metadataCheckpoint: MetadataCheckpoint
 }): Roles {
   const { directory, current, voters, guard, identity } = parts
   const { environment, config } = parts.options
@@ -479,6 +503,10 @@ function makeRoles(parts: {
         connectPeer,
         settings: controllerSettings(currentOfController),
         authorizer: config.rules,
+        callers: {
+          member: () => parts.history.firstClusterMember,
+          areAwaited: parts.options.secret !== null && parts.options.isNewAddress !== true,
+        },
       })
     : null
   // Register this listener first, so that settings are updated before the controller reacts to new metadata.
@@ -495,6 +523,7 @@ function makeRoles(parts: {
         identity,
         directory,
         voters: ordered,
+        metadataCheckpoint: parts.metadataCheckpoint,
         connectPeer,
         connectVia: (id, viaNodeId) => parts.peers.connectVia(id, viaNodeId),
         adoptsClusterId: controller === null,

@@ -61,6 +61,7 @@ function peersOf(
   const closed: NodeId[] = []
   const reachable = new Map<NodeId, FakeConnection>()
   const links = new RaftPeers({
+    summaryFor: () => undefined,
     environment: { clock, random: seededRandom(1), log },
     nodeId: 1,
     voterIds: peers,

@@ -29,7 +29,7 @@ class World {
     const gate = new HistoryGate({
       own: () => state,
       adopt: (recoveryId) => Promise.resolve(void Object.assign(state, { recoveryId })),
-      onSuperseded: () => Object.assign(state, { hasStopped: true }),
+      onSuperseded: () => void Object.assign(state, { hasStopped: true }),
     })
     const history = kind === 'old release' ? {} : { history: gate }
     const { clusterId } = state

@@ -90,7 +90,7 @@ describe('append', () => {
 
   it('RAFT-06: a conflict at or below the commit index -> fatal, nothing to write', () => {
     const node = follower([1, 1, 1])
-    node.step(heartbeat({ commitIndex: 2 }))
+    node.append({ from: 2, term: 3, prevIndex: 2, prevTerm: 1, commitIndex: 2 })
     const append = { from: 2, term: 3, prevIndex: 1, prevTerm: 1, entries: entriesOf([3], 2) }
     expect(() => node.append(append)).toThrow(AssertionError)
     expect(() => node.append(append)).toThrow('contradicts entry 2, but everything up to 2 is committed')
@@ -99,12 +99,18 @@ describe('append', () => {
     expect(node.raft.ready()).toBeNull()
   })
 
-  it('RAFT-06: a heartbeat commits more than the log holds -> fatal', () => {
-    const node = follower([1])
-    expect(() => node.step(heartbeat({ commitIndex: 2 }))).toThrow(
-      'index 2 is committed but the log ends at 1: was the log truncated, damaged or lost?',
-    )
-  })
+  it.each([
+    { terms: [1], committed: 0 },
+    { terms: [1, 1, 1, 1], committed: 0 },
+    { terms: [1, 3], committed: 2 },
+  ])(
+    'a heartbeat commits 3 on the rolled-back log $terms -> only a prefix of the leader counts',
+    ({ terms, committed }) => {
+      const node = follower(terms)
+      node.step(heartbeat({ commitIndex: 3 }))
+      expect(node.raft.commitIndex).toBe(committed)
+    },
+  )
 
   it('RAFT-07: no entries and a higher commit index -> commits up to prevIndex, not into the stale tail', () => {
     const node = follower([1, 1, 1, 1, 1])
@@ -127,7 +133,7 @@ describe('append', () => {
   })
 
   it('RAFT-07: an older message with a lower commit index -> the commit index stays', () => {
-    const node = follower([1, 1, 1])
+    const node = follower([1, 1, 3])
     node.step(heartbeat({ commitIndex: 3 }))
     node.append({ from: 2, term: 3, prevIndex: 1, prevTerm: 1, commitIndex: 1 })
     node.step(heartbeat({ commitIndex: 2 }))

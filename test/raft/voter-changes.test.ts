@@ -246,14 +246,14 @@ describe('another disk of a voter', () => {
 
   it('RAFT-27: a heartbeat for the former disk -> commits nothing here, and is answered', () => {
     const node = new LoneNode({ id: 2 })
+    node.append({ from: 1, term: 1, prevIndex: 0, prevTerm: 0, entries: [{ index: 1, term: 1, data: null }] })
     const heartbeat = { type: 'heartbeat', from: 1, to: 2, term: 1, commitIndex: 5, round: 0 } as const
     node.step({ ...heartbeat, toDirectoryId: '2a' })
     node.persist()
     expect(node.raft.commitIndex).toBe(0)
     expect(node.takeSent().filter(({ type }) => type === 'heartbeat-response')).toHaveLength(1)
-    expect(() => node.step({ ...heartbeat, toDirectoryId: '2' })).toThrow(
-      'was the log truncated, damaged or lost?',
-    )
+    node.step({ ...heartbeat, toDirectoryId: '2' })
+    expect(node.raft.commitIndex).toBe(1)
   })
 })
 

@@ -10,6 +10,7 @@ import { PARTITIONS_PER_REQUEST_MAX } from '../../model/limits.ts'
 import type { LogConflict } from '../../model/log-conflict.ts'
 import { hostedReplicasMax } from '../../model/memory-budgets.ts'
 import { METADATA_VERSION } from '../../model/metadata-format-changes.ts'
+import type { MetadataPosition } from '../../model/metadata-lineage.ts'
 import { internalTopicFactorsOf } from '../../model/topic-replication.ts'
 import { brokerHeartbeat, registerBroker } from '../../protocol/broker-lifecycle.ts'
 import type { LogDirectory } from '../../storage/log-directory.ts'
@@ -40,6 +41,7 @@ interface PreviousRun {
   readonly directoryId: DirectoryId
   readonly brokerEpoch: BrokerEpoch | null
   readonly cleanShutdown: boolean
+  readonly appliedMetadata?: MetadataPosition | undefined
 }
 
 /** The state of the logs that heartbeats report. Implemented by PartitionRegistry. */
@@ -164,6 +166,7 @@ export class BrokerLifecycle {
             previousBrokerEpoch: previousRun.brokerEpoch,
             cleanShutdown: previousRun.cleanShutdown,
             rack: identity.rack,
+            applied: previousRun.appliedMetadata,
             metadataVersion: METADATA_VERSION,
           },
           { timeoutMs: settings.controllerRequestTimeoutMs, isAdaptive: true },

@@ -4,10 +4,13 @@ import { messageWithCauses } from '../../base/error-causes.ts'
 import { type ClusterImage, EMPTY_IMAGE } from '../../metadata/cluster-image.ts'
 import { applyBatch } from '../../metadata/image-apply.ts'
 import { metadataBatchSchema } from '../../metadata/metadata-records.ts'
+import { isSoleVoter } from '../../metadata/vote-changes.ts'
 import { toVltavaError } from '../../model/errors.ts'
-import type { MetadataOffset, TopicId } from '../../model/ids.ts'
+import type { MetadataOffset, NodeId, TopicId } from '../../model/ids.ts'
+import type { MetadataPosition } from '../../model/metadata-lineage.ts'
 import { fetchMetadata } from '../../protocol/broker-lifecycle.ts'
 import { decodeWire } from '../../protocol/wire/codec.ts'
+import type { MetadataCheckpoint } from '../../storage/directory/metadata-checkpoint.ts'
 import type { BrokerEnvironment } from '../common/broker-environment.ts'
 import type { ControllerChannel } from './controller-channel.ts'
 import { downloadSnapshot } from './snapshot-fetch.ts'
@@ -16,9 +19,13 @@ import { downloadSnapshot } from './snapshot-fetch.ts'
 const FETCH_WAIT_MS = 1_000
 const FETCH_MAX_BYTES = 4 * 1024 * 1024
 const RETRY_PAUSE_MS = 50
+/** A conflict lasts until another controller is active. */
+const CONFLICT_PAUSE_MS = 500
 
 export interface MetadataFollowerOptions {
   readonly environment: BrokerEnvironment
+  readonly nodeId: NodeId
+  readonly checkpoint: Pick<MetadataCheckpoint, 'position' | 'update'>
   readonly tasks: TaskScope
   readonly controllerChannel: ControllerChannel
   readonly onImage: (change: ImageChange) => void
@@ -32,15 +39,17 @@ export interface ImageChange {
   readonly deletedTopics: readonly TopicId[]
 }
 
-type FetchedMetadata =
+type FetchedMetadata = { readonly committed: MetadataPosition | undefined } & (
   | { readonly kind: 'entries'; readonly entries: readonly (Uint8Array | null)[] }
   | { readonly kind: 'snapshot'; readonly image: ClusterImage }
+)
 
 /** Follows the committed metadata log of the active controller and keeps this broker's image of the cluster. */
 export class MetadataFollower {
   readonly #options: MetadataFollowerOptions
   #image: ClusterImage = EMPTY_IMAGE
   #imageConfirmedAtMs: number
+  #conflict: string | null = null
 
   constructor(options: MetadataFollowerOptions) {
     this.#options = options
@@ -49,6 +58,11 @@ export class MetadataFollower {
 
   get image(): ClusterImage {
     return this.#image
+  }
+
+  /** Why the active controller refuses this broker's history, with the remedy; null if it does not. */
+  get conflict(): string | null {
+    return this.#conflict
   }
 
   /** Whether no active controller has confirmed the image recently: the quorum is lost or unreachable. */
@@ -65,34 +79,42 @@ export class MetadataFollower {
   }
 
   async #run(run: TaskRun): Promise<void> {
-    const { tasks } = this.#options
+    const { tasks, checkpoint, nodeId } = this.#options
     while (!tasks.isStopped) {
       const fetched = await this.#fetch(this.#image.metadataOffset + 1, run)
       if (fetched !== null) run.recordSuccess()
-      if (fetched === null) await tasks.sleep(RETRY_PAUSE_MS)
+      if (fetched === null) await tasks.sleep(this.#conflict === null ? RETRY_PAUSE_MS : CONFLICT_PAUSE_MS)
       else if (tasks.isStopped) return
       else if (fetched.kind === 'snapshot') this.#restore(fetched.image)
       else if (fetched.entries.length > 0) this.#apply(fetched.entries)
+      if (!isSoleVoter(this.#image, nodeId)) checkpoint.update(fetched?.committed ?? null)
     }
   }
 
   async #fetch(fromOffset: MetadataOffset, run: TaskRun): Promise<FetchedMetadata | null> {
-    const { controllerChannel, environment } = this.#options
+    const { controllerChannel, environment, checkpoint } = this.#options
     try {
-      const request = { fromOffset, maxWaitMs: FETCH_WAIT_MS, maxBytes: FETCH_MAX_BYTES }
       const requestedAtMs = environment.clock.monotonicMs()
+      const applied = checkpoint.position ?? undefined
+      const request = { fromOffset, applied, maxWaitMs: FETCH_WAIT_MS, maxBytes: FETCH_MAX_BYTES }
       const response = await controllerChannel.request(fetchMetadata, request, {
         timeoutMs: FETCH_WAIT_MS + controllerChannel.roundTripTimeoutMs,
       })
       this.#imageConfirmedAtMs = environment.clock.monotonicMs()
       this.#options.onFetched?.(response.committedOffset, requestedAtMs)
-      if (response.snapshot === null) return { kind: 'entries', entries: response.entries }
+      this.#conflict = null
+      const { committed } = response
+      if (response.snapshot === null) return { kind: 'entries', entries: response.entries, committed }
       if (response.snapshot.metadataOffset < fromOffset) return null
       const image = await downloadSnapshot(controllerChannel, environment.cpu, response.snapshot)
-      return { kind: 'snapshot', image }
+      return { kind: 'snapshot', image, committed }
     } catch (thrown) {
       run.recordFailure(thrown)
       const error = toVltavaError(thrown)
+      if (error.code === 'INCONSISTENT_CLUSTER_ID' && error.message !== this.#conflict) {
+        this.#conflict = error.message
+        environment.log.error('metadata-conflict', { ...checkpoint.position, reason: error.message })
+      }
       environment.log.debug('metadata-fetch-failed', {
         fromOffset,
         code: error.code,

@@ -45,6 +45,7 @@ export function addProblemSurvey(router: AuthorizingRouter, node: ProblemSurveyO
 /** These name no topic or group, so a broker may pass them on to any caller. */
 function* machineProblems(node: ProblemSurveyOptions): Iterable<NodeFinding> {
   const { nodeId, broker, directory, tlsProblems } = node
+  yield* node.controller?.problems ?? []
   yield* memoryProblems(nodeId, memoryUses(node))
   for (const finding of tlsProblems()) yield { ...finding, message: `Node ${nodeId}: ${finding.message}` }
   if (broker === null && directory.isDiskSpaceLow) {

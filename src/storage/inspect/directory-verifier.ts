@@ -120,6 +120,8 @@ class DirectoryVerifier {
       'meta.json',
       'clean-shutdown',
       'broker-epoch',
+      'applied-metadata',
+      'superseded',
       'recovery-points',
       'high-watermarks',
     ]) {
@@ -206,6 +208,7 @@ class DirectoryVerifier {
       )
     }
     if (key !== METADATA_LOG_KEY) return
+    await this.#checkStateFile(directory, 'applied-metadata')
     const formation = await this.#checkStateFile(directory, 'formation')
     const hardState = await this.#checkStateFile(directory, 'hard-state')
     if (formation.status === 'ok' && hardState.status === 'absent') {

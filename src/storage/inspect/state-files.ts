@@ -4,6 +4,7 @@ import type { Offset } from '../../model/ids.ts'
 import { decodeEpochs } from '../append/leader-epochs-file.ts'
 import { decodeProducers, PRODUCER_STATE_FILE, PRODUCER_STATE_VERSION } from '../append/producer-snapshot.ts'
 import { DIRECTORY_FORMAT_VERSION } from '../directory/meta-file.ts'
+import { parsePosition } from '../directory/metadata-checkpoint.ts'
 import { CHECKPOINT_VERSION } from '../directory/offset-checkpoint.ts'
 import { AtomicFile, type AtomicFileContent, isNonNegativeInteger, isObject } from '../files/atomic-file.ts'
 import { type FileSystem, joinPath } from '../files/file-system.ts'
@@ -57,6 +58,26 @@ const STATE_FILES: ReadonlyMap<string, StateFileKind> = new Map<string, StateFil
       ...BROKER_EPOCH_FILE_TRAITS,
       adviceIfCorrupt:
         'The broker leaves its in-sync sets when it registers and joins them again; nothing to do.',
+    },
+  ],
+  [
+    'applied-metadata',
+    {
+      format: 'applied-metadata',
+      version: 1,
+      isVital: false,
+      adviceIfCorrupt: 'It is written again after the next start; nothing to do.',
+      isValid: (data) => parsePosition(data) !== null,
+    },
+  ],
+  [
+    'superseded',
+    {
+      format: 'superseded',
+      version: 1,
+      isVital: true,
+      adviceIfCorrupt: 'The node does not start. Delete the file while the recovered cluster runs.',
+      isValid: isObject,
     },
   ],
   [

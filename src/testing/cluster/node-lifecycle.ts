@@ -64,6 +64,7 @@ export function startServer(
 ): Promise<NodeServer> {
   const owner = { nodeId: Number(flags['node.id']), isAlive: () => !run.haltableClock.isHalted }
   return NodeServer.start({
+    isNewAddress: run.number === 1,
     ...rest,
     config: readConfig({ flags: { ...SMALL_JOURNAL, ...flags }, environment: {}, file: null }),
     environment: {

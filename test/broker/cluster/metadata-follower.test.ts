@@ -57,6 +57,8 @@ async function follow(
     if (++pauses > 5) tasks.cancel()
   }
   const follower = new MetadataFollower({
+    nodeId: 1,
+    checkpoint: { position: null, update: () => {} },
     tasks,
     environment: { clock: new ManualClock(), cpu, log: silentLog, process } as unknown as BrokerEnvironment,
     controllerChannel: link as unknown as ControllerChannel,

@@ -1,0 +1,192 @@
+// Stands between the other controllers and Raft, which assumes that no disk ever goes back in time. It keeps a leader of another
+// history away from this node's log, and withholds the vote from a candidate that lacks committed entries.
+
+import { InterruptibleSleep } from '../base/async/interruptible-sleep.ts'
+import { WakeTimer } from '../base/async/wake-timer.ts'
+import type { IncarnationId, NodeId } from '../model/ids.ts'
+import {
+  extendLineage,
+  findConflictWithLeader,
+  isBehindPeer,
+  type LogSummary,
+  lacksPosition,
+  lastPositionOf,
+  METADATA_CONFLICT_ADVICE,
+  type MetadataPosition,
+} from '../model/metadata-lineage.ts'
+import type { NodeFinding } from '../model/problems.ts'
+import type { Message } from '../raft/messages.ts'
+import { isLeaderMessage } from '../raft/step-message.ts'
+import type { EntryId } from '../raft/types.ts'
+import type { Controller } from './controller.ts'
+import type { ControllerEnvironment } from './controller-environment.ts'
+import type { RaftDriver } from './raft-driver.ts'
+
+const SURVEY_RETRY_MS = 50
+
+export interface LineageGuardOptions {
+  readonly environment: ControllerEnvironment
+  readonly nodeId: NodeId
+  readonly controller: Controller
+  readonly driver: RaftDriver
+}
+
+/** What is known of one process run of a peer. */
+interface PeerRun {
+  readonly incarnationId: IncarnationId
+  /** The term in which this node has accepted it as the leader. */
+  leaderTerm?: number
+  /** The term in which it has accepted this node as the leader. */
+  followerTerm?: number
+}
+
+export class LineageGuard {
+  readonly #options: LineageGuardOptions
+  // Both maps have at most one entry for each authenticated controller.
+  readonly #runs = new Map<NodeId, PeerRun>()
+  readonly #summaries = new Map<NodeId, LogSummary>()
+  readonly #surveyTimer: WakeTimer
+  readonly #surveySleeper: InterruptibleSleep
+  #isSurveying = false
+  #conflict: string | null = null
+
+  constructor(options: LineageGuardOptions) {
+    this.#options = options
+    this.#surveySleeper = new InterruptibleSleep(options.environment.clock)
+    this.#surveyTimer = new WakeTimer(options.environment.clock, () => this.#endSurvey())
+  }
+
+  get summary(): LogSummary {
+    const { controller, driver, environment } = this.#options
+    const unapplied = driver.entriesAfter(controller.image.metadataOffset)
+    return {
+      term: driver.term,
+      lineage: extendLineage(controller.lineage, unapplied, environment.cpu),
+      committed: lastPositionOf(controller.lineage),
+    }
+  }
+
+  /** A node that is part of a working quorum is not the one in conflict. */
+  get problems(): readonly NodeFinding[] {
+    if (this.#conflict === null || this.#options.driver.leader !== null) return []
+    return [{ code: 'metadata-conflict', message: this.#conflict, advice: METADATA_CONFLICT_ADVICE }]
+  }
+
+  /**
+   * Call at the start. This disk may be an old copy, so the node elects nobody until the others have said what they have committed,
+   * or the time is up.
+   */
+  survey(
+    peerIds: readonly NodeId[],
+    query: (peerId: NodeId) => Promise<LogSummary | undefined>,
+    timeoutMs: number,
+  ): void {
+    if (peerIds.length === 0) return
+    this.#isSurveying = true
+    this.#surveyTimer.arm(this.#options.environment.clock.monotonicMs() + timeoutMs)
+    const queries = peerIds.map(async (peerId) => {
+      while (this.#isSurveying) {
+        try {
+          const summary = await query(peerId)
+          if (summary !== undefined && !this.#summaries.has(peerId)) this.#summaries.set(peerId, summary)
+          return
+        } catch {
+          // The peer may be starting too.
+          await this.#surveySleeper.sleep(SURVEY_RETRY_MS)
+        }
+      }
+    })
+    void Promise.all(queries).then(() => this.#endSurvey())
+  }
+
+  stop(): void {
+    this.#isSurveying = false
+    this.#surveyTimer.cancel()
+    this.#surveySleeper.stop()
+  }
+
+  /** Among intact disks, a candidate that this refuses after the survey could not have won anyway. */
+  mayLead(candidate: NodeId, last: EntryId): boolean {
+    if (this.#isSurveying) return false
+    const committed = lastPositionOf(this.#options.controller.lineage)
+    const claimed = this.#summaries.get(candidate)
+    if (claimed !== undefined && lacksPosition(claimed.lineage, committed)) return false
+    return ![...this.#summaries.values()].some((peer) => isBehindPeer(last, peer, committed))
+  }
+
+  /** A candidate always describes its log, and a leader until the receiving process has accepted it. */
+  summaryFor(message: Message, receiver: IncarnationId | undefined): LogSummary | undefined {
+    if (!isLeaderMessage(message)) return isVoteRequest(message) ? this.summary : undefined
+    const run = this.#runs.get(message.to)
+    return run?.followerTerm === message.term && run.incarnationId === receiver ? undefined : this.summary
+  }
+
+  /** Whether Raft may see the message. Earlier releases send no summary; Raft then compares only the terms of committed entries. */
+  admits(message: Message, sender: IncarnationId, summary: LogSummary | undefined): boolean {
+    const { type, from, term } = message
+    const run = this.#runOf(from, sender)
+    if (type === 'append-response' || type === 'snapshot-response') run.followerTerm = term
+    if (summary !== undefined) this.#summaries.set(from, summary)
+    else if (isVoteRequest(message)) this.#summaries.delete(from)
+    if (summary !== undefined && isVoteRequest(message)) this.#checkCandidate(from, summary)
+    if (!isLeaderMessage(message) || term < this.#options.driver.term || run.leaderTerm === term) return true
+    // A summary of a later term was taken after the message had been queued, and says nothing about the log that led.
+    if (summary !== undefined && (summary.term !== term || this.#isInConflict(from, summary))) return false
+    run.leaderTerm = term
+    this.#conflict = null
+    this.#isSurveying = false
+    return true
+  }
+
+  #isInConflict(leaderId: NodeId, leader: LogSummary): boolean {
+    const position = findConflictWithLeader(this.summary, leader)
+    if (position !== null) this.#report(position, conflictMessage(this.#options.nodeId, leaderId))
+    return position !== null
+  }
+
+  /** Voters of two histories refuse each other, so there may never be a leader to report the conflict. */
+  #checkCandidate(candidateId: NodeId, candidate: LogSummary): void {
+    const { nodeId, driver } = this.#options
+    if (driver.leader !== null || this.#conflict !== null) return
+    const { lineage, committed } = this.summary
+    if (lacksPosition(candidate.lineage, committed) && lacksPosition(lineage, candidate.committed))
+      this.#report(
+        committed!,
+        `Controllers ${nodeId} and ${candidateId} have each committed metadata that the other lacks`,
+      )
+  }
+
+  #report(position: MetadataPosition, message: string): void {
+    if (this.#conflict !== message)
+      this.#options.environment.log.error('metadata-conflict', {
+        ...position,
+        reason: message,
+        advice: METADATA_CONFLICT_ADVICE,
+      })
+    this.#conflict = message
+  }
+
+  #runOf(nodeId: NodeId, incarnationId: IncarnationId): PeerRun {
+    const known = this.#runs.get(nodeId)
+    if (known?.incarnationId === incarnationId) return known
+    const run = { incarnationId }
+    this.#runs.set(nodeId, run)
+    if (known !== undefined) this.#options.driver.onPeerRestarted(nodeId)
+    return run
+  }
+
+  #endSurvey(): void {
+    this.#surveyTimer.cancel()
+    if (!this.#isSurveying) return
+    this.#isSurveying = false
+    this.#options.driver.campaignSoon()
+  }
+}
+
+export function conflictMessage(nodeId: NodeId, controllerId: NodeId): string {
+  return `Node ${nodeId} has metadata that the active controller ${controllerId} has lost, so it keeps its data and stays out of the cluster`
+}
+
+function isVoteRequest({ type }: Message): boolean {
+  return type === 'pre-vote' || type === 'vote'
+}

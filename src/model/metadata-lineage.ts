@@ -1,0 +1,98 @@
+// Tells two histories of one cluster's metadata log apart. Raft takes an index and a term to identify an entry, but a voter on a
+// rolled-back disk can help to elect a second leader for a term. The first records of each term differ, though, so their checksum
+// identifies the leadership (docs/adr/0093-nodes-remember-the-metadata-they-applied.md).
+import { type Infer, integer, list, nullable, struct } from '../schema/schema.ts'
+
+/** Keeps a lineage below 4 KB. A node that has missed more terms than this is compared by its index alone. */
+export const LINEAGE_TERMS_MAX = 256
+
+const counter = integer(0, Number.MAX_SAFE_INTEGER)
+
+/** An entry that has records. The empty one that starts a term is alike in all histories. */
+export const metadataPositionSchema = struct({
+  /** The metadata offset of the entry. */
+  index: counter,
+  /** The Raft term of the entry. */
+  term: counter,
+  /** Of the first records in that term, and of their offset. */
+  checksum: integer(0, 2 ** 32 - 1),
+})
+
+export const lineageSchema = struct({
+  /** Terms up to this entry's are not listed. */
+  base: struct({ index: counter, term: counter }),
+  /** The last position of each later term that has one, oldest first. */
+  termEnds: list(metadataPositionSchema, LINEAGE_TERMS_MAX),
+})
+
+export const logSummarySchema = struct({
+  /** The current term of the node. */
+  term: counter,
+  /** Of its whole metadata log, committed or not. */
+  lineage: lineageSchema,
+  /** The last position that it has applied. */
+  committed: nullable(metadataPositionSchema),
+})
+
+export type MetadataPosition = Infer<typeof metadataPositionSchema>
+export type Lineage = Infer<typeof lineageSchema>
+export type LogSummary = Infer<typeof logSummarySchema>
+
+export const EMPTY_LINEAGE: Lineage = { base: { index: 0, term: 0 }, termEnds: [] }
+
+export const METADATA_CONFLICT_ADVICE =
+  "A controller was probably started on an old copy of its disk. To keep the cluster's history, start the node in conflict on an " +
+  "empty data directory, and keep the old one. To keep that node's history or its logs, stop the nodes and run " +
+  '`vltava cluster recover --data-dir DIR` on a controller with the wanted history; it lists the losses first.'
+
+export function extendLineage(
+  lineage: Lineage,
+  entries: readonly { readonly index: number; readonly term: number; readonly data: Uint8Array | null }[],
+  cpu: { crc32c(bytes: Uint8Array): number },
+): Lineage {
+  const termEnds = [...lineage.termEnds]
+  for (const { index, term, data } of entries) {
+    if (data === null || term <= lineage.base.term) continue
+    const checksum =
+      termEnds.at(-1)?.term === term ? termEnds.pop()!.checksum : (cpu.crc32c(data) + index) >>> 0
+    termEnds.push({ index, term, checksum })
+  }
+  const { index, term } = termEnds.splice(0, termEnds.length - LINEAGE_TERMS_MAX).at(-1) ?? lineage.base
+  return { base: { index, term }, termEnds }
+}
+
+export function lastPositionOf({ termEnds }: Lineage): MetadataPosition | null {
+  return termEnds.at(-1) ?? null
+}
+
+/** True only if the lineage proves it. */
+export function lacksPosition({ base, termEnds }: Lineage, position: MetadataPosition | null): boolean {
+  if (position === null || position.term === base.term) return false
+  if (position.term < base.term) return position.index > base.index
+  const end = termEnds.find(({ term }) => term === position.term)
+  return end === undefined || end.checksum !== position.checksum || end.index < position.index
+}
+
+/**
+ * The own position that a leader of the current or a later term contradicts, which no election among intact disks allows; else null.
+ * Uncommitted entries count if their term had two leaders, because Raft would mistake them for the leader's.
+ */
+export function findConflictWithLeader(own: LogSummary, leader: LogSummary): MetadataPosition | null {
+  if (lacksPosition(leader.lineage, own.committed)) return own.committed
+  const checksums = new Map(leader.lineage.termEnds.map(({ term, checksum }) => [term, checksum]))
+  const hadOtherLeader = (end: MetadataPosition): boolean =>
+    end.term === leader.term
+      ? lacksPosition(leader.lineage, end)
+      : (checksums.get(end.term) ?? end.checksum) !== end.checksum
+  return own.lineage.termEnds.findLast(hadOtherLeader) ?? null
+}
+
+/** Whether a log that ends in `last` lacks what a peer has committed. A peer of another history than `ownCommitted` has no say. */
+export function isBehindPeer(
+  last: Lineage['base'],
+  { committed, lineage }: LogSummary,
+  ownCommitted: MetadataPosition | null,
+): boolean {
+  if (committed === null || lacksPosition(lineage, ownCommitted)) return false
+  return last.term < committed.term || last.index < committed.index
+}

@@ -1,0 +1,140 @@
+import { describe, expect, it } from 'vitest'
+import { Stage } from './stage.ts'
+
+const FREQUENT_SNAPSHOTS = { 'metadata.log.max.record.bytes.between.snapshots': 1_024 }
+
+async function createTopics(stage: Stage, prefix: string, count = 1): Promise<void> {
+  const client = stage.client()
+  for (let i = 0; i < count; i++)
+    await stage.virtual.done(
+      client.admin.createTopic({ name: `${prefix}-${i}`, partitions: 1, replicationFactor: 1 }),
+    )
+  await stage.virtual.done(client.close())
+  await stage.virtual.pass(500)
+}
+
+async function conflicts(stage: Stage): Promise<string[]> {
+  const { problems } = await stage.virtual.done(stage.client().admin.cluster.health())
+  return problems
+    .filter(({ code }) => code === 'metadata-conflict')
+    .map(({ message, advice }) => `${message}. ${advice}`)
+}
+
+function leaderAndFollowers(stage: Stage): [number, number, number] {
+  const leader = stage.node(1).server!.controller!.controllerId!
+  return [leader, (leader % 3) + 1, ((leader + 1) % 3) + 1]
+}
+
+/** Leaves all voters stopped, and the topic kept-0 on `intact` alone. If the leader lags, the others use the next term twice. */
+async function rollBackBesideLaggard(stage: Stage, lags: 'leader' | 'follower') {
+  const [leader, follower, intact] = leaderAndFollowers(stage)
+  const [lagging, old] = lags === 'leader' ? [leader, follower] : [follower, leader]
+  const rollBack = stage.node(old).disk.snapshot()
+  stage.kill(lagging)
+  await stage.virtual.pass(3_000)
+  await createTopics(stage, 'kept')
+  stage.kill(old, intact)
+  rollBack()
+  return { lagging, old, intact }
+}
+
+describe('a voter on a rolled-back disk', () => {
+  it.each([{}, FREQUENT_SNAPSHOTS])('under the same leader, with %j -> it catches up', async (settings) => {
+    const stage = await Stage.start({ settings })
+    const [, old] = leaderAndFollowers(stage)
+    const rollBack = stage.node(old).disk.snapshot()
+    await createTopics(stage, 'kept', 15)
+    stage.kill(old)
+    rollBack()
+    await stage.startNodes(old)
+    await stage.virtual.until(() => stage.imageOn(old).topicIds.has('kept-14'))
+    expect([await conflicts(stage), stage.virtual.failures]).toEqual([[], []])
+  })
+
+  it.each([-5_000, 0, 300])(
+    'the only complete log starts %i ms after the others -> it leads',
+    async (delayMs) => {
+      const stage = await Stage.start()
+      const { lagging, old, intact } = await rollBackBesideLaggard(stage, 'follower')
+      for (const id of delayMs < 0 ? [intact] : [lagging, old]) stage.node(id).start()
+      await stage.virtual.pass(Math.abs(delayMs))
+      await stage.startNodes(lagging, old, intact)
+      await stage.virtual.until(() => [1, 2, 3].every((id) => stage.imageOn(id).topicIds.has('kept-0')))
+      expect([await conflicts(stage), stage.virtual.failures]).toEqual([[], []])
+    },
+  )
+
+  it.each([
+    { lags: 'follower', settings: {}, remedy: 'recover' },
+    { lags: 'leader', settings: {}, remedy: 'replace' },
+    { lags: 'leader', settings: FREQUENT_SNAPSHOTS, remedy: 'recover' },
+  ] as const)(
+    'elects with a lagging $lags, $settings -> the third keeps its log until $remedy',
+    async ({ lags, settings, remedy }) => {
+      const stage = await Stage.start({ settings })
+      const { lagging, old, intact } = await rollBackBesideLaggard(stage, lags)
+      await stage.startNodes(lagging, old)
+      await createTopics(stage, 'other', 15)
+      for (let restarts = 0; restarts < 2; restarts++) {
+        stage.kill(lagging, old)
+        for (const id of [1, 2, 3]) stage.node(id).start()
+        await stage.virtual.pass(6_000)
+        expect([...stage.imageOn(intact).topicIds.keys()]).toEqual(['kept-0'])
+        expect(stage.node(intact).server!.broker!.brokerEpoch).toBeNull()
+        expect(await conflicts(stage)).toEqual([
+          expect.stringMatching(`^Node ${intact} .*vltava cluster recover`),
+        ])
+        stage.kill(intact)
+      }
+      if (remedy === 'replace') await stage.replace(intact)
+      else {
+        stage.kill(lagging, old)
+        const { recoveryId } = await stage.recover(intact)
+        for (const id of [lagging, old]) await stage.join(id, recoveryId)
+        await stage.startNodes(1, 2, 3)
+      }
+      await stage.virtual.until(() =>
+        [1, 2, 3].every((id) => stage.node(id).server!.controller!.ownVote.state === 'voter'),
+      )
+      expect(stage.imageOn(old).topicIds.has('kept-0')).toBe(remedy === 'recover')
+      expect([await conflicts(stage), stage.virtual.failures]).toEqual([[], []])
+    },
+  )
+
+  it('one voter of each history runs -> neither leads, and they say why', async () => {
+    const stage = await Stage.start()
+    const { lagging, old, intact } = await rollBackBesideLaggard(stage, 'leader')
+    await stage.startNodes(lagging, old)
+    stage.kill(lagging)
+    await stage.virtual.pass(3_000)
+    stage.node(intact).start()
+    await stage.virtual.pass(6_000)
+    expect([old, intact].map((id) => stage.node(id).server!.controller!.controllerId)).toEqual([null, null])
+    expect(await conflicts(stage)).toEqual([expect.stringContaining('have each committed')])
+  })
+
+  it.each(['runs', 'restarts'])(
+    'the sole controller forgets a move, and the broker %s -> it keeps the log',
+    async (broker) => {
+      const stage = await Stage.start({ voters: 1, nodes: 2 })
+      const { virtual } = stage
+      const { admin } = stage.client()
+      const moveTo = async (id: number): Promise<void> => {
+        await virtual.done(admin.reassignPartitions([{ topic: 'kept-0', partition: 0, replicas: [id] }]))
+        await virtual.pass(3_000)
+      }
+      await createTopics(stage, 'kept')
+      await moveTo(1)
+      const rollBack = stage.node(1).disk.snapshot()
+      await moveTo(2)
+      stage.kill(1)
+      if (broker === 'restarts') stage.kill(2)
+      rollBack()
+      for (const id of [1, 2]) stage.node(id).start()
+      await virtual.pass(15_000)
+      expect(stage.node(2).server!.directory.partitions()).toHaveLength(1)
+      expect(stage.imageOn(1).brokers.get(2)!.fenced).toBe(true)
+      expect([await conflicts(stage), virtual.failures]).toEqual([[expect.stringMatching('^Node 2 ')], []])
+    },
+  )
+})
