@@ -61,6 +61,38 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     killer: { kind: 'simulation', expected: DISAGREEMENT },
   },
   {
+    id: 'M21b',
+    name: 'a controller follows a leader that lacks its committed entries',
+    item: 'RAFT-06',
+    edit: {
+      file: 'src/controller/lineage-guard.ts',
+      text: 'return position !== null',
+      replacement: 'return false',
+    },
+    killer: {
+      kind: 'tests',
+      files: ['test/scenarios/recovery/rolled-back-voter.test.ts'],
+      expected: /the third keeps its log/,
+      reason: 'the simulated operator never lets a second history of the metadata begin',
+    },
+  },
+  {
+    id: 'M21c',
+    name: 'a broker follows an older history',
+    item: 'RAFT-06',
+    edit: {
+      file: 'src/controller/broker-conflicts.ts',
+      text: 'applied ?? null',
+      replacement: 'null',
+    },
+    killer: {
+      kind: 'tests',
+      files: ['test/scenarios/recovery/rolled-back-voter.test.ts'],
+      expected: /forgets a move/,
+      reason: 'the simulated operator never lets a second history of the metadata begin',
+    },
+  },
+  {
     id: 'M22',
     name: 'a follower commits up to the end of its own log',
     item: 'RAFT-07',

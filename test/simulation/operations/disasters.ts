@@ -26,6 +26,7 @@ import { recordKey, type StoredRecord } from './ledger.ts'
 import { type OperationsContext, repeatCommand } from './operations-context.ts'
 import { EVENTS, ORDERS } from './operations-plan.ts'
 import { restoreHealth } from './remedies.ts'
+import { letOldNodesReturn } from './returning-nodes.ts'
 
 /** Long enough for a node that is cut off to leave the ISRs and to miss records. */
 const FALL_BEHIND_MS = 4_500
@@ -109,10 +110,7 @@ export async function loseMajority(context: OperationsContext, application: Appl
       apply: true,
     })
   fleet.start([survivor, ...keptBrokers])
-  if (randomChance(random, 40)) {
-    await fleet.letOutcastsReturn(lost, randomIntBetween(random, 500, 3_000))
-    onMark('old nodes returned')
-  }
+  if (randomChance(random, 40)) await letOldNodesReturn(context, lost)
   for (const id of lost) fleet.destroy(id)
   fleet.start(lost)
   if (randomChance(random, 50)) application.restart()

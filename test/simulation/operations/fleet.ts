@@ -97,11 +97,11 @@ export class Fleet {
     this.node(id).wipeDisk()
   }
 
-  /** Starts nodes with their disks from before a recovery, for some time. They are expected to end themselves. */
-  async letOutcastsReturn(ids: readonly NodeId[], durationMs: number): Promise<void> {
+  /** Starts nodes with their disks from before a recovery, until `meanwhile` ends. They are expected to end themselves. */
+  async letOutcastsReturn(ids: readonly NodeId[], meanwhile: () => Promise<void>): Promise<void> {
     this.#outcasts = ids
     for (const id of ids) this.node(id).start()
-    await sleep(this.#options.clock, durationMs)
+    await meanwhile()
     for (const id of ids) this.kill(id)
     this.#outcasts = []
   }

@@ -36,6 +36,17 @@ export const OPERATIONS_MUTANTS: readonly Mutant[] = [
     killer: { kind: 'simulation', expected: /ONE-NODE/ },
   },
   {
+    id: 'H30',
+    name: 'a node forgets that a recovered cluster has refused it',
+    item: 'ONE-CLUSTER',
+    edit: {
+      file: 'src/server/node-history.ts',
+      text: 'await marker.check(recoveryId())',
+      replacement: '',
+    },
+    killer: { kind: 'simulation', expected: /ONE-CLUSTER/ },
+  },
+  {
     id: 'H4',
     name: 'an unclean election takes the first replica',
     item: 'REMEDY',
