@@ -1,13 +1,17 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { type ClusterImage, isInIsrOrElr, nonObserverReplicas } from '../../src/metadata/cluster-image.ts'
+import {
+  awaitsRemovalCheck,
+  decideReplicaRemoval,
+} from '../../src/metadata/decisions/decide-replica-removal.ts'
 import { minIsrOf } from '../../src/metadata/eligible-replicas.ts'
 import { imageDeltaForBroker } from '../../src/metadata/image-delta.ts'
 import { partitionsOf } from '../../src/metadata/partition-change.ts'
 import { addingReplicas } from '../../src/metadata/reassignment.ts'
 import { topicConfigOf } from '../../src/metadata/settings/topic-configs.ts'
 import { type PartitionKey, partitionKey } from '../../src/model/ids.ts'
-import { violations } from './cluster-fixture.ts'
+import { contextOf, decided, violations } from './cluster-fixture.ts'
 import { type Command, commands, obey, startingImage } from './random-cluster.ts'
 
 const runs = { numRuns: 300, seed: 20_240 }
@@ -16,9 +20,21 @@ function hosts(image: ClusterImage, brokerId: number): boolean {
   return [...partitionsOf(image)].some(({ partition }) => partition.replicas.includes(brokerId))
 }
 
-function walk(list: readonly Command[]): readonly ClusterImage[] {
+/** @param causes gets the command of each image that has one, by its index */
+function walk(list: readonly Command[], causes = new Map<number, Command>()): readonly ClusterImage[] {
   const images = [startingImage()]
-  for (const command of list) images.push(obey(images.at(-1)!, command))
+  for (const command of list) {
+    const checked = images.at(-1)!
+    causes.set(images.length, command)
+    images.push(obey(checked, command))
+    // The check before a removal of replicas takes as long as one command.
+    for (const { topic, partition } of partitionsOf(checked)) {
+      if (!awaitsRemovalCheck(checked, partition)) continue
+      const image = images.at(-1)!
+      const target = { topicId: topic.topicId, partition: partition.partition }
+      images.push(decided(image, decideReplicaRemoval(contextOf(image), checked, target)))
+    }
+  }
   return images
 }
 
@@ -95,9 +111,10 @@ describe('any sequence of commands', () => {
   it('no replica becomes eligible except by a proposal of the leader: every elected leader was in the ISR or the ELR', () => {
     fc.assert(
       fc.property(commands, (list) => {
-        const images = walk(list)
-        for (const [i, command] of list.entries()) {
-          if (command.type === 'alter') continue
+        const causes = new Map<number, Command>()
+        const images = walk(list, causes)
+        for (let i = 0; i + 1 < images.length; i++) {
+          if (causes.get(i + 1)?.type === 'alter') continue
           for (const { topic, before, after } of imageDeltaForBroker(0, images[i]!, images[i + 1]!)
             .newOrChangedPartitions) {
             if (before === null || topicConfigOf(topic.configs).uncleanLeaderElection) continue
