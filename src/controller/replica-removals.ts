@@ -30,6 +30,7 @@ import {
 } from '../protocol/replica-removal.ts'
 import type { Controller } from './controller.ts'
 import type { ControllerEnvironment } from './controller-environment.ts'
+import type { ReplicaAdjuster } from './replica-adjuster.ts'
 
 const REQUEST_TIMEOUT = { timeoutMs: 10_000 } as const
 const BACKOFF: Backoff = { baseMs: 100, maxMs: 30_000 }
@@ -39,7 +40,7 @@ const LOOK_PAUSE_MS = 50
 export interface ReplicaRemovalsOptions {
   readonly environment: ControllerEnvironment
   readonly controller: Controller
-  readonly isKnownDamaged: (brokerId: NodeId, log: TopicPartition) => boolean
+  readonly replicaAdjuster: Pick<ReplicaAdjuster, 'isKnownDamaged'>
 }
 
 interface Removal {
@@ -177,7 +178,9 @@ export class ReplicaRemovals {
       connection.request(verifyReplica, { ...request, readsRecords }, REQUEST_TIMEOUT),
     )
     if (kept === null)
-      return this.#options.isKnownDamaged(keptId, request) ? `The log is damaged on broker ${keptId}.` : null
+      return this.#options.replicaAdjuster.isKnownDamaged(keptId, request)
+        ? `The log is damaged on broker ${keptId}.`
+        : null
     if (kept.damaged.length === 0 && !partition.remoteLog?.range.manifest) return null
     for (const brokerId of removingReplicas(partition)) {
       const found = isBrokerUnfenced(image.brokers.get(brokerId))

@@ -99,11 +99,7 @@ export class Voter {
       brokersExpectedToRegister(image, { uptimeMs: this.#uptimeMs, isNewCluster })
     const replicaAdjuster = new ReplicaAdjuster({ ...environment, controller: this.controller })
     this.replicaAdjuster = replicaAdjuster
-    this.#replicaRemovals = new ReplicaRemovals({
-      environment,
-      controller: this.controller,
-      isKnownDamaged: (brokerId, target) => replicaAdjuster.isKnownDamaged(brokerId, target),
-    })
+    this.#replicaRemovals = new ReplicaRemovals({ ...parts, environment, replicaAdjuster })
     this.adminHandlers = new AdminHandlers({
       ...parts,
       replicaRemovals: this.#replicaRemovals,

@@ -43,7 +43,7 @@ export interface TransactionShardOptions {
   readonly settings: TransactionSettings
   readonly loader: ShardLoader
   readonly markers: Pick<MarkerSender, 'send'>
-  readonly gate: Pick<MarkerGate, 'enter' | 'leave'>
+  readonly gate: Pick<MarkerGate, 'enter' | 'awaits' | 'leave'>
   readonly memory: TransactionMemory
   readonly counts: TransactionCounts
   readonly allocateProducerId: () => Promise<number>

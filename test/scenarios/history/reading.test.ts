@@ -88,6 +88,8 @@ describe('history in the object store', () => {
     await world.write(NEW)
     expect(await read({ from: { last: 6 } })).toEqual(ALL.slice(-6))
     expect(await read({ from: 1, limit: 2, after: token })).toEqual(OLD.slice(1, 3))
+    // The token does not cover the newest records, whose commit reaches a follower up to 10 ms later.
+    await virtual.pass(50)
     expect(await read({ after: token, readFrom: followerId() })).toEqual(ALL)
   })
 
