@@ -76,8 +76,9 @@ describe('leader lease', () => {
     const follow = async (name: string, records: AsyncIterable<{ value: string }>): Promise<void> => {
       for await (const { value } of records) seen[name] = value
     }
-    void follow('stream', open('t').records({ from: 'beginning' }))
-    void follow('filter', open('t').records({ from: 'beginning', keys: ['k'] }))
+    const onError = (error: unknown): unknown => Object.assign(seen, { error })
+    follow('stream', open('t').records({ from: 'beginning' })).catch(onError)
+    follow('filter', open('t').records({ from: 'beginning', keys: ['k'] })).catch(onError)
     open('t').consume('g', ({ value }) => void Object.assign(seen, { group: value }))
     const [getter, offsets] = [open('t'), clientOf(2).admin]
     await done(getter.get('k'))
@@ -91,7 +92,7 @@ describe('leader lease', () => {
     cut(side, others)
     const endMs = virtual.kernel.nowMs + 10_000
     await virtual.until(() => [3, 4].some((id) => !side.includes(id) && replica(id).leader !== null))
-    void send(2).then(() => Object.assign(seen, { pending: 'acknowledged' }))
+    send(2).then(() => Object.assign(seen, { pending: 'acknowledged' }), onError)
     await done(open('t', 1).send('new', { key: 'k' }))
     await virtual.pass(endMs - virtual.kernel.nowMs)
 
