@@ -408,7 +408,10 @@ export const metadataRecordSchema = union({
   /** Locks out older nodes, which would accept a key in any partition of an indexed topic, and add partitions to it. */
   'key-index-enabled': struct({}),
   /** Allows every format up to this version, and so ends the possibility of a rollback. */
-  'upgrade-finalized': struct({ metadataVersion: metadataVersionSchema }),
+  'upgrade-finalized': struct({
+    /** The newest version that the active controller's release reads. */
+    metadataVersion: metadataVersionSchema,
+  }),
 })
 
 export type MetadataRecord = Infer<typeof metadataRecordSchema>
