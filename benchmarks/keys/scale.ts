@@ -67,19 +67,26 @@ async function getRows(
   size: string,
   keysCount: number,
 ): Promise<readonly Row[]> {
-  const get = (): Promise<void> => store.get(randomBelow(keysCount))
+  const get = (linearizable: boolean) => (): Promise<void> => store.get(randomBelow(keysCount), linearizable)
   const { partitions } = await client.admin.describeTopic(store.topic.name)
   const leaders = cluster.nodes.filter(({ id }) => partitions.some(({ leader }) => leader === id))
-  const first = await callRate(stage.pace.turnMs / (stage.pace.small ? 5 : 1), get)
-  const [many, lone] = await takeTurns(
+  const first = await callRate(stage.pace.turnMs / (stage.pace.small ? 5 : 1), get(false))
+  const variants = [false, true].flatMap((linearizable) =>
+    [IN_FLIGHT, 1].map((loops) => ({
+      linearizable,
+      loops,
+      call: linearizable ? 'linearizable `get`' : '`get`',
+    })),
+  )
+  const series = await takeTurns(
     stage,
     { scenario: size, unit: '/s' },
-    [IN_FLIGHT, 1].map((loops) => ({
-      title: `get, ${loops} in flight`,
+    variants.map(({ linearizable, loops, call }) => ({
+      title: `${call}, ${loops} in flight`,
       warmTurns: 2,
       async turn(turnMs) {
         for (const { dataDir } of leaders) await readIntoPageCache(join(dataDir, 'topics'))
-        return await callRate(turnMs / (stage.pace.small ? 5 : 1), get, loops)
+        return await callRate(turnMs / (stage.pace.small ? 5 : 1), get(linearizable), loops)
       },
     })),
   )
@@ -88,12 +95,15 @@ async function getRows(
       unit: '/s',
       samples: [first.figure],
     }),
-    soleRow(`${size}: \`get\`, ${IN_FLIGHT} in flight`, many!),
-    soleRow(`${size}: a lone \`get\`, mean`, {
-      ...lone!,
-      unit: ' ms',
-      samples: lone!.samples.map((rate) => 1_000 / rate),
-    }),
+    ...variants.map(({ loops, call }, i) =>
+      loops > 1
+        ? soleRow(`${size}: ${call}, ${loops} in flight`, series[i]!)
+        : soleRow(`${size}: a lone ${call}, mean`, {
+            ...series[i]!,
+            unit: ' ms',
+            samples: series[i]!.samples.map((rate) => 1_000 / rate),
+          }),
+    ),
   ]
 }
 
