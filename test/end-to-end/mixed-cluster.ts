@@ -4,6 +4,7 @@ import { randomBytes } from 'node:crypto'
 import { closeSync, openSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
+import { ChaosNetwork } from '../../src/cli/chaos/chaos-network.ts'
 import { freePorts } from '../../src/cli/local/free-ports.ts'
 import { makeDirectory, removeDirectory } from './command.ts'
 import { eventually } from './numbered-stream.ts'
@@ -21,6 +22,7 @@ export class MixedCluster {
   readonly directory: string
   readonly #nodes: readonly MixedNode[]
   readonly #endings: string[] = []
+  #network: ChaosNetwork | null = null
 
   private constructor(directory: string, ports: readonly number[]) {
     this.directory = directory
@@ -50,10 +52,18 @@ export class MixedCluster {
     return this.#endings
   }
 
+  /** The nodes that start from now on reach each other through proxies. Clients still connect directly. */
+  async proxyPeers(): Promise<ChaosNetwork> {
+    this.#network ??= await ChaosNetwork.open(this.#nodes)
+    return this.#network
+  }
+
   /** @param release the directory of a release that was built */
   start(id: number, release: string, settings: readonly string[] = []): void {
     const node = this.#node(id)
-    const voters = this.#nodes.map((voter) => `${voter.id}@127.0.0.1:${voter.port}`).join(',')
+    const portOf = (peer: MixedNode): number =>
+      this.#network === null || peer === node ? peer.port : this.#network.port(id, peer.id)
+    const voters = this.#nodes.map((voter) => `${voter.id}@127.0.0.1:${portOf(voter)}`).join(',')
     const options = {
       ...{ 'node-id': id, port: node.port, 'data-dir': join(this.directory, `node-${id}`) },
       ...{ 'cluster-secret-file': join(this.directory, 'secret'), set: `controller.quorum.voters=${voters}` },
@@ -132,6 +142,7 @@ export class MixedCluster {
       node.run.child.kill('SIGKILL')
       await node.run.ended
     }
+    await this.#network?.close()
     removeDirectory(this.directory)
   }
 

@@ -1,8 +1,7 @@
-// Writers who compete for a few keys with `append`, and the history of each key.
+// Writers who compete for a few keys with `append`, readers, and the history of each key.
 import { setTimeout as delay } from 'node:timers/promises'
 import type { Client } from '../../../src/client/client.ts'
 import { parseToken } from '../../../src/client/common/token.ts'
-import type { AppendReceipt } from '../../../src/client/keys/append-api.ts'
 import { text } from '../../../src/client/typed/text-codecs.ts'
 import type { Topic } from '../../../src/client/typed/topic.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
@@ -22,17 +21,20 @@ export class AppendRecorder {
   readonly #topics: readonly Topic<string>[]
   /** An append with an unknown outcome has its unique value in place of the version. */
   readonly #histories = new Map<string, RegisterOperation[]>(KEYS.map((key) => [key, []]))
-  readonly #writers: Promise<unknown>
+  readonly #loops: Promise<unknown>
   readonly #failures: unknown[] = []
   #time = 0
   #isStopping = false
 
   constructor(clients: readonly Client[]) {
     this.#topics = clients.map((client) => client.topic(TOPIC, { value: text() }))
-    const writers = this.#topics.flatMap((topic) =>
-      KEYS.flatMap((key) => TIMEOUTS_MS.map((timeout) => this.#write(topic, key, timeout))),
+    const loops = this.#topics.flatMap((topic) =>
+      KEYS.flatMap((key) => [
+        ...TIMEOUTS_MS.map((timeout) => this.#write(topic, key, timeout)),
+        this.#read(topic, key),
+      ]),
     )
-    this.#writers = Promise.all(writers.map((writer) => writer.catch((error) => this.#failures.push(error))))
+    this.#loops = Promise.all(loops.map((loop) => loop.catch((error) => this.#failures.push(error))))
   }
 
   /** For each key. */
@@ -53,7 +55,7 @@ export class AppendRecorder {
 
   async stop(): Promise<void> {
     this.#isStopping = true
-    await this.#writers
+    await this.#loops
   }
 
   /** Stops the writers. A plain scan supplies the final reads, and the versions that no receipt named. */
@@ -73,30 +75,54 @@ export class AppendRecorder {
     ])
   }
 
-  async #write(topic: Topic<string>, key: string, timeout: number): Promise<void> {
-    let ifVersion: string | null = null
-    while (!this.#isStopping) {
-      const call = ++this.#time
-      const value = `v${call}`
-      const expected = decodeVersion(ifVersion)
-      const record = (kind: RegisterOperation['kind'], version: string): void => {
-        this.#histories.get(key)!.push({ kind, expected, version, call, return: ++this.#time })
-      }
-      try {
-        const receipt: AppendReceipt = await topic.append(key, [value], { ifVersion, timeout })
-        this.leaderEpoch = Math.max(this.leaderEpoch, receipt.leaderEpoch)
-        ifVersion = receipt.version
-        record('stored', decodeVersion(ifVersion))
-      } catch (error) {
-        if (!(error instanceof VltavaError)) throw error
-        const isConflict = error.code === 'CONDITION_FAILED'
-        // Other definite errors are left out. If such an item is stored anyway, no operation explains its version.
-        if (!error.definite) record('unknown', value)
-        else if (isConflict) record('conflict', '')
-        if (isConflict) ifVersion = error.currentVersion ?? null
-      }
-      await delay(PAUSE_MS)
+  /** A get that fails has no effect, and is left out. */
+  async get(topic: Topic<string>, key: string, kind: 'get' | 'plain-get'): Promise<void> {
+    const call = ++this.#time
+    try {
+      const found = await topic.get(key, { linearizable: kind === 'get' })
+      const version = decodeVersion(found?.version ?? null)
+      this.#histories.get(key)!.push({ kind, expected: '', version, call, return: ++this.#time })
+    } catch (error) {
+      if (!(error instanceof VltavaError && error.retriable)) throw error
     }
+  }
+
+  /** @returns the last version that the writer knows */
+  async append(
+    topic: Topic<string>,
+    key: string,
+    ifVersion: string | null,
+    timeout?: number,
+  ): Promise<string | null> {
+    const call = ++this.#time
+    const value = `v${call}`
+    const expected = decodeVersion(ifVersion)
+    const record = (kind: RegisterOperation['kind'], version: string): void => {
+      this.#histories.get(key)!.push({ kind, expected, version, call, return: ++this.#time })
+    }
+    try {
+      const receipt = await topic.append(key, [value], { ifVersion, timeout })
+      this.leaderEpoch = Math.max(this.leaderEpoch, receipt.leaderEpoch)
+      record('stored', decodeVersion(receipt.version))
+      return receipt.version
+    } catch (error) {
+      if (!(error instanceof VltavaError)) throw error
+      const isConflict = error.code === 'CONDITION_FAILED'
+      const current = error.currentVersion ?? null
+      // Other definite errors are left out. If such an item is stored anyway, no operation explains its version.
+      if (!error.definite) record('unknown', value)
+      else if (isConflict) record('conflict', decodeVersion(current))
+      return isConflict ? current : ifVersion
+    }
+  }
+
+  async #write(topic: Topic<string>, key: string, timeout: number): Promise<void> {
+    for (let version: string | null = null; !this.#isStopping; await delay(PAUSE_MS))
+      version = await this.append(topic, key, version, timeout)
+  }
+
+  async #read(topic: Topic<string>, key: string): Promise<void> {
+    for (; !this.#isStopping; await delay(PAUSE_MS)) await this.get(topic, key, 'get')
   }
 }
 

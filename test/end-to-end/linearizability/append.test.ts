@@ -1,10 +1,11 @@
-// Porcupine checks that conditional appends to real brokers are linearizable.
+// Porcupine checks that conditional appends and gets on real brokers are linearizable.
 import { spawnSync } from 'node:child_process'
 import { mkdirSync, mkdtempSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, it, onTestFinished } from 'vitest'
 import type { Client } from '../../../src/client/client.ts'
 import { createClient } from '../../../src/client/node.ts'
+import { text } from '../../../src/client/typed/text-codecs.ts'
 import { packageFile } from '../../../src/server/package-files.ts'
 import { mutantOf } from '../../simulation/mutants/mutants.ts'
 import { removeDirectory } from '../command.ts'
@@ -17,9 +18,11 @@ import { checkHistories, type History, type RegisterOperation, type Verdict } fr
 const lacksGo = process.env['REQUIRE_GO'] === undefined && spawnSync('go', ['version']).status !== 0
 /** The index writes and merges run files all the time. */
 const SETTINGS = ['key.index.max.bytes=16384']
+/** A cut-off leader keeps its lease this long, so only the confirmation prevents stale results. */
+const LONG_SESSION = 'broker.session.timeout.ms=30000'
 const APPENDS_PER_STEP = 30
 
-type Fault = 'kill' | 'pause'
+type Fault = 'kill' | 'pause' | 'cut'
 
 /** The histories stay in `.vltava/linearizability/`, because a run cannot be repeated. */
 function check(name: string, histories: readonly History[]): Promise<readonly Verdict[]> {
@@ -38,11 +41,53 @@ function leaderOfFullIsr({ admin }: Client, recorder: AppendRecorder): Promise<n
   })
 }
 
+/**
+ * Cuts the leader off from the other nodes. A client that knows only the leader stays idle until its successor has stored appends, because
+ * a call that waits would make it look for another broker.
+ */
+async function cutOff(cluster: MixedCluster, leader: number, recorder: AppendRecorder): Promise<void> {
+  const connect = (id: number): Client => {
+    const client = createClient({ bootstrap: cluster.bootstrap.split(',')[id - 1]! })
+    onTestFinished(() => client.close())
+    return client
+  }
+  const topic = connect(leader).topic(TOPIC, { value: text() })
+  await topic.get(KEYS[0])
+  const network = await cluster.proxyPeers()
+  const links = cluster.ids
+    .filter((id) => id !== leader)
+    .flatMap((id) => [
+      { from: id, to: leader },
+      { from: leader, to: id },
+    ])
+  const { leaderEpoch } = recorder
+  const heal = network.applyFault({ refuse: links })
+  network.reset(links, null)
+  const election = { kind: 'replica', replica: links[0]!.from } as const
+  const { admin } = connect(election.replica)
+  await eventually('an append at a successor', async () => {
+    await admin.electLeaders({ topic: TOPIC, election, timeoutMs: 2_000 }).catch(() => {})
+    return recorder.leaderEpoch > leaderEpoch || null
+  })
+  await Promise.all(
+    KEYS.flatMap((key) => [
+      recorder.get(topic, key, 'plain-get'),
+      recorder.get(topic, key, 'get'),
+      recorder.append(topic, key, null),
+    ]),
+  )
+  await recorder.progress(APPENDS_PER_STEP)
+  heal()
+}
+
 /** Each fault strikes the leader, and lasts until another broker has stored appends of every key. */
 async function recordHistories(release: string, faults: readonly Fault[]): Promise<readonly History[]> {
   const cluster = await MixedCluster.create('linearizability', 3)
   onTestFinished(() => cluster.destroy())
-  for (const id of cluster.ids) cluster.start(id, release, SETTINGS)
+  const hasCuts = faults.includes('cut')
+  const settings = hasCuts ? [...SETTINGS, LONG_SESSION] : SETTINGS
+  if (hasCuts) await cluster.proxyPeers()
+  for (const id of cluster.ids) cluster.start(id, release, settings)
   await Promise.all(cluster.ids.map((id) => cluster.whenReady(id)))
   const clients = [1, 2].map(() => createClient({ bootstrap: cluster.bootstrap }))
   onTestFinished(async () => void (await Promise.all(clients.map((client) => client.close()))))
@@ -53,10 +98,14 @@ async function recordHistories(release: string, faults: readonly Fault[]): Promi
   for (const fault of faults) {
     await recorder.progress(APPENDS_PER_STEP)
     const leader = await leaderOfFullIsr(clients[0]!, recorder)
+    if (fault === 'cut') {
+      await cutOff(cluster, leader, recorder)
+      continue
+    }
     if (fault === 'kill') expect(await cluster.stop(leader, 'SIGKILL')).toBe('SIGKILL')
     else cluster.signal(leader, 'SIGSTOP')
     await recorder.progress(APPENDS_PER_STEP)
-    if (fault === 'kill') cluster.start(leader, release, SETTINGS)
+    if (fault === 'kill') cluster.start(leader, release, settings)
     else cluster.signal(leader, 'SIGCONT')
     await cluster.whenReady(leader)
   }
@@ -67,7 +116,7 @@ async function recordHistories(release: string, faults: readonly Fault[]): Promi
 }
 
 describe.skipIf(lacksGo)('Porcupine (needs Go)', () => {
-  it('appends while leaders are killed and paused -> linearizable', async () => {
+  it('appends and gets while leaders are killed and paused -> linearizable', async () => {
     const faults: readonly Fault[] = ['kill', 'pause', 'kill', 'pause', 'kill', 'pause']
     const histories = await recordHistories(packageFile('.'), faults)
     expect(await check('product', histories)).toEqual(KEYS.map(() => 'Ok'))
@@ -78,6 +127,15 @@ describe.skipIf(lacksGo)('Porcupine (needs Go)', () => {
       expect(ofKind('conflict').length).toBeGreaterThan(APPENDS_PER_STEP)
     }
     expect(histories.flat().map(({ kind }) => kind)).toContain('unknown')
+  })
+
+  it('KEY-22: leaders are cut off -> linearizable, but not with the plain gets', async () => {
+    const histories = await recordHistories(packageFile('.'), ['cut', 'cut', 'cut'])
+    const confirmed = histories.map((history) => history.filter(({ kind }) => kind !== 'plain-get'))
+    expect(await check('cuts', confirmed)).toEqual(KEYS.map(() => 'Ok'))
+    for (const history of confirmed)
+      expect(history.filter(({ kind }) => kind === 'get').length).toBeGreaterThan(APPENDS_PER_STEP)
+    expect(await check('cuts-with-plain-gets', histories)).toContain('Illegal')
   })
 
   it('brokers that let two writers of one version win -> rejected', async () => {
@@ -91,17 +149,21 @@ describe.skipIf(lacksGo)('Porcupine (needs Go)', () => {
 
   // An operation reads `kind expected>version call-return`.
   it.each<[string, string, string, Verdict]>([
-    ['one of two writers wins', 'conflict > 1-3, stored >a 2-4', 'a', 'Ok'],
+    ['one of two writers wins', 'conflict >a 1-3, stored >a 2-4', 'a', 'Ok'],
+    ['a get overlaps an append', 'stored >a 1-4, get > 2-3', 'a', 'Ok'],
+    ['a get is stale', 'stored >a 1-2, get > 3-4', 'a', 'Illegal'],
+    ['a get goes back', 'stored >a 1-6, get >a 2-3, get > 4-5', 'a', 'Illegal'],
+    ['a conflict is stale', 'stored >a 1-2, stored a>b 3-4, conflict >a 5-6', 'b', 'Illegal'],
     ['both win', 'stored >a 1-3, stored >b 2-4', 'b', 'Illegal'],
-    ['a conflict before its cause', 'conflict > 1-2, stored >a 3-4', 'a', 'Illegal'],
+    ['a conflict before its cause', 'conflict >a 1-2, stored >a 3-4', 'a', 'Illegal'],
     ['an acknowledged append is lost', 'stored >a 1-2, stored a>b 3-4', 'a', 'Illegal'],
-    ['a refused append is stored', 'stored >a 1-2, conflict > 3-4', 'b', 'Illegal'],
+    ['a refused append is stored', 'stored >a 1-2, conflict >a 3-4', 'b', 'Illegal'],
     ['an unknown outcome has no effect', 'unknown >a 1-2, stored >b 3-4', 'b', 'Ok'],
-    ['an unknown outcome has an effect', 'unknown >a 1-2, conflict > 3-4', 'a', 'Ok'],
+    ['an unknown outcome has an effect', 'unknown >a 1-2, conflict >a 3-4', 'a', 'Ok'],
     ['it has the effect after its return', 'unknown a>b 1-2, stored >a 3-4', 'b', 'Ok'],
-    ['it has the effect before its call', 'conflict > 1-2, unknown >a 3-4', 'a', 'Illegal'],
+    ['it has the effect before its call', 'conflict >a 1-2, unknown >a 3-4', 'a', 'Illegal'],
     ['it ignores its condition', 'stored >a 1-2, unknown >b 3-4', 'b', 'Illegal'],
-    ['it causes a conflict and is lost', 'unknown >a 1-2, conflict > 3-4', '', 'Illegal'],
+    ['it causes a conflict and is lost', 'unknown >a 1-2, conflict >a 3-4', '', 'Illegal'],
   ])('the model: %s (%s, then "%s" is read) -> %s', async (_, script, final, verdict) => {
     const history = [...script.split(', '), `final-read >${final} 9-9`].map((line) => {
       const [, kind, expected, version, call, end] = /^(\S+) (\w*)>(\w*) (\d)-(\d)$/.exec(line)!

@@ -4,11 +4,11 @@ import { fileURLToPath } from 'node:url'
 import { outputOf } from '../../../benchmarks/peers/processes.ts'
 import { goProgram } from '../../clients/installs.ts'
 
-/** A conditional append, or the read that follows all of them. The version of an absent key is empty. */
+/** A conditional append, a get, or the read that follows all of them. The version of an absent key is empty. */
 export interface RegisterOperation {
-  readonly kind: 'stored' | 'conflict' | 'unknown' | 'final-read'
+  readonly kind: 'stored' | 'conflict' | 'unknown' | 'get' | 'plain-get' | 'final-read'
   readonly expected: string
-  /** The version that it wrote, may have written or read. */
+  /** The version that it wrote, may have written, read or conflicted with. */
   readonly version: string
   /** Logical times. */
   readonly call: number

@@ -38,7 +38,9 @@ func step(state, input, _ any) (bool, any) {
 	case "stored":
 		return matches, register{version: op.Version}
 	case "conflict":
-		return !matches, current
+		return !matches && current.version == op.Version, current
+	case "get", "plain-get":
+		return current.version == op.Version, current
 	case "unknown":
 		// An append without effect could be placed anywhere. Placing it only after the final read accepts the same histories, and
 		// spares the search every subset of such appends.
