@@ -331,6 +331,8 @@ export const HAZARDS: ReadonlyMap<string, string> = new Map([
   ['KEY-19', 'The reader of a quiet key falls behind retention.'],
   ['KEY-20', 'A table is ready too early, or never.'],
   ['KEY-21', 'A table misses a tombstone that was removed.'],
+  ['KEY-22', 'A replaced leader serves a linearizable get.'],
+  ['KEY-23', 'A condition or an update is refused because of a stale value.'],
   // Object storage.
   ['OBJ-01', 'Two leaders write the same key in the object store.'],
   ['OBJ-02', 'A repeated commit enters an object twice.'],

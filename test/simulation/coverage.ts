@@ -207,6 +207,8 @@ const KEY_MARKS: readonly string[] = [
   'definite append error',
   'indefinite append error',
   'get from a replica with a token',
+  'linearizable get',
+  'declined update',
   'key followed',
   'run files merged',
   'run file rebuilt after compaction',

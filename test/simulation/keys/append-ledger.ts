@@ -100,8 +100,13 @@ export class AppendLedger {
     this.#checkRefusal(item)
   }
 
-  /** A conflict is a lookup too. It may be stale, but must be newer than the version that it refuses. */
-  checkConflict(log: KeyLog, { name, key, condition }: Item, current: Version | null): void {
+  /** A conflict is a lookup too. It must reflect the version that it refuses, and what was acknowledged before the call. */
+  checkConflict(
+    log: KeyLog,
+    { name, key, condition }: Item,
+    current: Version | null,
+    acknowledgedBelow: Offset = 0,
+  ): void {
     const expected = condition.kind === 'version' ? condition.version : null
     demand(
       current?.offset !== expected?.offset,
@@ -111,7 +116,7 @@ export class AppendLedger {
     log.checkLookup(`the conflict of ${name}`, {
       key,
       found: current,
-      seenBelow: (expected?.offset ?? -1) + 1,
+      seenBelow: Math.max(acknowledgedBelow, (expected?.offset ?? -1) + 1),
     })
   }
 

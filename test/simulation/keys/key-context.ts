@@ -51,6 +51,12 @@ export function decodeVersion(token: string): Version {
   return { offset: offset - 1, leaderEpoch }
 }
 
+/** A linearizable call that begins now must reflect the key's records below this offset of ACCOUNTS, whoever wrote them. */
+export function acknowledgedBelow({ tokens }: KeyContext, key: string): number {
+  const token = tokens.get(key)
+  return token === undefined ? 0 : decodeVersion(token).offset + 1
+}
+
 export function decodeText(bytes: Uint8Array | null): string | null {
   return bytes === null ? null : Buffer.from(bytes).toString()
 }

@@ -18,6 +18,7 @@ import { KeyLog } from './key-log.ts'
 import { ACCOUNTS, EVENTS } from './key-plan.ts'
 import { KeyFollower, readAnywhere, readReplica, TableReader } from './key-readers.ts'
 import { KeyWriter } from './key-writer.ts'
+import { readLinearizably } from './linearizable-reader.ts'
 
 const WRITERS = ['writer-1', 'writer-2', 'writer-3']
 
@@ -81,6 +82,7 @@ export class KeyLoad implements ModelledLoad {
         ),
       ),
       readAnywhere(context),
+      readLinearizably(context),
       this.#table.run(),
       this.#faults.run(),
     ])

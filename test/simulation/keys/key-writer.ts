@@ -15,6 +15,7 @@ import { sleep } from '../run/operator.ts'
 import { PRODUCER_LIMITS, REQUEST_TIMEOUT_MS, tolerate } from '../transactions/load-context.ts'
 import type { Condition, Item, ItemReceipt } from './append-ledger.ts'
 import {
+  acknowledgedBelow,
   decodeVersion,
   KEYS,
   type KeyContext,
@@ -158,6 +159,7 @@ export class KeyWriter {
     appends.add(item)
     // A tombstone has no value that could name its item.
     const all = { ...options, headers: { id: name }, timeout: this.#timeout() }
+    const seenBelow = acknowledgedBelow(this.#context, key)
     const receipt = await topic.append(key, values, all).catch((error) => {
       const { code, currentVersion } = this.#onError(item, error)
       if (code === 'CONDITION_FAILED' && options.ifVersion !== undefined)
@@ -165,6 +167,7 @@ export class KeyWriter {
           logOf(topic.name, key),
           item,
           currentVersion === null ? null : decodeVersion(currentVersion!),
+          seenBelow,
         )
       throw error
     })

@@ -20,6 +20,8 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
   J1: scenario('storage/journal/journal-recovery', /counts as flushed only after the sync/),
   J7: scenario('storage/journal/journal', /it still fsyncs them/),
   J11: scenario('storage/journal/journal-recovery', /entries of a sealed segment/),
+  K6: scenario('client/keys/linearizable', /KEY-22: a linearizable get/),
+  K7: scenario('client/keys/linearizable', /KEY-23: ifEndOffset/),
   L1: scenario('simulation/slow/slow-run', /one of two disks/),
   M4: scenario('replication/in-sync-scenarios', /REP-19/),
   M13: scenario('replication/in-sync-scenarios', /REP-20/),

@@ -58,4 +58,26 @@ export const KEY_MUTANTS: readonly Mutant[] = [
     },
     killer: { kind: 'simulation', expected: /SAME-AS-SCAN/ },
   },
+  {
+    id: 'K6',
+    name: 'a linearizable get does not confirm the leadership',
+    item: 'KEY-22',
+    edit: {
+      file: 'src/broker/keys/get-flow.ts',
+      text: 'await leadership.confirm(leader)',
+      replacement: 'void leadership',
+    },
+    killer: { kind: 'simulation', expected: /SAME-AS-SCAN/ },
+  },
+  {
+    id: 'K7',
+    name: 'a condition fails without a confirmation of the leadership',
+    item: 'KEY-23',
+    edit: {
+      file: 'src/broker/keys/partition-append.ts',
+      text: 'this.#failedConditions.length > 0',
+      replacement: 'this.#failedConditions.length < 0',
+    },
+    killer: { kind: 'simulation', expected: /SAME-AS-SCAN/ },
+  },
 ]
