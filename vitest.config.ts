@@ -99,6 +99,7 @@ const GROUPS: readonly Group[] = [
       'broker/{groups/group-coordinator,groups/offset-transactions,groups/share-groups,fetch/unread-responses,transactions/transaction-coordinator}',
       'broker/object-storage/{backup/*,damage/{last-copies,loading-leader},ownership/copies,restore/{restore,downloads,key-index}}',
       'broker/fetch/recycled-buffers',
+      'broker/groups/offset-epochs',
       'broker/share/share-manager',
       'broker/timers/faults',
       'broker/timers/schedules',

@@ -12,7 +12,10 @@ export interface CommittedOffset {
   readonly topicId: TopicId
   /** May be negative: kafkajs resets a group with -1 and -2. Only Kafka clients see negative offsets. */
   readonly offset: Offset
+  /** As the client sent it; -1 for none. */
   readonly leaderEpoch: LeaderEpoch
+  /** The partition's leader epoch at the commit, unless `leaderEpoch` does its job. Clients never see it (offset-epochs.ts). */
+  readonly storedInEpoch?: LeaderEpoch | undefined
   readonly committedAtMs: number
   /** The free-form metadata string of the commit; set only by Kafka clients. */
   readonly metadata?: string | undefined

@@ -7,7 +7,7 @@ import { type GroupKind, isProgressGroup } from '../model/group-names.ts'
 import type { LeaderEpoch, Offset, PartitionKey, TopicName, TopicPartition } from '../model/ids.ts'
 import { PARTITIONS_PER_GROUP_MAX } from '../model/limits.ts'
 import { isRetryTopicOf } from '../model/queues/dead-letter-format.ts'
-import { shareStateAt } from '../model/queues/share-state.ts'
+import { shareStateAt, shareStateEpoch } from '../model/queues/share-state.ts'
 import { ClassicGroup, unknownMemberError } from './classic-group.ts'
 import type { JoinRequest, MemberIdentity, RemovalResults, RequestId } from './classic-requests.ts'
 import { CommittedOffsets } from './committed-offsets.ts'
@@ -16,6 +16,7 @@ import { type CommittedOffset, isKafkaMember, type NamedPartition } from './grou
 import type { GroupView } from './group-view.ts'
 import { type Heartbeat, type HeartbeatResult, Membership } from './membership.ts'
 import { committedOffsetBytes, HEAP_BYTES_PER_GROUP } from './memory-sizes.ts'
+import { epochOf } from './offset-epochs.ts'
 import { RetryProgress } from './retry-progress.ts'
 import { StoredShareGroup } from './share/stored-share-group.ts'
 import { ShareGroup } from './share-group.ts'
@@ -333,10 +334,10 @@ export class Group {
     producerId: number | undefined,
     ctx: CoordinatorContext,
   ): void {
-    const { topicId, partition, offset, leaderEpoch, rewind, metadata } = entry
+    const { topicId, partition, offset, leaderEpoch, storedInEpoch, rewind, metadata } = entry
     const previous = this.#replacedOffset(topic, entry, producerId) ?? this.offsets.get(topic, partition)
     if (!rewind && offset < (previous?.offset ?? 0)) return
-    const value = { topicId, offset, leaderEpoch, metadata, committedAtMs: ctx.wallMs }
+    const value = { topicId, offset, leaderEpoch, storedInEpoch, metadata, committedAtMs: ctx.wallMs }
     if (producerId === undefined) this.offsets.put({ topic, partition }, value, ctx)
     else this.offsets.putPending({ topic, partition, producerId, value }, ctx)
   }
@@ -351,17 +352,23 @@ export class Group {
     this.offsets.dropTopics((topic, committedAtMs) => {
       if (!isDropped(topic, committedAtMs)) return false
       if (isRetryTopicOf(topic, this.groupId, topics))
-        for (const [partition, { topicId, offset }] of byTopic.get(topic) ?? [])
-          if (ctx.catalog.byId(topicId) !== null)
-            this.retryProgress.put({ topicId, partition }, shareStateAt(Math.max(0, offset)), ctx)
+        for (const [partition, committed] of byTopic.get(topic) ?? []) {
+          const { topicId, offset } = committed
+          const state = shareStateAt(Math.max(0, offset), epochOf(committed))
+          if (ctx.catalog.byId(topicId) !== null) this.retryProgress.put({ topicId, partition }, state, ctx)
+        }
       return true
     }, ctx)
   }
 
   /** A worker starts its retry topic at the log start, which wins if retention has passed the predecessor's offset. */
   #putStartingOffset(topic: TopicName, entry: OffsetToCommit, ctx: CoordinatorContext): void {
-    const offset = Math.max(entry.offset, this.retryProgress.get(entry)?.startOffset ?? entry.offset)
-    this.#putOffset(topic, { ...entry, offset }, undefined, ctx)
+    const kept = this.retryProgress.get(entry)
+    const start =
+      kept === null || kept.startOffset <= entry.offset
+        ? entry
+        : { ...entry, offset: kept.startOffset, storedInEpoch: shareStateEpoch(kept) ?? entry.storedInEpoch }
+    this.#putOffset(topic, start, undefined, ctx)
     this.retryProgress.put(entry, null, ctx)
   }
 

@@ -60,6 +60,8 @@ const OFFSET_VALUE = struct({
   metadata: { ...STRING, default: '' },
   committedAtMs: int64(),
   topicId: uuid({ tag: 0, default: '' }),
+  // Vltava's own, far above Kafka's tags. Older releases skip it.
+  storedInEpoch: int32({ tag: 10_000, default: -1 }),
 })
 const EPOCH_VALUE = struct({ epoch: INT32 })
 const MEMBER_VALUE = struct({
@@ -211,8 +213,9 @@ function readOrThrowInvalidRecord<T>({ length }: Uint8Array, read: () => T): T {
 }
 
 function readCommittedOffset(body: Decoder): CommittedOffset {
-  const { offset, leaderEpoch, metadata, committedAtMs, topicId } = body.read(OFFSET_VALUE)
-  return { offset, leaderEpoch, metadata: metadata || undefined, committedAtMs, topicId }
+  const { offset, leaderEpoch, metadata, committedAtMs, topicId, storedInEpoch } = body.read(OFFSET_VALUE)
+  const committed = { offset, leaderEpoch, metadata: metadata || undefined, committedAtMs, topicId }
+  return storedInEpoch < 0 ? committed : { ...committed, storedInEpoch }
 }
 
 function readMember(body: Decoder): MemberMetadata {

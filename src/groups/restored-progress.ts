@@ -8,6 +8,7 @@ import type { CoordinatorContext } from './context.ts'
 import type { Group } from './group.ts'
 import type { CommittedOffset, GroupRecord } from './group-records.ts'
 import { committedOffsetBytes } from './memory-sizes.ts'
+import { epochOf } from './offset-epochs.ts'
 import { requireMemory } from './share-states.ts'
 import type { ShareCaller } from './share-topics.ts'
 import type { StoredGroup } from './stored-group.ts'
@@ -23,10 +24,15 @@ export interface BackedUpTopic extends TopicIdentity {
 }
 
 /**
- * Removes members whose position may be beyond the backup. Their commits are then refused, and they rejoin at the committed
+ * Removes members whose position may be beyond the log. Their commits are then refused, and they rejoin at the committed
  * offsets. Like any change of members, this also restarts the retention of those offsets.
  */
-export function evictMembers(group: Group, memberIds: readonly string[], ctx: CoordinatorContext): void {
+export function evictMembers(
+  group: Group,
+  memberIds: readonly string[],
+  ctx: CoordinatorContext,
+  reason = 'it joined before a restore',
+): void {
   const reportedCount = ctx.removed.length
   if (group.classic !== null)
     group.classic.leave(
@@ -38,7 +44,7 @@ export function evictMembers(group: Group, memberIds: readonly string[], ctx: Co
     group.share?.members.leave(memberId, ctx)
   }
   const evicted = ctx.removed.splice(reportedCount)
-  for (const { memberId } of evicted) ctx.removed.push({ memberId, reason: 'it joined before a restore' })
+  for (const { memberId } of evicted) ctx.removed.push({ memberId, reason })
 }
 
 /** A backed-up group's progress in one topic, as records about the restored topic. Those of a queue start with its options. */
@@ -73,8 +79,10 @@ function restoredOffset(
   topicId: TopicId,
   { startOffset, endOffset }: BackedUpTopic['ranges'][number],
 ): CommittedOffset | null {
-  if (committed.topicId !== topicId) return { ...committed, offset: startOffset, leaderEpoch: -1 }
-  if (committed.offset > endOffset) return { ...committed, offset: endOffset, leaderEpoch: -1 }
+  if (committed.topicId !== topicId)
+    return { ...committed, offset: startOffset, leaderEpoch: -1, storedInEpoch: undefined }
+  const storedInEpoch = epochOf(committed) < 0 ? undefined : epochOf(committed)
+  if (committed.offset > endOffset) return { ...committed, offset: endOffset, leaderEpoch: -1, storedInEpoch }
   return committed.offset < 0 ? null : committed
 }
 

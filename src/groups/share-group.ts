@@ -3,7 +3,13 @@
 
 import { operand } from '../base/printable.ts'
 import { VltavaError } from '../model/errors.ts'
-import { partitionKey, type TopicId, type TopicName, type TopicPartition } from '../model/ids.ts'
+import {
+  type LeaderEpoch,
+  partitionKey,
+  type TopicId,
+  type TopicName,
+  type TopicPartition,
+} from '../model/ids.ts'
 import { TOPIC_NAME_MAX_CHARACTERS } from '../model/limits.ts'
 import { isRetryTopicOf } from '../model/queues/dead-letter-format.ts'
 import { type QueueConfig, resolveQueuePolicy } from '../model/queues/queue-config.ts'
@@ -13,7 +19,7 @@ import type {
   QueuePolicyConflict,
   QueueStart,
 } from '../model/queues/queue-policy.ts'
-import type { ShareState } from '../model/queues/share-state.ts'
+import { type ShareState, shareStateEpoch } from '../model/queues/share-state.ts'
 import { checkTopicName, topicNameValidationError } from '../model/topic-name.ts'
 import type { CoordinatorContext, TopicCatalog, TopicInfo } from './context.ts'
 import type { RetryProgress } from './retry-progress.ts'
@@ -29,6 +35,7 @@ import {
   type ShareStateLoad,
   ShareStates,
   type ShareStateWrite,
+  type UnstampedReset,
 } from './share-states.ts'
 import { type ShareCaller, ShareTopics, startOf, type TopicSubscription, withLimits } from './share-topics.ts'
 import { checkSubscription, isSameTopicList } from './subscriptions.ts'
@@ -228,6 +235,14 @@ export class ShareGroup {
     if (resets.length > 0) this.#states.reset(resets, caller.newStateEpoch(), ctx)
   }
 
+  resetsWithoutEpoch(): UnstampedReset[] {
+    return this.#states.resetsWithoutEpoch()
+  }
+
+  stampReset(reset: UnstampedReset, leaderEpoch: LeaderEpoch, ctx: CoordinatorContext): void {
+    this.#states.stampReset(reset, leaderEpoch, ctx)
+  }
+
   /** Stores the progress in a topic that a restore is about to create. The options of the group's current workers stay. */
   restore(
     {
@@ -329,7 +344,7 @@ export class ShareGroup {
         const start = startOf(topic, { topicId, partition })
         if (state === null) return { partition, stateEpoch, leaderEpoch, summary: null, start }
         const { snapshot: _snapshot, ...summary } = state
-        return { partition, stateEpoch, leaderEpoch, summary, start }
+        return { partition, stateEpoch, leaderEpoch, summary, start, storedInEpoch: shareStateEpoch(state) }
       }),
     }
   }

@@ -44,6 +44,10 @@ export interface ShareReset extends TopicPartition {
   readonly state?: ShareState
 }
 
+export interface UnstampedReset extends TopicPartition {
+  readonly offset: Offset
+}
+
 const NEVER_LOADED = { leaderEpoch: -1, loadSequence: -1, state: null, permits: undefined } as const
 
 export class ShareStates {
@@ -123,6 +127,21 @@ export class ShareStates {
       const state = reset.state ?? shareStateAt(reset.startOffset)
       this.#put(reset, { ...before, stateEpoch, writeSequence: -1, state }, ctx)
     }
+  }
+
+  resetsWithoutEpoch(): UnstampedReset[] {
+    const resets: UnstampedReset[] = []
+    for (const [key, { state }] of this.#partitions)
+      if (state?.snapshot.length === 0 && state.endOffset > 0)
+        resets.push({ ...partitionOfKey(key), offset: state.endOffset })
+    return resets
+  }
+
+  /** Does nothing if the state has changed meanwhile. */
+  stampReset(reset: UnstampedReset, leaderEpoch: LeaderEpoch, ctx: CoordinatorContext): void {
+    const before = this.#partitions.get(partitionKey(reset.topicId, reset.partition))
+    if (before?.state?.snapshot.length === 0 && before.state.endOffset === reset.offset)
+      this.#put(reset, { ...before, state: shareStateAt(reset.offset, leaderEpoch) }, ctx)
   }
 
   requireSpaceFor(partitions: readonly TopicPartition[], ctx: CoordinatorContext): void {

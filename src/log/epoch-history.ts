@@ -135,6 +135,13 @@ export class EpochHistory implements ReadonlyEpochHistory {
   }
 }
 
+/** Where the records of epochs after `epoch` begin; undefined if there is no such epoch, or `epoch` is -1. */
+export function startOfLaterEpochs(entries: readonly EpochEntry[], epoch: LeaderEpoch): Offset | undefined {
+  return epoch < 0
+    ? undefined
+    : entries[entries.findLastIndex((entry) => entry.epoch <= epoch) + 1]?.startOffset
+}
+
 function checkEntry(entry: EpochEntry): void {
   assertSafeInteger(entry.epoch, 'a leader epoch')
   assertSafeInteger(entry.startOffset, 'the start offset of a leader epoch')

@@ -1,6 +1,6 @@
 // Consumer lag calculations, shared so that `group describe` and the metrics agree.
 import type { GroupKind } from './group-names.ts'
-import type { Offset, TopicId, TopicName, TopicPartition } from './ids.ts'
+import type { LeaderEpoch, Offset, TopicId, TopicName, TopicPartition } from './ids.ts'
 
 /** Health states of a consumer group, from best to worst. */
 export const GROUP_HEALTH_STATUSES = ['ok', 'catching up', 'falling behind', 'stalled', 'stopped'] as const
@@ -17,6 +17,8 @@ export interface GroupOffset extends TopicPartition {
   readonly topic: TopicName
   /** The committed offset; 0 if there is none, since the group then starts at the beginning. */
   readonly offset: Offset
+  /** The leader epoch that the client committed with it. */
+  readonly leaderEpoch?: LeaderEpoch
   /** null if there is no committed offset. */
   readonly committedAtMs: number | null
 }

@@ -104,6 +104,7 @@ export const PROBLEMS = {
   'groups-stalled': kind('warning', 'Consumer groups are stalled'),
   'groups-blocked': kind('warning', 'Consumer groups wait for an open transaction'),
   'groups-falling-behind': kind('warning', 'The lag of consumer groups keeps growing'),
+  'offset-beyond-end': kind('warning', 'A group or a queue is beyond the end of a log'),
   'groups-unchecked': kind('warning', 'Some consumer groups could not be checked'),
 
   // Queues and timers

@@ -37,6 +37,8 @@ export const listOffsets = defineApi({
         partition: partitionIndexSchema,
         currentLeaderEpoch: leaderEpochOrNoneSchema,
         spec: offsetSpecSchema,
+        /** Requests `epochEndOffset` for this leader epoch. */
+        endOfEpoch: optional(leaderEpochSchema),
       }),
       PARTITIONS_PER_REQUEST_MAX,
     ),
@@ -58,6 +60,8 @@ export const listOffsets = defineApi({
         lastStableOffset: optional(offsetSchema),
         /** With `lastStableOffset`: the transaction that holds it back. */
         openTransaction: optional(openTransactionSchema),
+        /** Where the epochs after `endOfEpoch` begin; the log end offset if there are none. */
+        epochEndOffset: optional(offsetSchema),
       }),
       PARTITIONS_PER_REQUEST_MAX,
     ),

@@ -1,5 +1,5 @@
 // After an unclean election, the log may have other records at offsets that the group has finished. They must be delivered.
-import type { EpochEntry } from '../log/epoch-history.ts'
+import { type EpochEntry, startOfLaterEpochs } from '../log/epoch-history.ts'
 import type { Offset } from '../model/ids.ts'
 import type { SharePartitionState } from './share-partition.ts'
 import type { ShareSnapshot } from './snapshot-format.ts'
@@ -12,7 +12,9 @@ export interface LogShape {
 
 /** The part of a stored state that is about records of this log. */
 export function withinLog(snapshot: ShareSnapshot, log: LogShape): SharePartitionState {
-  const endOffset = Math.min(snapshot.endOffset, log.logEndOffset, commonEndOffset(snapshot, log))
+  // This also covers a state without epochs of its own, as after a reset, and a log that lost more than the state's epochs.
+  const newRecordsOffset = startOfLaterEpochs(log.epochs, snapshot.leaderEpoch) ?? log.logEndOffset
+  const endOffset = Math.min(snapshot.endOffset, newRecordsOffset, commonEndOffset(snapshot, log))
   const ranges = snapshot.ranges
     .filter(({ firstOffset }) => firstOffset < endOffset)
     .map((range) => ({ ...range, lastOffset: Math.min(range.lastOffset, endOffset - 1) }))

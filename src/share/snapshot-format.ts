@@ -26,7 +26,7 @@ const REASON_NOT_STORED: FailureReason = {
 }
 
 export interface ShareSnapshot extends SharePartitionState {
-  /** Of the leader that wrote the snapshot; -1 after a reset. */
+  /** The partition's when the snapshot was written; -1 if unknown. */
   readonly leaderEpoch: LeaderEpoch
   /** The leader epochs of the log from which the records were delivered. */
   readonly epochs: readonly EpochEntry[]

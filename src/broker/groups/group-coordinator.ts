@@ -37,12 +37,15 @@ import { CoordinatorShards } from '../coordinator-runtime/coordinator-shards.ts'
 import type { BrokerContext } from '../feature/broker-feature.ts'
 import type { TransactionVerification } from '../partition/verification-guards.ts'
 import type { LagMeter } from '../requests/lag-meter.ts'
+import { CommitEpochs } from './commit-epochs.ts'
 import { GroupMemory } from './group-memory.ts'
 import { type GroupCounts, GroupShard, type ListedGroup } from './group-shard.ts'
 import { heartbeatDelayMs } from './heartbeat-delay.ts'
 import { ImageCatalog } from './image-catalog.ts'
 import { LogEndLookup } from './log-end-lookup.ts'
 import { type MemberConnection, memberKey } from './member-connection-tracker.ts'
+import type { TransactionalCommit } from './offset-transactions.ts'
+import { OffsetValidator } from './offset-validator.ts'
 import { AWAITED_OFFSETS_MAX, type OffsetWait, type WaitingConnection } from './offset-waiters.ts'
 import { ShareGroupCoordinator } from './share-group-coordinator.ts'
 
@@ -56,6 +59,14 @@ export interface GroupCoordinatorOptions extends Omit<BrokerContext, 'settings'>
   readonly lagMeter: Pick<LagMeter, 'measure'>
 }
 
+interface OffsetsRead {
+  /** null for all partitions. */
+  readonly requested: PartitionSet | null
+  readonly requireStable: boolean
+  /** Whether the response has no field for leader epochs. */
+  readonly ignoresEpochs: boolean
+}
+
 /** Request methods can throw VltavaError synchronously or reject with it. */
 export class GroupCoordinator {
   readonly counts: GroupCounts = { commits: 0, rebalances: 0 }
@@ -65,6 +76,7 @@ export class GroupCoordinator {
   readonly #finder: CoordinatorFinder
   readonly #shards: CoordinatorShards<GroupShard>
   readonly #logEndLookup: LogEndLookup
+  readonly #offsetValidator: OffsetValidator
   /** Each member's last commit that is waiting for a log end lookup. Later commits queue behind it. */
   readonly #lastWaitingCommitByMember = new Map<string, Promise<unknown>>()
   readonly #offsetExpiry: PeriodicTask
@@ -93,13 +105,17 @@ export class GroupCoordinator {
         }),
     })
     this.memory = new GroupMemory(environment)
+    const lookup = new LogEndLookup(options)
+    const epochs = new CommitEpochs(options, lookup)
+    this.#logEndLookup = lookup
+    this.#offsetValidator = new OffsetValidator({ ...options, shards: this.#shards, lookup, epochs })
     this.shareGroups = new ShareGroupCoordinator({
       ...options,
+      epochs,
       shards: this.#shards,
       catalog: () => this.#catalog,
       settingsFor: (groupId) => this.settingsFor(groupId),
     })
-    this.#logEndLookup = new LogEndLookup(options)
     this.#catalog = new ImageCatalog(registry.appliedImage)
     this.#offsetExpiry = options.tasks.every(
       { name: 'offset-expiry', onError: 'fatal', isCleanup: true },
@@ -116,6 +132,7 @@ export class GroupCoordinator {
     if (this.#shards.size > 0 && this.#catalog.differsFrom(before))
       for (const shard of this.#shards.active()) shard.forEachGroup((group, ctx) => group.topicsChanged(ctx))
     this.#offsetExpiry.reschedule()
+    this.#offsetValidator.onMetadataImageApplied()
     this.shareGroups.onMetadataImageApplied()
   }
 
@@ -199,7 +216,7 @@ export class GroupCoordinator {
 
   /** Like `commit`, but accepts offsets beyond the log end. */
   commitWithoutLogEndCheck(groupId: string, request: OffsetCommitRequest): Promise<CommitResults> {
-    return this.#shards.forKey(groupId).commit(groupId, request, new Map())
+    return this.#commit(groupId, request, new Map(), null)
   }
 
   /** With a producer, the commit is part of its version 2 transaction. */
@@ -208,22 +225,8 @@ export class GroupCoordinator {
     request: OffsetCommitRequest,
     producer: TransactionalProducerIdentity | null,
   ): Promise<CommitResults> {
-    const store = (shard: GroupShard, ends: LogEndsByPartition): Promise<CommitResults> =>
-      producer === null
-        ? shard.commit(groupId, request, ends)
-        : shard.transactions.commit(groupId, { request, ends, producer, version: 2 })
-    const shard = this.#shards.forKey(groupId)
-    const key = memberKey(groupId, request.member?.memberId ?? '')
-    const earlier = this.#lastWaitingCommitByMember.get(key)
     const ends = this.#logEndLookup.find(request.positions)
-    if (earlier === undefined && !(ends instanceof Promise)) return store(shard, ends)
-    const waiting = Promise.resolve(earlier).then(() => ends)
-    this.#lastWaitingCommitByMember.set(key, waiting)
-    return waiting.then((found) => {
-      if (this.#lastWaitingCommitByMember.get(key) === waiting) this.#lastWaitingCommitByMember.delete(key)
-      // Check leadership and membership again after awaiting the log end offsets (JEP-25).
-      return store(this.#shards.forKey(groupId), found)
-    })
+    return this.#commit(groupId, request, ends, producer && { producer, version: 2 })
   }
 
   /** Like `commitWithoutLogEndCheck`, but the offsets are pending until the producer's marker. */
@@ -233,9 +236,7 @@ export class GroupCoordinator {
     producer: TransactionalProducerIdentity,
     version: TransactionVersion,
   ): Promise<CommitResults> {
-    return this.#shards
-      .forKey(groupId)
-      .transactions.commit(groupId, { request, ends: new Map(), producer, version })
+    return this.#commit(groupId, request, new Map(), { producer, version })
   }
 
   /**
@@ -256,15 +257,19 @@ export class GroupCoordinator {
     requested: PartitionSet | null,
     requireStable: boolean,
   ): Promise<readonly OffsetView[]> {
-    return this.readGroupWhenStable(groupId, requireStable ? requested : [], ({ offsets }, catalog) => {
-      const unstable = requireStable ? offsets.findUnstable(requested, catalog) : undefined
-      if (unstable === undefined)
-        return requested === null ? offsets.all() : offsets.select(requested, { catalog })
-      throw new VltavaError(
-        'UNSTABLE_OFFSET_COMMIT',
-        `An open transaction has a pending offset of group ${groupId} for partition ${unstable.partition} of ${unstable.topic}. Try again, or find it with: vltava transaction list`,
-      )
-    })
+    return this.readOffsets(
+      groupId,
+      { requested, requireStable, ignoresEpochs: false },
+      ({ offsets }, catalog) => {
+        const unstable = requireStable ? offsets.findUnstable(requested, catalog) : undefined
+        if (unstable === undefined)
+          return requested === null ? offsets.all() : offsets.select(requested, { catalog })
+        throw new VltavaError(
+          'UNSTABLE_OFFSET_COMMIT',
+          `An open transaction has a pending offset of group ${groupId} for partition ${unstable.partition} of ${unstable.topic}. Try again, or find it with: vltava transaction list`,
+        )
+      },
+    )
   }
 
   /** Waits until the group commits one of the offsets, at most for `maxWaitMs`. Resolves to its replicated committed offsets. */
@@ -278,13 +283,14 @@ export class GroupCoordinator {
     return await this.fetchOffsets(groupId, [{ topicId, partitions }], false)
   }
 
-  /** Like `readGroup`, but first waits briefly while any of the partitions (null: all) has a pending offset. */
-  async readGroupWhenStable<T>(
+  /** Like `readGroup`, but first validates the offsets, and with `requireStable` waits briefly while one of them is pending. */
+  async readOffsets<T>(
     groupId: string,
-    partitions: PartitionSet | null,
+    { requested, requireStable, ignoresEpochs }: OffsetsRead,
     read: (group: Group, catalog: TopicCatalog) => T,
   ): Promise<T> {
     const { clock } = this.#options.environment
+    const partitions = requireStable ? requested : []
     // A deposed coordinator would return an offset that transactions have passed, and their input would be processed again.
     if (partitions?.length !== 0 && this.#options.registry.appliedImage.topicIds.has(TRANSACTIONS_TOPIC))
       await this.#shards.forKey(groupId).confirmLeadership()
@@ -294,6 +300,7 @@ export class GroupCoordinator {
       if (shard.find(groupId)?.offsets.findUnstable(partitions, this.#catalog) === undefined) break
       await shard.whenAnyOffsetStabilizes(Math.ceil(deadlineMs - clock.monotonicMs()))
     }
+    await this.#offsetValidator.beforeFetch(groupId, requested, ignoresEpochs)
     return this.readGroup(groupId, read)
   }
 
@@ -382,6 +389,38 @@ export class GroupCoordinator {
   /** Throws unless this broker coordinates the group and has loaded it. */
   requireCoordinator(groupId: string): void {
     this.#shards.forKey(groupId)
+  }
+
+  #commit(
+    groupId: string,
+    request: OffsetCommitRequest,
+    ends: LogEndsByPartition | Promise<LogEndsByPartition>,
+    transaction: Pick<TransactionalCommit, 'producer' | 'version'> | null,
+  ): Promise<CommitResults> {
+    // Leadership and membership are checked here, after all waiting (JEP-25).
+    const store = (prepared: OffsetCommitRequest, found: LogEndsByPartition): Promise<CommitResults> => {
+      const shard = this.#shards.forKey(groupId)
+      return transaction === null
+        ? shard.commit(groupId, prepared, found)
+        : shard.transactions.commit(groupId, { request: prepared, ends: found, ...transaction })
+    }
+    this.requireCoordinator(groupId)
+    const validator = this.#offsetValidator
+    const key = memberKey(groupId, request.member?.memberId ?? '')
+    const earlier = this.#lastWaitingCommitByMember.get(key)
+    const prepared = validator.isNeededFor(groupId, request)
+      ? validator.prepareCommit(groupId, request, transaction !== null)
+      : request
+    if (earlier === undefined && prepared === request && !(ends instanceof Promise))
+      return store(request, ends)
+    const waiting = Promise.allSettled([prepared, ends, earlier])
+    this.#lastWaitingCommitByMember.set(key, waiting)
+    return waiting.then(([outcome, found]) => {
+      if (this.#lastWaitingCommitByMember.get(key) === waiting) this.#lastWaitingCommitByMember.delete(key)
+      if (outcome.status === 'rejected') throw outcome.reason
+      if (found.status === 'rejected') throw found.reason
+      return store(outcome.value, found.value)
+    })
   }
 
   /** Deletes expired committed offsets, unless the wall clock is untrusted and may have jumped forward. */

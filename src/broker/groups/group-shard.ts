@@ -223,6 +223,14 @@ export class GroupShard {
     })
   }
 
+  /** Like `applyIfWritable`, for an operation that may start a rebalance. */
+  changeMembers(groupId: string, operation: Operation<void>): Promise<void> {
+    return this.applyIfWritable(groupId, (group, ctx) => {
+      operation(group, ctx)
+      this.#scheduleMemberExpiry(group.activeMembership.nextExpiryMs())
+    })
+  }
+
   commit(groupId: string, request: OffsetCommitRequest, ends: LogEndsByPartition): Promise<CommitResults> {
     this.#admitGroup(groupId)
     return this.apply(groupId, (group, ctx) => group.commit(request, ends, ctx))

@@ -1,9 +1,17 @@
-// Finds the log end offsets that commits are validated against, from a local replica or else from the leader. This is only a
-// sanity check, so an unresponsive leader delays a commit only briefly.
+// Finds the log end offsets that commits are validated against, from a local replica or else from the leader. An
+// unresponsive leader delays a commit only briefly.
 
 import type { LogEnd, LogEndsByPartition, OffsetToCommit } from '../../groups/group.ts'
+import type { EpochReport } from '../../groups/offset-epochs.ts'
 import { partitionOf } from '../../metadata/cluster-image.ts'
-import { type NodeId, type PartitionKey, partitionKey, partitionOfKey } from '../../model/ids.ts'
+import {
+  type LeaderEpoch,
+  type NodeId,
+  type PartitionKey,
+  partitionKey,
+  type TopicPartition,
+} from '../../model/ids.ts'
+import { PARTITIONS_PER_REQUEST_MAX } from '../../model/limits.ts'
 import { listOffsets } from '../../protocol/list-offsets.ts'
 import { PeerRequestBatcher } from '../cluster/peer-request-batcher.ts'
 import type { LeaderQueryOptions } from '../requests/lag-meter.ts'
@@ -11,12 +19,16 @@ import type { LeaderQueryOptions } from '../requests/lag-meter.ts'
 /** The timeout of one lookup. An offset commit waits for at most two: the one already in flight, and its own. */
 const LOOKUP_TIMEOUT_MS = 400
 
+interface Query extends TopicPartition {
+  readonly endOfEpoch: LeaderEpoch | undefined
+}
+
 export class LogEndLookup {
   readonly #options: LeaderQueryOptions
-  readonly #batcher = new PeerRequestBatcher<PartitionKey, LogEnd | undefined>({
-    send: (leaderId, keys) => this.#fetchLogEnds(leaderId, keys),
+  readonly #batcher = new PeerRequestBatcher<Query, EpochReport | undefined>({
+    send: (leaderId, queries) => this.#fetchLogEnds(leaderId, queries),
     inFlightMax: 1,
-    itemsMax: Number.POSITIVE_INFINITY,
+    itemsMax: PARTITIONS_PER_REQUEST_MAX,
   })
 
   constructor(options: LeaderQueryOptions) {
@@ -33,25 +45,42 @@ export class LogEndLookup {
       const hosted = registry.find(key)
       if (entry.offset <= (hosted?.log.logEndOffset ?? 0)) continue
       const leaderId = partitionOf(registry.appliedImage, entry)?.leader ?? null
-      if (hosted?.leader)
+      if (hosted?.leader && !hosted.isCutOff)
         ends.set(key, { logEndOffset: hosted.log.logEndOffset, leaderEpoch: hosted.leader.leaderEpoch })
-      else if (leaderId !== null)
-        lookups.push(this.#batcher.send(leaderId, key).then((end) => end && ends.set(key, end)))
+      else if (leaderId !== null) lookups.push(this.report(entry).then((end) => end && ends.set(key, end)))
     }
     return lookups.length === 0 ? ends : Promise.allSettled(lookups).then(() => ends)
   }
 
-  async #fetchLogEnds(leaderId: NodeId, requested: readonly PartitionKey[]): Promise<(LogEnd | undefined)[]> {
-    const keys = [...new Set(requested)]
-    // Ask for `earliest`: every response includes the log end offset, and a new leader may reject `latest`.
-    const partitions = keys.map((key) => ({
-      ...partitionOfKey(key),
-      currentLeaderEpoch: -1,
-      spec: { type: 'earliest' } as const,
-    }))
-    const timeout = { timeoutMs: LOOKUP_TIMEOUT_MS, limitMs: LOOKUP_TIMEOUT_MS }
-    const { body } = await this.#options.peers.toBroker(leaderId, listOffsets, { partitions }, timeout)
-    const ends = new Map(body.partitions.map((end, i) => [keys[i], end.error === null ? end : undefined]))
-    return requested.map((key) => ends.get(key))
+  /** Queries the leader, with `epoch` also for the end of that epoch. Resolves to undefined if no leader responds. */
+  async report(
+    { topicId, partition }: TopicPartition,
+    epoch: LeaderEpoch = -1,
+  ): Promise<EpochReport | undefined> {
+    const query = { topicId, partition, endOfEpoch: epoch < 0 ? undefined : epoch }
+    const leaderId = partitionOf(this.#options.registry.appliedImage, query)?.leader ?? null
+    return leaderId === null ? undefined : await this.#batcher.send(leaderId, query).catch(() => undefined)
   }
+
+  async #fetchLogEnds(leaderId: NodeId, queries: readonly Query[]): Promise<(EpochReport | undefined)[]> {
+    // Ask for `earliest`: every response includes the log end offset, and a new leader may reject `latest`.
+    const partitions = [...new Map(queries.map((query) => [queryKey(query), query])).values()].map(
+      (query) => ({
+        ...query,
+        currentLeaderEpoch: -1,
+        spec: { type: 'earliest' } as const,
+      }),
+    )
+    const request = { partitions, isolation: 'read_uncommitted' } as const
+    const timeout = { timeoutMs: LOOKUP_TIMEOUT_MS, limitMs: LOOKUP_TIMEOUT_MS }
+    const { body } = await this.#options.peers.toBroker(leaderId, listOffsets, request, timeout)
+    const ends = new Map(
+      body.partitions.map((end, i) => [queryKey(partitions[i]!), end.error === null ? end : undefined]),
+    )
+    return queries.map((query) => ends.get(queryKey(query)))
+  }
+}
+
+function queryKey({ topicId, partition, endOfEpoch }: Query): string {
+  return `${topicId}/${partition}/${endOfEpoch}`
 }

@@ -24,12 +24,14 @@ import { partitionOfKey, type TopicId, type TopicName, type TopicPartition } fro
 import { SHARE_GROUPS_METADATA_VERSION } from '../../model/metadata-format-changes.ts'
 import { needsJobControls, type QueueConfig, type QueueProtocol } from '../../model/queues/queue-config.ts'
 import type { QueuePolicyConflict } from '../../model/queues/queue-policy.ts'
+import { shareStateAt } from '../../model/queues/share-state.ts'
 import { enableShareGroups } from '../../protocol/queues/share-group-peer-apis.ts'
 import { offerPermits } from '../../protocol/queues/share-peer-apis.ts'
 import { type GatedFeature, jobControl, VersionGate } from '../cluster/version-gate.ts'
 import type { GroupSettings } from '../common/broker-environment.ts'
 import type { CoordinatorShards } from '../coordinator-runtime/coordinator-shards.ts'
 import type { BrokerContext } from '../feature/broker-feature.ts'
+import type { CommitEpochs } from './commit-epochs.ts'
 import { DEAD_LETTER_REMINDER_INTERVAL_MS, remindOfDeadLetters } from './dead-letter-reminder.ts'
 import type { GroupShard } from './group-shard.ts'
 import { heartbeatDelayMs } from './heartbeat-delay.ts'
@@ -55,6 +57,7 @@ export const SHARE_GROUPS: GatedFeature = {
 export interface ShareGroupCoordinatorOptions extends Omit<BrokerContext, 'settings'> {
   readonly lagMeter: ShareProgressOptions['lagMeter']
   readonly authorizer: Authorizer
+  readonly epochs: CommitEpochs
   readonly shards: CoordinatorShards<GroupShard>
   readonly catalog: () => TopicCatalog
   readonly settingsFor: (groupId: string) => GroupSettings
@@ -188,7 +191,12 @@ export class ShareGroupCoordinator {
   /** Resets all of the partitions or none. Creates the group if needed. */
   async reset(groupId: string, resets: readonly ShareReset[], caller: Caller): Promise<void> {
     if (!this.#gate.isOpen) await this.#openGate(groupId)
-    await this.#shards.forKey(groupId).shareGroups.reset(groupId, resets, this.#callerOf(groupId, caller))
+    const found = await this.#options.epochs.find(resets.map((one) => ({ ...one, offset: one.startOffset })))
+    const stamped = resets.map((one, i) => ({
+      ...one,
+      state: shareStateAt(one.startOffset, found[i]!.leaderEpoch),
+    }))
+    await this.#shards.forKey(groupId).shareGroups.reset(groupId, stamped, this.#callerOf(groupId, caller))
   }
 
   /** Stores a group's or a queue's progress in a topic that a restore is about to create. The restore has checked the ACLs. */

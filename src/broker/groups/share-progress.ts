@@ -25,7 +25,7 @@ export interface ShareProgressOptions extends LeaderQueryOptions {
 export interface SharePartitionProgress extends SharePartitionView {
   /** From the leader, or as last stored; null before the partition's first fetch. */
   readonly status: Infer<typeof shareStatusSchema> | null
-  /** null if unknown, as while the leader does not respond. */
+  /** null if unknown, as while the leader does not respond, or the queue is beyond the end of the log. */
   readonly undeliveredCount: number | null
   /** The measurement behind `undeliveredCount`. */
   readonly backlog?: Lag | undefined
@@ -134,7 +134,10 @@ async function addUndeliveredCounts(
 ): Promise<void> {
   const measured = groups.flatMap(partitionsOf).flatMap(({ topicId, progress }) => {
     const offset = firstUndeliveredOffset(progress)
-    return offset === null ? [] : [{ progress, position: { topicId, partition: progress.partition, offset } }]
+    // A leader that has loaded the state has already compared it with its log.
+    const leaderEpoch = progress.idleMs === undefined ? progress.storedInEpoch : undefined
+    const { partition } = progress
+    return offset === null ? [] : [{ progress, position: { topicId, partition, offset, leaderEpoch } }]
   })
   const measurements: Promise<void>[] = []
   for (let start = 0; start < measured.length; start += PARTITIONS_PER_REQUEST_MAX) {
@@ -142,9 +145,10 @@ async function addUndeliveredCounts(
     const request = { relay: true, skipsAges: false, positions: chunk.map(({ position }) => position) }
     measurements.push(
       lagMeter.measure(request).then((lags) => {
-        for (const [i, { progress }] of chunk.entries()) {
-          progress.undeliveredCount = lags[i]?.lag ?? null
-          progress.backlog = lags[i] ?? undefined
+        for (const [i, { progress, position }] of chunk.entries()) {
+          const backlog = lags[i] ?? undefined
+          progress.undeliveredCount = backlog && position.offset <= backlog.highWatermark ? backlog.lag : null
+          progress.backlog = backlog
         }
       }),
     )

@@ -1,6 +1,7 @@
 // Measures consumer lag. The lag in offsets needs no I/O. Subtracting markers and the lag in time need reads, within a time budget.
 import { settledWithin } from '../../base/async/settled-within.ts'
 import { groupBy } from '../../base/group-by.ts'
+import { startOfLaterEpochs } from '../../log/epoch-history.ts'
 import { partitionOf } from '../../metadata/cluster-image.ts'
 import { type Offset, partitionKey } from '../../model/ids.ts'
 import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
@@ -107,12 +108,16 @@ export class LagMeter {
 
   #measureLocally(position: ConsumerPosition): LagMeasurement | null {
     const key = partitionKey(position.topicId, position.partition)
-    const role = this.#options.registry.find(key)?.leader ?? null
+    const hosted = this.#options.registry.find(key)
+    const role = hosted?.isCutOff ? null : (hosted?.leader ?? null)
     // Report no lag until a new leader's high watermark reaches the start of its epoch: it may be too low before that (REP-32).
     if (role === null || role.highWatermark < role.stateMachine.leaderEpochStartOffset) return null
     const { bounds } = role
     const { logStartOffset, highWatermark } = bounds
-    const offset = Math.max(position.offset, logStartOffset)
+    const laterEpochsOffset = startOfLaterEpochs(role.log.epochs.entries, position.leaderEpoch ?? -1)
+    const validOffset = Math.min(position.offset, laterEpochsOffset ?? position.offset)
+    const divergence = validOffset < position.offset && { divergenceOffset: validOffset }
+    const offset = Math.max(validOffset, logStartOffset)
     const lag = Math.max(0, highWatermark - offset)
     return {
       key,
@@ -120,7 +125,7 @@ export class LagMeter {
       offset,
       bounds,
       waitsForStore: isOnlyRemote(role.log, offset),
-      result: { logStartOffset, highWatermark, lag, lagMs: lag === 0 ? 0 : null },
+      result: { logStartOffset, highWatermark, lag, lagMs: lag === 0 ? 0 : null, ...divergence },
     }
   }
 

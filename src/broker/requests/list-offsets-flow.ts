@@ -1,5 +1,6 @@
 import type { Clock } from '../../base/clock.ts'
-import type { EpochEnd } from '../../log/epoch-history.ts'
+import { type EpochEnd, startOfLaterEpochs } from '../../log/epoch-history.ts'
+import { lacksRemoteEpochs } from '../../log/remote-part.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { type LeaderEpoch, type Offset, partitionKey } from '../../model/ids.ts'
 import type { IsolationLevel } from '../../model/transactions/transaction.ts'
@@ -127,7 +128,18 @@ export class ListOffsetsHandler {
       const { logStartOffset, lastStableOffset, logEndOffset } = bounds
       // Without a match, a consumer starts at the high watermark, so it must not be beyond the records that were searched.
       const highWatermark = offset === null ? Math.max(searchedEndOffset, logStartOffset) : bounds[bound]
-      const response = { error: null, offset, leaderEpoch, logStartOffset, highWatermark, logEndOffset }
+      const epochEnd = request.endOfEpoch !== undefined && {
+        epochEndOffset: findEpochEnd(role, request.endOfEpoch),
+      }
+      const response = {
+        error: null,
+        offset,
+        leaderEpoch,
+        logStartOffset,
+        highWatermark,
+        logEndOffset,
+        ...epochEnd,
+      }
       if (lastStableOffset >= highWatermark) return response
       const openTransaction = blockingTransaction(role.log, bounds, this.#clock.wallMs())
       return { ...response, lastStableOffset, openTransaction }
@@ -169,6 +181,16 @@ async function lookUpOffset(
     if (found !== null || log.logStartOffset === logStartOffset) return found
   }
   throw searchOvertakenError()
+}
+
+function findEpochEnd({ log }: LeaderRole, epoch: LeaderEpoch): Offset {
+  const { entries } = log.epochs
+  if (lacksRemoteEpochs(log) && epoch < entries[0]!.epoch)
+    throw new VltavaError(
+      'OFFSET_NOT_AVAILABLE',
+      'The leader has yet to load its older epochs from the object store.',
+    )
+  return startOfLaterEpochs(entries, epoch) ?? log.logEndOffset
 }
 
 function offsetNotAvailableError(role: LeaderRole): VltavaError {

@@ -66,7 +66,10 @@ export interface GroupPartition extends TopicPartition {
   readonly logStartOffset: Offset | null
   /** The offset after the last committed record. */
   readonly highWatermark: Offset | null
-  /** The lag in offsets, less the markers and aborted records of the next 256 KiB. A compacted topic has fewer records than that. */
+  /**
+   * The lag in offsets, less the markers and aborted records of the next 256 KiB. A compacted topic has fewer records than that.
+   * null if the committed offset is beyond the end of the log.
+   */
   readonly lag: number | null
   /** The age of the first unprocessed record, by its timestamp; also null if the leader cannot determine it. */
   readonly lagSeconds: number | null
@@ -206,7 +209,12 @@ function describePartitions({
     const measured = lags[i] ?? null
     const countsTowardLag = isIncludedInLag(kind, { committedAtMs })
     const { logStartOffset = null, highWatermark = null } = measured ?? {}
-    const { lag = null, lagMs = null, openTransaction: open } = (countsTowardLag ? measured : null) ?? {}
+    const isBeyondEnd = offset > (highWatermark ?? offset)
+    const {
+      lag = null,
+      lagMs = null,
+      openTransaction: open,
+    } = (countsTowardLag && !isBeyondEnd ? measured : null) ?? {}
     const blockedBy = open ? { transactionalId: transactionalIds?.get(i) ?? null, ...open } : null
     const position = committedAtMs === null ? null : offset
     // A partition has no owner for a moment while it moves to another member.
@@ -263,6 +271,8 @@ function partitionHealthStatus(partition: {
 }): Pick<GroupPartition, 'verdict' | 'reason'> {
   const { isConsumed, countsTowardLag, position, sinceCommitMs, measured, blockedBy } = partition
   if (partition.isFormerTopic) return { verdict: 'stopped', reason: 'no member subscribes to the topic' }
+  if (!isConsumed && measured !== null && (position ?? 0) > measured.highWatermark)
+    return { verdict: 'stopped', reason: 'the position is outside the log' }
   if (!isConsumed) return { verdict: 'stopped', reason: 'no connected member reads it' }
   if (measured === null) return { verdict: 'stalled', reason: 'no leader answers' }
   if (!countsTowardLag) return { verdict: 'ok', reason: null }

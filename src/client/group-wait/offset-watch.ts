@@ -208,6 +208,7 @@ export class OffsetWatch {
       topicId,
       partition,
       offset: committed.get(partition)?.offset ?? 0,
+      leaderEpoch: committed.get(partition)?.leaderEpoch,
     }))
     new Call(this.#context)
       .send(measureLag, { relay: true, positions, skipsAges: false }, ANY_BROKER)

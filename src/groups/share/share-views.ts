@@ -27,6 +27,8 @@ export interface SharePartitionView {
   readonly leaderEpoch: LeaderEpoch
   /** null before the first write or reset. */
   readonly summary: ShareSummary | null
+  /** The leader epoch of the log that `summary` is about. */
+  readonly storedInEpoch?: LeaderEpoch | undefined
   /** Where the partition begins if `summary` is null. */
   readonly start: QueueStart
 }

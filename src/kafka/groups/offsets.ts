@@ -21,6 +21,9 @@ import { findTopic } from '../serving/topics.ts'
 import { errorCodeForVersion, transactionVersionOf } from '../serving/transaction-versions.ts'
 import { toGroupError } from './group-errors.ts'
 
+/** The first version of OffsetFetch that returns leader epochs. */
+const FETCH_LEADER_EPOCH_VERSION = 5
+
 type RequestedOffsets = readonly {
   readonly name: string
   readonly topicId?: string
@@ -131,7 +134,11 @@ async function storeOffsets(
         result.errorCode = KAFKA_ERRORS.INVALID_COMMIT_OFFSET_SIZE
       else {
         const leaderEpoch = Math.max(-1, rest.committedLeaderEpoch)
-        positions.push({ topicId: topic.topicId, partition, offset, leaderEpoch, metadata, rewind: true })
+        // A client that leaves the field at 0 must not look as if it had read a lost tail.
+        const currentEpoch = topic.partitions[partition].leaderEpoch
+        const storedInEpoch = leaderEpoch >= 0 && leaderEpoch < currentEpoch ? currentEpoch : undefined
+        const position = { topicId: topic.topicId, partition, offset, leaderEpoch, storedInEpoch }
+        positions.push({ ...position, metadata, rewind: true })
         accepted.push(result)
       }
       return result
@@ -161,8 +168,12 @@ export async function fetchOffsets(
     readonly topics: RequestedOffsets | null
   }): Promise<ResponseOf<typeof offsetFetchApi>> => {
     try {
-      const awaited = request.requireStable ? topics && toPartitionSet(image, topics, isById) : []
-      return await groups.readGroupWhenStable(groupId, awaited, ({ members, offsets }, catalog) => {
+      const read = {
+        requested: topics && toPartitionSet(image, topics, isById),
+        requireStable: request.requireStable,
+        ignoresEpochs: version < FETCH_LEADER_EPOCH_VERSION,
+      }
+      return await groups.readOffsets(groupId, read, ({ members, offsets }, catalog) => {
         if (memberId !== null && memberEpoch >= 0 && members.epoch > 0)
           members.validateMember(memberId, memberEpoch)
         const stored = { byTopic: offsets.byTopic, pending: request.requireStable ? offsets : null }

@@ -1,4 +1,4 @@
-import type { Offset } from '../ids.ts'
+import type { LeaderEpoch, Offset } from '../ids.ts'
 
 /**
  * What a member does with records that it holds. The first five are Kafka's, at the index of their id. `return` is a release
@@ -57,7 +57,7 @@ export interface ShareSummary {
 
 /** What the coordinator stores for a share partition. */
 export interface ShareState extends ShareSummary {
-  /** The unfinished records, in the format of share/snapshot-format.ts. Empty after a reset. */
+  /** The unfinished records, in the format of share/snapshot-format.ts. Empty if the leader epoch is unknown. */
   readonly snapshot: Uint8Array
 }
 
@@ -65,8 +65,28 @@ export function unfinishedCount(summary: ShareSummary): number {
   return summary.availableCount + summary.acquiredCount + summary.backoffCount + summary.archivingCount
 }
 
-/** The state of a share partition that has been reset to the offset. */
-export function shareStateAt(offset: Offset): ShareState {
+/** The state of a share partition that has been reset to the offset while its log was in that leader epoch. */
+export function shareStateAt(offset: Offset, leaderEpoch: LeaderEpoch = -1): ShareState {
   const counts = { availableCount: 0, acquiredCount: 0, backoffCount: 0, archivingCount: 0 }
-  return { startOffset: offset, endOffset: offset, ...counts, snapshot: new Uint8Array(0) }
+  const snapshot = leaderEpoch < 0 ? new Uint8Array(0) : emptySnapshot(leaderEpoch)
+  return { startOffset: offset, endOffset: offset, ...counts, snapshot }
+}
+
+/** The leader epoch in which the state was stored. It is all that the coordinator reads of a snapshot. */
+export function shareStateEpoch({ snapshot }: ShareState): LeaderEpoch | undefined {
+  if (snapshot[0] !== 0) return undefined
+  let zigzag = 0
+  for (const [i, byte] of snapshot.subarray(1, 6).entries()) {
+    zigzag += (byte & 0x7f) * 128 ** i
+    if (byte < 0x80) return zigzag % 2 === 0 && zigzag < 2 ** 32 ? zigzag / 2 : undefined
+  }
+  return undefined
+}
+
+/** As zigzag varints: version 0, the leader epoch, no time, no epochs and no ranges. */
+function emptySnapshot(leaderEpoch: LeaderEpoch): Uint8Array {
+  const bytes = [0]
+  let zigzag = 2 * leaderEpoch
+  for (; zigzag >= 0x80; zigzag >>>= 7) bytes.push((zigzag & 0x7f) | 0x80)
+  return Uint8Array.of(...bytes, zigzag, 0, 0, 0)
 }

@@ -1,4 +1,9 @@
-import { offsetSchema, partitionIndexSchema, topicIdSchema } from '../../model/id-schemas.ts'
+import {
+  leaderEpochOrNoneSchema,
+  offsetSchema,
+  partitionIndexSchema,
+  topicIdSchema,
+} from '../../model/id-schemas.ts'
 import { PARTITIONS_PER_REQUEST_MAX } from '../../model/limits.ts'
 import {
   boolean,
@@ -31,6 +36,8 @@ export const measureLag = defineApi({
         partition: partitionIndexSchema,
         /** The next offset to process. If it is below the log start offset, lag is measured from there. */
         offset: offsetSchema,
+        /** The leader epoch that was stored with the offset. */
+        leaderEpoch: optional(leaderEpochOrNoneSchema),
       }),
       PARTITIONS_PER_REQUEST_MAX,
     ),
@@ -53,6 +60,8 @@ export const measureLag = defineApi({
           lagMs: nullable(integer(0, Number.MAX_SAFE_INTEGER)),
           /** Set if a read_committed consumer at the offset gets no record until this transaction ends. */
           openTransaction: optional(openTransactionSchema),
+          /** Set if records of later epochs begin before the offset, because the log lost others. Lag is measured from here. */
+          divergenceOffset: optional(offsetSchema),
         }),
       ),
       PARTITIONS_PER_REQUEST_MAX,

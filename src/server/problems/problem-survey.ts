@@ -15,6 +15,7 @@ import type { MetricsSource } from '../metrics/metric-row.ts'
 import { memoryProblems } from './load-problems.ts'
 import { measureDeadLetters, measureQueueProblems, UNMEASURED_QUEUES } from './measured-problems.ts'
 import { nodeProblems } from './node-problems.ts'
+import { measureOffsetProblems, UNMEASURED_OFFSETS } from './offset-problems.ts'
 import { reportProblems } from './problem-report.ts'
 
 const CONTROLLER_TIMEOUT_MS = 1_000
@@ -65,6 +66,7 @@ function measurements(
   const { clock, log, process } = broker.services.environment
   const parts: readonly { readonly run: Measurement; readonly ifLate: readonly NodeFinding[] }[] = [
     { run: shared(() => measureQueueProblems(broker)), ifLate: [UNMEASURED_QUEUES] },
+    { run: shared(() => measureOffsetProblems(broker)), ifLate: [UNMEASURED_OFFSETS] },
     { run: shared(() => measureDeadLetters(broker)), ifLate: [] },
     { run: shared(() => queryControllers(broker, node)), ifLate: [] },
   ]

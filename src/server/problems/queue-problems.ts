@@ -44,8 +44,8 @@ export function* queueProblems(queue: MeasuredQueue): Iterable<NodeFinding> {
 export function isPartlyMeasured({ topics }: MeasuredQueue): boolean {
   return topics.some(({ partitions }) =>
     partitions.some(
-      ({ status, start, undeliveredCount }) =>
-        undeliveredCount === null && (status !== null || start.type === 'beginning'),
+      ({ status, start, undeliveredCount, backlog }) =>
+        undeliveredCount === null && backlog === undefined && (status !== null || start.type === 'beginning'),
     ),
   )
 }
@@ -73,6 +73,21 @@ function* policyProblems(
     }
 }
 
+function* beyondEndProblems(name: string, { topic, partitions }: MeasuredTopic): Iterable<NodeFinding> {
+  for (const { partition, status, backlog } of partitions) {
+    if (status === null || backlog === undefined || status.endOffset <= backlog.highWatermark) continue
+    yield {
+      code: 'offset-beyond-end',
+      message: `${name} has reached offset ${status.endOffset} in ${topic}/${partition}, which ends at ${backlog.highWatermark}`,
+      advice:
+        backlog.divergenceOffset === undefined
+          ? 'It would skip the jobs up to that offset. Correct it with "vltava queue reset".'
+          : `The log has lost records. Start a worker, which continues with the new jobs at offset ${backlog.divergenceOffset}.`,
+    }
+    return
+  }
+}
+
 function* topicProblems(queue: MeasuredQueue, measured: MeasuredTopic): Iterable<NodeFinding> {
   const { groupId, members } = queue
   const { topic, policy, partitions } = measured
@@ -87,6 +102,7 @@ function* topicProblems(queue: MeasuredQueue, measured: MeasuredTopic): Iterable
     }
   }
   if (partitions.some(hasLostRecords)) yield losingQueueFinding(groupId, topic)
+  yield* beyondEndProblems(name, measured)
   const waiting = partitions.filter((partition) => waitingCount(partition) > 0)
   if (waiting.length === 0 || policy.isPaused) return
   const unheld = waiting.filter(({ status }) => status?.hold === undefined)

@@ -43,8 +43,8 @@ describe('metrics of groups', () => {
       'group_max_lag{group=G} 2',
       expect.stringMatching(/^group_max_lag_seconds\{group=G\} 1\d{3}\b/),
     ])
-    // The second one is that of the health check behind vltava_problems.
-    expect(measure).toHaveBeenCalledTimes(2)
+    // The other two are those of the health check behind vltava_problems.
+    expect(measure).toHaveBeenCalledTimes(3)
     await client.admin.groups.delete(group)
     expect(await scrape()).toBeNull()
   })

@@ -1,0 +1,64 @@
+// Finds the leader epoch for a position that comes without one. The applied metadata alone does not do: if it lags behind a clean
+// election, the position would seem to be in a lost tail, and be rewound.
+import { settledWithin } from '../../base/async/settled-within.ts'
+import type { CommitEpoch } from '../../groups/offset-epochs.ts'
+import { partitionOf } from '../../metadata/cluster-image.ts'
+import { type Offset, partitionKey, type TopicPartition } from '../../model/ids.ts'
+import type { BrokerContext } from '../feature/broker-feature.ts'
+import type { LogEndLookup } from './log-end-lookup.ts'
+
+const FRESH_METADATA_WAIT_MS = 400
+
+type Position = TopicPartition & { readonly offset: Offset }
+
+export interface FoundEpoch extends CommitEpoch {
+  /** False if neither the leader nor the controller responded. The epoch may then be too low, which can repeat records. */
+  readonly isConfirmed: boolean
+}
+
+type Options = Pick<BrokerContext, 'environment' | 'registry' | 'freshImage'>
+
+export class CommitEpochs {
+  readonly #options: Options
+  readonly #lookup: LogEndLookup
+
+  constructor(options: Options, lookup: LogEndLookup) {
+    this.#options = options
+    this.#lookup = lookup
+  }
+
+  /** In the order of the positions; the epoch of an unknown partition is -1. Never rejects. */
+  async find(positions: readonly Position[]): Promise<FoundEpoch[]> {
+    const { environment, registry, freshImage } = this.#options
+    const isLocal = positions.map((position) => this.#isCommittedLocally(position))
+    const reports = await Promise.all(
+      positions.map(async (position, i) => (isLocal[i] ? undefined : await this.#lookup.report(position))),
+    )
+    const isCommitted = positions.map(
+      ({ offset }, i) => isLocal[i] || offset <= (reports[i]?.highWatermark ?? 0),
+    )
+    let isFresh = false
+    if (isCommitted.includes(false)) {
+      const refresh = freshImage().then(() => {
+        isFresh = true
+      })
+      await settledWithin(environment.clock, [refresh], FRESH_METADATA_WAIT_MS)
+    }
+    return positions.map((position, i) => {
+      const report = reports[i]
+      const knownEpoch = partitionOf(registry.appliedImage, position)?.leaderEpoch ?? -1
+      const leaderEpoch = Math.max(knownEpoch, report?.leaderEpoch ?? -1)
+      const isBeyondEnd = report?.leaderEpoch === leaderEpoch && position.offset > report.logEndOffset
+      return { leaderEpoch, isBeyondEnd, isConfirmed: isFresh || isCommitted[i]! }
+    })
+  }
+
+  #isCommittedLocally(position: Position): boolean {
+    const { registry } = this.#options
+    const { topicId, partition, offset } = position
+    const knownEpoch = partitionOf(registry.appliedImage, position)?.leaderEpoch
+    if (offset <= 0 || knownEpoch === undefined) return true
+    const hosted = registry.find(partitionKey(topicId, partition))
+    return !!hosted && offset <= hosted.highWatermark && hosted.log.epochs.latestEpoch <= knownEpoch
+  }
+}

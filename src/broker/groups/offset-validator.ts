@@ -1,0 +1,310 @@
+// Does for committed offsets without a leader epoch what KIP-320 makes a consumer do for the others (ADR 97). After each election,
+// an offset is compared with the new leader's log: in the background, and at the latest before it is fetched or overwritten.
+import { forEachConcurrently } from '../../base/async/for-each-concurrently.ts'
+import { NEVER, type TaskLoop } from '../../base/async/task-scope.ts'
+import { WakeTimer } from '../../base/async/wake-timer.ts'
+import type { Group, OffsetCommitRequest, OffsetToCommit } from '../../groups/group.ts'
+import type { CommittedOffset, NamedPartition } from '../../groups/group-records.ts'
+import { type EpochReport, epochOf, epochToStore, judgeOffset, mayRead } from '../../groups/offset-epochs.ts'
+import type { PartitionSet } from '../../groups/partition-sets.ts'
+import { evictMembers } from '../../groups/restored-progress.ts'
+import { type ClusterImage, partitionOf } from '../../metadata/cluster-image.ts'
+import { VltavaError } from '../../model/errors.ts'
+import type { LeaderEpoch, TopicPartition } from '../../model/ids.ts'
+import type { CoordinatorShards } from '../coordinator-runtime/coordinator-shards.ts'
+import type { BrokerContext } from '../feature/broker-feature.ts'
+import type { CommitEpochs } from './commit-epochs.ts'
+import type { GroupShard } from './group-shard.ts'
+import type { LogEndLookup } from './log-end-lookup.ts'
+
+const RETRY_MS = 500
+/** An offset beyond the end gets its epoch once the log has reached it. */
+const BEYOND_END_RETRY_MS = 30_000
+const GROUPS_IN_FLIGHT_MAX = 64
+/** A commit waits this long for a new leader to take its role, before the client has to retry. */
+const COMMIT_RETRY_DELAYS_MS = [50, 150, 400]
+
+interface OffsetValidatorOptions extends Pick<BrokerContext, 'environment' | 'registry' | 'tasks'> {
+  readonly shards: CoordinatorShards<GroupShard>
+  readonly lookup: LogEndLookup
+  readonly epochs: CommitEpochs
+}
+
+interface Target extends TopicPartition {
+  /** Whether the consumer neither sends nor validates epochs, and so cannot use one that its predecessor committed. */
+  readonly ignoresEpochs?: boolean
+  /** The current leader epoch, if it may be ahead of the metadata. */
+  readonly currentEpoch?: LeaderEpoch | undefined
+}
+
+interface StoredOffset extends NamedPartition, TopicPartition {
+  readonly committed: CommittedOffset
+}
+
+export class OffsetValidator {
+  readonly #options: OffsetValidatorOptions
+  readonly #sweep: TaskLoop
+  readonly #sweepTimer: WakeTimer
+  /** The leader epoch whose log an offset was found to be in. A new coordinator just checks again. */
+  readonly #validInEpoch = new WeakMap<CommittedOffset, LeaderEpoch>()
+  /** The rewound offsets that no consumer has fetched yet. */
+  readonly #unfetched = new WeakMap<CommittedOffset, { readonly hadMembers: boolean }>()
+  #sweptTopics: ClusterImage['topics'] | null = null
+
+  constructor(options: OffsetValidatorOptions) {
+    this.#options = options
+    this.#sweep = options.tasks.whenWoken(
+      { name: 'offset-validation', onError: { retry: VltavaError, backoff: RETRY_MS } },
+      () => this.#validateAll(),
+    )
+    this.#sweepTimer = options.tasks.own(new WakeTimer(options.environment.clock, () => this.#sweep.wake()))
+  }
+
+  onMetadataImageApplied(): void {
+    const { shards, registry } = this.#options
+    const before = this.#sweptTopics
+    this.#sweptTopics = shards.size === 0 ? null : registry.appliedImage.topics
+    if (this.#sweptTopics !== null && hasNewLeaderEpoch(before, this.#sweptTopics)) this.#sweep.wake()
+  }
+
+  /** A fetch does not wait for a silent leader: if the offset is rewound later, its consumer has to rejoin. */
+  async beforeFetch(groupId: string, requested: PartitionSet | null, ignoresEpochs: boolean): Promise<void> {
+    const group = this.#options.shards.forKey(groupId).find(groupId)
+    if (group === undefined) return
+    const targets =
+      requested?.flatMap(({ topicId, partitions }) =>
+        partitions.map((partition) => ({ topicId, partition, ignoresEpochs })),
+      ) ?? withoutClientEpoch(group)
+    await this.#validate(groupId, this.#comparable(groupId, targets))
+    if (requested === null) return
+    for (const target of targets) {
+      const committed = this.#stored(groupId, target)?.committed
+      if (committed && (group.activeMembership.size > 0 || !this.#unfetched.get(committed)?.hadMembers))
+        this.#unfetched.delete(committed)
+    }
+  }
+
+  /** False for the usual commit, which has epochs and replaces offsets that had them. */
+  isNeededFor(groupId: string, { positions }: OffsetCommitRequest): boolean {
+    return positions.some(
+      (entry) => entry.leaderEpoch < 0 || this.#stored(groupId, entry)?.committed.leaderEpoch === -1,
+    )
+  }
+
+  /**
+   * Returns the commit with an epoch for each offset. The offsets that it replaces are validated first: their consumer may have
+   * read on in another log without noticing. It is then no member any more, so its commit fails.
+   */
+  async prepareCommit(
+    groupId: string,
+    request: OffsetCommitRequest,
+    isTransactional: boolean,
+  ): Promise<OffsetCommitRequest> {
+    const found = await this.#options.epochs.find(request.positions)
+    const isReset = request.member === null && !isTransactional
+    const targets = request.positions.map((entry, i) => ({
+      ...entry,
+      ignoresEpochs: entry.leaderEpoch < 0,
+      currentEpoch: found[i]!.leaderEpoch,
+    }))
+    if (isTransactional && targets.some(({ ignoresEpochs }, i) => ignoresEpochs && !found[i]!.isConfirmed))
+      throw noLeaderError(groupId)
+    if (!isReset) await this.#requireValid(groupId, targets)
+    const positions = request.positions.map((entry, i): OffsetToCommit => {
+      if (entry.leaderEpoch >= 0 || entry.offset < 0) return entry
+      const previous = isReset ? undefined : this.#stored(groupId, entry)
+      if (request.member === null && previous && this.#unfetched.has(previous.committed))
+        throw rewoundError(groupId, previous)
+      return { ...entry, storedInEpoch: epochToStore(found[i]!, previous?.committed) }
+    })
+    if (found.some(({ isBeyondEnd }) => isBeyondEnd)) this.#sweepSoon()
+    return { ...request, positions }
+  }
+
+  #sweepSoon(): void {
+    const { tasks, environment } = this.#options
+    if (!tasks.isStopped) this.#sweepTimer.arm(environment.clock.monotonicMs() + RETRY_MS)
+  }
+
+  async #requireValid(groupId: string, targets: readonly Target[]): Promise<void> {
+    const left = (): StoredOffset[] => this.#comparable(groupId, targets)
+    await this.#validate(groupId, left())
+    for (const delayMs of COMMIT_RETRY_DELAYS_MS) {
+      if (left().length === 0) return
+      await this.#options.tasks.sleep(delayMs)
+      await this.#validate(groupId, left())
+    }
+    if (left().length > 0) throw noLeaderError(groupId)
+  }
+
+  async #validateAll(): Promise<number> {
+    const { shards, tasks } = this.#options
+    let delayMs = shards.size > 0 && shards.hasUnavailablePartition ? RETRY_MS : NEVER
+    const groups = [...shards.active()].flatMap((shard) => [...shard.groups])
+    await forEachConcurrently(groups, GROUPS_IN_FLIGHT_MAX, async (group) => {
+      if (tasks.isStopped) return
+      const { groupId } = group
+      try {
+        const queueMs = await this.#stampQueue(group)
+        const groupMs = await this.#validate(groupId, this.#unvalidated(groupId, withoutClientEpoch(group)))
+        delayMs = Math.min(delayMs, queueMs, groupMs)
+      } catch (error) {
+        // The shard has ended or cannot write, which must not hold up the other shards.
+        if (!(error instanceof VltavaError)) throw error
+        delayMs = RETRY_MS
+      }
+    })
+    return delayMs
+  }
+
+  /** Gives an epoch to the resets of release 0.4.0. The leader of a queue's partition does the validation itself. */
+  async #stampQueue({ groupId, share }: Group): Promise<number> {
+    const { epochs, shards } = this.#options
+    const resets = share?.resetsWithoutEpoch() ?? []
+    if (resets.length === 0) return NEVER
+    const found = await epochs.find(resets)
+    await shards.forKey(groupId).applyIfWritable(groupId, (group, ctx) => {
+      for (const [i, { leaderEpoch, isConfirmed }] of found.entries())
+        if (isConfirmed && leaderEpoch >= 0) group.share?.stampReset(resets[i]!, leaderEpoch, ctx)
+    })
+    return found.every(({ isConfirmed }) => isConfirmed) ? NEVER : RETRY_MS
+  }
+
+  #stored(groupId: string, { topicId, partition }: TopicPartition): StoredOffset | undefined {
+    const { shards, registry } = this.#options
+    const topic = registry.appliedImage.topics.get(topicId)?.name ?? ''
+    const committed = shards.forKey(groupId).find(groupId)?.offsets.get(topic, partition)
+    return committed?.topicId === topicId ? { topic, topicId, partition, committed } : undefined
+  }
+
+  /** Leaves out partitions without a leader, because they get no new records. */
+  #unvalidated(groupId: string, targets: readonly Target[]): StoredOffset[] {
+    const { shards, registry } = this.#options
+    const hasClassicMembers = (shards.forKey(groupId).find(groupId)?.classic?.size ?? 0) > 0
+    const found = new Map<CommittedOffset, StoredOffset>()
+    for (const target of targets) {
+      const stored = this.#stored(groupId, target)
+      const image = partitionOf(registry.appliedImage, target)
+      if (stored === undefined || image === null || image.leader === null) continue
+      const { committed } = stored
+      // A consumer that validates epochs reports the loss to its application, which may want to stop.
+      if (committed.leaderEpoch >= 0 && !(target.ignoresEpochs && hasClassicMembers)) continue
+      const validInEpoch = this.#validInEpoch.get(committed) ?? epochOf(committed)
+      const isAtRisk = committed.offset > 0 || this.#mayHaveReadLostRecords(groupId, stored)
+      if (isAtRisk && validInEpoch < Math.max(image.leaderEpoch, target.currentEpoch ?? -1))
+        found.set(committed, stored)
+    }
+    return [...found.values()]
+  }
+
+  /** A classic member may be in a lost tail although its committed offset is not. Newer protocols always validate epochs. */
+  #mayHaveReadLostRecords(groupId: string, stored: StoredOffset): boolean {
+    const { shards, registry } = this.#options
+    const { committed } = stored
+    const validInEpoch = this.#validInEpoch.get(committed) ?? epochOf(committed)
+    const lossEpoch = partitionOf(registry.appliedImage, stored)?.acceptedLoss?.leaderEpoch ?? -1
+    if (committed.leaderEpoch >= 0 || validInEpoch < 0 || lossEpoch <= validInEpoch) return false
+    return (shards.forKey(groupId).find(groupId)?.classic?.size ?? 0) > 0
+  }
+
+  /** Requests leave the offsets without any epoch to the background, so that a read needs no write. */
+  #comparable(groupId: string, targets: readonly Target[]): StoredOffset[] {
+    return this.#unvalidated(groupId, targets).filter(({ committed }) => epochOf(committed) >= 0)
+  }
+
+  /** Resolves to the time after which some of the offsets need another attempt. */
+  async #validate(groupId: string, offsets: readonly StoredOffset[]): Promise<number> {
+    const delaysMs = await Promise.all(
+      offsets.map(async (stored) => {
+        const report = await this.#options.lookup.report(stored, epochOf(stored.committed))
+        const isUnchanged = this.#stored(groupId, stored)?.committed === stored.committed
+        return report !== undefined && isUnchanged ? await this.#apply(groupId, stored, report) : RETRY_MS
+      }),
+    )
+    return delaysMs.reduce((a, b) => Math.min(a, b), NEVER)
+  }
+
+  async #apply(groupId: string, stored: StoredOffset, report: EpochReport): Promise<number> {
+    const { shards, registry } = this.#options
+    const { topic, partition, committed } = stored
+    const { leaderEpoch } = report
+    // Either is stale otherwise, and only the metadata says whether the election was clean.
+    if (leaderEpoch !== partitionOf(registry.appliedImage, stored)?.leaderEpoch) return RETRY_MS
+    const verdict = judgeOffset(committed, report)
+    const shard = shards.forKey(groupId)
+    switch (verdict.kind) {
+      case 'unknown':
+        return RETRY_MS
+      case 'beyond-end':
+        return BEYOND_END_RETRY_MS
+      case 'valid':
+        if (this.#mayHaveReadLostRecords(groupId, stored))
+          await this.#rewind(groupId, stored, { ...committed, storedInEpoch: leaderEpoch })
+        this.#validInEpoch.set(committed, leaderEpoch)
+        return NEVER
+      case 'stamp':
+        // The write would override the offset of an open transaction.
+        if (shard.find(groupId)!.offsets.isUnstable(topic, partition)) return RETRY_MS
+        await shard.applyIfWritable(groupId, ({ offsets }, ctx) =>
+          offsets.put(stored, { ...committed, storedInEpoch: leaderEpoch }, ctx),
+        )
+        return NEVER
+      case 'rewind': {
+        const rewound = { ...committed, offset: verdict.offset, leaderEpoch: -1, storedInEpoch: leaderEpoch }
+        await this.#rewind(groupId, stored, rewound)
+        return NEVER
+      }
+    }
+  }
+
+  /** The members go first: whatever prefix of the records is stored, none of them can commit over the rewound offset. */
+  #rewind(groupId: string, stored: StoredOffset, rewound: CommittedOffset): Promise<void> {
+    const { shards, environment } = this.#options
+    const { topic, partition, committed } = stored
+    return shards.forKey(groupId).changeMembers(groupId, (group, ctx) => {
+      const readers = group.activeMembership.memberViews(ctx.catalog).filter((one) => mayRead(one, topic))
+      const memberIds = readers.map(({ memberId }) => memberId)
+      evictMembers(group, memberIds, ctx, 'the log has lost records that it may have read')
+      // A valid offset must not override that of an open transaction, which is validated when it has committed.
+      if (rewound.offset === committed.offset && group.offsets.isUnstable(topic, partition)) return
+      group.offsets.put(stored, rewound, ctx)
+      this.#unfetched.set(rewound, { hadMembers: readers.length > 0 })
+      const fields = { groupId, topic, partition, from: committed.offset, to: rewound.offset }
+      environment.log.warn('committed-offset-rewound', fields)
+    })
+  }
+}
+
+function withoutClientEpoch({ offsets }: Group): Target[] {
+  const targets: Target[] = []
+  for (const ofTopic of offsets.byTopic.values())
+    for (const [partition, { topicId, leaderEpoch }] of ofTopic)
+      if (leaderEpoch < 0) targets.push({ topicId, partition })
+  return targets
+}
+
+function hasNewLeaderEpoch(before: ClusterImage['topics'] | null, after: ClusterImage['topics']): boolean {
+  if (before === after) return false
+  for (const { topicId, partitions } of after.values()) {
+    const old = before?.get(topicId)?.partitions
+    if (old !== partitions && partitions.some(({ leaderEpoch }, i) => leaderEpoch !== old?.[i]?.leaderEpoch))
+      return true
+  }
+  return false
+}
+
+/** Every client retries a commit after this code. */
+function noLeaderError(groupId: string): VltavaError {
+  return new VltavaError(
+    'COORDINATOR_LOAD_IN_PROGRESS',
+    `The coordinator must compare an offset of group ${groupId} with the log of its partition, whose leader does not respond. Try again.`,
+  )
+}
+
+/** A transaction that names no member cannot be fenced by removing one. */
+function rewoundError(groupId: string, { topic, partition, committed }: StoredOffset): VltavaError {
+  return new VltavaError(
+    'STALE_MEMBER_EPOCH',
+    `Partition ${partition} of ${topic} has lost records, so group ${groupId} was rewound to offset ${committed.offset}. Abort the transaction, and consume from the committed offset.`,
+  )
+}
