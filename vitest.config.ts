@@ -100,6 +100,7 @@ const GROUPS: readonly Group[] = [
       'broker/object-storage/{backup/*,damage/{last-copies,loading-leader},ownership/copies,restore/{restore,downloads,key-index}}',
       'broker/fetch/recycled-buffers',
       'broker/groups/offset-epochs',
+      'broker/keys/record-loss',
       'broker/share/share-manager',
       'broker/timers/faults',
       'broker/timers/schedules',

@@ -265,6 +265,7 @@ export class BrokerNode {
       peers,
       remoteReads,
       tasks: tasks.child(),
+      freshImage: () => this.#freshImage(),
       queueRetention: () => this.queueRetention,
       requestTieredRetention: (partition) => this.remote.tiering.requestRetention(partition),
     })

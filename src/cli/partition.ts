@@ -13,6 +13,7 @@ import {
   UsageError,
 } from './terminal/terminal.ts'
 import { parseId } from './terminal/text-options.ts'
+import { addAcceptLossCommand } from './topics/accept-loss.ts'
 import { electUncleanly } from './topics/unclean-election.ts'
 
 interface RoleOptions extends CommonOptions {
@@ -71,6 +72,7 @@ export function addPartitionCommands(partition: Command, terminal: Terminal, run
       run(() => changeRole({ name, role: 'observer' }, options, terminal)),
     )
   addReassignCommand(partition, terminal, run)
+  addAcceptLossCommand(partition, terminal, run)
 }
 
 export function parseElection(options: ElectOptions): LeaderElection {

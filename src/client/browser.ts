@@ -172,6 +172,7 @@ export type {
   WantedReplicas,
   WantedReplicas as NewPartitionReassignment,
 } from './admin/reassign-calls.ts'
+export type { RecordLossPlan } from './admin/record-loss.ts'
 export type {
   AlterReplicationFactorOptions,
   ReplicationFactorAltered,

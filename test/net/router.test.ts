@@ -300,6 +300,8 @@ describe('router', () => {
         'create-topic': client,
         'delete-topic': client,
         'delete-records': client,
+        'describe-corrupt-ranges': client,
+        'accept-record-loss': client,
         'elect-leaders': client,
         'plan-unclean-elections': client,
         'elect-unclean-leaders': client,

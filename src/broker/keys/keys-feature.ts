@@ -1,10 +1,11 @@
-import type { ClusterImage } from '../../metadata/cluster-image.ts'
+import { partitionKey } from '../../model/ids.ts'
 import type { NodeFinding } from '../../model/problems.ts'
 import { confirmLeader } from '../../protocol/keys/confirm-leader.ts'
 import { append, getKeys } from '../../protocol/keys/key-apis.ts'
 import type { KeyIndexes } from '../../storage/keys/key-indexes.ts'
 import type { BrokerContext, BrokerFeature } from '../feature/broker-feature.ts'
 import { announceJobOutcomes } from '../share/dead-letter-space.ts'
+import { acceptLossCommand } from '../upkeep/record-loss.ts'
 import { handleAppend } from './append-flow.ts'
 import { GetHandler } from './get-flow.ts'
 import { KeyLookup } from './key-lookup.ts'
@@ -40,24 +41,33 @@ export function keysFeature(
       router.handle(confirmLeader, ({ body }) => ({ body: leadership.handle(body) }))
     },
     memory: () => ({ key_indexes: indexes.budget }),
-    problems: () => findProblems(indexes, registry.appliedImage),
+    problems: () => findProblems(indexes, registry),
   }
 }
 
 /** At most one finding of each kind for a topic. */
-function findProblems(indexes: KeyIndexes, image: ClusterImage): Iterable<NodeFinding> {
+function findProblems(indexes: KeyIndexes, registry: BrokerContext['registry']): Iterable<NodeFinding> {
   const findings = new Map<string, NodeFinding>()
   for (const index of indexes.all) {
     const { topicId, partition } = index.log
-    const topic = image.topics.get(topicId)?.name
+    const topic = registry.appliedImage.topics.get(topicId)?.name
     if (topic === undefined) continue
     const subject = `The key index of partition ${partition} of topic ${topic}`
     const stall = indexes.stallOf(index)
+    const isRefusing = !index.isCurrent && Boolean(registry.find(partitionKey(topicId, partition))?.leader)
+    const isCorrupt = index.log.health.corruptRanges.length > 0
     if (stall !== null)
-      findings.set(`stalled ${topic}`, {
+      findings.set(`stalled ${isRefusing} ${topic}`, {
         code: 'key-index-stalled',
         message: `${subject} cannot be updated. ${stall}`,
         advice: 'Free disk space, or let the corrupt log be repaired. The index then continues by itself.',
+        ...(isRefusing && { severity: 'unavailable' }),
+        ...(isRefusing &&
+          isCorrupt && {
+            advice:
+              'The partition serves no append or get. Start the brokers that are down, so that the log is repaired. If no replica has the corrupt records, list them and accept their loss.',
+            command: acceptLossCommand(topic, partition),
+          }),
         topics: [topic],
       })
     else if (index.isOpen && index.lag >= LAG_REPORTED_MIN_RECORDS)

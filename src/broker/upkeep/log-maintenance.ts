@@ -1,4 +1,6 @@
 // Runs a broker's background tasks on its logs: scrubbing for corruption, repair, retention, compaction and checkpoints.
+
+import type { AuthorizingRouter } from '../../guard/acl/native-authorization.ts'
 import type { TopicId } from '../../model/ids.ts'
 import type { MemoryUse } from '../../model/memory-budgets.ts'
 import type { NodeFinding } from '../../model/problems.ts'
@@ -12,11 +14,12 @@ import { ClockCheck } from './clock-check.ts'
 import { CompactionPeers } from './compaction-peers.ts'
 import { LogCleaner } from './log-cleaner.ts'
 import { logProblems, unusedLogProblems } from './log-problems.ts'
-import { ReplicaRepairer, type ReplicaRepairerOptions } from './replica-repairer.ts'
+import { addRecordLossHandlers, type RecordLossOptions } from './record-loss.ts'
+import { ReplicaRepairer } from './replica-repairer.ts'
 import { RetentionCheck, type RetentionCheckOptions } from './retention-check.ts'
 
 export interface LogMaintenanceOptions
-  extends ReplicaRepairerOptions,
+  extends RecordLossOptions,
     Pick<RetentionCheckOptions, 'requestTieredRetention' | 'queueRetention'> {
   readonly settings: BrokerSettings
   readonly connectPeer: ConnectPeer
@@ -62,6 +65,10 @@ export class LogMaintenance {
     const peers = new CompactionPeers(options)
     this.compactionPeers = peers
     this.#cleaner = new LogCleaner({ ...options, settings: settings.cleaner, clockCheck, peers, isHeld })
+  }
+
+  addHandlers(router: AuthorizingRouter): void {
+    addRecordLossHandlers(router, this.#options, this.#repairer)
   }
 
   memory(): { readonly compaction: MemoryUse } {

@@ -5,9 +5,11 @@ import type { PartitionImage } from '../../metadata/cluster-image.ts'
 import { type NodeId, partitionKey, partitionOfKey, type TopicId } from '../../model/ids.ts'
 import { electionCommand } from '../../model/offline-cause.ts'
 import type { NodeFinding } from '../../model/problems.ts'
+import { isInternalTopicName } from '../../model/topic-name.ts'
 import type { LogDirectory } from '../../storage/log-directory.ts'
 import type { LogScrub } from '../../storage/upkeep/log-scrub.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
+import { acceptLossCommand } from './record-loss.ts'
 
 const PATHS_SHOWN_MAX = 5
 
@@ -44,7 +46,9 @@ export function* logProblems(
           ...finding,
           severity: 'warning',
           advice:
-            'There is no other replica. Keep the log, because its other records are intact. Unless the broker repairs it from the object store, restore the records from a backup under a new topic name.',
+            'There is no other replica. Keep the log, because its other records are intact. Unless the broker repairs it from the object store, restore the records from a backup under a new topic name, or accept their loss.',
+          ...(range &&
+            !isInternalTopicName(topic.name) && { command: acceptLossCommand(topic.name, partition) }),
         }
   }
   for (const { topicId, partition, leader, remoteProblem } of registry.hostedPartitions) {

@@ -36,6 +36,7 @@ export class ReplicaRepairer {
   readonly #options: ReplicaRepairerOptions
   readonly #loop: TaskLoop
   #resetsBackoff = false
+  #lastRepair: Promise<unknown> = Promise.resolve()
 
   constructor(options: ReplicaRepairerOptions) {
     this.#options = options
@@ -50,13 +51,20 @@ export class ReplicaRepairer {
     this.#loop.runNow()
   }
 
+  /** Two repairs of a segment would write to the same file. */
+  betweenRepairs<T>(work: () => Promise<T>): Promise<T> {
+    const result = this.#lastRepair.then(work)
+    this.#lastRepair = result.catch(() => {})
+    return result
+  }
+
   async #repairAll(run: TaskRun): Promise<number> {
     if (this.#resetsBackoff) run.failureCount = 0
     this.#resetsBackoff = false
     for (const partition of [...this.#options.registry.hostedPartitions]) {
       for (const range of partition.log.health.corruptRanges) {
         if (this.#options.tasks.isStopped) return NEVER
-        if (await this.#repair(partition, range)) continue
+        if (await this.betweenRepairs(() => this.#repair(partition, range))) continue
         const detail = `No replica has supplied offset ${range.offset} of partition ${partition.key}.`
         run.recordFailure(new VltavaError('CORRUPT_MESSAGE', detail))
       }

@@ -24,6 +24,7 @@ import { CONTROLLER, fetchTopic, type TopicSnapshot } from '../cluster/routes.ts
 import { requirePartitionExists } from '../cluster/start-position.ts'
 import { resolveSignal } from '../common/abort.ts'
 import { requireTopicName, showValue } from '../common/options.ts'
+import type { TopicPartition } from '../common/topic-partition.ts'
 import { AclAdmin } from './acl-admin.ts'
 import { startCall } from './admin-call.ts'
 import {
@@ -77,6 +78,13 @@ import {
   startMoves,
   type WantedReplicas,
 } from './reassign-calls.ts'
+import {
+  acceptLossPlan,
+  checkLossPlan,
+  checkPartition,
+  fetchLossPlan,
+  type RecordLossPlan,
+} from './record-loss.ts'
 import { fetchReplicaStates, type PartitionTiers, type ReplicaState } from './replica-calls.ts'
 import {
   type AlterReplicationFactorOptions,
@@ -548,6 +556,23 @@ export class Admin {
     return await startCall(this.#context, { timeoutMs, signal }, 'deleteRecords').run(async (call) => ({
       logStartOffset: await deletePartitionRecords(call, deletion),
     }))
+  }
+
+  /** Lists the corrupt records that a partition's leader knows of. It changes nothing. */
+  async planRecordLoss(partition: TopicPartition, options: TimeoutOptions = {}): Promise<RecordLossPlan> {
+    checkPartition(partition, 'planRecordLoss')
+    return await fetchLossPlan(startCall(this.#context, options, 'planRecordLoss'), partition)
+  }
+
+  /**
+   * Permanently gives up the corrupt records of a plan, and no others. Readers and the key index then skip their offsets.
+   * Repeating the call is harmless.
+   * @throws VltavaError POLICY_VIOLATION while another replica or the object store may have the records, if the damage has grown,
+   * if a transaction could lose its marker, and for an internal topic
+   */
+  async acceptRecordLoss(plan: RecordLossPlan, options: TimeoutOptions = {}): Promise<void> {
+    checkLossPlan(plan)
+    await startCall(this.#context, options, 'acceptRecordLoss').run((call) => acceptLossPlan(call, plan))
   }
 
   async #changeRole(options: ReplicaRoleOptions, role: 'voter' | 'observer', method: string): Promise<void> {

@@ -28,6 +28,7 @@ import {
   transferController,
 } from '../../protocol/quorum-admin.ts'
 import { alterPartitionReassignments, listPartitionReassignments } from '../../protocol/reassign.ts'
+import { acceptRecordLoss, describeCorruptRanges } from '../../protocol/record-loss.ts'
 import { changeReplicaRole } from '../../protocol/replica-role.ts'
 import { alterReplicationFactor, describeReplicationFactor } from '../../protocol/replication-factor.ts'
 import {
@@ -105,6 +106,8 @@ const RECORD_POLICIES: readonly Policy[] = [
   }),
   authorizePartitions(describeReplicas, ACTIONS.describeOffsets, { leaderEpoch: 0, replicas: [] }),
   authorizePartitions(deleteRecords, ACTIONS.deleteRecords, { logStartOffset: 0 }),
+  authorizeRequest(describeCorruptRanges, ACTIONS.describeTopic, ({ topicId }) => ({ topicId })),
+  authorizeRequest(acceptRecordLoss, ACTIONS.deleteRecords, ({ topicId }) => ({ topicId })),
   policy(measureLag, ACTIONS.describeTopic, async ({ body, check, serve }) => {
     const { allowed, merge } = authorizeEntriesByTopic(check, body.positions)
     const served = await serve({ ...body, positions: allowed })

@@ -45,6 +45,7 @@ import {
   transferController,
 } from '../quorum-admin.ts'
 import { alterPartitionReassignments, listPartitionReassignments } from '../reassign.ts'
+import { acceptRecordLoss, describeCorruptRanges } from '../record-loss.ts'
 import { closeRelay, openRelay, relayMessage } from '../relay.ts'
 import {
   compactionProgress,
@@ -98,6 +99,8 @@ export const APIS: readonly AnyApi[] = [
   createTopic,
   deleteTopic,
   deleteRecords,
+  describeCorruptRanges,
+  acceptRecordLoss,
   authenticate,
   electLeaders,
   alterConfigs,

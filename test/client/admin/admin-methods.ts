@@ -23,6 +23,7 @@ export const READS: Readonly<Record<string, Call>> = {
   listReassignments: (admin, options) => admin.listReassignments(options),
   listTopics: (admin, options) => admin.listTopics(options),
   permissions: (admin, options) => admin.permissions(options),
+  planRecordLoss: (admin, options) => admin.planRecordLoss(replica, options),
   planUncleanElections: (admin, options) => admin.planUncleanElections(options),
   readMetadataLog: (admin, options) => admin.readMetadataLog(options),
   'acls.list': ({ acls }, options) => acls.list({}, options),
@@ -68,6 +69,8 @@ export const READS: Readonly<Record<string, Call>> = {
 }
 
 export const CHANGES: Readonly<Record<string, Call>> = {
+  acceptRecordLoss: (admin, options) =>
+    admin.acceptRecordLoss({ ...OUTDATED_PLAN, topic: 't', brokerId: 1, ranges: [] }, options),
   alterConfigs: (admin, options) =>
     admin.alterConfigs({ topic: 't', set: { 'retention.ms': '-1' }, ...options }),
   alterReplicationFactor: (admin, options) =>

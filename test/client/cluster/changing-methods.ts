@@ -234,6 +234,12 @@ export const CHANGING_METHODS: readonly Row[] = [
     'delete-records',
     ({ admin }) => admin.deleteRecords({ topic: 't', partition: 0, before: 'end', ...timeout }),
   ],
+  [
+    'admin.acceptRecordLoss',
+    'accept-record-loss',
+    async ({ admin }) =>
+      admin.acceptRecordLoss(await admin.planRecordLoss({ topic: 't', partition: 0 }), timeout),
+  ],
   ['client.transaction', 'end-transaction', ({ client }) => client.transaction((tx) => tx.send(record))],
   [
     'admin.transactions.abort',

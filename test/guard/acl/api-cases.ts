@@ -103,6 +103,8 @@ export function nativeCases(topicId: string): readonly Case[] {
     ],
     ['describe-replicas', ['describe topic'], { partitions: [place] }],
     ['delete-records', ['delete topic'], { partitions: [{ ...place, beforeOffset: 0 }], timeoutMs }],
+    ['describe-corrupt-ranges', ['describe topic'], place],
+    ['accept-record-loss', ['delete topic'], { ...place, ranges: [] }],
     ['measure-lag', ['describe topic'], { relay: true, positions: [stored], skipsAges: false }],
     [
       'group-heartbeat',

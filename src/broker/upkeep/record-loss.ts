@@ -1,0 +1,138 @@
+// Lets an operator give up corrupt records that no repair can bring back. Only the leader does so. Followers with the
+// same damage then repair it from the leader.
+import { operand } from '../../base/printable.ts'
+import type { AuthorizingRouter } from '../../guard/acl/native-authorization.ts'
+import { type ClusterImage, partitionOf } from '../../metadata/cluster-image.ts'
+import { VltavaError } from '../../model/errors.ts'
+import { type NodeId, partitionKey, type TopicPartition } from '../../model/ids.ts'
+import { isInternalTopicName } from '../../model/topic-name.ts'
+import type { RequestOf } from '../../protocol/api.ts'
+import { acceptRecordLoss, describeCorruptRanges, LOST_RANGES_MAX } from '../../protocol/record-loss.ts'
+import type { PartitionLog } from '../../storage/partition-log/partition-log.ts'
+import { eraseRange, findEndangeredTransaction } from '../../storage/partition-log/range-erasure.ts'
+import type { CorruptRange } from '../../storage/upkeep/corrupt-ranges.ts'
+import type { ReplicaRepairer, ReplicaRepairerOptions } from './replica-repairer.ts'
+
+const REQUEST_TIMEOUT_MS = 3_000
+
+type Request = RequestOf<typeof acceptRecordLoss>
+type ListedRange = Request['ranges'][number]
+
+export interface RecordLossOptions extends ReplicaRepairerOptions {
+  readonly freshImage: () => Promise<ClusterImage>
+}
+
+export function acceptLossCommand(topic: string, partition: number): string {
+  return `partition accept-loss ${operand(`${topic}/${partition}`)}`
+}
+
+export function addRecordLossHandlers(
+  router: AuthorizingRouter,
+  options: RecordLossOptions,
+  repairer: ReplicaRepairer,
+): void {
+  router.handle(describeCorruptRanges, async ({ body }) => {
+    const { log } = options.registry.require(partitionKey(body.topicId, body.partition))
+    const ranges = log.health.corruptRanges
+      .filter(({ offset, endOffset }) => offset < endOffset)
+      .slice(0, LOST_RANGES_MAX)
+      .map(({ offset, endOffset }) => ({ startOffset: offset, endOffset }))
+    return { body: { brokerId: options.identity.nodeId, logEndOffset: log.logEndOffset, ranges } }
+  })
+  router.handle(acceptRecordLoss, async ({ body }) => {
+    await repairer.betweenRepairs(() => acceptLoss(options, body))
+    // The repair task would count as failing until the end of its backoff.
+    repairer.wake()
+    return { body: {} }
+  })
+}
+
+/** Every check precedes the first change, so a refusal has changed nothing. */
+async function acceptLoss(options: RecordLossOptions, request: Request): Promise<void> {
+  const { registry, identity, environment } = options
+  const { topicId, partition } = request
+  // Stale metadata could lack a replica that has the records.
+  const image = await options.freshImage()
+  const topic = image.topics.get(topicId)?.name
+  if (topic === undefined) throw refusal('The topic has been deleted since the loss was listed.')
+  const role = registry.require(partitionKey(topicId, partition)).requireLeader()
+  const { log } = role
+  const assigned = partitionOf(image, request)
+  if (assigned?.leaderEpoch !== role.leaderEpoch) throw new VltavaError('NOT_LEADER_OR_FOLLOWER')
+  if (isInternalTopicName(topic))
+    throw refusal(
+      `${topic} holds the state of the brokers, which would be inconsistent without some of its records. Restore a backup.`,
+    )
+  const accepted = log.health.corruptRanges.filter((range) =>
+    request.ranges.some((listed) => overlaps(listed, range)),
+  )
+  if (accepted.length === 0) return
+  const grown = accepted.find((range) => !request.ranges.some((listed) => covers(listed, range)))
+  if (grown !== undefined)
+    throw refusal(`The damage now spans ${offsetsText(grown)}, which is more than was listed. List it again.`)
+  for (const brokerId of assigned.replicas)
+    if (brokerId !== identity.nodeId) await requireNoCopy(options, brokerId, { topicId, partition }, accepted)
+  for (const range of accepted) await requireErasable(log, range)
+  for (const { offset, endOffset } of accepted) {
+    if (role.hasEnded)
+      throw new VltavaError('NOT_LEADER_OR_FOLLOWER', 'The leader changed before all ranges were erased.', {
+        definite: false,
+      })
+    // Each erasure moves the later ranges within their file.
+    const range = log.health.corruptRanges.find((one) => one.offset === offset && one.endOffset === endOffset)
+    if (range === undefined) continue
+    await eraseRange(log, range)
+    environment.log.warn('record-loss-accepted', { topic, partition, offset, endOffset })
+  }
+}
+
+async function requireNoCopy(
+  { peers }: RecordLossOptions,
+  brokerId: NodeId,
+  target: TopicPartition,
+  ranges: readonly CorruptRange[],
+): Promise<void> {
+  const { body } = await peers
+    .toBroker(brokerId, describeCorruptRanges, target, { timeoutMs: REQUEST_TIMEOUT_MS })
+    .catch((error: unknown) => {
+      if (!(error instanceof VltavaError)) throw error
+      throw refusal(
+        `The replica on broker ${brokerId} may have the records, but did not report them (${error.code}). Start or upgrade that broker, and the log is repaired by itself.`,
+      )
+    })
+  const kept = ranges.find(
+    (range) => range.offset < body.logEndOffset && !body.ranges.some((lost) => covers(lost, range)),
+  )
+  if (kept !== undefined)
+    throw refusal(
+      `The replica on broker ${brokerId} has records at ${offsetsText(kept)}. Wait for the repair, or look for repair-failed in the leader's log.`,
+    )
+}
+
+async function requireErasable(log: PartitionLog, range: CorruptRange): Promise<void> {
+  if (range.offset < (log.remoteRange?.endOffset ?? 0))
+    throw refusal(
+      `The object store may have ${offsetsText(range)}. Wait for the repair, and check the store with "vltava cluster health".`,
+    )
+  const firstOffset = await findEndangeredTransaction(log, range)
+  if (firstOffset !== null)
+    throw refusal(
+      `The marker of the transaction that began at offset ${firstOffset} may be among ${offsetsText(range)}, and its outcome could change without it. Restore a backup, or delete the records before offset ${range.endOffset} with "vltava topic delete-records".`,
+    )
+}
+
+function overlaps(listed: ListedRange, range: CorruptRange): boolean {
+  return Math.max(listed.startOffset, range.offset) < Math.min(listed.endOffset, range.endOffset)
+}
+
+function covers(listed: ListedRange, range: CorruptRange): boolean {
+  return listed.startOffset <= range.offset && range.endOffset <= listed.endOffset
+}
+
+function offsetsText({ offset, endOffset }: CorruptRange): string {
+  return `offsets ${offset} to ${endOffset - 1}`
+}
+
+function refusal(detail: string): VltavaError {
+  return new VltavaError('POLICY_VIOLATION', `Nothing was changed. ${detail}`)
+}

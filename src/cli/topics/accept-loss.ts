@@ -1,0 +1,80 @@
+import type { Command } from 'commander'
+import { plural } from '../../base/number-text.ts'
+import type { Admin } from '../../client/admin/admin.ts'
+import type { RecordLossPlan } from '../../client/admin/record-loss.ts'
+import type { TopicPartition } from '../../client/common/topic-partition.ts'
+import { type CommonOptions, withClient, withConnectionOptions } from '../terminal/client-options.ts'
+import { examples } from '../terminal/help-text.ts'
+import { parsePartitionName } from '../terminal/partition-name.ts'
+import {
+  EXIT,
+  printJson,
+  printToStderr,
+  type RunAction,
+  type Terminal,
+  UsageError,
+} from '../terminal/terminal.ts'
+
+interface AcceptLossOptions extends CommonOptions {
+  readonly offsets?: string
+}
+
+export function addAcceptLossCommand(partition: Command, terminal: Terminal, run: RunAction): void {
+  withConnectionOptions(
+    partition
+      .command('accept-loss')
+      .argument('<topic/partition>', 'the topic and partition, such as orders/0'),
+  )
+    .description('list corrupt records, and give up those that no replica can repair')
+    .option(
+      '--offsets <ranges>',
+      'give up these offsets for good, as the command has listed them; without it, nothing is changed',
+    )
+    .option('--json', 'print one JSON object')
+    .addHelpText(
+      'after',
+      examples(
+        'vltava partition accept-loss orders/0',
+        'vltava partition accept-loss orders/0 --offsets 120-135',
+      ),
+    )
+    .action((name: string, options: AcceptLossOptions) =>
+      run(() => {
+        const target = parsePartitionName(name)
+        return withClient(options, terminal, ({ admin }) => acceptLoss(admin, target, options, terminal))
+      }),
+    )
+}
+
+/** The operator repeats the offsets: `--yes` would also accept damage that was found after the listing. */
+export async function acceptLoss(
+  admin: Admin,
+  target: TopicPartition,
+  { offsets, json }: Pick<AcceptLossOptions, 'offsets' | 'json'>,
+  terminal: Terminal,
+): Promise<number> {
+  const name = `${target.topic}/${target.partition}`
+  const plan = await admin.planRecordLoss(target)
+  const listed = plan.ranges.map(({ startOffset, endOffset }) => `${startOffset}-${endOffset - 1}`).join(',')
+  const accepted = offsets !== undefined && listed !== ''
+  if (accepted && offsets !== listed)
+    throw new UsageError(
+      `the corrupt offsets of ${name} are ${listed}, which differs from --offsets; nothing was changed`,
+    )
+  if (accepted) await admin.acceptRecordLoss(plan)
+  if (json) printJson(terminal, { ...plan, accepted })
+  else if (listed === '')
+    printToStderr(terminal, `Broker ${plan.brokerId} knows of no corrupt records in ${name}.`)
+  else if (accepted) printToStderr(terminal, `Offsets ${listed} of ${name} are gone. Readers now skip them.`)
+  else printToStderr(terminal, describeLoss(plan, name, listed))
+  return accepted || listed === '' ? EXIT.done : EXIT.failed
+}
+
+function describeLoss({ brokerId, ranges }: RecordLossPlan, name: string, listed: string): string {
+  const count = ranges.reduce((sum, { startOffset, endOffset }) => sum + endOffset - startOffset, 0)
+  return [
+    `${name} on broker ${brokerId} is corrupt at offsets ${listed}: up to ${plural(count, 'record')}.`,
+    'Their keys are unknown. Without them, a key has its previous value or none, and a deleted key can return.',
+    `Nothing was changed. If no backup has these records, give them up by adding: --offsets ${listed}`,
+  ].join('\n')
+}

@@ -1,0 +1,51 @@
+import { VltavaError } from '../../model/errors.ts'
+import type { NodeId, Offset, TopicId } from '../../model/ids.ts'
+import { acceptRecordLoss, describeCorruptRanges, LOST_RANGES_MAX } from '../../protocol/record-loss.ts'
+import type { Call } from '../cluster/call.ts'
+import { toLeader } from '../cluster/routes.ts'
+import { isNonNegativeInteger } from '../common/options.ts'
+import type { TopicPartition } from '../common/topic-partition.ts'
+
+/** The corrupt records of a partition, from `admin.planRecordLoss`. */
+export interface RecordLossPlan extends TopicPartition {
+  /** The id of the topic, so that the plan does not apply to another topic of that name. */
+  readonly topicId: TopicId
+  /** The broker whose log was examined. */
+  readonly brokerId: NodeId
+  /** The offsets that a read or the scrubber has found to be corrupt, at most 1,000 ranges. `endOffset` is exclusive. */
+  readonly ranges: readonly { readonly startOffset: Offset; readonly endOffset: Offset }[]
+}
+
+export function checkPartition(given: TopicPartition, method: string): void {
+  if (typeof given?.topic !== 'string' || !isNonNegativeInteger(given.partition))
+    throw new VltavaError(
+      'INVALID_ARGUMENT',
+      `${method}: the first argument needs a topic name and a partition number.`,
+    )
+}
+
+export function checkLossPlan(plan: RecordLossPlan): void {
+  checkPartition(plan, 'acceptRecordLoss')
+  const { topicId, ranges } = plan
+  const isValid =
+    typeof topicId === 'string' &&
+    Array.isArray(ranges) &&
+    ranges.length <= LOST_RANGES_MAX &&
+    ranges.every((range) => isNonNegativeInteger(range?.startOffset) && isNonNegativeInteger(range.endOffset))
+  if (!isValid)
+    throw new VltavaError('INVALID_ARGUMENT', 'acceptRecordLoss: pass the result of planRecordLoss.')
+}
+
+export function fetchLossPlan(call: Call, { topic, partition }: TopicPartition): Promise<RecordLossPlan> {
+  return call.exchange(toLeader(topic, partition), async ({ target: { topicId }, send }) => {
+    const { brokerId, ranges } = await send(describeCorruptRanges, { topicId, partition })
+    return { topic, topicId, partition, brokerId, ranges }
+  })
+}
+
+export async function acceptLossPlan(
+  call: Call,
+  { topic, topicId, partition, ranges }: RecordLossPlan,
+): Promise<void> {
+  await call.send(acceptRecordLoss, { topicId, partition, ranges }, toLeader(topic, partition))
+}
