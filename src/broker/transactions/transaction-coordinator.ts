@@ -148,7 +148,7 @@ export class TransactionCoordinator {
     holdId: string,
     leaseMs: number,
     partitions: readonly { readonly partition: PartitionIndex; readonly leaderEpoch: LeaderEpoch }[],
-    omitted: ReadonlySet<PartitionKey>,
+    omitted?: ReadonlySet<PartitionKey>,
   ): Promise<void> {
     const requireShards = (): void => {
       for (const { partition, leaderEpoch } of partitions)

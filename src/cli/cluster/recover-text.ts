@@ -170,7 +170,7 @@ function consequencesText(report: RecoveryReport): string {
     ...(needsObjects
       ? [
           'The object store was not checked. If the cluster went on uploading, it may have deleted the manifests that this node names.\n' +
-            'A partition whose new leader ends before its objects is then UNREADABLE, and must be restored from a backup. Its objects stay.',
+            'A partition whose new leader ends before its objects is then UNREADABLE until that leader has rebuilt them from the data objects.',
         ]
       : []),
     ...(unregisteredBrokers.length > 0

@@ -182,16 +182,12 @@ describe('a survivor with stale metadata', () => {
     expect(await orders.readAll()).toEqual(['a'])
   })
 
-  it('its root manifest was collected, and an empty replacement is elected -> the preview and health say so', async () => {
+  it('its root manifest was collected, and an empty replacement is elected -> the preview warns, and that leader repairs it', async () => {
     const { stage, report } = await recoverAfterLostRoot(1)
     expect(recoveryPlanText(report)).toContain('UNREADABLE')
     await stage.replace(...report.awaitedBrokers)
     await stage.electAll()
-    await stage.virtual.pass(2_000)
-    expect(await problemOf(stage, 'leader-cannot-load')).toMatchObject({
-      severity: 'unavailable',
-      message: expect.stringContaining('.manifest'),
-    })
+    expect(await (await VirtualTopic.find(stage.virtual, 'orders')).readAll()).toEqual(['a'])
   })
 
   it('a second broker is kept, and has more -> the partition waits for it, and its log wins', async () => {

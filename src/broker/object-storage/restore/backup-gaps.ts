@@ -1,7 +1,6 @@
 // What a restore must say about a partial or damaged backup.
 import type { ClusterImage } from '../../../metadata/cluster-image.ts'
 import { VltavaError } from '../../../model/errors.ts'
-import { OFFSETS_TOPIC } from '../../../model/group-names.ts'
 import {
   type AffectedPartitions,
   describeAffected,
@@ -16,8 +15,6 @@ import { type PlanOptions, selectedTopics } from './restore-plan.ts'
 interface GapOptions extends PlanOptions {
   /** Whether the operator chose this backup. An earlier one may be whole, and a cluster can be restored only once. */
   readonly isNamed: boolean
-  /** Whether a single topic gets the progress of its groups. */
-  readonly restoresProgress: boolean
   /** Those of the manifest. */
   readonly omissions: AffectedPartitions | undefined
 }
@@ -26,12 +23,10 @@ interface GapOptions extends PlanOptions {
 export function gapWarnings(
   image: ClusterImage,
   contents: BackupContents,
-  { isNamed, restoresProgress, omissions, ...options }: GapOptions,
+  { isNamed, omissions, ...options }: GapOptions,
 ): string[] {
   const { backupId, clusterId } = options
   const names = new Map(selectedTopics(contents, options).map(({ topicId, name }) => [topicId, name]))
-  const offsetsTopicId = contents.image.topicIds.get(OFFSETS_TOPIC)
-  if (restoresProgress && offsetsTopicId !== undefined) names.set(offsetsTopicId, OFFSETS_TOPIC)
   const omitted = contents.partitions.flatMap(({ topicId, partition, omitted: offsets }) => {
     const topic = names.get(topicId)
     return offsets === undefined || topic === undefined ? [] : [{ topicId, topic, partition, ...offsets }]

@@ -100,7 +100,7 @@ export async function beginRestore(
   await enableFeatures(context, parts, topic === null ? contents.image : null)
   const partitions = parts.flatMap((part) => part.partitions)
   const startedAtMs = environment.clock.wallMs()
-  const choice = { isNamed: request.backupId !== null, restoresProgress: progress.isRestored }
+  const isNamed = request.backupId !== null
   await pinAndCommit(context, manifest, {
     type: 'begin',
     replicaCount: parts.reduce(
@@ -120,7 +120,7 @@ export async function beginRestore(
       ...(progress.isRestored && { groups: { count: 0, names: [] } }),
       pin: request.pin ? newPinName(context, restoreId) : null,
       warnings: [
-        ...gapWarnings(image, contents, { ...options, ...choice, omissions: manifest.omissions }),
+        ...gapWarnings(image, contents, { ...options, isNamed, omissions: manifest.omissions }),
         ...warningsOf(image, contents, { ...options, ageMs: startedAtMs - cutAtMs, inPlace }),
         ...progress.warnings,
       ],

@@ -117,7 +117,12 @@ describe('a backup beside a partition without a leader', () => {
       expect((await stage.done(stage.backups.verify())).problems.map(({ topic }) => topic)).toContain(
         internal,
       )
-      await expect(restore('online', { groups: true })).rejects.toThrow(consequence)
+      const restoring = restore('online', { groups: true })
+      if (internal === TRANSACTIONS_TOPIC) await expect(restoring).rejects.toThrow(consequence)
+      else
+        expect((await restoring).warnings).toContainEqual(
+          expect.stringContaining('lacks records of partition 0'),
+        )
     },
   )
 
