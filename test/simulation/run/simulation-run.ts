@@ -541,6 +541,8 @@ class SimulationRun {
       settings: {
         ...this.#plan.settings,
         ...QUICK_SCRUB,
+        // Like an upgraded cluster, which enables the features of earlier releases at their first use.
+        'auto.finalize': this.#options.seed % 3 === 0 ? 'never' : 'new-cluster',
         ...accessSettings(this.#plan),
         ...storeSettings(this.#plan),
       },
