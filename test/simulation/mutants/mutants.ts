@@ -6,6 +6,7 @@ import { GROUP_MUTANTS } from './group-mutants.ts'
 import { KEY_MUTANTS } from './keys/key-mutants.ts'
 import type { Mutant } from './mutant.ts'
 import { OPERATIONS_MUTANTS } from './operations/operations-mutants.ts'
+import { POSITION_MUTANTS } from './operations/position-mutants.ts'
 import { PLACEMENT_MUTANTS } from './placement-mutants.ts'
 import { PRODUCER_MUTANTS } from './producer-mutants.ts'
 import { QUEUE_MUTANTS } from './queues/queue-mutants.ts'
@@ -32,6 +33,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...QUEUE_MUTANTS,
   ...TIERING_MUTANTS,
   ...OPERATIONS_MUTANTS,
+  ...POSITION_MUTANTS,
   ...SLOW_MUTANTS,
   ...KEY_MUTANTS,
   ...CANARIES,

@@ -10,6 +10,7 @@ import type { Mutant } from './mutant.ts'
 import { MUTANTS, mutantOf } from './mutants.ts'
 import { mutantsTable } from './mutants-table.ts'
 import { OPERATIONS_MUTANTS } from './operations/operations-mutants.ts'
+import { POSITION_MUTANTS } from './operations/position-mutants.ts'
 import { QUEUE_MUTANTS } from './queues/queue-mutants.ts'
 import { RECORDED_MAX, type RecordedSeeds, readRecordedSeeds, writeRecordedSeeds } from './recorded-seeds.ts'
 import { SCENARIOS } from './scenarios.ts'
@@ -140,7 +141,7 @@ function attemptsFor(mutant: Mutant, options: Options, recorded: RecordedSeeds):
 function firstSeedFor(mutant: Mutant): number {
   if (KEY_MUTANTS.includes(mutant)) return FIRST_SEEDS.keys
   if (SLOW_MUTANTS.includes(mutant)) return FIRST_SEEDS.slow
-  if (OPERATIONS_MUTANTS.includes(mutant)) return FIRST_SEEDS.operations
+  if (OPERATIONS_MUTANTS.includes(mutant) || POSITION_MUTANTS.includes(mutant)) return FIRST_SEEDS.operations
   if (TIERING_MUTANTS.includes(mutant)) return FIRST_SEEDS.tiering
   if (QUEUE_MUTANTS.includes(mutant)) return FIRST_SEEDS.queues
   return TRANSACTION_MUTANTS.includes(mutant) ? FIRST_SEEDS.transactions : 1

@@ -3,6 +3,8 @@
 // - ONE-NODE: once the documented check has passed, the loss of any one node loses nothing, and the cluster goes on
 // - REMEDY: the remedies of the health check lead to a healthy cluster, and destroy no record that an available copy had, unless
 //   they list that loss
+
+import { randomChance } from '../../../src/testing/process/random-choices.ts'
 import { RandomStreams } from '../../../src/testing/simulation/random-streams.ts'
 import { SimulatedClock } from '../../../src/testing/simulation/simulated-clock.ts'
 import { SimulationEnvironment } from '../../../src/testing/simulation/simulation-environment.ts'
@@ -12,8 +14,11 @@ import { Fleet } from './fleet.ts'
 import { Ledger } from './ledger.ts'
 import { MACHINES, operationsPlan } from './operations-plan.ts'
 import { operate } from './operator.ts'
+import { electUnderPositions } from './stored-positions.ts'
 
 const RUN_MAX_MS = 1_200_000
+/** The share of seeds that end with the check of stored-positions.ts. */
+const POSITIONS_PERCENT = 35
 
 export type OperationsResult = Omit<SimulationResult, 'plan' | 'operations'> & {
   readonly plan: Pick<SimulationResult['plan'], 'faults'>
@@ -54,9 +59,13 @@ export async function runOperations(options: SimulationOptions): Promise<Operati
   world.log(`seed ${seed} ${JSON.stringify(plan)}`)
   clock.setTimer(0, () => {
     const random = streams.stream('steps')
-    operate({ world, plan, fleet, ledger, clock, random, onMark, onFailure }).then(() => {
-      isDone = true
-    }, onFailure)
+    const context = { world, plan, fleet, ledger, clock, random, onMark, onFailure }
+    const checksPositions = randomChance(streams.stream('positions'), POSITIONS_PERCENT)
+    operate(context)
+      .then(() => (checksPositions ? electUnderPositions(context) : undefined))
+      .then(() => {
+        isDone = true
+      }, onFailure)
   })
   try {
     const end = await kernel.run({
