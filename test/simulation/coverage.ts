@@ -188,6 +188,8 @@ const OPERATIONS_MARKS: readonly string[] = [
   'node destroyed',
   'destroyed node decommissioned',
   'journals damaged',
+  'disk rolled back',
+  'rolled-back disk started first',
   'in-sync replicas lost',
   'majority lost',
   'old nodes returned',

@@ -6,6 +6,7 @@ import { damageJournals, loseInSyncReplicas, loseMajority, loseObjects } from '.
 import type { OperationsContext } from './operations-context.ts'
 import { EVENTS } from './operations-plan.ts'
 import { restoreHealth } from './remedies.ts'
+import { rollBackDisk } from './rolled-back-disk.ts'
 import { destroyOneNode, grow, replaceDisks, type Step, shrink } from './runbooks.ts'
 
 export async function operate(context: OperationsContext): Promise<void> {
@@ -26,6 +27,7 @@ export async function operate(context: OperationsContext): Promise<void> {
     if (left === 1 || randomChance(random, 40)) await take(destroyOneNode)
     await application.checkReads('REMEDY')
   }
+  if (randomChance(random, 40)) await take(rollBackDisk)
 }
 
 function possibleSteps({ plan, fleet }: OperationsContext): readonly Step[] {

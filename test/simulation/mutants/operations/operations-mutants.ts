@@ -79,4 +79,15 @@ export const OPERATIONS_MUTANTS: readonly Mutant[] = [
     },
     killer: { kind: 'simulation', expected: /REMEDY/ },
   },
+  {
+    id: 'H20',
+    name: 'a follower truncates committed records without a decision',
+    item: 'KEPT',
+    edit: {
+      file: 'src/replication/partition-follower.ts',
+      text: "if (this.#isProtected(offset)) return { kind: 'conflict', offset }",
+      replacement: '',
+    },
+    killer: { kind: 'simulation', expected: /KEPT/ },
+  },
 ]

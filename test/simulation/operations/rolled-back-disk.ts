@@ -1,0 +1,88 @@
+// The cluster stops, and one node returns on a snapshot that was taken while it ran.
+//
+// - KEPT: without any command, every acknowledged record that another replica had is served again
+import type { NodeId } from '../../../src/model/ids.ts'
+import {
+  randomChance,
+  randomElement,
+  randomIntBetween,
+  shuffled,
+} from '../../../src/testing/process/random-choices.ts'
+import { sleep } from '../run/operator.ts'
+import type { Application } from './application.ts'
+import { type OperationsContext, settle } from './operations-context.ts'
+import { CACHE } from './operations-plan.ts'
+import { restoreHealth } from './remedies.ts'
+
+export async function rollBackDisk(context: OperationsContext, application: Application): Promise<void> {
+  const { world, fleet, ledger, clock, random, onMark } = context
+  fleet.endFaults()
+  await restoreHealth(context)
+  const victim = randomElement(random, fleet.members)
+  const others = shuffled(
+    random,
+    fleet.members.filter((id) => id !== victim),
+  )
+  const rollBack = fleet.node(victim).disk.snapshot()
+  await application.checkWrites('KEPT')
+  await sleep(clock, randomIntBetween(random, 200, 3_000))
+  const isCrash = randomChance(random, 40)
+  application.stop()
+  if (isCrash) for (const id of fleet.members) fleet.kill(id)
+  else {
+    // A replica that missed the last writes could commit a second history with the old disk, which only an operator can end.
+    await sleep(clock, 500)
+    for (const id of [...others, victim]) await fleet.stop(id)
+  }
+  world.log(`operator rolls back the disk of node ${victim}`)
+  rollBack()
+  ledger.excuse(({ topic }) => topic === CACHE)
+  if (randomChance(random, 60)) await startAsOnlyBroker(context, victim, { restarts: !isCrash })
+  fleet.start(shuffled(random, fleet.members))
+  await settle(context, 'KEPT', () => whyNotReplicated(context))
+  application.restart()
+  await application.checkReads('KEPT')
+  await restoreHealth(context)
+  await application.checkWrites('KEPT')
+  onMark('disk rolled back')
+}
+
+/** Lets the old disk lead while no other log can be compared with it. A clean restart also removes the suspicion from it. */
+async function startAsOnlyBroker(
+  context: OperationsContext,
+  victim: NodeId,
+  { restarts }: { readonly restarts: boolean },
+): Promise<void> {
+  const { fleet, onMark } = context
+  const controllers = fleet.controllers.filter((id) => id !== victim)
+  const startWithRoles = (id: NodeId, roles: string): void => {
+    const node = fleet.node(id)
+    node.settings = { ...node.settings, 'process.roles': roles }
+    fleet.start([id])
+  }
+  const startVictim = (): Promise<void> => {
+    fleet.start([victim])
+    return settle(context, 'LIVENESS', () =>
+      fleet.node(victim).isReady ? null : `node ${victim} is not ready`,
+    )
+  }
+  for (const id of controllers) startWithRoles(id, 'controller')
+  await startVictim()
+  if (restarts) await fleet.stop(victim).then(startVictim)
+  for (const id of controllers) {
+    await fleet.stop(id)
+    startWithRoles(id, 'broker,controller')
+  }
+  onMark('rolled-back disk started first')
+}
+
+function whyNotReplicated({ fleet }: OperationsContext): string | null {
+  for (const id of fleet.members) {
+    const { isReady, server } = fleet.node(id)
+    if (!isReady) return `node ${id} is not ready`
+    for (const { name, partitions } of server!.broker!.image.topics.values())
+      if (name !== CACHE && partitions.some(({ isr, replicas }) => isr.length < replicas.length))
+        return `${name} is not in sync`
+  }
+  return null
+}
