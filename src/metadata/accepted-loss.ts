@@ -6,7 +6,8 @@ import type { Cause } from './metadata-records.ts'
 
 /** Updates `acceptedLoss` of a partition that has just changed. */
 export function trackAcceptedLoss(partition: PartitionImage, cause: Cause['kind']): PartitionImage {
-  if (cause === 'unclean-election' || cause === 'longest-log') return withAcceptedLoss(partition)
+  // Not `longest-log`: nobody has accepted a loss there, and a snapshot of a busy broker has a torn tail too.
+  if (cause === 'unclean-election') return withAcceptedLoss(partition)
   const { acceptedLoss, replicas, isr } = partition
   if (acceptedLoss === undefined) return partition
   const rejoined = replicas.filter((id) => isr.includes(id) || acceptedLoss.rejoined.includes(id))

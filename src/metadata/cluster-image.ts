@@ -74,7 +74,7 @@ export interface Reassignment {
   readonly target: readonly NodeId[]
 }
 
-/** The last decision that may have given up committed records: an unclean or longest-log election, or a forced recovery. */
+/** The last decision that may have given up committed records: an unclean election or a forced recovery. */
 export interface AcceptedLoss {
   /** The leader epoch that it began. */
   readonly leaderEpoch: LeaderEpoch

@@ -136,6 +136,10 @@ describe('the permission to discard committed records', () => {
     expect(permissions(imageOfRecords(recordsOfImage(later)))).toEqual([1, -1, -1])
   })
 
+  it('an election of the longest truncated log -> grants none', () => {
+    expect(permissions(changed(CREATED, { leader: 2, isr: [2] }, 'longest-log'))).toEqual([-1, -1, -1])
+  })
+
   it('a snapshot of an older release -> assumed for the replicas outside the ISR', () => {
     const records = [...recordsOfImage(changed(CREATED, { leader: 2, isr: [2, 3] }))]
     expect(permissions(imageOfRecords(records))).toEqual([-1, -1, -1])

@@ -131,6 +131,21 @@ describe('a rolled-back disk', () => {
     expect(topic.replicaOn(second)).toMatchObject({ highWatermark: 2, log: { logEndOffset: 3 } })
   })
 
+  it('goes on leading, as under an older controller -> a reassignment sets the conflicting log aside', async () => {
+    const { virtual, admin, old, second, up } = await forkedCluster()
+    second.start()
+    await virtual.until(() => Boolean(second.server?.broker))
+    Object.defineProperty(second.server!.broker!.registry.conflicts, 'reports', { value: [] })
+    await up(second)
+    await virtual.done(admin.reassignPartitions([{ topic: 't', partition: 0, replicas: [old.id] }]))
+    await virtual.until(() => virtual.events.includes('log-set-aside'))
+    const { notices } = await virtual.done(admin.cluster.health())
+    const kept = notices.find(({ code }) => code === 'unused-logs-kept')
+    const path = kept!.message.split(': ').at(-1)
+    const segment = second.disk.fileSystem.peek(`${path}/${'0'.repeat(20)}.log`)!
+    expect(new TextDecoder().decode(segment)).toContain(ALL.at(-1))
+  })
+
   it('is the target of a reassignment during the conflict -> the other log stays', async () => {
     const { virtual, admin, old, second, third, up, ends } = await forkedCluster()
     await up(second, third)
