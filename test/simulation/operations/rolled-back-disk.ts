@@ -16,6 +16,7 @@ import { restoreHealth } from './remedies.ts'
 
 export async function rollBackDisk(context: OperationsContext, application: Application): Promise<void> {
   const { world, fleet, ledger, clock, random, onMark } = context
+  if (fleet.controllers.length < 3) return
   fleet.endFaults()
   await restoreHealth(context)
   const victim = randomElement(random, fleet.members)
@@ -38,6 +39,8 @@ export async function rollBackDisk(context: OperationsContext, application: Appl
   rollBack()
   ledger.excuse(({ topic }) => topic === CACHE)
   if (randomChance(random, 60)) await startAsOnlyBroker(context, victim, { restarts: !isCrash })
+  else fleet.start(others)
+  await untilControllerIsActive(context)
   fleet.start(shuffled(random, fleet.members))
   await settle(context, 'KEPT', () => whyNotReplicated(context))
   application.restart()
@@ -67,6 +70,7 @@ async function startAsOnlyBroker(
     )
   }
   for (const id of controllers) startWithRoles(id, 'controller')
+  await untilControllerIsActive(context)
   await startVictim()
   if (restarts) await fleet.stop(victim).then(startVictim)
   for (const id of controllers) {
@@ -74,6 +78,15 @@ async function startAsOnlyBroker(
     startWithRoles(id, 'broker,controller')
   }
   onMark('rolled-back disk started first')
+}
+
+/** The intact voters elect first. With a lagging one, the old disk could begin a second metadata history, which needs an operator. */
+function untilControllerIsActive(context: OperationsContext): Promise<void> {
+  const { fleet } = context
+  const isActive = (id: NodeId): boolean => fleet.node(id).server?.controller?.isActive === true
+  return settle(context, 'LIVENESS', () =>
+    fleet.controllers.some(isActive) ? null : 'no controller is active',
+  )
 }
 
 function whyNotReplicated({ fleet }: OperationsContext): string | null {
