@@ -14,21 +14,15 @@ export interface DivergingFollower {
 }
 
 export class UnconfirmedLog {
-  readonly #endOffsetAtStart: Offset
   /** The leader epochs in which each follower was held back. */
   readonly #heldEpochs = new Map<NodeId, readonly LeaderEpoch[]>()
-
-  constructor(endOffsetAtStart: Offset) {
-    this.#endOffsetAtStart = endOffsetAtStart
-  }
 
   /** Whether the follower must wait for a comparison, because its log may continue this one. */
   holdsBack(
     { replicaId, fetchOffset, diverging }: DivergingFollower,
     { leaderEpoch, logEndOffset }: { readonly leaderEpoch: LeaderEpoch; readonly logEndOffset: Offset },
   ): boolean {
-    const end = this.#endOffsetAtStart
-    if (logEndOffset !== end || diverging.endOffset !== end || fetchOffset <= end) return false
+    if (diverging.endOffset !== logEndOffset || fetchOffset <= logEndOffset) return false
     const epochs = this.#heldEpochs.get(replicaId) ?? []
     if (epochs.includes(leaderEpoch)) return true
     if (epochs.length === COMPARISONS_MAX) return false

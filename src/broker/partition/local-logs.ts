@@ -174,7 +174,7 @@ export class LocalLogs {
       // A queue drains only if its progress is stored, and the transactions that block it can end (JOB-04).
       if (isWrittenOnlyByBrokers(topic.name)) log.grantDiskReserve('coordinator')
       await directory.lowerHighWatermark(key, log.logEndOffset)
-      this.#options.conflicts.onLogOpened(key, image, log.logEndOffset)
+      this.#options.conflicts.onLogOpened(key, image)
       const stored = Math.min(directory.highWatermark(target) ?? 0, log.logEndOffset)
       // Only committed records are deleted, so the log start offset is a lower bound if the checkpointed high watermark is stale.
       const highWatermark = Math.max(stored, log.localLogStartOffset)

@@ -52,9 +52,9 @@ export class LogConflicts {
     return [...this.#reports.values()]
   }
 
-  onLogOpened(key: PartitionKey, image: PartitionImage, logEndOffset: Offset): void {
+  onLogOpened(key: PartitionKey, image: PartitionImage): void {
     if (!this.#options.wasCleanShutdown && image.elr.includes(this.#options.nodeId))
-      this.#unconfirmed.set(key, { log: new UnconfirmedLog(logEndOffset), image })
+      this.#unconfirmed.set(key, { log: new UnconfirmedLog(), image })
   }
 
   /** Call before the partition takes its role from the image. */
