@@ -24,10 +24,13 @@ const REMEDIES: Readonly<Record<string, Remedy>> = {
     // Only as the problem's own command. In the advice, it is for brokers that never return.
     command: /\nvltava partition elect (?:--all|(\S+) --partition (\d+)) --unclean/,
     // No listed loss is excused: the best replica has every record that the others have.
-    async run(admin, [, topic, partition], { world }) {
+    async run(admin, [, topic, partition], { world, fleet }) {
       const selection = topic === undefined ? {} : { topic, partitions: [Number(partition)] }
       const plans = await admin.planUncleanElections({ ...selection, ...LIMIT })
       world.log(`operator sees the elections ${JSON.stringify(plans)}`)
+      // A replica can fail after the health check. The plan then shows its loss as unknown, and the operator waits for it.
+      const replicas = plans.flatMap((plan) => plan.replicas)
+      if (replicas.some(({ brokerId, state }) => state === 'down' && fleet.members.includes(brokerId))) return
       await admin.electUncleanLeaders(
         plans.filter(({ leader }) => leader !== null),
         LIMIT,
