@@ -193,6 +193,7 @@ const OPERATIONS_MARKS: readonly string[] = [
   'in-sync replicas lost',
   'majority lost',
   'old nodes returned',
+  'positions after an unclean election',
   'objects lost with a local copy',
   'objects lost without a local copy',
   'remedy topic alter',
