@@ -96,7 +96,11 @@ export class LineageGuard {
         }
       }
     })
-    void Promise.all(queries).then(() => this.#endSurvey())
+    Promise.all(queries)
+      .then(() => this.#endSurvey())
+      .catch((error: unknown) =>
+        this.#options.environment.process.fail('the survey of the voters failed', error),
+      )
   }
 
   stop(): void {

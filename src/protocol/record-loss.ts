@@ -5,9 +5,10 @@ import { defineApi } from './api.ts'
 /** A log with more corrupt ranges takes several rounds. */
 export const LOST_RANGES_MAX = 1_000
 
-const target = { topicId: topicIdSchema, partition: partitionIndexSchema }
+const target = { topicId: topicIdSchema, partition: partitionIndexSchema } as const
 const rangesSchema = list(
   struct({
+    /** The first corrupt offset. */
     startOffset: offsetSchema,
     /** Exclusive. */
     endOffset: offsetSchema,
@@ -25,7 +26,12 @@ export const describeCorruptRanges = defineApi({
   oneWay: false,
   doc: "Lists the offsets that are known to be corrupt in this broker's replica of a partition.",
   request: struct(target),
-  response: struct({ brokerId: nodeIdSchema, logEndOffset: offsetSchema, ranges: rangesSchema }),
+  response: struct({
+    brokerId: nodeIdSchema,
+    logEndOffset: offsetSchema,
+    /** The corrupt offsets. */
+    ranges: rangesSchema,
+  }),
   errors: ['UNKNOWN_TOPIC_ID', 'NOT_LEADER_OR_FOLLOWER'],
 })
 
@@ -40,7 +46,11 @@ export const acceptRecordLoss = defineApi({
   doc:
     'Replaces the listed corrupt ranges of a partition that this broker leads by empty batches. Refused while another copy may ' +
     'have the records, or if the damage has grown beyond a listed range. Ranges that are intact again are ignored.',
-  request: struct({ ...target, ranges: rangesSchema }),
+  request: struct({
+    ...target,
+    /** The offsets to give up, from describe-corrupt-ranges. */
+    ranges: rangesSchema,
+  }),
   response: struct({}),
   errors: [
     'UNKNOWN_TOPIC_ID',

@@ -111,16 +111,6 @@ describe('hazards', () => {
     expect(named.filter((hazard) => !files.has(hazard))).toEqual([])
   })
 
-  it('numbers that src cites: each has a row on the page', () => {
-    const numbersIn = (text: string) =>
-      text.match(/\b(?:CHK|INV|JEP|JOB|KEY|OBJ|Q|RAFT|REP|SEC|SIM|STO|TXN?)-\d+/g) ?? []
-    const firstCells = readDocument(PAGE).match(/^\|[^|]+/gm)!
-    const explained = new Set(firstCells.flatMap(numbersIn))
-    const cited = tree.files.flatMap(({ path, text }) => (path.startsWith('src/') ? numbersIn(text) : []))
-    expect(cited.length).toBeGreaterThan(0)
-    expect(cited.filter((number) => !explained.has(number))).toEqual([])
-  })
-
   it('hazards with a reason why they have no test: have none', () => {
     expect([...explainedHazards()].filter((hazard) => files.has(hazard))).toEqual([])
   })
@@ -136,5 +126,16 @@ describe('hazards', () => {
     })
     const body = table(['Number', 'What could happen', 'Tests'], rows)
     expectGenerated({ path: PAGE, name: 'hazards', body })
+  })
+
+  // After the table, which `npm run generate` rewrites in the same run.
+  it('numbers that src cites: each has a row on the page', () => {
+    const numbersIn = (text: string) =>
+      text.match(/\b(?:CHK|INV|JEP|JOB|KEY|OBJ|Q|RAFT|REP|SEC|SIM|STO|TXN?)-\d+/g) ?? []
+    const firstCells = readDocument(PAGE).match(/^\|[^|]+/gm)!
+    const explained = new Set(firstCells.flatMap(numbersIn))
+    const cited = tree.files.flatMap(({ path, text }) => (path.startsWith('src/') ? numbersIn(text) : []))
+    expect(cited.length).toBeGreaterThan(0)
+    expect(cited.filter((number) => !explained.has(number))).toEqual([])
   })
 })

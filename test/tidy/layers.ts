@@ -240,6 +240,7 @@ export const PACKAGE_TABLE: ReadonlyMap<string, readonly string[]> = new Map([
       'src/platform/node/',
       'src/storage/files/node-busy-files.ts',
       'src/storage/files/node-file-holds.ts',
+      'src/storage/files/node-flock-holds.ts',
       'src/storage/files/node-file-system.ts',
       'src/net/node/',
       'src/remote/node/',

@@ -22,7 +22,7 @@ const RETRY_MS = 500
 const BEYOND_END_RETRY_MS = 30_000
 const GROUPS_IN_FLIGHT_MAX = 64
 /** A commit waits this long for a new leader to take its role, before the client has to retry. */
-const COMMIT_RETRY_DELAYS_MS = [50, 150, 400]
+const COMMIT_RETRY_DELAYS_MS = [50, 150, 400] as const
 
 interface OffsetValidatorOptions extends Pick<BrokerContext, 'environment' | 'registry' | 'tasks'> {
   readonly shards: CoordinatorShards<GroupShard>

@@ -1,10 +1,11 @@
 // Partitions refuse new requests as soon as their lease expires. This check ends what is already waiting at them, makes idle
 // clients look for the new leaders, and reports the state.
-import type { TopicId } from '../../model/ids.ts'
+import type { NodeId, TopicId } from '../../model/ids.ts'
 import type { NodeFinding } from '../../model/problems.ts'
 import type { LeaseKeeper } from '../cluster/lease-keeper.ts'
 import type { MetadataNotifier } from '../cluster/metadata-notifier.ts'
-import type { BrokerContext, BrokerFeature, FeatureMemory } from '../feature/broker-feature.ts'
+import type { BrokerEnvironment, BrokerSettings } from '../common/broker-environment.ts'
+import type { PartitionRegistry } from '../partition/partition-registry.ts'
 
 /** A longer gap between two ticks is a stall of this process. */
 const STALL_MIN_MS = 1_500
@@ -13,14 +14,17 @@ const NOTIFY_PAUSE_MIN_MS = 900
 const NOTIFY_PAUSE_MAX_MS = 5_000
 const NOTIFY_PAUSE_FRACTION = 0.1
 
-export interface CutOffCheckOptions
-  extends Pick<BrokerContext, 'nodeId' | 'environment' | 'settings' | 'registry'> {
+export interface CutOffCheckOptions {
+  readonly nodeId: NodeId
+  readonly environment: BrokerEnvironment
+  readonly settings: BrokerSettings
+  readonly registry: PartitionRegistry
   readonly lease: LeaseKeeper
   readonly metadataNotifier: MetadataNotifier
   readonly onSteppedAside: () => void
 }
 
-export class CutOffCheck implements BrokerFeature {
+export class CutOffCheck {
   readonly #options: CutOffCheckOptions
   #lastTickAtMs: number
   #graceEndMs = 0
@@ -59,7 +63,7 @@ export class CutOffCheck implements BrokerFeature {
     else if (nowMs >= this.#notifyAtMs) this.#notifyClients(nowMs, nowMs - this.#cutOffSinceMs)
   }
 
-  memory(): FeatureMemory {
+  memory(): Record<string, never> {
     return {}
   }
 

@@ -220,7 +220,11 @@ describe('a position beyond the end', () => {
       (await run(admin.queues.describe('q'))).waiting,
     ]
     expect(await lags()).toEqual([null, null])
-    expect((await stage.problems()).map(({ command }) => command).sort()).toEqual([
+    expect(
+      (await stage.problems())
+        .map(({ command }) => command)
+        .sort((a, b) => String(a).localeCompare(String(b))),
+    ).toEqual([
       expect.stringContaining('group reset --topic t/0 --to 20 g'),
       expect.stringContaining('queue describe q'),
     ])

@@ -41,11 +41,11 @@ async function start(replicas = [1], configs = {}) {
     read: () => run(read()),
     get: async (key: string) => (await run(topic.get(key)))?.value,
     /** The first letter of a value is its key. */
-    async send(...values: string[]): Promise<void> {
+    send: async (...values: string[]): Promise<void> => {
       for (const value of values) await run(topic.send(value, { key: value[0]! }))
     },
     /** Flips a bit in the batches of the offsets on all replicas, and lets them find that. */
-    async damage(offsets: number[]): Promise<void> {
+    damage: async (offsets: number[]): Promise<void> => {
       const nodes = replicas.map((id) => cluster.node(id))
       const { directory } = log.replicaOn(nodes[0]!)!.keyIndex!.context
       const path = `${directory}/${'0'.repeat(20)}.log`

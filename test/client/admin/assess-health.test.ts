@@ -58,10 +58,7 @@ describe('assessHealth', () => {
       .split('')
       .map((rack, i) => ({ ...HEALTHY.brokers[0]!, brokerId: i + 1, rack: rack === '-' ? null : rack }))
     const voters = brokers.slice(0, voterCount).map(({ brokerId }) => brokerId)
-    const { problems, notices = [] } = assessHealth(
-      { ...HEALTHY, brokers, quorum: { ...QUORUM, voters } },
-      true,
-    )
+    const { problems, notices } = assessHealth({ ...HEALTHY, brokers, quorum: { ...QUORUM, voters } }, true)
     expect(
       [...problems, ...notices].map(({ severity, message }) => `${severity} ${message.split(', so')[0]}`),
     ).toEqual(expected)
@@ -73,7 +70,7 @@ describe('assessHealth', () => {
     [{ isFinalized: true }, []],
     [{ isFinalized: null }, []],
   ])('an upgrade with %j -> notices that name %j', (change, commands) => {
-    const { notices = [] } = assessHealth({ ...HEALTHY, quorum: { ...QUORUM, ...change } }, true)
+    const { notices } = assessHealth({ ...HEALTHY, quorum: { ...QUORUM, ...change } }, true)
     expect(notices.map(({ command }) => command)).toEqual(commands)
   })
 

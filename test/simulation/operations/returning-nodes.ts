@@ -15,7 +15,7 @@ export async function letOldNodesReturn(context: OperationsContext, old: readonl
   await fleet.letOutcastsReturn(old, async () => {
     await settle(context, 'ONE-CLUSTER', () => {
       const running = old.filter((id) => fleet.node(id).currentIncarnation !== null)
-      return running.length === 0 ? null : `the old nodes ${running} still run`
+      return running.length === 0 ? null : `the old nodes ${running.join(', ')} still run`
     })
     for (const id of old) if (randomChance(random, 50)) fleet.node(id).losePower()
     await supervise(context, old, random.below(1_000))

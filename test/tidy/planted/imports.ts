@@ -225,7 +225,7 @@ export const PLANTED_IMPORTS: readonly Planted[] = [
       ['src/client/common/options.ts', 'node:process'],
     ].map(([path, name]) => {
       const node =
-        'src/platform/node/, src/storage/files/node-busy-files.ts, src/storage/files/node-file-holds.ts, src/storage/files/node-file-system.ts, src/net/node/, src/remote/node/, src/server/, src/cli/, src/client/node.ts'
+        'src/platform/node/, src/storage/files/node-busy-files.ts, src/storage/files/node-file-holds.ts, src/storage/files/node-flock-holds.ts, src/storage/files/node-file-system.ts, src/net/node/, src/remote/node/, src/server/, src/cli/, src/client/node.ts'
       return `${path}:1 packages: '${name}' may be imported only by ${name === 'ws' ? 'src/net/node/' : node}`
     }),
   },
