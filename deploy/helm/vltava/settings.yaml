@@ -25,6 +25,7 @@ sasl.oauthbearer.expected.issuer: {"pattern":"","allowed":"one value"}
 sasl.oauthbearer.expected.audience: {"isList":true,"pattern":"","allowed":"a list"}
 sasl.oauthbearer.sub.claim.name: {"pattern":"","allowed":"one value"}
 metrics.access: {"pattern":"(?i)^(anyone|login)$","allowed":"anyone or login"}
+auto.finalize: {"instead":"use the value finalizedVersion"}
 auto.create.topics.enable: {"pattern":"(?i)^(true|false)$|^on$|^off$","allowed":"true or false"}
 num.partitions: {"min":1,"max":10000,"pattern":"^[0-9]+$","allowed":"an integer, 1 to 10000"}
 default.replication.factor: {"min":1,"max":64,"pattern":"^[0-9]+$","allowed":"an integer, 1 to 64"}
