@@ -89,6 +89,7 @@ export async function hostedPartition(
     isUnsettled = true
   }
   const ignore = (): void => {}
+  const conflicts = new LogConflicts({ nodeId: 1, environment, wasCleanShutdown: true, onConflict: ignore })
   const partition = new Partition(log, 2, {
     lease: { hasExpired: () => false, possibleLeaders: () => [] },
     nodeId: 1,
@@ -96,7 +97,7 @@ export async function hostedPartition(
     settings: { replicaLagTimeMaxMs: 30_000 } as unknown as BrokerSettings,
     tasks: new TaskScope(environment),
     keyIndexes: { open: () => expect.unreachable(), close: async () => {} },
-    conflicts: new LogConflicts({ nodeId: 1, environment, wasCleanShutdown: true, onConflict: ignore }),
+    conflicts,
     directory: { lowerHighWatermark: () => null },
     isrProposer: { propose: ignore },
     followerLiveness: contacts,
@@ -127,6 +128,7 @@ export async function hostedPartition(
       keyOf: () => partition.key,
       require: () => partition,
       find: () => partition,
+      conflicts,
       whenLogCreated: () => null,
     } as unknown as PartitionRegistry,
     followerReaches(offset, lastFetchedEpoch = 2) {

@@ -260,7 +260,7 @@ describe('RecordedConsumer', () => {
       const startMs = clock.monotonicMs()
       const { type, error } = await consumer.poll({ timeoutMs: 300 })
       expect([type, error?.code]).toEqual(['fail', 'UNKNOWN_TOPIC_OR_PARTITION'])
-      expect(clock.monotonicMs() - startMs).toBeGreaterThanOrEqual(300)
+      expect(clock.monotonicMs()).toBeGreaterThanOrEqual(startMs + 300)
       expect(recorder.events.at(-1)).toMatchObject({ type: 'fail', error: 'UNKNOWN_TOPIC_OR_PARTITION' })
       expect(consumer.process).toBe(0)
     }),
