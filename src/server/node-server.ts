@@ -32,7 +32,7 @@ import { withConsole } from './console.ts'
 import { computeReadiness, healthHandler, type Readiness } from './health.ts'
 import { InSyncLatch } from './in-sync-latch.ts'
 import { KafkaListeners } from './listeners/kafka-listeners.ts'
-import type { PlannedListener } from './listeners/listener-plan.ts'
+import { type PlannedListener, planListeners } from './listeners/listener-plan.ts'
 import { missingListenerLogger, missingListenerWarnings } from './listeners/missing-listeners.ts'
 import { type NativeListener, openNativeListeners, warnOfGuessedUrls } from './listeners/native-listeners.ts'
 import { brokerAddresses } from './listeners/registered-addresses.ts'
@@ -505,7 +505,7 @@ function makeRoles(parts: {
         authorizer: config.rules,
         callers: {
           member: () => parts.history.firstClusterMember,
-          areAwaited: parts.options.secret !== null && parts.options.isNewAddress !== true,
+          areAwaited: mayBeKnownToCluster(parts.options),
         },
       })
     : null
@@ -560,4 +560,10 @@ function collectHandlers(
     handle: (api, handler) => void handlers.set(api, handler as Handler<AnyApi, Permissions>),
   })
   return handlers
+}
+
+/** Other nodes need the cluster secret, and an address that outlasts a restart. */
+function mayBeKnownToCluster({ secret, isNewAddress, config }: NodeServerOptions): boolean {
+  if (secret === null || isNewAddress === true) return false
+  return planListeners(config, 'native').some(({ port, advertised }) => port !== 0 || advertised !== null)
 }
