@@ -120,3 +120,11 @@ function commonEndOffset(replica: LogReport, leader: LogReport): Offset {
 function endOfEpoch({ epochs, logEndOffset }: LogReport, epoch: LeaderEpoch): Offset {
   return epochs.find((entry) => entry.epoch > epoch)?.startOffset ?? logEndOffset
 }
+
+/** For the cause of an election, which `vltava explain` shows. */
+export function describeLogEnds(
+  replicas: readonly Pick<ReplicaOutcome, 'brokerId' | 'state' | 'logEndOffset'>[],
+): string {
+  const ends = replicas.map(({ brokerId, state, logEndOffset }) => `${brokerId}: ${logEndOffset ?? state}`)
+  return `log ends ${ends.join(', ')}`
+}

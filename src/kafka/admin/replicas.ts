@@ -6,6 +6,7 @@ import type {
 } from '../../kafka-wire/apis/replicas.ts'
 import type { RequestOf, ResponseOf } from '../../kafka-wire/codec/api.ts'
 import { nonObserverReplicas, type PartitionImage } from '../../metadata/cluster-image.ts'
+import { awaitsComparison } from '../../metadata/decisions/decide-log-comparison.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { REPLICAS_MAX } from '../../model/limits.ts'
 import { electLeaders } from '../../protocol/elect-leaders.ts'
@@ -33,7 +34,7 @@ export async function handleElectLeaders(
   const image = broker.newestImage
   const isNeeded = (partition: PartitionImage): boolean =>
     election === 'unclean'
-      ? partition.leader === null
+      ? partition.leader === null && !awaitsComparison(image, partition)
       : partition.leader !== nonObserverReplicas(partition)[0]
   // An election for all partitions reports only those that need one.
   const wanted =
@@ -50,7 +51,12 @@ export async function handleElectLeaders(
     (entry) => {
       const partition = requirePartition(image, entry)
       if (isNeeded(partition)) return {}
-      throw new VltavaError('ELECTION_NOT_NEEDED', `Broker ${partition.leader} leads already.`)
+      throw new VltavaError(
+        'ELECTION_NOT_NEEDED',
+        partition.leader === null
+          ? 'The controller is electing an eligible replica.'
+          : `Broker ${partition.leader} leads already.`,
+      )
     },
   )
   const forward = controllerForwarder(broker, timeoutMs)

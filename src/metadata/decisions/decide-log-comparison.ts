@@ -18,6 +18,7 @@ import {
   type TopicAndPartitionImage,
 } from '../partition-change.ts'
 import {
+  describeLogEnds,
   isReported,
   lastEpochOf,
   mostRecentLog,
@@ -26,7 +27,6 @@ import {
   recordsLost,
 } from '../replica-logs.ts'
 import { electFromElr } from '../truncated-log-ends.ts'
-import { describeLogEnds } from './decide-unclean-election.ts'
 import { causeOf, type DecisionContext } from './decision.ts'
 
 const NOBODY: BrokerEligibility = { serves: () => false, mayLead: () => false }

@@ -5,12 +5,13 @@ import { VltavaError } from '../../model/errors.ts'
 import { type NodeId, type PartitionIndex, partitionKey } from '../../model/ids.ts'
 import { electionCommand } from '../../model/offline-cause.ts'
 import { checkExistingTopicName } from '../../model/topic-name.ts'
-import type { ElectionPlan, ReplicaOutcome } from '../../model/unclean-election.ts'
+import type { ElectionPlan } from '../../model/unclean-election.ts'
 import { type ClusterImage, noSuchPartitionMessage, topicNamed } from '../cluster-image.ts'
 import { electUnclean, type PartitionChanged, type TopicAndPartitionImage } from '../partition-change.ts'
 import {
   canLead,
   compareLogs,
+  describeLogEnds,
   isReported,
   type LogSurvey,
   lastEpochOf,
@@ -19,6 +20,7 @@ import {
   recordsLost,
   replicaLogs,
 } from '../replica-logs.ts'
+import { awaitsComparison } from './decide-log-comparison.ts'
 import { causeOf, type Decision, type DecisionContext, type PartitionError } from './decision.ts'
 import {
   describePartition,
@@ -72,7 +74,14 @@ export function planUncleanElection(
 ): ElectionPlan & { readonly error: PartitionError | null } {
   const { topic, partition } = target
   const logs = partition.leader === null ? replicaLogs(image, target, survey) : []
-  const choice = chooseLeader(target, logs, wanted)
+  const choice =
+    wanted === null && awaitsComparison(image, partition)
+      ? refusal(
+          target,
+          'an eligible replica runs, and the controller is comparing the logs. Try again if it elects none, or name the replica to elect.',
+          'ELECTION_NOT_NEEDED',
+        )
+      : chooseLeader(target, logs, wanted)
   const leader = 'code' in choice ? null : choice
   const replicas = logs.map(({ log, ...replica }) => ({
     ...replica,
@@ -142,14 +151,6 @@ export function electWithoutPlan(context: DecisionContext, election: UncleanElec
   const command = withOptions(electionCommand(plan.topic, plan.partition), ` --to ${plan.leader}`)
   const remedy = `To accept the loss, use admin.planUncleanElections, or "vltava ${command}".`
   return { error: refusal(target, `${risk}. ${remedy}`) }
-}
-
-/** For the cause of the election, which `vltava explain` shows. */
-export function describeLogEnds(
-  replicas: readonly Pick<ReplicaOutcome, 'brokerId' | 'state' | 'logEndOffset'>[],
-): string {
-  const ends = replicas.map(({ brokerId, state, logEndOffset }) => `${brokerId}: ${logEndOffset ?? state}`)
-  return `log ends ${ends.join(', ')}`
 }
 
 function chooseLeader(

@@ -12,6 +12,7 @@ import {
 } from '../partition-change.ts'
 import {
   canLead,
+  describeLogEnds,
   isReported,
   type LogSurvey,
   lastEpochOf,
@@ -23,7 +24,6 @@ import {
 import { topicConfigOf } from '../settings/topic-configs.ts'
 import { electableReplicaWithLongestLog, electFromElr, type TruncatedLogEnd } from '../truncated-log-ends.ts'
 import { awaitsComparison, electByComparison } from './decide-log-comparison.ts'
-import { describeLogEnds } from './decide-unclean-election.ts'
 import { causeOf, type DecisionContext } from './decision.ts'
 
 /** How long a broker that runs may take to open and report its logs. */

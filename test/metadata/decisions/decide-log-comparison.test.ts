@@ -2,6 +2,7 @@ import { describe, expect, it } from 'vitest'
 import { discardableBelowEpoch } from '../../../src/metadata/accepted-loss.ts'
 import type { ClusterImage } from '../../../src/metadata/cluster-image.ts'
 import { suspendLeaders } from '../../../src/metadata/decisions/decide-log-comparison.ts'
+import { planUncleanElection } from '../../../src/metadata/decisions/decide-unclean-election.ts'
 import { recoverPartition } from '../../../src/metadata/decisions/decide-unclean-recovery.ts'
 import { imageOfRecords, recordsOfImage } from '../../../src/metadata/image-snapshot.ts'
 import type { Cause } from '../../../src/metadata/metadata-records.ts'
@@ -57,6 +58,13 @@ const UNPROVEN = logOf('0:100', { highWatermark: 10 })
 const forked = (highWatermark: number) => logOf('0:10 2:200', { highWatermark })
 
 describe('a comparison of logs', () => {
+  it('an unclean election meanwhile -> accepts a loss only for a named replica', () => {
+    const image = changed(CREATED, { elr: [1, 2] })
+    const election = { target: targetIn(image), survey: surveyOf(image, { 1: FULL, 2: FULL, 3: FULL }) }
+    expect(planUncleanElection(image, { ...election, wanted: null }).error?.code).toBe('ELECTION_NOT_NEEDED')
+    expect(planUncleanElection(image, { ...election, wanted: 3 }).leader).toBe(3)
+  })
+
   it.each<[string, number[], Responses, string, number?]>([
     ['equal logs', [2, 3], { 1: FULL, 2: FULL, 3: FULL }, 'leader 2 isr 2 elr 3'],
     ['an old disk', [1, 3], { 1: OLD, 2: FULL, 3: FULL }, 'leader 3 isr 3 lost 1'],
