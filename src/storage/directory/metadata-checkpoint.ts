@@ -3,9 +3,10 @@
 import { WakeTimer } from '../../base/async/wake-timer.ts'
 import type { Clock } from '../../base/clock.ts'
 import type { Log } from '../../base/log.ts'
+import type { Process } from '../../base/process.ts'
 import type { MetadataPosition } from '../../model/metadata-lineage.ts'
 import { AtomicFile, type FileDependencies, isNonNegativeInteger, isObject } from '../files/atomic-file.ts'
-import { joinPath } from '../files/file-system.ts'
+import { fileErrorCodeOf, joinPath } from '../files/file-system.ts'
 
 /** Keeps the fsyncs out of the failover that the metadata has just started, and lets a burst of changes share them. */
 const WRITE_DELAY_MS = 200
@@ -14,6 +15,7 @@ const WRITE_RETRY_MS = 5_000
 interface Dependencies extends FileDependencies {
   readonly clock: Clock
   readonly log: Log
+  readonly process: Pick<Process, 'fail'>
 }
 
 export class MetadataCheckpoint {
@@ -86,7 +88,10 @@ export class MetadataCheckpoint {
       this.#storedPosition = position
       return true
     } catch (error) {
-      this.#dependencies.log.warn('checkpoint-failed', { path: this.#file.path, error })
+      const { process, log } = this.#dependencies
+      // The kernel reports a failed writeback only once, and that of the directory may concern a log's files.
+      if (fileErrorCodeOf(error) === 'EIO') process.fail(`${this.#file.path} could not be written`, error)
+      else log.warn('checkpoint-failed', { path: this.#file.path, error })
       return false
     }
   }
