@@ -127,7 +127,7 @@ describe('failover', () => {
         requests.map((request) => expectRefusal(request, 'COORDINATOR_NOT_AVAILABLE', 'waiting for broker')),
       ),
     )
-    await expectRefusal(group.offsets(), 'COORDINATOR_NOT_AVAILABLE')
+    await expectRefusal(group.offsets(), 'NOT_COORDINATOR', 'reaches no active controller')
     await virtual.until(() => group.coordinator !== coordinator)
     await virtual.pass(300)
     virtual.network.heal()

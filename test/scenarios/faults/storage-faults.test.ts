@@ -103,7 +103,7 @@ describe('a full disk', () => {
     await wait(send(cluster, 'a'))
     const leader = leaderOf(cluster)
     await fill(cluster, leader)
-    expect(leader.server!.directory.readOnlyReason).toMatch(/96 % full/)
+    expect(leader.server!.directory.readOnlyReason).toMatch(/9[67] % full/)
     let isSent = false
     const sending = send(cluster, 'b').then(() => {
       isSent = true

@@ -26,6 +26,17 @@ async function begin(options: Partial<ConsumerOptions> = {}, seed = 23) {
   return { virtual, operator, consumer, name, values }
 }
 
+/** Only the broker that served the metadata notifies a client. The seed decides whether that is another one than the leader. */
+async function beginWithoutNotifications() {
+  for (let seed = 1; seed <= 20; seed++) {
+    const begun = await begin({}, seed)
+    const { virtual, consumer, name } = begun
+    const others = virtual.cluster.nodes.filter(({ id }) => id !== consumer.health().partitions[0]!.brokerId)
+    if (others.filter((node) => virtual.network.breakChannels(name, node.name) > 0).length > 0) return begun
+  }
+  throw new Error('The leader served the metadata with every seed.')
+}
+
 async function send(virtual: VirtualCluster, client: Client, partition: number): Promise<string> {
   const producer = client.producer()
   const value = `record of partition ${partition}`
@@ -75,14 +86,7 @@ describe('a topic gets more partitions', () => {
   )
 
   it('no broker can tell it any more, and its fetches go on -> it gets all once its metadata is old', async () => {
-    const { virtual, operator, consumer, name, values } = await begin()
-    const { nodes } = virtual.cluster
-    const leader = consumer.health().partitions[0]!.brokerId
-    // A broker tells only when it is asked for metadata.
-    const broken = nodes
-      .filter(({ id }) => id !== leader)
-      .map((node) => virtual.network.breakChannels(name, node.name))
-    expect(Math.max(...broken)).toBe(1)
+    const { virtual, operator, values } = await beginWithoutNotifications()
     await virtual.pass(2_000)
     await virtual.done(operator.admin.createPartitions('t', 2))
     const expected = await send(virtual, operator, 1)

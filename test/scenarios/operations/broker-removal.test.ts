@@ -76,6 +76,9 @@ describe('a broker is taken away for good', () => {
 
     gone.start()
     await virtual.untilAllReady()
+    await virtual.until(() =>
+      nodes.every(({ server }) => server!.broker!.image.brokers.get(4)?.fenced === false),
+    )
     expect((await listed(virtual, client)).at(-1)).toEqual({
       ...{ id: 4, isFenced: false, isCordoned: false, replicas: 0 },
     })

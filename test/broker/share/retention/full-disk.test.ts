@@ -126,7 +126,12 @@ describe('ordinary writes fill a disk', () => {
       site.topic('jobs').work('a', ({ progress }) => progress('begun').then(() => 'done'), { results })
       const receipt = await site.done(blocked)
       expect(await site.done(site.topic('jobs').result(receipt, { queue: 'a', results }))).toBe('done')
-      expect(new Set(await stage.starts())).toEqual(new Set([8]))
+      // A leader with a large disk has one segment, which it trims only until its followers have space again.
+      const { leader } = topicNamed(site.image, 'jobs').partitions[0]!
+      const [start, ...others] = new Set(await stage.starts())
+      expect(others).toEqual([])
+      expect(start).toBeGreaterThanOrEqual(full.includes(leader!) ? 8 : 1)
+      expect(stage.logs().filter(({ isDiskFull }) => isDiskFull)).toEqual([])
     },
   )
 })
