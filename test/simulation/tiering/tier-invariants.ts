@@ -78,10 +78,10 @@ export class TierInvariants {
     for (const partition of server.broker?.registry.hostedPartitions ?? []) {
       const model = this.#options.logs.get(partition.key)?.model
       if (model?.topic !== ORDERS && model?.topic !== EVENTS) continue
-      const { firstReadableOffset, logEndOffset } = partition.log
-      // Retention counts uncommitted records too.
+      const { firstReadableOffset, endOffsetWithQueued } = partition.log
+      // Retention counts uncommitted records too, including those whose journal write is in flight.
       if (model.topic === EVENTS && this.#retentionBytes !== null)
-        this.allowEventDeletion(logEndOffset - Math.ceil(this.#retentionBytes / EVENT_MAX_BYTES))
+        this.allowEventDeletion(endOffsetWithQueued - Math.ceil(this.#retentionBytes / EVENT_MAX_BYTES))
       const keptFrom = model.topic === EVENTS ? this.#eventsDeletableBelow : 0
       const state = partitionOf(image, partition)!
       const remoteEnd = state.remoteLog?.range.endOffset ?? 0
