@@ -146,7 +146,8 @@ export class OffsetValidator {
       const { groupId } = group
       try {
         const queueMs = await this.#stampQueue(group)
-        const groupMs = await this.#validate(groupId, this.#unvalidated(groupId, withoutClientEpoch(group)))
+        const offsets = this.#unvalidated(groupId, withoutClientEpoch(group))
+        const groupMs = await this.#validate(groupId, offsets, { isSweep: true })
         delayMs = Math.min(delayMs, queueMs, groupMs)
       } catch (error) {
         // The shard has ended or cannot write, which must not hold up the other shards.
@@ -213,15 +214,38 @@ export class OffsetValidator {
   }
 
   /** Resolves to the time after which some of the offsets need another attempt. */
-  async #validate(groupId: string, offsets: readonly StoredOffset[]): Promise<number> {
+  async #validate(
+    groupId: string,
+    offsets: readonly StoredOffset[],
+    { isSweep = false } = {},
+  ): Promise<number> {
     const delaysMs = await Promise.all(
       offsets.map(async (stored) => {
         const report = await this.#options.lookup.report(stored, epochOf(stored.committed))
         const isUnchanged = this.#stored(groupId, stored)?.committed === stored.committed
-        return report !== undefined && isUnchanged ? await this.#apply(groupId, stored, report) : RETRY_MS
+        if (report === undefined || !isUnchanged) return RETRY_MS
+        if (isSweep && this.#awaitsLongerLog(groupId, stored, report)) return RETRY_MS
+        return await this.#apply(groupId, stored, report)
       }),
     )
     return delaysMs.reduce((a, b) => Math.min(a, b), NEVER)
+  }
+
+  /**
+   * A leader on a rolled-back disk is replaced once a longer log returns (ADR 92), and a rewind would then repeat records. So an idle
+   * group keeps its offset until a decision, a new record or the agreement of all replicas makes the loss final.
+   */
+  #awaitsLongerLog(groupId: string, stored: StoredOffset, report: EpochReport): boolean {
+    const { shards, registry } = this.#options
+    const verdict = judgeOffset(stored.committed, report)
+    const image = partitionOf(registry.appliedImage, stored)
+    if (verdict.kind !== 'rewind' || image === null) return false
+    return (
+      shards.forKey(groupId).find(groupId)?.activeMembership.size === 0 &&
+      (image.acceptedLoss?.leaderEpoch ?? -1) <= epochOf(stored.committed) &&
+      report.highWatermark <= verdict.offset &&
+      image.isr.length < image.replicas.length - image.observers.length
+    )
   }
 
   async #apply(groupId: string, stored: StoredOffset, report: EpochReport): Promise<number> {

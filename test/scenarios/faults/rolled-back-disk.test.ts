@@ -10,12 +10,22 @@ const ALONE = { 'min.insync.replicas': '1' }
 
 /** Stops the replicas with all records. `old` is the last leader, and `second` leaves the ISR before it. */
 async function stoppedCluster(how: 'stop' | 'kill', configs: Readonly<Record<string, string>> = {}) {
-  const settings = { 'replica.high.watermark.checkpoint.interval.ms': 86_400_000 }
+  const settings = {
+    'replica.high.watermark.checkpoint.interval.ms': 86_400_000,
+    'offsets.topic.num.partitions': 1,
+    'offsets.topic.replication.factor': 1,
+  }
   const virtual = new VirtualCluster({ seed: 5, nodes: 4, voters: 1, settings })
   onTestFinished(() => expect(virtual.failures).toEqual([]))
+  virtual.cluster.node(1).start()
+  await virtual.until(() => virtual.cluster.node(1).isReady)
+  const { admin } = virtual.cluster.client({ bootstrapNodes: [1] }).client
+  const skipToEnd = (group: string) => virtual.done(admin.groups.reset({ group, topics: [group], to: 'end' }))
+  // Node 1 coordinates the groups, so that they outlast the replicas.
+  await virtual.done(admin.createTopic({ name: 'first', replicationFactor: 1 }))
+  await skipToEnd('first')
   for (const node of virtual.cluster.nodes) node.start()
   await virtual.untilAllReady()
-  const { admin } = virtual.cluster.client({ bootstrapNodes: [1] }).client
   await virtual.done(admin.brokers.cordon({ broker: 1 }))
   const topic = await VirtualTopic.create(virtual, { name: 't', configs })
   const replica = (index: number): SimulatedNode => virtual.cluster.node(topic.image.replicas[index]!)
@@ -51,9 +61,25 @@ async function stoppedCluster(how: 'stop' | 'kill', configs: Readonly<Record<str
   await topic.send(OLD)
   const rollBack = old.disk.snapshot()
   await topic.send(ALL.slice(OLD.length))
+  await skipToEnd('t')
+  const committedOffset = async () => (await virtual.done(admin.groups.describe('t'))).partitions[0]!.position
   await down(how, third, second, old)
   rollBack()
-  return { virtual, admin, topic, old, second, third, up, down, ends, problems, elect, expectEverywhere }
+  return {
+    virtual,
+    admin,
+    topic,
+    old,
+    second,
+    third,
+    up,
+    down,
+    ends,
+    problems,
+    elect,
+    expectEverywhere,
+    committedOffset,
+  }
 }
 
 describe.each(['stop', 'kill'] as const)('a rolled-back disk after a %s of all replicas', (how) => {
@@ -63,6 +89,12 @@ describe.each(['stop', 'kill'] as const)('a rolled-back disk after a %s of all r
     expect(topic.image.leader).toBe(old.id)
     await up(third, second)
     await expectEverywhere(ALL)
+  })
+
+  it('it leads without a write -> an idle group keeps its committed offset', async () => {
+    const { old, second, third, up, committedOffset } = await stoppedCluster(how)
+    await up(old, third, second)
+    expect(await committedOffset()).toBe(ALL.length)
   })
 
   it('it is the only eligible replica, and the others run -> it never leads', async () => {
@@ -91,6 +123,12 @@ describe('a rolled-back disk', () => {
     expect(topic.image.leader).toBeNull()
     await up(second)
     await expectEverywhere(ALL)
+  })
+
+  it('has committed other records -> an idle group is rewound to them', async () => {
+    const { virtual, committedOffset } = await forkedCluster()
+    await virtual.pass(1_000)
+    expect(await committedOffset()).toBe(OLD.length)
   })
 
   it('has committed other records -> all logs stay, and the command that health names ends the conflict', async () => {
