@@ -1,13 +1,14 @@
 // Reports the damage that the scrubber, a read or the startup has found in this broker's logs. No I/O.
 import { messageWithCauses } from '../../base/error-causes.ts'
 import { operand, shellQuote, withOptions } from '../../base/printable.ts'
-import type { PartitionImage } from '../../metadata/cluster-image.ts'
+import { isBrokerActive, type PartitionImage } from '../../metadata/cluster-image.ts'
 import { type NodeId, partitionKey, partitionOfKey, type TopicId } from '../../model/ids.ts'
 import { electionCommand } from '../../model/offline-cause.ts'
 import type { NodeFinding } from '../../model/problems.ts'
 import { isInternalTopicName } from '../../model/topic-name.ts'
 import type { LogDirectory } from '../../storage/log-directory.ts'
 import type { LogScrub } from '../../storage/upkeep/log-scrub.ts'
+import type { Partition } from '../partition/partition.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
 import { acceptLossCommand } from './record-loss.ts'
 
@@ -18,13 +19,14 @@ export function* logProblems(
   registry: PartitionRegistry,
   scrub: LogScrub,
 ): Iterable<NodeFinding> {
-  const { topics } = registry.appliedImage
+  const { topics, brokers } = registry.appliedImage
   yield* conflictProblems(nodeId, registry)
   for (const { topicId, partition } of registry.damagedLogs) {
     const topic = topics.get(topicId)
     const replicas = topic?.partitions[partition]?.replicas
     if (topic === undefined || replicas === undefined) continue
-    const [range] = registry.find(partitionKey(topicId, partition))?.log.health.corruptRanges ?? []
+    const hosted = registry.find(partitionKey(topicId, partition))
+    const [range] = hosted?.log.health.corruptRanges ?? []
     const damage =
       range === undefined
         ? 'lacks records between the object store and its disk'
@@ -35,18 +37,23 @@ export function* logProblems(
       command: `topic describe ${operand(shellQuote(topic.name))}`,
       topics: [topic.name],
     } as const
+    const isGapOnLeader =
+      range === undefined && hosted?.leader && replicas.every((id) => isBrokerActive(brokers.get(id)))
+    const gap = isGapOnLeader && { advice: gapAdvice(topic.name, hosted) }
     // Another replica may have the only intact copy. Without one, stopping a node makes nothing worse.
     yield replicas.length > 1
       ? {
           ...finding,
           advice:
             'The broker copies them from another replica by itself, so start the brokers that are down, and keep their disks. If all replicas run and this stays, none has the records: restore them from a backup under a new topic name.',
+          ...gap,
         }
       : {
           ...finding,
           severity: 'warning',
           advice:
             'There is no other replica. Keep the log, because its other records are intact. Unless the broker repairs it from the object store, restore the records from a backup under a new topic name, or accept their loss.',
+          ...gap,
           ...(range &&
             !isInternalTopicName(topic.name) && { command: acceptLossCommand(topic.name, partition) }),
         }
@@ -130,4 +137,14 @@ function loadAdvice(topic: string, { partition, remoteLog }: PartitionImage): st
     ` --partition ${partition} --before ${damage.resumeOffset}`,
   )
   return `Start the replicas that are down, or ${putBack}. If neither is possible, give up all records before offset ${damage.resumeOffset}, including the intact ones: \`vltava ${command}\`.`
+}
+
+/** Nothing closes a leader's gap, and no follower gets past it. */
+function gapAdvice(topic: string, { partition, log }: Partition): string {
+  const options = ` --partition ${partition} --before ${log.localLogStartOffset}`
+  return (
+    'It is the leader, so uploads and followers wait. Copy the earlier records that you need, and look for the missing ones in backups and, with `vltava log dump`, on other replicas. ' +
+    `Then give up offsets ${log.logStartOffset} to ${log.localLogStartOffset - 1}, including the intact records among them: ` +
+    `\`vltava ${withOptions(`topic delete-records ${operand(shellQuote(topic))}`, options)}\`.`
+  )
 }

@@ -195,6 +195,10 @@ describe('a segment that is not in the store is removed by hand', () => {
     expect([topic.image.remoteLog!.range, leader().bounds.logStartOffset]).toEqual([range, 0])
     expect(virtual.events).toContain('log-gap-after-objects')
     await expect(topic.readAll()).rejects.toThrow(/Offsets 2 to 2 are neither/)
+    const { problems } = await virtual.done(client.admin.cluster.health({ strict: true }))
+    expect(problems.find(({ code }) => code === 'logs-damaged')?.advice).toMatch(
+      /offsets 0 to 2, .*`vltava topic delete-records t --partition 0 --before 3`/,
+    )
 
     await virtual.done(client.admin.deleteRecords({ topic: 't', partition: 0, before: 3 }))
     await virtual.until(() => topic.image.remoteLog!.range.endOffset === 5)
