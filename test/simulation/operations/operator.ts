@@ -39,6 +39,7 @@ function possibleSteps({ plan, fleet }: OperationsContext): readonly Step[] {
     damageJournals,
     loseMajority,
     ...(fleet.unusedMachines >= 2 ? [shrink] : []),
+    ...(size === 5 && fleet.unusedMachines >= 2 ? [shrink, shrink] : []),
     ...(size < 5 && fleet.unusedMachines > 0 ? [grow] : []),
     ...(size >= 4 ? [loseInSyncReplicas, loseInSyncReplicas, loseInSyncReplicas] : []),
     ...(plan.topics.includes(EVENTS) ? Array<Step>(5).fill(loseObjects) : []),

@@ -38,7 +38,7 @@ const REMEDIES: Readonly<Record<string, Remedy>> = {
     },
   },
   'topic delete-records': {
-    codes: ['history-lost'],
+    codes: ['history-lost', 'logs-damaged'],
     command: /vltava topic delete-records (\S+) --partition (\d+) --before (\d+)/,
     async run(admin, [, topic, index, offset], { ledger }) {
       const [partition, before] = [Number(index), Number(offset)]
@@ -48,13 +48,21 @@ const REMEDIES: Readonly<Record<string, Remedy>> = {
       await admin.deleteRecords({ topic: topic!, partition, before, ...LIMIT })
     },
   },
+  restart: {
+    codes: ['voter-list-stale'],
+    command: /^Controller (\d+) lists/,
+    // The fleet has configured the current list already.
+    async run(_, [, id], { fleet }) {
+      await fleet.stop(Number(id))
+      fleet.start([Number(id)])
+    },
+  },
   'store take-over': {
     codes: ['object-store-not-owned'],
     command: /vltava store take-over/,
     // Only a survivor can have missed a claim. Otherwise the cluster must keep its prefix without help.
-    async run(admin, _, { world }) {
-      if (world.cluster.runningNodes().some(({ server }) => server.broker?.image.recovery !== undefined))
-        await admin.store.takeOver(LIMIT)
+    async run(admin, _, context) {
+      if (wasRecovered(context)) await admin.store.takeOver(LIMIT)
     },
   },
 }
@@ -76,7 +84,9 @@ export async function restoreHealth(context: OperationsContext, invariant = 'REM
 }
 
 async function follow(problem: ClusterProblem, admin: Admin, context: OperationsContext): Promise<void> {
-  const text = `${problem.advice}\n${problem.command ?? ''}`
+  // Only the stale metadata of a survivor may leave a gap after the objects.
+  if (problem.code === 'logs-damaged' && !wasRecovered(context)) return
+  const text = `${problem.message} ${problem.advice}\n${problem.command ?? ''}`
   for (const [name, { codes, command, run }] of Object.entries(REMEDIES)) {
     if (!codes.includes(problem.code)) continue
     const match = command.exec(text)
@@ -85,4 +95,8 @@ async function follow(problem: ClusterProblem, admin: Admin, context: Operations
     context.onMark(`remedy ${name}`)
     await run(admin, match, context)
   }
+}
+
+function wasRecovered({ world }: OperationsContext): boolean {
+  return world.cluster.runningNodes().some(({ server }) => server.broker?.image.recovery !== undefined)
 }
