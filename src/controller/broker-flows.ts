@@ -139,7 +139,9 @@ export class BrokerHandlers {
         `Metadata offset ${fromOffset} is outside of the log, which has 1 to ${committedLog.lastOffset}.`,
       )
     }
-    await committedLog.waitForEntries(fromOffset, body.maxWaitMs)
+    // A controller on a rolled-back disk can have lost the empty entries of some elections, and used their offsets again.
+    const firstOffset = committedLog.firstWithRecords(fromOffset - (body.emptyEntries ?? 0), fromOffset)
+    if (firstOffset === undefined) await committedLog.waitForEntries(fromOffset, body.maxWaitMs)
     if (controller.activeTerm !== activeTerm) throw controller.notControllerError()
     this.#checkMetadataVersion(call)
     const isCompacted = fromOffset < committedLog.startOffset
@@ -148,9 +150,10 @@ export class BrokerHandlers {
         controllerId: nodeId,
         controllerTerm: activeTerm,
         committedOffset: committedLog.lastOffset,
-        entries: isCompacted ? [] : committedLog.read(body),
+        entries: isCompacted ? [] : committedLog.read({ ...body, fromOffset: firstOffset ?? fromOffset }),
         snapshot: isCompacted ? toWireSnapshot(committedLog.snapshot!) : null,
         committed: lastPositionOf(controller.lineage) ?? undefined,
+        firstOffset,
       },
     }
   }

@@ -96,6 +96,13 @@ export class CommittedLog {
     return this.#entries.slice(start, end)
   }
 
+  /** The first retained entry in this range that is not empty. */
+  firstWithRecords(fromOffset: MetadataOffset, endOffset: MetadataOffset): MetadataOffset | undefined {
+    for (let offset = Math.max(fromOffset, this.#startOffset); offset < endOffset; offset++)
+      if (this.#entries[offset - this.#startOffset]) return offset
+    return undefined
+  }
+
   /** Resolves when the log reaches the offset, on timeout, or on `wakeWaitingFetches`. */
   waitForEntries(fromOffset: MetadataOffset, maxWaitMs: number): Promise<void> {
     if (this.lastOffset >= fromOffset || maxWaitMs === 0) return Promise.resolve()

@@ -169,6 +169,8 @@ export const fetchMetadata = defineApi({
     maxBytes: integer(1, 4 * 1024 * 1024),
     /** The latest committed metadata that the broker has seen, also before a restart. A controller that lacks it refuses. */
     applied: optional(metadataPositionSchema),
+    /** How many of the entries just before fromOffset were empty. `applied` does not cover them. */
+    emptyEntries: optional(integer(1, Number.MAX_SAFE_INTEGER)),
   }),
   response: struct({
     controllerId: nodeIdSchema,
@@ -190,6 +192,8 @@ export const fetchMetadata = defineApi({
     ),
     /** The last committed entry that has records. */
     committed: optional(metadataPositionSchema),
+    /** Set if `entries` start before fromOffset, because this log has records where the broker has applied an empty entry. */
+    firstOffset: optional(metadataOffsetSchema),
   }),
   errors: ['NOT_CONTROLLER', 'OFFSET_OUT_OF_RANGE', 'INCONSISTENT_CLUSTER_ID', 'UNSUPPORTED_VERSION'],
 })

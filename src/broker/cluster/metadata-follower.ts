@@ -40,7 +40,11 @@ export interface ImageChange {
 }
 
 type FetchedMetadata = { readonly committed: MetadataPosition | undefined } & (
-  | { readonly kind: 'entries'; readonly entries: readonly (Uint8Array | null)[] }
+  | {
+      readonly kind: 'entries'
+      readonly firstOffset: MetadataOffset
+      readonly entries: readonly (Uint8Array | null)[]
+    }
   | { readonly kind: 'snapshot'; readonly image: ClusterImage }
 )
 
@@ -48,6 +52,8 @@ type FetchedMetadata = { readonly committed: MetadataPosition | undefined } & (
 export class MetadataFollower {
   readonly #options: MetadataFollowerOptions
   #image: ClusterImage = EMPTY_IMAGE
+  /** How many of the last applied entries were empty. */
+  #emptyEntries = 0
   #imageConfirmedAtMs: number
   #conflict: string | null = null
 
@@ -86,7 +92,7 @@ export class MetadataFollower {
       if (fetched === null) await tasks.sleep(this.#conflict === null ? RETRY_PAUSE_MS : CONFLICT_PAUSE_MS)
       else if (tasks.isStopped) return
       else if (fetched.kind === 'snapshot') this.#restore(fetched.image)
-      else if (fetched.entries.length > 0) this.#apply(fetched.entries)
+      else if (fetched.entries.length > 0) this.#apply(fetched.firstOffset, fetched.entries)
       if (!isSoleVoter(this.#image, nodeId)) checkpoint.update(fetched?.committed ?? null)
     }
   }
@@ -96,15 +102,22 @@ export class MetadataFollower {
     try {
       const requestedAtMs = environment.clock.monotonicMs()
       const applied = checkpoint.position ?? undefined
-      const request = { fromOffset, applied, maxWaitMs: FETCH_WAIT_MS, maxBytes: FETCH_MAX_BYTES }
+      const emptyEntries = this.#emptyEntries || undefined
+      const request = {
+        fromOffset,
+        applied,
+        emptyEntries,
+        maxWaitMs: FETCH_WAIT_MS,
+        maxBytes: FETCH_MAX_BYTES,
+      }
       const response = await controllerChannel.request(fetchMetadata, request, {
         timeoutMs: FETCH_WAIT_MS + controllerChannel.roundTripTimeoutMs,
       })
       this.#imageConfirmedAtMs = environment.clock.monotonicMs()
       this.#options.onFetched?.(response.committedOffset, requestedAtMs)
       this.#conflict = null
-      const { committed } = response
-      if (response.snapshot === null) return { kind: 'entries', entries: response.entries, committed }
+      const { committed, entries, firstOffset = fromOffset } = response
+      if (response.snapshot === null) return { kind: 'entries', firstOffset, entries, committed }
       if (response.snapshot.metadataOffset < fromOffset) return null
       const image = await downloadSnapshot(controllerChannel, environment.cpu, response.snapshot)
       return { kind: 'snapshot', image, committed }
@@ -128,9 +141,10 @@ export class MetadataFollower {
   #restore(after: ClusterImage): void {
     const before = this.#image
     const deletedTopics = [...after.deletedTopics]
-      .filter(([, deletedAt]) => deletedAt > before.metadataOffset)
+      .filter(([, deletedAt]) => deletedAt > before.metadataOffset - this.#emptyEntries)
       .map(([topicId]) => topicId)
     this.#image = after
+    this.#emptyEntries = 0
     this.#options.environment.log.info('metadata-snapshot-loaded', {
       metadataOffset: after.metadataOffset,
       behind: after.metadataOffset - before.metadataOffset,
@@ -139,14 +153,15 @@ export class MetadataFollower {
   }
 
   /** A record that cannot be applied means a bug or corruption. The process exits, because guessing could lose data. */
-  #apply(entries: readonly (Uint8Array | null)[]): void {
+  #apply(firstOffset: MetadataOffset, entries: readonly (Uint8Array | null)[]): void {
     const before = this.#image
     const deletedTopics: TopicId[] = []
-    let image = before
+    let image: ClusterImage = { ...before, metadataOffset: firstOffset - 1 }
     try {
       for (const entry of entries) {
         const batch = entry === null ? [] : decodeWire(metadataBatchSchema, entry)
         image = applyBatch(image, batch, image.metadataOffset + 1)
+        this.#emptyEntries = entry === null ? this.#emptyEntries + 1 : 0
         for (const record of batch) if (record.type === 'topic-deleted') deletedTopics.push(record.topicId)
       }
     } catch (thrown) {

@@ -113,6 +113,26 @@ describe('a voter on a rolled-back disk', () => {
     expect(await conflicts(stage)).toEqual([expect.stringContaining('have each committed')])
   })
 
+  it('the sole controller forgets only elections -> a running broker gets the records at their offsets', async () => {
+    const stage = await Stage.start({ voters: 1, nodes: 2, hasDedicatedControllers: true })
+    const { virtual } = stage
+    const broker = stage.node(2).server!.broker!
+    await virtual.pass(3_000)
+    const { metadataOffset } = broker.image
+    const rollBack = stage.node(1).disk.snapshot()
+    for (const elections of [1, 2]) {
+      stage.kill(1)
+      await stage.startNodes(1)
+      await virtual.until(() => broker.image.metadataOffset === metadataOffset + elections)
+    }
+    stage.kill(1)
+    rollBack()
+    await stage.startNodes(1)
+    await createTopics(stage, 'kept', 2)
+    expect([...broker.image.topicIds.keys()]).toEqual(['kept-0', 'kept-1'])
+    expect([await conflicts(stage), virtual.failures]).toEqual([[], []])
+  })
+
   it.each(['runs', 'restarts'])(
     'the sole controller forgets a move, and the broker %s -> it keeps the log',
     async (broker) => {
