@@ -1,8 +1,11 @@
 // Broker 2 leads everything, brokers 3 and 4 follow, and node 1 is the only controller. Clients reach all of them.
 import { afterEach, describe, expect, it } from 'vitest'
+import { silentLog } from '../../../src/base/log.ts'
+import { seededRandom } from '../../../src/base/random.ts'
 import type { BrokerNode } from '../../../src/broker/broker-node.ts'
 import type { Partition } from '../../../src/broker/partition/partition.ts'
 import type { Client } from '../../../src/client/client.ts'
+import { Reader } from '../../../src/client/reader/reader.ts'
 import { text } from '../../../src/client/typed/text-codecs.ts'
 import type { Topic } from '../../../src/client/typed/topic.ts'
 import { UNRESTRICTED } from '../../../src/guard/acl/permissions.ts'
@@ -11,7 +14,9 @@ import { addMetadataHandler } from '../../../src/kafka/data/metadata.ts'
 import { findCoordinator } from '../../../src/kafka/groups/find-coordinator.ts'
 import { KAFKA_ERRORS } from '../../../src/kafka/serving/kafka-errors.ts'
 import { partitionKey } from '../../../src/model/ids.ts'
+import { createWebCpu } from '../../../src/platform/web/web-cpu.ts'
 import { MetricsEndpoint } from '../../../src/server/metrics/metrics-endpoint.ts'
+import { resolveClientSettings } from '../../client/client-settings.ts'
 import { VirtualCluster } from '../virtual-cluster.ts'
 
 let virtual: VirtualCluster
@@ -23,6 +28,24 @@ const clientOf = (id: number): Client => virtual.cluster.client({ bootstrapNodes
 const open = (name: string, id = 2): Topic<string> => clientOf(id).topic(name, { value: text() })
 const replica = (id: number, name = 't'): Partition =>
   broker(id).registry.find(partitionKey(broker(id).image.topicIds.get(name)!, 0))!
+
+function openReader(): Reader {
+  const { clock } = virtual.cluster.client()
+  const transport = virtual.network.endpoint({ name: 'reader', clock })
+  return new Reader({
+    bootstrap: ['ws://node-2:1'],
+    environment: {
+      clock,
+      transport,
+      log: silentLog,
+      random: seededRandom(1),
+      cpu: createWebCpu(),
+      hashing: null,
+    },
+    settings: resolveClientSettings({}),
+    loadCodec: () => null,
+  })
+}
 
 async function place(topic: string, replicas: number[]): Promise<void> {
   await done(admin.reassignPartitions([{ topic, partition: 0, replicas }]))
@@ -49,8 +72,15 @@ function cut(side: number[], others = [1, 2, 3, 4].filter((id) => !side.includes
   virtual.network.partition([side, others].map((ids) => ids.map((id) => virtual.cluster.node(id).name)))
 }
 
-/** Returns the signal of a job that runs until it is aborted. */
 async function startJob(queue: string, lockDuration: '5s' | '60s'): Promise<AbortSignal> {
+  return (await startJobs(queue, { lockDuration, concurrency: 1 }))[0]!
+}
+
+/** Sends one job. Each delivery adds its signal to the result, and runs until it is aborted. */
+async function startJobs(
+  queue: string,
+  options: Parameters<Topic<string>['work']>[2],
+): Promise<AbortSignal[]> {
   const signals: AbortSignal[] = []
   await done(admin.queues.reset({ queue, topics: ['jobs'], to: 'end' }))
   await done(open('jobs').send('job'))
@@ -58,9 +88,9 @@ async function startJob(queue: string, lockDuration: '5s' | '60s'): Promise<Abor
     signals.push(signal)
     return new Promise((resolve) => signal.addEventListener('abort', () => resolve()))
   }
-  open('jobs').work(queue, handler, { lockDuration, concurrency: 1, deadLetter: false })
+  open('jobs').work(queue, handler, { ...options, deadLetter: false })
   await virtual.until(() => signals.length > 0)
-  return signals[0]!
+  return signals
 }
 
 afterEach(() => expect(virtual.failures).toEqual([]))
@@ -79,6 +109,8 @@ describe('leader lease', () => {
     const onError = (error: unknown): unknown => Object.assign(seen, { error })
     follow('stream', open('t').records({ from: 'beginning' })).catch(onError)
     follow('filter', open('t').records({ from: 'beginning', keys: ['k'] })).catch(onError)
+    follow('reader', openReader().topic('t', { value: text() }).records({ from: 'beginning' })).catch(onError)
+    const table = await done(open('t').table())
     open('t').consume('g', ({ value }) => void Object.assign(seen, { group: value }))
     const [getter, offsets] = [open('t'), clientOf(2).admin]
     await done(getter.get('k'))
@@ -87,7 +119,7 @@ describe('leader lease', () => {
     const send = (i: number): Promise<unknown> => producers[i]!.send({ topic: 'jobs', value: 'v' })
     await done(Promise.all([0, 1, 2].map(send)))
     const signals = [await startJob('short', '5s'), await startJob('long', '60s')]
-    await virtual.until(() => Object.keys(seen).length === 3)
+    await virtual.until(() => Object.keys(seen).length === 4)
 
     cut(side, others)
     const endMs = virtual.kernel.nowMs + 10_000
@@ -96,7 +128,14 @@ describe('leader lease', () => {
     await done(open('t', 1).send('new', { key: 'k' }))
     await virtual.pass(endMs - virtual.kernel.nowMs)
 
-    expect(seen).toEqual({ stream: 'new', filter: 'new', group: 'new', pending: 'acknowledged' })
+    expect(seen).toEqual({
+      stream: 'new',
+      filter: 'new',
+      reader: 'new',
+      group: 'new',
+      pending: 'acknowledged',
+    })
+    expect(table.get('k')).toBe('new')
     expect(signals.map(({ aborted }) => aborted)).toEqual([true, true])
     expect(side.map((id) => replica(id).readableReplica(true))).toEqual(side.map(() => null))
     expect(() => broker(2).groups.requireShard(0)).toThrow('may have a new leader')
@@ -106,6 +145,16 @@ describe('leader lease', () => {
     const { logEndOffset } = replica(4, 'jobs').log
     await done(Promise.all([0, 1].map(send)))
     await virtual.until(() => replica(4, 'jobs').log.logEndOffset === logEndOffset + 2)
+  })
+
+  it('the leader and coordinator is cut off while a job has the only permit -> the queue goes on', async () => {
+    await start()
+    const signals = await startJobs('q', { lockDuration: '60s', concurrency: 2, globalConcurrency: 1 })
+    cut([2])
+    await virtual.until(() => signals.length === 2, 10_000)
+    await done(open('jobs', 1).send('next'))
+    await virtual.pass(5_000)
+    expect(signals.map(({ aborted }) => aborted)).toEqual([true, false])
   })
 
   it("the leader is cut off -> health and metrics say so, and Kafka's clients are sent to a successor", async () => {
