@@ -37,8 +37,12 @@ export function* logProblems(
       command: `topic describe ${operand(shellQuote(topic.name))}`,
       topics: [topic.name],
     } as const
+    // A leader with an in-sync follower is about to be replaced, and then copies the records.
     const isGapOnLeader =
-      range === undefined && hosted?.leader && replicas.every((id) => isBrokerActive(brokers.get(id)))
+      range === undefined &&
+      hosted?.leader &&
+      topic.partitions[partition]!.isr.length === 1 &&
+      replicas.every((id) => isBrokerActive(brokers.get(id)))
     const gap = isGapOnLeader && { advice: gapAdvice(topic.name, hosted) }
     // Another replica may have the only intact copy. Without one, stopping a node makes nothing worse.
     yield replicas.length > 1
