@@ -18,7 +18,7 @@ export interface LeasedPartition extends Leadership {
   /** The leader, and the replicas that the controller could elect by itself, in the order of its preference. */
   readonly candidates: readonly NodeId[]
   /** From a peer whose metadata is newer. */
-  readonly reported?: Leadership | undefined
+  readonly reported?: Leadership | 'deleted' | undefined
 }
 
 export class LeaderLease {
@@ -55,11 +55,14 @@ export class LeaderLease {
   possibleLeaders(partition: LeasedPartition, nowMs: number): readonly NodeId[] {
     if (this.coversAllPartitions(nowMs)) return []
     const { leader, leaderEpoch, candidates, reported } = partition
-    const successor = reported !== undefined && reported.leaderEpoch > leaderEpoch ? reported.leader : null
-    if (successor !== null && successor !== leader) return [successor]
-    return candidates.filter(
-      (id) => id !== this.#nodeId && nowMs - (this.#confirmedAtMsByPeer.get(id) ?? NEVER) >= this.durationMs,
-    )
+    const others = candidates.filter((id) => id !== this.#nodeId)
+    if (reported === 'deleted') return others
+    if (reported !== undefined && reported.leaderEpoch > leaderEpoch && reported.leader !== leader) {
+      if (reported.leader !== null) return [reported.leader]
+      // Nobody leads now, but a successor may have led in an epoch between.
+      if (reported.leaderEpoch > leaderEpoch + 1) return others
+    }
+    return others.filter((id) => nowMs - (this.#confirmedAtMsByPeer.get(id) ?? NEVER) >= this.durationMs)
   }
 
   /** Where to send a client. Every other guess is the first possible leader; the rest take turns, because it may be down. */

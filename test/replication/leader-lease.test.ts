@@ -45,3 +45,15 @@ describe('leader lease', () => {
     expect(guesses).toEqual([1, 2, 3, 2, 4])
   })
 })
+
+it.each([
+  [{ leader: null, leaderEpoch: 5 }, []],
+  [{ leader: null, leaderEpoch: 6 }, [2]],
+  ['deleted', [2]],
+] as const)('the follower of epoch 4 confirms, and reports %j -> %j may have led', (reported, expected) => {
+  const lease = new LeaderLease(1, 5_000)
+  lease.confirm(2, 0)
+  expect(lease.possibleLeaders({ leader: 1, leaderEpoch: 4, candidates: [1, 2], reported }, 1)).toEqual(
+    expected,
+  )
+})

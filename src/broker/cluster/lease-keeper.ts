@@ -136,12 +136,13 @@ export class LeaseKeeper {
       isr.includes(id) ||
       elr.includes(id) ||
       (!observers.includes(id) && topicConfigOf(topic.configs).uncleanLeaderElection)
+    const leaderships = this.#peerMetadata?.leaderships
     const successors = replicas.filter((id) => id !== leader && isElectable(id))
     return {
       leader,
       leaderEpoch,
       candidates: leader === null ? successors : [leader, ...successors],
-      reported: this.#peerMetadata?.leaderships.get(target.topicId)?.[target.partition],
+      reported: leaderships && (leaderships.get(target.topicId)?.[target.partition] ?? 'deleted'),
     }
   }
 }

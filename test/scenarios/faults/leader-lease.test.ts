@@ -215,6 +215,7 @@ describe('leader lease', () => {
     await done(open('t').send('new', { key: 'k' }))
     expect((await done(open('t').get('k')))?.value).toBe('new')
     expect(signal.aborted).toBe(false)
+    expect(replica(2, '__consumer_offsets').isCutOff).toBe(false)
   })
 
   it('the controller is down, and a follower is away for a while -> the same leader and coordinator resume', async () => {
@@ -230,6 +231,15 @@ describe('leader lease', () => {
     await done(sent)
     await done(reset())
     expect(replica(2).highWatermark).toBe(2)
+  })
+
+  it('the topic of a replaced leader is deleted -> its former followers do not renew the lease', async () => {
+    await start()
+    cut([2], [1])
+    await virtual.until(() => replica(2).isCutOff)
+    await done(admin.deleteTopic('t'))
+    await virtual.pass(10_000)
+    expect(replica(2).isCutOff).toBe(true)
   })
 
   it('a partition has no other replica -> its cut-off leader serves on, and stays ready', async () => {
