@@ -64,10 +64,15 @@ export async function checkSingleConnections(options: LongCutOptions): Promise<b
       2 * voters.filter(({ nodeId }) => running.includes(nodeId) && !side.includes(nodeId)).length >
         voters.length,
   )
-  if (sides.length > 0) {
-    const side = randomElement(random, sides)
-    cutOff(options, side)
-    while (side.includes(partition().leader ?? leader)) await sleep(clock, POLL_MS)
+  const side = sides.length > 0 ? randomElement(random, sides) : null
+  const isOutside = (id: NodeId): boolean => side?.includes(id) === false
+  const isReplaced = (): boolean => isOutside(partition().leader ?? leader)
+  // With a short session timeout, a new controller can fence the reachable replicas first. The partition must then wait.
+  const hasCandidate = (): boolean => [...partition().isr, ...partition().elr].some(isOutside)
+  if (side !== null) cutOff(options, side)
+  while (!isReplaced() && hasCandidate()) await sleep(clock, POLL_MS)
+  const hasSuccessor = side !== null && isReplaced()
+  if (hasSuccessor) {
     const sends: Promise<unknown>[] = []
     // Until the leader steps aside, it may take and lose records that are sent with acks=0 or 1.
     for (let ms = 0; ms < STEP_ASIDE_MAX_MS && !seen.has('after'); ms += 5 * POLL_MS) {
@@ -81,10 +86,10 @@ export async function checkSingleConnections(options: LongCutOptions): Promise<b
     )
     network.heal()
     await Promise.all(sends)
-  }
+  } else network.heal()
   await records.close()
   await reading
-  return sides.length > 0
+  return hasSuccessor
 }
 
 function cutOff({ cluster, network }: LongCutOptions, side: readonly NodeId[]): void {
