@@ -231,7 +231,7 @@ export class BrokerNode {
       conflicts: new LogConflicts({
         nodeId,
         environment,
-        wasCleanShutdown: this.#wasCleanShutdown,
+        mayBeRolledBack: this.#mayBeRolledBack,
         onConflict: () => this.#lifecycle.heartbeatNow(),
       }),
       followerNotifier: new FollowerNotifier({ clock, connect }),
@@ -300,6 +300,7 @@ export class BrokerNode {
         directoryId: directory.directoryId,
         brokerEpoch: directory.lastBrokerEpoch,
         cleanShutdown: this.#wasCleanShutdown,
+        mayBeRolledBack: this.#mayBeRolledBack,
         appliedMetadata: options.metadataCheckpoint.position ?? undefined,
       },
     })
@@ -438,6 +439,16 @@ export class BrokerNode {
   get cleanBrokerEpoch(): number | null {
     if (!this.registry.areStartupLogsOpen && !this.#wasCleanShutdown) return null
     return this.brokerEpoch ?? (this.#wasCleanShutdown ? this.#options.directory.lastBrokerEpoch : null)
+  }
+
+  /** For the clean-shutdown marker, because a clean stop does not make an old disk current. */
+  get hasUnconfirmedLogs(): boolean {
+    const { areStartupLogsOpen, conflicts } = this.registry
+    return areStartupLogsOpen ? conflicts.hasUnconfirmedLogs : this.#mayBeRolledBack
+  }
+
+  get #mayBeRolledBack(): boolean {
+    return !this.#wasCleanShutdown || this.#options.directory.hadUnconfirmedLogs
   }
 
   get isControllerRelayed(): boolean {

@@ -332,7 +332,11 @@ function applyPartitionChanged(draft: ImageDraft, record: MetadataRecordOf<'part
   const replicas = record.replicas ?? previous.replicas
   const eligible = { elr, lastKnownElr, synced, droppedTails }
   const state = { isr, leader, leaderEpoch, partitionEpoch, ...eligible }
-  const changed = { ...previous, ...state, replicas, observers, reassignment }
+  // A reassignment can elect a replica in the record that adds it to the ISR. That one has caught up with the last leader.
+  const isNonIsrElection =
+    leader !== null && !previous.isr.includes(leader) && record.cause.kind !== 'replica-caught-up'
+  const election = isNonIsrElection && { nonIsrElectionEpoch: leaderEpoch }
+  const changed = { ...previous, ...state, ...election, replicas, observers, reassignment }
   assert(
     leaderEpoch > previous.leaderEpoch ||
       (record.replicas === null && (reassignment !== null || previous.reassignment === null)),

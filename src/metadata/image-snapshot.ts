@@ -176,12 +176,17 @@ class ImageBuilder {
   }
 
   #addPartition(record: Extract<SnapshotRecord, { readonly type: 'partition' }>): void {
-    const { type: _, remoteLog, acceptedLoss, ...partition } = record
+    const { type: _, remoteLog, acceptedLoss, nonIsrElectionEpoch, ...partition } = record
     requireValidSnapshot(
       this.#topics.size > 0 && partition.partition === this.#partitions.length,
       `has partition ${partition.partition} in the wrong place`,
     )
-    const loaded = { ...partition, ...(remoteLog && { remoteLog }), ...(acceptedLoss && { acceptedLoss }) }
+    const loaded = {
+      ...partition,
+      ...(remoteLog && { remoteLog }),
+      ...(acceptedLoss && { acceptedLoss }),
+      ...(nonIsrElectionEpoch !== undefined && { nonIsrElectionEpoch }),
+    }
     this.#partitions.push(this.#header!.tracksAcceptedLoss ? loaded : withAcceptedLoss(loaded))
   }
 

@@ -112,6 +112,8 @@ const partitionFields = {
       rejoined: replicas,
     }),
   ),
+  /** The last leader epoch whose leader came from outside the ISR, if there was one. */
+  nonIsrElectionEpoch: optional(leaderEpochSchema),
 } as const satisfies FieldsOf<PartitionImage>
 
 export const snapshotRecordSchema = union({

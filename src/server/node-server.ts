@@ -269,7 +269,7 @@ export class NodeServer {
     peers.close()
     for (const port of ports) await attempt(() => port.close())
     const cleanBrokerEpoch = failures.length === 0 ? (broker?.cleanBrokerEpoch ?? null) : null
-    await attempt(() => directory.close({ cleanBrokerEpoch }))
+    await attempt(() => directory.close({ cleanBrokerEpoch, hasUnconfirmedLogs: broker?.hasUnconfirmedLogs }))
     if (failures.length > 0) throw failures[0]
   }
 }

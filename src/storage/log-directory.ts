@@ -37,6 +37,7 @@ import { JournalManager } from './directory/journal-manager.ts'
 import { LogCreator } from './directory/log-creator.ts'
 import { checkClusterId, type DirectoryRecovery } from './directory/meta-file.ts'
 import { missingLogError } from './directory/missing-log-error.ts'
+import type { Tail } from './directory/saved-tails.ts'
 import { type DeletedPartition, TopicDirectories } from './directory/topic-directories.ts'
 import { DelayedRemovals } from './files/delayed-removals.ts'
 import {
@@ -285,6 +286,11 @@ export class LogDirectory {
     return this.#files.brokerEpoch
   }
 
+  /** Whether the previous run stopped cleanly before other replicas had confirmed the logs of an unclean start. */
+  get hadUnconfirmedLogs(): boolean {
+    return this.#files.hadUnconfirmedLogs
+  }
+
   /** Disk space as of the last check; null if unknown. */
   get space(): DiskSpace | null {
     return this.#diskSpace.space
@@ -472,6 +478,11 @@ export class LogDirectory {
     })
   }
 
+  /** See `SavedTails.save`. */
+  saveTail(tail: Tail): Promise<string | null> {
+    return this.topicDirectories.savedTails.save(tail, this.spareBytes)
+  }
+
   /** The log stays on disk and can be opened again. */
   async closePartition(partition: TopicPartition): Promise<void> {
     const key = partitionKey(partition.topicId, partition.partition)
@@ -506,11 +517,13 @@ export class LogDirectory {
   /**
    * Closes all logs and releases the lock.
    * @param options `cleanBrokerEpoch`: written to the clean shutdown marker if everything was flushed; pass null if not all logs
-   * were open, or the node is not a broker. `highWatermarks` as for `checkpoint`.
+   * were open, or the node is not a broker. `hasUnconfirmedLogs` goes into the marker too, and by default keeps its value.
+   * `highWatermarks` as for `checkpoint`.
    * @throws VltavaError STORAGE_ERROR if not everything could be flushed; the lock is still released.
    */
   async close(options: {
     readonly cleanBrokerEpoch: BrokerEpoch | null
+    readonly hasUnconfirmedLogs?: boolean | undefined
     readonly highWatermarks?: ReadonlyMap<PartitionKey, Offset>
   }): Promise<void> {
     const { failure, removals } = this.#environment
@@ -528,7 +541,8 @@ export class LogDirectory {
       this.#files.setHighWatermarks(options.highWatermarks ?? new Map())
       await this.#files.saveCheckpoints()
       // Write the clean shutdown marker last, because it asserts that everything else is on disk.
-      if (options.cleanBrokerEpoch !== null) await this.#files.writeCleanShutdown(options.cleanBrokerEpoch)
+      if (options.cleanBrokerEpoch !== null)
+        await this.#files.writeCleanShutdown(options.cleanBrokerEpoch, options.hasUnconfirmedLogs)
     } finally {
       await this.#lock.release()
     }

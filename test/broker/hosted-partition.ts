@@ -89,7 +89,7 @@ export async function hostedPartition(
     isUnsettled = true
   }
   const ignore = (): void => {}
-  const conflicts = new LogConflicts({ nodeId: 1, environment, wasCleanShutdown: true, onConflict: ignore })
+  const conflicts = new LogConflicts({ nodeId: 1, environment, mayBeRolledBack: false, onConflict: ignore })
   const partition = new Partition(log, 2, {
     lease: { hasExpired: () => false, possibleLeaders: () => [] },
     nodeId: 1,
@@ -98,7 +98,7 @@ export async function hostedPartition(
     tasks: new TaskScope(environment),
     keyIndexes: { open: () => expect.unreachable(), close: async () => {} },
     conflicts,
-    directory: { lowerHighWatermark: () => null },
+    directory: { lowerHighWatermark: () => null, saveTail: () => expect.unreachable() },
     isrProposer: { propose: ignore },
     followerLiveness: contacts,
     followerNotifier: { notify: ignore },

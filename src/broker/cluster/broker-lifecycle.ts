@@ -41,6 +41,7 @@ interface PreviousRun {
   readonly directoryId: DirectoryId
   readonly brokerEpoch: BrokerEpoch | null
   readonly cleanShutdown: boolean
+  readonly mayBeRolledBack: boolean
   readonly appliedMetadata?: MetadataPosition | undefined
 }
 
@@ -214,7 +215,7 @@ export class BrokerLifecycle {
           listeners: this.#options.identity.listeners ?? null,
           topicDefaults: settings.topicDefaults.length === 0 ? null : settings.topicDefaults,
           internalTopicFactors: internalTopicFactorsOf(settings),
-          uncleanStart: this.#isFenced ? !this.#options.previousRun.cleanShutdown : undefined,
+          uncleanStart: this.#isFenced ? this.#options.previousRun.mayBeRolledBack : undefined,
           logConflicts: logConflicts.length > 0 ? logConflicts : undefined,
         },
         // The heartbeat must time out before the broker's session does, even if queued behind a large fetch response.

@@ -16,6 +16,7 @@ import type {
   FollowerAction,
   PartitionFollower,
 } from '../../replication/partition-follower.ts'
+import type { Tail } from '../../storage/directory/saved-tails.ts'
 import type { LocalStart } from '../../storage/partition-log/log-truncation.ts'
 import type { PartitionLog } from '../../storage/partition-log/partition-log.ts'
 import type { LeaderCompaction } from '../../storage/upkeep/log-compaction.ts'
@@ -45,6 +46,7 @@ export interface FollowerRoleOptions extends Omit<ReadableFollowerOptions, 'cloc
   /** Called only for a partition with objects. */
   readonly createStartLoader: () => LocalStartLoader
   readonly onTruncationRefused: (refusal: RefusedTruncation) => void
+  readonly saveTail: (tail: Tail) => Promise<string | null>
   /** Awaited before the next append. */
   readonly onTruncated: () => Promise<void> | null
 }
@@ -58,6 +60,7 @@ export class FollowerRole implements TopicPartition, WriteListener {
   readonly #highWatermarkWaiters: ParkedFetches
   readonly #createStartLoader: () => LocalStartLoader
   readonly #onTruncationRefused: FollowerRoleOptions['onTruncationRefused']
+  readonly #saveTail: FollowerRoleOptions['saveTail']
   readonly #onTruncated: FollowerRoleOptions['onTruncated']
   #localStartLoader: LocalStartLoader | null = null
   #hasGap: boolean
@@ -78,6 +81,7 @@ export class FollowerRole implements TopicPartition, WriteListener {
     this.#environment = options.environment
     this.#createStartLoader = options.createStartLoader
     this.#onTruncationRefused = options.onTruncationRefused
+    this.#saveTail = options.saveTail
     this.#onTruncated = options.onTruncated
     this.#hasGap = options.log.hasGap
     this.#highWatermarkWaiters = options.highWatermarkWaiters
@@ -411,6 +415,13 @@ export class FollowerRole implements TopicPartition, WriteListener {
     const { stateMachine, log, topicId, partition, leaderEpoch } = this
     const fields = { topicId, partition, offset: action.offset, logEndOffset: log.logEndOffset, leaderEpoch }
     this.replica.invalidateReads()
+    if (stateMachine.mustSaveTail(action.offset)) {
+      await this.#retryTruncation(async () => {
+        const path = await this.#saveTail({ log, offset: action.offset, isCancelled: () => this.#hasEnded })
+        if (path !== null) this.#environment.log.warn('log-tail-saved', { ...fields, path })
+      }, fields)
+      if (this.#hasEnded) return
+    }
     if (action.belowHighWatermark) this.#environment.log.error('log-truncated-below-high-watermark', fields)
     else this.#environment.log.info('log-truncated', fields)
     if (!(await this.#retryTruncation(() => log.truncateTo(action.offset), fields))) return

@@ -1,7 +1,7 @@
 // The partitions of this broker whose leader lacks records of another replica. Heartbeats report them, and the controller then
 // compares the logs (ADR 92).
 import { discardableBelowEpoch } from '../../metadata/accepted-loss.ts'
-import type { PartitionImage } from '../../metadata/cluster-image.ts'
+import { nonObserverReplicas, type PartitionImage } from '../../metadata/cluster-image.ts'
 import {
   type LeaderEpoch,
   type NodeId,
@@ -25,7 +25,7 @@ export interface RefusedTruncation {
 export interface LogConflictsOptions {
   readonly nodeId: NodeId
   readonly environment: Pick<BrokerEnvironment, 'log'>
-  readonly wasCleanShutdown: boolean
+  readonly mayBeRolledBack: boolean
   readonly onConflict: () => void
 }
 
@@ -52,8 +52,12 @@ export class LogConflicts {
     return [...this.#reports.values()]
   }
 
+  get hasUnconfirmedLogs(): boolean {
+    return [...this.#unconfirmed.values()].some(({ image }) => nonObserverReplicas(image).length > 1)
+  }
+
   onLogOpened(key: PartitionKey, image: PartitionImage): void {
-    if (!this.#options.wasCleanShutdown && image.elr.includes(this.#options.nodeId))
+    if (this.#options.mayBeRolledBack && image.elr.includes(this.#options.nodeId))
       this.#unconfirmed.set(key, { log: new UnconfirmedLog(), image })
   }
 

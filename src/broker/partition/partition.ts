@@ -78,7 +78,7 @@ export interface PartitionServices
   readonly followerNotifier: Pick<FollowerNotifier, 'notify'>
   readonly fetchers: LeaderFetchers
   readonly conflicts: LogConflicts
-  readonly directory: Pick<LogDirectory, 'lowerHighWatermark'>
+  readonly directory: Pick<LogDirectory, 'lowerHighWatermark' | 'saveTail'>
   readonly lease: Pick<LeaseKeeper, 'hasExpired' | 'possibleLeaders'>
   readonly keyIndexes: Pick<KeyIndexes, 'open' | 'close'>
   readonly tasks: TaskScope
@@ -500,6 +500,7 @@ export class Partition implements TopicPartition, Tickable {
       leaderId,
       leaderEpoch: image.leaderEpoch,
       discardableBelowEpoch: discardableBelowEpoch(image, nodeId),
+      nonIsrElectionEpoch: image.nonIsrElectionEpoch,
       logStartOffset: log.localLogStartOffset,
       logEndOffset: log.logEndOffset,
       flushedOffset: log.flushedOffset,
@@ -515,6 +516,7 @@ export class Partition implements TopicPartition, Tickable {
       servesConsumers: servesConsumers(image, nodeId),
       remoteReads: this.#services.remoteReads,
       onTruncationRefused: (refusal) => this.#services.conflicts.onTruncationRefused(this.key, refusal),
+      saveTail: (tail) => this.#services.directory.saveTail(tail),
       onTruncated: () => this.#services.directory.lowerHighWatermark(this.key, log.logEndOffset),
       createStartLoader: () =>
         new LocalStartLoader({ ...this.#services, log, history: () => this.#requireRemote().history() }),

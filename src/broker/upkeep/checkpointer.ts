@@ -9,10 +9,10 @@ export interface CheckpointerOptions {
   readonly environment: BrokerEnvironment
   readonly settings: Pick<BrokerSettings, 'checkpointIntervalMs' | 'producerIdExpirationMs'>
   readonly directory: LogDirectory
-  readonly registry: Pick<PartitionRegistry, 'hostedPartitions'>
+  readonly registry: Pick<PartitionRegistry, 'hostedPartitions' | 'appliedImage'>
 }
 
-/** Stores the high watermarks and the producer state of a broker's logs. Rejects only after a failed assertion. */
+/** Stores the high watermarks and the producer state, and prunes the saved tails. Rejects only after a failed assertion. */
 export async function checkpointLogs(
   { directory, environment, settings, registry }: CheckpointerOptions,
   run?: TaskRun,
@@ -28,6 +28,9 @@ export async function checkpointLogs(
     await directory.checkpoint(highWatermarks)
     for (const { log } of [...registry.hostedPartitions])
       await log.producers.checkpoint(settings.producerIdExpirationMs)
+    await directory.topicDirectories.savedTails.prune((topicId) =>
+      registry.appliedImage.deletedTopics.has(topicId),
+    )
   } catch (error) {
     if (error instanceof AssertionError) throw error
     run?.recordFailure(error)

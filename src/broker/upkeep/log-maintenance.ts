@@ -13,7 +13,7 @@ import { checkpointLogs, startCheckpoints } from './checkpointer.ts'
 import { ClockCheck } from './clock-check.ts'
 import { CompactionPeers } from './compaction-peers.ts'
 import { LogCleaner } from './log-cleaner.ts'
-import { logProblems, unusedLogProblems } from './log-problems.ts'
+import { logProblems, savedTailProblems, unusedLogProblems } from './log-problems.ts'
 import { addRecordLossHandlers, type RecordLossOptions } from './record-loss.ts'
 import { ReplicaRepairer } from './replica-repairer.ts'
 import { RetentionCheck, type RetentionCheckOptions } from './retention-check.ts'
@@ -78,6 +78,7 @@ export class LogMaintenance {
   *problems(): Iterable<NodeFinding> {
     yield* logProblems(this.#options.identity.nodeId, this.#options.registry, this.#scrub)
     yield* unusedLogProblems(this.#options.identity.nodeId, this.#options, this.#startupTopics)
+    yield* savedTailProblems(this.#options.identity.nodeId, this.#options)
     if (!this.#isCleanupHeld) return
     yield {
       code: 'cleanup-held',

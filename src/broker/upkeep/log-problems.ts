@@ -121,14 +121,37 @@ export function* unusedLogProblems(
   const { topicDirectories } = directory
   const paths = [...topicDirectories.setAsidePaths, ...unknown.map((log) => topicDirectories.pathOf(log))]
   if (paths.length === 0) return
-  const more = paths.length > PATHS_SHOWN_MAX ? `, and ${paths.length - PATHS_SHOWN_MAX} more` : ''
   yield {
     code: 'unused-logs-kept',
-    message: `Broker ${nodeId} keeps logs from before ${recovery === undefined ? 'a conflict' : 'the forced recovery'} that it does not serve: ${paths.slice(0, PATHS_SHOWN_MAX).join(', ')}${more}`,
+    message: `Broker ${nodeId} keeps logs from before ${recovery === undefined ? 'a conflict' : 'the forced recovery'} that it does not serve: ${listPaths(paths)}`,
     advice:
-      'They may be the only copy of their records, which `vltava log dump PATH --records` prints. They use disk space until you remove them, which the broker notices at its next start.',
+      'They may be the only copy of their records, which `vltava log dump FILE --records` prints for each .log file. They use disk space until you remove them, which the broker notices at its next start.',
     mayNameAnything: true,
   }
+}
+
+export function* savedTailProblems(
+  nodeId: NodeId,
+  { directory, registry }: { readonly directory: LogDirectory; readonly registry: PartitionRegistry },
+): Iterable<NodeFinding> {
+  const { topics } = registry.appliedImage
+  const files = Array.from(
+    directory.topicDirectories.savedTails.files,
+    ([path, topicId]) => `${path} (${topics.get(topicId)?.name ?? 'unknown topic'})`,
+  )
+  if (files.length === 0) return
+  yield {
+    code: 'log-tails-saved',
+    message: `Broker ${nodeId} has saved records that it truncated after all in-sync replicas were down: ${listPaths(files)}`,
+    advice:
+      'If no disk was rolled back or damaged, none of them was acknowledged with acks=all. Otherwise print them with `vltava log dump FILE --records --json`, and send again what is missing. In both cases, then remove topics/*/*.tail from its data directory.',
+    mayNameAnything: true,
+  }
+}
+
+function listPaths(paths: readonly string[]): string {
+  const more = paths.length > PATHS_SHOWN_MAX ? `, and ${paths.length - PATHS_SHOWN_MAX} more` : ''
+  return paths.slice(0, PATHS_SHOWN_MAX).join(', ') + more
 }
 
 function loadAdvice(topic: string, { partition, remoteLog }: PartitionImage): string {

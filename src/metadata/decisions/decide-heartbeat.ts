@@ -47,7 +47,7 @@ export interface Heartbeat {
   readonly kafkaAddress?: string | null
   readonly listeners?: AdvertisedListeners | null
   readonly logConflicts?: readonly LogConflict[] | undefined
-  /** Whether this process found no clean-shutdown marker, so that its disk may be a snapshot of a running broker. */
+  /** Whether the disk may be a snapshot of a running broker: nothing has confirmed its logs since an unclean start. */
   readonly uncleanStart?: boolean | undefined
   /** Whether the controller is in contact with the given broker process. */
   readonly isIncarnationRunning?: (incarnationId: IncarnationId) => boolean

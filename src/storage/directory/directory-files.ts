@@ -45,6 +45,7 @@ export class DirectoryFiles {
   #logStartOffsets = new Map<PartitionKey, Offset>()
   #meta: DirectoryMeta | null = null
   #brokerEpoch: BrokerEpoch | null = null
+  #hadUnconfirmedLogs = false
 
   constructor(options: DirectoryFilesOptions) {
     this.#options = options
@@ -88,18 +89,23 @@ export class DirectoryFiles {
 
   /** Returns the marker's broker epoch, or null. The marker is removed durably: any write to a log would invalidate it. */
   async consumeCleanShutdownMarker(): Promise<BrokerEpoch | null> {
-    const brokerEpoch = await this.#readBrokerEpoch(this.#cleanShutdownFile)
+    const marker = await this.#readBrokerEpoch(this.#cleanShutdownFile)
     await this.#cleanShutdownFile.remove()
-    return brokerEpoch
+    this.#hadUnconfirmedLogs = marker?.hasUnconfirmedLogs === true
+    return marker?.brokerEpoch ?? null
   }
 
-  writeCleanShutdown(brokerEpoch: BrokerEpoch): Promise<void> {
-    return this.#cleanShutdownFile.write({ brokerEpoch })
+  get hadUnconfirmedLogs(): boolean {
+    return this.#hadUnconfirmedLogs
+  }
+
+  writeCleanShutdown(brokerEpoch: BrokerEpoch, hasUnconfirmedLogs = this.#hadUnconfirmedLogs): Promise<void> {
+    return this.#cleanShutdownFile.write({ brokerEpoch, ...(hasUnconfirmedLogs && { hasUnconfirmedLogs }) })
   }
 
   async load(): Promise<void> {
     const { log } = this.#options
-    this.#brokerEpoch = await this.#readBrokerEpoch(this.#brokerEpochFile)
+    this.#brokerEpoch = (await this.#readBrokerEpoch(this.#brokerEpochFile))?.brokerEpoch ?? null
     this.#recoveryPoints = await this.#recoveryPointsFile.load(log)
     this.#highWatermarks = await this.#highWatermarksFile.load(log)
     this.#logStartOffsets = await this.#logStartsFile.load(log)
@@ -234,12 +240,14 @@ export class DirectoryFiles {
     failure.throwIfFailed()
   }
 
-  async #readBrokerEpoch(file: AtomicFile): Promise<BrokerEpoch | null> {
+  async #readBrokerEpoch(
+    file: AtomicFile,
+  ): Promise<{ readonly brokerEpoch: BrokerEpoch; readonly hasUnconfirmedLogs?: unknown } | null> {
     const content = await file.read()
     if (content.status === 'absent') return null
     if (content.status === 'ok' && isObject(content.data)) {
       const { brokerEpoch } = content.data
-      if (isNonNegativeInteger(brokerEpoch)) return brokerEpoch
+      if (isNonNegativeInteger(brokerEpoch)) return { ...content.data, brokerEpoch }
     }
     // Without a stored broker epoch the previous shutdown counts as unclean, which is safe.
     this.#options.log.warn('broker-epoch-damaged', { path: file.path })

@@ -1,4 +1,4 @@
-// Manages the directories topics/<topic id>/<partition>. Entries with other names are never touched.
+// Manages the directories topics/<topic id>/<partition>, and finds the tails saved beside them. Entries with other names are never touched.
 import { assert } from '../../base/assert.ts'
 import { toBase64Url } from '../../base/bytes.ts'
 import type { Log } from '../../base/log.ts'
@@ -6,6 +6,7 @@ import type { Random } from '../../base/random.ts'
 import type { TopicId, TopicPartition } from '../../model/ids.ts'
 import { makeDurableDirectory, removeTree } from '../files/file-io.ts'
 import { type FileSystem, fileErrorCodeOf, isNotFound, joinPath } from '../files/file-system.ts'
+import { firstOffsetOfSavedTail, isPartialTail, SavedTails } from './saved-tails.ts'
 
 const TOPIC_ID_PATTERN = /^[A-Za-z0-9_-]{22}$/
 const PARTITION_NAME_PATTERN = /^(0|[1-9]\d{0,9})$/
@@ -42,10 +43,12 @@ interface TopicDirectoriesOptions {
 export class TopicDirectories {
   /** The logs that `setAside` has renamed, in this run or an earlier one. */
   readonly setAsidePaths = new Set<string>()
+  readonly savedTails: SavedTails
   readonly #options: TopicDirectoriesOptions
 
   constructor(options: TopicDirectoriesOptions) {
     this.#options = options
+    this.savedTails = new SavedTails(options.fileSystem)
   }
 
   pathOf({ topicId, partition }: TopicPartition): string {
@@ -78,6 +81,8 @@ export class TopicDirectories {
           const topicPartition = { topicId: topic.name, partition: Number(partition) }
           deleted.push({ partition: topicPartition, path: entryPath, dueMs: Number(dueMs) })
         } else if (isDirectory && name.includes(SET_ASIDE_INFIX)) this.setAsidePaths.add(entryPath)
+        else if (firstOffsetOfSavedTail(name) !== null) this.savedTails.files.set(entryPath, topic.name)
+        else if (!isDirectory && isPartialTail(name)) await fileSystem.remove(entryPath)
         else log.warn('unknown-file-left-alone', { path: entryPath })
       }
       await this.#removeIfEmpty(topicPath)

@@ -2,6 +2,7 @@
 import { VltavaError } from '../../model/errors.ts'
 import { type PartitionKey, partitionKey } from '../../model/ids.ts'
 import { isLockName } from '../directory/lock-owner.ts'
+import { firstOffsetOfSavedTail } from '../directory/saved-tails.ts'
 import { isPartitionName, isTopicId } from '../directory/topic-directories.ts'
 import { baseNameOf, directoryOf, type FileSystem, joinPath } from '../files/file-system.ts'
 import { baseOffsetOfLogFile } from '../segment/segment-files.ts'
@@ -72,7 +73,8 @@ async function collectPartitionLogs(
       const directory = joinPath(topicPath, name)
       if (isDirectory && isPartitionName(name)) {
         found.logs.push({ directory, key: partitionKey(topic.name, Number(name)) })
-      } else if (!name.endsWith('.deleted')) found.foreign.push(directory)
+      } else if (!name.endsWith('.deleted') && firstOffsetOfSavedTail(name) === null)
+        found.foreign.push(directory)
     }
   }
 }

@@ -8,6 +8,7 @@ import { type BatchHeader, type RecordView, readBatchHeader, readRecords } from 
 import { readMarker } from '../../record/transaction-marker.ts'
 import { ABORTED_INDEX_FORMAT, decodeAborts } from '../append/transaction-snapshot.ts'
 import { isLockName } from '../directory/lock-owner.ts'
+import { firstOffsetOfSavedTail } from '../directory/saved-tails.ts'
 import { AtomicFile, type FileDependencies } from '../files/atomic-file.ts'
 import { readSmallFile } from '../files/file-io.ts'
 import {
@@ -70,8 +71,10 @@ export async function* dump(options: DumpOptions): AsyncGenerator<DumpItem> {
   const name = baseNameOf(path)
   const plainName = name.replace(/\.(tmp|corrupt|(\d+\.)?deleted)$/, '')
   const segment = /^(\d{20})\.(log|index|timeindex|txnindex)$/.exec(plainName)
-  const baseOffset = Number(segment?.[1])
-  if (segment?.[2] === 'log') yield* dumpSegment({ ...options, fileSystem }, baseOffset)
+  const tailOffset = firstOffsetOfSavedTail(name)
+  const baseOffset = tailOffset ?? Number(segment?.[1])
+  if (segment?.[2] === 'log' || tailOffset !== null)
+    yield* dumpSegment({ ...options, fileSystem }, baseOffset)
   else if (segment?.[2] === 'index') {
     for (const entry of parseOffsetEntries(await readOrEmpty(fileSystem, path), baseOffset)) {
       if (entry.offset >= fromOffset) yield { type: 'offset-entry', entry }

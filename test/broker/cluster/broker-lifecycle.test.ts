@@ -75,7 +75,12 @@ function lifecycleAt(
       knownControllers: () => [1, 2, 3].map((nodeId) => ({ nodeId, url: null, isVoter: true })),
     }),
     tasks,
-    previousRun: { directoryId: directory(4), brokerEpoch: null, cleanShutdown: true },
+    previousRun: {
+      directoryId: directory(4),
+      brokerEpoch: null,
+      cleanShutdown: true,
+      mayBeRolledBack: false,
+    },
     directory: { setBrokerEpoch: () => Promise.resolve(), readOnlyReason: null, wantsJournal: false },
     registry: {
       appliedOffset: 1,

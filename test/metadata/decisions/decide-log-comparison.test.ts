@@ -157,3 +157,18 @@ describe('the permission to discard committed records', () => {
     expect(permissions(imageOfRecords(older))).toEqual([1, -1, -1])
   })
 })
+
+describe('an election from outside the ISR', () => {
+  const failedOver = changed(CREATED, { leader: 2, isr: [2] })
+
+  it('is remembered through later elections and a snapshot', () => {
+    const elected = changed(failedOver, { leader: 3, isr: [3] })
+    const later = changed(changed(elected, { leader: 3, isr: [1, 3] }), { leader: 1, isr: [1] })
+    expect(partition(imageOfRecords(recordsOfImage(later))).nonIsrElectionEpoch).toBe(2)
+  })
+
+  it('is neither a failover nor the end of a reassignment', () => {
+    const reassigned = changed(failedOver, { leader: 3, isr: [3] }, 'replica-caught-up')
+    expect(partition(reassigned).nonIsrElectionEpoch).toBeUndefined()
+  })
+})

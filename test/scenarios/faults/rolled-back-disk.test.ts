@@ -1,6 +1,7 @@
 // A broker returns on a snapshot that was taken while it ran, so its broker epoch is the current one. Node 1 is the controller.
 import { describe, expect, it, onTestFinished } from 'vitest'
 import type { SimulatedNode } from '../../../src/testing/simulation/simulated-node.ts'
+import { dumpedTexts } from '../../storage/dumped-texts.ts'
 import { VirtualCluster } from '../virtual-cluster.ts'
 import { lines, VirtualTopic } from '../virtual-topic.ts'
 
@@ -60,6 +61,7 @@ async function stoppedCluster(how: 'stop' | 'kill', configs: Readonly<Record<str
   }
   await topic.send(OLD)
   const rollBack = old.disk.snapshot()
+  const rollBackThird = third.disk.snapshot()
   await topic.send(ALL.slice(OLD.length))
   await skipToEnd('t')
   const committedOffset = async () => (await virtual.done(admin.groups.describe('t'))).partitions[0]!.position
@@ -79,6 +81,7 @@ async function stoppedCluster(how: 'stop' | 'kill', configs: Readonly<Record<str
     elect,
     expectEverywhere,
     committedOffset,
+    rollBackThird,
   }
 }
 
@@ -89,6 +92,16 @@ describe.each(['stop', 'kill'] as const)('a rolled-back disk after a %s of all r
     expect(topic.image.leader).toBe(old.id)
     await up(third, second)
     await expectEverywhere(ALL)
+  })
+
+  it('it leads, and restarts cleanly twice -> the others still take over', async () => {
+    const { old, second, third, up, down, expectEverywhere } = await stoppedCluster(how)
+    await up(old)
+    for (let i = 0; i < 2; i++) await down('stop', old).then(() => up(old))
+    await up(third, second)
+    await expectEverywhere(ALL)
+    await down('stop', old).then(() => up(old))
+    expect(old.server!.directory.hadUnconfirmedLogs).toBe(false)
   })
 
   it('it leads without a write -> an idle group keeps its committed offset', async () => {
@@ -105,6 +118,56 @@ describe.each(['stop', 'kill'] as const)('a rolled-back disk after a %s of all r
     expect(topic.image).toMatchObject({ leader: second.id, leaderEpoch: leaderEpoch + 1 })
     await expectEverywhere(ALL)
   })
+})
+
+describe('a rolled-back disk lacks records that no checkpoint shows as committed', () => {
+  type Stage = Awaited<ReturnType<typeof stoppedCluster>>
+
+  async function reportedTail({ virtual, admin }: Stage): Promise<string | undefined> {
+    const { notices } = await virtual.done(admin.cluster.health())
+    return notices.find(({ code }) => code === 'log-tails-saved')?.message.match(/(\S+\.tail) \(t\)/)?.[1]
+  }
+
+  async function expectSaved(stage: Stage): Promise<string> {
+    const { second, up, down } = stage
+    await up(second)
+    await down('kill', second).then(() => up(second))
+    const path = (await reportedTail(stage))!
+    expect(await dumpedTexts(second.disk.fileSystem.snapshot(), path)).toEqual(ALL.slice(OLD.length))
+    return path
+  }
+
+  it.each([
+    ['all', ALONE],
+    [1, {}],
+  ] as const)('it takes a write with acks=%s -> they are saved and reported', async (acks, configs) => {
+    const stage = await stoppedCluster('kill', configs)
+    await stage.up(stage.old)
+    await stage.topic.send(['fork'], { acks })
+    await expectSaved(stage)
+    await stage.up(stage.third)
+    await stage.expectEverywhere([...OLD, 'fork'])
+  })
+
+  it.each(['file', 'topic'])(
+    'its follower takes over -> they are saved until the %s is deleted',
+    async (what) => {
+      const stage = await stoppedCluster('kill')
+      const { virtual, admin, topic, old, second, third, up, down } = stage
+      stage.rollBackThird()
+      await up(old, third)
+      await down('stop', old)
+      expect(topic.image.leader).toBe(third.id)
+      second.settings = { ...second.settings, 'replica.high.watermark.checkpoint.interval.ms': 1_000 }
+      const path = await expectSaved(stage)
+      await virtual.done<unknown>(
+        what === 'file' ? second.disk.fileSystem.remove(path) : admin.deleteTopic('t'),
+      )
+      await virtual.pass(2_000)
+      expect(await reportedTail(stage)).toBeUndefined()
+      expect(second.disk.fileSystem.peek(path)).toBeNull()
+    },
+  )
 })
 
 describe('a rolled-back disk', () => {

@@ -38,7 +38,8 @@ export async function rollBackDisk(context: OperationsContext, application: Appl
   world.log(`operator rolls back the disk of node ${victim}`)
   rollBack()
   ledger.excuse(({ topic }) => topic === CACHE)
-  if (randomChance(random, 60)) await startAsOnlyBroker(context, victim, { restarts: !isCrash })
+  if (randomChance(random, 60))
+    await startAsOnlyBroker(context, victim, { restarts: !isCrash || randomChance(random, 50) })
   else fleet.start(others)
   await untilControllerIsActive(context)
   fleet.start(shuffled(random, fleet.members))
@@ -50,7 +51,7 @@ export async function rollBackDisk(context: OperationsContext, application: Appl
   onMark('disk rolled back')
 }
 
-/** Lets the old disk lead while no other log can be compared with it. A clean restart also removes the suspicion from it. */
+/** Lets the old disk lead while no other log can be compared with it. A clean restart must not remove the suspicion from it. */
 async function startAsOnlyBroker(
   context: OperationsContext,
   victim: NodeId,
