@@ -1,10 +1,12 @@
 // Cuts between nodes that outlast a leader's lease, while clients reach every node.
+
 import type { Random } from '../../../src/base/random.ts'
 import { text } from '../../../src/client/typed/text-codecs.ts'
-import type { ClusterImage } from '../../../src/metadata/cluster-image.ts'
+import { type ClusterImage, isInIsrOrElr, type PartitionImage } from '../../../src/metadata/cluster-image.ts'
 import type { NodeId } from '../../../src/model/ids.ts'
 import type { SimulatedNetwork } from '../../../src/testing/network/simulated-network.ts'
 import { randomElement, shuffled } from '../../../src/testing/process/random-choices.ts'
+import type { SimulatedClock } from '../../../src/testing/simulation/simulated-clock.ts'
 import type { SimulatedCluster } from '../../../src/testing/simulation/simulated-cluster.ts'
 import { STEP_ASIDE_MAX_MS } from '../invariants/stale-leaders.ts'
 import { demand } from '../invariants/violation.ts'
@@ -56,6 +58,34 @@ export async function checkSingleConnections(options: LongCutOptions): Promise<b
   await producer.send({ topic: TOPIC, value: 'connected' })
   while (!seen.has('connected')) await sleep(clock, POLL_MS)
 
+  const hasSuccessor = await replaceLeader(options, { leader, running, partition, clock })
+  if (hasSuccessor) {
+    const sends: Promise<unknown>[] = []
+    // Until the leader steps aside, it may take and lose records that are sent with acks=0 or 1.
+    for (let ms = 0; ms < STEP_ASIDE_MAX_MS && !seen.has('after'); ms += 5 * POLL_MS) {
+      sends.push(producer.send({ topic: TOPIC, value: 'after' }).catch(() => {}))
+      await sleep(clock, 5 * POLL_MS)
+    }
+    demand(seen.has('after'), 'SINGLE-CONNECTION', () => `clients have not left the cut-off leader ${leader}`)
+    network.heal()
+    await Promise.all(sends)
+  } else network.heal()
+  await records.close()
+  await reading
+  return hasSuccessor
+}
+
+/** Cuts off the leader, alone or with a follower. Resolves to whether a replica on the other side has taken over. */
+async function replaceLeader(
+  options: LongCutOptions,
+  {
+    leader,
+    running,
+    partition,
+    clock,
+  }: { leader: NodeId; running: readonly NodeId[]; partition: () => PartitionImage; clock: SimulatedClock },
+): Promise<boolean> {
+  const { random, image } = options
   const { isr } = partition()
   const { voters } = image()
   const sides = [[leader], ...isr.filter((id) => id !== leader).map((id) => [leader, id])].filter(
@@ -64,32 +94,15 @@ export async function checkSingleConnections(options: LongCutOptions): Promise<b
       2 * voters.filter(({ nodeId }) => running.includes(nodeId) && !side.includes(nodeId)).length >
         voters.length,
   )
-  const side = sides.length > 0 ? randomElement(random, sides) : null
-  const isOutside = (id: NodeId): boolean => side?.includes(id) === false
-  const isReplaced = (): boolean => isOutside(partition().leader ?? leader)
+  if (sides.length === 0) return false
+  const side = randomElement(random, sides)
+  const isReplaced = (): boolean => !side.includes(partition().leader ?? leader)
   // With a short session timeout, a new controller can fence the reachable replicas first. The partition must then wait.
-  const hasCandidate = (): boolean => [...partition().isr, ...partition().elr].some(isOutside)
-  if (side !== null) cutOff(options, side)
+  const hasCandidate = (): boolean =>
+    partition().replicas.some((id) => !side.includes(id) && isInIsrOrElr(partition(), id))
+  cutOff(options, side)
   while (!isReplaced() && hasCandidate()) await sleep(clock, POLL_MS)
-  const hasSuccessor = side !== null && isReplaced()
-  if (hasSuccessor) {
-    const sends: Promise<unknown>[] = []
-    // Until the leader steps aside, it may take and lose records that are sent with acks=0 or 1.
-    for (let ms = 0; ms < STEP_ASIDE_MAX_MS && !seen.has('after'); ms += 5 * POLL_MS) {
-      sends.push(producer.send({ topic: TOPIC, value: 'after' }).catch(() => {}))
-      await sleep(clock, 5 * POLL_MS)
-    }
-    demand(
-      seen.has('after'),
-      'SINGLE-CONNECTION',
-      () => `clients have not left the cut-off nodes ${side.join(', ')}`,
-    )
-    network.heal()
-    await Promise.all(sends)
-  } else network.heal()
-  await records.close()
-  await reading
-  return hasSuccessor
+  return isReplaced()
 }
 
 function cutOff({ cluster, network }: LongCutOptions, side: readonly NodeId[]): void {
