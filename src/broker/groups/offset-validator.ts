@@ -224,8 +224,7 @@ export class OffsetValidator {
         const report = await this.#options.lookup.report(stored, epochOf(stored.committed))
         const isUnchanged = this.#stored(groupId, stored)?.committed === stored.committed
         if (report === undefined || !isUnchanged) return RETRY_MS
-        if (isSweep && this.#awaitsLongerLog(groupId, stored, report)) return RETRY_MS
-        return await this.#apply(groupId, stored, report)
+        return await this.#apply(groupId, stored, { report, isSweep })
       }),
     )
     return delaysMs.reduce((a, b) => Math.min(a, b), NEVER)
@@ -235,20 +234,21 @@ export class OffsetValidator {
    * A leader on a rolled-back disk is replaced once a longer log returns (ADR 92), and a rewind would then repeat records. So an idle
    * group keeps its offset until a decision, a new record or the agreement of all replicas makes the loss final.
    */
-  #awaitsLongerLog(groupId: string, stored: StoredOffset, report: EpochReport): boolean {
+  #awaitsLongerLog(groupId: string, stored: StoredOffset): boolean {
     const { shards, registry } = this.#options
-    const verdict = judgeOffset(stored.committed, report)
-    const image = partitionOf(registry.appliedImage, stored)
-    if (verdict.kind !== 'rewind' || image === null) return false
+    const image = partitionOf(registry.appliedImage, stored)!
     return (
       shards.forKey(groupId).find(groupId)?.activeMembership.size === 0 &&
       (image.acceptedLoss?.leaderEpoch ?? -1) <= epochOf(stored.committed) &&
-      report.highWatermark <= verdict.offset &&
       image.isr.length < image.replicas.length - image.observers.length
     )
   }
 
-  async #apply(groupId: string, stored: StoredOffset, report: EpochReport): Promise<number> {
+  async #apply(
+    groupId: string,
+    stored: StoredOffset,
+    { report, isSweep }: { readonly report: EpochReport; readonly isSweep: boolean },
+  ): Promise<number> {
     const { shards, registry } = this.#options
     const { topic, partition, committed } = stored
     const { leaderEpoch } = report
@@ -274,6 +274,8 @@ export class OffsetValidator {
         )
         return NEVER
       case 'rewind': {
+        const hasNewRecords = report.highWatermark > verdict.offset
+        if (isSweep && !hasNewRecords && this.#awaitsLongerLog(groupId, stored)) return RETRY_MS
         const rewound = { ...committed, offset: verdict.offset, leaderEpoch: -1, storedInEpoch: leaderEpoch }
         await this.#rewind(groupId, stored, rewound)
         return NEVER
