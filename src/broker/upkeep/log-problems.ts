@@ -1,7 +1,8 @@
 // Reports the damage that the scrubber, a read or the startup has found in this broker's logs. No I/O.
 import { messageWithCauses } from '../../base/error-causes.ts'
-import { operand, shellQuote, withOptions } from '../../base/printable.ts'
+import { operand, shellQuote } from '../../base/printable.ts'
 import { isBrokerActive, type PartitionImage } from '../../metadata/cluster-image.ts'
+import { deleteRecordsCommand } from '../../model/delete-records-command.ts'
 import { type NodeId, partitionKey, partitionOfKey, type TopicId } from '../../model/ids.ts'
 import { electionCommand } from '../../model/offline-cause.ts'
 import type { NodeFinding } from '../../model/problems.ts'
@@ -159,19 +160,15 @@ function loadAdvice(topic: string, { partition, remoteLog }: PartitionImage): st
   const putBack = 'put the object back from an earlier version or a copy of the bucket'
   if (damage === undefined) return `Fix the access to the store, or ${putBack}.`
   if (damage.lost.length === 0) return 'Wait while it repairs the objects, and replace no disk meanwhile.'
-  const command = withOptions(
-    `topic delete-records ${operand(shellQuote(topic))}`,
-    ` --partition ${partition} --before ${damage.resumeOffset}`,
-  )
+  const command = deleteRecordsCommand(topic, partition, damage.resumeOffset)
   return `Start the replicas that are down, or ${putBack}. If neither is possible, give up all records before offset ${damage.resumeOffset}, including the intact ones: \`vltava ${command}\`.`
 }
 
 /** Nothing closes a leader's gap, and no follower gets past it. */
 function gapAdvice(topic: string, { partition, log }: Partition): string {
-  const options = ` --partition ${partition} --before ${log.localLogStartOffset}`
   return (
     'It is the leader, so uploads and followers wait. Copy the earlier records that you need, and look for the missing ones in backups and, with `vltava log dump`, on other replicas. ' +
     `Then give up offsets ${log.logStartOffset} to ${log.localLogStartOffset - 1}, including the intact records among them: ` +
-    `\`vltava ${withOptions(`topic delete-records ${operand(shellQuote(topic))}`, options)}\`.`
+    `\`vltava ${deleteRecordsCommand(topic, partition, log.localLogStartOffset)}\`.`
   )
 }

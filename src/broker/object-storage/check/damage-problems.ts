@@ -1,6 +1,7 @@
 // The health problems of tiered history and of backups. They follow from the metadata, so every broker reports them.
-import { operand, shellQuote, withOptions } from '../../../base/printable.ts'
+import { operand, shellQuote } from '../../../base/printable.ts'
 import { type ClusterImage, isBrokerActive, type PartitionImage } from '../../../metadata/cluster-image.ts'
+import { deleteRecordsCommand } from '../../../model/delete-records-command.ts'
 import type { NodeFinding } from '../../../model/problems.ts'
 import { describeAffected } from '../../../model/tiering/backup-damage.ts'
 import type { BackupState } from '../../../model/tiering/backup-state.ts'
@@ -46,7 +47,7 @@ function* partitionProblems(
   const deleted = describeRanges([{ startOffset: range.startOffset, endOffset: resumeOffset }])
   const giveUp =
     `If there is none, you can give up offsets ${deleted}, including the intact records among them, so that consumers and backups go on: ` +
-    `\`vltava ${withOptions(`topic delete-records ${operand(shellQuote(topic))}`, ` --partition ${partition} --before ${resumeOffset}`)}\`.`
+    `\`vltava ${deleteRecordsCommand(topic, partition, resumeOffset)}\`.`
   // A deletion is advised only once every replica has been asked, or is being removed, which waits for the end of the loss.
   if (down.length > 0) {
     const start = `Start broker ${down.join(' and ')} with its disk, which may still have the records. Or put ${putBack}.`
