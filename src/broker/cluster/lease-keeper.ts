@@ -20,9 +20,14 @@ export interface LeaseKeeperOptions {
   readonly maximalIsrOf: (partition: TopicPartition) => readonly NodeId[] | undefined
 }
 
+interface ReportedLeadership extends Leadership {
+  /** The ISR and the ELR, which may have grown since this broker's image. */
+  readonly electable: readonly NodeId[]
+}
+
 interface PeerMetadata {
   readonly metadataOffset: MetadataOffset
-  readonly leaderships: ReadonlyMap<TopicId, readonly Leadership[]>
+  readonly leaderships: ReadonlyMap<TopicId, readonly ReportedLeadership[]>
 }
 
 export class LeaseKeeper {
@@ -116,12 +121,16 @@ export class LeaseKeeper {
     const { peers, durationMs: timeoutMs } = this.#options
     const { body } = await peers.toBroker(peerId, clusterMetadata, { topics: null }, { timeoutMs })
     if (body.metadataOffset <= this.#knownOffset) return
-    const leaderships = new Map<TopicId, readonly Leadership[]>()
+    const leaderships = new Map<TopicId, readonly ReportedLeadership[]>()
     for (const { topicId, partitions } of body.topics)
       if (topicId !== null)
         leaderships.set(
           topicId,
-          partitions.map(({ leader, leaderEpoch }) => ({ leader, leaderEpoch })),
+          partitions.map(({ leader, leaderEpoch, isr, elr }) => ({
+            leader,
+            leaderEpoch,
+            electable: [...isr, ...elr],
+          })),
         )
     this.#peerMetadata = { metadataOffset: body.metadataOffset, leaderships }
   }
@@ -137,12 +146,14 @@ export class LeaseKeeper {
       elr.includes(id) ||
       (!observers.includes(id) && topicConfigOf(topic.configs).uncleanLeaderElection)
     const leaderships = this.#peerMetadata?.leaderships
-    const successors = replicas.filter((id) => id !== leader && isElectable(id))
+    const reported = leaderships?.get(target.topicId)?.[target.partition]
+    const electable = new Set([...replicas.filter(isElectable), ...(reported?.electable ?? [])])
+    const successors = [...electable].filter((id) => id !== leader)
     return {
       leader,
       leaderEpoch,
       candidates: leader === null ? successors : [leader, ...successors],
-      reported: leaderships && (leaderships.get(target.topicId)?.[target.partition] ?? 'deleted'),
+      reported: leaderships && (reported ?? 'deleted'),
     }
   }
 }

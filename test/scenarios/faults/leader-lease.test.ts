@@ -13,6 +13,7 @@ import { LeaderHints } from '../../../src/kafka/data/leader-hints.ts'
 import { addMetadataHandler } from '../../../src/kafka/data/metadata.ts'
 import { findCoordinator } from '../../../src/kafka/groups/find-coordinator.ts'
 import { KAFKA_ERRORS } from '../../../src/kafka/serving/kafka-errors.ts'
+import { partitionOf } from '../../../src/metadata/cluster-image.ts'
 import { partitionKey } from '../../../src/model/ids.ts'
 import { createWebCpu } from '../../../src/platform/web/web-cpu.ts'
 import { MetricsEndpoint } from '../../../src/server/metrics/metrics-endpoint.ts'
@@ -231,6 +232,22 @@ describe('leader lease', () => {
     await done(sent)
     await done(reset())
     expect(replica(2).highWatermark).toBe(2)
+  })
+
+  it('a follower has missed an ISR expansion -> it steps aside when the new member is elected', async () => {
+    await start()
+    const isr = (id: number) => partitionOf(broker(id).image, replica(2))!.isr
+    cut([4], [2])
+    await done(open('t').send('new', { key: 'k' }))
+    await virtual.until(() => !isr(3).includes(4))
+    virtual.network.heal()
+    cut([3], [1])
+    await virtual.until(() => isr(2).includes(4))
+    cut([2, 3])
+    await virtual.pass(10_000)
+    expect(isr(3)).not.toContain(4)
+    expect(replica(4).leader).not.toBeNull()
+    expect(replica(3).isCutOff).toBe(true)
   })
 
   it('the topic of a replaced leader is deleted -> its former followers do not renew the lease', async () => {
