@@ -296,11 +296,11 @@ export class BrokerNode {
       registry,
       tasks: tasks.child(),
       prober: this.#peerProber,
+      hasUnconfirmedLogs: () => this.hasUnconfirmedLogs,
       previousRun: {
         directoryId: directory.directoryId,
         brokerEpoch: directory.lastBrokerEpoch,
         cleanShutdown: this.#wasCleanShutdown,
-        mayBeRolledBack: this.#mayBeRolledBack,
         appliedMetadata: options.metadataCheckpoint.position ?? undefined,
       },
     })
@@ -441,7 +441,7 @@ export class BrokerNode {
     return this.brokerEpoch ?? (this.#wasCleanShutdown ? this.#options.directory.lastBrokerEpoch : null)
   }
 
-  /** For the clean-shutdown marker, because a clean stop does not make an old disk current. */
+  /** Whether an eligible log may be an old copy. The clean-shutdown marker keeps this, because a stop does not make it current. */
   get hasUnconfirmedLogs(): boolean {
     const { areStartupLogsOpen, conflicts } = this.registry
     return areStartupLogsOpen ? conflicts.hasUnconfirmedLogs : this.#mayBeRolledBack

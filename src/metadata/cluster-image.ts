@@ -110,8 +110,8 @@ export interface PartitionImage {
   readonly remoteLog?: RemoteLog | undefined
   /** Absent if there was none. A snapshot of an older release does not say, so one is assumed in its leader epoch. */
   readonly acceptedLoss?: AcceptedLoss | undefined
-  /** The last leader epoch whose leader came from outside the ISR, which is the only way for a rolled-back disk to lead. */
-  readonly nonIsrElectionEpoch?: LeaderEpoch | undefined
+  /** The last leader epoch whose leader may have had a rolled-back disk; absent if there was none. */
+  readonly suspectElectionEpoch?: LeaderEpoch | undefined
 }
 
 /** What the owner of a topic has said about its replication factor (ADR 66). */

@@ -19,6 +19,7 @@ import type { MetadataRecord, MetadataRecordOf } from './metadata-records.ts'
 import { metadataVersionNeeded } from './readable-records.ts'
 import { applyRemoteStorageRecord } from './remote-storage-image.ts'
 import { toConfigMap } from './settings/topic-configs.ts'
+import { isSuspectElection } from './suspect-election.ts'
 import { withVoteChange } from './vote-changes.ts'
 
 /** Applies one batch atomically. `metadataOffset` is its Raft index; a leader's no-op entry has no records. */
@@ -332,10 +333,7 @@ function applyPartitionChanged(draft: ImageDraft, record: MetadataRecordOf<'part
   const replicas = record.replicas ?? previous.replicas
   const eligible = { elr, lastKnownElr, synced, droppedTails }
   const state = { isr, leader, leaderEpoch, partitionEpoch, ...eligible }
-  // A reassignment can elect a replica in the record that adds it to the ISR. That one has caught up with the last leader.
-  const isNonIsrElection =
-    leader !== null && !previous.isr.includes(leader) && record.cause.kind !== 'replica-caught-up'
-  const election = isNonIsrElection && { nonIsrElectionEpoch: leaderEpoch }
+  const election = isSuspectElection(previous, record) && { suspectElectionEpoch: leaderEpoch }
   const changed = { ...previous, ...state, ...election, replicas, observers, reassignment }
   assert(
     leaderEpoch > previous.leaderEpoch ||

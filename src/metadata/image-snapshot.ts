@@ -176,7 +176,7 @@ class ImageBuilder {
   }
 
   #addPartition(record: Extract<SnapshotRecord, { readonly type: 'partition' }>): void {
-    const { type: _, remoteLog, acceptedLoss, nonIsrElectionEpoch, ...partition } = record
+    const { type: _, remoteLog, acceptedLoss, suspectElectionEpoch, ...partition } = record
     requireValidSnapshot(
       this.#topics.size > 0 && partition.partition === this.#partitions.length,
       `has partition ${partition.partition} in the wrong place`,
@@ -185,7 +185,7 @@ class ImageBuilder {
       ...partition,
       ...(remoteLog && { remoteLog }),
       ...(acceptedLoss && { acceptedLoss }),
-      ...(nonIsrElectionEpoch !== undefined && { nonIsrElectionEpoch }),
+      ...(suspectElectionEpoch !== undefined && { suspectElectionEpoch }),
     }
     this.#partitions.push(this.#header!.tracksAcceptedLoss ? loaded : withAcceptedLoss(loaded))
   }

@@ -112,8 +112,8 @@ const partitionFields = {
       rejoined: replicas,
     }),
   ),
-  /** The last leader epoch whose leader came from outside the ISR, if there was one. */
-  nonIsrElectionEpoch: optional(leaderEpochSchema),
+  /** The last leader epoch whose leader may have had a rolled-back disk, if there was one. */
+  suspectElectionEpoch: optional(leaderEpochSchema),
 } as const satisfies FieldsOf<PartitionImage>
 
 export const snapshotRecordSchema = union({

@@ -61,7 +61,7 @@ export const PROBLEMS = {
   'logs-offline': kind('degraded', 'A broker has damaged or missing logs'),
   'logs-damaged': kind('degraded', 'A replica has corrupt or missing records'),
   'logs-conflict': kind('degraded', 'A replica has committed records that its leader lacks'),
-  'log-tails-saved': kind('notice', 'A broker has saved truncated records that may have been acknowledged'),
+  'log-tails-saved': kind('warning', 'A broker has saved truncated records that may have been acknowledged'),
   'logs-unreadable': kind('warning', 'A broker cannot read a log from its disk'),
 
   // Partitions

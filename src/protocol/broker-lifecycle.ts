@@ -138,7 +138,7 @@ export const brokerHeartbeat = defineApi({
     topicDefaults: withOmittedFallback(nullable(configListSchema), null),
     /** The replication factors of the internal topics in the broker's configuration; absent from older releases. */
     internalTopicFactors: optional(internalTopicFactorsSchema),
-    /** Sent while the broker is fenced: whether this start was unclean, or an earlier one whose logs no other replica has confirmed. */
+    /** Sent while the broker is fenced: whether it has eligible logs that no other replica has confirmed since an unclean start. */
     uncleanStart: optional(boolean()),
     /** The partitions whose leader lacks records of another replica; absent if there are none. */
     logConflicts: optional(list(logConflictSchema, PARTITIONS_PER_REQUEST_MAX)),

@@ -24,8 +24,8 @@ export interface PartitionFollowerOptions extends InitialLogState {
   readonly leaderEpoch: LeaderEpoch
   /** Committed records of lower leader epochs may be discarded. By default, none may. */
   readonly discardableBelowEpoch?: LeaderEpoch
-  /** The last leader epoch whose leader came from outside the ISR. */
-  readonly nonIsrElectionEpoch?: LeaderEpoch | undefined
+  /** The last leader epoch whose leader may have had a rolled-back disk. */
+  readonly suspectElectionEpoch?: LeaderEpoch | undefined
 }
 
 /** A fetch for one partition, which also reports the follower's progress: `fetchOffset` is its log end offset. */
@@ -92,7 +92,7 @@ export class PartitionFollower {
   readonly leaderEpoch: LeaderEpoch
   readonly #epochs: ReadonlyEpochHistory
   readonly #discardableBelowEpoch: LeaderEpoch
-  readonly #nonIsrElectionEpoch: LeaderEpoch
+  readonly #suspectElectionEpoch: LeaderEpoch
   #highWatermark: HighWatermark
   #logStartOffset: Offset
   #logEndOffset: Offset
@@ -111,7 +111,7 @@ export class PartitionFollower {
     this.leaderEpoch = options.leaderEpoch
     this.#epochs = options.epochs
     this.#discardableBelowEpoch = options.discardableBelowEpoch ?? -1
-    this.#nonIsrElectionEpoch = options.nonIsrElectionEpoch ?? -1
+    this.#suspectElectionEpoch = options.suspectElectionEpoch ?? -1
     this.#highWatermark = new HighWatermark(options.highWatermark, options)
     this.#logStartOffset = options.logStartOffset
     this.#logEndOffset = options.logEndOffset
@@ -180,12 +180,12 @@ export class PartitionFollower {
 
   /**
    * Whether a `truncate` step must save the records first. A commit can be missing from the high watermark, so only the election
-   * shows that a tail is uncommitted. It does not if its winner came from outside the ISR, perhaps on a rolled-back disk.
+   * shows that a tail is uncommitted. It does not if its winner may have had a rolled-back disk.
    */
   mustSaveTail(offset: Offset): boolean {
     return (
       offset < this.#logEndOffset &&
-      this.#epochs.epochAt(offset) < this.#nonIsrElectionEpoch &&
+      this.#epochs.epochAt(offset) < this.#suspectElectionEpoch &&
       this.#epochs.epochAt(this.#logEndOffset - 1) >= this.#discardableBelowEpoch
     )
   }

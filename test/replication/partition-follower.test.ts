@@ -118,13 +118,13 @@ describe('high watermark', () => {
 
 describe('a diverging tail', () => {
   it.each([
-    ['only elections from the ISR', 3, {}, false],
-    ['a later election from outside the ISR', 3, { nonIsrElectionEpoch: 4 }, true],
-    ['such an election within the tail', 3, { nonIsrElectionEpoch: 3 }, true],
-    ['such an election before the tail', 5, { nonIsrElectionEpoch: 3 }, false],
-    ['no records', 6, { nonIsrElectionEpoch: 4 }, false],
-    ['a decision to discard it', 3, { nonIsrElectionEpoch: 4, discardableBelowEpoch: 4 }, false],
-    ['a decision from before its end', 3, { nonIsrElectionEpoch: 4, discardableBelowEpoch: 3 }, true],
+    ['no suspect election', 3, {}, false],
+    ['a later suspect election', 3, { suspectElectionEpoch: 4 }, true],
+    ['such an election within the tail', 3, { suspectElectionEpoch: 3 }, true],
+    ['such an election before the tail', 5, { suspectElectionEpoch: 3 }, false],
+    ['no records', 6, { suspectElectionEpoch: 4 }, false],
+    ['a decision to discard it', 3, { suspectElectionEpoch: 4, discardableBelowEpoch: 4 }, false],
+    ['a decision from before its end', 3, { suspectElectionEpoch: 4, discardableBelowEpoch: 3 }, true],
   ])('whether it is saved, with %s', (_, offset, options, isSaved) => {
     const log = logOf(5)
     log.append([{ epoch: 3, value: 'last' }])

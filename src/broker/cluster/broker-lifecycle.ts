@@ -41,7 +41,6 @@ interface PreviousRun {
   readonly directoryId: DirectoryId
   readonly brokerEpoch: BrokerEpoch | null
   readonly cleanShutdown: boolean
-  readonly mayBeRolledBack: boolean
   readonly appliedMetadata?: MetadataPosition | undefined
 }
 
@@ -65,6 +64,7 @@ export interface BrokerLifecycleOptions {
   readonly controllerChannel: ControllerChannel
   readonly tasks: TaskScope
   readonly previousRun: PreviousRun
+  readonly hasUnconfirmedLogs: () => boolean
   readonly directory: Pick<LogDirectory, 'setBrokerEpoch' | 'readOnlyReason' | 'wantsJournal'>
   readonly registry: LogStatusSource
   readonly prober: Pick<PeerProber, 'unreachablePeers'>
@@ -215,7 +215,7 @@ export class BrokerLifecycle {
           listeners: this.#options.identity.listeners ?? null,
           topicDefaults: settings.topicDefaults.length === 0 ? null : settings.topicDefaults,
           internalTopicFactors: internalTopicFactorsOf(settings),
-          uncleanStart: this.#isFenced ? this.#options.previousRun.mayBeRolledBack : undefined,
+          uncleanStart: this.#isFenced ? this.#options.hasUnconfirmedLogs() : undefined,
           logConflicts: logConflicts.length > 0 ? logConflicts : undefined,
         },
         // The heartbeat must time out before the broker's session does, even if queued behind a large fetch response.

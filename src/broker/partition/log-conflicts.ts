@@ -1,7 +1,7 @@
 // The partitions of this broker whose leader lacks records of another replica. Heartbeats report them, and the controller then
 // compares the logs (ADR 92).
 import { discardableBelowEpoch } from '../../metadata/accepted-loss.ts'
-import { nonObserverReplicas, type PartitionImage } from '../../metadata/cluster-image.ts'
+import type { PartitionImage } from '../../metadata/cluster-image.ts'
 import {
   type LeaderEpoch,
   type NodeId,
@@ -53,7 +53,7 @@ export class LogConflicts {
   }
 
   get hasUnconfirmedLogs(): boolean {
-    return [...this.#unconfirmed.values()].some(({ image }) => nonObserverReplicas(image).length > 1)
+    return [...this.#unconfirmed.values()].some(({ image }) => image.replicas.length > 1)
   }
 
   onLogOpened(key: PartitionKey, image: PartitionImage): void {

@@ -500,7 +500,7 @@ export class Partition implements TopicPartition, Tickable {
       leaderId,
       leaderEpoch: image.leaderEpoch,
       discardableBelowEpoch: discardableBelowEpoch(image, nodeId),
-      nonIsrElectionEpoch: image.nonIsrElectionEpoch,
+      suspectElectionEpoch: image.suspectElectionEpoch,
       logStartOffset: log.localLogStartOffset,
       logEndOffset: log.logEndOffset,
       flushedOffset: log.flushedOffset,

@@ -143,7 +143,7 @@ export function* savedTailProblems(
   if (files.length === 0) return
   yield {
     code: 'log-tails-saved',
-    message: `Broker ${nodeId} has saved records that it truncated after all in-sync replicas were down: ${listPaths(files)}`,
+    message: `Broker ${nodeId} has saved records that a new leader lacked after all in-sync replicas had failed: ${listPaths(files)}`,
     advice:
       'If no disk was rolled back or damaged, none of them was acknowledged with acks=all. Otherwise print them with `vltava log dump FILE --records --json`, and send again what is missing. In both cases, then remove topics/*/*.tail from its data directory.',
     mayNameAnything: true,

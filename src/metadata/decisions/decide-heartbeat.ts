@@ -150,6 +150,14 @@ function brokerCaughtUpCause(context: DecisionContext, broker: BrokerImage): Cau
   )
 }
 
+/** Followers depend on the kind: see suspect-election.ts. */
+function electionCause(context: DecisionContext, broker: BrokerImage, { uncleanStart }: Heartbeat): Cause {
+  const cause = brokerCaughtUpCause(context, broker)
+  return uncleanStart === true
+    ? causeOf(context, 'unclean-restart', `${cause.detail}, after an unclean start`)
+    : cause
+}
+
 interface HeartbeatContext {
   readonly broker: BrokerImage
   readonly unfencesBroker: boolean
@@ -181,7 +189,7 @@ function partitionChanges(
     `broker ${brokerId} reports the log missing or without its end`,
   )
   const damagedCause = causeOf(context, 'log-offline', `broker ${brokerId} reports a part of the log damaged`)
-  const elected = brokerCaughtUpCause(context, broker)
+  const elected = electionCause(context, broker, heartbeat)
   const reportedTail = truncatedLogEndLookup({ broker, unfencesBroker, heartbeat })
   const records: MetadataRecord[] = []
   for (const target of partitionsOf(context.image)) {

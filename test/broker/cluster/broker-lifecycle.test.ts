@@ -75,12 +75,8 @@ function lifecycleAt(
       knownControllers: () => [1, 2, 3].map((nodeId) => ({ nodeId, url: null, isVoter: true })),
     }),
     tasks,
-    previousRun: {
-      directoryId: directory(4),
-      brokerEpoch: null,
-      cleanShutdown: true,
-      mayBeRolledBack: false,
-    },
+    hasUnconfirmedLogs: () => false,
+    previousRun: { directoryId: directory(4), brokerEpoch: null, cleanShutdown: true },
     directory: { setBrokerEpoch: () => Promise.resolve(), readOnlyReason: null, wantsJournal: false },
     registry: {
       appliedOffset: 1,

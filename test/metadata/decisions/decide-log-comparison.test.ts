@@ -158,17 +158,17 @@ describe('the permission to discard committed records', () => {
   })
 })
 
-describe('an election from outside the ISR', () => {
+describe('a suspect election', () => {
   const failedOver = changed(CREATED, { leader: 2, isr: [2] })
 
   it('is remembered through later elections and a snapshot', () => {
     const elected = changed(failedOver, { leader: 3, isr: [3] })
     const later = changed(changed(elected, { leader: 3, isr: [1, 3] }), { leader: 1, isr: [1] })
-    expect(partition(imageOfRecords(recordsOfImage(later))).nonIsrElectionEpoch).toBe(2)
+    expect(partition(imageOfRecords(recordsOfImage(later))).suspectElectionEpoch).toBe(2)
   })
 
-  it('is neither a failover nor the end of a reassignment', () => {
-    const reassigned = changed(failedOver, { leader: 3, isr: [3] }, 'replica-caught-up')
-    expect(partition(reassigned).nonIsrElectionEpoch).toBeUndefined()
+  it.each(['replica-caught-up', 'broker-caught-up'] as const)('is neither a failover nor %s', (kind) => {
+    const elected = changed(failedOver, { leader: 3, isr: [3] }, kind)
+    expect(partition(elected).suspectElectionEpoch).toBeUndefined()
   })
 })

@@ -123,9 +123,10 @@ describe.each(['stop', 'kill'] as const)('a rolled-back disk after a %s of all r
 describe('a rolled-back disk lacks records that no checkpoint shows as committed', () => {
   type Stage = Awaited<ReturnType<typeof stoppedCluster>>
 
-  async function reportedTail({ virtual, admin }: Stage): Promise<string | undefined> {
-    const { notices } = await virtual.done(admin.cluster.health())
-    return notices.find(({ code }) => code === 'log-tails-saved')?.message.match(/(\S+\.tail) \(t\)/)?.[1]
+  async function reportedTail({ problems }: Stage): Promise<string | undefined> {
+    return (await problems())
+      .find(({ code }) => code === 'log-tails-saved')
+      ?.message.match(/(\S+\.tail) \(t\)/)?.[1]
   }
 
   async function expectSaved(stage: Stage): Promise<string> {
@@ -177,6 +178,18 @@ describe('a rolled-back disk', () => {
     await stage.topic.send(['fork'])
     return stage
   }
+
+  it('has caught up, and the replicas restart cleanly -> an uncommitted tail is not saved', async () => {
+    const { topic, old, second, third, up, down, problems, expectEverywhere } = await stoppedCluster('kill')
+    await up(old, second, third)
+    await down('stop', third, old)
+    await topic.send(['uncommitted'], { acks: 1 })
+    expect(topic.replicaOn(second)!.log.logEndOffset).toBe(ALL.length + 1)
+    await down('stop', second)
+    await up(old, second, third)
+    await expectEverywhere(ALL)
+    expect(await problems()).toEqual([])
+  })
 
   it('of a topic without fsync -> is not eligible', async () => {
     const { topic, old, second, third, up, expectEverywhere } = await stoppedCluster('stop', {

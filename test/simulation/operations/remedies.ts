@@ -48,6 +48,16 @@ const REMEDIES: Readonly<Record<string, Remedy>> = {
       await admin.deleteRecords({ topic: topic!, partition, before, ...LIMIT })
     },
   },
+  rm: {
+    codes: ['log-tails-saved'],
+    command: /^Broker (\d+) has saved/,
+    // No record is excused. The removals are not awaited, because the disk of a node that crashes never responds.
+    async run(_, [, id], { fleet }) {
+      const { server, disk } = fleet.node(Number(id))
+      for (const path of server?.directory.topicDirectories.savedTails.files.keys() ?? [])
+        disk.fileSystem.remove(path).catch(() => {})
+    },
+  },
   restart: {
     codes: ['voter-list-stale'],
     command: /^Controller (\d+) lists/,
