@@ -198,9 +198,16 @@ export class QueueLoad implements ModelledLoad {
     await this.#awaitTransactions()
     await driver.settle('DRAIN', () => this.#asking(() => this.#whyTimers()))
     await this.#awaitTransactions()
-    await driver.settle('LOST-JOB', () => context.jobs.whyUnfinished(this.#groups))
+    await this.#awaitJobs()
     for (const group of this.#groups)
       await driver.settle('DRAIN', () => this.#asking(() => this.#whyBacklog(group)))
+  }
+
+  /** Each job has its own deadline, because a backlog under a concurrency limit drains at one job per replicated write. */
+  async #awaitJobs(): Promise<void> {
+    const firstUnfinished = (): string | null => this.#context.jobs.whyUnfinished(this.#groups)
+    for (let awaited = firstUnfinished(); awaited !== null; awaited = firstUnfinished())
+      await this.#driver.settle('LOST-JOB', () => (firstUnfinished() === awaited ? awaited : null))
   }
 
   #awaitTransactions(): Promise<void> {
