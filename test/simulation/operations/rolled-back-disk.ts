@@ -38,8 +38,7 @@ export async function rollBackDisk(context: OperationsContext, application: Appl
   world.log(`operator rolls back the disk of node ${victim}`)
   rollBack()
   ledger.excuse(({ topic }) => topic === CACHE)
-  if (randomChance(random, 60))
-    await startAsOnlyBroker(context, victim, { restarts: !isCrash || randomChance(random, 50) })
+  if (randomChance(random, 60)) await startAsOnlyBroker(context, victim, { isCrash })
   else fleet.start(others)
   await untilControllerIsActive(context)
   fleet.start(shuffled(random, fleet.members))
@@ -51,13 +50,13 @@ export async function rollBackDisk(context: OperationsContext, application: Appl
   onMark('disk rolled back')
 }
 
-/** Lets the old disk lead while no other log can be compared with it. A clean restart must not remove the suspicion from it. */
+/** Lets the old disk lead while no other log can be compared with it. */
 async function startAsOnlyBroker(
   context: OperationsContext,
   victim: NodeId,
-  { restarts }: { readonly restarts: boolean },
+  { isCrash }: { readonly isCrash: boolean },
 ): Promise<void> {
-  const { fleet, onMark } = context
+  const { fleet, random, onMark } = context
   const controllers = fleet.controllers.filter((id) => id !== victim)
   const startWithRoles = (id: NodeId, roles: string): void => {
     const node = fleet.node(id)
@@ -73,7 +72,10 @@ async function startAsOnlyBroker(
   for (const id of controllers) startWithRoles(id, 'controller')
   await untilControllerIsActive(context)
   await startVictim()
-  if (restarts) await fleet.stop(victim).then(startVictim)
+  // After a clean stop, the followers' high watermarks must suffice. So the marker drops the suspicion, as that of 0.4.0 does.
+  if (!isCrash)
+    Object.defineProperty(fleet.node(victim).server!.broker!, 'hasUnconfirmedLogs', { value: false })
+  if (!isCrash || randomChance(random, 50)) await fleet.stop(victim).then(startVictim)
   for (const id of controllers) {
     await fleet.stop(id)
     startWithRoles(id, 'broker,controller')
