@@ -2,7 +2,7 @@
 // directory, so that they outlast a reassignment. Only the operator or the deletion of the topic removes them.
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset, TopicId } from '../../model/ids.ts'
-import { removeIfPresent, writeFully } from '../files/file-io.ts'
+import { removeIfPresent, totalBytes, writeFully } from '../files/file-io.ts'
 import { directoryOf, type FileHandle, type FileSystem } from '../files/file-system.ts'
 import type { PartitionLog } from '../partition-log/partition-log.ts'
 import { offsetAfter } from '../partition-log/read-ahead.ts'
@@ -106,9 +106,7 @@ async function copyTail(
   await handle.truncate(0)
   for (let offset = firstOffset; offset < endOffset; ) {
     if (isCancelled()) return false
-    const corrupt = log.health.corruptRanges.find(
-      (range) => range.offset <= offset && offset < range.endOffset,
-    )
+    const corrupt = log.health.corruptRangeAt(offset)
     if (corrupt !== undefined) {
       offset = corrupt.endOffset
       continue
@@ -117,7 +115,7 @@ async function copyTail(
     await writeFully(handle, batches, position)
     // One large fsync would stall those of all other files.
     await handle.sync()
-    position += batches.reduce((sum, { length }) => sum + length, 0)
+    position += totalBytes(batches)
     offset = offsetAfter(batches)
   }
   return true

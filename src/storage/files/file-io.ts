@@ -60,7 +60,7 @@ export async function writeFully(
   }
 }
 
-function totalBytes(parts: readonly Uint8Array[]): number {
+export function totalBytes(parts: readonly Uint8Array[]): number {
   let bytes = 0
   for (const part of parts) bytes += part.length
   return bytes

@@ -207,9 +207,7 @@ export class LogTruncation {
     const segment = localLog.floor(offset)
     assert(segment !== undefined, `offset ${offset} is below the start of the log`)
     for (let isChecked = false; ; isChecked = true) {
-      const corrupt = corruptionTracker.corruptRanges.find(
-        (range) => range.offset <= offset && offset < range.endOffset,
-      )
+      const corrupt = corruptionTracker.corruptRangeAt(offset)
       if (corrupt !== undefined && corrupt.segmentBaseOffset === segment.baseOffset) return corrupt
       const resume = corruptionTracker.positionAfterCorruption(segment, offset)
       try {

@@ -75,7 +75,7 @@ async function scanIntactBatches(
   endOffset: Offset,
 ): Promise<void> {
   for (let offset = fromOffset; offset < endOffset; ) {
-    const corrupt = log.health.corruptRanges.find((one) => one.offset <= offset && offset < one.endOffset)
+    const corrupt = log.health.corruptRangeAt(offset)
     if (corrupt !== undefined) {
       offset = corrupt.endOffset
       continue

@@ -34,9 +34,7 @@ export async function replayState(
       firstSkippedOffset ??= offset
       if (transactionsFlag.isSet || state.transactions !== null)
         state.useTransactions().invalidateFrom(offset)
-      const corrupt = log.health.corruptRanges.find(
-        (range) => range.offset <= offset && offset < range.endOffset,
-      )
+      const corrupt = log.health.corruptRangeAt(offset)
       offset = corrupt?.endOffset ?? segments.floor(offset)!.endOffset
     }
     for (const bytes of parts) {

@@ -69,6 +69,10 @@ export class LogCorruptionTracker {
       : all.filter((range) => this.#isAboveLogStart(range))
   }
 
+  corruptRangeAt(offset: Offset): CorruptRange | undefined {
+    return this.corruptRanges.find((range) => range.offset <= offset && offset < range.endOffset)
+  }
+
   get corruptRangeChangeCount(): number {
     return this.#rangeChangeCount
   }
