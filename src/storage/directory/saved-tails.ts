@@ -52,7 +52,7 @@ export class SavedTails {
     if (spareBytes !== null && sizeBytes > Math.max(spareBytes, RESERVE_USE_MAX_BYTES)) {
       throw new VltavaError(
         'DISK_FULL',
-        `Records that may have been acknowledged are saved before they are truncated, which needs ${sizeBytes} bytes. Free that space, or reassign this replica.`,
+        `Records that may have been acknowledged are saved before they are truncated, which needs ${sizeBytes} bytes. Free that space before you reassign this replica, which would delete them.`,
       )
     }
     const { directory } = log.files.segments.context
