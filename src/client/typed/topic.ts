@@ -497,6 +497,6 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key> {
       },
       this.#client.context.environment.log,
     )
-    return withVersions(stream, consumer!)
+    return withVersions(stream, () => consumer!)
   }
 }

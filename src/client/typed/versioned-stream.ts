@@ -10,14 +10,17 @@ export interface RecordVersions {
   readonly versionOf: (record: TypedRecord<unknown, unknown>) => string | null
 }
 
-/** The topic id comes from the stream's consumer: the client's metadata may already describe a new topic of that name (KEY-07). */
+/**
+ * The topic id comes from the stream's consumer: the client's metadata may already describe a new topic of that name (KEY-07).
+ * @param consumer returns the current one, because a stream with `keys` replaces its first
+ */
 export function withVersions<Value, Key>(
   stream: RecordStream<Value, Key>,
-  consumer: Consumer,
+  consumer: () => Consumer,
 ): RecordStream<Value, Key> & RecordVersions {
   const versionOf: RecordVersions['versionOf'] = (record) => {
     const raw = requireObject(record?.raw, { call: 'versionOf', required: ['raw'] })
-    return raw.value === null ? null : consumer.tokenOf(raw)
+    return raw.value === null ? null : consumer().tokenOf(raw)
   }
   return Object.assign(stream, { versionOf })
 }

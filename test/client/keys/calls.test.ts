@@ -38,6 +38,22 @@ describe('append, get and update', () => {
       expect(await numbers.update('a', increment, { id: 'u' })).toMatchObject({ value: 1, duplicate: true })
     }))
 
+  it.each([{}, { keys: ['a'] }, { keys: ['a', 'b'], follow: true }])(
+    'versionOf a record of records(%j), in and after the loop -> a condition that holds once',
+    (options) =>
+      playKeys({ partitions: 3 }, async ({ numbers }) => {
+        const { version } = await numbers.append('a', [1])
+        const history = numbers.records({ follow: false, ...options })
+        const loop = history[Symbol.asyncIterator]()
+        const { value: record } = await loop.next()
+        expect(history.versionOf(record)).toBe(version)
+        await history.close()
+        const ifVersion = history.versionOf(record)
+        await numbers.append('a', [2], { ifVersion })
+        expect((await errorOf(numbers.append('a', [3], { ifVersion })))?.code).toBe('CONDITION_FAILED')
+      }),
+  )
+
   it('KEY-01: 100 appends for one version, in one request and in many -> one wins', () =>
     playKeys({}, async ({ numbers, other }) => {
       const { requests } = tap(append)
