@@ -167,7 +167,7 @@ export class PartitionAppend {
       this.#respondOnceCommitted(item, original.offset + 1, () => this.#duplicate(item, original))
     else if (latest?.isUnstable === true)
       this.#refuse([item], this.#services.lookup.transactionError(this.#role, latest))
-    else if (this.#conditionHolds(request, versionOffsetOf(latest))) this.#accepted.set(scopeOf(item), item)
+    else if (this.#conditionHolds(request, latest)) this.#accepted.set(scopeOf(item), item)
     else this.#onFailedCondition(item, latest)
   }
 
@@ -179,14 +179,18 @@ export class PartitionAppend {
     } else this.#onVersionConflict(item, latest)
   }
 
-  #conditionHolds({ condition, expectedOffset, expectedEpoch }: ItemRequest, versionOffset: Offset): boolean {
+  #conditionHolds(
+    { condition, expectedOffset, expectedEpoch }: ItemRequest,
+    latest: KeyEntry | null,
+  ): boolean {
     if (condition === 'none') return true
-    if (condition === 'absent') return versionOffset === 0
+    if (condition === 'absent') return versionOffsetOf(latest) === 0
     if (condition === 'end-offset') return expectedOffset === this.#role.log.endOffsetWithQueued
+    // A tombstone counts, because the receipt of a deletion has its version.
     return (
-      versionOffset > 0 &&
-      versionOffset === expectedOffset &&
-      this.#epochBefore(versionOffset) === expectedEpoch
+      latest !== null &&
+      latest.offset + 1 === expectedOffset &&
+      this.#epochBefore(expectedOffset) === expectedEpoch
     )
   }
 

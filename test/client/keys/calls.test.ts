@@ -3,7 +3,7 @@ import { bytes, PermanentError } from '../../../src/index.ts'
 import { append, getKeys } from '../../../src/protocol/keys/key-apis.ts'
 import { errorOf } from '../group/stage.ts'
 import { toArray } from '../typed/stage.ts'
-import { increment, numbersOf, playKeys, range, storedValues, tap } from './stage.ts'
+import { connectionLost, increment, numbersOf, playKeys, range, storedValues, tap } from './stage.ts'
 
 describe('append, get and update', () => {
   it('a key from absent to deleted -> receipts, gets, conflicts and streams agree on its version', () =>
@@ -53,6 +53,18 @@ describe('append, get and update', () => {
         expect((await errorOf(numbers.append('a', [3], { ifVersion })))?.code).toBe('CONDITION_FAILED')
       }),
   )
+
+  it('the version of a deletion -> holds until the key is written, also if that deletes it again', () =>
+    playKeys({}, async ({ numbers }) => {
+      const first = await numbers.append('a', [1, null])
+      const second = await numbers.append('a', [2, null], { ifVersion: first.version })
+      const conflict = { code: 'CONDITION_FAILED', definite: true, currentVersion: null }
+      expect(await errorOf(numbers.append('a', [9], { ifVersion: first.version }))).toMatchObject(conflict)
+      expect(await errorOf(numbers.append('b', [9], { ifVersion: second.version }))).toMatchObject(conflict)
+      tap(append).next.push((send) => send().then(connectionLost))
+      await numbers.append('a', [3], { ifVersion: second.version })
+      expect(await storedValues(numbers)).toEqual([1, null, 2, null, 3])
+    }))
 
   it('KEY-01: 100 appends for one version, in one request and in many -> one wins', () =>
     playKeys({}, async ({ numbers, other }) => {
