@@ -261,6 +261,7 @@ export type {
   MaybeDelayed,
   NotDelayed,
   TimerAddress,
+  WithOptionalDelay,
 } from './producer/timer-record.ts'
 export type { QueueWorkerHealth } from './queue/queue-health.ts'
 export { RetryLater } from './queue/retry-later.ts'

@@ -25,12 +25,12 @@ import {
   type Delayed,
   type DelayOptions,
   hasDelayOptions,
-  type MaybeDelayed,
   type NotDelayed,
   resolveSchedule,
   sendDelayed,
   type TimerAddress,
   toCancellationRecord,
+  type WithOptionalDelay,
 } from './timer-record.ts'
 
 export const CLOSE_OPTIONS = {
@@ -172,7 +172,7 @@ export class Producer {
   /** With an optional delay, the result is a timer id or a receipt. */
   send<TimerId extends string = string>(
     record: ProducerRecord,
-    options: (AbortOptions & MaybeDelayed) | undefined,
+    options: WithOptionalDelay<AbortOptions> | undefined,
   ): Promise<Receipt | TimerId>
   /** The ordinary call again, because `ReturnType` and mocks see only the last overload. */
   send<_ extends string = string>(

@@ -52,6 +52,15 @@ export interface NotDelayed {
 /** Options that may have a delay. `at` and `timerId` pass only in a variable, so that a wrong literal still does not compile. */
 export type MaybeDelayed = Pick<DelayOptions, 'delay'>
 
+/**
+ * The options, with or without a delay. The compiler checks the delay of an object literal. In a variable, `'10m'` has the type
+ * `string`, so the call checks it.
+ */
+export type WithOptionalDelay<Options> =
+  | (Options & MaybeDelayed)
+  // Without a property that `Options` lacks, TypeScript would prefer this overload to the earlier one that returns a receipt.
+  | (Options & { readonly ifVersion?: undefined })
+
 /** Names a timer. An id is unique only within its topic. */
 export interface TimerAddress {
   /** The topic that the record is to be published to. */

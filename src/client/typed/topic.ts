@@ -20,7 +20,7 @@ import {
 } from '../group-wait/wait-arguments.ts'
 import type { AppendReceipt } from '../keys/append-api.ts'
 import { Producer } from '../producer/producer.ts'
-import type { Delayed, DelayOptions, MaybeDelayed, NotDelayed } from '../producer/timer-record.ts'
+import type { Delayed, DelayOptions, NotDelayed, WithOptionalDelay } from '../producer/timer-record.ts'
 import { loadTable, type Table } from '../table/table.ts'
 import type { TableOptions } from '../table/table-options.ts'
 import type { AnyTransaction, WorkerTransaction } from '../transactions/transaction.ts'
@@ -203,7 +203,7 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key> {
   /** With an optional delay, the result is a timer id or a receipt. */
   send(
     value: ValueInput,
-    options?: Omit<SendOptions<KeyInput>, 'timestamp'> & MaybeDelayed,
+    options?: WithOptionalDelay<Omit<SendOptions<KeyInput>, 'timestamp'>>,
   ): Promise<Receipt | string>
   /** With a `tx` that may be that of an `exactlyOnce` handler, there may be no receipt. */
   send(
@@ -213,7 +213,7 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key> {
   /** With both such a `tx` and an optional delay. */
   send(
     value: ValueInput,
-    options?: Omit<RecordOptions<KeyInput>, 'timestamp'> & TimerCallOptions & MaybeDelayed,
+    options?: WithOptionalDelay<Omit<RecordOptions<KeyInput>, 'timestamp'> & TimerCallOptions>,
   ): Promise<Receipt | string | undefined>
   /** The ordinary call again, because `ReturnType` and mocks see only the last overload. */
   send(value: ValueInput, options?: SendOptions<KeyInput> & NotDelayed): Promise<Receipt>
@@ -264,12 +264,12 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key> {
   /** With an optional delay, the result is timer ids or receipts. */
   sendAll(
     records: Iterable<OutgoingRecord<ValueInput, KeyInput> & NotDelayed>,
-    options?: SendAllOptions & MaybeDelayed,
+    options?: WithOptionalDelay<SendAllOptions>,
   ): Promise<Receipt[] | string[]>
   /** With a `tx` that may be that of an `exactlyOnce` handler, there may be no result. */
   sendAll(
     records: Iterable<OutgoingRecord<ValueInput, KeyInput> & NotDelayed>,
-    options?: TimerCallOptions & MaybeDelayed,
+    options?: WithOptionalDelay<TimerCallOptions>,
   ): Promise<Receipt[] | string[] | undefined>
   /**
    * Sends many delayed records, each with its own `delay` or `at`.

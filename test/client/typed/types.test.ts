@@ -141,6 +141,28 @@ it('an optional delay, or either kind of tx: the result has every type that it c
   expectTypeOf<ReturnType<Topic<string>['send'] | Producer['send']>>().toEqualTypeOf<Promise<Receipt>>()
 })
 
+it('a delay in a variable, where it is a string: compiles, and a wrong literal does not', () => {
+  neverCalled((client) => async (output: WorkerTransaction, given: { key: string; delay?: string }) => {
+    const notes = client.topic('a', { value: text() })
+    const [producer, record] = [client.producer(), { topic: 'a', value: 'v' }]
+    const options = { signal: null, delay: '10m' }
+    const inOutput = { tx: output, delay: '10m' }
+    expectTypeOf(await notes.send('a', options)).toEqualTypeOf<Receipt | string>()
+    expectTypeOf(await notes.send('a', given)).toEqualTypeOf<Receipt | string>()
+    expectTypeOf(await notes.send('a', { ...given, partition: 0 })).toEqualTypeOf<Receipt | string>()
+    expectTypeOf(await notes.send('a', inOutput)).toEqualTypeOf<Receipt | string | undefined>()
+    expectTypeOf(await notes.sendAll([record], options)).toEqualTypeOf<Receipt[] | string[]>()
+    expectTypeOf(await notes.sendAll([record], inOutput)).toEqualTypeOf<Receipt[] | string[] | undefined>()
+    expectTypeOf(await producer.send(record, options)).toEqualTypeOf<Receipt | string>()
+    // @ts-expect-error not a duration
+    await notes.send('a', { key: 'k', delay: 'soon' })
+    // @ts-expect-error not a duration
+    await notes.sendAll([record], { signal: null, delay: 'soon' })
+    // @ts-expect-error not a duration
+    await producer.send(record, { signal: null, delay: 'soon' })
+  })
+})
+
 it('tombstones: add null to the values', () => {
   neverCalled(async (client) => {
     const users = client.topic('a', { value: json(ZodOrder), tombstones: true })
