@@ -4,19 +4,6 @@ import { once } from 'node:events'
 import ts from 'typescript'
 import { expect, onTestFinished } from 'vitest'
 import { REPOSITORY_ROOT } from '../../tidy/real-tree.ts'
-import { readDocument } from '../documents.ts'
-import { codeBlocks } from '../markdown.ts'
-
-/** The TypeScript blocks of a page that are marked "runs in CI", by the heading above them. */
-export function programsOf(path: string): ReadonlyMap<string, string> {
-  const page = readDocument(path)
-  const lines = page.split('\n')
-  const blocks = codeBlocks(page).filter(({ language, mark }) => language === 'ts' && mark === 'runs in CI')
-  const headingAbove = (line: number) => lines.slice(0, line).findLast((text) => /^#+ /.test(text))!
-  const programs = new Map(blocks.map(({ line, text }) => [headingAbove(line).replace(/^#+ /, ''), text]))
-  expect(programs.size, `${path}: one program for each heading`).toBe(blocks.length)
-  return programs
-}
 
 export interface Outcome {
   readonly code: number | null

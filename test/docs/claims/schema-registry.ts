@@ -2,9 +2,10 @@
 import { once } from 'node:events'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
-import { expect, it, onTestFinished } from 'vitest'
-import { startCluster } from '../../../src/testing/index.ts'
-import { programsOf, startProgram } from './program.ts'
+import { expect, onTestFinished } from 'vitest'
+import { startProgram } from '../programs/program.ts'
+import type { Claims } from '../samples/claims.ts'
+import type { Stage } from '../samples/stage.ts'
 
 const OTHER_SCHEMA = {
   type: 'record',
@@ -18,7 +19,8 @@ const RESPONSES: Readonly<Record<string, object>> = {
   'GET /schemas/ids/2': { schema: JSON.stringify(OTHER_SCHEMA) },
 }
 
-it('the recipe: waits out a failing registry, and makes dead letters only of bad records', async () => {
+/** It waits out a failing registry, and makes dead letters only of bad records. */
+async function check({ text, cluster, client }: Stage): Promise<void> {
   const faults: (number | 'reset')[] = ['reset', 503, 401]
   const registry = createServer(({ method, url }, response) => {
     const fault = url === '/schemas/ids/2' ? faults.shift() : undefined
@@ -31,16 +33,12 @@ it('the recipe: waits out a failing registry, and makes dead letters only of bad
   })
   await once(registry.listen(0, '127.0.0.1'), 'listening')
   onTestFinished(() => void registry.close())
-  const cluster = await startCluster({ brokers: 1, sockets: true })
-  onTestFinished(() => cluster.stop())
-  const client = cluster.client()
   await client.admin.createTopic({ name: 'payments', partitions: 1, queue: true })
   const producer = client.producer()
   const sevenCents = (schemaId: number) => Uint8Array.of(0, 0, 0, 0, schemaId, 14)
   for (const value of [sevenCents(2), sevenCents(9), 'not Avro'])
     await producer.send({ topic: 'payments', value })
 
-  const text = programsOf('docs/guides/schema-registry.md').get('Use a schema registry')!
   expect(text).toContain('127.0.0.1:8081')
   const { port } = registry.address() as AddressInfo
   const program = startProgram(text.replace(':8081', `:${port}`), cluster.bootstrap)
@@ -54,4 +52,8 @@ it('the recipe: waits out a failing registry, and makes dead letters only of bad
   const { records } = await client.read({ topic: 'payments' })
   expect([...records[3]!.value!]).toEqual([0, 0, 0, 0, 1, 0xc4, 0x13])
   expect(await program.terminate()).toMatchObject({ code: 0 })
-})
+}
+
+export const CLAIMS: Claims = {
+  'docs/guides/schema-registry.md': { 'Use a schema registry': { cluster: { sockets: true }, check } },
+}

@@ -1,9 +1,11 @@
-// Runs the programs of the README and the guides, each against a new cluster. They must also end by themselves.
-import { describe, expect, it, onTestFinished } from 'vitest'
+// The samples that run as processes against the build, which also shows that they exit, and with which code.
+import { expect } from 'vitest'
 import type { Client } from '../../../src/client/node.ts'
-import { startCluster, type TestCluster } from '../../../src/testing/index.ts'
-import { type NodeProcess, programsOf, startProgram } from './program.ts'
-import { makeProject } from './project.ts'
+import type { TestCluster } from '../../../src/testing/index.ts'
+import { type NodeProcess, startProgram } from '../programs/program.ts'
+import type { Claim, Claims } from '../samples/claims.ts'
+import { fill, stored } from '../samples/fixtures.ts'
+import { POLL } from '../samples/running-sample.ts'
 
 interface Run {
   readonly text: string
@@ -14,19 +16,7 @@ interface Run {
 
 type Check = (run: Run) => Promise<void>
 
-const POLL = { timeout: 120_000 } as const
 const ORDERS = ['{"id":"o-1","customer":"ada","cents":100}', '{"id":"o-2","customer":"bob","cents":200}']
-
-async function fill(client: Client, topic: string, values: readonly string[]): Promise<void> {
-  await client.admin.createTopic({ name: topic, ifNotExists: true })
-  const producer = client.producer()
-  for (const value of values) await producer.send({ topic, value })
-}
-
-async function stored(client: Client, topic: string): Promise<readonly string[]> {
-  const { records } = await client.read({ topic, limit: 100_000 })
-  return records.map(({ value }) => Buffer.from(value!).toString('latin1'))
-}
 
 const prints =
   (expected: string | RegExp): Check =>
@@ -103,7 +93,7 @@ const LOW_LEVEL: Readonly<Record<string, Check>> = {
     })
   },
   'Process batches and commit manually': async (run) => {
-    await fill(run.client, 'orders', ORDERS)
+    for (const order of ORDERS) await fill(run.client, 'orders', [order])
     await prints('archived 1 from offset 0\narchived 1 from offset 1\n')(run)
     await fill(run.client, 'orders', ['third'])
     await prints('archived 1 from offset 2\n')(run)
@@ -138,10 +128,6 @@ const PAGES: Readonly<Record<string, Readonly<Record<string, Check>>>> = {
     'Delay many records': leavesTimers({ digests: 6 }),
     'Delay a record in a transaction': leavesTimers({ 'overdue-invoices': 1 }),
   },
-  'docs/guides/state.md': {
-    'State by key': prints('20\n'),
-    'Keep a table in memory': prints(/dark-mode.*\ntrue\n$/),
-  },
   'docs/guides/schedules.md': { 'Run a job on a schedule': leavesTimers({ reports: 1 }) },
   'docs/reference/timers.md': {
     'Delay a record from a Kafka producer': async (run) => {
@@ -160,35 +146,51 @@ const PAGES: Readonly<Record<string, Readonly<Record<string, Check>>>> = {
     'Use a session for each user': prints('1\n'),
     'Keep order between partitions': prints('Lunch?\nYes.\n'),
   },
-  'docs/guides/coming-from-kafkajs.md': { 'The same program in both': reaches(/^o-1\n/) },
+  'docs/guides/coming-from-kafkajs.md': {
+    'The same program in both': async ({ text, cluster }) => {
+      expect(await startProgram(text, cluster.kafka[0]!).printed(/^o-.*\n/m)).toBe('o-1\n')
+    },
+    'The same program in both (2)': reaches(/^o-1\n/),
+  },
   'docs/guides/kafka-clients.md': {
     Connect: async ({ text, cluster, client }) => {
       await startProgram(text, cluster.kafka[0]!).succeeded()
       expect(await stored(client, 'greetings')).toEqual(['ahoj'])
     },
   },
-  'docs/guides/embedding.md': {
-    'Run a broker in your process': async ({ text, cluster }) => {
-      const project = makeProject(['vltava'])
-      for (const expected of ['start number 1\n', 'start number 2\n'])
-        expect(await startProgram(text, cluster.bootstrap, project).succeeded()).toBe(expected)
+  'docs/guides/tracing.md': {
+    'Tracing with OpenTelemetry': async ({ start }) => {
+      const stdout = await start().succeeded()
+      expect(stdout.match(/\w+ emails/g)).toEqual(['send emails', 'process emails'])
+      expect(new Set(stdout.match(/traceId: '\w+'/g)).size).toBe(1)
+    },
+    'Bundles, browsers and Bun': async ({ start, text, client }) => {
+      await fill(client, 'emails', [])
+      const send = `
+        import { NodeTracerProvider } from '@opentelemetry/sdk-trace-node'
+        import { text } from 'vltava/client'
+        new NodeTracerProvider().register()
+        await client.topic('emails', { value: text() }).send('welcome')
+        await client.close()`
+      await start(text + send).succeeded()
+      expect((await client.read({ topic: 'emails' })).records).toMatchObject([
+        { headers: [{ key: 'traceparent' }] },
+      ])
     },
   },
 }
 
-describe.each(Object.entries(PAGES))('%s', (path, checks) => {
-  const programs = programsOf(path)
+function asClaim(path: string, check: Check): Claim {
+  return {
+    cluster: { brokers: path.endsWith('reading-from-replicas.md') ? 3 : 1, sockets: true },
+    check: ({ text, cluster, client }) =>
+      check({ text, cluster, client, start: (program = text) => startProgram(program, cluster.bootstrap) }),
+  }
+}
 
-  it('every program that is marked to run: has a check', () => {
-    expect([...programs.keys()]).toEqual(Object.keys(checks))
-  })
-
-  it.each(Object.entries(checks))('%s: does what the page says', async (heading, check) => {
-    const brokers = path.endsWith('reading-from-replicas.md') ? 3 : 1
-    const cluster = await startCluster({ brokers, sockets: true })
-    onTestFinished(() => cluster.stop())
-    const text = programs.get(heading)!
-    const start = (program = text) => startProgram(program, cluster.bootstrap)
-    await check({ text, cluster, client: cluster.client(), start })
-  })
-})
+export const CLAIMS: Claims = Object.fromEntries(
+  Object.entries(PAGES).map(([path, checks]) => [
+    path,
+    Object.fromEntries(Object.entries(checks).map(([name, check]) => [name, asClaim(path, check)])),
+  ]),
+)
