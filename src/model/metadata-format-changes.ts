@@ -53,6 +53,11 @@ export const METADATA_FORMAT_CHANGES = [
   { record: 'upgrade-finalized' },
 ] as const satisfies readonly MetadataFormatChange[]
 
+type AddedRecord = Extract<(typeof METADATA_FORMAT_CHANGES)[number], { readonly record: string }>['record']
+
+/** A record without fields, which only raises the metadata version, and so locks out the releases that lack a feature. */
+export type FeatureGate = Extract<AddedRecord, `${string}-enabled` | 'restores-extended'>
+
 /** The newest metadata version that this release reads. 0.1.0 has version 0, and does not send it. */
 export const METADATA_VERSION = METADATA_FORMAT_CHANGES.length
 

@@ -52,7 +52,7 @@ describe('static topic defaults in heartbeats', () => {
     const outdated = [9]
     const { heartbeat, warnings, adopted } = twoBrokers(outdated)
     for (const brokerId of [1, 2]) await heartbeat(brokerId, '1')
-    expect([adopted(), warnings.at(-1)]).toEqual([[], expect.stringContaining('never connected: 9')])
+    expect([adopted(), warnings.at(-1)]).toEqual([[], expect.stringContaining('first: 9')])
     outdated.pop()
     await heartbeat(1, '1')
     expect(adopted()).toEqual(['1'])

@@ -63,7 +63,7 @@ describe.skipIf(!isThere)(`an upgrade from 0.2.0${isThere ? '' : WITHOUT}`, () =
     for (const id of [1, 2]) await change(id, PRESENT, forever)
     const set = { 'log.retention.bytes': '1GiB' }
     await expect(client.admin.brokers.alterConfigs({ broker: null, set })).rejects.toThrow(
-      /Topic defaults need a release that every node runs|Unknown setting/,
+      /A topic default needs a newer release|Unknown setting/,
     )
     expect(await retention()).toBe('604800000')
     await change(1, old)

@@ -34,6 +34,8 @@ export interface Unreadable {
 export interface ActualState {
   /** The brokers that can take new replicas, which are those that are not cordoned. */
   readonly brokersCount: number
+  /** Absent if it is not known. */
+  readonly hasObjectStore?: boolean | undefined
   /** Without internal topics. */
   readonly topics: readonly ActualTopic[]
   /** Whether ACLs hide topics from the caller, or the broker does not say. */

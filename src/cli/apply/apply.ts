@@ -2,6 +2,7 @@ import { createReadStream } from 'node:fs'
 import { addAbortSignal } from 'node:stream'
 import type { Command } from 'commander'
 import type { Admin } from '../../client/admin/admin.ts'
+import { isTiered } from '../../metadata/settings/topic-configs.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import { APPLY_FILE_MAX_BYTES } from '../../model/limits.ts'
 import { checkTopicName } from '../../model/topic-name.ts'
@@ -23,9 +24,9 @@ import {
 } from '../terminal/terminal.ts'
 import { parseChoice } from '../terminal/text-options.ts'
 import { type Change, type Plan, type PlanOptions, PRUNE_KINDS } from './changes.ts'
-import { type DesiredState, type Problem, SECTIONS, type Section } from './desired-state.ts'
+import { type DesiredState, type Problem, plainConfigs, SECTIONS, type Section } from './desired-state.ts'
 import { diffText, problemLines } from './diff-text.ts'
-import { fetchState } from './fetch-state.ts'
+import { fetchHasObjectStore, fetchState } from './fetch-state.ts'
 import { ONLY_OPTION, parseOnly } from './only-option.ts'
 import { planChanges, SECTION_BY_PRUNE_KIND } from './plan.ts'
 import { readApplyFile } from './read-file.ts'
@@ -107,13 +108,15 @@ async function apply(options: ApplyOptions, terminal: Terminal): Promise<number>
     ...Object.fromEntries(skipped.map((section) => [section, null])),
   }
   return await withClient(options, terminal, async ({ admin }) => {
+    const needsStore = desired.topics?.some(({ configs }) => isTiered(plainConfigs(configs)))
+    const hasObjectStore = needsStore ? await fetchHasObjectStore(admin) : undefined
     const makePlan = async (): Promise<Plan> => {
       const actual = await fetchState(
         admin,
         desired.topics?.map(({ name }) => name) ?? [],
         desired.groups?.map(({ name }) => name),
       )
-      const plan = planChanges(desired, actual, planOptions)
+      const plan = planChanges(desired, { ...actual, hasObjectStore }, planOptions)
       return {
         ...plan,
         extras: plan.extras.filter(({ kind }) => sections.includes(SECTION_BY_PRUNE_KIND[kind])),

@@ -4,6 +4,7 @@ import {
   type ResolveConfigs,
   type TopicDefaults,
 } from '../../metadata/settings/topic-defaults.ts'
+import { checkTopicChange } from '../../metadata/settings/topic-rules.ts'
 import { plural } from '../terminal/output.ts'
 import { type ActualState, type Configs, isUnreadable } from './actual-state.ts'
 import type { Change, Plan, ValueChange } from './changes.ts'
@@ -18,7 +19,7 @@ export function defaultsAfter(actual: ActualState, changes: readonly Change[]): 
   return { 'all-brokers': withChanges(now, settings), node: actual.fallbackTopicDefaults }
 }
 
-/** Adds the losses to the plan's change of broker settings. The changes of topics must be planned already. */
+/** Checks the topic rules, and adds the losses to the plan's change of broker settings. The changes of topics must be planned already. */
 export function checkNewDefaults(plan: Plan, actual: ActualState): void {
   const change = plan.changes[0]
   if (change?.action !== 'alter-broker-settings') return
@@ -37,7 +38,13 @@ export function checkNewDefaults(plan: Plan, actual: ActualState): void {
   for (const { name, configs: overrides } of actual.topics) {
     // Broker settings change first, so each topic briefly has the new defaults with its old overrides.
     const between = resolveNew({ name, overrides })
-    const warnings = recordLossWarnings(resolveOld({ name, overrides }), between)
+    const before = { overrides, configs: resolveOld({ name, overrides }) }
+    for (const refusal of checkTopicChange({ name, before, after: { overrides, configs: between } }).refusals)
+      plan.problems.push({
+        line: null,
+        message: `The new defaults apply before any topic changes. ${refusal}`,
+      })
+    const warnings = recordLossWarnings(before.configs, between)
     if (warnings.length === 0) continue
     const final = resolveNew({ name, overrides: withChanges(overrides, topicChanges.get(name) ?? []) })
     if (recordLossWarnings(final, between).some((warning) => warnings.includes(warning)))

@@ -1,5 +1,5 @@
 import { operand } from '../../base/printable.ts'
-import { addedPartitionsRefusal, keyIndexConfigRefusal } from '../../metadata/settings/key-index-rules.ts'
+import { addedPartitionsRefusal } from '../../metadata/settings/key-index-rules.ts'
 import { builtInReplicationFactor } from '../../metadata/settings/topic-default-settings.ts'
 import {
   configResolver,
@@ -7,6 +7,7 @@ import {
   type ResolveConfigs,
   type TopicDefaults,
 } from '../../metadata/settings/topic-defaults.ts'
+import { checkTopicChange, type TopicConfigs } from '../../metadata/settings/topic-rules.ts'
 import type { AclOperation } from '../../model/acls.ts'
 import { hasKeyIndex, KEY_INDEX } from '../../model/keys.ts'
 import { REPLICAS_PER_BROKER_MAX } from '../../model/limits.ts'
@@ -126,7 +127,7 @@ class TopicPlanner {
       counts,
     )
     this.#checkMinIsr(topic, replicationFactor)
-    this.#check(line, keyIndexConfigRefusal(name, plainConfigs(topic.configs)))
+    this.#checkRules(topic, null, plainConfigs(topic.configs))
     const { changed: configs } = diffValues(plainConfigs(topic.configs), new Map<string, string>(), false)
     const isDefault = topic.replicationFactor === null && { isDefaultFactor: true as const }
     this.#add({
@@ -220,7 +221,7 @@ class TopicPlanner {
     this.requirePermission('alter-configs', topic)
     const unpruned: Configs = new Map([...before, ...desired])
     const after = prunes ? desired : unpruned
-    this.#check(topic.line, keyIndexConfigRefusal(name, after, before))
+    this.#checkRules(topic, before, after)
     const effective = (overrides: Configs): Configs => this.#resolve({ name, overrides })
     const warnings = recordLossWarnings(effective(before), effective(after))
     const prunesRecords =
@@ -321,6 +322,20 @@ class TopicPlanner {
         line,
         `With ${describeReplicaCounts(counts)}, topic ${name} needs ${plural(needed, 'broker')}, but the cluster has ${brokersCount} that can take replicas. Use fewer replicas, or add or uncordon brokers.`,
       )
+  }
+
+  #checkRules({ name, line }: DesiredTopic, before: Configs | null, after: Configs): void {
+    const resolved = (overrides: Configs): TopicConfigs => ({
+      overrides,
+      configs: this.#resolve({ name, overrides }),
+    })
+    const { refusals } = checkTopicChange({
+      name,
+      before: before && resolved(before),
+      after: resolved(after),
+      hasObjectStore: this.#actual.hasObjectStore,
+    })
+    for (const refusal of refusals) this.refuse(line, refusal)
   }
 
   #check(line: number, refusal: string | null): void {

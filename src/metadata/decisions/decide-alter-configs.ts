@@ -5,23 +5,21 @@
 // controller already keeps the removed ones in the ELR. The same applies to flush.messages and the `synced` (fsynced) flag.
 import { printableLine } from '../../base/printable.ts'
 import { VltavaError } from '../../model/errors.ts'
-import { OFFSETS_TOPIC } from '../../model/group-names.ts'
-import { checkExistingTopicName, isCoordinatorTopic, TIMERS_TOPIC } from '../../model/topic-name.ts'
+import { emptyRange } from '../../model/tiering/remote-log.ts'
+import { checkExistingTopicName } from '../../model/topic-name.ts'
 import { type PartitionImage, type TopicImage, topicNamed } from '../cluster-image.ts'
 import { computeElr, type ElrState, minIsrOf } from '../eligible-replicas.ts'
-import type { Cause } from '../metadata-records.ts'
+import type { Cause, MetadataRecord } from '../metadata-records.ts'
 import { type PartitionChanged, unconditionalChangeRecord } from '../partition-change.ts'
 import {
   type ConfigMap,
   checkTopicConfigValue,
   flushMessagesOf,
+  isTiered,
   toConfigList,
 } from '../settings/topic-configs.ts'
 import { configResolver, topicDefaultsOf } from '../settings/topic-defaults.ts'
-import { enableKafkaTopicsRecords } from './decide-kafka-topics.ts'
-import { checkKeyIndexConfigs } from './decide-key-index.ts'
-import { queueRetentionRecords } from './decide-queue-retention.ts'
-import { tieringRecords } from './decide-tiering.ts'
+import { topicRuleRecords } from './decide-topic-rules.ts'
 import {
   causeOf,
   type Decision,
@@ -48,42 +46,27 @@ export function decideAlterTopicConfigs(
 ): Decision<MetadataChangeResponse> {
   const topic = topicNamed(context.image, checkExistingTopicName(request.topic))
   const overrides = changedConfigs(topic.overrides, request.changes, checkTopicConfigValue)
-  if (isCoordinatorTopic(topic.name)) checkCoordinatorTopicConfigs(topic.name, topic.overrides, overrides)
-  checkKeyIndexConfigs(topic.name, overrides, topic.overrides)
   const detail = describeChanges(topic.overrides, overrides, 'the default')
   const configs = configResolver(topicDefaultsOf(context.image))({ name: topic.name, overrides })
-  const tiering = tieringRecords(context, topic, configs)
-  const queueRetention = queueRetentionRecords(context, topic.name, configs)
-  const enabling = enableKafkaTopicsRecords(context, { configs: overrides })
+  const gates = topicRuleRecords(context, { ...topic, before: topic, after: { overrides, configs } })
   if (detail === '' || request.validateOnly) return decisionOf(context, [])
   const cause = causeOf(context, 'configs-changed', `an operator changed ${detail}`)
   return decisionOf(context, [
-    ...enabling,
-    ...tiering,
-    ...queueRetention,
+    ...gates,
+    ...(isTiered(topic.configs) && !isTiered(configs) ? dropObjects(topic) : []),
     { type: 'topic-configs-changed', topicId: topic.topicId, configs: toConfigList(overrides), cause },
     ...reconfigurePartitions({ before: topic, after: { ...topic, overrides, configs }, cause }),
   ])
 }
 
-/**
- * Rejects config changes to a coordinator's topic that could delete its state, reject its batches, or remove tombstones while
- * it loads the partition.
- */
-function checkCoordinatorTopicConfigs(topic: string, before: ConfigMap, after: ConfigMap): void {
-  const fixed = ['cleanup.policy', 'max.message.bytes', 'delete.retention.ms']
-  // A lost decision would leave a transaction committed in some partitions and aborted in others.
-  if (topic !== OFFSETS_TOPIC) fixed.push('unclean.leader.election.enable')
-  // Stamped with the broker's time, timers would seem to confirm a wrong clock.
-  if (topic === TIMERS_TOPIC) fixed.push('message.timestamp.type')
-  const contents = topic === OFFSETS_TOPIC ? 'groups' : topic === TIMERS_TOPIC ? 'timers' : 'transactions'
-  for (const name of fixed) {
-    if (before.get(name) !== after.get(name))
-      throw new VltavaError(
-        'INVALID_CONFIG',
-        `${name} of ${topic} cannot be changed: ${contents} depend on it.`,
-      )
-  }
+/** Part of the batch that turns tiering off, so that turning it on again cannot leave a gap after the objects (OBJ-21). */
+function dropObjects({ topicId, partitions }: TopicImage): MetadataRecord[] {
+  return partitions.flatMap(({ partition, remoteLog }): MetadataRecord[] => {
+    if (remoteLog === undefined || remoteLog.range.manifest === null) return []
+    const range = emptyRange(remoteLog.range.startOffset)
+    const emptied = { version: remoteLog.version + 1, range, source: null }
+    return [{ type: 'remote-log-changed', topicId, partition, remoteLog: emptied }]
+  })
 }
 
 /** `checkValue` returns the canonical value, or throws. Deletions are not checked, so any name may be deleted. */

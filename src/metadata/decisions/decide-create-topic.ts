@@ -26,10 +26,7 @@ import {
   defaultsForTopic,
   topicDefaultsOf,
 } from '../settings/topic-defaults.ts'
-import { enableKafkaTopicsRecords } from './decide-kafka-topics.ts'
-import { keyIndexRecords } from './decide-key-index.ts'
-import { queueRetentionRecords } from './decide-queue-retention.ts'
-import { tieringRecords } from './decide-tiering.ts'
+import { topicRuleRecords } from './decide-topic-rules.ts'
 import { causeOf, type Decision, type DecisionContext, type MetadataChangeResponse } from './decision.ts'
 
 const TOPIC_ID_BYTES = 16
@@ -64,28 +61,11 @@ export interface PlacementContext extends DecisionContext {
 export function decideCreateTopic(context: PlacementContext, request: CreateTopic): Decision<TopicCreated> {
   checkTopicName(request.name)
   const { records, response } = createWithoutNameCheck(context, request)
-  const topic = { name: request.name, configs: checkTopicConfigs(request.configs) }
-  const configs = configResolver(topicDefaultsOf(context.image))({
-    name: topic.name,
-    overrides: topic.configs,
-  })
-  const keyIndex = keyIndexRecords(context, topic.name, topic.configs)
-  const queueRetention = queueRetentionRecords(context, topic.name, configs)
-  const tiering = tieringRecords(
-    context,
-    { topicId: response.topicId, name: topic.name, configs: new Map(), partitions: [] },
-    configs,
-  )
-  return {
-    records: [
-      ...enableKafkaTopicsRecords(context, topic),
-      ...tiering,
-      ...queueRetention,
-      ...keyIndex,
-      ...records,
-    ],
-    response,
-  }
+  const { name } = request
+  const overrides = checkTopicConfigs(request.configs)
+  const configs = configResolver(topicDefaultsOf(context.image))({ name, overrides })
+  const gates = topicRuleRecords(context, { name, before: null, after: { overrides, configs } })
+  return { records: [...gates, ...records], response }
 }
 
 /** For internal topics, whose names `decideCreateTopic` rejects. */

@@ -13,6 +13,7 @@ import {
   reachableReplicationFactor,
   settledReplicationFactor,
 } from '../replication-factor.ts'
+import { requireMetadataVersion } from './decide-feature-gate.ts'
 import { replicaCountsByBroker } from './decide-reassign.ts'
 import { causeOf, type Decision, type DecisionContext, type MetadataChangeResponse } from './decision.ts'
 
@@ -38,13 +39,12 @@ export function decideReplicationFactor(
   const replicationFactor = requested ?? defaultFactor(image, topic, internalFactors)
   if (replicationFactor < 1 || replicationFactor > REPLICAS_MAX)
     throw invalid(`The replication factor must be 1 to ${REPLICAS_MAX}, got ${replicationFactor}.`)
-  const outdated = context.nodesBelowVersion(REPLICATION_FACTOR_METADATA_VERSION)
-  if (outdated.length > 0)
-    throw new VltavaError(
-      'UNSUPPORTED_VERSION',
-      `A change of the replication factor needs this release on every node, and these are older or have never connected: ${outdated.join(', ')}. ` +
-        'Upgrade or start them first, or list the replicas with vltava partition reassign.',
-    )
+  requireMetadataVersion(
+    context,
+    REPLICATION_FACTOR_METADATA_VERSION,
+    'A change of the replication factor',
+    'Start those that have never connected. Until then, list the replicas with vltava partition reassign.',
+  )
   checkBrokers(context, topic, replicationFactor)
   checkMinIsr(topic, replicationFactor)
   const target = partitionsLeft(topic, replicationFactor) === 0 ? null : replicationFactor

@@ -22,39 +22,40 @@ import {
   topicDefaultsOf,
 } from '../settings/topic-defaults.ts'
 import { describeChanges, reconfigurePartitions } from './decide-alter-configs.ts'
-import { checkQueueNotCompacted } from './decide-queue-retention.ts'
-import { checkNotCompacted } from './decide-tiering.ts'
+import { requireMetadataVersion } from './decide-feature-gate.ts'
+import { topicRuleRecords } from './decide-topic-rules.ts'
 import { causeOf, type Decision, type DecisionContext } from './decision.ts'
 
 /** The record that keeps older nodes out, which would ignore the defaults and delete records by their own retention. */
 const GATE: MetadataRecord = { type: 'topic-defaults-enabled' }
 
 /**
- * The records that must accompany a change of the defaults to `after`.
+ * The records that must accompany a change of the defaults.
  * @throws VltavaError UNSUPPORTED_VERSION while an older node is in the cluster; INVALID_CONFIG if one batch cannot hold them,
- *   or if they would compact a tiered topic or one that waits for queues
+ *   or if they would make a topic break a rule
  */
 export function recordsForNewDefaults(
   context: DecisionContext,
-  after: TopicDefaults,
+  defaults: TopicDefaults,
 ): readonly MetadataRecord[] {
-  const outdated = context.nodesBelowVersion(metadataVersionNeeded(GATE))
-  if (outdated.length > 0)
-    throw new VltavaError(
-      'UNSUPPORTED_VERSION',
-      `Topic defaults need a release that every node runs, and these nodes are older or have never connected: ${outdated.join(', ')}. ` +
-        'Upgrade or start them first, or set the config on each topic.',
-    )
-  const resolve = configResolver(after)
+  requireMetadataVersion(
+    context,
+    metadataVersionNeeded(GATE),
+    'A topic default',
+    'Start those that have never connected. Until then, set the config on each topic.',
+  )
+  const resolve = configResolver(defaults)
   // Every partition record repeats the cause, so it is kept short.
   const cause = causeOf(context, 'configs-changed', 'a topic default changed')
   const changes: MetadataRecord[] = []
   for (const before of context.image.topics.values()) {
     const configs = resolve(before)
     if (isSameConfigs(configs, before.configs)) continue
-    checkNotCompacted(before, configs)
-    checkQueueNotCompacted(before.name, configs)
-    changes.push(...reconfigurePartitions({ before, after: { ...before, configs }, cause }))
+    const after = { ...before, configs }
+    changes.push(
+      ...topicRuleRecords(context, { ...before, before, after }),
+      ...reconfigurePartitions({ before, after, cause }),
+    )
     if (changes.length > PARTITIONS_PER_DEFAULT_CHANGE_MAX)
       throw new VltavaError(
         'INVALID_CONFIG',

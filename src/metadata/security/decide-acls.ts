@@ -3,8 +3,8 @@ import { type Acl, aclKey, aclValidationError } from '../../model/acls.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { isIpRange } from '../../model/ip-address.ts'
 import { ACL_COMPARISONS_MAX, ACLS_MAX, ACLS_PER_CHANGE_MAX } from '../../model/limits.ts'
-import { ACL_RANGES_METADATA_VERSION } from '../../model/metadata-format-changes.ts'
 import { PrincipalIndex } from '../../model/principal-matching.ts'
+import { featureGateRecords } from '../decisions/decide-feature-gate.ts'
 import { type Decision, decisionOf, type MetadataChangeResponse } from '../decisions/decision.ts'
 import type { MetadataRecord } from '../metadata-records.ts'
 import { type AccessContext, checkLimit } from './access-decision.ts'
@@ -37,15 +37,11 @@ export function decideCreateAcls(
 }
 
 /** An older node would never match a range, and so ignore its DENY. The record raises the metadata version, which keeps them out. */
-function enableRanges({ image, nodesBelowVersion }: AccessContext, added: readonly Acl[]): MetadataRecord[] {
+function enableRanges(context: AccessContext, added: readonly Acl[]): MetadataRecord[] {
   const range = added.find(({ host }) => isIpRange(host))
-  if (range === undefined || image.metadataVersion >= ACL_RANGES_METADATA_VERSION) return []
-  const outdated = nodesBelowVersion(ACL_RANGES_METADATA_VERSION)
-  if (outdated.length === 0) return [{ type: 'acl-ranges-enabled' }]
-  throw new VltavaError(
-    'UNSUPPORTED_VERSION',
-    `An ACL for the CIDR range ${range.host} would be ignored by older releases. Upgrade these nodes first: ${outdated.join(', ')}.`,
-  )
+  return range === undefined
+    ? []
+    : featureGateRecords(context, 'acl-ranges-enabled', `An ACL for the CIDR range ${range.host}`)
 }
 
 export function decideDeleteAcls(

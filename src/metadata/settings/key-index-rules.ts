@@ -1,38 +1,13 @@
-// What a topic with `key.index` rules out (ADR 88). Each rule returns its refusal, or null, so that `vltava apply` can report it
-// before it changes anything.
+// What a topic with `key.index` rules out besides configs, which topic-rules.ts checks (ADR 88). Each rule returns its refusal, or
+// null, so that `vltava apply` can report it before it changes anything.
 import { hasKeyIndex, KEY_INDEX, KEY_INDEX_COMPACTION_LAG_MIN_MS } from '../../model/keys.ts'
-import { type ConfigMap, isTiered } from './topic-configs.ts'
+import type { ConfigMap } from './topic-configs.ts'
 
 export const COMPACTION_LAG = 'min.compaction.lag.ms'
 
 /** The default of an indexed topic. It has a floor, so that no change of the cluster's default can break such a topic. */
 export function indexedCompactionLag(clusterDefault = '0'): string {
   return String(Math.max(Number(clusterDefault), KEY_INDEX_COMPACTION_LAG_MIN_MS))
-}
-
-/**
- * The lag is checked whatever `cleanup.policy` is, because a cluster default can turn compaction on. Tiering has no cluster default.
- * @param before the overrides of an existing topic
- */
-export function keyIndexConfigRefusal(
-  topic: string,
-  overrides: ConfigMap,
-  before: ConfigMap = overrides,
-): string | null {
-  if (hasKeyIndex(before) !== hasKeyIndex(overrides))
-    return (
-      `Topic ${topic} has ${KEY_INDEX}=${hasKeyIndex(before)}, which is fixed when a topic is created. ` +
-      'Keep that value, or create another topic and copy the records to it.'
-    )
-  if (!hasKeyIndex(overrides)) return null
-  if (isTiered(overrides))
-    return `Topic ${topic} cannot both have a key index and be tiered, because the index needs the whole log on disk. Leave remote.storage.enable off.`
-  const lag = overrides.get(COMPACTION_LAG)
-  if (lag === undefined || Number(lag) >= KEY_INDEX_COMPACTION_LAG_MIN_MS) return null
-  return (
-    `Topic ${topic} has a key index, so ${COMPACTION_LAG} must be at least ${KEY_INDEX_COMPACTION_LAG_MIN_MS}, got ${lag}: ` +
-    'a retried append must still find its original. Raise it, or leave it unset.'
-  )
 }
 
 export function addedPartitionsRefusal(topic: string, configs: ConfigMap): string | null {

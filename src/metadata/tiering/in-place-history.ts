@@ -5,6 +5,7 @@ import { EXTENDED_RESTORES_METADATA_VERSION } from '../../model/metadata-format-
 import { emptyRange, type RemoteLog } from '../../model/tiering/remote-log.ts'
 import type { InPlaceChange } from '../../model/tiering/restore-change.ts'
 import { type ClusterImage, type PartitionImage, type TopicImage, topicNamed } from '../cluster-image.ts'
+import { featureGateRecords } from '../decisions/decide-feature-gate.ts'
 import {
   type Decision,
   type DecisionContext,
@@ -65,10 +66,10 @@ function isInPlace(partition: PartitionImage): partition is InPlacePartition {
 }
 
 function choose(
-  { image, nodesBelowVersion }: DecisionContext,
+  context: DecisionContext,
   { topic: name, download }: Extract<InPlaceChange, { readonly type: 'choose' }>,
 ): MetadataRecord[] {
-  const topic = topicNamed(image, name)
+  const topic = topicNamed(context.image, name)
   if (isTiered(topic.configs))
     throw new VltavaError(
       'INVALID_CONFIG',
@@ -77,14 +78,8 @@ function choose(
   const inPlace = download ? 'downloading' : 'kept'
   const changed = topic.partitions.filter(isInPlace).filter(({ remoteLog }) => remoteLog.inPlace !== inPlace)
   if (changed.length === 0) return []
-  const outdated = nodesBelowVersion(EXTENDED_RESTORES_METADATA_VERSION)
-  if (outdated.length > 0)
-    throw new VltavaError(
-      'UNSUPPORTED_VERSION',
-      `Downloading restored records needs a newer release on every node. Upgrade these nodes first: ${outdated.join(', ')}.`,
-    )
   return [
-    ...extendedRestoreRecords(image),
+    ...featureGateRecords(context, 'restores-extended', 'Downloading restored records'),
     ...changed.map(
       ({ partition, remoteLog }): MetadataRecord => ({
         type: 'remote-log-changed',

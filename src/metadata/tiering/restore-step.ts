@@ -14,9 +14,8 @@ import {
   type PlacementContext,
   partitionCreatedRecord,
 } from '../decisions/decide-create-topic.ts'
-import { keyIndexRecords } from '../decisions/decide-key-index.ts'
-import { queueRetentionRecords } from '../decisions/decide-queue-retention.ts'
 import { recordsForNewDefaults } from '../decisions/decide-topic-defaults.ts'
+import { topicRuleRecords } from '../decisions/decide-topic-rules.ts'
 import { causeOf } from '../decisions/decision.ts'
 import type { MetadataRecord } from '../metadata-records.ts'
 import { placeNewPartitions } from '../placement/place-new-partitions.ts'
@@ -119,25 +118,22 @@ function topicRecords(
   const records: MetadataRecord[] = []
   const existing = image.topics.get(topicId)
   const overrides = existing?.overrides ?? restoredOverrides(image, part)
+  const restored = { overrides, configs: configResolver(topicDefaultsOf(image))({ name, overrides }) }
   if (firstPartition === 0) {
     checkTopicIsNew(image, part)
     const { requestedReplicationFactor } = part
-    records.push(
-      ...queueRetentionRecords(context, name, overrides),
-      ...keyIndexRecords(context, name, overrides),
-      {
-        type: 'topic-created',
-        topicId,
-        name,
-        configs: toConfigList(overrides),
-        requestedReplicationFactor,
-      },
-    )
+    records.push(...topicRuleRecords(context, { name, before: restored, after: restored }), {
+      type: 'topic-created',
+      topicId,
+      name,
+      configs: toConfigList(overrides),
+      requestedReplicationFactor,
+    })
   } else if (existing?.partitions.length !== firstPartition) {
     // An operator has deleted or extended the topic since the last step.
     return []
   }
-  const config = topicConfigOf(configResolver(topicDefaultsOf(image))({ name, overrides }))
+  const config = topicConfigOf(restored.configs)
   const created = {
     topicId,
     cause: causeOf(context, 'topic-created', CAUSE_DETAIL),

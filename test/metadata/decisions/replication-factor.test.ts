@@ -244,7 +244,7 @@ describe('a change of the replication factor', () => {
     expect(() => decideReplicationFactor({ ...context, replicasMax }, request, UNSET)).toThrow(/only 4 more/)
     expect(() =>
       decideReplicationFactor({ ...context, nodesBelowVersion: () => [2] }, request, UNSET),
-    ).toThrow(/older/)
+    ).toThrow(/nodes first: 2/)
   })
 
   it('an operator cancels one of its moves -> the change ends', () => {

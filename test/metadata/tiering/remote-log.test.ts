@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest'
 import type { ClusterImage } from '../../../src/metadata/cluster-image.ts'
 import { decideAlterTopicConfigs } from '../../../src/metadata/decisions/decide-alter-configs.ts'
-import { tieringRecords } from '../../../src/metadata/decisions/decide-tiering.ts'
 import { recordsForNewDefaults } from '../../../src/metadata/decisions/decide-topic-defaults.ts'
+import { topicRuleRecords } from '../../../src/metadata/decisions/decide-topic-rules.ts'
 import {
   isIgnoredByOlderNodes,
   isUnknownToOlderNodes,
@@ -153,12 +153,9 @@ describe('the configs of tiering', () => {
     const topic = local.topics.get(TOPIC)!
     const configs = new Map(Object.entries(ON))
     const context = contextOf(local)
-    expect(() => tieringRecords(context, { ...topic, name: '__consumer_offsets' }, configs)).toThrow(
-      /internal/,
-    )
-    expect(() => tieringRecords({ ...context, nodesBelowVersion: () => [2] }, topic, configs)).toThrow(
-      /first: 2/,
-    )
+    const change = { name: topic.name, before: topic, after: { overrides: configs, configs } }
+    expect(() => topicRuleRecords(context, { ...change, name: '__consumer_offsets' })).toThrow(/internal/)
+    expect(() => topicRuleRecords({ ...context, nodesBelowVersion: () => [2] }, change)).toThrow(/first: 2/)
     expect(tiered.metadataVersion).toBe(TIERING_METADATA_VERSION)
   })
 

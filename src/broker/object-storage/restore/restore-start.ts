@@ -3,8 +3,11 @@ import type { Random } from '../../../base/random.ts'
 import type { Permissions } from '../../../guard/acl/permissions.ts'
 import type { ClusterImage } from '../../../metadata/cluster-image.ts'
 import { newTopicId } from '../../../metadata/decisions/decide-create-topic.ts'
-import { checkKeyIndexConfigs } from '../../../metadata/decisions/decide-key-index.ts'
-import { checkQueueNotCompacted } from '../../../metadata/decisions/decide-queue-retention.ts'
+import {
+  finalizedVersion,
+  metadataVersionNeeded,
+  notFinalizedError,
+} from '../../../metadata/readable-records.ts'
 import {
   type ConfigEntry,
   checkTopicConfigs,
@@ -14,6 +17,7 @@ import {
   topicConfigOf,
 } from '../../../metadata/settings/topic-configs.ts'
 import { isSameConfigs } from '../../../metadata/settings/topic-defaults.ts'
+import { checkTopicChange } from '../../../metadata/settings/topic-rules.ts'
 import { checkRestoreTarget, nameList } from '../../../metadata/tiering/decide-restore.ts'
 import { checkTopicIsNew, originalConfigs } from '../../../metadata/tiering/restore-step.ts'
 import { VltavaError } from '../../../model/errors.ts'
@@ -172,16 +176,22 @@ async function enableFeatures(
   parts: readonly RestoredTopicPart[],
   cluster: ClusterImage | null,
 ): Promise<void> {
-  for (const part of parts) {
-    checkQueueNotCompacted(part.name, originalConfigs(part))
-    checkKeyIndexConfigs(part.name, originalConfigs(part))
-  }
+  const gates = parts.flatMap((part) => {
+    const restored = { overrides: toConfigMap(part.overrides), configs: originalConfigs(part) }
+    const verdict = checkTopicChange({ name: part.name, before: restored, after: restored })
+    if (verdict.refusals[0] !== undefined) throw new VltavaError('INVALID_CONFIG', verdict.refusals[0])
+    return verdict.gates
+  })
+  const tooNew = gates.find(
+    ({ gate }) => metadataVersionNeeded({ type: gate }) > finalizedVersion(context.image()),
+  )
+  if (tooNew !== undefined) throw notFinalizedError(tooNew.feature)
   // The internal topics arrive as they are, with any schedules and queue policies.
   const controls = jobControl('The schedules and queue policies that this backup may have')
   if (cluster !== null && cluster.metadataVersion >= controls.metadataVersion)
     await new VersionGate(context, controls).open()
   // An older controller would create the topics without checking their configs.
-  if (parts.some((part) => hasKeyIndex(originalConfigs(part))))
+  if (gates.some(({ gate }) => gate === 'key-index-enabled'))
     await new VersionGate(context, INDEXED_TOPICS).open()
 }
 
