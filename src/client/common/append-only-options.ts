@@ -13,6 +13,7 @@ export function refuseAppendOptions(options: unknown, call: string): void {
   if (typeof options !== 'object' || options === null) return
   if ('ifVersion' in options) throw misplacedOptionError(call, 'ifVersion')
   if ('ifEndOffset' in options) throw misplacedOptionError(call, 'ifEndOffset')
+  if ((options as { readonly id?: unknown }).id === undefined) return
   // Released programs may pass any object for its signal, such as a request or a job, and that may have an id of its own.
   if (Object.hasOwn(options, 'id') && Object.keys(options).every((name) => SEND_ONLY_OPTIONS.includes(name)))
     throw misplacedOptionError(call, 'id')

@@ -94,7 +94,7 @@ export function toAppendItem(
   }
   const batch = builder.build()
   const sizeBytes = batch.length + (key?.length ?? 0)
-  const orderKey = key === null ? keylessOrderKey(partition, options) : `k${toByteString(key)}`
+  const orderKey = key === null ? keylessOrderKey(partition, options) : orderKeyOf(key)
   return {
     topic,
     limits,
@@ -109,6 +109,10 @@ export function toAppendItem(
     batch,
     lastTarget: null,
   }
+}
+
+export function orderKeyOf(key: Uint8Array): string {
+  return `k${toByteString(key)}`
 }
 
 function keylessOrderKey(partition: PartitionIndex | undefined, { condition }: ItemOptions): string | null {

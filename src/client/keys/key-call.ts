@@ -7,7 +7,7 @@ import type { BrokerView, TopicView } from '../cluster/cluster-view.ts'
 export interface CallLimits {
   /** The method's name, for messages. */
   readonly method: string
-  /** On the monotonic clock. */
+  /** On the monotonic clock. Infinity for a plain send, which has its producer's timeouts. */
   readonly deadlineMs: number
   readonly signal: AbortSignal | null
 }

@@ -1,7 +1,9 @@
 import { deferred } from '../../base/async/deferred.ts'
+import { settledWithin } from '../../base/async/settled-within.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import { abortedError } from '../common/abort.ts'
+import { AcceptedWrites } from '../common/accepted-writes.ts'
 import { closedError } from '../common/options.ts'
 import { AppendApi, type AppendReceipt } from './append-api.ts'
 import type { AppendItem } from './append-item.ts'
@@ -13,16 +15,33 @@ import { KeyDispatcher } from './key-dispatcher.ts'
 export class KeyClient {
   /** For each topic and key that is being updated: resolves when its last update has ended. */
   readonly lastUpdates = new Map<string, Promise<unknown>>()
+  /** Includes plain sends, because `close` also ends their waits. */
+  readonly accepted = new AcceptedWrites()
   readonly #context: ClientContext
   readonly #waits = new Set<(error: VltavaError) => void>()
   #appends: KeyDispatcher<AppendItem, AppendReceipt> | null = null
   #gets: KeyDispatcher<Lookup, FoundRecord | null> | null = null
   /** Separate, so that a plain get never waits for a leader's confirmation. */
   #linearizableGets: KeyDispatcher<Lookup, FoundRecord | null> | null = null
+  #isClosing = false
   #isClosed = false
 
   constructor(context: ClientContext) {
     this.#context = context
+  }
+
+  /** From now on, only the writes that are already accepted go on. */
+  get isClosing(): boolean {
+    return this.#isClosing
+  }
+
+  hasAppends(topic: string): boolean {
+    return this.#appends?.pending.hasCalls(topic) ?? false
+  }
+
+  /** Resolves when the present appends with these order keys have ended; null if there are none. */
+  whenAppendsEnd(topic: string, orderKeys: Iterable<string>): Promise<unknown> | null {
+    return this.#appends?.pending.whenEnded(topic, orderKeys) ?? null
   }
 
   append(item: AppendItem): Promise<AppendReceipt> {
@@ -53,29 +72,35 @@ export class KeyClient {
     if (signal?.aborted) abort()
     if (this.#isClosed) reject(closedError('client'))
     const stopListening = signal === null ? null : abortListeners.add(signal, abort)
-    const timer = clock.setTimer(deadlineMs - clock.monotonicMs(), () =>
+    const expire = (): void =>
       reject(
         new VltavaError('REQUEST_TIMED_OUT', `${method}: timed out while waiting for ${what}.`, {
           definite: true,
         }),
-      ),
-    )
+      )
+    const timer = Number.isFinite(deadlineMs)
+      ? clock.setTimer(deadlineMs - clock.monotonicMs(), expire)
+      : null
     this.#waits.add(reject)
     try {
       return await promise
     } finally {
       this.#waits.delete(reject)
-      timer.cancel()
+      timer?.cancel()
       stopListening?.()
     }
   }
 
-  /** Gives the appends in progress this long, and fails all other calls at once. */
+  /** Gives the accepted writes and the appends in progress this long. Gets go on while an accepted update may need them. */
   async close(timeoutMs: number): Promise<void> {
+    const { clock } = this.#context.environment
+    const deadlineMs = clock.monotonicMs() + timeoutMs
+    this.#isClosing = true
+    if (!this.accepted.isEmpty) await settledWithin(clock, [this.accepted.drained()], timeoutMs)
     this.#isClosed = true
     for (const reject of this.#waits) reject(closedError('client'))
     await Promise.all([
-      this.#appends?.close(timeoutMs),
+      this.#appends?.close(deadlineMs - clock.monotonicMs()),
       this.#gets?.close(0),
       this.#linearizableGets?.close(0),
     ])

@@ -101,6 +101,10 @@ export class KeyDispatcher<Call extends KeyCall, Result> {
     })
   }
 
+  get pending(): Pick<PendingCalls<Call, Result>, 'hasCalls' | 'whenEnded'> {
+    return this.#pending
+  }
+
   /** Throws ABORTED or BUFFER_FULL; other errors reject. */
   submit(call: Call): Promise<Result> {
     const { queue, inQueue, result } = this.#pending.add(call)

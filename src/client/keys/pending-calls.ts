@@ -92,6 +92,19 @@ export class PendingCalls<Call extends KeyCall, Result> {
     return this.#all.first === null
   }
 
+  hasCalls(topic: string): boolean {
+    return this.#count > 0 && (this.#topics.get(topic)?.callsCount ?? 0) > 0
+  }
+
+  /** Resolves when the present calls with these order keys have ended; null if there are none. */
+  whenEnded(topic: string, orderKeys: Iterable<string>): Promise<unknown> | null {
+    const calls = [...orderKeys].flatMap((orderKey) => {
+      const queue = this.#topics.get(topic)?.queues.get(orderKey)
+      return queue === undefined ? [] : valuesOf(queue.calls)
+    })
+    return calls.length === 0 ? null : Promise.allSettled(calls.map(({ result }) => result.promise))
+  }
+
   /** @throws VltavaError ABORTED, BUFFER_FULL */
   add(call: Call): PendingCall<Call, Result> {
     const { orderKey, sizeBytes } = call

@@ -61,7 +61,7 @@ export function sendAbortably({
     }
     if (bufferWaiters.isEmpty && attempt(record)) return
     const copy = copyRecord(record)
-    const stopWaiting = bufferWaiters.add(() => attempt(copy), fail)
+    const stopWaiting = bufferWaiters.add(() => attempt(copy), fail, copy?.topic)
     withdraw = () => {
       stopWaiting()
       return true

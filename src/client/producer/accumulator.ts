@@ -42,6 +42,8 @@ const PIPELINED_LINGER_MS = 10
 const RECORD_BURST_MAX_GAP_MS = 2
 
 export class Accumulator {
+  /** The flushes that wait for records which are not in a batch yet. No batch lingers meanwhile. */
+  waitingFlushes = 0
   readonly #options: AccumulatorOptions
   readonly #batchOpenMaxMs: number
   readonly #nonEmptyQueues = new Set<PartitionQueue>()
@@ -129,7 +131,7 @@ export class Accumulator {
     // Full batches and retries do not linger.
     if (next !== batches.at(-1) || next.isSealed || retryState.notBeforeMs !== 0)
       return retryState.notBeforeMs
-    const lingerEndMs = next.createdAtMs + this.#options.lingerMs
+    const lingerEndMs = next.createdAtMs + (this.waitingFlushes > 0 ? 0 : this.#options.lingerMs)
     const pipelinedLingerEndMs = next.createdAtMs + PIPELINED_LINGER_MS
     if (attempts.length > 0) return Math.max(lingerEndMs, pipelinedLingerEndMs)
     // While keyless records are filling batch after batch, linger briefly: this one will be full soon too.

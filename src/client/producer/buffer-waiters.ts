@@ -7,6 +7,7 @@ interface BufferSpaceWaiter {
   readonly attempt: () => boolean
   readonly fail: (error: VltavaError) => void
   readonly timer: Timer
+  readonly topic: string | undefined
 }
 
 export interface BufferWaitersOptions extends Pick<ResolvedProducerOptions, 'maxBlockMs' | 'bufferBytes'> {
@@ -16,6 +17,7 @@ export interface BufferWaitersOptions extends Pick<ResolvedProducerOptions, 'max
 export class BufferWaiters {
   readonly #options: BufferWaitersOptions
   readonly #waiters = new Set<BufferSpaceWaiter>()
+  readonly #countsByTopic = new Map<string | undefined, number>()
 
   constructor(options: BufferWaitersOptions) {
     this.#options = options
@@ -25,39 +27,48 @@ export class BufferWaiters {
     return this.#waiters.size === 0
   }
 
+  hasRecordsOf(topic: string): boolean {
+    return this.#countsByTopic.has(topic)
+  }
+
   /**
    * Queues the call until `attempt` returns true, or `fail` is called on timeout or close.
+   * @param topic of the record that waits, if the call has one
    * @returns a function that removes the call from the queue
    */
-  add(attempt: () => boolean, fail: (error: VltavaError) => void): () => void {
+  add(attempt: () => boolean, fail: (error: VltavaError) => void, topic?: string): () => void {
     const { clock, maxBlockMs, bufferBytes } = this.#options
     const timer = clock.setTimer(maxBlockMs, () => {
-      this.#waiters.delete(waiter)
+      this.#remove(waiter)
       const detail = `The buffer of ${bufferBytes} bytes (bufferBytes) was full for ${maxBlockMs} ms (maxBlockMs).`
       fail(new VltavaError('BUFFER_FULL', detail))
     })
-    const waiter = { attempt, fail, timer }
+    const waiter = { attempt, fail, timer, topic }
     this.#waiters.add(waiter)
-    return () => {
-      timer.cancel()
-      this.#waiters.delete(waiter)
-    }
+    this.#countsByTopic.set(topic, (this.#countsByTopic.get(topic) ?? 0) + 1)
+    return () => this.#remove(waiter)
   }
 
   /** Retries the waiters in order, stopping at the first that does not fit. */
   wake(): void {
     for (const waiter of this.#waiters) {
       if (!waiter.attempt()) return
-      waiter.timer.cancel()
-      this.#waiters.delete(waiter)
+      this.#remove(waiter)
     }
   }
 
   close(error: VltavaError): void {
     for (const waiter of [...this.#waiters]) {
-      this.#waiters.delete(waiter)
-      waiter.timer.cancel()
+      this.#remove(waiter)
       waiter.fail(error)
     }
+  }
+
+  #remove(waiter: BufferSpaceWaiter): void {
+    if (!this.#waiters.delete(waiter)) return
+    waiter.timer.cancel()
+    const count = this.#countsByTopic.get(waiter.topic)! - 1
+    if (count === 0) this.#countsByTopic.delete(waiter.topic)
+    else this.#countsByTopic.set(waiter.topic, count)
   }
 }

@@ -8,6 +8,7 @@ import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import { requireCompressor } from '../../record/batch-compression.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import { type AbortOptions, abortedError, CallAbort, resolveSignal } from '../common/abort.ts'
+import { AcceptedWrites } from '../common/accepted-writes.ts'
 import { refuseAppendOptions } from '../common/append-only-options.ts'
 import { closedError, integerOption, resolveOptions, showValue } from '../common/options.ts'
 import type { OnSettled, ProducerRecord, Receipt } from '../common/records.ts'
@@ -32,6 +33,7 @@ import {
   toCancellationRecord,
   type WithOptionalDelay,
 } from './timer-record.ts'
+import type { KeyAddress } from './topic-queue.ts'
 
 export const CLOSE_OPTIONS = {
   timeoutMs: integerOption({ min: 0, max: 86_400_000, fallback: 30_000 }),
@@ -63,7 +65,10 @@ export class Producer {
   readonly #sender: Sender
   readonly #bufferWaiters: BufferWaiters
   readonly #onClosed: (producer: Producer) => void
+  readonly #accepted = new AcceptedWrites()
   #closing: Promise<void> | null = null
+  /** Whether it refuses records. `close` first takes those that typed topics have accepted. */
+  #isClosed = false
 
   /** Internal; use `client.producer()`. */
   constructor(
@@ -102,12 +107,28 @@ export class Producer {
   /** Internal. Closes the producer without a flush, and fails its records with this error. */
   static discard(producer: Producer, error: VltavaError): void {
     producer.#closing ??= Promise.resolve()
+    producer.#isClosed = true
     producer.#failAllAndStop(error)
   }
 
   /** Internal. Whether no record is buffered or waiting for buffer space. */
   static isEmpty(producer: Producer): boolean {
     return producer.bufferedRecords === 0 && producer.#bufferWaiters.isEmpty
+  }
+
+  /** Internal. Makes `flush` and `close` wait until a typed topic has passed on the records of this write. */
+  static accept(producer: Producer, write: Promise<unknown>): void {
+    producer.#accepted.add(write)
+  }
+
+  /** Internal. A flush of only the partitions of these keys; null if they have no records here. */
+  static flushKeys(producer: Producer, topic: string, keys: readonly KeyAddress[]): Promise<void> | null {
+    const queue = producer.#appender.topicQueue(topic)
+    const hasRecords =
+      producer.#bufferWaiters.hasRecordsOf(topic) ||
+      (queue !== undefined &&
+        (queue.recordsAwaitingMetadata.size > 0 || queue.lastBatchesOf(keys).length > 0))
+    return hasRecords ? producer.#flushKeys(topic, keys) : null
   }
 
   /** The configured `acks`. */
@@ -213,7 +234,7 @@ export class Producer {
           'send: only typed topics take { tx }. Call tx.send(record) instead.',
         )
       if (signal?.aborted) throw abortedError(signal, { call: 'send' })
-      if (signal === null || this.#closing !== null) return this.#send(record)
+      if (signal === null || this.#isClosed) return this.#send(record)
       return sendAbortably({
         record,
         signal,
@@ -234,7 +255,7 @@ export class Producer {
     }
     if (!this.enqueue(record, onSettled)) {
       const copy = copyRecord(record)
-      this.#bufferWaiters.add(() => this.#append(copy, onSettled), reject)
+      this.#bufferWaiters.add(() => this.#append(copy, onSettled), reject, copy?.topic)
     }
     return promise
   }
@@ -252,7 +273,7 @@ export class Producer {
       const detail = `enqueue: needs a function that takes the outcome, got ${showValue(onSettled)}. Give one, or use send.`
       throw new VltavaError('INVALID_ARGUMENT', detail)
     }
-    if (this.#closing !== null) {
+    if (this.#isClosed) {
       failInMicrotask(onSettled, closedError('producer'))
       return true
     }
@@ -285,7 +306,7 @@ export class Producer {
 
   /** @param onWaiting receives a function that gives up the call's place in the queue for buffer space */
   #writable(onWaiting: (stopWaiting: () => void) => void): Promise<void> {
-    if (this.#closing !== null) return Promise.reject(closedError('producer'))
+    if (this.#isClosed) return Promise.reject(closedError('producer'))
     const { batchBytes, bufferBytes } = this.#options
     const neededBytes = Math.max(
       this.#appender.lastRejectedRecordBytes,
@@ -319,7 +340,39 @@ export class Producer {
     )
   }
 
-  async #flush(): Promise<void> {
+  #flush(): Promise<void> {
+    return this.#accepted.isEmpty
+      ? this.#flushBuffer()
+      : this.#awaitAccepted().then(() => this.#flushBuffer())
+  }
+
+  #awaitAccepted(): Promise<void> {
+    return this.#withoutLinger(this.#accepted.drained())
+  }
+
+  /** The awaited records may need the space of lingering ones, or may never come. */
+  async #withoutLinger(waiting: Promise<unknown>): Promise<void> {
+    this.#accumulator.waitingFlushes++
+    this.#sender.loop.wake()
+    await waiting
+    this.#accumulator.waitingFlushes--
+  }
+
+  async #flushKeys(topic: string, keys: readonly KeyAddress[]): Promise<void> {
+    if (this.#bufferWaiters.hasRecordsOf(topic)) await this.#awaitBlockedSends()
+    const queue = this.#appender.topicQueue(topic)
+    if (queue === undefined) return
+    await new Promise<void>((resolve) => queue.whenMetadataWaitEnds(resolve))
+    const batches = queue.lastBatchesOf(keys)
+    // Without lingering, a batch leaves as soon as it can, and sealing would only make it smaller.
+    if (this.#options.lingerMs > 0) {
+      for (const batch of batches) batch.isSealed = true
+      this.#sender.loop.wake()
+    }
+    await Promise.all(batches.map((batch) => new Promise<void>((resolve) => batch.whenSettled(resolve))))
+  }
+
+  async #flushBuffer(): Promise<void> {
     await this.#awaitBlockedSends()
     await Promise.all(
       this.#appender
@@ -338,7 +391,8 @@ export class Producer {
   }
 
   /**
-   * Stops accepting records, flushes, and fails any remaining records with CLOSED. Repeated calls wait for the first.
+   * Waits for the sends that typed topics have accepted, stops accepting records, flushes, and fails any remaining records with
+   * CLOSED. Repeated calls wait for the first.
    * @param options `timeoutMs`: how long the flush may take. 0 to 86,400,000 ms, default 30,000.
    * @throws VltavaError INVALID_ARGUMENT for an invalid option, before anything is closed
    */
@@ -356,7 +410,9 @@ export class Producer {
   async #close(timeoutMs: number): Promise<void> {
     const timedOut = deferred<void>()
     const timer = this.#context.environment.clock.setTimer(timeoutMs, timedOut.resolve)
-    await Promise.race([this.flush(), timedOut.promise])
+    if (!this.#accepted.isEmpty) await Promise.race([this.#awaitAccepted(), timedOut.promise])
+    this.#isClosed = true
+    await Promise.race([this.#flushBuffer(), timedOut.promise])
     timer.cancel()
     this.#failAllAndStop(closedError('producer'))
   }
@@ -378,7 +434,7 @@ export class Producer {
       return true
     }
     this.#bufferWaiters.add(attempt, () => resolve())
-    await promise
+    await this.#withoutLinger(promise)
   }
 
   /** @returns false if the buffer is full. Errors are passed to `onSettled` asynchronously. */

@@ -158,6 +158,10 @@ export class RecordAppender {
     this.#topics.clear()
   }
 
+  topicQueue(name: string): TopicQueue | undefined {
+    return this.#topics.get(name)
+  }
+
   topicsAwaitingMetadata(): readonly TopicQueue[] {
     return [...this.#topicsAwaitingMetadata]
   }

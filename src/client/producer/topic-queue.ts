@@ -3,6 +3,7 @@ import type { VltavaError } from '../../model/errors.ts'
 import type { PartitionIndex } from '../../model/ids.ts'
 import type { RecordInput } from '../../record/batch-builder.ts'
 import { HEADER_BYTES } from '../../record/batch-format.ts'
+import { partitionForKey } from '../../record/key-partition.ts'
 import type { PartitionView, TopicView } from '../cluster/cluster-view.ts'
 import { LeaderRetryState } from '../cluster/retry.ts'
 import type { OnSettled } from '../common/records.ts'
@@ -21,6 +22,12 @@ export interface PendingRecord {
   readonly dependsOn?: readonly TokenPosition[] | undefined
   enqueuedAtMs: number
   readonly onSettled: OnSettled
+}
+
+export interface KeyAddress {
+  readonly key: Uint8Array
+  /** Default: chosen by the hash of the key. */
+  readonly partition: PartitionIndex | undefined
 }
 
 export interface SendAttempt {
@@ -131,6 +138,16 @@ export class TopicQueue {
   queue(partition: PartitionIndex): PartitionQueue {
     this.#queues[partition] ??= new PartitionQueue(this, partition)
     return this.#queues[partition]
+  }
+
+  /** The last batch of each partition that may hold one of these keys. */
+  lastBatchesOf(keys: readonly KeyAddress[]): ProducerBatch[] {
+    const count = this.#view?.partitions.length
+    const queues =
+      count === undefined
+        ? this.#queues
+        : keys.map(({ key, partition }) => this.#queues[partition ?? partitionForKey(key, count)])
+    return [...new Set(queues)].flatMap((queue) => queue?.batches.at(-1) ?? [])
   }
 
   /** The queue for the next keyless record. Requires topic metadata. */

@@ -33,14 +33,14 @@ interface WriteOptions {
   readonly signal?: AbortSignal | null | undefined
 }
 
-/** The options of `topic.append()`. All are optional, but a condition or an id that is `undefined` is an error. */
+/** The options of `topic.append()`. All are optional, but a condition that is `undefined` is an error. */
 export interface AppendOptions extends WriteOptions {
   /** Appends only if this is the version of the key's latest record; with null, only if the key is absent. Default: no condition. */
   readonly ifVersion?: string | null
   /** Appends only if the partition ends at this offset. It needs no key index. Default: no condition. */
   readonly ifEndOffset?: Offset
   /** While the log has an append with this key and id, the call returns its receipt and stores nothing. 1 to 1,024 bytes. Default: random. */
-  readonly id?: string
+  readonly id?: string | undefined
   /** The partition to write to. Default: chosen by the hash of the key, or else of the id. */
   readonly partition?: PartitionIndex | undefined
 }
@@ -56,7 +56,7 @@ export interface SendWithIdOptions<Key = string> extends WriteOptions {
 /** The options of `topic.update()`. All are optional. */
 export interface UpdateOptions extends WriteOptions {
   /** As for `append`. A repeat still calls the function, but returns the original's receipt and value. Default: random. */
-  readonly id?: string
+  readonly id?: string | undefined
   /** How often the function may run before a conflict fails the call. 1 to 10,000, default 100. */
   readonly attempts?: number | undefined
 }
@@ -93,9 +93,9 @@ export const CALL_OPTIONS: OptionTable = {
   signal: SIGNAL_OPTION,
 }
 
-// An id or a condition has no fallback: `undefined`, as from `current?.version`, must not turn it off.
 const ITEM_OPTIONS: OptionTable = {
   id: {
+    fallback: { value: undefined },
     allowed: 'well-formed text that is not empty',
     check: (value) => typeof value === 'string' && value !== '' && isWellFormed(value),
   },
@@ -103,6 +103,7 @@ const ITEM_OPTIONS: OptionTable = {
   dependsOn: tokenOption(),
 }
 
+// A condition has no fallback: `undefined`, as from `current?.version`, must not turn it off.
 export const APPEND_OPTIONS: OptionTable = {
   ifVersion: {
     allowed: 'a version, or null for an absent key (as in current?.version ?? null)',
@@ -176,7 +177,7 @@ function checkOption(table: OptionTable, options: object, name: string, method: 
 }
 
 export function hasId(options: unknown): options is { readonly id: string } {
-  return typeof options === 'object' && options !== null && 'id' in options
+  return typeof options === 'object' && options !== null && 'id' in options && options.id !== undefined
 }
 
 export function toCondition({ ifVersion, ifEndOffset }: AppendOptions): Condition {

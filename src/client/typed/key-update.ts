@@ -11,7 +11,7 @@ import { showValue } from '../common/options.ts'
 import type { ConsumerRecord } from '../common/records.ts'
 import { BatchCursor } from '../consumer/batch-cursor.ts'
 import type { AppendReceipt } from '../keys/append-api.ts'
-import type { AppendItem, ItemOptions } from '../keys/append-item.ts'
+import { type AppendItem, type ItemOptions, orderKeyOf } from '../keys/append-item.ts'
 import type { FoundRecord } from '../keys/get-api.ts'
 import { restated, withDefinite } from '../keys/key-errors.ts'
 import {
@@ -22,7 +22,7 @@ import {
   UPDATE_OPTIONS,
   type UpdateOptions,
 } from './key-options.ts'
-import { isPromiseLike, type MaybeAsync } from './maybe-async.ts'
+import { isPromiseLike, type MaybeAsync, mayBeUnawaited } from './maybe-async.ts'
 import { encodeFields } from './record-encoder.ts'
 import type { TopicKeys } from './topic-keys.ts'
 import type { SendSpan } from './tracing.ts'
@@ -62,19 +62,21 @@ export class KeyUpdate {
 
   run(key: unknown): Promise<UpdateReceipt<unknown>> {
     const running = this.#runInTurn(key)
+    this.#topic.client.keys.accepted.add(running)
     return this.#span === null ? running : this.#span.endAfter(running)
   }
 
   /** A client's updates of one key take turns, since n at once would take n * n / 2 rounds. */
   async #runInTurn(givenKey: unknown): Promise<UpdateReceipt<unknown>> {
     const { lastUpdates } = this.#topic.client.keys
-    const key = await this.#topic.keyBytesOf(givenKey, this.#item.limits, this.#options.headers)
+    const { key, earlierAppends } = await this.#passLine(givenKey)
     const name = `${this.#topic.format.topic}/${toByteString(key)}`
     const earlier = lastUpdates.get(name)
     const ended = deferred<void>()
     lastUpdates.set(name, ended.promise)
     try {
       await this.#wait(earlier, 'an earlier update of the key')
+      await this.#wait(earlierAppends, 'an earlier append to the key')
       return await this.#runRounds(key)
     } catch (thrown) {
       throw this.#hasUnknownRound ? this.#withUnknownOutcome(thrown) : thrown
@@ -85,6 +87,21 @@ export class KeyUpdate {
       }
       Promise.resolve(earlier).then(release, release)
     }
+  }
+
+  /** An update follows the earlier writes of its key. Later ones cannot wait for it, because its function may make and await them. */
+  #passLine(
+    givenKey: unknown,
+  ): Promise<{ readonly key: Uint8Array; readonly earlierAppends: Promise<unknown> | null }> {
+    const { line, client, format } = this.#topic
+    const { limits } = this.#item
+    const bytes = this.#topic.keyBytesOf(givenKey, limits, this.#options.headers)
+    const encoding = isPromiseLike(bytes)
+      ? mayBeUnawaited(Promise.resolve(bytes).then((key) => ({ key })))
+      : { key: bytes }
+    return line.write({ engine: 'appends', limits, encoding }, ({ key }) =>
+      Promise.resolve({ key, earlierAppends: client.keys.whenAppendsEnd(format.topic, [orderKeyOf(key)]) }),
+    )
   }
 
   async #runRounds(key: Uint8Array): Promise<UpdateReceipt<unknown>> {

@@ -3,6 +3,7 @@
 import { messageWithCauses } from '../../base/error-causes.ts'
 import { isDate, isUint8Array } from '../../base/type-checks.ts'
 import { isWellFormed, LONE_SURROGATE } from '../../base/unicode.ts'
+import type { Duration } from '../../base/units.ts'
 import { isCodecUnavailable, VltavaError } from '../../model/errors.ts'
 import type { PartitionIndex } from '../../model/ids.ts'
 import type { AbortOptions } from '../common/abort.ts'
@@ -32,6 +33,11 @@ export interface RecordOptions<Key = string> {
 export interface SendOptions<Key = string> extends RecordOptions<Key> {
   /** Aborts the call, which then rejects with ABORTED. The record may be stored unless the error is `definite`. Default: none. */
   readonly signal?: AbortSignal | null | undefined
+  /**
+   * Fails the call with REQUEST_TIMED_OUT after this time. The record may be stored unless the error is `definite`. `'100ms'` to
+   * `'5m'`. Default: none, so only the producer's timeouts apply.
+   */
+  readonly timeout?: Duration | undefined
   /** The transaction to send in. Its producer is used instead of the topic's. Default: none. */
   readonly tx?: Transaction | undefined
 }
@@ -187,13 +193,14 @@ function checkOptionNames(options: RecordOptions<unknown>, index: RecordIndex): 
   for (const name in requireObject(options, index === null ? 'send' : 'sendAll: a record')) {
     if (name === 'key' || name === ownName || name === 'headers') continue
     if (name === 'partition' || name === 'timestamp' || name === 'dependsOn') continue
-    if (name === 'tx' && index === null) continue
+    if ((name === 'tx' || name === 'timeout') && index === null) continue
     if (name === 'delay' || name === 'at' || name === 'timerId') continue
+    if (name === 'id' && (options as { readonly id?: unknown }).id === undefined) continue
     if (name === 'id' && index !== null)
       throw invalidOptionError(index, '"id" needs a call without "tx" in which every record has one')
     if (name === 'id' || name === 'ifVersion' || name === 'ifEndOffset')
       throw misplacedOptionError(callName(index), name)
-    const known = `key, headers, partition, timestamp, dependsOn, ${ownName}${index === null ? ', tx' : ''}, delay, at, timerId, id`
+    const known = `key, headers, partition, timestamp, dependsOn, ${ownName}${index === null ? ', timeout, tx' : ''}, delay, at, timerId, id`
     throw invalidOptionError(index, `there is no option ${showValue(name)}; there are ${known}`)
   }
 }

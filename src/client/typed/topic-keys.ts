@@ -1,5 +1,4 @@
-// The calls by key of a typed topic: checks their arguments, runs the codecs, and submits appends in the order of the calls.
-import { deferred } from '../../base/async/deferred.ts'
+// The calls by key of a typed topic: checks their arguments, runs the codecs, and puts appends into the topic's line.
 import { toVltavaError } from '../../model/errors.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import { CallAbort } from '../common/abort.ts'
@@ -38,11 +37,12 @@ import {
   TIMEOUT_DEFAULT_MS,
   toCondition,
 } from './key-options.ts'
-import { allMaybeAsync, isPromiseLike, type MaybeAsync, mayBeUnawaited } from './maybe-async.ts'
+import { allMaybeAsync, isPromiseLike, type MaybeAsync } from './maybe-async.ts'
 import { RecordDecoder, type TypedRecord } from './record-decoder.ts'
 import { encodeFields, encodeKey, type OutgoingRecord, type RecordOptions } from './record-encoder.ts'
 import type { TopicFormat } from './topic-codecs.ts'
 import type { SendSpan, Tracing } from './tracing.ts'
+import type { WriteLine } from './write-line.ts'
 
 /** The latest record of a key. */
 export interface VersionedRecord<Value, Key = string> extends TypedRecord<Value, Key> {
@@ -61,10 +61,10 @@ export class TopicKeys {
   readonly client: TopicKeysClient
   readonly format: TopicFormat
   readonly decoder: RecordDecoder
-  /** Resolves when all calls that had to wait have submitted their items; null if none is waiting. */
-  #lastWaitingCall: Promise<unknown> | null = null
+  readonly line: WriteLine
 
-  constructor(client: TopicKeysClient, format: TopicFormat) {
+  constructor(client: TopicKeysClient, format: TopicFormat, line: WriteLine) {
+    this.line = line
     this.client = client
     this.format = format
     this.decoder = new RecordDecoder(format)
@@ -119,12 +119,14 @@ export class TopicKeys {
     const sink = new ItemWindow((item) =>
       keys.append({ ...item, limits: this.limitsOf({ timeout, signal }, 'sendAll') }),
     )
-    const sending = this.#inOrder(allMaybeAsync(encodings), limits, (encoded) =>
-      delivery.enqueue(
-        sink,
-        encoded.map((record, i) => this.toItem([record], itemOptions[i]!, span)),
-      ),
-    ).then(() => delivery.receipts())
+    const sending = this.line
+      .enqueue({ engine: 'appends', limits, encoding: allMaybeAsync(encodings) }, (encoded) =>
+        delivery.enqueue(
+          sink,
+          encoded.map((record, i) => this.toItem([record], itemOptions[i]!, span)),
+        ),
+      )
+      .then(() => delivery.receipts())
     return await (span === null ? sending : span.endAfter(sending))
   }
 
@@ -213,7 +215,7 @@ export class TopicKeys {
     const { headers, partition, dependsOn } = options
     const item = this.itemOptionsOf(options, this.limitsOf(options, method))
     const isBatch = values.length > 1
-    const mayWait = isBatch || this.#lastWaitingCall !== null
+    const mayWait = isBatch || !this.line.isClearFor('appends')
     const encodings: MaybeAsync<ProducerRecord>[] = []
     for (let i = 0; i < values.length; i++) {
       const fields = { key: i === 0 ? key : null, headers, partition, dependsOn }
@@ -221,40 +223,12 @@ export class TopicKeys {
     }
     const records = allMaybeAsync(encodings)
     const span = tracing.startSend(this.format.topic, isBatch ? values.length : null)
-    if (span === null && this.#lastWaitingCall === null && !isPromiseLike(records))
+    if (span === null && this.line.isClearFor('appends') && !isPromiseLike(records))
       return keys.append(this.toItem(records, item, null))
-    let appending: Promise<AppendReceipt>
-    const sending = this.#inOrder(records, item.limits, (encoded) => {
-      appending = mayBeUnawaited(keys.append(this.toItem(encoded, item, span)))
-    }).then(() => appending)
+    const sending = this.line.write(
+      { engine: 'appends', limits: item.limits, encoding: records },
+      (encoded) => keys.append(this.toItem(encoded, item, span)),
+    )
     return span === null ? sending : span.endAfter(sending)
-  }
-
-  /** Calls `submit` once the input is encoded and the earlier calls have submitted theirs or failed; synchronously if possible. */
-  async #inOrder<T>(
-    encoding: MaybeAsync<T>,
-    limits: CallLimits,
-    submit: (encoded: T) => Promise<void> | void,
-  ): Promise<void> {
-    const { keys } = this.client
-    let earlier = this.#lastWaitingCall
-    const { promise, resolve } = deferred<void>()
-    this.#lastWaitingCall = promise
-    const release = (): void => {
-      if (this.#lastWaitingCall === promise) this.#lastWaitingCall = null
-      resolve()
-    }
-    try {
-      if (earlier !== null) await keys.wait(earlier, limits, 'an earlier call on this topic')
-      earlier = null
-      const submitting = submit(
-        isPromiseLike(encoding) ? await keys.wait(encoding, limits, 'the codec') : encoding,
-      )
-      if (submitting !== undefined) await submitting
-    } finally {
-      // A call that gives up must not let later ones overtake the one that it was waiting for.
-      if (earlier === null) release()
-      else earlier.then(release, release)
-    }
   }
 }

@@ -1,14 +1,13 @@
-// Hands the records of a typed topic to a producer in the order of the calls, even if a codec is async or the buffer is full.
+// The sends and timers of a typed topic: encodes their records, and puts them into the topic's line for a producer or a transaction.
 
-import { deferred } from '../../base/async/deferred.ts'
 import { isDate } from '../../base/type-checks.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
+import type { ClientContext } from '../cluster/client-context.ts'
 import { type AbortOptions, abortedError, CallAbort, resolveSignal } from '../common/abort.ts'
 import { refuseAppendOptions } from '../common/append-only-options.ts'
 import { requireObject, showValue } from '../common/options.ts'
 import type { ProducerRecord, Receipt } from '../common/records.ts'
-import type { SharedAbortListeners } from '../common/shared-abort-listeners.ts'
-import type { Producer } from '../producer/producer.ts'
+import type { CallLimits } from '../keys/key-call.ts'
 import {
   type DelayOptions,
   hasDelayOptions,
@@ -16,7 +15,6 @@ import {
   resolveSchedule,
   type Schedule,
   sendDelayed,
-  type TimerEnvironment,
   toCancellationRecord,
   toTimerRecord,
 } from '../producer/timer-record.ts'
@@ -24,22 +22,24 @@ import { trackIn } from '../transactions/pending-writes.ts'
 import { BulkDelivery } from './bulk-delivery.ts'
 import { hasId } from './key-options.ts'
 import { allMaybeAsync, isPromiseLike, type MaybeAsync, mayBeUnawaited } from './maybe-async.ts'
-import { encodeRecord, type OutgoingRecord, type RecordOptions } from './record-encoder.ts'
+import { encodeRecord, type OutgoingRecord, type SendOptions } from './record-encoder.ts'
 import { type ScheduleOptions, toScheduleError, toScheduleRecord } from './schedule-record.ts'
+import { withSendTimeout } from './send-timeout.ts'
 import type { TopicFormat } from './topic-codecs.ts'
 import type { TopicKeys } from './topic-keys.ts'
 import type { SendSpan, Tracing } from './tracing.ts'
+import type { Write, WriteLine } from './write-line.ts'
 
 export interface TopicSenderOptions {
   readonly format: TopicFormat
-  /** Creates the producer on first use. Throws CLOSED. */
-  readonly producer: () => Producer
+  readonly line: WriteLine
   /** Takes the records that have an id. */
   readonly keys: () => TopicKeys
-  readonly abortListeners: SharedAbortListeners
+  readonly context: ClientContext
   readonly tracing: Tracing
-  readonly environment: TimerEnvironment
 }
+
+type PlainSendOptions = Omit<SendOptions<unknown>, 'tx'> & DelayOptions
 
 /** The records of a `sendAll` call. */
 interface Bulk {
@@ -51,8 +51,6 @@ interface Bulk {
 
 export class TopicSender {
   readonly #options: TopicSenderOptions
-  /** Resolves when the latest call that had to wait has passed its records to the producer; null if no call is waiting. */
-  #lastWaitingCall: Promise<void> | null = null
 
   constructor(options: TopicSenderOptions) {
     this.#options = options
@@ -62,15 +60,16 @@ export class TopicSender {
    * The producer reads the options of a delay, and then returns a timer id.
    * Not async, because a second promise for each record would cost a tenth of the throughput.
    */
-  send(value: unknown, options: RecordOptions<unknown> & AbortOptions): Promise<Receipt | string> {
-    const { format, tracing } = this.#options
+  send(value: unknown, options: PlainSendOptions): Promise<Receipt | string> {
+    const { format, tracing, line } = this.#options
     if (hasId(options)) return this.#options.keys().send(value, options)
     try {
-      const record = encodeRecord(format, value, options, null, this.#lastWaitingCall !== null)
+      const isClear = line.isClearFor('producer')
+      const record = encodeRecord(format, value, options, null, !isClear)
       const span = tracing.startSend(format.topic, null)
-      if (span === null && this.#lastWaitingCall === null && !isPromiseLike(record))
-        return this.#options.producer().send(record, options)
-      const sending = this.#sendInOrder(record, options, span?.inject)
+      if (isClear && span === null && options.timeout === undefined && !isPromiseLike(record))
+        return line.producer.send(record, options)
+      const sending = this.#sendInOrder(record, options, span)
       return span === null ? sending : span.endAfter(sending)
     } catch (thrown) {
       return Promise.reject(toVltavaError(thrown))
@@ -81,19 +80,22 @@ export class TopicSender {
     given: Iterable<OutgoingRecord<unknown, unknown>>,
     options: AbortOptions,
   ): Promise<Receipt[] | string[]> {
-    const { format, tracing } = this.#options
+    const { format, tracing, line, context } = this.#options
     const signal = resolveSignal(options, 'sendAll')
     const [first, all] = peek(requireIterable(given))
     if (hasId(first)) return await this.#options.keys().sendAll(all, options)
     const { records, count, schedules } = this.#encodeAll(all, options)
     const span = tracing.startSend(format.topic, count)
-    const abort = new CallAbort(this.#options.abortListeners, signal, 'sendAll')
+    const abort = new CallAbort(context.abortListeners, signal, 'sendAll')
     const delivery = new BulkDelivery(abort)
+    const engine = schedules === null ? 'producer' : 'timers'
     const sending = abort
       .step(() =>
-        this.#inOrder(records, (encoded) =>
-          delivery.enqueue(this.#options.producer(), toOutgoing(encoded, span, schedules)),
-        ).then(() => delivery.receipts()),
+        line
+          .enqueue({ engine, encoding: records, count, limits: limitsOf(signal, 'sendAll') }, (encoded) =>
+            delivery.enqueue(line.producer, toOutgoing(encoded, span, schedules)),
+          )
+          .then(() => delivery.receipts()),
       )
       .catch((thrown: unknown) => {
         if (signal?.aborted !== true || !delivery.hasStarted) throw thrown
@@ -105,9 +107,9 @@ export class TopicSender {
 
   /** Adds no trace context, which would put all runs into the trace of this call. */
   schedule(id: string, value: unknown, options: ScheduleOptions<unknown>): Promise<void> {
-    const { format, environment } = this.#options
+    const { format, context } = this.#options
     const writing = this.#writeTimer('schedule', options, () =>
-      toScheduleRecord(format, requireTimerId(id, environment, 'schedule'), value, options),
+      toScheduleRecord(format, requireTimerId(id, context.environment, 'schedule'), value, options),
     ).catch((thrown: unknown) => {
       throw toScheduleError(thrown, id)
     })
@@ -116,9 +118,9 @@ export class TopicSender {
   }
 
   cancelTimer(timerId: string, options: AbortOptions & { readonly tx?: unknown }): Promise<void> {
-    const { format, environment } = this.#options
+    const { format, context } = this.#options
     return this.#writeTimer('cancelTimer', options, () =>
-      toCancellationRecord({ topic: format.topic, timerId }, environment),
+      toCancellationRecord({ topic: format.topic, timerId }, context.environment),
     )
   }
 
@@ -129,12 +131,17 @@ export class TopicSender {
     toRecord: () => MaybeAsync<ProducerRecord>,
   ): Promise<void> {
     const send = async (): Promise<void> => {
-      await this.#sendInOrder(toRecord(), { signal: resolveSignal(options, call) }, undefined)
+      const { line } = this.#options
+      const encoding = toRecord()
+      const signal = resolveSignal(options, call)
+      await line.write({ engine: 'timers', encoding, limits: limitsOf(signal, call) }, (record) =>
+        line.producer.send(record, { signal }),
+      )
     }
     if (options?.tx === undefined) return send()
     return trackIn(options.tx, call, async (writer) => {
-      const signal = resolveSignal(options, call)
-      await this.#writeInOrder(toRecord(), { signal, call }, (record) => writer.write(record))
+      const limits = limitsOf(resolveSignal(options, call), call)
+      await this.#writeInTransaction({ encoding: toRecord(), limits }, (record) => writer.write(record))
     })
   }
 
@@ -142,13 +149,12 @@ export class TopicSender {
   sendInTransaction(
     tx: unknown,
     value: unknown,
-    options: RecordOptions<unknown> & AbortOptions,
+    options: PlainSendOptions,
   ): Promise<Receipt | string | undefined> {
-    const { format, tracing, environment } = this.#options
+    const { format, tracing, line, context } = this.#options
     return trackIn(tx, 'send', (writer) => {
-      const record = encodeRecord(format, value, options, null, this.#lastWaitingCall !== null)
-      const signal = resolveSignal(options, 'send')
-      const schedule = hasDelayOptions(options) ? resolveSchedule(options, environment, 'send') : null
+      const record = encodeRecord(format, value, options, null, !line.isClearFor('transaction'))
+      const schedule = hasDelayOptions(options) ? resolveSchedule(options, context.environment, 'send') : null
       const span = tracing.startSend(format.topic, null)
       const write = (encoded: ProducerRecord): Promise<Receipt | string | undefined> => {
         const traced = span?.inject(encoded) ?? encoded
@@ -156,7 +162,9 @@ export class TopicSender {
           ? writer.write(traced)
           : sendDelayed(traced, schedule, (timer) => writer.write(timer))
       }
-      const sending = this.#writeInOrder(record, { signal, call: 'send' }, write)
+      const sending = withSendTimeout({ context, topic: format.topic }, options, (signal) =>
+        this.#writeInTransaction({ encoding: record, limits: limitsOf(signal, 'send') }, write),
+      )
       return span === null ? sending : span.endAfter(sending)
     })
   }
@@ -171,32 +179,30 @@ export class TopicSender {
       const { records, count, schedules } = this.#encodeAll(requireIterable(given), options)
       const signal = resolveSignal(options, 'sendAll')
       const span = tracing.startSend(format.topic, count)
-      const sending = this.#writeInOrder(records, { signal, call: 'sendAll' }, (encoded) =>
-        writer.writeAll(toOutgoing(encoded, span, schedules)),
+      const sending = this.#writeInTransaction(
+        { encoding: records, count, limits: limitsOf(signal, 'sendAll') },
+        (encoded) => writer.writeAll(toOutgoing(encoded, span, schedules)),
       )
       const traced = span === null ? sending : span.endAfter(sending)
       return schedules === null ? traced : traced.then(() => timerIdsOf(schedules))
     })
   }
 
-  async #writeInOrder<T, Result>(
-    encoding: MaybeAsync<T>,
-    { signal, call }: { readonly signal: AbortSignal | null; readonly call: string },
-    write: (encoded: T) => Promise<Result>,
+  async #writeInTransaction<T extends ProducerRecord | ProducerRecord[], Result>(
+    { encoding, limits, count = 1 }: Omit<Write<T>, 'engine'>,
+    submit: (encoded: T) => Promise<Result>,
   ): Promise<Result> {
-    if (signal === null && this.#lastWaitingCall === null && !isPromiseLike(encoding))
-      return await write(encoding)
-    return await new CallAbort(this.#options.abortListeners, signal, call).step(async () => {
-      let writing: Promise<Result> | undefined
-      await this.#inOrder(encoding, (encoded) => {
-        writing = mayBeUnawaited(write(encoded))
-      })
-      return await writing!
-    })
+    const { line, context } = this.#options
+    if (limits.signal === null && line.isClearFor('transaction') && !isPromiseLike(encoding))
+      return await submit(encoding)
+    // A transaction takes no signal. An abort fails it as a whole, so it is definite at any time.
+    return await new CallAbort(context.abortListeners, limits.signal, limits.method).step(() =>
+      line.write({ engine: 'transaction', encoding, limits, count }, submit),
+    )
   }
 
   #encodeAll(given: Iterable<OutgoingRecord<unknown, unknown>>, options: unknown): Bulk {
-    const { format, environment } = this.#options
+    const { format, context } = this.#options
     refuseAppendOptions(options, 'sendAll')
     const defaults = hasDelayOptions(options) ? options : null
     if (defaults?.timerId !== undefined)
@@ -206,7 +212,9 @@ export class TopicSender {
       const encoding = encodeRecord(format, requireObject(one, 'sendAll: a record').value, one, index, true)
       if (defaults !== null || hasDelayOptions(one)) {
         const call = `sendAll: the record at index ${index}`
-        schedules.push(resolveSchedule(withDefaultDelay(one as DelayOptions, defaults), environment, call))
+        schedules.push(
+          resolveSchedule(withDefaultDelay(one as DelayOptions, defaults), context.environment, call),
+        )
       }
       return encoding
     })
@@ -220,42 +228,26 @@ export class TopicSender {
   }
 
   async #sendInOrder(
-    record: MaybeAsync<ProducerRecord>,
-    options: AbortOptions & DelayOptions,
-    inject: ((record: ProducerRecord) => ProducerRecord) | undefined,
+    encoding: MaybeAsync<ProducerRecord>,
+    options: PlainSendOptions,
+    span: SendSpan | null,
   ): Promise<Receipt | string> {
-    const abort = new CallAbort(this.#options.abortListeners, resolveSignal(options, 'send'), 'send')
-    // The caller may reuse its options while the record waits.
-    const { signal, delay, at, timerId } = options
-    const copy = { signal, delay, at: isDate(at) ? new Date(at) : at, timerId }
-    let sending: Promise<Receipt | string> | undefined
-    const submit = (encoded: ProducerRecord): void => {
-      abort.throwIfAborted()
-      sending = mayBeUnawaited(this.#options.producer().send(inject?.(encoded) ?? encoded, copy))
-    }
-    await abort
-      .step(() => this.#inOrder(record, submit))
-      .catch((thrown: unknown) => {
-        // Once the producer has the record, only it knows whether an abort is definite.
-        if (sending === undefined) throw thrown
-      })
-    return await sending!
+    const { line, context, format } = this.#options
+    const { delay, at, timerId } = options
+    const engine = hasDelayOptions(options) ? 'timers' : 'producer'
+    return await withSendTimeout({ context, topic: format.topic }, options, (signal) => {
+      // The caller may reuse its options while the record waits.
+      const copy = { signal, delay, at: isDate(at) ? new Date(at) : at, timerId }
+      return line.write(
+        { engine, encoding, limits: limitsOf(signal, 'send') },
+        (record): Promise<Receipt | string> => line.producer.send(span?.inject(record) ?? record, copy),
+      )
+    })
   }
+}
 
-  /** Calls `submit` once the input is encoded and the earlier calls have submitted theirs; synchronously if possible. */
-  async #inOrder<T>(encoding: MaybeAsync<T>, submit: (encoded: T) => Promise<void> | void): Promise<void> {
-    const earlier = this.#lastWaitingCall
-    const { promise, resolve } = deferred<void>()
-    this.#lastWaitingCall = promise
-    try {
-      if (earlier !== null) await earlier
-      const submitting = submit(isPromiseLike(encoding) ? await encoding : encoding)
-      if (submitting !== undefined) await submitting
-    } finally {
-      if (this.#lastWaitingCall === promise) this.#lastWaitingCall = null
-      resolve()
-    }
-  }
+function limitsOf(signal: AbortSignal | null, method: string): CallLimits {
+  return { method, signal, deadlineMs: Number.POSITIVE_INFINITY }
 }
 
 function requireIterable<T>(given: Iterable<T>): Iterable<T> {

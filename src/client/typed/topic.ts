@@ -36,7 +36,7 @@ import type { QueueHandler, ResultHandler } from './queue-worker-handler.ts'
 import type { QueueWorkerOptions } from './queue-worker-options.ts'
 import { type QueueWorkerClient, startQueueWorker } from './queue-worker-start.ts'
 import { RecordDecoder } from './record-decoder.ts'
-import type { OutgoingRecord, RecordOptions, SendAllOptions, SendOptions } from './record-encoder.ts'
+import type { OutgoingRecord, SendAllOptions, SendOptions } from './record-encoder.ts'
 import { RecordStream, type RecordsOptions } from './record-stream.ts'
 import { warnIfRetentionIsShorter } from './retention-mismatch.ts'
 import type { ScheduleOptions } from './schedule-record.ts'
@@ -58,6 +58,7 @@ import {
   resolveWorkerOptions,
   type WorkerOptions,
 } from './worker-options.ts'
+import { WriteLine } from './write-line.ts'
 
 /** The options of `client.topic()`. Only `value` is required. */
 export interface TopicOptions<
@@ -132,6 +133,7 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key> {
   readonly name: string
   readonly #client: TopicClient
   readonly #format: TopicFormat
+  readonly #line: WriteLine
   readonly #sender: TopicSender
   #lazyKeys: TopicKeys | null = null
 
@@ -145,18 +147,14 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key> {
     this.name = name
     this.#client = client
     this.#format = topicFormat(name, codecs)
-    this.#sender = new TopicSender({
-      format: this.#format,
-      producer: producer === null ? client.sharedProducer : () => producer,
-      keys: () => this.#keys,
-      abortListeners: client.context.abortListeners,
-      tracing: client.tracing,
-      environment: client.context.environment,
-    })
+    const { context, keys, tracing, sharedProducer } = client
+    const line = new WriteLine({ topic: name, context, keys, producer: () => producer ?? sharedProducer() })
+    this.#line = line
+    this.#sender = new TopicSender({ format: this.#format, line, keys: () => this.#keys, context, tracing })
   }
 
   get #keys(): TopicKeys {
-    this.#lazyKeys ??= new TopicKeys(this.#client, this.#format)
+    this.#lazyKeys ??= new TopicKeys(this.#client, this.#format, this.#line)
     return this.#lazyKeys
   }
 
@@ -188,8 +186,7 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key> {
     options: Omit<SendOptions<KeyInput>, 'tx'> & NotDelayed & { readonly tx: WorkerTransaction },
   ): Promise<void>
   /**
-   * Sends one record, unless the log has one with this key and `id`. It is an `append` of one value, so it needs the key index, and
-   * is not ordered with plain sends.
+   * Sends one record, unless the log has one with this key and `id`. It is an `append` of one value, so it needs the key index.
    * @returns the receipt; for a repeat, the original's with `duplicate: true`
    * @throws VltavaError as `append` does
    */
@@ -197,9 +194,15 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key> {
   /**
    * Sends one record. Records are sent in the order of the calls, so for throughput, call it many times and await them together.
    * @returns the record's partition and offset, once it is acknowledged
-   * @throws VltavaError INVALID_VALUE, which names the invalid field; otherwise as `Producer.send` does
+   * @throws VltavaError INVALID_VALUE, which names the invalid field; REQUEST_TIMED_OUT; otherwise as `Producer.send` does
    */
   send(value: ValueInput, options?: SendOptions<KeyInput> & NotDelayed): Promise<Receipt>
+  /** With an optional `id`. If it is undefined, this is a plain send, whose receipt has no `duplicate` or `version`. */
+  send(
+    value: ValueInput,
+    options: Omit<SendWithIdOptions<KeyInput>, 'id'> &
+      NotDelayed & { readonly id?: string | undefined; readonly tx?: undefined },
+  ): Promise<Receipt & Partial<AppendReceipt>>
   /** With an optional delay, the result is a timer id or a receipt. */
   send(
     value: ValueInput,
@@ -208,12 +211,12 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key> {
   /** With a `tx` that may be that of an `exactlyOnce` handler, there may be no receipt. */
   send(
     value: ValueInput,
-    options?: RecordOptions<KeyInput> & TimerCallOptions & NotDelayed,
+    options?: Omit<SendOptions<KeyInput>, 'tx'> & TimerCallOptions & NotDelayed,
   ): Promise<Receipt | undefined>
   /** With both such a `tx` and an optional delay. */
   send(
     value: ValueInput,
-    options?: WithOptionalDelay<Omit<RecordOptions<KeyInput>, 'timestamp'> & TimerCallOptions>,
+    options?: WithOptionalDelay<Omit<SendOptions<KeyInput>, 'tx' | 'timestamp'> & TimerCallOptions>,
   ): Promise<Receipt | string | undefined>
   /** The ordinary call again, because `ReturnType` and mocks see only the last overload. */
   send(value: ValueInput, options?: SendOptions<KeyInput> & NotDelayed): Promise<Receipt>

@@ -66,6 +66,20 @@ describe('append, get and update', () => {
       expect(await storedValues(numbers)).toEqual([1, null, 2, null, 3])
     }))
 
+  it('an optional id -> drops a repeat if it is set, and counts as absent if not', () =>
+    playKeys({}, async ({ numbers }) => {
+      const duplicates = []
+      for (const id of ['i', 'i', undefined, undefined]) {
+        duplicates.push((await numbers.send(1, { key: 'a', id, timeout: '5s' })).duplicate)
+        await numbers.append('b', [2], { id })
+        await numbers.update('c', () => 3, { id })
+      }
+      await numbers.send(4, { id: undefined })
+      await numbers.sendAll([{ value: 5, id: undefined }])
+      expect(duplicates).toEqual([false, true, undefined, undefined])
+      expect(await storedValues(numbers)).toEqual([1, 2, 3, 1, 2, 3, 1, 2, 3, 4, 5])
+    }))
+
   it('KEY-01: 100 appends for one version, in one request and in many -> one wins', () =>
     playKeys({}, async ({ numbers, other }) => {
       const { requests } = tap(append)

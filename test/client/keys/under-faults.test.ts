@@ -202,7 +202,7 @@ describe('append under faults', () => {
   it.each(['ABORTED', 'CLOSED'])(
     '%s -> every call ends, and only the one in flight is not definite',
     (code) =>
-      playKeys({}, async ({ client, numbers }) => {
+      playKeys({}, async ({ client, numbers, virtual, leader }) => {
         const controller = new AbortController()
         const { signal } = controller
         const sent = deferred<void>()
@@ -215,6 +215,7 @@ describe('append under faults', () => {
           numbers.append('a', [1], { signal }),
         ]
         await sent.promise
+        virtual.cluster.node(leader).pause()
         const stuck = client.topic('t', { value: { encode: never, decode: () => 0 } })
         calls.push(
           numbers.append('a', [2], { signal }),

@@ -1,0 +1,207 @@
+// Owns each write of a typed topic from the call until an engine, the producer or the appends, has all of its records.
+//
+// A write first waits for its turn and its codec. An engine keeps the order of what it gets, so most writes are then submitted at
+// once. One whose key is still in the other engine is held until it has left that. It gives up its turn meanwhile, because the key
+// may be waiting for a transaction that has more to send. Only the writes that share a lane with it wait behind it.
+import { deferred } from '../../base/async/deferred.ts'
+import type { ClientContext } from '../cluster/client-context.ts'
+import { abortedError } from '../common/abort.ts'
+import { closedError } from '../common/options.ts'
+import type { ProducerRecord } from '../common/records.ts'
+import { orderKeyOf } from '../keys/append-item.ts'
+import type { CallLimits } from '../keys/key-call.ts'
+import type { KeyClient } from '../keys/key-client.ts'
+import { Producer } from '../producer/producer.ts'
+import type { KeyAddress } from '../producer/topic-queue.ts'
+import { isPromiseLike, type MaybeAsync, mayBeUnawaited } from './maybe-async.ts'
+
+/** Timers go through the producer. They and transactions take effect later, so they keep their turn but wait for no key. */
+export type Engine = 'producer' | 'appends' | 'timers' | 'transaction'
+
+type Addressed = Pick<ProducerRecord, 'key' | 'partition'>
+type Records = Addressed | readonly Addressed[]
+
+export interface Write<T extends Records> {
+  readonly engine: Engine
+  readonly limits: CallLimits
+  readonly encoding: MaybeAsync<T>
+  /** The number of records. Default 1. */
+  readonly count?: number
+}
+
+export interface WriteLineOptions {
+  readonly topic: string
+  readonly context: ClientContext
+  readonly keys: KeyClient
+  /** Creates the producer on first use. Throws CLOSED. */
+  readonly producer: () => Producer
+}
+
+interface HeldWrite {
+  readonly engine: Engine
+  /** Resolves when it and the earlier writes of its lanes are submitted or have failed. */
+  readonly released: Promise<void>
+  isSubmitted: boolean
+}
+
+/** Each key is a lane. Plain sends also share this one, because they keep their order across keys. */
+const PRODUCER_LANE = 'producer'
+
+/** For a call without a timeout, from its turn. A codec that never returns would otherwise stop the topic for good. */
+const CODEC_WAIT_MAX_MS = 120_000
+const CODEC_WAIT_PER_RECORD_MS = 100
+
+export class WriteLine {
+  readonly #options: WriteLineOptions
+  /** Resolves when the last call has had its turn; null if all have. */
+  #lastTurn: Promise<void> | null = null
+  readonly #lastHeldByLane = new Map<string, HeldWrite>()
+  #producer: Producer | null = null
+
+  constructor(options: WriteLineOptions) {
+    this.#options = options
+  }
+
+  /** @throws VltavaError CLOSED */
+  get producer(): Producer {
+    this.#producer ??= this.#options.producer()
+    return this.#producer
+  }
+
+  /** Whether an encoded write may go straight to its engine. Runs for every record. */
+  isClearFor(engine: Engine): boolean {
+    return this.#lastTurn === null && !this.#options.keys.isClosing && !this.#mayHold(engine)
+  }
+
+  /** For a write that its engine takes in one step. From then on, only the engine knows whether an error is definite. */
+  async write<T extends Records, Result>(
+    write: Write<T>,
+    submit: (encoded: T) => Promise<Result>,
+  ): Promise<Result> {
+    let writing: Promise<Result> | undefined
+    await this.enqueue(write, (encoded) => {
+      writing = mayBeUnawaited(submit(encoded))
+    })
+    return await writing!
+  }
+
+  /** Calls `submit` in order; synchronously if possible. Later writes, and `close`, wait until it has resolved. */
+  enqueue<T extends Records>(write: Write<T>, submit: (encoded: T) => Promise<void> | void): Promise<void> {
+    const { keys } = this.#options
+    if (keys.isClosing) return Promise.reject(closedError('client'))
+    const producer = write.engine === 'producer' || write.engine === 'timers' ? this.producer : null
+    const submitting = this.#inOrder(write, submit)
+    if (this.#lastTurn !== null || this.#lastHeldByLane.size > 0) {
+      keys.accepted.add(submitting)
+      if (producer !== null) Producer.accept(producer, submitting)
+    }
+    return submitting
+  }
+
+  async #inOrder<T extends Records>(
+    write: Write<T>,
+    submit: (encoded: T) => Promise<void> | void,
+  ): Promise<void> {
+    const { keys } = this.#options
+    const { engine, limits, encoding } = write
+    let earlier = this.#lastTurn
+    const { promise, resolve } = deferred<void>()
+    this.#lastTurn = promise
+    const endTurn = (): void => {
+      if (this.#lastTurn === promise) this.#lastTurn = null
+      resolve()
+    }
+    try {
+      if (earlier !== null) await keys.wait(earlier, limits, 'an earlier call on this topic')
+      earlier = null
+      const encoded = isPromiseLike(encoding)
+        ? await keys.wait(encoding, this.#codecLimits(write), 'the codec')
+        : encoding
+      if (limits.signal?.aborted) throw abortedError(limits.signal, { call: limits.method })
+      if (this.#mayHold(engine)) {
+        const holding = this.#hold(write, this.#addressesOf(encoded), () => submit(encoded))
+        endTurn()
+        await holding
+      } else {
+        const submitting = submit(encoded)
+        if (submitting !== undefined) await submitting
+      }
+    } finally {
+      // A call that gives up must not let later ones overtake the one that it was waiting for.
+      if (earlier === null) endTurn()
+      else earlier.then(endTurn, endTurn)
+    }
+  }
+
+  #codecLimits({ limits, count = 1 }: Write<Records>): CallLimits {
+    if (limits.deadlineMs !== Number.POSITIVE_INFINITY) return limits
+    const nowMs = this.#options.context.environment.clock.monotonicMs()
+    return { ...limits, deadlineMs: nowMs + CODEC_WAIT_MAX_MS + count * CODEC_WAIT_PER_RECORD_MS }
+  }
+
+  #mayHold(engine: Engine): boolean {
+    const { keys, topic } = this.#options
+    if (engine === 'timers' || engine === 'transaction') return false
+    if (this.#lastHeldByLane.size > 0) return true
+    if (engine === 'producer') return keys.hasAppends(topic)
+    return this.#producer !== null && !Producer.isEmpty(this.#producer)
+  }
+
+  /** Calls `submit` once the earlier writes of these keys are in the same engine or have ended; synchronously if possible. */
+  async #hold(
+    { engine, limits }: Write<Records>,
+    addresses: Map<string, KeyAddress>,
+    submit: () => Promise<void> | void,
+  ): Promise<void> {
+    const { keys } = this.#options
+    const lastHeld = this.#lastHeldByLane
+    const lanes = [...addresses.keys(), ...(engine === 'producer' ? [PRODUCER_LANE] : [])]
+    const predecessors = lanes.map((lane) => lastHeld.get(lane))
+    const releases = new Set(predecessors.flatMap((one) => one?.released ?? []))
+    let earlier = releases.size === 0 ? null : Promise.all(releases)
+    const { promise, resolve } = deferred<void>()
+    const held: HeldWrite = { engine, released: promise, isSubmitted: false }
+    for (const lane of lanes) lastHeld.set(lane, held)
+    const release = (): void => {
+      for (const lane of lanes) if (lastHeld.get(lane) === held) lastHeld.delete(lane)
+      resolve()
+    }
+    try {
+      if (earlier !== null) await keys.wait(earlier, limits, 'an earlier call on this topic')
+      earlier = null
+      // Those keys have changed engines already. To ask again would cost each append to a busy partition a round trip.
+      for (const [i, one] of predecessors.entries())
+        if (one?.engine === engine && one.isSubmitted) addresses.delete(lanes[i]!)
+      const leaving = this.#whenOtherEngineIsDone(engine, addresses)
+      if (leaving !== null) await keys.wait(leaving, limits, 'an earlier write that must be stored first')
+      held.isSubmitted = true
+      const submitting = submit()
+      if (submitting !== undefined) await submitting
+    } finally {
+      if (earlier === null) release()
+      else earlier.then(release, release)
+    }
+  }
+
+  /** Asks the engine, so that a topic that uses only one of them pays nothing to track its keys. */
+  #whenOtherEngineIsDone(
+    engine: Engine,
+    addresses: ReadonlyMap<string, KeyAddress>,
+  ): Promise<unknown> | null {
+    const { keys, topic } = this.#options
+    if (addresses.size === 0) return null
+    if (engine === 'producer') return keys.whenAppendsEnd(topic, addresses.keys())
+    return this.#producer && Producer.flushKeys(this.#producer, topic, [...addresses.values()])
+  }
+
+  /** The keys of the records, by lane. */
+  #addressesOf(records: Records): Map<string, KeyAddress> {
+    const { cpu } = this.#options.context.environment
+    const addresses = new Map<string, KeyAddress>()
+    for (const { key: given = null, partition } of [records].flat()) {
+      const key = typeof given === 'string' ? cpu.encodeUtf8(given) : given
+      if (key !== null) addresses.set(orderKeyOf(key), { key, partition })
+    }
+    return addresses
+  }
+}
