@@ -261,6 +261,11 @@ export class LogDirectory {
     return this.#options.settings.journal.fileBytes > 0
   }
 
+  /** Whether a journal file exists that is not in use, so that no checkpoint wipes it. */
+  get hasUnusedJournal(): boolean {
+    return this.#files.meta.hasJournal && !this.#journalManager.journal.isStarted
+  }
+
   get journalStats(): JournalStats {
     return this.#journalManager.journal.stats
   }
@@ -364,7 +369,7 @@ export class LogDirectory {
     return this.#journalManager.enable()
   }
 
-  /** Moves all journaled records into their segments, durably. The journal also does this by itself. */
+  /** Moves all journaled records into their segments, durably, and wipes them from the journal. The journal also does this by itself. */
   checkpointJournal(): Promise<void> {
     return this.#journalManager.journal.checkpoint()
   }

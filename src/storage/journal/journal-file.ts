@@ -1,11 +1,17 @@
 // The open journal file. All of it is written when it is created, so later writes allocate no blocks and an fsync has no metadata
 // to commit. Its fsyncs bypass the FlushLimiter: appends must not queue behind the fsyncs of a checkpoint.
+import { isZero } from '../../base/bytes.ts'
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
-import { writeFully } from '../files/file-io.ts'
+import { messageWithCauses } from '../../base/error-causes.ts'
+import { VltavaError } from '../../model/errors.ts'
+import { readRange, writeFully } from '../files/file-io.ts'
 import { type FileHandle, type FileSystem, isOutOfSpace, SECTOR_BYTES } from '../files/file-system.ts'
 import type { DiskReserve } from './disk-reserve.ts'
 import { encodeHeader, HEADER_POSITIONS, type JournalHeader, RING_POSITION } from './journal-format.ts'
 import { positionOfSector } from './journal-scan.ts'
+
+/** The fsync of a round may have to flush a chunk too. */
+const WIPE_CHUNK_SECTORS = 512
 
 interface JournalFileOptions {
   readonly fileSystem: FileSystem
@@ -35,6 +41,8 @@ export class JournalFile {
   readonly #options: JournalFileOptions
   readonly #handle: FileHandle
   readonly #writeThroughHandle: FileHandle | null
+  /** The zeros that are being written, and the first sequence number that reuses their slots. `done` never rejects. */
+  #wipe: { readonly reusedAt: number; readonly done: Promise<unknown> } | null = null
 
   private constructor(options: JournalFileOptions, handle: FileHandle, writeThrough: FileHandle | null) {
     this.ringSectors = options.ringSectors
@@ -61,6 +69,8 @@ export class JournalFile {
 
   /** With `isWriteThrough`, these sectors are durable afterwards, but not those of earlier writes. */
   async writeSectors(sectors: Uint8Array, sequence: number, isWriteThrough: boolean): Promise<void> {
+    if (this.#wipe !== null && sequence + sectors.length / SECTOR_BYTES > this.#wipe.reusedAt)
+      await this.#wipe.done
     const handle = isWriteThrough ? this.#writeThroughHandle! : this.#handle
     const position = positionOfSector(sequence, this.ringSectors)
     const bytesToRingEnd = RING_POSITION + this.ringSectors * SECTOR_BYTES - position
@@ -78,6 +88,38 @@ export class JournalFile {
       if (sectors.length > bytesToRingEnd)
         await writeFully(handle, [sectors.subarray(bytesToRingEnd)], RING_POSITION)
     })
+  }
+
+  /**
+   * Durably overwrites freed sectors with zeros, which read as stale. Calls must not overlap.
+   * @param nextSequence that of the next round. Slots that earlier rounds have reused are left out.
+   */
+  async wipe(sequence: number, endSequence: number, nextSequence: () => number): Promise<void> {
+    const { ringSectors } = this
+    const firstUnused = (from: number): number => Math.max(from, nextSequence() - ringSectors)
+    for (let start = firstUnused(sequence), end = start; start < endSequence; start = firstUnused(end)) {
+      end = Math.min(endSequence, start + WIPE_CHUNK_SECTORS, start + ringSectors - (start % ringSectors))
+      const position = positionOfSector(start, ringSectors)
+      const bytes = await readRange(this.#handle, {
+        position,
+        endPosition: position + (end - start) * SECTOR_BYTES,
+      })
+      const first = firstUnused(start)
+      if (first >= end || isZero(bytes, 0, bytes.length)) continue
+      const zeros = new Uint8Array((end - first) * SECTOR_BYTES)
+      const written = writeFully(this.#handle, [zeros], positionOfSector(first, ringSectors))
+      this.#wipe = { reusedAt: first + ringSectors, done: Promise.allSettled([written]) }
+      await written.finally(() => {
+        this.#wipe = null
+      })
+      // The kernel reports a failed write-back only once, and it may have been that of a round. So it is never transient.
+      await this.sync().catch((cause: unknown) => {
+        throw new VltavaError(
+          'STORAGE_ERROR',
+          `The fsync of ${this.#options.path} failed: ${messageWithCauses(cause)}`,
+        )
+      })
+    }
   }
 
   /** Durably sets where replay starts. */

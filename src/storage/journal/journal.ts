@@ -3,6 +3,9 @@
 //
 // A checkpoint notes the next sequence number, writes and fsyncs the segments of all logs with live entries, and then durably moves
 // the start of the journal to that number. Appends continue meanwhile.
+//
+// Freed sectors still hold records that may be deleted or erased later. A busy journal overwrites them by itself. One that reaches
+// its checkpoint interval, or closes, wipes them.
 import { forEachConcurrently } from '../../base/async/for-each-concurrently.ts'
 import type { Clock, Timer } from '../../base/clock.ts'
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
@@ -84,6 +87,8 @@ export class Journal {
   #overflowAppends = 0
   #active: { readonly file: JournalFile; readonly writer: JournalWriter } | null = null
   #startSequence = 0
+  /** No sector below this one is left in the file. It starts at 0, because a crash or an older release wipes nothing. */
+  #wipedSequence = 0
   #checkpointTimer: Timer | null = null
   #isCheckpointDue = false
   /** Whether the last checkpoint failed for lack of space or descriptors; the timer retries it. */
@@ -108,6 +113,7 @@ export class Journal {
     const writer = new JournalWriter({ file, startSequence, clock, cpu, failure, counters, onRoundWritten })
     this.#startSequence = startSequence
     this.#active = { file, writer }
+    this.#maintainIfDue()
   }
 
   get isStarted(): boolean {
@@ -197,10 +203,10 @@ export class Journal {
     return true
   }
 
-  /** Frees all entries that exist now. Rejects if the disk is full or the directory has failed. */
+  /** Frees and wipes all entries that exist now. Rejects if the disk is full or the directory has failed. */
   async checkpoint(): Promise<void> {
     while (this.#maintenance !== null) await this.#maintenance
-    if (this.#active !== null) await this.#maintain(this.#checkpoint())
+    if (this.#active !== null) await this.#maintain(this.#checkpointAndWipe())
   }
 
   /** Stops checkpoints. Call before the logs close. */
@@ -215,8 +221,12 @@ export class Journal {
     if (this.#active === null) return
     const { file, writer } = this.#active
     try {
-      if (this.#liveLogs.size === 0 && !this.#options.failure.hasFailed)
-        await file.writeHeader({ startSequence: writer.nextSequence, isClosed: true })
+      if (this.#liveLogs.size > 0 || this.#options.failure.hasFailed) return
+      await file.writeHeader({ startSequence: writer.nextSequence, isClosed: true })
+      await this.#wipeBelow(writer.nextSequence).catch((error: unknown) => {
+        if (!isTransientFailure(error)) throw error
+        this.#options.log.warn('journal-checkpoint-failed', { error })
+      })
     } finally {
       await file.close()
     }
@@ -230,11 +240,12 @@ export class Journal {
     const { settings, failure } = this.#options
     if (this.#maintenance !== null || this.#isBackingOff || this.#isClosing || failure.hasFailed) return
     const claimedSectors = this.#usedSectors + this.#liveLogs.size * FENCE_SECTORS
-    if (this.#isCheckpointDue || claimedSectors >= this.#active!.file.ringSectors / 2)
+    if (this.#isCheckpointDue) this.#maintain(this.#checkpointAndWipe()).catch(() => {})
+    else if (claimedSectors >= this.#active!.file.ringSectors / 2)
       this.#maintain(this.#checkpoint()).catch(() => {})
     else if (this.writeBuffers.usedBytes >= this.#writeBuffersMaxBytes / 2)
       this.#maintain(this.#forEachLiveLog((log) => log.writeBack())).catch(() => {})
-    else if (this.#usedSectors > 0 && this.#checkpointTimer === null)
+    else if (this.#active!.writer.nextSequence > this.#wipedSequence && this.#checkpointTimer === null)
       this.#checkpointAfter(settings.checkpointIntervalMs)
   }
 
@@ -281,6 +292,17 @@ export class Journal {
     this.#startSequence = startSequence
     for (const log of this.#liveLogs) if (log.lastSequence < startSequence) this.#removeLiveLog(log)
     this.#counters.checkpoints++
+  }
+
+  async #checkpointAndWipe(): Promise<void> {
+    await this.#checkpoint()
+    await this.#wipeBelow(this.#startSequence)
+  }
+
+  async #wipeBelow(sequence: number): Promise<void> {
+    const { file, writer } = this.#active!
+    await file.wipe(this.#wipedSequence, sequence, () => writer.nextSequence)
+    this.#wipedSequence = sequence
   }
 
   #forEachLiveLog(work: (log: JournaledLog) => Promise<void>): Promise<void> {
