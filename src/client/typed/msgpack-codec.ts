@@ -37,9 +37,6 @@ export function msgpack(schema?: StandardSchema): Codec<unknown> {
     // msgpackr adds a property to the array that it reads, and checks it with `instanceof`, so it gets a view of its own.
     return packr.unpack(new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.length))
   }
-  const serialize = (value: unknown, check: ValueCheck): Uint8Array => {
-    const packable = toPackable(value, check)
-    return packr.pack(check.issue === null ? packable : null)
-  }
+  const serialize = (value: unknown, check: ValueCheck): Uint8Array => packr.pack(toPackable(value, check))
   return withSchema<Uint8Array>({ name: 'msgpack', serialize, parse }, schema)
 }

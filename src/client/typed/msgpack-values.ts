@@ -3,19 +3,19 @@
 import { toStringTag } from '../../base/type-checks.ts'
 import { isWellFormed, LONE_SURROGATE } from '../../base/unicode.ts'
 import {
-  checkMissingItem,
+  addLoss,
+  addLostType,
   hasHiddenContents,
-  hasIssueAt,
   isData,
-  refuse,
-  refuseType,
+  isNativeError,
+  prependKey,
   type ValueCheck,
 } from './value-check.ts'
 
 /** msgpackr reads longer strings with a TextDecoder, which drops a leading byte-order mark. */
 const BOM_KEPT_MAX_BYTES = 64
 
-/** Returns the value itself, or a copy if a part needs converting. The result means nothing if `check.issue` is set. */
+/** Returns the value itself, or a copy if a part needs converting. A type that cannot be stored becomes null. */
 export function toPackable(value: unknown, check: ValueCheck): unknown {
   if (typeof value === 'string') checkString(value, check)
   else if (typeof value === 'object' && value !== null) {
@@ -24,19 +24,23 @@ export function toPackable(value: unknown, check: ValueCheck): unknown {
     check.isConverted = true
     return toPackableInstance(value, check)
   } else if (value === undefined) check.isConverted = true
-  else if (typeof value === 'function' || typeof value === 'symbol') refuseType(check, value)
+  else if (typeof value === 'function' || typeof value === 'symbol') {
+    addLostType(check, value)
+    return null
+  }
   return value
 }
 
 function checkString(text: string, check: ValueCheck): void {
-  if (!isWellFormed(text)) check.issue = { message: LONE_SURROGATE, path: [] }
+  if (!isWellFormed(text)) check.losses.push({ kind: 'contents', message: LONE_SURROGATE, path: [] })
   else if (text[0] === '\ufeff' && new TextEncoder().encode(text).length > BOM_KEPT_MAX_BYTES)
-    refuse(check, 'a long text that starts with a byte-order mark')
+    addLoss(check, 'a long text that starts with a byte-order mark')
 }
 
+/** A key that would change is a loss of its object. */
 function checkKey(key: string, check: ValueCheck): void {
   // msgpackr reads it as `__proto_`.
-  if (key === '__proto__') refuse(check, 'the key __proto__')
+  if (key === '__proto__') addLoss(check, 'the key __proto__')
   else checkString(key, check)
 }
 
@@ -44,10 +48,11 @@ function toPackableArray(items: readonly unknown[], check: ValueCheck): readonly
   let copy: unknown[] | null = null
   for (let i = 0; i < items.length; i++) {
     const item = items[i]
-    if (item === undefined) checkMissingItem(check)
+    const earlierCount = check.losses.length
+    if (item === undefined) addLoss(check, 'undefined in an array', 'item')
     const packable = toPackable(item, check)
-    if (hasIssueAt(check, i)) break
-    if (typeof item !== 'object' || packable === item) continue
+    prependKey(check, earlierCount, i)
+    if (Object.is(packable, item)) continue
     copy ??= [...items]
     copy[i] = packable
   }
@@ -59,10 +64,12 @@ function toPackableObject(object: object, isInstance: boolean, check: ValueCheck
   for (const key in object) {
     const child = (object as Record<string, unknown>)[key]
     if (isInstance && !isData(object, key, child)) continue
-    const packable = toPackable(child, check)
+    const earlierCount = check.losses.length
+    if (typeof child === 'function') addLostType(check, child, 'method')
+    const packable = typeof child === 'function' ? undefined : toPackable(child, check)
+    prependKey(check, earlierCount, key)
     checkKey(key, check)
-    if (hasIssueAt(check, key)) break
-    if (typeof child !== 'object' || packable === child) continue
+    if (Object.is(packable, child)) continue
     copy ??= { ...object }
     copy[key] = packable
   }
@@ -93,8 +100,8 @@ function toPackableInstance(value: object, check: ValueCheck): unknown {
     }
   }
   if (ArrayBuffer.isView(value)) return Array.from(value as Float64Array)
-  if (!hasHiddenContents(value)) return toPackableObject(value, true, check)
-  refuseType(check, value)
+  if (!isNativeError(value) && !hasHiddenContents(value)) return toPackableObject(value, true, check)
+  addLostType(check, value)
   return null
 }
 
@@ -113,14 +120,15 @@ function toPackableMap(map: ReadonlyMap<unknown, unknown>, check: ValueCheck): M
   const names = new Set<string>()
   for (const [key, child] of map) {
     if (Object(key) === key || typeof key === 'symbol' || key === undefined) {
-      refuse(check, `a Map key of the type ${typeof key}`)
+      addLoss(check, `a Map key of the type ${typeof key}`)
       break
     }
     const name = String(key as string | number | bigint | boolean | null)
+    const earlierCount = check.losses.length
     copy.set(key, toPackable(child, check))
+    prependKey(check, earlierCount, name)
     checkKey(name, check)
-    if (names.has(name)) refuse(check, 'two Map keys that are the same as text')
-    if (hasIssueAt(check, name)) break
+    if (names.has(name)) addLoss(check, 'two Map keys that are the same as text')
     names.add(name)
   }
   return copy

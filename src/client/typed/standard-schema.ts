@@ -2,8 +2,9 @@
 import { brandErrorClass } from '../../base/error-brand.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { showValue } from '../common/options.ts'
+import { probeLosses, valueAt } from './loss-probe.ts'
 import { isPromiseLike, type MaybeAsync } from './maybe-async.ts'
-import type { ValueCheck } from './value-check.ts'
+import type { Loss, ValueCheck } from './value-check.ts'
 
 /** How many issues an error message lists. The error's `issues` has all of them. */
 const ISSUES_IN_MESSAGE_MAX = 5
@@ -77,11 +78,36 @@ export function withSchema<Encoded>(
     throw new VltavaError('INVALID_ARGUMENT', detail)
   }
   const conversionNote = ` (after conversion by the ${name} codec)`
+  const requireHarmless = (encoded: Encoded, losses: readonly Loss[]): MaybeAsync<Encoded> => {
+    if (standard === undefined) {
+      refuse(losses.find(({ kind }) => kind === 'contents'))
+      return encoded
+    }
+    const copy = parse(encoded)
+    const findNoticed = probeLosses(copy, losses)
+    return andThen(standard.validate(copy), (probed) => {
+      refuse(findNoticed(probed.issues ? null : probed.value))
+      return andThen(standard.validate(parse(encoded)), (stored) => {
+        const output = outputOf(stored, conversionNote)
+        // A schema may accept only the null that replaces an item, or coerce it to 0.
+        refuse(
+          probed.issues
+            ? losses.find(({ kind }) => kind !== 'method')
+            : losses.find(
+                ({ kind, path }) =>
+                  kind === 'item' &&
+                  (valueAt(output, path) ?? null) !== (valueAt(probed.value, path) ?? null),
+              ),
+        )
+        return encoded
+      })
+    })
+  }
   return {
     encode: (value) => {
-      const check: ValueCheck = { hasSchema: standard !== undefined, isConverted: false, issue: null }
+      const check: ValueCheck = { isConverted: false, losses: [] }
       const encoded = serialize(value, check)
-      if (check.issue !== null) throw new ValidationError([check.issue], '')
+      if (check.losses.length > 0) return requireHarmless(encoded, check.losses)
       if (standard === undefined) return encoded
       const note = check.isConverted ? conversionNote : ''
       const result = standard.validate(check.isConverted ? parse(encoded) : value)
@@ -95,6 +121,17 @@ export function withSchema<Encoded>(
       return isPromiseLike(result) ? result.then((one) => outputOf(one, '')) : outputOf(result, '')
     },
   }
+}
+
+function andThen<T, Result>(
+  value: MaybeAsync<T>,
+  next: (value: T) => MaybeAsync<Result>,
+): MaybeAsync<Result> {
+  return isPromiseLike(value) ? value.then(next) : next(value)
+}
+
+function refuse(loss: Loss | undefined): void {
+  if (loss !== undefined) throw new ValidationError([{ message: loss.message, path: loss.path }], '')
 }
 
 function outputOf(result: ValidationResult<unknown>, note: string): unknown {

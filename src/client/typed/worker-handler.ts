@@ -227,6 +227,9 @@ export async function reportFailure<Failure extends Pick<FailedAttempt, 'topic' 
   }
 }
 
+/** Makes `JSON.stringify` and the codecs leave the signal out of a copy such as `{ ...record }`. */
+const NOT_SERIALIZED: PropertyDescriptor = { value: () => undefined }
+
 class Delivery implements WorkerRecord<unknown, unknown> {
   /**
    * A getter, because on Node 20 an AbortSignal costs more than the rest of a delivery, and few handlers use it. It is an own
@@ -234,7 +237,7 @@ class Delivery implements WorkerRecord<unknown, unknown> {
    */
   static readonly #SIGNAL: { readonly get: () => AbortSignal } = {
     get(this: Delivery): AbortSignal {
-      return this.#context.signal
+      return Object.defineProperty(this.#context.signal, 'toJSON', NOT_SERIALIZED)
     },
   }
 

@@ -2,10 +2,11 @@
 import { runInNewContext } from 'node:vm'
 import fc from 'fast-check'
 import { Packr } from 'msgpackr/pack'
+import * as v from 'valibot'
 import { describe, expect, it } from 'vitest'
 import { z } from 'zod'
 import { recordFromJson } from '../../../src/cli/records/record-json.ts'
-import { bytes, type Codec, json, msgpack, text } from '../../../src/index.ts'
+import { bytes, type Codec, json, msgpack, text, type WorkerRecord } from '../../../src/index.ts'
 import { errorOf, staged } from '../group/stage.ts'
 import { toArray } from './stage.ts'
 
@@ -111,7 +112,7 @@ describe('arbitrary values', () => {
 
 describe('a field that a codec would lose', () => {
   const inBoth = [
-    () => {},
+    [() => {}],
     Symbol('a'),
     /a/,
     Object.assign(new Error('a'), { code: 1 }),
@@ -141,8 +142,12 @@ describe('a field that a codec would lose', () => {
   it.each([
     ...[...inBoth, ...inJson].map((field) => ({ format: json, field })),
     ...[...inBoth, ...inMsgpack].map((field) => ({ format: msgpack, field })),
-  ])('$format: $field -> refused with its path, whatever the schema', ({ format, field }) => {
-    for (const codec of [format(), format(z.unknown())])
+  ])('$format: $field -> refused with its path, unless the schema drops it', ({ format, field }) => {
+    const value = { id: 7, items: [0, { field }] }
+    for (const schema of [z.object({ id: z.number() }), v.object({ id: v.number() })])
+      expect(roundTrip(format(schema), value)).toEqual({ id: 7 })
+    const renamed = z.object({ items: z.unknown() }).transform(({ items }) => new Map([['all', items]]))
+    for (const codec of [format(), format(z.unknown()), format(z.looseObject({})), format(renamed)])
       expect(() => codec.encode({ items: [0, { field }] })).toThrow(/^items\[1\]\.field/)
   })
 
@@ -151,6 +156,67 @@ describe('a field that a codec would lose', () => {
       '[0]: the codec cannot store undefined',
     )
   })
+})
+
+describe('a part that a format leaves out or replaces', () => {
+  class Declined extends Error {
+    override message = 'no funds'
+    readonly status = 402
+  }
+  const order = { id: 7, label: () => 'order 7' }
+  const failure = Object.assign(new Error('no funds'), { status: 402 })
+  const Id = z.object({ id: z.number() })
+  const nullable = z.number().nullable()
+
+  it.each<[string, z.ZodType | undefined, unknown, unknown]>([
+    ['a method', undefined, order, { id: 7 }],
+    ['a method, strictly', Id.strict(), order, { id: 7 }],
+    ['a method, loosely', Id.loose(), order, { id: 7 }],
+    ['a function for a field', z.object({ label: z.string().optional() }), order, /^label: .*Function/],
+    ['an invalid field beside it', Id, { id: 'a', seen: /a/ }, /^id: .*expected number/],
+    ['an async schema', Id.refine(async () => true), { id: 7, seen: /a/ }, { id: 7 }],
+    ['the second of two', z.object({ b: z.unknown() }), { a: /a/, b: /b/ }, /^b: .*RegExp/],
+    ['below the key __proto__', z.unknown(), { ['__proto__']: { lost: /a/ } }, /^__proto__.lost: /],
+    ['the whole value', z.object({}), /a/, /^the codec .*RegExp/],
+    ['an item that may be missing', z.array(nullable.optional()), [1, undefined], [1, null]],
+    ['an item that would be 0', z.array(z.coerce.number().optional()), [undefined], /^\[0]: .*undefined/],
+    ['an item that would lose its default', z.array(nullable.default(1)), [undefined], /^\[0]: .*undefined/],
+  ])('%s -> refused only if a consumer would notice', async (_name, schema, value, expected) => {
+    for (const codec of [json(schema!), msgpack(schema!)]) {
+      const read = async () => await codec.decode(Buffer.from((await codec.encode(value)) as string))
+      if (expected instanceof RegExp) await expect(read()).rejects.toThrow(expected)
+      else expect(await read()).toStrictEqual(expected)
+    }
+  })
+
+  it('json: errors and boxed primitives -> sent, unless a message is lost that a consumer reads', () => {
+    const Status = z.object({ status: z.number() })
+    expect(roundTrip(json(), [Object('a'), Object(1), Object(true)])).toEqual(['a', 1, true])
+    expect(roundTrip(json(), new Declined())).toEqual({ message: 'no funds', status: 402 })
+    expect(roundTrip(json(Status), failure)).toEqual({ status: 402 })
+    expect(() => json(Status.extend({ message: z.string().optional() })).encode(failure)).toThrow(
+      /^message: /,
+    )
+  })
+
+  it('json: NaN that a transform would read as null -> refused', () => {
+    const schema = z.object({ cents: nullable }).transform(({ cents }) => ({ isFree: !cents }))
+    expect(() => json(schema).encode({ cents: Number.NaN })).toThrow(/^cents: .*NaN/)
+  })
+
+  it.each(['consume', 'work'] as const)('%s: a copy of a record -> is sent without its signal', (method) =>
+    staged({}, async ({ client }) => {
+      const topic = client.topic('orders', { value: text() })
+      await topic.send('a')
+      const { raw: _raw, ...copy } = await new Promise<WorkerRecord<string>>((resolve) => {
+        if (method === 'work') topic.work('billing', resolve, { from: 'beginning' })
+        else topic.consume('billing', resolve, { from: 'beginning' })
+      })
+      const { signal, ...data } = copy
+      expect(signal).toBeInstanceOf(AbortSignal)
+      for (const codec of [json(), msgpack()]) expect(roundTrip(codec, copy)).toStrictEqual(data)
+    })(),
+  )
 })
 
 describe('msgpack', () => {
