@@ -2,6 +2,7 @@
 // So the caller must name a letter's source, unless the topic's name or its ACLs vouch for it.
 import { VltavaError } from '../../model/errors.ts'
 import { checkGroupId } from '../../model/group-names.ts'
+import { ANONYMOUS_PRINCIPAL } from '../../model/login.ts'
 import {
   type DeadLetterInfo,
   deadLetterTopicName,
@@ -9,6 +10,7 @@ import {
 } from '../../model/queues/dead-letter-format.ts'
 import { checkTopicName } from '../../model/topic-name.ts'
 import { checkReplay } from '../../protocol/security/check-replay.ts'
+import { describePermissions } from '../../protocol/security/permissions.ts'
 import { Call } from '../cluster/call.ts'
 import { ANY_BROKER, fetchMetadata } from '../cluster/routes.ts'
 import type { Selection } from './dead-letter-options.ts'
@@ -52,10 +54,21 @@ export class SourceCheck {
     const sources = sourcesInName(deadLetterTopic, this.#topics)
     // Without a retry topic, the end of a name such as dlq.orders.v2 need not be a group.
     const allowsAnyGroup = this.#toSource || this.#selection.group !== null
-    return (
-      sources.length > 0 &&
-      !sources.some((one) => one.topic === topic && (allowsAnyGroup || !one.hasRetryTopic))
-    )
+    if (sources.length === 0) return false
+    if (sources.some((one) => one.topic === topic && (allowsAnyGroup || !one.hasRetryTopic))) return false
+    return await this.#isNameBinding(sources.some(({ hasRetryTopic }) => hasRetryTopic))
+  }
+
+  /** The name protects where the broker's check cannot: against tokens, removed ACLs, and on an older broker. */
+  #isNameBinding(isDefaultName: boolean): Promise<boolean> {
+    return this.#newCall().exchange(ANY_BROKER, async ({ connection, send }) => {
+      // A name such as dlq.orders.all only resembles that of a group's own topic.
+      if (!isDefaultName && connection.supports(checkReplay)) return false
+      if (!connection.supports(describePermissions)) return true
+      const { isAuthorizerOn, principal } = await send(describePermissions, { topics: [], groups: [] })
+      // Without ACLs, an anonymous caller has no permission that others lack.
+      return isAuthorizerOn || principal !== ANONYMOUS_PRINCIPAL
+    })
   }
 
   #isTrustedByBroker({ topic, group }: DeadLetterInfo, readsSource: boolean): Promise<boolean> {

@@ -6,6 +6,7 @@ import { deadLetterTopicName, retryTopicName } from '../../../src/model/queues/d
 import { topicProgressGroup } from '../../../src/model/queues/progress-groups.ts'
 import { startCluster, type TestCluster } from '../../../src/testing/index.ts'
 import { DLQ, letter, recordsOf, sendAll } from '../../client/dead-letters/letters.ts'
+import { withTransactions } from '../../client/transactions/stage.ts'
 
 const PASSWORD = 'a long password'
 const LONG = 'x'.repeat(249)
@@ -82,6 +83,9 @@ describe('an administrator replays a letter that a worker of billing may have wr
     ['orders', 'dlq.team.failed', 'orders billing', {}, 'done'],
     ['orders', 'dlq.orders.v2', 'orders billing', {}, 'done'],
     ['orders', 'dlq.orders.v2', 'orders payroll', {}, REFUSED],
+    ['orders.eu', 'dlq.orders.all', 'orders.eu billing', {}, 'done'],
+    ['orders.eu', 'dlq.orders.all', 'salaries payroll', {}, REFUSED],
+    ['salaries', DLQ, 'salaries billing', {}, REFUSED],
     ['orders', 'failed', 'salaries payroll', {}, REFUSED],
     ['orders', 'failed', 'salaries billing', { group: 'billing', toSource }, REFUSED],
     ['orders', 'failed', 'salaries billing', { group: 'billing', omitted: true }, REFUSED],
@@ -111,6 +115,21 @@ describe('an administrator replays a letter that a worker of billing may have wr
     },
   )
 })
+
+it.each([DLQ, 'dlq.orders.all'])(
+  'a cluster without ACLs: two topics share %s -> both are replayed',
+  (deadLetterTopic) =>
+    withTransactions({}, async ({ client }) => {
+      const topics = ['orders', 'refunds']
+      for (const name of [deadLetterTopic, ...topics.map((topic) => retryTopicName(topic, 'billing'))])
+        await client.admin.createTopic({ name, ifNotExists: true })
+      await sendAll(
+        client,
+        topics.map((topic) => letter('v', { deadLetterTopic, source: { topic } })),
+      )
+      expect(await client.deadLetters.replay({ deadLetterTopic })).toMatchObject({ count: 2 })
+    })(),
+)
 
 describe('transactional ids', () => {
   const id = topicProgressGroup(DLQ)
