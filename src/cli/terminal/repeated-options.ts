@@ -22,6 +22,14 @@ const SELECTING_OPTIONS: ReadonlySet<string> = new Set([
   '--topic',
 ])
 
+/** Here two values cannot both be meant, so the second is a script's override of its default. */
+const OVERRIDABLE_OPTIONS: ReadonlySet<string> = new Set([
+  'consume --group',
+  'consume --queue',
+  'list --after',
+  'produce --partition',
+])
+
 /** A Commander argument parser. */
 export function collectRepeatedOption(value: string, before: readonly string[] = []): readonly string[] {
   return [...before, value]
@@ -56,7 +64,7 @@ function overwrittenName(command: Command, option: Option, value: string | null)
 
 /** null if the last value may override the others. */
 function remedyOfRefusal(command: Command, { flags, long, parseArg }: Option): string | null {
-  if (parseArg === collectRepeatedOption) return null
+  if (parseArg === collectRepeatedOption || OVERRIDABLE_OPTIONS.has(`${command.name()} ${long}`)) return null
   // One bootstrap address is enough to connect now, but a profile keeps its list for later.
   const isList =
     /<(list|names|ids|brokers|roles)>$/.test(flags) ||

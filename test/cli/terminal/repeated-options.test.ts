@@ -37,7 +37,9 @@ it('every option of every command, given twice -> both values are kept, or a mes
 
 it.each([
   ['produce t -f a --file b', 2, /^vltava: --file is given twice/],
-  ['topic consume t -g a -G b', 2, /^vltava: --group is given twice/],
+  ['dlq replay t -g a -g b', 2, /^vltava: --group is given twice/],
+  ['topic consume t -g a -G b', 0, /^Warning: --group is given more than once/],
+  ['produce t -p 0 -p 1', 0, /^Warning: --partition is given more than once/],
   ['consume t -p 0 -p 1', 2, /^vltava: --partition is given twice/],
   ['profile add p -b x -b y', 2, /^vltava: --bootstrap is given twice.*commas/],
   ['cluster recover --keep-brokers 4 --keep-brokers 5', 2, /^vltava: --keep-brokers is given twice.*commas/],
