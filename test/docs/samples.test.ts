@@ -21,6 +21,15 @@ describe('samples', () => {
     expect(ofSources.length).toBeGreaterThan(0)
     expect((await problemsOfSamples([...ofDocuments, ...ofSources])).join('\n')).toBe('')
   })
+
+  it.each([
+    [/(?:brokers: \['|-b )127\.0\.0\.1:9092/, /cluster up .*--kafka-port 9092/],
+    [/npx tsx /, /npm install .*\btsx\b/],
+  ])('a page that uses %s: also shows %s', (use, setUp) => {
+    const pages = documentPaths().filter((path) => use.test(readDocument(path)))
+    expect(pages).not.toEqual([])
+    expect(pages.filter((path) => !setUp.test(readDocument(path)))).toEqual([])
+  })
 })
 
 describe('the checks of samples', () => {
