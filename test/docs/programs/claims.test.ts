@@ -1,7 +1,8 @@
-// Runs every program of the documents, each against a new cluster. Select a page with `-t state.md`.
+// Runs every program of the documents and the TSDoc comments, each against a new cluster. Select a page with `-t state.md`.
 import { describe, expect, it } from 'vitest'
 import { API_DIRECTORY, documentPaths, readDocument } from '../documents.ts'
 import { type Claims, loadClaims, problemsOfClaims, programsOf } from '../samples/claims.ts'
+import { samplesOfAllSources } from '../samples/sample.ts'
 import { runCheck } from '../samples/stage.ts'
 
 const claims = await loadClaims()
@@ -9,7 +10,11 @@ const claims = await loadClaims()
 it('every sample: has a check, or an exception with its reason', () => {
   // The blocks of the API reference are signatures, or copies of the examples in the source.
   const written = documentPaths().filter((path) => !path.startsWith(`${API_DIRECTORY}/`))
-  const paths = new Set([...written, ...Object.keys(claims)])
+  const paths = new Set([
+    ...written,
+    ...samplesOfAllSources().map(({ path }) => path),
+    ...Object.keys(claims),
+  ])
   expect([...paths].flatMap((path) => problemsOfClaims(path, readDocument(path), claims[path]))).toEqual([])
 })
 
