@@ -5,11 +5,12 @@ import type { ProducerHeader } from '../client/common/records.ts'
 import type { Delayed } from '../client/producer/timer-record.ts'
 import type { AppendOptions } from '../client/typed/key-options.ts'
 import type { VltavaError } from '../model/errors.ts'
-import { APPEND_TIMEOUT_MAX_MS } from '../model/keys.ts'
+import { APPEND_TIMEOUT_MAX_MS, KEY_INDEX } from '../model/keys.ts'
 import type { CompressionType } from '../record/batch-format.ts'
 import { type AppendFlags, parseAppendFlags, withAppendOptions } from './records/append-options.ts'
 import { runAppend } from './records/append-run.ts'
 import { type DelayFlags, parseDelayFlags } from './records/delay-options.ts'
+import { IdKeepingSender, partitionedByKey } from './records/indexed-copy.ts'
 import { isLfDelimiter, withLineEndWarning } from './records/line-ends.ts'
 import { ProduceRun } from './records/produce-run.ts'
 import { type RecordReader, recordReader } from './records/record-reader.ts'
@@ -28,6 +29,8 @@ import {
   parsePair,
   parseQuantity,
 } from './terminal/text-options.ts'
+
+const APPEND_TIMEOUT_DEFAULT_MS = 120_000
 
 interface ProduceOptions extends CommonOptions, DelayFlags, AppendFlags {
   readonly file?: string
@@ -154,6 +157,11 @@ function parseProduceOptions(options: ProduceOptions): ParsedOptions {
     )
   const compression = parseCompression(options.compression)
   const append = parseAppendFlags(options, { acks, compression })
+  const isCopy = input === 'json' && acks === 'all' && (append ?? delayed ?? partition) === undefined
+  if (options.keepIds === true && !isCopy)
+    throw new UsageError(
+      '--keep-ids needs --input json and --acks all, and takes no --id, --partition, condition or delay',
+    )
   return {
     append,
     delayed,
@@ -215,32 +223,47 @@ async function produce(command: ProduceCommand): Promise<number> {
         `--partition: topic ${topic} has partitions 0 to ${described.partitions.length - 1}, got ${partition}`,
       )
     }
+    const isIndexed = described.configs[KEY_INDEX] === 'true'
+    if (options.keepIds === true && !isIndexed)
+      throw new UsageError(`--keep-ids: topic ${topic} has no key index; create the copy with --key-index`)
+    const input =
+      isIndexed && options.input === 'json' ? readCopy(command, parsed) : readInput(command, parsed)
     if (parsed.append !== null) {
       const append = {
         ...parsed.append,
         partition,
         dependsOn: parsed.dependsOn,
-        timeout: deliveryTimeoutMs ?? '2m',
+        timeout: deliveryTimeoutMs ?? APPEND_TIMEOUT_DEFAULT_MS,
       } as const
-      const input = readInput(command, parsed)
       return runAppend(client, { topic, options: append, input, isJson: options.json === true }, terminal)
     }
+    const producer = client.producer({
+      acks,
+      compression,
+      ...(deliveryTimeoutMs === null ? {} : { deliveryTimeoutMs }),
+    })
     const run = new ProduceRun({
       topic,
       partition,
       terminal,
-      producer: client.producer({
-        acks,
-        compression,
-        ...(deliveryTimeoutMs === null ? {} : { deliveryTimeoutMs }),
-      }),
+      producer,
+      idSender: options.keepIds
+        ? new IdKeepingSender(client, topic, producer, deliveryTimeoutMs ?? APPEND_TIMEOUT_DEFAULT_MS)
+        : undefined,
       verb: acks === 0 ? 'sent' : 'acknowledged',
       isJson: options.json === true,
       delayed,
       dependsOn: parsed.dependsOn,
       tokenBuilder: options.printToken === true ? new ConsistencyTokenBuilder() : undefined,
     })
-    return run.run(readInput(command, parsed))
+    return run.run(input)
+  })
+}
+
+function readCopy(command: ProduceCommand, parsed: ParsedOptions): ReturnType<typeof partitionedByKey> {
+  return partitionedByKey(readInput(command, parsed), () => {
+    if (command.options.keepIds !== true && parsed.append === null)
+      printToStderr(command.terminal, 'The records have ids, which the copy remembers only with --keep-ids.')
   })
 }
 

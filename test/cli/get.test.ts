@@ -1,4 +1,6 @@
 // `vltava get`, and `vltava produce` with an id or a condition.
+
+import { readFileSync } from 'node:fs'
 import { Readable, Writable } from 'node:stream'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { runCommand } from '../../src/cli/main.ts'
@@ -80,4 +82,58 @@ describe('get and conditional produce', () => {
     })
     expect(await vltava('get t x')).toMatchObject({ code: 3 })
   })
+})
+
+describe('indexed topics', () => {
+  it('get from one that expires -> a warning', async () => {
+    await vltava('topic create brief --key-index --config retention.ms=1d')
+    expect((await vltava('get brief a')).text).toContain('a quiet key becomes absent')
+  })
+
+  it("the manual's copy to more partitions -> every record in the order of its key, and the ids", async () => {
+    const manual = readFileSync(new URL('../../docs/operations/tools.md', import.meta.url), 'utf8')
+    const [, create, consume, produce] =
+      /into an indexed topic[^`]+```sh\s+vltava (.+)\s+vltava (.+) \| vltava (.+)/.exec(manual)!
+    const histories = async (topic: string) =>
+      (await vltava(`consume ${topic} -e --json`)).out
+        .split('\n')
+        .map((line) => JSON.parse(line))
+        .map(({ key, value, headers }) => ({ key: String(key), value, headers }))
+        .sort((a, b) => a.key.localeCompare(b.key))
+    const appends = ['-k k1 --id a -H by=me', '-k k1 --id b', '-k k2 --id a']
+    await vltava('topic create accounts --key-index --partitions 2')
+    for (const append of appends) {
+      await vltava(
+        'produce accounts -K :',
+        Array.from({ length: 30 }, (_, i) => `k${i}:${append}\n`).join(''),
+      )
+      await vltava(`produce accounts ${append} first second`)
+    }
+    await vltava('produce accounts --id keyless 1')
+    await vltava('produce accounts -k k1 -H vltava-id=a replayed')
+    await vltava('produce accounts -k k3 -Z --id gone', '\n')
+    const source = await histories('accounts')
+    expect(source).toHaveLength(99)
+
+    await vltava(create!)
+    const { out } = await vltava(consume!)
+    expect(await vltava(produce!, out)).toMatchObject({ code: 0 })
+    for (const append of [...appends, '--id keyless', '-k k3 --id gone'])
+      expect((await vltava(`produce accounts-wide ${append} again`)).text).toContain('already stored')
+    expect(await histories('accounts-wide')).toEqual(source)
+
+    await vltava('topic create no-ids --key-index --partitions 3')
+    expect((await vltava('produce no-ids --input json', out)).text).toContain('only with --keep-ids')
+    expect(await histories('no-ids')).toEqual(source)
+  })
+
+  it.each(['plain --input json', 't', 't --input json --id a', 't --input json -p 0'])(
+    'produce %s --keep-ids -> refused',
+    async (rest) => {
+      expect(await vltava(`produce ${rest} --keep-ids {}`)).toMatchObject({
+        code: 2,
+        text: expect.stringContaining('--keep-ids'),
+      })
+    },
+  )
 })

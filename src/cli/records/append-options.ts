@@ -10,6 +10,7 @@ import type { DelayFlags } from './delay-options.ts'
 
 export interface AppendFlags {
   readonly id?: string
+  readonly keepIds?: boolean
   readonly ifVersion?: string
   readonly ifAbsent?: boolean
   readonly ifEndOffset?: string
@@ -20,6 +21,10 @@ export function withAppendOptions(command: Command): Command {
     .option(
       '--id <id>',
       'store the input only if the log has no append with this key and id; with an id or a condition, all records need the same key, all or none are stored, and the new version is printed',
+    )
+    .option(
+      '--keep-ids',
+      'with --input json and an indexed topic: remember the id of each copied record that has one; such records get new timestamps',
     )
     .option(
       '--if-version <version>',

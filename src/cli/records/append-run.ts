@@ -105,7 +105,7 @@ function sharedFieldsOf(
   return { key: toBytes(key), partition, headers: Object.fromEntries(byName) }
 }
 
-function toBytes(field: string | Uint8Array | null): Uint8Array | null {
+export function toBytes(field: string | Uint8Array | null): Uint8Array | null {
   return field === null ? null : Buffer.from(field)
 }
 

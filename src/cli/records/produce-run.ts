@@ -8,6 +8,7 @@ import { withFlagNames } from '../terminal/flag-names.ts'
 import { formatByteSize, formatCount, formatSeconds, jsonLine, plural } from '../terminal/output.ts'
 import { ProgressLine } from '../terminal/progress-line.ts'
 import { EXIT, printToStderr, type Terminal } from '../terminal/terminal.ts'
+import type { IdKeepingSender } from './indexed-copy.ts'
 import type { InputRecord } from './record-reader.ts'
 import type { ConsistencyTokenBuilder } from './tokens.ts'
 
@@ -21,6 +22,8 @@ export interface ProduceRunOptions {
   readonly partition: number | undefined
   readonly terminal: Terminal
   readonly producer: Producer
+  /** Set with --keep-ids. */
+  readonly idSender?: IdKeepingSender | undefined
   readonly verb: 'sent' | 'acknowledged'
   readonly isJson: boolean
   /** From --delay or --at; null for records that are published at once. */
@@ -65,6 +68,7 @@ export class ProduceRun {
       inputError = error
     }
     // After an interrupt the client closes the producer, so this flush ends within the close timeout.
+    await this.#options.idSender?.flush()
     await producer.flush()
     await this.#timersReported
     notice.end()
@@ -80,13 +84,14 @@ export class ProduceRun {
       this.#recordFailure({ line, element }, { message: problem ?? '', definite: true })
       return
     }
-    const { topic, partition, producer, terminal, dependsOn, tokenBuilder, delayed } = this.#options
+    const { topic, partition, producer, terminal, dependsOn, tokenBuilder, delayed, idSender } = this.#options
     const message = { ...record, topic, partition: partition ?? record.partition, dependsOn }
     if (delayed) return await this.#sendDelayed(message, delayed, { line, element, bytes })
     const settled: OnSettled = (error, receipt) => {
       if (receipt !== null) tokenBuilder?.add(receipt)
       this.#recordOutcome(error, { line, element, bytes })
     }
+    if (idSender !== undefined) return await idSender.enqueue(message, bytes, settled)
     try {
       while (!producer.enqueue(message, settled)) {
         if (terminal.interrupted.aborted) return

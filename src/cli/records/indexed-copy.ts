@@ -1,0 +1,110 @@
+// `vltava produce --input json` into a topic with a key index, as for a copy with more partitions.
+import { isUtf8 } from 'node:buffer'
+import type { Client } from '../../client/client.ts'
+import type { OnSettled, ProducerRecord, Receipt } from '../../client/common/records.ts'
+import type { Producer } from '../../client/producer/producer.ts'
+import { bytes } from '../../client/typed/codec.ts'
+import type { Topic } from '../../client/typed/topic.ts'
+import { toVltavaError, VltavaError } from '../../model/errors.ts'
+import { APPEND_TIMEOUT_MAX_MS, ID_HEADER } from '../../model/keys.ts'
+import { toBytes } from './append-run.ts'
+import type { InputRecord } from './record-reader.ts'
+
+/** The records that are in memory at once. */
+const WINDOW_RECORDS_MAX = 1_000
+const WINDOW_MAX_BYTES = 8 * 1024 * 1024
+
+type Input = AsyncIterable<readonly InputRecord[]>
+
+/** Drops the partition that a keyed record had in its source, because an indexed topic takes each key in only one partition. */
+export async function* partitionedByKey(input: Input, onFirstId: () => void): Input {
+  let hasSeenId = false
+  for await (const records of input) {
+    if (!hasSeenId && records.some(({ record }) => record !== null && idOf(record) !== null)) {
+      hasSeenId = true
+      onFirstId()
+    }
+    yield records.map((read) =>
+      read.record === null || (read.record.key ?? null) === null
+        ? read
+        : { ...read, record: { ...read.record, partition: undefined } },
+    )
+  }
+}
+
+/** What the next record of a key waits for. Appends and plain records travel separately, and could overtake each other. */
+interface KeyOrder {
+  readonly beforePlain: Promise<void>
+  readonly beforeAppend: Promise<unknown>
+}
+
+/** Sends the records that have an id as appends, since a broker remembers only those ids. */
+export class IdKeepingSender {
+  readonly #topic: Topic<Uint8Array | null, Uint8Array>
+  readonly #producer: Producer
+  readonly #timeoutMs: number
+  readonly #orderByKey = new Map<string, KeyOrder>()
+  readonly #window: Promise<void>[] = []
+  #windowBytes = 0
+
+  constructor(client: Client, topic: string, producer: Producer, timeoutMs: number) {
+    this.#topic = client.topic(topic, { key: bytes(), value: bytes(), tombstones: true })
+    this.#producer = producer
+    this.#timeoutMs = Math.min(timeoutMs, APPEND_TIMEOUT_MAX_MS)
+  }
+
+  /** Resolves when the next record may follow. */
+  async enqueue(record: ProducerRecord, sizeBytes: number, onSettled: OnSettled): Promise<void> {
+    const id = idOf(record)
+    const key = Buffer.from(record.key ?? id ?? '').toString('latin1')
+    const { beforePlain = Promise.resolve(), beforeAppend = Promise.resolve() } =
+      this.#orderByKey.get(key) ?? {}
+    const sending =
+      id === null
+        ? beforePlain.then(() => this.#producer.send(record))
+        : beforeAppend.then(() => this.#append(record, id))
+    const settled = sending.then(
+      (receipt) => onSettled(null, receipt),
+      (thrown: unknown) => onSettled(toVltavaError(thrown), null),
+    )
+    this.#orderByKey.set(key, {
+      beforePlain: id === null ? beforePlain : settled,
+      beforeAppend: Promise.all([beforeAppend, settled]),
+    })
+    this.#windowBytes += sizeBytes
+    if (this.#window.push(settled) >= WINDOW_RECORDS_MAX || this.#windowBytes >= WINDOW_MAX_BYTES)
+      await this.flush()
+  }
+
+  async flush(): Promise<void> {
+    await Promise.all(this.#window.splice(0))
+    this.#orderByKey.clear()
+    this.#windowBytes = 0
+  }
+
+  async #append(record: ProducerRecord, id: string): Promise<Receipt> {
+    const { key = null, value, headers: given = [], dependsOn } = record
+    const others = given.filter((header) => header.key !== ID_HEADER)
+    const headers = Object.fromEntries(
+      others.flatMap((header) => (header.value === null ? [] : [[header.key, header.value] as const])),
+    )
+    if (Object.keys(headers).length < others.length)
+      throw new VltavaError(
+        'INVALID_ARGUMENT',
+        'A record with an id needs exactly one value for each header. Send it without --keep-ids.',
+      )
+    const receipt = await this.#topic.append(toBytes(key), [toBytes(value)], {
+      id,
+      headers,
+      dependsOn,
+      timeout: this.#timeoutMs,
+    })
+    // A forwarded or replayed record repeats the header of its original, and belongs in the copy all the same.
+    return receipt.duplicate ? await this.#producer.send(record) : receipt
+  }
+}
+
+function idOf({ headers }: Pick<ProducerRecord, 'headers'>): string | null {
+  const id = Buffer.from(headers?.findLast(({ key }) => key === ID_HEADER)?.value ?? '')
+  return id.length > 0 && isUtf8(id) ? id.toString() : null
+}
