@@ -132,7 +132,7 @@ function addCreateCommand(command: Command, terminal: Terminal, run: RunAction):
     .option('--queue', 'make retention wait for unfinished jobs; sets retention.wait.for.queues=true')
     .option(
       '--key-index',
-      'index keys and ids, for lookups and conditional appends; sets key.index=true, and by default retention.ms=-1 unless it is a queue',
+      'index keys and ids, for lookups and conditional appends; sets key.index=true; unless it is a queue, no default retention applies',
     )
     .option('--if-not-exists', 'succeed without a change if the topic exists')
     .option('--json', 'print one JSON object for each topic, one per line')

@@ -78,6 +78,8 @@ const topicMetadataSchema = struct({
   partitions: list(partitionMetadataSchema, PARTITIONS_PER_TOPIC_MAX),
   /** Absent unless the owner chose the replication factor, or it is being changed. */
   replication: optional(topicReplicationSchema),
+  /** Whether retention deletes records by age or size. Absent up to 0.4.0. */
+  expiresRecords: optional(boolean()),
 })
 
 export const clusterMetadata = defineApi({

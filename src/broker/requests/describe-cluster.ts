@@ -1,4 +1,5 @@
 import type { ClusterImage, TopicImage } from '../../metadata/cluster-image.ts'
+import { expiresRecords } from '../../metadata/settings/topic-configs.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES } from '../../model/limits.ts'
@@ -32,6 +33,7 @@ function topicMetadata(topic: TopicImage): TopicMetadata {
       observers: partition.observers,
     })),
     ...(topic.replication && { replication: topic.replication }),
+    expiresRecords: expiresRecords(topic.configs),
   }
 }
 

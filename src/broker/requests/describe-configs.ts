@@ -6,7 +6,7 @@ import {
   groupConfigSpec,
   nodeSettingOfGroupConfig,
 } from '../../metadata/settings/group-configs.ts'
-import { COMPACTION_LAG, indexedCompactionLag } from '../../metadata/settings/key-index-rules.ts'
+import { inheritedConfigs } from '../../metadata/settings/indexed-defaults.ts'
 import {
   DYNAMIC_SETTING_NAMES,
   describeAllowedNodeValues,
@@ -26,6 +26,7 @@ import {
   type TopicDefaultName,
 } from '../../metadata/settings/topic-default-settings.ts'
 import {
+  clusterDefaultConfigs,
   defaultsForTopic,
   defaultValuesOf,
   effectiveDefault,
@@ -35,7 +36,7 @@ import {
 import { VltavaError } from '../../model/errors.ts'
 import { checkGroupId } from '../../model/group-names.ts'
 import type { NodeId } from '../../model/ids.ts'
-import { hasKeyIndex, KEY_INDEX } from '../../model/keys.ts'
+import { KEY_INDEX } from '../../model/keys.ts'
 import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
 import {
   type describeConfigs,
@@ -80,14 +81,12 @@ export function topicConfigEntries(
   defaults: TopicDefaults,
 ): Response['configs'] {
   const names = Object.keys(TOPIC_SETTINGS) as TopicSettingName[]
+  const defaultValues = inheritedConfigs(clusterDefaultConfigs(defaults), overrides)
   return names.toSorted().flatMap((setting) => {
     const row: TopicSetting = TOPIC_SETTINGS[setting]
     const value = overrides.get(setting)
     const inherited = effectiveDefault(defaults, setting)
-    const defaultValue =
-      setting === COMPACTION_LAG && hasKeyIndex(overrides)
-        ? indexedCompactionLag(inherited?.value)
-        : (inherited?.value ?? String(row.default))
+    const defaultValue = defaultValues.get(setting) ?? String(row.default)
     const defaultSource = inherited?.value === defaultValue ? inherited.source : 'default'
     const isDefault = value === undefined
     if (isDefault && row.isHidden) return []

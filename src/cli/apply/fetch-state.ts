@@ -9,6 +9,7 @@ import { toConfigMap } from '../../metadata/settings/topic-configs.ts'
 import { defaultNamesOf, isTopicDefault } from '../../metadata/settings/topic-default-settings.ts'
 import type { AclOperation } from '../../model/acls.ts'
 import { VltavaError } from '../../model/errors.ts'
+import { hasKeyIndex } from '../../model/keys.ts'
 import { PERMISSION_QUERY_RESOURCES_MAX } from '../../model/limits.ts'
 import { isInternalTopicName } from '../../model/topic-name.ts'
 import {
@@ -75,7 +76,7 @@ export async function fetchState(
     fallbackTopicDefaults: isUnreadable(settings)
       ? await defaultsOfTopic(
           admin,
-          visible.find(({ name }) => mayOnTopic(permissions, 'describe-configs', name))?.name,
+          visible.filter(({ name }) => mayOnTopic(permissions, 'describe-configs', name)),
         )
       : staticDefaults(settings),
     groups,
@@ -126,8 +127,10 @@ function staticDefaults(settings: readonly ConfigDescription[]): Configs {
 }
 
 /** A caller who may not read the broker settings still sees the defaults in the description of any topic. */
-async function defaultsOfTopic(admin: Admin, topic: string | undefined): Promise<Configs> {
-  const configs = topic === undefined ? [] : await admin.describeConfigs(topic)
+async function defaultsOfTopic(admin: Admin, topics: MetadataResponse['topics']): Promise<Configs> {
+  // An indexed topic has some defaults of its own.
+  const topic = topics.find((one) => !hasKeyIndex(overridesOf(one))) ?? topics[0]
+  const configs = topic === undefined ? [] : await admin.describeConfigs(topic.name)
   return new Map(
     configs.flatMap(({ name, defaultValue }) =>
       defaultNamesOf(name)

@@ -1,4 +1,5 @@
 import { operand } from '../../base/printable.ts'
+import { inheritedConfigs } from '../../metadata/settings/indexed-defaults.ts'
 import { addedPartitionsRefusal } from '../../metadata/settings/key-index-rules.ts'
 import { builtInReplicationFactor } from '../../metadata/settings/topic-default-settings.ts'
 import {
@@ -9,7 +10,6 @@ import {
 } from '../../metadata/settings/topic-defaults.ts'
 import { checkTopicChange, type TopicConfigs } from '../../metadata/settings/topic-rules.ts'
 import type { AclOperation } from '../../model/acls.ts'
-import { hasKeyIndex, KEY_INDEX } from '../../model/keys.ts'
 import { REPLICAS_PER_BROKER_MAX } from '../../model/limits.ts'
 import { hasWorkerTopicPrefix } from '../../model/topic-name.ts'
 import { formatCount, plural } from '../terminal/output.ts'
@@ -226,9 +226,9 @@ class TopicPlanner {
     const warnings = recordLossWarnings(effective(before), effective(after))
     const prunesRecords =
       warnings.length > 0 && recordLossWarnings(effective(unpruned), effective(after)).length > 0
-    // An indexed topic has its own default compaction lag.
-    const fixed: Configs = new Map(hasKeyIndex(before) ? [[KEY_INDEX, 'true']] : [])
-    const defaults = [...effective(fixed)].filter(([config]) => changed.some((one) => one.name === config))
+    const defaults = [...inheritedConfigs(effective(new Map()), after)].filter(([config]) =>
+      changed.some((one) => one.name === config),
+    )
     this.#add({
       action: 'alter-configs',
       topic: name,

@@ -1,4 +1,5 @@
 import type { Command } from 'commander'
+import { type Log, silentLog } from '../../base/log.ts'
 import { printableLine } from '../../base/printable.ts'
 import type { Client } from '../../client/client.ts'
 import { createClient } from '../../client/node.ts'
@@ -169,8 +170,7 @@ async function withClientOf<T>(
     auth: await resolveAuth(options, { ...terminal, env }),
     bootstrapTimeoutMs: BOOTSTRAP_TIMEOUT_MS,
     connectTimeoutMs: CONNECT_TIMEOUT_MS,
-    // Disable the client's log, because commands print their own error messages.
-    log: null,
+    log: clientLog(terminal),
   })
   const interrupt = (): void => {
     client.close({ timeoutMs: CLOSE_AFTER_SIGINT_TIMEOUT_MS }).catch(() => {})
@@ -215,4 +215,16 @@ async function withStaleMetadataWarning<T>(
     if (thrown instanceof VltavaError && !thrown.code.startsWith('INVALID_')) await checked
     throw thrown
   }
+}
+
+/** Commands print their own messages, except for the one warning that only the client can give. */
+function clientLog(terminal: Terminal): Log {
+  const log: Log = {
+    ...silentLog,
+    warn(event, fields) {
+      if (event === 'state-can-expire') printToStderr(terminal, String(fields?.['detail']))
+    },
+    child: () => log,
+  }
+  return log
 }

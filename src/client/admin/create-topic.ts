@@ -26,7 +26,7 @@ export async function requestTopicCreation(
   { queue, keyIndex, ...topic }: NewTopic,
 ): Promise<CreatedTopic> {
   const configs = Object.entries(withPlainNumbers(topic.configs)).map(([name, value]) => ({ name, value }))
-  // The default retention would delete the state of every key that is quiet for a week. A queue deletes only finished jobs.
+  // Brokers of 0.4.0 apply the default retention to an indexed topic, which deletes every key that is quiet for a week.
   if (keyIndex && !queue && !('retention.ms' in topic.configs))
     configs.push({ name: 'retention.ms', value: '-1' })
   try {

@@ -27,6 +27,8 @@ export interface ClientContext {
   readonly abortListeners: SharedAbortListeners
   /** The topics that `work()` has warned about. */
   readonly topicsWithExpiringJobs: Set<string>
+  /** The topics for which `state-can-expire` is no longer due. */
+  readonly topicsWithExpiringState: Set<string>
   readonly groupMemberListeners: Map<string, MemberListener>
   /** Notified of leader changes, so that a request to a deposed coordinator does not wait for its timeout. */
   readonly transactionCoordinators: Set<Pick<MemberListener, 'applyMetadataChange'>>

@@ -76,6 +76,8 @@ export interface TopicView {
   /** With the cluster-wide defaults of PRODUCER_CONFIGS. */
   readonly allConfigs: ReadonlyMap<string, string>
   readonly replication?: MetadataResponse['topics'][number]['replication']
+  /** Undefined if the broker is too old to say. */
+  readonly expiresRecords?: boolean | undefined
   readonly maxMessageBytes: number
   /** Whether the topic is compacted, so that every record needs a key. */
   readonly isCompacted: boolean
@@ -313,6 +315,7 @@ function toTopicView(
     configs: overridesOf(response),
     allConfigs: configs,
     replication: response.replication,
+    expiresRecords: response.expiresRecords,
     maxMessageBytes: parseMaxMessageBytes(configs.get('max.message.bytes')),
     isCompacted: configs.get('cleanup.policy')?.includes('compact') ?? false,
     metadataOffset,

@@ -49,6 +49,7 @@ export function createClientContext(init: ClientInit, pool?: ConnectionPool): Cl
     groupMemberListeners: new Map(),
     transactionCoordinators: new Set(),
     topicsWithExpiringJobs: new Set(),
+    topicsWithExpiringState: new Set(),
   }
   return context
 }

@@ -5,6 +5,7 @@ import { VltavaError } from '../../model/errors.ts'
 import type { TopicId } from '../../model/ids.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import { type TopicView, UNKNOWN_TOPIC_WAIT_MS, unknownTopicError } from '../cluster/cluster-view.ts'
+import { warnIfStateExpires } from '../cluster/expiring-state.ts'
 import { readsAllPartitions, startingPositions } from '../cluster/start-position.ts'
 import { chosenPartitions } from '../reads/key-filter.ts'
 import type { ResolvedConsumerOptions } from './consumer-options.ts'
@@ -63,7 +64,7 @@ export class TopicDiscovery implements TopicResolver {
 
   addPartitions(topic: TopicView, subscription: SubscriptionState): void {
     const { name, topicId, partitions } = topic
-    const { options, keys, onSubscribed } = this.#options
+    const { context, options, keys, onSubscribed } = this.#options
     const partitionsCount = partitions.length
     if (this.topicId === null) {
       const starts = startingPositions(options.from, {
@@ -74,6 +75,7 @@ export class TopicDiscovery implements TopicResolver {
       for (const [partition, start] of starts) subscription.add(partition, start)
       this.topicId = topicId
       this.#partitionsCount = partitionsCount
+      if (keys !== undefined && options.from === 'beginning') warnIfStateExpires(context, topic)
       onSubscribed(subscription)
     } else if (topicId !== this.topicId) {
       throw recreatedTopicError(name)

@@ -9,6 +9,7 @@ import { append } from '../../protocol/keys/key-apis.ts'
 import { partitionForKey } from '../../record/key-partition.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import { leaderOf, type TopicView } from '../cluster/cluster-view.ts'
+import { warnIfStateExpires } from '../cluster/expiring-state.ts'
 import { brokerTimeoutMs } from '../cluster/retry.ts'
 import { requirePartitionExists } from '../cluster/start-position.ts'
 import type { Receipt } from '../common/records.ts'
@@ -46,6 +47,7 @@ export class AppendApi implements KeyApi<AppendItem, AppendReceipt> {
   route(item: AppendItem, topic: TopicView, mayBeStored: boolean): Target | MetadataCheck {
     const { view } = this.#context.metadata
     const { condition, lastTarget, dependsOn } = item
+    if (condition.type === 'version' || condition.type === 'absent') warnIfStateExpires(this.#context, topic)
     // Only the log of the first attempt can recognize a retry, and an offset has a meaning in only one log.
     const isPinned =
       lastTarget !== null && (mayBeStored || (condition.type === 'end-offset' && condition.offset > 0))

@@ -11,6 +11,7 @@ import { validateFetchedBatch } from '../../record/batch-validation.ts'
 import { partitionForKey } from '../../record/key-partition.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import { type BrokerView, leaderOf, type TopicView } from '../cluster/cluster-view.ts'
+import { warnIfStateExpires } from '../cluster/expiring-state.ts'
 import type { ConsumerRecord } from '../common/records.ts'
 import { BatchCursor } from '../consumer/batch-cursor.ts'
 import type { ReadFrom } from '../reads/replica-choice.ts'
@@ -75,6 +76,7 @@ export class GetApi implements KeyApi<Lookup, FoundRecord | null> {
   route(lookup: Lookup, topic: TopicView): Target | MetadataCheck {
     const { view } = this.#context.metadata
     const { key, after, readFrom, replicaFailure } = lookup
+    warnIfStateExpires(this.#context, topic)
     if (after !== null) {
       const mismatched = positionsContradictingMetadata(after, topic, view.clusterId!)
       if (mismatched.length > 0) return () => fetchFreshTopic(this.#context, lookup, mismatched)

@@ -5,6 +5,7 @@ import { hasKeyIndex } from '../../model/keys.ts'
 import { jobName } from '../admin/queues/job-text.ts'
 import type { JobAddress } from '../admin/queues/job-types.ts'
 import type { Call } from '../cluster/call.ts'
+import { noteExpiringState } from '../cluster/expiring-state.ts'
 import { fetchMetadata, fetchTopic } from '../cluster/routes.ts'
 import type { AbortOptions } from '../common/abort.ts'
 import type { Option } from '../common/options.ts'
@@ -65,5 +66,7 @@ export async function describeResultsTopic(
   const configs = new Map(topic.configs.map((config) => [config.name, config.value]))
   if (!hasKeyIndex(configs))
     throw new VltavaError('KEY_INDEX_REQUIRED', `Topic "${name}" has no key index. ${remedy}`)
+  // Results are meant to expire.
+  noteExpiringState(call.context, name)
   return { isCompacted: configs.get('cleanup.policy')?.includes('compact') === true }
 }

@@ -1,4 +1,6 @@
 // Prepares the topics of a queue worker, and warns about those whose retention can delete unfinished jobs.
+
+import { hasKeyIndex } from '../../model/keys.ts'
 import { waitForQueuesCommand, waitsForQueues } from '../../model/queues/queue-retention.ts'
 import { startCall } from '../admin/admin-call.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
@@ -28,12 +30,15 @@ async function warnIfJobsCanExpire(
 ): Promise<void> {
   const { topicsWithExpiringJobs: warned, environment } = context
   const { topics } = await fetchMetadata(startCall(context, { signal }, 'work'), names)
-  for (const { name: topic, error, configs: entries } of topics) {
+  for (const { name: topic, error, configs: entries, expiresRecords } of topics) {
     const configs = new Map(entries.map(({ name, value }) => [name, value]))
     if (error !== null || waitsForQueues(configs)) continue
+    const isCompacted = configs.get('cleanup.policy')?.includes('compact')
+    // No job is at risk, and as a queue the topic would take the default retention, and lose its state.
+    if (hasKeyIndex(configs) && expiresRecords === false && !isCompacted) return
     if (warned.has(topic) || warned.size >= WARNED_TOPICS_MAX) return
     warned.add(topic)
-    const detail = configs.get('cleanup.policy')?.includes('compact')
+    const detail = isCompacted
       ? 'Compaction of this topic deletes unfinished jobs. To keep them, use a topic that was created with { queue: true }.'
       : `The retention of this topic does not wait for unfinished jobs. Create such topics with { queue: true }, or run: ${waitForQueuesCommand(topic)}`
     environment.log.warn('jobs-can-expire', { topic, detail })

@@ -1,10 +1,16 @@
 // The synonyms of a config in DescribeConfigs: every value that is set for it under any name, in order of precedence.
+
+import { topicSettingOf } from '../../metadata/settings/topic-configs.ts'
 import {
   defaultNamesOf,
   isTopicDefault,
   TOPIC_DEFAULTS,
 } from '../../metadata/settings/topic-default-settings.ts'
-import { defaultValuesOf, type TopicDefaults } from '../../metadata/settings/topic-defaults.ts'
+import {
+  defaultValuesOf,
+  effectiveDefault,
+  type TopicDefaults,
+} from '../../metadata/settings/topic-defaults.ts'
 import type { ResponseOf } from '../../protocol/api.ts'
 import type { describeConfigs } from '../../protocol/configs.ts'
 
@@ -16,16 +22,17 @@ export type Synonym = Pick<NativeConfig, 'name' | 'value' | 'source'>
 
 /** The topic's override, then the defaults under their broker names. */
 export function topicSynonyms(
-  { name, value, source }: NativeConfig,
+  { name, value, source, defaultValue }: NativeConfig,
   defaults: TopicDefaults,
 ): readonly Synonym[] {
+  const own = source === 'topic' ? [{ name, value, source }] : []
+  // An indexed topic has some defaults of its own.
+  if (defaultValue !== (effectiveDefault(defaults, name)?.value ?? String(topicSettingOf(name)?.default)))
+    return [...own, { name, value: defaultValue, source: 'default' }]
   const [brokerName] = defaultNamesOf(name)
   const set = defaultValuesOf(defaults, name)
   const hasValue = set.length > 0 || (brokerName !== undefined && TOPIC_DEFAULTS[brokerName].hasBuiltInValue)
-  return [
-    ...(source === 'topic' ? [{ name, value, source }] : []),
-    ...(hasValue ? [...set, builtInSynonym(name)] : []),
-  ]
+  return [...own, ...(hasValue ? [...set, builtInSynonym(name)] : [])]
 }
 
 /** The synonyms of a broker setting or a group config. As in Kafka, the list begins with the config's own name, or is empty. */

@@ -26,7 +26,7 @@ import {
   defaultsForTopic,
   topicDefaultsOf,
 } from '../settings/topic-defaults.ts'
-import { topicRuleRecords } from './decide-topic-rules.ts'
+import { overridesOfNewTopic, topicRuleRecords } from './decide-topic-rules.ts'
 import { causeOf, type Decision, type DecisionContext, type MetadataChangeResponse } from './decision.ts'
 
 const TOPIC_ID_BYTES = 16
@@ -86,7 +86,7 @@ export function createWithoutNameCheck(
     )
   }
   const observersCount = request.observers ?? 0
-  const configs = checkTopicConfigs(request.configs)
+  const configs = overridesOfNewTopic(image, checkTopicConfigs(request.configs))
   const defaults = defaultsForTopic(topicDefaultsOf(image), name)
   const wanted = {
     replicationFactor: request.replicationFactor ?? defaultReplicationFactor(defaults),

@@ -1,5 +1,10 @@
 import { VltavaError } from '../../model/errors.ts'
+import { LAST_AUTOMATIC_METADATA_VERSION } from '../../model/metadata-format-changes.ts'
+import type { ClusterImage } from '../cluster-image.ts'
 import type { MetadataRecord } from '../metadata-records.ts'
+import { withExplicitRetention } from '../settings/indexed-defaults.ts'
+import type { ConfigMap } from '../settings/topic-configs.ts'
+import { clusterDefaultConfigs, topicDefaultsOf } from '../settings/topic-defaults.ts'
 import { checkTopicChange, type ProposedTopic } from '../settings/topic-rules.ts'
 import { featureGateRecords } from './decide-feature-gate.ts'
 import type { DecisionContext } from './decision.ts'
@@ -19,4 +24,11 @@ export function topicRuleRecords(context: DecisionContext, topic: ProposedTopic)
     .flatMap(({ gate, feature }) => featureGateRecords(context, gate, feature))
   if (refusals[0] !== undefined) throw new VltavaError('INVALID_CONFIG', refusals[0])
   return records
+}
+
+/** The overrides to store for a new topic. Until the upgrade from 0.4.0 is finalized, a broker of that release may host it. */
+export function overridesOfNewTopic(image: ClusterImage, overrides: ConfigMap): ConfigMap {
+  return image.metadataVersion > LAST_AUTOMATIC_METADATA_VERSION
+    ? overrides
+    : withExplicitRetention(clusterDefaultConfigs(topicDefaultsOf(image)), overrides)
 }

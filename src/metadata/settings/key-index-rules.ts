@@ -1,14 +1,9 @@
 // What a topic with `key.index` rules out besides configs, which topic-rules.ts checks (ADR 88). Each rule returns its refusal, or
 // null, so that `vltava apply` can report it before it changes anything.
-import { hasKeyIndex, KEY_INDEX, KEY_INDEX_COMPACTION_LAG_MIN_MS } from '../../model/keys.ts'
+import { hasKeyIndex, KEY_INDEX } from '../../model/keys.ts'
 import type { ConfigMap } from './topic-configs.ts'
 
 export const COMPACTION_LAG = 'min.compaction.lag.ms'
-
-/** The default of an indexed topic. It has a floor, so that no change of the cluster's default can break such a topic. */
-export function indexedCompactionLag(clusterDefault = '0'): string {
-  return String(Math.max(Number(clusterDefault), KEY_INDEX_COMPACTION_LAG_MIN_MS))
-}
 
 export function addedPartitionsRefusal(topic: string, configs: ConfigMap): string | null {
   if (!hasKeyIndex(configs)) return null

@@ -49,7 +49,7 @@ export const TOPIC_SETTINGS = {
     min: -1,
     max: NO_LIMIT,
     default: 7 * DAY_MS,
-    doc: 'With `delete`: a segment is deleted when its latest record is older than this. -1 means no limit.',
+    doc: 'With `delete`: a segment is deleted when its latest record is older than this. -1 means no limit, and is the default with `key.index`, except for a queue.',
   },
   'retention.bytes': {
     type: 'integer',
@@ -58,7 +58,7 @@ export const TOPIC_SETTINGS = {
     acceptsLower: true,
     max: NO_LIMIT,
     default: -1,
-    doc: 'With `delete`: the oldest segments of a partition are deleted as long as the remaining ones hold at least this many bytes. -1 means no limit.',
+    doc: 'With `delete`: the oldest segments of a partition are deleted as long as the remaining ones hold at least this many bytes. -1 means no limit. With `key.index`, only a queue takes the default of the cluster.',
   },
   'retention.wait.for.queues': {
     ...OFF_BY_DEFAULT,
@@ -343,6 +343,12 @@ export function topicConfigOf(configs: ConfigMap): TopicConfig {
     timestampBeforeMaxMs: limit('message.timestamp.before.max.ms') ?? timestampDifferenceMaxMs,
     timestampAfterMaxMs: limit('message.timestamp.after.max.ms') ?? timestampDifferenceMaxMs,
   }
+}
+
+/** Whether retention deletes records by their age or by the size of the log. */
+export function expiresRecords(configs: ConfigMap): boolean {
+  const { cleanupDeletes, retentionMs, retentionBytes } = topicConfigOf(configs)
+  return cleanupDeletes && (retentionMs ?? retentionBytes) !== null
 }
 
 export function isTiered(configs: ConfigMap): boolean {

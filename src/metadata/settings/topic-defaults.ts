@@ -4,7 +4,7 @@
 import type { NodeId } from '../../model/ids.ts'
 import { hasKeyIndex } from '../../model/keys.ts'
 import { isCoordinatorTopic } from '../../model/topic-name.ts'
-import { COMPACTION_LAG, indexedCompactionLag } from './key-index-rules.ts'
+import { inheritedConfigs } from './indexed-defaults.ts'
 import type { ConfigMap } from './topic-configs.ts'
 import {
   DEFAULT_TARGETS,
@@ -74,21 +74,22 @@ export function defaultReplicationFactor(defaults: TopicDefaults): number | null
 
 export type ResolveConfigs = (topic: { readonly name: string; readonly overrides: ConfigMap }) => ConfigMap
 
-/** Returns the function that lays a topic's overrides over the defaults. Its results share maps wherever they can. */
-export function configResolver(defaults: TopicDefaults): ResolveConfigs {
+/** The defaults that are set, by the names of their topic configs. */
+export function clusterDefaultConfigs(defaults: TopicDefaults): ConfigMap {
   const inherited = new Map<string, string>()
   const isAnySet = defaults['all-brokers'].size + defaults.node.size > 0
   for (const target of isAnySet ? DEFAULT_TARGETS : []) {
     const set = effectiveDefault(defaults, target)
     if (set !== null && target !== 'replication.factor') inherited.set(target, set.value)
   }
+  return inherited
+}
+
+/** Returns the function that lays a topic's overrides over the defaults. Its results share maps wherever they can. */
+export function configResolver(defaults: TopicDefaults): ResolveConfigs {
+  const inherited = clusterDefaultConfigs(defaults)
   return ({ name, overrides }) => {
-    if (hasKeyIndex(overrides))
-      return new Map([
-        ...inherited,
-        [COMPACTION_LAG, indexedCompactionLag(inherited.get(COMPACTION_LAG))],
-        ...overrides,
-      ])
+    if (hasKeyIndex(overrides)) return new Map([...inheritedConfigs(inherited, overrides), ...overrides])
     if (inherited.size === 0 || !takesDefaults(name)) return overrides
     return overrides.size === 0 ? inherited : new Map([...inherited, ...overrides])
   }

@@ -15,10 +15,11 @@ import {
   partitionCreatedRecord,
 } from '../decisions/decide-create-topic.ts'
 import { recordsForNewDefaults } from '../decisions/decide-topic-defaults.ts'
-import { topicRuleRecords } from '../decisions/decide-topic-rules.ts'
+import { overridesOfNewTopic, topicRuleRecords } from '../decisions/decide-topic-rules.ts'
 import { causeOf } from '../decisions/decision.ts'
 import type { MetadataRecord } from '../metadata-records.ts'
 import { placeNewPartitions } from '../placement/place-new-partitions.ts'
+import { inheritedConfigs, RETENTION_CONFIGS } from '../settings/indexed-defaults.ts'
 import {
   type ConfigMap,
   isTiered,
@@ -31,7 +32,6 @@ import { configResolver, topicDefaultsOf } from '../settings/topic-defaults.ts'
 
 /** Every partition record repeats it, so it is kept short. */
 const CAUSE_DETAIL = 'restored from a backup'
-const RETENTION_CONFIGS = ['cleanup.policy', 'retention.ms', 'retention.bytes'] as const
 
 export function restoreStepRecords(
   context: PlacementContext,
@@ -117,7 +117,7 @@ function topicRecords(
   const { topicId, name, firstPartition } = part
   const records: MetadataRecord[] = []
   const existing = image.topics.get(topicId)
-  const overrides = existing?.overrides ?? restoredOverrides(image, part)
+  const overrides = existing?.overrides ?? overridesOfNewTopic(image, restoredOverrides(image, part))
   const restored = { overrides, configs: configResolver(topicDefaultsOf(image))({ name, overrides }) }
   if (firstPartition === 0) {
     checkTopicIsNew(image, part)
@@ -174,7 +174,7 @@ function restoredOverrides(
   { name, overrides, inherited }: RestoredTopicPart,
 ): ConfigMap {
   const builtIn = RETENTION_CONFIGS.map((config) => [config, String(TOPIC_SETTINGS[config].default)] as const)
-  const before = new Map([...builtIn, ...toConfigMap(inherited)])
+  const before = new Map([...builtIn, ...inheritedConfigs(toConfigMap(inherited), toConfigMap(overrides))])
   const now = new Map([
     ...builtIn,
     ...configResolver(topicDefaultsOf(image))({ name, overrides: toConfigMap(overrides) }),

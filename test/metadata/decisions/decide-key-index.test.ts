@@ -1,16 +1,18 @@
 import { describe, expect, it } from 'vitest'
 import { seededRandom } from '../../../src/base/random.ts'
 import { topicConfigEntries } from '../../../src/broker/requests/describe-configs.ts'
+import { topicSynonyms } from '../../../src/kafka/admin/config-synonyms.ts'
 import { type ClusterImage, topicNamed } from '../../../src/metadata/cluster-image.ts'
 import { decideAlterBrokerConfigs } from '../../../src/metadata/decisions/decide-alter-broker-configs.ts'
 import { decideAlterTopicConfigs } from '../../../src/metadata/decisions/decide-alter-configs.ts'
 import { decideCreatePartitions } from '../../../src/metadata/decisions/decide-create-partitions.ts'
 import { decideCreateTopic } from '../../../src/metadata/decisions/decide-create-topic.ts'
+import { causeOf } from '../../../src/metadata/decisions/decision.ts'
 import { topicConfigOf } from '../../../src/metadata/settings/topic-configs.ts'
 import { DEFAULT_TARGETS } from '../../../src/metadata/settings/topic-default-settings.ts'
 import { topicDefaultsOf } from '../../../src/metadata/settings/topic-defaults.ts'
-import { KEY_INDEX_METADATA_VERSION } from '../../../src/model/metadata-format-changes.ts'
-import { clusterOf, contextOf, decided } from '../cluster-fixture.ts'
+import { KEY_INDEX_METADATA_VERSION, METADATA_VERSION } from '../../../src/model/metadata-format-changes.ts'
+import { apply, clusterOf, contextOf, decided, id128 } from '../cluster-fixture.ts'
 
 const EMPTY = clusterOf([1, 2])
 const INDEX = { 'key.index': 'true' }
@@ -91,5 +93,68 @@ describe('key.index', () => {
     expect(topicConfigOf(configs).minCompactionLagMs).toBe(lagMs)
     const described = topicConfigEntries(overrides, topicDefaultsOf(image)).find(({ name }) => name === LAG)
     expect(described).toMatchObject({ value: String(lagMs), source })
+  })
+})
+
+describe('the retention of an indexed topic', () => {
+  const NAMES = ['cleanup.policy', 'retention.ms', 'retention.bytes']
+  function withDefaults(policy: string) {
+    const changes = listOf({
+      'log.cleanup.policy': policy,
+      'log.retention.ms': '5',
+      'log.retention.bytes': '6',
+    })
+    return decided(
+      EMPTY,
+      decideAlterBrokerConfigs(contextWith(EMPTY), { name: '', changes, validateOnly: false }),
+    )
+  }
+
+  it.each<[string, Record<string, string>, string[]]>([
+    ['delete', {}, ['delete', '-1', '-1']],
+    ['compact,delete', {}, ['delete', '-1', '-1']],
+    ['compact', { 'retention.ms': '7' }, ['', '7', '-1']],
+    ['delete', { 'cleanup.policy': 'compact,delete', 'retention.bytes': '8' }, ['compact,delete', '-1', '8']],
+    ['delete', { 'retention.wait.for.queues': 'true' }, ['delete', '5', '6']],
+  ])(
+    'created by 0.4.0, default policy %s, overrides %o -> %j applies and is described',
+    (policy, own, expected) => {
+      const image = apply(withDefaults(policy), [
+        { type: 'topic-created', topicId: id128('t'), name: 't', configs: listOf({ ...INDEX, ...own }) },
+        {
+          type: 'partition-created',
+          topicId: id128('t'),
+          partition: 0,
+          replicas: [1],
+          isr: [1],
+          leader: 1,
+          observers: [],
+          synced: true,
+          cause: causeOf(contextOf(EMPTY), 'topic-created', ''),
+        },
+      ])
+      const { configs, overrides } = topicNamed(image, 't')
+      const defaults = topicDefaultsOf(image)
+      const described = NAMES.map(
+        (config) => topicConfigEntries(overrides, defaults).find(({ name }) => name === config)!,
+      )
+      expect(NAMES.map((name) => configs.get(name))).toEqual(expected)
+      expect(described.map(({ value }) => value)).toEqual(expected)
+      expect(described.map((entry) => topicSynonyms(entry, defaults)[0]!.value)).toEqual(expected)
+    },
+  )
+
+  it('created before the upgrade is finalized -> overrides protect it on a broker of 0.4.0', () => {
+    const stored = (image: ClusterImage) => {
+      const request = { name: 't', partitions: 1, replicationFactor: null, configs: listOf(INDEX) }
+      return Object.fromEntries(
+        topicNamed(decided(image, decideCreateTopic(contextWith(image), request)), 't').overrides,
+      )
+    }
+    const mixed = withDefaults('delete')
+    expect(stored(mixed)).toEqual({ ...INDEX, 'retention.ms': '-1', 'retention.bytes': '-1' })
+    expect(stored(apply(mixed, [{ type: 'upgrade-finalized', metadataVersion: METADATA_VERSION }]))).toEqual(
+      INDEX,
+    )
   })
 })

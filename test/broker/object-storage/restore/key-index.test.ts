@@ -70,3 +70,10 @@ describe('the restore of an indexed topic', () => {
     })
   })
 })
+
+it('an indexed topic, restored where the default retention is short -> it gets no limit', async () => {
+  const { old: site } = await backedUp()
+  await site.done(site.admin.brokers.alterConfigs({ broker: null, set: { 'log.retention.ms': '1000' } }))
+  await site.restore({ topic: 't', as: 'copy' })
+  expect(topicNamed(site.image, 'copy').configs.get('retention.ms')).toBe('-1')
+})
