@@ -245,6 +245,8 @@ describe('memory file system: acts of fate', () => {
     expect(disk.flippedPositions('/d/f')).toEqual([])
     expect([disk.flip('/d/f', 5, 1), disk.flip('/d/f', 700, 128)]).toEqual([true, true])
     expect(disk.flippedPositions('/d/f')).toEqual([5, 700])
+    disk.plant('/d/intact', filled(1, 1))
+    expect([disk.flippedNames('/d'), disk.flippedNames('/absent')]).toEqual([['f'], []])
     await write(disk, filled(10, 1), 0)
     expect(disk.flippedPositions('/d/f')).toEqual([700])
     expect(disk.flippedPositions('/d/absent')).toEqual([])

@@ -86,9 +86,13 @@ describe('the download of a restored topic', () => {
 
     const { restores } = site.admin
     await site.done(restores.download('b'))
-    await expect(site.done(restores.waitForDownload('b', { stallTimeoutMs: 1_000 }))).rejects.toThrow(
-      'Add disk space',
-    )
+    const progress: unknown[] = []
+    const waiting = restores.waitForDownload('b', {
+      stallTimeoutMs: 1_000,
+      onProgress: (one) => void progress.push(one),
+    })
+    await expect(site.done(waiting)).rejects.toThrow('Add disk space')
+    expect(progress[0]).toMatchObject({ topic: 'b', state: 'downloading' })
     expect(findings(site).map(({ code }) => code)).toContain('history-download-stalled')
     await site.done(restores.keepInPlace('b'))
     expect(findings(site)).toMatchObject([{ code: 'history-in-place', severity: 'notice' }])
