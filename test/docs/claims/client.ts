@@ -96,7 +96,7 @@ export const CLAIMS: Claims = {
     'Delete a key with a tombstone': prints('user-1 Ada', 'user-1 was deleted'),
     'Use Avro or Protobuf': async ({ run, client }) => {
       expect((await run()).lines).toEqual(['1250'])
-      expect(await stored(client, 'payments')).toEqual(['\xc4\x13'])
+      expect(await stored(client, 'avro-payments')).toEqual(['\xc4\x13'])
     },
   },
 }

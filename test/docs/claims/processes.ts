@@ -161,19 +161,19 @@ const PAGES: Readonly<Record<string, Readonly<Record<string, Check>>>> = {
   'docs/guides/tracing.md': {
     'Tracing with OpenTelemetry': async ({ start }) => {
       const stdout = await start().succeeded()
-      expect(stdout.match(/\w+ emails/g)).toEqual(['send emails', 'process emails'])
+      expect(stdout.match(/\w+ signups/g)).toEqual(['send signups', 'process signups'])
       expect(new Set(stdout.match(/traceId: '\w+'/g)).size).toBe(1)
     },
     'Bundles, browsers and Bun': async ({ start, text, client }) => {
-      await fill(client, 'emails', [])
+      await fill(client, 'signups', [])
       const send = `
         import { NodeTracerProvider } from '@opentelemetry/sdk-trace-node'
         import { text } from 'vltava/client'
         new NodeTracerProvider().register()
-        await client.topic('emails', { value: text() }).send('welcome')
+        await client.topic('signups', { value: text() }).send('ada')
         await client.close()`
       await start(text + send).succeeded()
-      expect((await client.read({ topic: 'emails' })).records).toMatchObject([
+      expect((await client.read({ topic: 'signups' })).records).toMatchObject([
         { headers: [{ key: 'traceparent' }] },
       ])
     },

@@ -54,7 +54,7 @@ export const CLAIMS: Claims = {
     },
     'Send a job only once': async ({ run, client }) => {
       expect([(await run()).lines, (await run()).lines]).toEqual([['false'], ['true']])
-      expect(await stored(client, 'invoices')).toEqual(['order-7'])
+      expect(await stored(client, 'invoice-jobs')).toEqual(['order-7'])
     },
     'Get the result of a job': async ({ run }) => {
       expect((await run()).lines).toEqual(['{ percent: 50 }', '/reports/sales.pdf'])
@@ -125,13 +125,13 @@ export const CLAIMS: Claims = {
       let workerLateMs = 0
       const sample = await run({ globals: { Date: { now: () => cluster.now() + workerLateMs } } })
       const nextRun = async (): Promise<void> => {
-        const { timers } = await client.admin.timers.list({ topic: 'greetings' })
+        const { timers } = await client.admin.timers.list({ topic: 'daily-greetings' })
         await cluster.advanceTime(Math.ceil(timers[0]!.dueMs - cluster.now()) + 60_000)
       }
       await nextRun()
       workerLateMs = 3_600_000
       await nextRun()
-      expect(await stored(client, 'greetings')).toHaveLength(2)
+      expect(await stored(client, 'daily-greetings')).toHaveLength(2)
       expect(sample.lines).toEqual(['Good morning'])
     },
   },

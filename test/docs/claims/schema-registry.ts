@@ -14,8 +14,8 @@ const OTHER_SCHEMA = {
   fields: [{ name: 'cents', type: 'long' }],
 }
 const RESPONSES: Readonly<Record<string, object>> = {
-  'GET /config/payments-value': { compatibilityLevel: 'BACKWARD' },
-  'POST /subjects/payments-value/versions': { id: 1 },
+  'GET /config/card-payments-value': { compatibilityLevel: 'BACKWARD' },
+  'POST /subjects/card-payments-value/versions': { id: 1 },
   'GET /schemas/ids/2': { schema: JSON.stringify(OTHER_SCHEMA) },
 }
 
@@ -33,11 +33,11 @@ async function check({ text, cluster, client }: Stage): Promise<void> {
   })
   await once(registry.listen(0, '127.0.0.1'), 'listening')
   onTestFinished(() => void registry.close())
-  await client.admin.createTopic({ name: 'payments', partitions: 1, queue: true })
+  await client.admin.createTopic({ name: 'card-payments', partitions: 1, queue: true })
   const producer = client.producer()
   const sevenCents = (schemaId: number) => Uint8Array.of(0, 0, 0, 0, schemaId, 14)
   for (const value of [sevenCents(2), sevenCents(9), 'not Avro'])
-    await producer.send({ topic: 'payments', value })
+    await producer.send({ topic: 'card-payments', value })
 
   expect(text).toContain('127.0.0.1:8081')
   const { port } = registry.address() as AddressInfo
@@ -45,11 +45,11 @@ async function check({ text, cluster, client }: Stage): Promise<void> {
   expect(await program.printed(/^7 cents.*/m)).toBe('7 cents, attempt 1')
   await program.printed(/1250 cents/)
   const deadOffsets = async () => {
-    const { letters } = await client.deadLetters.list({ topic: 'payments', group: 'billing' })
+    const { letters } = await client.deadLetters.list({ topic: 'card-payments', group: 'cashiers' })
     return new Set(letters.map(({ source }) => source?.offset))
   }
   await expect.poll(deadOffsets, { timeout: 120_000 }).toEqual(new Set([1, 2]))
-  const { records } = await client.read({ topic: 'payments' })
+  const { records } = await client.read({ topic: 'card-payments' })
   expect([...records[3]!.value!]).toEqual([0, 0, 0, 0, 1, 0xc4, 0x13])
   expect(await program.terminate()).toMatchObject({ code: 0 })
 }
