@@ -1,6 +1,6 @@
 import { join } from 'node:path'
 import { Kafka, logLevel } from 'kafkajs'
-import { expect } from 'vitest'
+import { expect, onTestFinished } from 'vitest'
 import { createClient } from '../../../src/client/node.ts'
 import type { EmbeddedBroker } from '../../../src/server/index.ts'
 import { writeCertificates } from '../../support/certificates.ts'
@@ -38,7 +38,8 @@ export const CLAIMS: Claims = {
       await fill(client, 'notes', [])
       const admin = new Kafka({ brokers: [kafka!], logLevel: logLevel.NOTHING }).admin()
       await admin.connect()
-      expect(await admin.listTopics().finally(() => admin.disconnect())).toContain('notes')
+      onTestFinished(() => admin.disconnect())
+      expect(await admin.listTopics()).toContain('notes')
     },
     'Configure and secure it': async ({ run, directory }) => {
       const { ca, settings } = writeCertificates(join(directory, 'tls'))

@@ -41,10 +41,13 @@ describe('the pairing of samples and checks', () => {
     expect(problemsOfClaims('page.md', page, given)).toEqual([expect.stringContaining(problem)])
   })
 
-  it('a sample that throws in the background -> fails its check', async () => {
-    const checked = runCheck(new Map([['A', "throw new Error('broken')"]]), 'A', {
+  it.each([
+    ["throw new Error('broken')", 'broken'],
+    ['export function unused() {}', 'each exported function'],
+  ])('a check that overlooks `%s` -> fails', async (text, problem) => {
+    const checked = runCheck(new Map([['A', text]]), 'A', {
       check: ({ start }) => start().ended.catch(() => {}),
     })
-    await expect(checked).rejects.toThrow('broken')
+    await expect(checked).rejects.toThrow(problem)
   })
 })

@@ -26,6 +26,8 @@ export class RunningSample {
   readonly exports: Record<string, unknown> = {}
   /** One entry for each call of a method of `console`. */
   readonly lines: string[] = []
+  /** The exported functions that the check has called. */
+  readonly called = new Set<string>()
   /** Settles when the top level of the sample has ended. */
   readonly ended: Promise<void>
   readonly #signalHandlers = new Map<string, () => unknown>()
@@ -41,6 +43,7 @@ export class RunningSample {
   /** Calls an exported function. */
   async call<Result = unknown>(name: string, ...args: readonly unknown[]): Promise<Result> {
     expect(Object.keys(this.exports)).toContain(name)
+    this.called.add(name)
     return await (this.exports[name] as (...args: readonly unknown[]) => Promise<Result>)(...args)
   }
 

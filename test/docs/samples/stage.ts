@@ -113,12 +113,16 @@ export async function runCheck(
   const cluster = await startCluster({ brokers: 1, ...options })
   onTestFinished(() => cluster.stop())
   const redirected = redirections(cluster, directory)
-  const evaluate = (given: SampleOptions = {}): RunningSample =>
-    new RunningSample(edited(page.get(given.name ?? name)!, given), {
+  const evaluated: RunningSample[] = []
+  const evaluate = (given: SampleOptions = {}): RunningSample => {
+    const sample = new RunningSample(edited(page.get(given.name ?? name)!, given), {
       load: async (specifier) => given.modules?.[specifier] ?? (await loadModule(specifier, redirected)),
       globals: given.globals ?? {},
       env: given.env ?? {},
     })
+    evaluated.push(sample)
+    return sample
+  }
   const started: RunningSample[] = []
   await check({
     text: page.get(name)!,
@@ -138,4 +142,7 @@ export async function runCheck(
     },
   })
   for (const sample of started) sample.throwIfFailed()
+  const exported = page.get(name)!.match(/(?<=^export (?:async )?function )\w+/gm) ?? []
+  const uncalled = exported.filter((one) => !evaluated.some(({ called }) => called.has(one)))
+  expect(uncalled, 'the check must `call` each exported function').toEqual([])
 }
