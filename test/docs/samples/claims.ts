@@ -16,7 +16,9 @@ export type Claim =
 /** By the path of the page, and then by the name of the sample. */
 export type Claims = Readonly<Record<string, Readonly<Record<string, Claim>>>>
 
-const LANGUAGES = ['ts', 'js', 'html']
+const LANGUAGES = ['ts', 'js', 'html', 'sh']
+/** A shell block needs no check, because many of them install software or manage machines. All of them are parsed. */
+const SHELL_PREFIX = 'sh: '
 
 /** A program is named by the heading above it, or `@example` in the source. Further ones there get " (2)", " (3)". */
 export function programsOf(path: string, text: string): ReadonlyMap<string, string> {
@@ -30,8 +32,9 @@ export function programsOf(path: string, text: string): ReadonlyMap<string, stri
     heading = prose.findLast((line) => /^#+ /.test(line))?.replace(/^#+ /, '') ?? heading
     proseStart = block.line + block.text.split('\n').length
     if (!LANGUAGES.includes(block.language)) continue
-    let name = heading
-    for (let n = 2; programs.has(name); n++) name = `${heading} (${n})`
+    const first = block.language === 'sh' ? SHELL_PREFIX + heading : heading
+    let name = first
+    for (let n = 2; programs.has(name); n++) name = `${first} (${n})`
     programs.set(name, block.text)
   }
   return programs
@@ -55,6 +58,7 @@ export function problemsOfClaims(path: string, text: string, claims: Claims[stri
   const programs = programsOf(path, text)
   const problemOf = (name: string): string | null => {
     const claim = claims[name]
+    if (claim === undefined && name.startsWith(SHELL_PREFIX)) return null
     if (claim === undefined)
       return 'nothing runs this sample; add a check or an exception in test/docs/claims/'
     if (!programs.has(name)) return 'has a check, but no sample; rename or remove the check'
