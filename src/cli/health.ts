@@ -8,10 +8,17 @@ import { readConfigFile } from '../server/config-file.ts'
 import type { ConfigSource } from '../server/config-sources.ts'
 import { interBrokerEndpoint } from '../server/listeners/listener-plan.ts'
 import { environmentVariable } from '../server/setting-names.ts'
-import { findLocalCluster } from './launch/find-cluster.ts'
-import { type ReadyzRequest, type ReadyzResponse, requestReadyz } from './local/readyz-request.ts'
+import { findLocalCluster, otherClusterNotice } from './launch/find-cluster.ts'
+import { type ReadyzRequest, type ReadyzResponse, requestReadyz } from './launch/readyz-request.ts'
 import { examples } from './terminal/help-text.ts'
-import { EXIT, printJson, type RunAction, type Terminal, UsageError } from './terminal/terminal.ts'
+import {
+  EXIT,
+  printJson,
+  printToStderr,
+  type RunAction,
+  type Terminal,
+  UsageError,
+} from './terminal/terminal.ts'
 import { parseDuration, parseInteger } from './terminal/text-options.ts'
 import { DEFAULT_DATA_DIR } from './terminal/tls-options.ts'
 
@@ -95,8 +102,12 @@ async function nodeAddress(options: HealthOptions, terminal: Terminal): Promise<
   })
   const isNamed = file !== null || (options.host ?? options.port) !== undefined || config.named.size > 0
   const local = isNamed ? null : findLocalCluster(DEFAULT_DATA_DIR)
-  if (local !== null && local.runningPorts.length > 0) return { host: '127.0.0.1', port: local.firstPort }
   const endpoint = interBrokerEndpoint(config)
+  if (local !== null && local.runningPorts.length > 0) {
+    const notice = await otherClusterNotice(local, endpoint.port, `--port ${endpoint.port}`)
+    if (notice !== null) printToStderr(terminal, notice)
+    return { host: '127.0.0.1', port: local.firstPort }
+  }
   const host = options.host ?? endpoint.host
   const port =
     options.port === undefined

@@ -3,6 +3,10 @@ import { statSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { clusterFilePath, nodeDataDir, readClusterJson } from './cluster-json.ts'
 import { processState } from './process-state.ts'
+import { requestReadyz } from './readyz-request.ts'
+
+/** Every command waits this long if a program at the default port accepts the connection and stays silent. */
+const PROBE_TIMEOUT_MS = 500
 
 export interface FoundCluster {
   readonly firstPort: number
@@ -27,4 +31,22 @@ export function findLocalCluster(directory: string): FoundCluster | null {
     // The command may be meant for the default address, and `cluster status` reports a damaged file.
     return null
   }
+}
+
+/** The notice for a command that uses the local cluster, if a node of another one responds at the default port. */
+export async function otherClusterNotice(
+  { runningPorts }: FoundCluster,
+  defaultPort: number,
+  remedy: string,
+): Promise<string | null> {
+  if (runningPorts.includes(defaultPort)) return null
+  const host = '127.0.0.1'
+  const response = await requestReadyz({
+    host,
+    port: defaultPort,
+    path: '/readyz',
+    timeoutMs: PROBE_TIMEOUT_MS,
+  })
+  if (typeof response === 'string') return null
+  return `Using the local cluster of this directory (${host}:${runningPorts[0]}). Another cluster responds at ${host}:${defaultPort}; to use that one, pass ${remedy}.`
 }

@@ -1,7 +1,7 @@
 // Identifies the program that listens on a local port, so that a command does not mistake another program for the cluster.
 import { connect, createServer } from 'node:net'
 import { VltavaError } from '../../model/errors.ts'
-import { type ReadyzResponse, requestReadyz } from './readyz-request.ts'
+import { type ReadyzResponse, requestReadyz } from '../launch/readyz-request.ts'
 
 const HOST = '127.0.0.1'
 const RESPONSE_TIMEOUT_MS = 1_000

@@ -4,7 +4,7 @@ import { printableLine } from '../../base/printable.ts'
 import type { Client } from '../../client/client.ts'
 import { createClient } from '../../client/node.ts'
 import { VltavaError } from '../../model/errors.ts'
-import { findLocalCluster } from '../launch/find-cluster.ts'
+import { type FoundCluster, findLocalCluster, otherClusterNotice } from '../launch/find-cluster.ts'
 import { type AuthOptions, addAuthOptions, resolveAuth } from './login-options.ts'
 import { applyProfile, type ChosenProfile, chooseProfile } from './profile-choice.ts'
 import { NO_PROFILE } from './profile-format.ts'
@@ -12,7 +12,8 @@ import { warnOfStaleMetadata } from './stale-warning.ts'
 import { envVar, printToStderr, type Terminal, UsageError } from './terminal.ts'
 import { addTlsOptions, DEFAULT_DATA_DIR, resolveTls, type TlsOptions } from './tls-options.ts'
 
-const DEFAULT_BOOTSTRAP = '127.0.0.1:7101'
+const DEFAULT_PORT = 7101
+const DEFAULT_BOOTSTRAP = `127.0.0.1:${DEFAULT_PORT}`
 /** Shorter than the client's default, because commands are interactive. */
 const BOOTSTRAP_TIMEOUT_MS = 4_000
 const CONNECT_TIMEOUT_MS = 3_000
@@ -85,6 +86,8 @@ interface Target {
   readonly chosen: ChosenProfile | null
   /** Set if the default address applies although the current directory has a cluster. */
   readonly isLocalClusterDown?: boolean
+  /** Set if the cluster of the current directory applies. */
+  readonly local?: FoundCluster
 }
 
 /** The cluster of the options, else of the environment, else of the current profile, else of the current directory. */
@@ -96,7 +99,7 @@ export function resolveTarget(options: CommonOptions, terminal: Pick<Terminal, '
   const local = findLocalCluster(DEFAULT_DATA_DIR)
   if (local === null || local.runningPorts.length === 0)
     return { bootstrap: DEFAULT_BOOTSTRAP, chosen, isLocalClusterDown: local !== null }
-  return { bootstrap: local.runningPorts.map((port) => `127.0.0.1:${port}`).join(','), chosen }
+  return { bootstrap: local.runningPorts.map((port) => `127.0.0.1:${port}`).join(','), chosen, local }
 }
 
 /** Whatever responds at the default address is not the cluster that the user may expect. */
@@ -108,11 +111,16 @@ function reportFallback({ bootstrap, isLocalClusterDown }: Target, terminal: Ter
   )
 }
 
+async function reportOtherCluster({ local }: Target, terminal: Terminal): Promise<void> {
+  const notice = local && (await otherClusterNotice(local, DEFAULT_PORT, `--bootstrap ${DEFAULT_BOOTSTRAP}`))
+  if (notice) printToStderr(terminal, notice)
+}
+
 function reportProfile({ bootstrap, chosen }: Target, terminal: Terminal): void {
   if (chosen !== null) printToStderr(terminal, `Using profile ${chosen.name} (${bootstrap}).`)
 }
 
-/** Refuses a deletion without --yes. The user first sees which profile the confirmation would apply to. */
+/** Refuses a deletion without --yes. The user first sees which cluster the confirmation would apply to. */
 export function requireYes(
   options: CommonOptions & { readonly yes?: boolean },
   terminal: Terminal,
@@ -122,6 +130,8 @@ export function requireYes(
   const target = resolveTarget(options, terminal)
   reportFallback(target, terminal)
   reportProfile(target, terminal)
+  if (target.local?.runningPorts.includes(DEFAULT_PORT) === false)
+    printToStderr(terminal, `Using the local cluster of this directory (${target.bootstrap}).`)
   throw new UsageError(`${effect}; add --yes if you mean it`)
 }
 
@@ -138,6 +148,7 @@ export async function withClient<T>(
   const target = resolveTarget(options, terminal)
   const { onlyReads = false } = options
   reportFallback(target, terminal)
+  await reportOtherCluster(target, terminal)
   if (!onlyReads) reportProfile(target, terminal)
   try {
     return await withClientOf(target, { options, terminal, warnsOfStaleMetadata, closesOnInterrupt }, task)

@@ -5,7 +5,7 @@ import { createServer } from 'node:http'
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, it, onTestFinished } from 'vitest'
 import { clusterFilePath } from '../../../src/cli/launch/cluster-json.ts'
-import { findLocalCluster } from '../../../src/cli/launch/find-cluster.ts'
+import { findLocalCluster, otherClusterNotice } from '../../../src/cli/launch/find-cluster.ts'
 import { type BrokerProcess, processState } from '../../../src/cli/launch/process-state.ts'
 import {
   requestStop,
@@ -157,3 +157,24 @@ describe('stop file', () => {
     expect(existsSync(stopFilePath(node))).toBe(false)
   })
 })
+
+it.each([
+  ['a node of another cluster', { ready: true }, false, true],
+  ['a node that is starting', { ready: false }, false, true],
+  ['a node of the local cluster', { ready: true }, true, false],
+  ['another program', { page: 1 }, false, false],
+])(
+  'the default port has %s -> a notice only for another cluster',
+  async (_name, body, isLocal, hasNotice) => {
+    const port = (await freePorts(1))[0]!
+    const server = createServer((_request, response) => response.end(JSON.stringify(body)))
+    onTestFinished(() => void server.close())
+    await once(server.listen(port, '127.0.0.1'), 'listening')
+    const local = { firstPort: 1, runningPorts: isLocal ? [1, port] : [1] }
+    expect(await otherClusterNotice(local, port, '--port')).toEqual(
+      hasNotice
+        ? expect.stringContaining(`(127.0.0.1:1). Another cluster responds at 127.0.0.1:${port};`)
+        : null,
+    )
+  },
+)
