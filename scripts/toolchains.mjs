@@ -7,12 +7,19 @@ import { promisify } from 'node:util'
 import { build } from 'rolldown'
 import { npm } from './npm.mjs'
 
+/** The oldest versions of TypeScript that docs/start/installation.md promises, with the flags that they need. */
+const OLDEST_COMPILERS = [
+  { version: '5.4', flags: [] },
+  { version: '5.0', flags: ['--skipLibCheck'] },
+]
+
 const TOOLS = [
   'esbuild@0.28',
   'webpack@5',
   'jest@30',
   'jest-environment-jsdom@30',
   'typescript@6',
+  ...OLDEST_COMPILERS.map(({ version }) => `typescript-${version}@npm:typescript@${version}`),
   '@types/node@20',
   'zod@4',
   'pino@10',
@@ -82,6 +89,16 @@ export function compileTypedJob(project) {
     stdio: 'inherit',
   })
   return join(project, 'typed-job.js')
+}
+
+export function checkOldestCompilers(project) {
+  copyFileSync(new URL('oldest-types.ts', import.meta.url), join(project, 'oldest-types.ts'))
+  const options = ['--noEmit', '--strict', '--target', 'es2022', '--module', 'nodenext', '--types', 'node']
+  for (const { version, flags } of OLDEST_COMPILERS) {
+    const args = [`node_modules/typescript-${version}/bin/tsc`, ...options, ...flags, 'oldest-types.ts']
+    execFileSync(process.execPath, args, { cwd: project, stdio: 'inherit' })
+    console.log(`TypeScript ${version} accepts the declarations`)
+  }
 }
 
 /** Runs Jest with the flag that docs/guides/testing.md names, in the node and jsdom environments. */

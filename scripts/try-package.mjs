@@ -18,7 +18,7 @@ import { tmpdir } from 'node:os'
 import { basename, join } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import { npm } from './npm.mjs'
-import { bundleMainJob, compileTypedJob, installTools, runJest } from './toolchains.mjs'
+import { bundleMainJob, checkOldestCompilers, compileTypedJob, installTools, runJest } from './toolchains.mjs'
 
 const checkout = fileURLToPath(new URL('..', import.meta.url))
 const work = mkdtempSync(join(tmpdir(), 'vltava-package-'))
@@ -164,6 +164,7 @@ try {
   installTools(withTools)
   const bundles = await bundleMainJob(withTools, join(work, 'bundles'))
   const typedJob = compileTypedJob(withTools)
+  checkOldestCompilers(withTools)
   for (const runtime of runtimes) {
     await mainJob(fromPack, runtime, { bundles, typedJob })
     await mainJob(fromGit, runtime)

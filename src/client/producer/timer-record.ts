@@ -32,6 +32,9 @@ export interface DelayOptions {
   readonly timerId?: string | undefined
 }
 
+/** TypeScript before 5.4 lacks the built-in type, and with skipLibCheck reads it as `any`. Every send would then count as delayed. */
+type NoInfer<T> = [1] extends [globalThis.NoInfer<0>] ? T : globalThis.NoInfer<T>
+
 /** Requires exactly one of `delay` and `at`. A send with such options returns a timer id. */
 export type Delayed = DelayOptions &
   // NoInfer keeps the two unions apart. With exactOptionalPropertyTypes, TypeScript accepts `{ delay?: number }` for the first.
