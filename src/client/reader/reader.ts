@@ -26,7 +26,7 @@ export interface ReaderRecordsOptions<Key = never> extends Omit<RecordsOptions<K
  * for await (const { value } of news.records({ from: new Date(Date.now() - 60_000) })) console.log(value)
  * ```
  */
-export interface ReaderTopic<Value, Key = string, KeyInput = Key> {
+export interface ReaderTopic<Value, Key = string, KeyInput = unknown> {
   /** The name of the topic. */
   readonly name: string
   /** Internal; for `openTable`. */
