@@ -348,7 +348,7 @@ export class BrokerNode {
     )
     const queues = this.#add(queuesFeature(context(), { groups, budget, listOffsets, counters }))
     const { timers } = this.#add(timersFeature(context(), { transactions, verifier, voterClockReader }))
-    this.keys = this.#add(keysFeature(context(), { counters, budget, indexes: keyIndexes }))
+    this.keys = this.#add(keysFeature(context(), { counters, budget, indexes: keyIndexes, directory }))
     const location = { dataPath: directory.path, advertisedUrl: identity.url }
     this.remote = this.#add(
       new RemoteStorage({
@@ -470,6 +470,10 @@ export class BrokerNode {
 
   get compactionBlockers(): readonly RemovalBlocker[] {
     return this.#maintenance.compactionPeers.blockers
+  }
+
+  get pendingErasureAgesMs(): ReadonlyMap<string, number> {
+    return this.#maintenance.eraser.pendingAgesMs()
   }
 
   get fetchSessions(): { readonly count: number; readonly partitions: number; readonly parked: number } {

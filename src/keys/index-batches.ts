@@ -14,9 +14,17 @@ import {
   producerIdOf,
   recordsCountOf,
 } from '../record/batch-format.ts'
+import { isErasureMarker } from '../record/erasure-marker.ts'
 import { RecordCursor } from '../record/record-cursor.ts'
 import { readVarint } from '../record/varint.ts'
-import { type KeyHasher, sliceOf, TOMBSTONE_FLAG, TRANSACTIONAL_FLAG } from './key-entry.ts'
+import {
+  ANY_ERASURE,
+  erasureHash,
+  type KeyHasher,
+  sliceOf,
+  TOMBSTONE_FLAG,
+  TRANSACTIONAL_FLAG,
+} from './key-entry.ts'
 import type { KeyTail } from './key-tail.ts'
 import { NO_EXTENT, packExtent } from './record-extent.ts'
 
@@ -51,9 +59,9 @@ export function indexBatches(batches: Uint8Array, target: IndexTarget): void {
   }
 }
 
-/** Whether the two entries of one more record fit. */
+/** Whether the entries of one more record fit. An erasure marker has four. */
 export function hasSpace({ tail, entriesMax }: Pick<IndexTarget, 'tail' | 'entriesMax'>): boolean {
-  return tail.count + 2 <= entriesMax
+  return tail.count + 4 <= entriesMax
 }
 
 /** The id of the cursor's record, if it begins an item. Copies of it that a mirror or a replay has produced have none (KEY-15). */
@@ -101,6 +109,7 @@ function lastHeaderValue(cursor: RecordCursor, name: Uint8Array): Uint8Array | n
 function indexRecords(batch: Uint8Array, cursor: RecordCursor, target: IndexTarget): boolean {
   const { tail, hasher, cpu } = target
   const batchFlags = isTransactional(batch, 0) ? TRANSACTIONAL_FLAG : 0
+  const isErasure = isErasureMarker(batch, 0)
   const headerChecksum = cpu.crc32c(batch.subarray(0, HEADER_BYTES))
   // A view of a plain Uint8Array is much cheaper than one of a Buffer.
   const { buffer, byteOffset } = batch
@@ -126,6 +135,7 @@ function indexRecords(batch: Uint8Array, cursor: RecordCursor, target: IndexTarg
     }
     if (key !== null) tail.add(key, entry)
     if (id !== null) tail.add(hasher.ofId(key, sliceOf(id)), entry)
+    if (isErasure && key !== null) for (const hash of [erasureHash(key), ANY_ERASURE]) tail.add(hash, entry)
   }
   return true
 }

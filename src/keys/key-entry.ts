@@ -62,6 +62,14 @@ export function keyHasher(seed: readonly number[]): KeyHasher {
   }
 }
 
+/** Every erasure marker has an entry with this hash. */
+export const ANY_ERASURE: KeyHash = { high: 0, low: 0, extra: 0 }
+
+/** The erasure markers of a key have an entry with this hash, so that finding them takes no walk through its history. */
+export function erasureHash({ high, low, extra }: KeyHash): KeyHash {
+  return { high: ~high, low: ~low, extra }
+}
+
 export function sliceOf(bytes: Uint8Array): KeySlice {
   return { bytes, position: 0, length: bytes.length }
 }

@@ -29,3 +29,6 @@ export function hasKeyIndex(configs: ReadonlyMap<string, string>): boolean {
 
 /** Marks the records that a queue worker appends for a job. Its value is `result` or `progress`. */
 export const JOB_HEADER = 'vltava-job'
+
+/** Tells readers that a tombstone is an erasure marker. Brokers ignore it, because any producer can set a header (ADR 100). */
+export const ERASED_HEADER = 'vltava-erased'

@@ -94,6 +94,9 @@ export const EXTENDED_RESTORES_METADATA_VERSION = versionOfRecord('restores-exte
 /** From this version on, retention can wait for queues, timers can repeat, and queues can be paused, ordered and limited. */
 export const JOB_CONTROLS_METADATA_VERSION = versionOfRecord('job-controls-enabled')
 
+/** From this version on, logs may have erasure markers, which an older broker would take for ordinary tombstones. */
+export const ERASURE_METADATA_VERSION = versionOfRecord('upgrade-finalized')
+
 /** From this version on, topics may have a key index. */
 export const KEY_INDEX_METADATA_VERSION = versionOfRecord('key-index-enabled')
 

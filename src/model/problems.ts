@@ -71,6 +71,7 @@ export const PROBLEMS = {
   'partitions-below-minimum': kind('unavailable', 'Partitions have too few in-sync replicas for acks=all'),
   'partitions-under-replicated': kind('degraded', 'Partitions have a replica that is out of sync'),
   'key-index-stalled': kind('warning', 'A replica cannot update its key index'),
+  'erasure-overdue': kind('warning', 'An erasure takes longer than allowed'),
   'key-index-behind': kind('warning', 'A replica is building its key index'),
 
   // Replication factors

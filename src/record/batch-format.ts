@@ -47,7 +47,7 @@ const COMPRESSION_MASK = 0x07
 const LOG_APPEND_TIME_BIT = 0x08
 export const TRANSACTIONAL_BIT = 0x10
 const CONTROL_BIT = 0x20
-const DELETE_HORIZON_BIT = 0x40
+export const DELETE_HORIZON_BIT = 0x40
 export const RESERVED_ATTRIBUTES_MASK = 0xff80
 
 const INT16_MAX = 2 ** 15 - 1

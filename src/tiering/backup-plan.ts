@@ -13,6 +13,8 @@ export interface BackupLogView {
   readonly epochs: Pick<ReadonlyEpochHistory, 'epochAt'>
   readonly compactedBelow: Offset
   readonly removedBelow: Offset
+  /** Default 0. */
+  readonly erasedBelow?: Offset
 }
 
 export type BackupStepPlan =
@@ -70,10 +72,16 @@ export function rewriteSinceCut(cut: PartitionCut, log: BackupLogView): string |
 function choosePrefix(cut: PartitionCut, uploaded: StablePrefix | null, log: BackupLogView): StablePrefix {
   const { highWatermark, lastEpoch, tiered } = cut
   const firstReadable = Math.min(Math.max(cut.logStartOffset, log.logStartOffset), highWatermark)
+  const { erasedBelow = 0 } = log
   const leavesNoGap = ({ endOffset }: RemoteRange): boolean =>
     endOffset > cut.logStartOffset && endOffset >= firstReadable
   if (uploaded !== null && leavesNoGap(uploaded.range) && isReusable(uploaded, cut, log))
-    return { ...uploaded, highWatermark, lastEpoch }
+    return {
+      ...uploaded,
+      highWatermark,
+      lastEpoch,
+      ...(uploaded.erasedBelow !== undefined && { erasedBelow }),
+    }
   const range = tiered !== null && leavesNoGap(tiered) ? tiered : emptyRange(firstReadable)
   const { compactedBelow, removedBelow } = log
   return {
@@ -83,6 +91,7 @@ function choosePrefix(cut: PartitionCut, uploaded: StablePrefix | null, log: Bac
     tieredBelow: tiered?.endOffset ?? 0,
     compactedBelow,
     removedBelow,
+    ...(erasedBelow > 0 && { erasedBelow }),
     ...(tiered?.manifest && { tieredManifest: tiered.manifest }),
   }
 }
@@ -100,6 +109,8 @@ function isReusable(prefix: StablePrefix, cut: PartitionCut, log: BackupLogView)
     (cut.tiered === null || hasSameRoot) &&
     // After a compaction the log is uploaded anew, or the backups would keep every value that a key ever had.
     log.compactedBelow <= prefix.compactedBelow &&
+    // That offset rises before the records go, and followers copy it, so it cannot tell whether an erasure was finished.
+    (log.erasedBelow ?? 0) <= (prefix.erasedBelow ?? 0) &&
     // The prefix must have no value whose tombstone is missing from the rest.
     log.removedBelow <= Math.max(prefix.removedBelow, prefix.range.endOffset)
   )

@@ -18,6 +18,7 @@ import {
   type Replica,
   requireSameLog,
 } from '../partition/replica-read.ts'
+import { ErasureLookup, type Erasures } from './erasure-lookup.ts'
 import type { FilteredPage } from './filtered-page.ts'
 import type { KeyFilter } from './key-filter.ts'
 
@@ -49,11 +50,13 @@ interface ScanStep extends KeyScan {
   /** Below `candidatesEnd`, only these offsets can match. Descending, so that passed ones are popped. */
   candidates: Offset[]
   candidatesEnd: Offset
+  erasures?: Erasures
 }
 
 export class KeyScanner {
   readonly #services: KeyFilterServices
   readonly #queue = new ScanQueue()
+  readonly #erasures = new ErasureLookup()
   #bytesSinceYield = 0
 
   constructor(services: KeyFilterServices) {
@@ -65,17 +68,16 @@ export class KeyScanner {
    * @throws VltavaError as `Replica.read` does, and INVALID_RECORD for a batch that cannot be opened
    */
   step(scan: KeyScan): Promise<void> {
-    const { partition, replica, page } = scan
+    const { partition, replica } = scan
     const bytesLeft = Math.min(scan.maxBytes, SCAN_STEP_MAX_BYTES)
     const step = { ...scan, truncations: replica.truncations, bytesLeft, candidates: [], candidatesEnd: 0 }
-    return partition.keyIndex === null || replica.log.epochs.epochAt(page.nextOffset) < 0
-      ? this.#read(step, bytesLeft)
-      : this.#lookUp(step, partition.keyIndex)
+    return partition.keyIndex === null ? this.#read(step, bytesLeft) : this.#lookUp(step, partition.keyIndex)
   }
 
   async #lookUp(step: ScanStep, index: KeyIndex): Promise<void> {
     const { replica, filter, page, endOffset } = step
     const startOffset = page.nextOffset
+    step.erasures = await this.#erasures.find(step, index, startOffset)
     const found = await index.history({
       keys: filter.keys,
       startOffset,
@@ -83,7 +85,8 @@ export class KeyScanner {
       limit: INDEX_CANDIDATES_MAX,
     })
     requireUnchangedLog(step)
-    if (found === null || found.endOffset <= startOffset) return this.#read(step, step.bytesLeft)
+    if (found === null || found.endOffset <= startOffset || replica.log.epochs.epochAt(startOffset) < 0)
+      return this.#read(step, step.bytesLeft)
     step.candidates = found.offsets.toReversed()
     step.candidatesEnd = Math.min(found.endOffset, endOffset)
     for (let reads = 0; ; reads++) {
@@ -134,10 +137,12 @@ export class KeyScanner {
   }
 
   #filter(step: ScanStep, read: ReadResult): void {
-    const { page, filter } = step
+    const { page, filter, erasures } = step
     const aborted = new AbortedBatches(read.aborted)
     const groupOf = (key: string, offset: Offset): KeyFilter | undefined =>
-      offset >= page.nextOffset && filter.keyStrings.has(key) ? filter : undefined
+      offset >= page.nextOffset && filter.keyStrings.has(key) && offset >= (erasures?.get(key) ?? 0)
+        ? filter
+        : undefined
     for (const batch of eachBatch(read)) {
       if (page.isFull || step.bytesLeft <= 0) return
       const nextOffset = nextOffsetOf(batch, 0)

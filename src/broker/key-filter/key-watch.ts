@@ -106,8 +106,9 @@ export class KeyWatch implements PartitionWatcher {
       const key = this.#keys.get(name)
       if (key === undefined) return null
       key.isUsed = true
-      // A record that compaction may have removed must not come back.
+      // A record that compaction or an erasure may have removed must not come back.
       watchedKeys.dropCutsBelow(key, partition.log.compaction.compactedBelow)
+      watchedKeys.dropCutsBelow(key, partition.keyIndex?.unerasedFrom ?? 0)
       if (key.knownFrom > offset) return null
       keys.push(key)
     }

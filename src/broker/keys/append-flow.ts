@@ -6,7 +6,7 @@ import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
 import type { append } from '../../protocol/keys/key-apis.ts'
 import { toPartitionError } from '../common/partition-error.ts'
 import { LEADER_EPOCH_WAIT_MAX_MS } from '../requests/produce-flow.ts'
-import type { ItemResult } from './append-item.ts'
+import { type ItemResult, type ItemValidator, validateItem } from './append-item.ts'
 import { type KeyServices, requireKeyCount } from './key-requests.ts'
 import { PartitionAppend } from './partition-append.ts'
 
@@ -18,6 +18,7 @@ export async function handleAppend(
   services: KeyServices,
   { partitions, timeoutMs }: Request,
   payload: Uint8Array,
+  validate: ItemValidator = validateItem,
 ): Promise<Response> {
   let end = 0
   let itemCount = 0
@@ -40,7 +41,7 @@ export async function handleAppend(
   try {
     const prepared = await Promise.all(
       partitions.map((target, i) =>
-        prepare(services, target, payloads[i]!, timeoutMs).catch(toPartitionError),
+        prepare(services, target, payloads[i]!, { timeoutMs, validate }).catch(toPartitionError),
       ),
     )
     // All partitions append in one step, so that they share a fetch and an fsync on each replica.
@@ -59,7 +60,7 @@ async function prepare(
   services: KeyServices,
   target: PartitionRequest,
   payload: Uint8Array,
-  timeoutMs: number,
+  { timeoutMs, validate }: { readonly timeoutMs: number; readonly validate: ItemValidator },
 ): Promise<PartitionAppend> {
   const { registry, environment } = services
   const deadlineMs = environment.clock.monotonicMs() + timeoutMs
@@ -72,7 +73,7 @@ async function prepare(
     throw new VltavaError('INVALID_TOPIC', 'The topic is internal, so it takes no appends.')
   role.checkEpoch(target.currentLeaderEpoch)
   const operation = new PartitionAppend(services, role, partition.keyIndex, deadlineMs)
-  await operation.prepare(target.items, payload)
+  await operation.prepare(target.items, payload, validate)
   return operation
 }
 

@@ -21,6 +21,7 @@ import { indexRequiredError, type KeyServices, requireKeyPartition, toLookupErro
 
 export type ItemRequest = RequestOf<typeof append>['partitions'][number]['items'][number]
 export type ItemResult = ResponseOf<typeof append>['partitions'][number]['items'][number]
+export type ItemValidator = typeof validateItem
 
 /**
  * Returns the item's id.

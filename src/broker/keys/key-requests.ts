@@ -39,7 +39,7 @@ export function requireKeyCount(count: number): void {
 }
 
 export function indexRequiredError(
-  { registry }: KeyServices,
+  { registry }: Pick<KeyServices, 'registry'>,
   { topicId }: TopicPartition,
   feature: string,
 ): VltavaError {
@@ -52,7 +52,7 @@ export function indexRequiredError(
 
 /** In any other partition, the key would look absent. */
 export function requireKeyPartition(
-  { registry }: KeyServices,
+  { registry }: Pick<KeyServices, 'registry'>,
   target: TopicPartition,
   key: Uint8Array,
 ): void {

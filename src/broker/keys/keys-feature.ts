@@ -1,12 +1,16 @@
 import { partitionKey } from '../../model/ids.ts'
 import type { NodeFinding } from '../../model/problems.ts'
 import { confirmLeader } from '../../protocol/keys/confirm-leader.ts'
+import { eraseKeys } from '../../protocol/keys/erasure-apis.ts'
 import { append, getKeys } from '../../protocol/keys/key-apis.ts'
 import type { KeyIndexes } from '../../storage/keys/key-indexes.ts'
+import type { LogDirectory } from '../../storage/log-directory.ts'
 import type { BrokerContext, BrokerFeature } from '../feature/broker-feature.ts'
 import { announceJobOutcomes } from '../share/dead-letter-space.ts'
 import { acceptLossCommand } from '../upkeep/record-loss.ts'
 import { handleAppend } from './append-flow.ts'
+import { handleErase } from './erase-flow.ts'
+import { ErasureStatus } from './erasure-status.ts'
 import { GetHandler } from './get-flow.ts'
 import { KeyLookup } from './key-lookup.ts'
 import type { KeyServices } from './key-requests.ts'
@@ -19,7 +23,7 @@ export type KeysFeature = BrokerFeature & Pick<KeyServices, 'indexes' | 'lookup'
 
 export function keysFeature(
   context: BrokerContext,
-  parts: Pick<KeyServices, 'counters' | 'budget' | 'indexes'>,
+  parts: Pick<KeyServices, 'counters' | 'budget' | 'indexes'> & { readonly directory: LogDirectory },
 ): KeysFeature {
   const { environment, registry } = context
   const { indexes } = parts
@@ -37,6 +41,8 @@ export function keysFeature(
       router.handle(append, async ({ body, payload }) => ({
         body: await handleAppend(services, body, payload),
       }))
+      router.handle(eraseKeys, async ({ body }) => ({ body: await handleErase(services, context, body) }))
+      new ErasureStatus({ ...context, directory: parts.directory }).addHandlers(router)
       router.handle(getKeys, ({ body, connection, response }) => gets.handle(body, connection, response))
       router.handle(confirmLeader, ({ body }) => ({ body: leadership.handle(body) }))
     },

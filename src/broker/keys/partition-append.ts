@@ -17,7 +17,7 @@ import {
   errorResult,
   type ItemRequest,
   type ItemResult,
-  validateItem,
+  type ItemValidator,
 } from './append-item.ts'
 import { ItemSearch } from './item-search.ts'
 import { type FoundRecord, hasKey, type IndexedReplica, type LatestEntry } from './key-lookup.ts'
@@ -60,8 +60,8 @@ export class PartitionAppend {
   }
 
   /** Validates the items, and looks them up. */
-  prepare(requests: readonly ItemRequest[], payload: Uint8Array): Promise<void> {
-    this.#undecided = this.#validate(requests, payload)
+  prepare(requests: readonly ItemRequest[], payload: Uint8Array, validate: ItemValidator): Promise<void> {
+    this.#undecided = this.#validate(requests, payload, validate)
     // A job is finished only once its result is stored, so results need the disk reserve as dead letters do (JOB-04).
     if (this.#role.isAnyDiskFull && this.#undecided.some(({ batch }) => isJobBatch(batch)))
       this.#services.requestDiskReserve(this.#role)
@@ -103,7 +103,7 @@ export class PartitionAppend {
     return this.#deadlineMs - this.#services.environment.clock.monotonicMs()
   }
 
-  #validate(requests: readonly ItemRequest[], payload: Uint8Array): Item[] {
+  #validate(requests: readonly ItemRequest[], payload: Uint8Array, validate: ItemValidator): Item[] {
     const items: Item[] = []
     let end = 0
     for (const [position, request] of requests.entries()) {
@@ -114,7 +114,7 @@ export class PartitionAppend {
           position,
           request,
           batch,
-          id: validateItem(this.#services, this.#role, request, batch),
+          id: validate(this.#services, this.#role, request, batch),
           search: null,
         })
       } catch (thrown) {

@@ -156,7 +156,7 @@ export class CompactionPeers {
 }
 
 /** The leader epoch in which the log is known to be a prefix of the leader's. Without one, its offsets may mean other records. */
-function confirmedEpoch(hosted: Partition | null): LeaderEpoch | null {
+export function confirmedEpoch(hosted: Partition | null): LeaderEpoch | null {
   if (hosted === null) return null
   const { leader, follower } = hosted
   if (leader !== null) return leader.leaderEpoch

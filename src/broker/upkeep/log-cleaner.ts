@@ -1,7 +1,8 @@
 // Compacts the logs of compacted topics one at a time, the largest dirty ratio first. Each replica compacts independently, below
-// its own last stable offset. The work is done in small steps that yield to the rest of the broker.
+// its own last stable offset. The work is done in small steps that yield to the rest of the broker. Erasures run in the same
+// loop, and so share its memory and its I/O limit.
 import type { TaskRun } from '../../base/async/task-monitor.ts'
-import { NEVER, type TaskLoop, type TaskScope } from '../../base/async/task-scope.ts'
+import type { TaskLoop, TaskScope } from '../../base/async/task-scope.ts'
 import { type RetentionClockReading, wallTimeAt } from '../../log/retention-plan.ts'
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -11,6 +12,7 @@ import type { BrokerEnvironment, CleanerSettings } from '../common/broker-enviro
 import type { Partition } from '../partition/partition.ts'
 import type { ClockCheck } from './clock-check.ts'
 import type { CompactionPeers } from './compaction-peers.ts'
+import type { CleanerResources, LogEraser } from './log-eraser.ts'
 
 /** The backoff for a log whose compaction failed, because of corruption or a full disk. */
 const FAILED_COMPACTION_BACKOFF_MS = 10 * 60_000
@@ -19,7 +21,7 @@ type CompactablePartition = Pick<Partition, 'key' | 'log' | 'highWatermark'>
 
 export interface LogCleanerOptions {
   readonly environment: Omit<BrokerEnvironment, 'hashing'>
-  readonly settings: CleanerSettings
+  readonly settings: Omit<CleanerSettings, 'eraseMaxLagMs'>
   readonly tasks: TaskScope
   readonly registry: {
     readonly hostedPartitions: Iterable<CompactablePartition>
@@ -30,6 +32,7 @@ export interface LogCleanerOptions {
   readonly isHeld?: () => boolean
   /** Without it, no tombstone or marker is removed. */
   readonly peers?: Pick<CompactionPeers, 'poll' | 'clear' | 'cleanedByAllBelow'>
+  readonly eraser?: Pick<LogEraser, 'findDue' | 'erase'>
 }
 
 interface DueCompaction {
@@ -43,8 +46,11 @@ export class LogCleaner {
   readonly #tasks: TaskScope
   readonly #loop: TaskLoop
   readonly #backoffUntilMsByPartition = new Map<PartitionKey, number>()
+  #isStarted = false
+  /** Whether any hosted topic is compacted. */
   #isActive = false
   #polledAtMs = Number.NEGATIVE_INFINITY
+  #erasedAtMs = Number.NEGATIVE_INFINITY
   /** How long the cleaner must sleep to get back to the rate that `ioMaxBytesPerSecond` allows. */
   #throttleDebtMs = 0
   #keyMapBytes = 0
@@ -55,6 +61,7 @@ export class LogCleaner {
     this.#tasks.listenToSkips({
       cleanUp: () => {
         this.#polledAtMs = Number.NEGATIVE_INFINITY
+        this.#erasedAtMs = Number.NEGATIVE_INFINITY
       },
     })
     this.#loop = this.#tasks.whenWoken({ name: 'log-compaction', onError: 'fatal', isCleanup: true }, (run) =>
@@ -67,14 +74,15 @@ export class LogCleaner {
     return { usedBytes: this.#keyMapBytes, limitBytes: this.#options.settings.dedupeBufferBytes }
   }
 
-  /** Starts the cleaner loop if any hosted topic has compaction enabled. */
+  /** Starts the cleaner loop, and wakes it when the first compacted topic appears. */
   partitionsChanged(): void {
-    if (!this.#isActive && this.#compactedPartitions().length > 0) this.#loop.wake()
+    if (!this.#isStarted || (!this.#isActive && this.#compactedPartitions().length > 0)) this.#loop.wake()
+    this.#isStarted = true
   }
 
   settingsChanged(): void {
     this.#tasks.wake()
-    if (this.#isActive) this.#loop.wake()
+    if (this.#isStarted) this.#loop.wake()
   }
 
   #compactedPartitions(): CompactablePartition[] {
@@ -89,10 +97,15 @@ export class LogCleaner {
 
   async #cleanNext(run: TaskRun): Promise<number> {
     const { settings, environment, peers } = this.#options
+    // Remove all expired backoffs here, not only those of hosted partitions, so that entries of deleted topics do not leak.
+    for (const [key, notBeforeMs] of this.#backoffUntilMsByPartition)
+      if (notBeforeMs <= environment.clock.monotonicMs()) this.#backoffUntilMsByPartition.delete(key)
+    if (environment.clock.monotonicMs() - this.#erasedAtMs >= settings.backoffMs) await this.#eraseDue(run)
     this.#isActive = this.#compactedPartitions().length > 0
     if (!this.#isActive) {
       peers?.clear()
-      return NEVER
+      if (this.#backoffUntilMsByPartition.size > 0) run.skip()
+      return settings.backoffMs
     }
     const time = await this.#options.clockCheck.now()
     if (environment.clock.monotonicMs() - this.#polledAtMs >= settings.backoffMs && !this.#tasks.isStopped) {
@@ -108,12 +121,32 @@ export class LogCleaner {
     return settings.backoffMs
   }
 
+  async #eraseDue(run: TaskRun): Promise<void> {
+    const { eraser, environment } = this.#options
+    this.#erasedAtMs = environment.clock.monotonicMs()
+    for (const due of (await eraser?.findDue()) ?? []) {
+      if (this.#tasks.isStopped || this.#isPausedForBackup) return
+      if (this.#backoffUntilMsByPartition.has(due.partition.key)) continue
+      await eraser!
+        .erase(due, this.#takeResources())
+        .catch((error: unknown) => this.#onCompactionFailed(due.partition, error, run))
+      this.#keyMapBytes = 0
+    }
+  }
+
+  #takeResources(): CleanerResources {
+    const { random } = this.#options.environment
+    this.#keyMapBytes = this.#options.settings.dedupeBufferBytes
+    return {
+      keyMapBytes: this.#keyMapBytes,
+      seed: [random.below(2 ** 32) | 0, random.below(2 ** 32) | 0],
+      pause: (bytes) => this.#yieldAndThrottle(bytes),
+      isStopped: () => this.#tasks.isStopped,
+    }
+  }
+
   async #findDirtiestPartition(time: RetentionClockReading, run: TaskRun): Promise<DueCompaction | null> {
-    const { clock } = this.#options.environment
     let dirtiest: DueCompaction | null = null
-    // Remove all expired backoffs here, not only those of hosted partitions, so that entries of deleted topics do not leak.
-    for (const [key, notBeforeMs] of this.#backoffUntilMsByPartition)
-      if (notBeforeMs <= clock.monotonicMs()) this.#backoffUntilMsByPartition.delete(key)
     for (const partition of this.#compactedPartitions()) {
       if (this.#tasks.isStopped) return null
       if (this.#backoffUntilMsByPartition.has(partition.key)) continue
@@ -139,10 +172,9 @@ export class LogCleaner {
     run: TaskRun,
   ): Promise<void> {
     const { environment, settings } = this.#options
-    const { clock, log, random } = environment
+    const { clock, log } = environment
     const { topicId, partition: index } = partition.log
     const startedMs = clock.monotonicMs()
-    this.#keyMapBytes = settings.dedupeBufferBytes
     try {
       const outcome = await partition.log.compaction.run({
         highWatermark: partition.highWatermark,
@@ -150,10 +182,7 @@ export class LogCleaner {
         dirtyEndOffset,
         // Extrapolate from the wall time checked at the start: a compaction may take hours, in which the wall clock may jump.
         nowMs: () => wallTimeAt(time, clock.monotonicMs()),
-        keyMapBytes: this.#keyMapBytes,
-        seed: [random.below(2 ** 32) | 0, random.below(2 ** 32) | 0],
-        pause: (bytes) => this.#yieldAndThrottle(bytes),
-        isStopped: () => this.#tasks.isStopped,
+        ...this.#takeResources(),
       })
       this.#keyMapBytes = 0
       if (outcome === null) {

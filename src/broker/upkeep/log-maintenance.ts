@@ -13,6 +13,7 @@ import { checkpointLogs, startCheckpoints } from './checkpointer.ts'
 import { ClockCheck } from './clock-check.ts'
 import { CompactionPeers } from './compaction-peers.ts'
 import { LogCleaner } from './log-cleaner.ts'
+import { LogEraser } from './log-eraser.ts'
 import { logProblems, savedTailProblems, unusedLogProblems } from './log-problems.ts'
 import { addRecordLossHandlers, type RecordLossOptions } from './record-loss.ts'
 import { ReplicaRepairer } from './replica-repairer.ts'
@@ -31,6 +32,7 @@ export class LogMaintenance {
   readonly clockCheck: ClockCheck
   readonly voterClockReader: VoterClockReader
   readonly compactionPeers: CompactionPeers
+  readonly eraser: LogEraser
   readonly #options: LogMaintenanceOptions
   readonly #repairer: ReplicaRepairer
   readonly #scrub: LogScrub
@@ -64,7 +66,9 @@ export class LogMaintenance {
     this.#retention = new RetentionCheck({ ...options, clockCheck, isHeld })
     const peers = new CompactionPeers(options)
     this.compactionPeers = peers
-    this.#cleaner = new LogCleaner({ ...options, settings: settings.cleaner, clockCheck, peers, isHeld })
+    const cleaning = { ...options, settings: settings.cleaner, clockCheck }
+    this.eraser = new LogEraser(cleaning)
+    this.#cleaner = new LogCleaner({ ...cleaning, peers, isHeld, eraser: this.eraser })
   }
 
   addHandlers(router: AuthorizingRouter): void {
@@ -79,6 +83,7 @@ export class LogMaintenance {
     yield* logProblems(this.#options.identity.nodeId, this.#options.registry, this.#scrub)
     yield* unusedLogProblems(this.#options.identity.nodeId, this.#options, this.#startupTopics)
     yield* savedTailProblems(this.#options.identity.nodeId, this.#options)
+    yield* this.eraser.problems()
     if (!this.#isCleanupHeld) return
     yield {
       code: 'cleanup-held',

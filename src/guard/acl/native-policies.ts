@@ -17,6 +17,7 @@ import { measureLag } from '../../protocol/groups/measure-lag.ts'
 import { findCoordinator, groupHeartbeat, leaveGroup } from '../../protocol/groups/membership.ts'
 import { commitPositions, fetchPositions } from '../../protocol/groups/positions.ts'
 import { authenticate, hello } from '../../protocol/hello.ts'
+import { describeErasure, eraseKeys } from '../../protocol/keys/erasure-apis.ts'
 import { listOffsets } from '../../protocol/list-offsets.ts'
 import { readMetadataLog } from '../../protocol/metadata-log.ts'
 import { initProducerId, produce } from '../../protocol/produce.ts'
@@ -106,6 +107,8 @@ const RECORD_POLICIES: readonly Policy[] = [
   }),
   authorizePartitions(describeReplicas, ACTIONS.describeOffsets, { leaderEpoch: 0, replicas: [] }),
   authorizePartitions(deleteRecords, ACTIONS.deleteRecords, { logStartOffset: 0 }),
+  authorizePartitions(eraseKeys, ACTIONS.deleteRecords, { items: [] }),
+  authorizeRequest(describeErasure, ACTIONS.deleteRecords, ({ topicId }) => ({ topicId })),
   authorizeRequest(describeCorruptRanges, ACTIONS.describeTopic, ({ topicId }) => ({ topicId })),
   authorizeRequest(acceptRecordLoss, ACTIONS.deleteRecords, ({ topicId }) => ({ topicId })),
   policy(measureLag, ACTIONS.describeTopic, async ({ body, check, serve }) => {

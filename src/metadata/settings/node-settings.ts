@@ -513,6 +513,11 @@ export const NODE_SETTINGS = {
     { unit: 'bytes', fallback: 128 * MIB, min: MIB, max: 2 ** 31 - 1 },
     'Memory for the keys of a log during compaction, about 40 bytes for a key of 20 bytes. Keys that do not fit wait for the next run. The default is capped at 1/32 of the memory limit.',
   ),
+  'log.cleaner.erase.max.lag.ms': dynamicSetting(
+    'cleaner.eraseMaxLagMs',
+    { unit: 'ms', fallback: DAY_MS, min: 30 * 60_000, max: 365 * DAY_MS },
+    'The time within which the bytes of an erased key, or of records below the log start offset, leave the segments. The cleaner starts after half of it.',
+  ),
   'log.cleaner.io.max.bytes.per.second': dynamicByteRateSetting(
     'cleaner.ioMaxBytesPerSecond',
     MIB,

@@ -11,7 +11,41 @@ import { defineApi } from '../api.ts'
 import { errorOrNoneSchema } from '../error-schema.ts'
 import { logPositionSchema } from '../fetch.ts'
 
-const keySchema = bytes(0, LOOKUP_KEY_MAX_BYTES)
+export const keySchema = bytes(0, LOOKUP_KEY_MAX_BYTES)
+
+export const appendResponseSchema = struct({
+  /** In the order of the request. */
+  partitions: list(
+    struct({
+      /** If set, this request stored no item of the partition, whatever the code, and `items` is empty. */
+      error: errorOrNoneSchema,
+      /** In the order of the request. */
+      items: list(
+        struct({
+          /** Set with the outcomes `refused` and `unknown`. */
+          error: errorOrNoneSchema,
+          /**
+           * `duplicate`: the id is in the log. `conflict`: the condition failed. `lost` and `unwritten`: the log lacks the
+           * expected version, as for a token. `refused`: this request did not store the item. `unknown`: it may have.
+           */
+          outcome: oneOf(['stored', 'duplicate', 'conflict', 'lost', 'unwritten', 'refused', 'unknown']),
+          /** The offset of the item's first record, or of the original's. */
+          baseOffset: offsetSchema,
+          /** The offset after the last record. In a conflict: after the key's latest record (0 if absent), or the partition's end. */
+          nextOffset: offsetSchema,
+          /** The leader epoch of the record before `nextOffset`; -1 if there is none. */
+          leaderEpoch: leaderEpochOrNoneSchema,
+          /** The leader's time, which is the timestamp of all records of an item; -1 unless stored or a duplicate. */
+          timestampMs: integer(-1, Number.MAX_SAFE_INTEGER),
+          /** In a conflict: whether it also proves that no earlier attempt of this item was stored, or can be. */
+          isFinal: boolean(),
+        }),
+        KEYS_PER_REQUEST_MAX,
+      ),
+    }),
+    KEYS_PER_REQUEST_MAX,
+  ),
+})
 
 export const append = defineApi({
   key: 210,
@@ -53,39 +87,7 @@ export const append = defineApi({
       KEYS_PER_REQUEST_MAX,
     ),
   }),
-  response: struct({
-    /** In the order of the request. */
-    partitions: list(
-      struct({
-        /** If set, this request stored no item of the partition, whatever the code, and `items` is empty. */
-        error: errorOrNoneSchema,
-        /** In the order of the request. */
-        items: list(
-          struct({
-            /** Set with the outcomes `refused` and `unknown`. */
-            error: errorOrNoneSchema,
-            /**
-             * `duplicate`: the id is in the log. `conflict`: the condition failed. `lost` and `unwritten`: the log lacks the
-             * expected version, as for a token. `refused`: this request did not store the item. `unknown`: it may have.
-             */
-            outcome: oneOf(['stored', 'duplicate', 'conflict', 'lost', 'unwritten', 'refused', 'unknown']),
-            /** The offset of the item's first record, or of the original's. */
-            baseOffset: offsetSchema,
-            /** The offset after the last record. In a conflict: after the key's latest record (0 if absent), or the partition's end. */
-            nextOffset: offsetSchema,
-            /** The leader epoch of the record before `nextOffset`; -1 if there is none. */
-            leaderEpoch: leaderEpochOrNoneSchema,
-            /** The leader's time, which is the timestamp of all records of an item; -1 unless stored or a duplicate. */
-            timestampMs: integer(-1, Number.MAX_SAFE_INTEGER),
-            /** In a conflict: whether it also proves that no earlier attempt of this item was stored, or can be. */
-            isFinal: boolean(),
-          }),
-          KEYS_PER_REQUEST_MAX,
-        ),
-      }),
-      KEYS_PER_REQUEST_MAX,
-    ),
-  }),
+  response: appendResponseSchema,
   payload: { request: 'the batches of the items, one after the other' },
   errors: [
     'KEY_INDEX_REQUIRED',

@@ -18,6 +18,7 @@ import { commitPositions, fetchPositions } from '../groups/positions.ts'
 import { authenticate, hello } from '../hello.ts'
 import { confirmLeader } from '../keys/confirm-leader.ts'
 import { enableKeyIndex } from '../keys/enable-key-index.ts'
+import { checkErasure, describeErasure, eraseKeys } from '../keys/erasure-apis.ts'
 import { append, getKeys } from '../keys/key-apis.ts'
 import { listOffsets } from '../list-offsets.ts'
 import { readMetadataLog } from '../metadata-log.ts'
@@ -209,6 +210,9 @@ export const APIS: readonly AnyApi[] = [
   listShareTopics,
   append,
   getKeys,
+  eraseKeys,
+  describeErasure,
+  checkErasure,
   confirmLeader,
   findSlowestQueues,
   expectDeadLetters,

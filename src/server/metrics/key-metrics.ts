@@ -71,6 +71,17 @@ export const KEY_METRICS: readonly MetricDefinition[] = [
     'Offsets in the local logs that their key indexes have not reached.',
     ({ lag }) => lag,
   ),
+  {
+    name: 'vltava_erasure_pending_seconds',
+    help: "The age of the oldest erasure that this broker's replicas have yet to apply. A topic without one has no series.",
+    type: 'gauge',
+    labels: ['topic'],
+    samples: ({ broker }) =>
+      Array.from(broker?.pendingErasureAgesMs ?? [], ([topic, ageMs]) => ({
+        labels: { topic },
+        value: ageMs / 1_000,
+      })),
+  },
   indexGauge('vltava_key_index_files', 'The files of the local key indexes.', ({ runs }) => runs.length),
   indexGauge('vltava_key_index_size_bytes', 'The disk space of the local key indexes.', ({ runs }) =>
     runs.reduce((sum, { header }) => sum + blockPosition(blockCountOf(header.count)), 0),

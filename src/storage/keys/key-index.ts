@@ -5,6 +5,8 @@ import { assert } from '../../base/assert.ts'
 import type { Log } from '../../base/log.ts'
 import { hasSpace, indexBatches } from '../../keys/index-batches.ts'
 import {
+  ANY_ERASURE,
+  erasureHash,
   type KeyEntry,
   type KeyHash,
   type KeyHasher,
@@ -14,6 +16,8 @@ import {
 import { KeyTail } from '../../keys/key-tail.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
+import { baseOffsetOf, batchSizeOf } from '../../record/batch-format.ts'
+import { isErasureMarker } from '../../record/erasure-marker.ts'
 import type { Append } from '../append/append-queue.ts'
 import type { AppendListener } from '../append/log-writer.ts'
 import { storageError } from '../files/storage-failure.ts'
@@ -51,6 +55,8 @@ export class KeyIndex implements AppendListener {
   tailLogBytes = 0
   /** The part of the log that was there at the start, and was not truncated since. Only runs within it can be loaded. */
   unchangedBelow: Offset
+  /** No record from this offset on is erased. It holds even while the index is behind. */
+  unerasedFrom: Offset
   readonly #options: KeyIndexOptions
   #hasher: KeyHasher | null = null
   /** Oldest first and without gaps, up to the start of the tail. A change replaces the array. */
@@ -65,6 +71,7 @@ export class KeyIndex implements AppendListener {
     this.log = options.log
     this.context = options.context
     this.unchangedBelow = options.log.logEndOffset
+    this.unerasedFrom = options.log.endOffsetWithQueued
     this.#options = options
   }
 
@@ -135,6 +142,9 @@ export class KeyIndex implements AppendListener {
   }
 
   onAppend(append: Append): void {
+    const { bytes } = append
+    for (let at = 0; at < bytes.length; at += batchSizeOf(bytes, at))
+      if (isErasureMarker(bytes, at)) this.unerasedFrom = baseOffsetOf(bytes, at)
     try {
       if (this.coveredBelow >= append.baseOffset) this.add(append.bytes)
     } catch (error) {
@@ -152,6 +162,7 @@ export class KeyIndex implements AppendListener {
 
   onTruncate(endOffset: Offset): void {
     this.unchangedBelow = Math.min(this.unchangedBelow, endOffset)
+    this.unerasedFrom = Math.min(this.unerasedFrom, endOffset)
     this.#queued = this.#queued.filter((append) => append.endOffset <= endOffset)
     this.#dropFrom(endOffset)
   }
@@ -217,6 +228,25 @@ export class KeyIndex implements AppendListener {
         for (let i = runs.length - 1; entry === null && i >= 0; i--)
           if (mayHave(runs[i]!, hash, range)) entry = (await runs[i]!.search(hash, endOffset)).predecessor
         return entry !== null && entry.offset >= startOffset ? entry : null
+      } catch (error) {
+        this.onReadError(error)
+      }
+    }
+  }
+
+  /** The offset of the newest erasure marker of the key, or with null of any key. Otherwise like `latest`. */
+  async latestErasure(key: Uint8Array | null, range: OffsetRange): Promise<Offset | null> {
+    if (!this.isOpen) throw this.loadingError()
+    const hash = key === null ? ANY_ERASURE : erasureHash(this.hasher.ofKey(sliceOf(key)))
+    return (await this.latest(hash, range))?.offset ?? null
+  }
+
+  /** The offsets of the first erasure markers in the range, ascending. Otherwise like `latest`. */
+  async erasures(range: OffsetRange, limit: number): Promise<readonly Offset[]> {
+    for (;;) {
+      if (this.coveredBelow < range.endOffset) throw this.loadingError()
+      try {
+        return await this.#offsetsOf(ANY_ERASURE, range, limit)
       } catch (error) {
         this.onReadError(error)
       }

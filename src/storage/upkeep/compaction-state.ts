@@ -6,6 +6,8 @@
 // - `cleanings`: the end offsets and times of earlier compactions, which determine when tombstones and markers expire.
 // - `removedBelow`: tombstones and markers below it may be missing (ADR 58). Durable before the first one is removed.
 // - `firstExpiringOffset`: the first tombstone or marker below `cleanedBelow` that waits for its removal; null if none does.
+// - `erasedBelow`: the erasure markers below it have been applied (ADR 100). Missing means 0.
+// - `purgedBelow`: the segments have no record below it, which was the log start offset then. Missing means 0.
 // - `readsCompressed`: missing if release 0.1.0 wrote the file. That release skipped compressed batches, so its log counts as
 //   dirty; otherwise a tombstone could be removed while an older value survives in such a batch.
 //
@@ -19,7 +21,12 @@ import { type AtomicFile, isNonNegativeInteger, isObject } from '../files/atomic
 export const COMPACTION_FILE = 'compaction'
 export const COMPACTION_VERSION = 1
 
-export interface CompactionProgress {
+export interface ErasureProgress {
+  readonly erasedBelow: Offset
+  readonly purgedBelow: Offset
+}
+
+export interface CompactionProgress extends Partial<ErasureProgress> {
   readonly compactedBelow: Offset
   readonly cleanedBelow: Offset
   readonly cleanings: readonly FinishedCompaction[]
@@ -88,6 +95,14 @@ export class CompactionState {
     return this.#progress.removedBelow
   }
 
+  get erasedBelow(): Offset {
+    return this.#progress.erasedBelow ?? 0
+  }
+
+  get purgedBelow(): Offset {
+    return this.#progress.purgedBelow ?? 0
+  }
+
   get firstExpiringOffset(): Offset | null {
     return this.#progress.firstExpiringOffset
   }
@@ -107,6 +122,7 @@ export class CompactionState {
     if (this.#isCorrupt) await this.#write({ ...NEVER_COMPACTED, compactedBelow: logEndOffset })
     // A crash while the log was being emptied leaves this file behind. The records that are fetched again are dirty.
     else await this.update({ cleanedBelow: Math.min(this.cleanedBelow, logEndOffset) })
+    await this.#eraseAgainFrom(logEndOffset)
     this.#isCorrupt = false
   }
 
@@ -130,12 +146,13 @@ export class CompactionState {
   }
 
   /** Call before a repair writes another replica's batches, which may have fewer records than the lost ones, or more. */
-  recordRepair(
+  async recordRepair(
     { offset, endOffset }: { readonly offset: Offset; readonly endOffset: Offset },
     source: CompactionLevel & { readonly compactedBelow: Offset },
   ): Promise<void> {
     const removedBelow = source.removedBelow > offset ? Math.min(source.removedBelow, endOffset) : 0
-    return this.update({
+    await this.#eraseAgainFrom(offset)
+    await this.update({
       compactedBelow: Math.min(source.compactedBelow, endOffset),
       cleanedBelow: Math.min(this.cleanedBelow, Math.max(source.cleanedBelow, offset)),
       removedBelow: Math.max(this.removedBelow, removedBelow),
@@ -156,6 +173,20 @@ export class CompactionState {
         ? this.cleanings
         : addFinishedCompaction(this.cleanings, { cleaning: { below, atMs }, deleteRetentionMs })
     await this.#write({ ...this.#progress, cleanedBelow: below, cleanings, firstExpiringOffset })
+  }
+
+  async recordErasure({ erasedBelow, purgedBelow }: ErasureProgress): Promise<void> {
+    if (erasedBelow !== this.erasedBelow || purgedBelow !== this.purgedBelow)
+      await this.#write({ ...this.#progress, erasedBelow, purgedBelow })
+  }
+
+  /** For batches from a replica that may not have erased them. The first of them can begin below the log start offset. */
+  #eraseAgainFrom(offset: Offset): Promise<void> {
+    const { erasedBelow, purgedBelow } = this
+    return this.recordErasure({
+      erasedBelow: Math.min(erasedBelow, offset),
+      purgedBelow: offset <= purgedBelow ? 0 : purgedBelow,
+    })
   }
 
   /** Removes the file. Call once the log is durably empty. */
@@ -195,5 +226,8 @@ export function decodeCompaction(data: unknown): CompactionProgress | null {
     cleanings.push({ below, atMs })
   }
   if (data['readsCompressed'] !== true) return { ...NEVER_COMPACTED, compactedBelow }
-  return { compactedBelow, cleanedBelow, cleanings, removedBelow, firstExpiringOffset }
+  const { erasedBelow, purgedBelow } = data
+  const erasure = isNonNegativeInteger(erasedBelow) &&
+    isNonNegativeInteger(purgedBelow) && { erasedBelow, purgedBelow }
+  return { compactedBelow, cleanedBelow, cleanings, removedBelow, firstExpiringOffset, ...erasure }
 }

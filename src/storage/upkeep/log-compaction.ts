@@ -6,6 +6,8 @@
 // the swap runs in the LogWriter's queue, exclusively of appends and truncations, and only if the old segments still exist.
 //
 // Aborted batches are dropped, and committed ones become plain batches. A marker then expires like a tombstone (ADR 58).
+//
+// An erasure is the same rewrite with another filter, and also runs on logs that are not compacted (ADR 100).
 import { AbortedBatches } from '../../log/aborted-batches.ts'
 import { type CompactionLevel, removedBelowForAppend } from '../../log/compaction-mixing.ts'
 import {
@@ -26,7 +28,13 @@ import type { LogSegment } from '../segment/log-segment.ts'
 import { RELATIVE_OFFSET_MAX } from '../segment/offset-index.ts'
 import { SegmentRemovedError } from '../segment/pooled-file.ts'
 import { UNKNOWN_MAX_TIMESTAMP } from '../segment/time-index.ts'
-import { type AbortedRange, buildKeyOffsetMap, type CompactionScanContext } from './compaction-scan.ts'
+import { type BatchFilter, compactionFilter, erasureFilter } from './batch-filters.ts'
+import {
+  type AbortedRange,
+  buildKeyOffsetMap,
+  type CompactionScanContext,
+  scanSegment,
+} from './compaction-scan.ts'
 import type { CompactionState } from './compaction-state.ts'
 import type { LogCorruptionTracker } from './log-corruption-tracker.ts'
 import type { LogTransactions } from './log-transactions.ts'
@@ -34,6 +42,8 @@ import { SegmentRewrite } from './segment-rewrite.ts'
 
 /** The offsets whose aborted transactions are in memory at once. */
 const ABORTED_RANGE_OFFSETS = 50_000
+/** Small, because the next erasure of any key in a merged segment rewrites all of it. */
+const ERASURE_MERGE_MAX_BYTES = 64 * 1024 * 1024
 
 interface LogCompactionOptions extends Pick<LogComponents, 'localLog' | 'tailCache' | 'failure'> {
   readonly compactionState: CompactionState
@@ -43,7 +53,25 @@ interface LogCompactionOptions extends Pick<LogComponents, 'localLog' | 'tailCac
   readonly corruptionTracker: LogCorruptionTracker
 }
 
-export interface CompactionRunOptions extends Pick<CompactionScanContext, 'pause'> {
+interface RewriteOptions extends Pick<CompactionScanContext, 'pause'> {
+  /** Returns true to abort. Segments that are already replaced stay replaced. */
+  readonly isStopped: () => boolean
+}
+
+export interface ErasedKeys {
+  /** The offset of each key's last marker, for all markers from `erasedBelow` up to `endOffset`. */
+  readonly keys: KeyMap
+  /** The offset after the last of them; at most the last stable offset. */
+  readonly endOffset: Offset
+}
+
+export interface ErasureRunOptions extends RewriteOptions {
+  readonly highWatermark: () => Offset
+  /** Resolves to null if no marker is due. */
+  readonly findKeys: () => Promise<ErasedKeys | null>
+}
+
+export interface CompactionRunOptions extends RewriteOptions {
   /** Compaction stops at the last stable offset that follows from it. */
   readonly highWatermark: Offset
   /** The offset that all other replicas have compacted up to. Without it, no tombstone or marker is removed. */
@@ -55,8 +83,6 @@ export interface CompactionRunOptions extends Pick<CompactionScanContext, 'pause
   /** Memory for the KeyMap, 1 MiB or more. Keys that do not fit are left for the next run. */
   readonly keyMapBytes: number
   readonly seed: readonly [number, number]
-  /** Returns true to abort. Segments that are already replaced stay replaced. */
-  readonly isStopped: () => boolean
 }
 
 export interface CompactionOutcome {
@@ -92,6 +118,7 @@ export class LogCompaction {
   readonly #options: LogCompactionOptions
   readonly #segmentStatsCache = new WeakMap<LogSegment, SealedSegment>()
   #isRunning = false
+  #segmentsInUse: readonly SealedSegment[] = []
   /** A change to the corrupt ranges after this count was taken aborts the compaction, because a repair can move batches. */
   #corruptRangeChangesAtStart = 0
   #resetsAtStart = 0
@@ -109,6 +136,16 @@ export class LogCompaction {
   /** Tombstones and markers below this offset may be missing. */
   get removedBelow(): Offset {
     return this.#options.compactionState.removedBelow
+  }
+
+  /** The erasure markers below this offset have been applied. */
+  get erasedBelow(): Offset {
+    return this.#options.compactionState.erasedBelow
+  }
+
+  /** The segments have no record below this offset. Those from here to the log start offset are deleted, but still on disk. */
+  get purgedBelow(): Offset {
+    return Math.max(this.#options.compactionState.purgedBelow, this.#options.localLog.first.baseOffset)
   }
 
   get level(): CompactionLevel {
@@ -222,18 +259,81 @@ export class LogCompaction {
    * @returns null if there was nothing to do, another run is in progress, or the log was truncated or closed meanwhile.
    * @throws CorruptLogError, VltavaError STORAGE_ERROR, file system errors.
    */
-  async run(run: CompactionRunOptions): Promise<CompactionOutcome | null> {
+  run(run: CompactionRunOptions): Promise<CompactionOutcome | null> {
+    return this.#runAlone(run, async () => {
+      const plan = await this.plan({ ...run, nowMs: run.nowMs() })
+      this.#segmentsInUse = plan.segments
+      return plan.dirtyBytes === 0 && !plan.isDue ? null : await this.#compact(plan, run)
+    })
+  }
+
+  /**
+   * Removes the bytes of erased keys, and of the records below the log start offset. Throws like `run`.
+   * @returns the size of the segments that it rewrote; null if it must be tried again later.
+   */
+  erase(run: ErasureRunOptions): Promise<{ readonly rewrittenBytes: number } | null> {
+    const { compactionState, corruptionTracker, localLog } = this.#options
+    return this.#runAlone(run, async () => {
+      const erased = await run.findKeys()
+      // Read after the markers: one that was deleted meanwhile is covered by this offset instead.
+      const purgedBelow = corruptionTracker.firstReadableOffset
+      const erasedBelow = erased?.endOffset ?? this.erasedBelow
+      this.#segmentsInUse = await this.#sealBelow(Math.max(erased?.endOffset ?? 0, purgedBelow), run)
+      await this.#runBetweenWrites(run, () => compactionState.update({ compactedBelow: erasedBelow }))
+      const filter = erasureFilter(erased?.keys ?? null, purgedBelow, localLog.context.cpu)
+      const scan: CompactionScanContext = {
+        ...this.#createScanContext(run),
+        // Aborted batches are filtered like all others.
+        loadAborted: async (_, endOffset) => ({ fromOffset: 0, endOffset, batches: new AbortedBatches() }),
+      }
+      let rewrittenBytes = 0
+      for (const group of this.#groupForErasure(this.#segmentsInUse))
+        if (await changesAnyBatch(group, filter, scan))
+          rewrittenBytes += (await this.#rewriteSegmentGroup(group, filter, { scan, run })).bytesBefore
+      await this.#runBetweenWrites(run, () => compactionState.recordErasure({ erasedBelow, purgedBelow }))
+      return { rewrittenBytes }
+    })
+  }
+
+  /** The segments with offsets below this one. Rolls the active segment if it is among them. */
+  async #sealBelow(offset: Offset, run: ErasureRunOptions): Promise<SealedSegment[]> {
+    const { localLog, writer, corruptionTracker } = this.#options
+    await this.#runBetweenWrites(run, async () => {
+      if (localLog.active.baseOffset < offset) await writer.roll()
+    })
+    const sealed: SealedSegment[] = []
+    for (const segment of localLog.all.filter(({ baseOffset }) => baseOffset < offset)) {
+      const isReady =
+        this.#isSealedInLog(segment) &&
+        segment.endOffset <= run.highWatermark() &&
+        !corruptionTracker.isSegmentCorrupt(segment)
+      const stats = isReady ? await this.#loadSegmentStats(segment) : null
+      if (stats === null) throw new CompactionAbortedError('a segment is uncommitted, corrupt or gone')
+      sealed.push(stats)
+    }
+    return sealed
+  }
+
+  /** Merges the small segments that earlier erasures have rolled, unless that would make retention keep records longer. */
+  #groupForErasure(segments: readonly SealedSegment[]): SealedSegment[][] {
+    const { retentionMs, retentionBytes, segmentBytes } = this.#options.writer.settings
+    if (retentionMs !== null || retentionBytes !== null) return segments.map((segment) => [segment])
+    return groupSegments(segments, {
+      segmentBytes: Math.min(segmentBytes, ERASURE_MERGE_MAX_BYTES),
+      offsetsMax: RELATIVE_OFFSET_MAX,
+    })
+  }
+
+  async #runAlone<T>(run: RewriteOptions, work: () => Promise<T | null>): Promise<T | null> {
     if (this.#isRunning) return null
     this.#isRunning = true
     this.#corruptRangeChangesAtStart = this.#options.corruptionTracker.corruptRangeChangeCount
     this.#resetsAtStart = this.#options.compactionState.resetCount
-    let plan: LogCompactionPlan | null = null
     try {
-      plan = await this.plan({ ...run, nowMs: run.nowMs() })
-      return plan.dirtyBytes === 0 && !plan.isDue ? null : await this.#compact(plan, run)
+      return await work()
     } catch (error) {
       // Reading a segment that was removed meanwhile fails with a file system error.
-      const isRemoved = plan?.segments.some(({ segment }) => !this.#isSealedInLog(segment)) ?? false
+      const isRemoved = this.#segmentsInUse.some(({ segment }) => !this.#isSealedInLog(segment))
       if (error instanceof CompactionAbortedError || error instanceof SegmentRemovedError || run.isStopped())
         return null
       if (isRemoved && !this.#options.failure.hasFailed) return null
@@ -241,6 +341,7 @@ export class LogCompaction {
       throw error
     } finally {
       this.#isRunning = false
+      this.#segmentsInUse = []
     }
   }
 
@@ -252,7 +353,7 @@ export class LogCompaction {
   }
 
   async #compact(plan: LogCompactionPlan, run: CompactionRunOptions): Promise<CompactionOutcome | null> {
-    const { compactionState, writer } = this.#options
+    const { compactionState, writer, producers, localLog } = this.#options
     const scan = this.#createScanContext(run)
     const { deleteRetentionMs, segmentBytes } = writer.settings
     const keys = new KeyMap({
@@ -280,8 +381,9 @@ export class LogCompaction {
       }),
     )
     const outcome = { bytesBefore: 0, bytesAfter: 0, keys: keys.count, cleanedBelow: keyMapEndOffset }
+    const batchFilter = compactionFilter(filter, producers, localLog.context.cpu)
     for (const group of groups) {
-      const sizes = await this.#rewriteSegmentGroup(group, filter, { scan, run })
+      const sizes = await this.#rewriteSegmentGroup(group, batchFilter, { scan, run })
       outcome.bytesBefore += sizes.bytesBefore
       outcome.bytesAfter += sizes.bytesAfter
     }
@@ -298,8 +400,8 @@ export class LogCompaction {
 
   async #rewriteSegmentGroup(
     group: readonly SealedSegment[],
-    filter: CompactionRecordFilter,
-    { scan: scanContext, run }: { readonly scan: CompactionScanContext; readonly run: CompactionRunOptions },
+    filter: BatchFilter,
+    { scan: scanContext, run }: { readonly scan: CompactionScanContext; readonly run: RewriteOptions },
   ): Promise<{ readonly bytesBefore: number; readonly bytesAfter: number }> {
     const { localLog, producers: producerState, failure } = this.#options
     const oldSegments = group.map(({ segment }) => segment)
@@ -336,7 +438,7 @@ export class LogCompaction {
   }
 
   /** Changes files while no write is in flight. Throws CompactionAbortedError if the log was closed, emptied or repaired. */
-  async #runBetweenWrites<T>(run: CompactionRunOptions, change: () => Promise<T>): Promise<T> {
+  async #runBetweenWrites<T>(run: RewriteOptions, change: () => Promise<T>): Promise<T> {
     return await this.#options.writer.runBetweenWrites(async () => {
       if (run.isStopped() || !this.#options.localLog.active.isActive)
         throw new CompactionAbortedError('the log is closed')
@@ -346,7 +448,7 @@ export class LogCompaction {
     })
   }
 
-  #abortIfSegmentsChanged(oldSegments: readonly LogSegment[], run: CompactionRunOptions): void {
+  #abortIfSegmentsChanged(oldSegments: readonly LogSegment[], run: RewriteOptions): void {
     const isSame =
       this.#options.corruptionTracker.corruptRangeChangeCount === this.#corruptRangeChangesAtStart &&
       this.#options.compactionState.resetCount === this.#resetsAtStart
@@ -360,7 +462,7 @@ export class LogCompaction {
     return active.isActive && segment !== active && all.includes(segment)
   }
 
-  #createScanContext(run: CompactionRunOptions): CompactionScanContext {
+  #createScanContext(run: RewriteOptions): CompactionScanContext {
     return {
       validation: this.#options.corruptionTracker.validationContext,
       pause: run.pause,
@@ -415,4 +517,25 @@ export class LogCompaction {
       return { firstTimestampMs, maxTimestampMs: open.maxTimestampMs, sizeBytes: open.sizeBytes }
     })
   }
+}
+
+/** Most segments have no erased record, and reading is much cheaper than copying. */
+async function changesAnyBatch(
+  group: readonly SealedSegment[],
+  filter: BatchFilter,
+  scan: CompactionScanContext,
+): Promise<boolean> {
+  let isSame = true
+  for (const { segment } of group) {
+    await scanSegment(segment, {
+      scan,
+      visit: (batch, _, records) => {
+        isSame = filter(batch, records) === batch
+        return isSame
+      },
+      afterChunk: async () => {},
+    })
+    if (!isSame) return true
+  }
+  return false
 }

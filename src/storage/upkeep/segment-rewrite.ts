@@ -1,9 +1,7 @@
 // Copies the retained records of adjacent segments into a new segment, which LocalLog then swaps in.
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
-import type { CompactionRecordFilter } from '../../log/compaction-record-filter.ts'
 import { VltavaError } from '../../model/errors.ts'
-import { asNonTransactional, filterRecords } from '../../record/batch-compaction.ts'
-import { baseOffsetOf, baseSequenceOf } from '../../record/batch-format.ts'
+import { baseSequenceOf } from '../../record/batch-format.ts'
 import { sequenceOf } from '../../record/batch-sequence.ts'
 import {
   EMPTY_BATCH_OFFSETS_MAX,
@@ -19,7 +17,8 @@ import type { PooledFile } from '../segment/pooled-file.ts'
 import type { SegmentContext } from '../segment/segment.ts'
 import { type SegmentFilePaths, segmentFiles } from '../segment/segment-files.ts'
 import { compactionOutputPath } from '../segment/segment-swap.ts'
-import { type CompactionScanContext, type ScannedRecords, scanSegment } from './compaction-scan.ts'
+import type { BatchFilter } from './batch-filters.ts'
+import { type CompactionScanContext, scanSegment } from './compaction-scan.ts'
 
 /** The offset index holds positions in 32 bits. */
 const REWRITTEN_SEGMENT_MAX_BYTES = 2 ** 32 - 1
@@ -28,7 +27,7 @@ interface SegmentRewriteOptions {
   readonly context: SegmentContext
   readonly producerState: Pick<LogDerivedState, 'dependsOn'>
   readonly oldSegments: readonly LogSegment[]
-  readonly filter: CompactionRecordFilter
+  readonly filter: BatchFilter
   readonly scanContext: CompactionScanContext
 }
 
@@ -82,12 +81,12 @@ export class SegmentRewrite {
     target: OpenSegment,
     batches: CompactedBatches,
   ): Promise<void> {
-    const { scanContext, context, producerState } = this.#options
+    const { scanContext, context, producerState, filter } = this.#options
     const { cpu } = context
     await scanSegment(segment, {
       scan: scanContext,
       visit: (batch, scanned, records) => {
-        const kept = this.#retainedPart(batch, records)
+        const kept = filter(batch, records)
         this.#hasChangedBatches ||= kept !== batch
         // Copy an unchanged batch, because the scan reuses its buffer.
         if (kept !== null && !isEmptyBatch(kept, 0))
@@ -100,26 +99,6 @@ export class SegmentRewrite {
       },
       afterChunk: () => append(target, batches.takeFinishedBatches()),
     })
-  }
-
-  /** @returns the batch itself if it stays as it is; null if none of its records stays. */
-  #retainedPart(batch: Uint8Array, { kind, decompressed }: ScannedRecords): Uint8Array | null {
-    const { filter, context, producerState } = this.#options
-    const { cpu } = context
-    switch (kind) {
-      case 'aborted':
-        return null
-      case 'marker':
-        // A replica that copies this log learns from a producer's last marker which epochs are fenced.
-        return filter.keepsExpiring(baseOffsetOf(batch, 0)) || producerState.dependsOn(batch) ? batch : null
-      case 'unreadable':
-        filter.markUnreadableBatch()
-        return asNonTransactional(batch, cpu)
-      case 'records': {
-        const kept = filterRecords(batch, { cpu, decompressed, keeps: (record) => filter.keeps(record) })
-        return kept === null ? null : asNonTransactional(kept, cpu)
-      }
-    }
   }
 }
 

@@ -63,6 +63,12 @@ function keyCases(place: object, reading: object, position: object): readonly Ca
       { ...place, ...reading, after: [], from: { type: 'beginning' }, limit: 1, keys },
     ],
     ['get-keys', ['read topic'], { maxWaitMs: 0, partitions: [{ ...place, after: [], keys }] }],
+    [
+      'erase-keys',
+      ['delete topic'],
+      { timeoutMs, partitions: [{ ...place, items: [{ key: keys[0], id: keys[0] }] }] },
+    ],
+    ['describe-erasure', ['delete topic'], { ...place, key: keys[0], offset: null }],
     ['append', ['write topic'], { timeoutMs, partitions: [{ ...place, items: [item] }] }],
   ]
 }

@@ -30,7 +30,7 @@ describe('the records of a deleted partition leave the journal', () => {
     if (event === 'close') await run.directory.close({ cleanBrokerEpoch: 1 })
     else run.clock.advance(60_000)
     await settled()
-    disk = disk.afterPowerLoss()
+    expect(filesContaining(disk.snapshot().afterPowerLoss(), JOURNAL_PATH, ['secret'])).toEqual([])
     expect(filesContaining(disk, PATH, ['secret'])).toEqual([])
     expect(filesContaining(disk, PATH, ['kept'])).toEqual([firstSegmentOf(P1)])
   })

@@ -144,7 +144,13 @@ export class BackupRun {
   }
 
   async #uploadAll({ partitions }: ClusterCut): Promise<(UploadedPartition | string)[]> {
-    const compacted = new Set(partitions.filter(({ topic }) => topicConfigOf(topic.configs).cleanupCompacts))
+    // An erasure rewrites an indexed topic as a compaction does.
+    const compacted = new Set(
+      partitions.filter(({ topic }) => {
+        const { cleanupCompacts, hasKeyIndex } = topicConfigOf(topic.configs)
+        return cleanupCompacts || hasKeyIndex
+      }),
+    )
     const rank = (each: CutPartition): number =>
       this.#shortLived.has(partitionKey(each.topicId, each.partition)) ? 0 : compacted.has(each) ? 1 : 2
     const progress = this.#progress

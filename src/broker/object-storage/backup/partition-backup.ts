@@ -187,12 +187,13 @@ function requireCurrentLeader(
 }
 
 function viewOf({ log, highWatermark }: LeaderRole): BackupLogView {
-  const { compactedBelow, removedBelow } = log.compaction
+  const { compactedBelow, removedBelow, erasedBelow } = log.compaction
   return {
     logStartOffset: log.logStartOffset,
     highWatermark,
     epochs: log.epochs,
     compactedBelow,
     removedBelow,
+    erasedBelow,
   }
 }

@@ -1,0 +1,120 @@
+// Finds the erasures that a read by key must respect, until the cleaner has removed their records (ADR 100).
+//
+// It looks up to the log end, not the high watermark: a follower or a new leader may not know yet that an erasure was acknowledged.
+// Such a marker could also still be truncated, so the read can neither return nor skip the records, and is retried.
+import { toByteString } from '../../base/byte-string.ts'
+import type { OffsetRange } from '../../keys/key-entry.ts'
+import { VltavaError } from '../../model/errors.ts'
+import type { Offset } from '../../model/ids.ts'
+import { batchSizeOf, nextOffsetOf } from '../../record/batch-format.ts'
+import { isErasureMarker } from '../../record/erasure-marker.ts'
+import type { KeyIndex } from '../../storage/keys/key-index.ts'
+import { type ReadRequest, type Replica, requireSameLog } from '../partition/replica-read.ts'
+import type { KeyFilter } from './key-filter.ts'
+
+const SCAN_READ_BYTES = 1024 * 1024
+const SCAN_READS_MAX = 64
+
+/** The offset of each erased key's last marker, by the `toByteString` of the key. */
+export type Erasures = ReadonlyMap<string, Offset>
+
+interface ErasureQuery extends Pick<ReadRequest, 'waitsForStore'> {
+  readonly replica: Replica
+  readonly filter: KeyFilter
+}
+
+/** Offsets that are known to have no marker. */
+interface ScannedRange {
+  readonly truncations: number
+  readonly startOffset: Offset
+  endOffset: Offset
+  /** Readers share one scan. */
+  scanning: Promise<void> | null
+}
+
+export class ErasureLookup {
+  readonly #scanned = new WeakMap<Replica, ScannedRange>()
+
+  /** @throws VltavaError OFFSET_NOT_AVAILABLE if it cannot be known yet, and the errors of a read */
+  async find(query: ErasureQuery, index: KeyIndex, fromOffset: Offset): Promise<Erasures> {
+    const { log, revision, coveredBelow } = index
+    const erasures = new Map<string, Offset>()
+    if (fromOffset >= index.unerasedFrom) return erasures
+    const startOffset = Math.max(fromOffset + 1, log.compaction.erasedBelow)
+    const endOffset = Math.min(index.unerasedFrom + 1, log.logEndOffset)
+    const indexed = { startOffset, endOffset: Math.min(endOffset, coveredBelow) }
+    const latest = (key: Uint8Array | null): Promise<Offset | null> =>
+      index.latestErasure(key, indexed).catch(asReadError)
+    if (startOffset < indexed.endOffset && (await latest(null)) !== null)
+      for (const key of query.filter.keys) {
+        const offset = await latest(key)
+        if (offset === null) continue
+        if (offset >= query.replica.bounds.highWatermark)
+          throw new VltavaError(
+            'OFFSET_NOT_AVAILABLE',
+            'The erasure of one of the keys awaits its commit; try again.',
+          )
+        erasures.set(toByteString(key), offset)
+      }
+    if (revision !== index.revision) throw indexBehindError()
+    await this.#requireNoMarker(query, { startOffset: Math.max(startOffset, coveredBelow), endOffset })
+    return erasures
+  }
+
+  /** Lets reads go on while the index is behind, unless it has yet to reach a marker. Only batch headers are examined. */
+  async #requireNoMarker(query: ErasureQuery, { startOffset, endOffset }: OffsetRange): Promise<void> {
+    if (startOffset >= endOffset) return
+    const { replica } = query
+    const { truncations } = replica
+    const known = this.#scanned.get(replica)
+    const isUsable =
+      known?.truncations === truncations && known.startOffset <= startOffset && startOffset <= known.endOffset
+    const range = isUsable ? known : { truncations, startOffset, endOffset: startOffset, scanning: null }
+    this.#scanned.set(replica, range)
+    range.scanning ??= extendRange(query, range, endOffset).finally(() => {
+      range.scanning = null
+    })
+    await range.scanning
+    if (range.endOffset < endOffset) throw indexBehindError()
+  }
+}
+
+async function extendRange(
+  { replica, waitsForStore }: ErasureQuery,
+  range: ScannedRange,
+  endOffset: Offset,
+): Promise<void> {
+  const limits = {
+    isolation: 'logEndOffset',
+    maxBytes: SCAN_READ_BYTES,
+    atLeastOneBatch: true,
+    waitsForStore,
+  } as const
+  try {
+    for (let reads = 0; reads < SCAN_READS_MAX && range.endOffset < endOffset; reads++) {
+      requireSameLog(replica, range)
+      const { batches } = await replica.read({ ...limits, offset: range.endOffset })
+      for (const part of batches)
+        for (let at = 0; at < part.length; at += batchSizeOf(part, at)) {
+          if (isErasureMarker(part, at)) return
+          range.endOffset = nextOffsetOf(part, at)
+        }
+      replica.log.files.readBuffers.recycle(batches)
+    }
+  } catch (thrown) {
+    asReadError(thrown)
+  }
+}
+
+/** A consumer knows no errors of the index, and would reset its position after one about an offset. */
+function asReadError(thrown: unknown): never {
+  const code = thrown instanceof VltavaError ? thrown.code : null
+  throw code === 'KEY_INDEX_LOADING' || code === 'OFFSET_OUT_OF_RANGE' ? indexBehindError() : thrown
+}
+
+function indexBehindError(): VltavaError {
+  return new VltavaError(
+    'OFFSET_NOT_AVAILABLE',
+    'The key index is behind, and a key may have been erased; try again.',
+  )
+}

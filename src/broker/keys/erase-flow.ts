@@ -1,0 +1,53 @@
+// Handles the `erase-keys` API: builds a marker for each key, and appends it like any other item (ADR 100).
+import { concatBytes } from '../../base/bytes.ts'
+import { idHeaderOf } from '../../keys/index-batches.ts'
+import { notFinalizedError } from '../../metadata/readable-records.ts'
+import { ERASURE_METADATA_VERSION } from '../../model/metadata-format-changes.ts'
+import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
+import type { eraseKeys } from '../../protocol/keys/erasure-apis.ts'
+import { erasureMarker } from '../../record/erasure-marker.ts'
+import { RecordCursor } from '../../record/record-cursor.ts'
+import type { BrokerContext } from '../feature/broker-feature.ts'
+import { handleAppend } from './append-flow.ts'
+import type { ItemValidator } from './append-item.ts'
+import { indexRequiredError, type KeyServices, requireKeyCount, requireKeyPartition } from './key-requests.ts'
+
+const UNCONDITIONAL = {
+  isIdGenerated: true,
+  condition: 'none',
+  expectedOffset: 0,
+  expectedEpoch: -1,
+} as const
+
+export async function handleErase(
+  services: KeyServices,
+  { image, freshImage }: Pick<BrokerContext, 'image' | 'freshImage'>,
+  request: RequestOf<typeof eraseKeys>,
+): Promise<ResponseOf<typeof eraseKeys>> {
+  const { clock, cpu } = services.environment
+  requireKeyCount(request.partitions.reduce((sum, { items }) => sum + items.length, 0))
+  if (
+    image().metadataVersion < ERASURE_METADATA_VERSION &&
+    (await freshImage()).metadataVersion < ERASURE_METADATA_VERSION
+  )
+    throw notFinalizedError('An erasure')
+  const timestampMs = Math.max(0, Math.floor(clock.wallMs()))
+  const batches: Uint8Array[] = []
+  const partitions = request.partitions.map((target) => ({
+    ...target,
+    items: target.items.map(({ key, id }) => {
+      const batch = erasureMarker({ key, id, timestampMs }, cpu)
+      batches.push(batch)
+      return { ...UNCONDITIONAL, key, batchBytes: batch.length }
+    }),
+  }))
+  return await handleAppend(services, { ...request, partitions }, concatBytes(batches), validateMarker)
+}
+
+const validateMarker: ItemValidator = (services, role, { key }, batch) => {
+  if (!role.limits.keyPartition) throw indexRequiredError(services, role, 'erase')
+  requireKeyPartition(services, role, key!)
+  const cursor = new RecordCursor(batch)
+  cursor.next()
+  return idHeaderOf(cursor)!
+}
