@@ -101,6 +101,7 @@ const GROUPS: readonly Group[] = [
       'broker/fetch/recycled-buffers',
       'broker/groups/offset-epochs',
       'broker/keys/record-loss',
+      '{broker/object-storage/restore,scenarios/faults}/erasure',
       'broker/share/retention/full-disk',
       'broker/share/share-manager',
       'broker/timers/faults',

@@ -2,6 +2,7 @@ import type { VNode } from 'preact'
 import { useEffect, useMemo, useState } from 'preact/hooks'
 import { printableLine } from '../../src/base/printable.ts'
 import type { Client, ConsumerRecord } from '../../src/client/browser.ts'
+import { ERASED_HEADER } from '../../src/model/keys.ts'
 import { useClient } from '../app/client.ts'
 import { useTimeZone } from '../app/preferences.ts'
 import { href, navigate } from '../app/route.ts'
@@ -101,7 +102,11 @@ function Contents({ record }: { readonly record: ConsumerRecord }): VNode {
       {letter && <LetterError {...letter} />}
       {key === null ? <p>The record has no key.</p> : <Bytes name="Key" bytes={key} isOneLine />}
       {value === null ? (
-        <p>The record has no value: it is a tombstone.</p>
+        <p>
+          {headers.some((header) => header.key === ERASED_HEADER)
+            ? 'The record has no value: it is an erasure marker, or a copy of one.'
+            : 'The record has no value: it is a tombstone.'}
+        </p>
       ) : (
         <Bytes name="Value" bytes={value} />
       )}

@@ -22,6 +22,11 @@ export const COMMAND_GROUPS: readonly CommandGroup[] = [
         load: async () => (await import('./get.ts')).addGetCommand,
       },
       {
+        usage: 'erase <topic> <key>',
+        summary: "permanently erase a key's whole history, or check that its bytes are gone",
+        load: async () => (await import('./erase.ts')).addEraseCommand,
+      },
+      {
         usage: 'topic',
         summary: 'create, alter, list, describe and delete topics, and produce and consume their records',
         load: async (args) => (await import('./topic.ts')).loadTopicCommands(args),

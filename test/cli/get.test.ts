@@ -1,4 +1,4 @@
-// `vltava get`, and `vltava produce` with an id or a condition.
+// `vltava get`, `vltava erase`, and `vltava produce` with an id or a condition.
 
 import { readFileSync } from 'node:fs'
 import { Readable, Writable } from 'node:stream'
@@ -136,4 +136,19 @@ describe('indexed topics', () => {
       })
     },
   )
+})
+
+it('erase -> the key is gone at once, and --status names the broker that still has its bytes', async () => {
+  await vltava('produce t -k gone secret')
+  expect(await vltava('erase t gone --status --json')).toMatchObject({ code: 3, out: 'null' })
+  expect((await vltava('erase t gone --offset 1')).text).toContain('--offset needs --status')
+  expect(await vltava('get t gone')).toMatchObject({ out: 'secret' })
+  const { offset } = JSON.parse((await vltava('erase t gone --json')).out)
+  expect(await vltava('get t gone')).toMatchObject({ code: 3 })
+  expect((await vltava('consume t --key gone --exit-at-end')).out).not.toContain('secret')
+  expect(await vltava(`erase t gone --status --offset ${offset}`)).toMatchObject({
+    code: 3,
+    out: expect.stringMatching(/is pending, and due by .*\n {2}Broker 1 has yet to remove the records/),
+  })
+  expect((await vltava('erase plain gone')).text).toContain('needs a key index')
 })

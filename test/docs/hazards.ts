@@ -333,6 +333,7 @@ export const HAZARDS: ReadonlyMap<string, string> = new Map([
   ['KEY-21', 'A table misses a tombstone that was removed.'],
   ['KEY-22', 'A replaced leader serves a linearizable get.'],
   ['KEY-23', 'A condition or an update is refused because of a stale value.'],
+  ['HTTP-14', 'An erasure takes too much or too little.'],
   // Object storage.
   ['OBJ-01', 'Two leaders write the same key in the object store.'],
   ['OBJ-02', 'A repeated commit enters an object twice.'],

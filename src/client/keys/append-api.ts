@@ -5,6 +5,7 @@ import type { Offset, PartitionIndex } from '../../model/ids.ts'
 import type { Connection } from '../../net/connection.ts'
 import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
 import { fromWireError } from '../../protocol/error-schema.ts'
+import { eraseKeys } from '../../protocol/keys/erasure-apis.ts'
 import { append } from '../../protocol/keys/key-apis.ts'
 import { partitionForKey } from '../../record/key-partition.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
@@ -16,6 +17,7 @@ import type { Receipt } from '../common/records.ts'
 import { requireSameCluster } from '../common/token.ts'
 import { BatchReceipt } from '../producer/receipt.ts'
 import type { AppendItem } from './append-item.ts'
+import { requireErasureSupport } from './erasure-status.ts'
 import { byPartition, type KeyApi, type MetadataCheck, type SentCall, type Target } from './key-call.ts'
 import { mismatchedResponseError, requireSupport } from './key-errors.ts'
 import { fetchFreshTopic, Versions, versionError } from './versions.ts'
@@ -31,6 +33,8 @@ export interface AppendReceipt extends Receipt {
 }
 
 type Sent = SentCall<AppendItem, AppendReceipt>
+type Response = { readonly body: ResponseOf<typeof append> }
+type WireTarget = Omit<RequestOf<typeof append>['partitions'][number], 'items'>
 type WireItem = RequestOf<typeof append>['partitions'][number]['items'][number]
 type ItemResult = ResponseOf<typeof append>['partitions'][number]['items'][number]
 
@@ -73,18 +77,8 @@ export class AppendApi implements KeyApi<AppendItem, AppendReceipt> {
     requireSupport(connection, append)
     const groups = byPartition(calls)
     const timeoutMs = Math.min(remainingMs, this.#context.settings.requestTimeoutMs)
-    const partitions = groups.map((group) => {
-      const { topic, partition } = group[0]!.target
-      const currentLeaderEpoch = topic.partitions[partition]!.leaderEpoch
-      return { topicId: topic.topicId, partition, currentLeaderEpoch, items: group.map(toWireItem) }
-    })
-    // One buffer, because each part of a payload is a write to the socket.
-    const payload = [concatBytes(groups.flatMap((group) => group.map(({ call }) => call.batch)))]
-    const { body } = await connection.request(
-      append,
-      { timeoutMs: brokerTimeoutMs(timeoutMs), partitions },
-      { payload, timeoutMs },
-    )
+    const request = calls[0]!.call.isErasure ? requestErasure : requestAppend
+    const { body } = await request(connection, groups, timeoutMs)
     const results = body.partitions
     if (
       results.length !== groups.length ||
@@ -153,6 +147,42 @@ export class AppendApi implements KeyApi<AppendItem, AppendReceipt> {
     const found = currentVersion === null ? 'the key is absent' : `the key has the version ${currentVersion}`
     return Object.assign(failed(found), { currentVersion })
   }
+}
+
+function requestAppend(
+  connection: Connection,
+  groups: readonly Sent[][],
+  timeoutMs: number,
+): Promise<Response> {
+  const partitions = groups.map((group) => toWirePartition(group, toWireItem))
+  // One buffer, because each part of a payload is a write to the socket.
+  const payload = [concatBytes(groups.flatMap((group) => group.map(({ call }) => call.batch)))]
+  return connection.request(
+    append,
+    { timeoutMs: brokerTimeoutMs(timeoutMs), partitions },
+    { payload, timeoutMs },
+  )
+}
+
+function requestErasure(
+  connection: Connection,
+  groups: readonly Sent[][],
+  timeoutMs: number,
+): Promise<Response> {
+  requireErasureSupport(connection)
+  const partitions = groups.map((group) =>
+    toWirePartition(group, ({ call }) => ({ key: call.key!, id: call.id })),
+  )
+  return connection.request(eraseKeys, { timeoutMs: brokerTimeoutMs(timeoutMs), partitions }, { timeoutMs })
+}
+
+function toWirePartition<Item>(
+  group: readonly Sent[],
+  toItem: (sent: Sent) => Item,
+): WireTarget & { readonly items: Item[] } {
+  const { topic, partition } = group[0]!.target
+  const currentLeaderEpoch = topic.partitions[partition]!.leaderEpoch
+  return { topicId: topic.topicId, partition, currentLeaderEpoch, items: group.map(toItem) }
 }
 
 function partitionOf(

@@ -18,6 +18,8 @@ export interface KeyCall {
   /** Calls of a topic with the same value are sent in order, and in one request at a time. null: in any order. */
   readonly orderKey: string | null
   readonly sizeBytes: number
+  /** Erasures keep their order with appends, but need requests of their own. */
+  readonly isErasure?: true
 }
 
 export interface Target {

@@ -423,9 +423,14 @@ function hasAtLeast<T>(list: LinkedQueue<T>, count: number): boolean {
   return node !== null
 }
 
-function hasRoom<Call, Result>({ calls, sizeBytes }: Request<Call, Result>, call: KeyCall): boolean {
+function hasRoom<Call extends KeyCall, Result>(
+  { calls, sizeBytes }: Request<Call, Result>,
+  call: KeyCall,
+): boolean {
   return (
     calls.length === 0 ||
-    (calls.length < KEYS_PER_REQUEST_MAX && sizeBytes + call.sizeBytes <= REQUEST_MAX_BYTES)
+    (calls.length < KEYS_PER_REQUEST_MAX &&
+      sizeBytes + call.sizeBytes <= REQUEST_MAX_BYTES &&
+      call.isErasure === calls[0]!.call.isErasure)
   )
 }

@@ -2,6 +2,7 @@
 import { messageWithCauses } from '../../base/error-causes.ts'
 import { isCodecUnavailable, VltavaError } from '../../model/errors.ts'
 import type { Offset, PartitionIndex } from '../../model/ids.ts'
+import { ERASED_HEADER } from '../../model/keys.ts'
 import { stripPeriod } from '../common/options.ts'
 import type { ConsumerRecord } from '../common/records.ts'
 import { isPromiseLike, type MaybeAsync } from './maybe-async.ts'
@@ -35,6 +36,13 @@ export class RecordDecoder {
 
   constructor(format: TopicFormat) {
     this.#format = format
+  }
+
+  /** An erasure marker must not stop the readers of a topic that has no tombstones otherwise. */
+  skips(raw: ConsumerRecord): boolean {
+    return (
+      raw.value === null && !this.#format.tombstones && raw.headers.some(({ key }) => key === ERASED_HEADER)
+    )
   }
 
   /** Throws or rejects with DECODE_FAILED or CODEC_UNAVAILABLE. */

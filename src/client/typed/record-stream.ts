@@ -189,11 +189,14 @@ export class RecordStream<Value, Key = string> implements AsyncIterable<TypedRec
     if (cursor === null || this.#consumer.isClosed) return null
     let raw: ConsumerRecord | null = null
     try {
-      if (!cursor.next() || cursor.offset >= this.#cursorEnd) {
-        this.#cursor = null
-        return null
-      }
-      raw = cursor.record()
+      do {
+        raw = null
+        if (!cursor.next() || cursor.offset >= this.#cursorEnd) {
+          this.#cursor = null
+          return null
+        }
+        raw = cursor.record()
+      } while (this.#decoder.skips(raw))
       const decoded = this.#decoder.decode(raw)
       if (!isPromiseLike(decoded)) return decoded
       this.#slowRecord = this.#awaitDecoding(decoded, raw)

@@ -19,6 +19,7 @@ import {
   type WaitForGroupOptions,
 } from '../group-wait/wait-arguments.ts'
 import type { AppendReceipt } from '../keys/append-api.ts'
+import type { ErasureStatus } from '../keys/erasure-status.ts'
 import { Producer } from '../producer/producer.ts'
 import type { Delayed, DelayOptions, NotDelayed, WithOptionalDelay } from '../producer/timer-record.ts'
 import { loadTable, type Table } from '../table/table.ts'
@@ -29,6 +30,7 @@ import { createFailureTopics } from './failure-topics.ts'
 import type { DelayedJob, ResultKeyOptions, ResultOptions } from './job-result-options.ts'
 import { findResultKey, waitForResult } from './job-result-wait.ts'
 import type { JobClient } from './job-tracker.ts'
+import { type EraseOptions, type ErasureStatusOptions, eraseKey, erasureStatusOf } from './key-erasure.ts'
 import type { AppendOptions, GetOptions, SendWithIdOptions, UpdateOptions } from './key-options.ts'
 import { KeyUpdate, type UpdateReceipt } from './key-update.ts'
 import type { QueueWorker } from './queue-worker.ts'
@@ -306,6 +308,27 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key> {
     options: AppendOptions = {},
   ): Promise<AppendReceipt> {
     return this.#keys.append(key, values, options)
+  }
+
+  /**
+   * Permanently erases all records that a key has so far. Reads by key stop returning them at once, and their bytes leave the
+   * brokers within `log.cleaner.erase.max.lag.ms`, a day by default. It needs a key index, and the `delete` permission.
+   * @returns the receipt of the marker that stays in the log, which is a tombstone with the key
+   * @throws VltavaError KEY_INDEX_REQUIRED, TOPIC_AUTHORIZATION_FAILED, UNSUPPORTED_VERSION until an upgrade is finalized,
+   * INVALID_ARGUMENT, BUFFER_FULL, ABORTED, CLOSED, or the last error after `timeout`
+   */
+  erase(key: KeyInput, options: EraseOptions = {}): Promise<AppendReceipt> {
+    return eraseKey(this.#keys, key, options)
+  }
+
+  /**
+   * Checks with every broker whether the bytes of the key's latest erasure are gone. It needs the `delete` permission.
+   * @returns null if the log has no erasure of the key
+   * @throws VltavaError KEY_INDEX_REQUIRED, TOPIC_AUTHORIZATION_FAILED, UNSUPPORTED_VERSION, INVALID_ARGUMENT, ABORTED, CLOSED, or
+   * the last error after `timeout`
+   */
+  erasureStatus(key: KeyInput, options: ErasureStatusOptions = {}): Promise<ErasureStatus | null> {
+    return erasureStatusOf(this.#keys, key, options)
   }
 
   /**

@@ -79,6 +79,7 @@ export function createDeliver(
       : context.collectOutput((tx) => handler(Object.assign(delivery, { tx })))
   }
   const deliver: Deliver = (source, raw, context) => {
+    if (decoder.skips(source)) return undefined
     const decoded = retryDecodeErrors ? decodeRetriably(decoder, source) : decoder.decode(source)
     if (!isPromiseLike(decoded)) return call(decoded, raw, context)
     return decoded.then((record) => call(record, raw, context))

@@ -1,0 +1,78 @@
+import type { Command } from 'commander'
+import type { ErasureStatus, PendingErasure } from '../client/keys/erasure-status.ts'
+import { bytes } from '../client/typed/codec.ts'
+import { type CommonOptions, withClient, withConnectionOptions } from './terminal/client-options.ts'
+import { describeArguments, examples } from './terminal/help-text.ts'
+import { EXIT, printJson, type RunAction, type Terminal, UsageError, write } from './terminal/terminal.ts'
+
+interface EraseOptions extends CommonOptions {
+  readonly status?: boolean
+  readonly offset?: string
+}
+
+export function addEraseCommand(command: Command, terminal: Terminal, run: RunAction): void {
+  withConnectionOptions(describeArguments(command, 'a topic with key.index=true', 'the key, as text'))
+    .option(
+      '--status',
+      'erase nothing, but check whether the bytes have left every broker; exits with 3 if not',
+    )
+    .option(
+      '--offset <offset>',
+      'with --status: the offset of the erasure, in case retention or compaction has removed its marker',
+    )
+    .option('--json', 'print the result as JSON')
+    .addHelpText('after', examples('vltava erase accounts ada', 'vltava erase accounts ada --status'))
+    .action((topic: string, key: string, options: EraseOptions) =>
+      run(() => (options.status === true ? printStatus : erase)(topic, key, options, terminal)),
+    )
+}
+
+async function erase(topic: string, key: string, options: EraseOptions, terminal: Terminal): Promise<number> {
+  if (options.offset !== undefined) throw new UsageError('--offset needs --status. Nothing was erased.')
+  const { partition, offset } = await withClient(options, terminal, (client) =>
+    client.topic(topic, { value: bytes() }).erase(key),
+  )
+  if (options.json === true) printJson(terminal, { topic, partition, offset })
+  else
+    await write(
+      terminal.stdout,
+      `Erased all records of the key ${JSON.stringify(key)} before offset ${offset} of partition ${partition}.\n` +
+        'Their bytes leave the brokers later. To check that, run the command again with --status.\n',
+    )
+  return EXIT.done
+}
+
+async function printStatus(
+  topic: string,
+  key: string,
+  options: EraseOptions,
+  terminal: Terminal,
+): Promise<number> {
+  if (options.offset !== undefined && !/^\d{1,15}$/.test(options.offset))
+    throw new UsageError(`--offset must be a whole number, got ${JSON.stringify(options.offset)}.`)
+  const offset = options.offset === undefined ? undefined : Number(options.offset)
+  const status = await withClient(options, terminal, (client) =>
+    client.topic(topic, { value: bytes() }).erasureStatus(key, { offset }),
+  )
+  if (options.json === true) printJson(terminal, status)
+  else await write(terminal.stdout, `${describeStatus(status, JSON.stringify(key))}\n`)
+  return status?.complete === true ? EXIT.done : EXIT.unmet
+}
+
+function describeStatus(status: ErasureStatus | null, key: string): string {
+  if (status === null)
+    return `The log has no erasure of the key ${key}. If retention or compaction has removed its marker, pass --offset.`
+  const subject = `The erasure of the key ${key} at offset ${status.offset} of partition ${status.partition}`
+  if (status.complete) return `${subject} is complete on every broker.`
+  const due = status.dueAtMs === null ? '' : `, and due by ${new Date(status.dueAtMs).toISOString()}`
+  return [
+    `${subject} is pending${due}.`,
+    ...status.pending.map((one) => `  Broker ${one.brokerId} ${describePending(one)}.`),
+  ].join('\n')
+}
+
+function describePending({ reason, path }: PendingErasure): string {
+  if (reason === 'scheduled') return 'has yet to remove the records'
+  if (reason === 'unreachable') return 'is down, or could not check its files'
+  return `may have a copy in ${JSON.stringify(path)}`
+}

@@ -1,0 +1,61 @@
+import { VltavaError } from '../../model/errors.ts'
+import type { NodeId, Offset, PartitionIndex } from '../../model/ids.ts'
+import type { Connection } from '../../net/connection.ts'
+import { describeErasure } from '../../protocol/keys/erasure-apis.ts'
+import { partitionForKey } from '../../record/key-partition.ts'
+import type { Call } from '../cluster/call.ts'
+import { fetchTopic, toLeader } from '../cluster/routes.ts'
+
+/** A broker that may still have erased records. */
+export interface PendingErasure {
+  /** The id of the broker. */
+  readonly brokerId: NodeId
+  /**
+   * `scheduled`: its replica has yet to remove them. `unreachable`: it is down, or could not check its files. `other-file`: they
+   * may be in `path`, which is outside the log.
+   */
+  readonly reason: 'scheduled' | 'unreachable' | 'other-file'
+  /** With `other-file`: a file or directory, relative to the broker's data directory. Otherwise null. */
+  readonly path: string | null
+}
+
+/** How far the erasure of a key has come. */
+export interface ErasureStatus {
+  /** Whether every broker has confirmed that its files of this topic no longer have the erased records. */
+  readonly complete: boolean
+  /** The partition of the key. */
+  readonly partition: PartitionIndex
+  /** The offset of the erasure marker. The key's records before it are erased. */
+  readonly offset: Offset
+  /** When the key was erased, in milliseconds since 1970; null if retention or compaction has removed the marker. */
+  readonly erasedAtMs: number | null
+  /** `erasedAtMs` plus the leader's `log.cleaner.erase.max.lag.ms`. */
+  readonly dueAtMs: number | null
+  /** Empty if the erasure is complete. */
+  readonly pending: readonly PendingErasure[]
+}
+
+export async function fetchErasureStatus(
+  call: Call,
+  topic: string,
+  query: { readonly key: Uint8Array; readonly offset: Offset | null },
+): Promise<ErasureStatus | null> {
+  const partition = partitionForKey(query.key, (await fetchTopic(call, topic)).topic.partitions.length)
+  const { offset, erasedAtMs, maxLagMs, pending } = await call.exchange(
+    toLeader(topic, partition),
+    ({ connection, target, send }) => {
+      requireErasureSupport(connection)
+      return send(describeErasure, { ...target, partition, ...query })
+    },
+  )
+  if (offset === null) return null
+  const times =
+    erasedAtMs < 0 ? { erasedAtMs: null, dueAtMs: null } : { erasedAtMs, dueAtMs: erasedAtMs + maxLagMs }
+  return { complete: pending.length === 0, partition, offset, ...times, pending }
+}
+
+export function requireErasureSupport(connection: Connection): void {
+  if (connection.supports(describeErasure)) return
+  const detail = `${connection.remoteAddress} runs an older release, which cannot erase keys. Upgrade all nodes first.`
+  throw new VltavaError('UNSUPPORTED_VERSION', detail)
+}

@@ -1,0 +1,64 @@
+// `erase` and `erasureStatus` of a typed topic.
+import type { Duration } from '../../base/units.ts'
+import type { Offset } from '../../model/ids.ts'
+import { startCall } from '../admin/admin-call.ts'
+import { integerOption } from '../common/options.ts'
+import { toMs } from '../common/unit-options.ts'
+import type { AppendReceipt } from '../keys/append-api.ts'
+import { type ErasureStatus, fetchErasureStatus } from '../keys/erasure-status.ts'
+import { CALL_OPTIONS, checkOptions, TIMEOUT_DEFAULT_MS } from './key-options.ts'
+import { isPromiseLike, mayBeUnawaited } from './maybe-async.ts'
+import type { TopicKeys } from './topic-keys.ts'
+
+/** The options of `topic.erase()`. */
+export interface EraseOptions {
+  /** How long the call may take, retries included; at most 5 minutes. Default 30 seconds. */
+  readonly timeout?: Duration | undefined
+  /** Ends the call with ABORTED. Default: none. */
+  readonly signal?: AbortSignal | null | undefined
+}
+
+/** The options of `topic.erasureStatus()`. */
+export interface ErasureStatusOptions extends EraseOptions {
+  /** The offset in the receipt of `erase`. It is needed once retention or compaction has removed the marker. Default: none. */
+  readonly offset?: Offset | undefined
+}
+
+const STATUS_OPTIONS: typeof CALL_OPTIONS = {
+  ...CALL_OPTIONS,
+  offset: integerOption({ min: 0, max: Number.MAX_SAFE_INTEGER, fallback: 0 }),
+}
+
+export async function eraseKey(
+  topic: TopicKeys,
+  key: unknown,
+  options: EraseOptions,
+): Promise<AppendReceipt> {
+  checkOptions(CALL_OPTIONS, options, 'erase')
+  const limits = topic.limitsOf(options, 'erase')
+  const bytes = topic.keyBytesOf(key, limits)
+  const encoding = isPromiseLike(bytes)
+    ? mayBeUnawaited(Promise.resolve(bytes).then((encoded) => ({ key: encoded })))
+    : { key: bytes }
+  return await topic.line.write({ engine: 'appends', limits, encoding }, (encoded) => {
+    const tombstone = { topic: topic.format.topic, key: encoded.key, value: null }
+    return topic.client.keys.append({
+      ...topic.toItem([tombstone], topic.itemOptionsOf({}, limits), null),
+      isErasure: true,
+    })
+  })
+}
+
+export async function erasureStatusOf(
+  topic: TopicKeys,
+  key: unknown,
+  options: ErasureStatusOptions,
+): Promise<ErasureStatus | null> {
+  checkOptions(STATUS_OPTIONS, options, 'erasureStatus')
+  const { timeout = TIMEOUT_DEFAULT_MS, signal, offset = null } = options
+  const limits = topic.limitsOf(options, 'erasureStatus')
+  return await startCall(topic.client.context, { timeoutMs: toMs(timeout), signal }, limits.method).run(
+    async (call) =>
+      fetchErasureStatus(call, topic.format.topic, { key: await topic.keyBytesOf(key, limits), offset }),
+  )
+}

@@ -1,0 +1,160 @@
+import { describe, expect, it, onTestFinished } from 'vitest'
+import { type Topic, text } from '../../../src/index.ts'
+import type { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
+import { type StartClusterOptions, startCluster } from '../../../src/testing/index.ts'
+import { toArray } from '../../client/typed/stage.ts'
+import { filesContaining } from '../../storage/file-search.ts'
+
+const valuesOf = async <Value>(topic: Topic<Value>, keys?: string[]) =>
+  (await toArray(topic.records({ follow: false, keys }))).map(({ value }) => value)
+
+async function start(configs = {}, settings: StartClusterOptions['settings'] = {}) {
+  const cluster = await startCluster({ brokers: 1, settings })
+  onTestFinished(() => cluster.stop())
+  const client = cluster.client()
+  const topic = client.topic('t', { value: text() })
+  await topic.create({ partitions: 1, configs: { 'key.index': 'true', 'retention.ms': '-1', ...configs } })
+  const withTombstones = client.topic('t', { value: text(), tombstones: true })
+  const search = (value: string) =>
+    filesContaining(cluster.fileSystem(1) as MemoryFileSystem, '/data', [value])
+  return { cluster, client, topic, withTombstones, search }
+}
+
+describe('erase', () => {
+  it.each(['delete', 'compact'])(
+    'policy %s -> takes the earlier records of its key, however they were written',
+    async (policy) => {
+      const { cluster, client, topic, withTombstones, search } = await start({ 'cleanup.policy': policy })
+      const mixed = (name: string) => [
+        { key: 'ada', value: `secret ${name}` },
+        { key: name, value: name },
+      ]
+      await client
+        .topic('t', { value: text(), producer: client.producer({ compression: 'lz4' }) })
+        .sendAll(mixed('lz4'))
+      await client.transaction((tx) => topic.sendAll(mixed('committed'), { tx }))
+      await expect(
+        client.transaction(async (tx) => {
+          await topic.sendAll(mixed('aborted'), { tx })
+          throw new Error('abort')
+        }),
+      ).rejects.toThrow('abort')
+      const [, , receipt] = await Promise.all([
+        topic.send('secret plain', { key: 'ada' }),
+        topic.append('ada', ['secret item']),
+        topic.erase('ada'),
+        topic.append('ada', ['new'], { ifVersion: null }),
+      ])
+      expect(await valuesOf(topic, ['ada', 'lz4'])).toEqual(['lz4', 'new'])
+      expect(await valuesOf(withTombstones, ['ada'])).toEqual([null, 'new'])
+      await cluster.advanceTime('11h')
+      expect(await topic.erasureStatus('ada')).toEqual({
+        ...{ complete: false, partition: 0, offset: receipt.offset },
+        ...{ erasedAtMs: receipt.timestampMs, dueAtMs: receipt.timestampMs + 86_400_000 },
+        pending: [{ brokerId: 1, reason: 'scheduled', path: null }],
+      })
+      expect(search('secret')).not.toEqual([])
+      await cluster.advanceTime('2h')
+      expect(await topic.erasureStatus('ada')).toMatchObject({ complete: true, pending: [] })
+      expect(search('secret')).toEqual([])
+      await cluster.losePower(1)
+      await cluster.restart(1)
+      expect(await valuesOf(topic)).toEqual(['lz4', 'committed', 'new'])
+      expect(await topic.get('committed')).toMatchObject({ value: 'committed' })
+      expect(await topic.erasureStatus('ada')).toMatchObject({ complete: true })
+    },
+  )
+
+  it("a tombstone, even with a marker's headers -> erases nothing", async () => {
+    const { cluster, topic, withTombstones } = await start()
+    await topic.append('bob', ['kept'])
+    await topic.erase('ada')
+    const [marker] = await toArray(withTombstones.records({ follow: false, keys: ['ada'] }))
+    await withTombstones.append('bob', [null], { headers: marker!.headers })
+    await withTombstones.send(null, { key: 'bob', headers: marker!.headers })
+    await cluster.advanceTime('2d')
+    expect(await valuesOf(withTombstones, ['bob'])).toEqual(['kept', null, null])
+    expect(await topic.erasureStatus('bob', { offset: marker!.offset })).toBeNull()
+  })
+
+  it('an erasure just before the pass -> its ids stay until no retry can arrive', async () => {
+    const { cluster, topic } = await start({}, { 'log.cleaner.erase.max.lag.ms': 30 * 60_000 })
+    await topic.erase('bob')
+    await cluster.advanceTime('14m')
+    await topic.append('ada', ['secret'], { id: 'once' })
+    await topic.erase('ada')
+    await cluster.advanceTime('4m')
+    expect(await topic.erasureStatus('bob')).toMatchObject({ complete: true })
+    expect(await topic.append('ada', ['secret'], { id: 'once' })).toMatchObject({ duplicate: true })
+    await cluster.advanceTime('12m')
+    expect(await valuesOf(topic)).toEqual([])
+  })
+
+  it('workers without tombstones skip the marker, and a table drops the key', async () => {
+    const { cluster, topic } = await start()
+    await topic.append('ada', ['a'])
+    await using table = await topic.table()
+    await table.refresh((await topic.erase('ada')).token)
+    expect(table.has('ada')).toBe(false)
+    await topic.append('bob', ['b'])
+    const seen: unknown[] = []
+    const options = { from: 'beginning', onError: (error: unknown) => void seen.push(error) } as const
+    await using _group = await topic.consume('g', ({ value }) => void seen.push(value), options)
+    await using _queue = await topic.work('q', ({ value }) => void seen.push(value), options)
+    await cluster.whenIdle()
+    expect(seen.toSorted((a, b) => String(a).localeCompare(String(b)))).toEqual(['a', 'a', 'b', 'b'])
+  })
+
+  it.each([
+    ['no key index', { 'key.index': 'false' }, {}, /erase needs a key index/],
+    ['an upgrade that is not finalized', {}, { 'auto.finalize': 'never' }, /vltava cluster finalize/],
+  ])('%s -> refused', async (_, configs, settings, message) => {
+    const { topic, withTombstones } = await start(configs, settings)
+    await expect(topic.erase('ada')).rejects.toMatchObject({
+      message: expect.stringMatching(message),
+      definite: true,
+    })
+    expect(await valuesOf(withTombstones)).toEqual([])
+  })
+
+  it('a saved tail -> pending until the operator removes it', async () => {
+    const { cluster, topic } = await start()
+    await topic.append('ada', ['secret'])
+    await topic.erase('ada')
+    await cluster.advanceTime('1d')
+    const path = `topics/${cluster.server(1).broker!.image.topicIds.get('t')}/0.0-3.0.tail`
+    await (await cluster.fileSystem(1).open(`/data/${path}`, 'create')).close()
+    expect(await topic.erasureStatus('ada')).toMatchObject({
+      complete: false,
+      pending: [{ reason: 'other-file', path }],
+    })
+    await cluster.fileSystem(1).remove(`/data/${path}`)
+    expect(await topic.erasureStatus('ada')).toMatchObject({ complete: true })
+  })
+
+  it('the marker is deleted before the pass -> the bytes go all the same', async () => {
+    const { cluster, client, topic, search } = await start()
+    await topic.append('ada', ['secret'])
+    const { offset } = await topic.erase('ada')
+    await topic.append('bob', ['kept'])
+    await client.admin.deleteRecords({ topic: 't', partition: 0, before: offset + 1 })
+    expect(await topic.erasureStatus('ada')).toBeNull()
+    expect(await topic.erasureStatus('ada', { offset })).toMatchObject({ complete: false, dueAtMs: null })
+    for (const step of ['1m', '12h'] as const) await cluster.advanceTime(step)
+    expect(await topic.erasureStatus('ada', { offset })).toMatchObject({ complete: true })
+    expect(search('secret')).toEqual([])
+  })
+})
+
+it('deleteRecords inside a batch of a plain topic -> the deleted records leave the segment', async () => {
+  const { cluster, client, topic, search } = await start({ 'key.index': 'false' })
+  await topic.send('secret 0')
+  await topic.sendAll([{ value: 'secret 1' }, { value: 'kept' }])
+  await client.admin.deleteRecords({ topic: 't', partition: 0, before: 2 })
+  for (const step of ['1m', '12h'] as const) await cluster.advanceTime(step)
+  await cluster.stopNode(1)
+  await cluster.restart(1)
+  expect(search('secret')).toEqual([])
+  expect(search('kept')).toHaveLength(1)
+  expect(await valuesOf(topic)).toEqual(['kept'])
+})
