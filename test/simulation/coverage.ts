@@ -214,6 +214,7 @@ const KEY_MARKS: readonly string[] = [
   'declined update',
   'key followed',
   'run files merged',
+  'erasure complete, and no file has its values',
   'run file rebuilt after compaction',
   'table refreshed with a token',
   'KEY-03 receipt after a failover and a later write',

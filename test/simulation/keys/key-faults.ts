@@ -27,8 +27,11 @@ export class KeyFaults {
 
   /** Ends when the cluster has recovered. */
   async run(): Promise<void> {
-    const { isCompacted, hasOperator } = this.#options.keys
-    await Promise.all([isCompacted && this.#advanceClocks(), hasOperator && this.#keepMovingLeaders()])
+    const { isCompacted, hasErasures, hasOperator } = this.#options.keys
+    await Promise.all([
+      (isCompacted || hasErasures) && this.#advanceClocks(),
+      hasOperator && this.#keepMovingLeaders(),
+    ])
   }
 
   /** The writer may lose the response and stall, while the leader moves and others write the key (KEY-03). */
@@ -45,18 +48,22 @@ export class KeyFaults {
     })
   }
 
-  async #advanceClocks(): Promise<void> {
-    const { cluster, isStopping, onTrace } = this.#options
-    while (!isStopping()) {
-      onTrace(`all wall clocks advance by ${CLOCK_STEP_MS} ms`)
-      for (const { clock } of cluster.clients) clock.jumpWall(CLOCK_STEP_MS)
-      for (const node of cluster.nodes) {
-        node.clockSettings = {
-          ...node.clockSettings,
-          wallAheadMs: (node.clockSettings.wallAheadMs ?? 0) + CLOCK_STEP_MS,
-        }
-        node.currentIncarnation?.clock.jumpWall(CLOCK_STEP_MS)
+  stepClocks(): void {
+    const { cluster, onTrace } = this.#options
+    onTrace(`all wall clocks advance by ${CLOCK_STEP_MS} ms`)
+    for (const { clock } of cluster.clients) clock.jumpWall(CLOCK_STEP_MS)
+    for (const node of cluster.nodes) {
+      node.clockSettings = {
+        ...node.clockSettings,
+        wallAheadMs: (node.clockSettings.wallAheadMs ?? 0) + CLOCK_STEP_MS,
       }
+      node.currentIncarnation?.clock.jumpWall(CLOCK_STEP_MS)
+    }
+  }
+
+  async #advanceClocks(): Promise<void> {
+    while (!this.#options.isStopping()) {
+      this.stepClocks()
       await sleep(this.#operator.clock, CLOCK_STEP_EVERY_MS)
     }
   }

@@ -55,3 +55,10 @@ it('KEY-09: compaction, retention and deletions -> lookups and filtered reads of
       'records deleted',
     ],
   ))
+
+it('erasures among transactions, in a topic that keeps histories -> only their records go, and none returns', () =>
+  expectCleanRuns(
+    ({ keys, deletesRecords }) =>
+      keys!.hasErasures && keys!.hasTransactions && !keys!.isCompacted && !deletesRecords,
+    ['log log-erased', 'erasure complete, and no file has its values'],
+  ))

@@ -13,9 +13,10 @@ import { sleep } from '../run/operator.ts'
 import { REQUEST_TIMEOUT_MS, tolerate } from '../transactions/load-context.ts'
 import { AppendLedger } from './append-ledger.ts'
 import { decodeText, KEYS, type KeyContext, type KeyLoadOptions } from './key-context.ts'
+import { KeyEraser } from './key-eraser.ts'
 import { KeyFaults } from './key-faults.ts'
 import { KeyLog } from './key-log.ts'
-import { ACCOUNTS, EVENTS } from './key-plan.ts'
+import { ACCOUNTS, CLOCK_STEP_MS, ERASE_MAX_LAG_MS, EVENTS } from './key-plan.ts'
 import { KeyFollower, readAnywhere, readReplica, TableReader } from './key-readers.ts'
 import { KeyWriter } from './key-writer.ts'
 import { readLinearizably } from './linearizable-reader.ts'
@@ -73,6 +74,7 @@ export class KeyLoad implements ModelledLoad {
     const context = this.#context
     const driver = this.#driver
     const follower = new KeyFollower(context)
+    const eraser = context.keys.hasErasures ? new KeyEraser(context) : null
     const done = new AbortController()
     const following = follower.run(done.signal).catch(context.onFailure)
     await Promise.all([
@@ -85,8 +87,13 @@ export class KeyLoad implements ModelledLoad {
       readLinearizably(context),
       this.#table.run(),
       this.#faults.run(),
+      eraser?.run(),
     ])
     await this.#awaitTransactions()
+    if (eraser !== null) {
+      for (let ms = 0; ms < ERASE_MAX_LAG_MS; ms += CLOCK_STEP_MS) this.#faults.stepClocks()
+      await this.#eventually(() => eraser.whyPending())
+    }
     await this.#checkWritesSucceed()
     await driver.settle('PROGRESS', () => follower.whyBehind())
     done.abort()
@@ -176,7 +183,8 @@ export class KeyLoad implements ModelledLoad {
     const log = this.#logOf(model)
     this.#context.appends.checkBatch(log, name, records)
     for (const record of records) log.add(record)
-    if (producerId < 0) this.#faults.onItemCommitted(this.#writers.get(name)!, model.topic)
+    const writer = this.#writers.get(name)
+    if (producerId < 0 && writer !== undefined) this.#faults.onItemCommitted(writer, model.topic)
   }
 
   #logOf(model: PartitionModel): KeyLog {

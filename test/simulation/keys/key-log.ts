@@ -55,6 +55,10 @@ export class KeyLog {
     return this.#byKey.get(key) ?? []
   }
 
+  isErased({ offset }: KeyRecord): boolean {
+    return this.model.isErased(this.model.record(offset)!)
+  }
+
   outcome({ offset }: KeyRecord): Outcome {
     return outcomeOf(this.model.record(offset)!)
   }
@@ -70,15 +74,15 @@ export class KeyLog {
     return latest.value === null && this.outcome(latest) === 'committed'
   }
 
-  /** Whether retention, a deletion or compaction may have removed the record from some replica. */
+  /** Whether retention, a deletion, an erasure or compaction may have removed the record from some replica. */
   mayBeRemoved(record: KeyRecord): boolean {
-    if (record.offset < this.model.logStartOffset) return true
+    if (record.offset < this.model.logStartOffset || this.isErased(record)) return true
     return record.value === null ? record.offset < this.compactedBelow : this.#mayBeReplaced(record)
   }
 
   checkLookup(who: string, { key, found, seenBelow, deletedBelow = 0, isScan = false }: Lookup): void {
     let oldest = this.latest(key, seenBelow)
-    while (isScan && oldest !== undefined && this.#mayBeReplaced(oldest))
+    while (isScan && oldest !== undefined && (this.#mayBeReplaced(oldest) || this.isErased(oldest)))
       oldest = this.latest(key, oldest.offset)
     const candidates = this.history(key).filter(
       (record) => record.offset >= (oldest?.offset ?? 0) && this.outcome(record) === 'committed',

@@ -12,8 +12,9 @@ export const ACCOUNTS = 'tk-accounts'
 /** Has one partition and no index, and keeps every record. */
 export const EVENTS = 'tk-events'
 
-/** An indexed topic compacts only records that are ten minutes old, so in such a run all wall clocks advance in these steps. */
+/** An indexed topic compacts and erases only records that are ten minutes old, so in such a run all wall clocks advance in these steps. */
 export const CLOCK_STEP_MS = KEY_INDEX_COMPACTION_LAG_MIN_MS / 2
+export const ERASE_MAX_LAG_MS = 6 * CLOCK_STEP_MS
 const NEVER_MS = 365 * 86_400_000
 
 export function withKeys(plan: SimulationPlan, random: Random): SimulationPlan {
@@ -25,6 +26,7 @@ export function withKeys(plan: SimulationPlan, random: Random): SimulationPlan {
     settings: {
       ...coordinated.settings,
       'key.index.max.bytes': KEY_INDEX_SETTINGS['key.index.max.bytes'].min,
+      'log.cleaner.erase.max.lag.ms': ERASE_MAX_LAG_MS,
       // Bounds the wait for a transaction that a dead leader of the timer topic has left open.
       'transaction.max.timeout.ms': 5_000,
       'timer.topic.num.partitions': 1,
@@ -41,6 +43,7 @@ export function withKeys(plan: SimulationPlan, random: Random): SimulationPlan {
       hasTransactions: randomChance(random, 60),
       hasOperator: randomChance(random, 40),
       lostResponsePercent: plan.faults.length === 0 ? 0 : randomElement(random, [0, 3, 8]),
+      hasErasures: randomChance(random, 50),
     },
   }
 }

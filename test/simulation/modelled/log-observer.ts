@@ -183,6 +183,7 @@ export class LogObserver {
         { id: recordId(record), key, isTombstone: value === null },
         header.isTransactional ? header : null,
       )
+      if (record.headers.some((one) => one.key === 'vltava-erased')) model.erasures.set(key, record.offset)
       this.#options.onRecord?.(model, record)
       if (model.topic !== TRANSACTIONS_TOPIC) continue
       const state = value === null ? 'empty' : TRANSACTION_STATES[value[STATE_POSITION]!]!

@@ -39,6 +39,8 @@ export class PartitionModel {
   readonly #log: (ModelRecord | null)[] = []
   readonly #openByProducer = new Map<number, ModelTransaction>()
   readonly #latestByKey = new Map<string, ModelRecord>()
+  /** The offset of each key's last erasure marker. */
+  readonly erasures = new Map<string, Offset>()
 
   constructor(options: {
     readonly topic: string
@@ -62,6 +64,10 @@ export class PartitionModel {
   /** null for a marker, and beyond the end. */
   record(offset: Offset): ModelRecord | null {
     return this.#log[offset] ?? null
+  }
+
+  isErased({ key, offset }: ModelRecord): boolean {
+    return offset < (this.erasures.get(key) ?? 0)
   }
 
   /** Whether retention, a deletion or compaction may have removed the record. */
@@ -109,7 +115,11 @@ export class PartitionModel {
     for (const { offsets, outcome, markerOffset } of this.transactions) {
       // A follower may have copied the log after compaction removed the records of a finished transaction.
       if (markerOffset < highWatermark || (this.isCompacted && outcome !== 'open')) continue
-      const first = offsets.find((offset) => offset >= Math.max(this.logStartOffset, localStartOffset))
+      const first = offsets.find(
+        (offset) =>
+          offset >= Math.max(this.logStartOffset, localStartOffset) &&
+          (outcome === 'open' || !this.isErased(this.#log[offset]!)),
+      )
       demand(
         first === undefined || lastStableOffset <= first,
         'STABLE-OFFSET',
@@ -148,6 +158,11 @@ export class PartitionModel {
   /** A replica must store the last committed value of each key (TX-18), and no value whose tombstone it lacks (TX-20). */
   checkStored(who: string, offsets: ReadonlySet<Offset>): void {
     for (const record of this.records(this.logStartOffset)) {
+      demand(
+        this.erasures.size === 0 || this.isCompacted || offsets.has(record.offset) || this.isErased(record),
+        'ERASURE',
+        () => `${this.name}: ${who} lacks offset ${record.offset}, which was not erased`,
+      )
       if (outcomeOf(record) !== 'committed' || record.isTombstone) continue
       const latest = this.#latestByKey.get(record.key)!
       demand(

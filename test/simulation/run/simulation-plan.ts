@@ -76,6 +76,7 @@ export interface KeysPlan {
   /** How many keys get most of the writes. */
   readonly hotKeys: number
   readonly isCompacted: boolean
+  readonly hasErasures: boolean
   /** Whether transactions and timers write the keys too. */
   readonly hasTransactions: boolean
   /** Whether an operator moves leaders. */

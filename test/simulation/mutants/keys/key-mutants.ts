@@ -80,4 +80,37 @@ export const KEY_MUTANTS: readonly Mutant[] = [
     },
     killer: { kind: 'simulation', expected: /SAME-AS-SCAN/ },
   },
+  {
+    id: 'K8',
+    name: "an erasure also removes the key's later records",
+    item: 'HTTP-14',
+    edit: {
+      file: 'src/storage/upkeep/batch-filters.ts',
+      text: 'keys.latestOffset(keySlice(record)) <= record.offset',
+      replacement: '[-1, record.offset].includes(keys.latestOffset(keySlice(record)))',
+    },
+    killer: { kind: 'simulation', expected: /ERASURE|SAME-AS-SCAN|CONDITION|ID-ONCE/ },
+  },
+  {
+    id: 'K9',
+    name: 'a read by key ignores erasures',
+    item: 'HTTP-14',
+    edit: {
+      file: 'src/broker/key-filter/key-scanner.ts',
+      text: '(erasures?.get(key) ?? 0)',
+      replacement: '0',
+    },
+    killer: { kind: 'simulation', expected: /ERASURE/ },
+  },
+  {
+    id: 'K10',
+    name: 'an erasure leaves the last segment as it is',
+    item: 'HTTP-14',
+    edit: {
+      file: 'src/storage/upkeep/log-compaction.ts',
+      text: 'this.#groupForErasure(this.#segmentsInUse)',
+      replacement: 'this.#groupForErasure(this.#segmentsInUse.slice(0, -1))',
+    },
+    killer: { kind: 'simulation', expected: /ERASURE/ },
+  },
 ]
