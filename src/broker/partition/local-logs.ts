@@ -206,15 +206,17 @@ export class LocalLogs {
     const target = partitionOfKey(key)
     const delayMs = topic === null ? undefined : topicConfigOf(topic.configs).fileDeleteDelayMs
     if (this.#unsortedLogs.has(key)) return await this.#setAside(key)
-    const refusal = conflicts.refusals.get(key)
+    const { savedTails } = directory.topicDirectories
+    const conflictEpoch = conflicts.refusals.get(key)?.leaderEpoch ?? savedTails.failed.get(key)
     // A reassignment decides to move records, not to give up those that the new replicas lack.
-    if (topic !== null && refusal !== undefined) {
+    if (topic !== null && conflictEpoch !== undefined) {
       await directory.closePartition(target)
-      const path = await directory.setPartitionAside(target, `conflict-${refusal.leaderEpoch}`)
+      const path = await directory.setPartitionAside(target, `conflict-${conflictEpoch}`)
       const advice = 'it has committed records that the new replicas may lack; delete it once you need none'
       environment.log.warn('log-set-aside', { ...target, path, advice })
     } else await directory.deletePartition(target, delayMs)
     conflicts.onLogDeleted(key)
+    savedTails.failed.delete(key)
     this.#partitionsOnDisk.delete(key)
     this.#offlinePartitions.delete(key)
     environment.log.info(topic === null ? 'partition-deleted' : 'partition-moved-away', { ...target })

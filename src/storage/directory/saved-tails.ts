@@ -1,7 +1,13 @@
 // Copies of the records that a follower truncates although they may have been committed (ADR 92). They lie beside the partition's
 // directory, so that they outlast a reassignment. Only the operator or the deletion of the topic removes them.
 import { VltavaError } from '../../model/errors.ts'
-import type { Offset, TopicId } from '../../model/ids.ts'
+import {
+  type LeaderEpoch,
+  type Offset,
+  type PartitionKey,
+  partitionKey,
+  type TopicId,
+} from '../../model/ids.ts'
 import { removeIfPresent, totalBytes, writeFully } from '../files/file-io.ts'
 import { directoryOf, type FileHandle, type FileSystem } from '../files/file-system.ts'
 import type { PartitionLog } from '../partition-log/partition-log.ts'
@@ -34,6 +40,8 @@ export interface Tail {
 export class SavedTails {
   /** The topic of each file, by path. */
   readonly files = new Map<string, TopicId>()
+  /** The last leader epoch of each log whose tail could not be saved. Such a log must not be deleted by a reassignment. */
+  readonly failed = new Map<PartitionKey, LeaderEpoch>()
   readonly #fileSystem: FileSystem
 
   constructor(fileSystem: FileSystem) {
@@ -46,13 +54,25 @@ export class SavedTails {
    * @throws VltavaError DISK_FULL; file system errors. No partial file stays.
    */
   async save(tail: Tail, spareBytes: number | null): Promise<string | null> {
+    const key = partitionKey(tail.log.topicId, tail.log.partition)
+    try {
+      const path = await this.#copy(tail, spareBytes)
+      if (path !== null) this.failed.delete(key)
+      return path
+    } catch (error) {
+      this.failed.set(key, tail.log.epochs.latestEpoch)
+      throw error
+    }
+  }
+
+  async #copy(tail: Tail, spareBytes: number | null): Promise<string | null> {
     const { log, offset } = tail
     const fileSystem = this.#fileSystem
     const sizeBytes = await sizeOfTail(tail)
     if (spareBytes !== null && sizeBytes > Math.max(spareBytes, RESERVE_USE_MAX_BYTES)) {
       throw new VltavaError(
         'DISK_FULL',
-        `Records that may have been acknowledged are saved before they are truncated, which needs ${sizeBytes} bytes. Free that space before you reassign this replica, which would delete them.`,
+        `Records that may have been acknowledged are saved before they are truncated, which needs ${sizeBytes} bytes. Free that space.`,
       )
     }
     const { directory } = log.files.segments.context

@@ -1,5 +1,5 @@
 // A broker returns on a snapshot that was taken while it ran, so its broker epoch is the current one. Node 1 is the controller.
-import { describe, expect, it, onTestFinished } from 'vitest'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import type { SimulatedNode } from '../../../src/testing/simulation/simulated-node.ts'
 import { dumpedTexts } from '../../storage/dumped-texts.ts'
 import { VirtualCluster } from '../virtual-cluster.ts'
@@ -148,6 +148,24 @@ describe('a rolled-back disk lacks records that no checkpoint shows as committed
     await expectSaved(stage)
     await stage.up(stage.third)
     await stage.expectEverywhere([...OLD, 'fork'])
+  })
+
+  it('they cannot be saved, and the replica is reassigned -> its log is set aside', async () => {
+    const { virtual, admin, topic, old, second, up } = await stoppedCluster('kill', ALONE)
+    await up(old)
+    await topic.send(['fork'])
+    second.start()
+    const { fileSystem } = second.disk
+    const open = fileSystem.open.bind(fileSystem)
+    const full = Object.assign(new Error('full'), { code: 'ENOSPC' })
+    vi.spyOn(fileSystem, 'open').mockImplementation((path, mode) =>
+      path.endsWith('.tail.tmp') ? Promise.reject(full) : open(path, mode),
+    )
+    await virtual.until(() => virtual.events.includes('truncation-failed'))
+    await virtual.done(admin.reassignPartitions([{ topic: 't', partition: 0, replicas: [old.id] }]))
+    await virtual.until(() => virtual.events.includes('log-set-aside'))
+    const [path] = second.server!.directory.topicDirectories.setAsidePaths
+    expect(await dumpedTexts(fileSystem.snapshot(), `${path}/${'0'.repeat(20)}.log`)).toEqual(ALL)
   })
 
   it.each(['file', 'topic'])(
