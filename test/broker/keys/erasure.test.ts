@@ -99,10 +99,30 @@ describe('erase', () => {
     await topic.append('bob', ['b'])
     const seen: unknown[] = []
     const options = { from: 'beginning', onError: (error: unknown) => void seen.push(error) } as const
-    await using _group = await topic.consume('g', ({ value }) => void seen.push(value), options)
-    await using _queue = await topic.work('q', ({ value }) => void seen.push(value), options)
+    await using _group = topic.consume('g', ({ value }) => void seen.push(value), options)
+    await using _queue = topic.work('q', ({ value }) => void seen.push(value), options)
     await cluster.whenIdle()
     expect(seen.toSorted((a, b) => String(a).localeCompare(String(b)))).toEqual(['a', 'a', 'b', 'b'])
+  })
+
+  it('waiting jobs are erased -> the queue and an exactly-once worker get past them', async () => {
+    const { cluster, client, topic } = await start({ 'retention.wait.for.queues': 'true' })
+    const seen: string[] = []
+    await using _queue = topic.work('q', ({ value }) => void seen.push(value))
+    await cluster.whenIdle()
+    await client.admin.queues.pause('q')
+    await topic.sendAll(['ada', 'bob', 'ada'].map((key) => ({ key, value: key })))
+    await topic.erase('ada')
+    await cluster.advanceTime('1d')
+    await client.admin.queues.resume('q')
+    await using _group = topic.consume('g', ({ value }) => void seen.push(value), {
+      exactlyOnce: true,
+      from: 'beginning',
+    })
+    await cluster.whenIdle()
+    expect(seen).toEqual(['bob', 'bob'])
+    expect(await client.admin.groups.describe('g')).toMatchObject({ lag: 0 })
+    expect(await client.admin.queues.describe('q')).toMatchObject({ waiting: 0, active: 0, dead: 0 })
   })
 
   it.each([
