@@ -13,7 +13,7 @@ export function groupsFeature(
   return {
     groups,
     lagTrends,
-    addHandlers: (router) => addGroupHandlers(router, groups, lagTrends),
+    addHandlers: (router) => addGroupHandlers(router, groups, { ...options, lagTrends }),
     start: () => lagTrends.start(),
     onImage: () => groups.onMetadataImageApplied(),
     memory: () => ({ groups: groups.memory.groupsMemoryUse, group_members: groups.memory.membersMemoryUse }),

@@ -11,13 +11,14 @@ import {
 } from '../../protocol/groups/membership.ts'
 import { commitPositions, fetchPositions } from '../../protocol/groups/positions.ts'
 import type { GroupCoordinator } from './group-coordinator.ts'
+import { groupsWithHiddenLag, type HiddenLagParts } from './hidden-lag.ts'
 import type { LagTrends } from './lag-trends.ts'
 import type { MemberConnection } from './member-connection-tracker.ts'
 
 export function addGroupHandlers(
   router: AuthorizingRouter,
   groups: GroupCoordinator,
-  lagTrends: LagTrends,
+  parts: HiddenLagParts & { readonly lagTrends: LagTrends },
 ): void {
   const memberConnections = new WeakMap<Connection, MemberConnection>()
   router.handle(findCoordinator, async ({ body }) => ({ body: await groups.find(body.groupId, body) }))
@@ -55,9 +56,13 @@ export function addGroupHandlers(
     body: { positions: await groups.awaitOffsets(body, connection) },
   }))
   router.handle(listGroups, async ({ body }) => ({ body: { groups: await groups.list(body.partition) } }))
-  router.handle(describeGroup, async ({ body }) => {
-    groups.refuseShareGroup(body.groupId)
-    return { body: { ...(await groups.describe(body.groupId)), lagTrends: lagTrends.forGroup(body.groupId) } }
+  router.handle(describeGroup, async ({ body: { groupId } }, permissions) => {
+    groups.refuseShareGroup(groupId)
+    const group = { ...(await groups.describe(groupId)), lagTrends: parts.lagTrends.forGroup(groupId) }
+    const hiding = await groupsWithHiddenLag(parts, [{ ...group, groupId }], (topic) =>
+      permissions.mayDescribe(topic),
+    )
+    return { body: { ...group, ...(hiding.has(groupId) && { hidesTopics: true }) } }
   })
   router.handle(deleteGroup, async ({ body }) => {
     groups.refuseShareGroup(body.groupId)

@@ -1,7 +1,6 @@
 // The authorization policy of each API of the native (non-Kafka) protocol. An API without a policy is denied (SEC-29).
 
 import { concatBytes } from '../../base/bytes.ts'
-import { readsHiddenTopic } from '../../model/group-lag.ts'
 import { KEY_INDEX } from '../../model/keys.ts'
 import { WAIT_FOR_QUEUES } from '../../model/queues/queue-retention.ts'
 import type { AnyApi } from '../../protocol/api.ts'
@@ -197,8 +196,7 @@ const GROUP_POLICIES: readonly Policy[] = [
     }))
     const positions = group.positions.filter(({ topic }) => isVisible(topic))
     const lagTrends = group.lagTrends.filter(({ topic }) => isVisible(topic))
-    const hidden = readsHiddenTopic(group, isVisible) && { hidesTopics: true }
-    return { body: { ...group, members, positions, lagTrends, ...hidden } }
+    return { body: { ...group, members, positions, lagTrends } }
   }),
 ]
 

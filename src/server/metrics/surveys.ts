@@ -4,13 +4,14 @@ import type { Clock } from '../../base/clock.ts'
 import { groupBy } from '../../base/group-by.ts'
 import type { Process } from '../../base/process.ts'
 import type { BrokerNode } from '../../broker/broker-node.ts'
+import { groupsWithHiddenLag } from '../../broker/groups/hidden-lag.ts'
 import type { GroupDescription } from '../../client/admin/group-description.ts'
 import type { GroupView } from '../../groups/group-view.ts'
 import type { AuthorizingRouter } from '../../guard/acl/native-authorization.ts'
 import { type Permissions, UNRESTRICTED } from '../../guard/acl/permissions.ts'
 import { nonObserverReplicas, type TopicImage } from '../../metadata/cluster-image.ts'
 import { minIsrLookup } from '../../metadata/eligible-replicas.ts'
-import { isIncludedInLag, largestLag, readsHiddenTopic, sumOfLags } from '../../model/group-lag.ts'
+import { isIncludedInLag, largestLag, sumOfLags } from '../../model/group-lag.ts'
 import { hostedReplicasMax } from '../../model/memory-budgets.ts'
 import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
 import {
@@ -57,9 +58,7 @@ export function addStatsHandlers(router: AuthorizingRouter, node: StatsSource): 
   router.handle(surveyLags, async ({ body }, permissions) => {
     const [lags, report] = await Promise.all([
       // Totals cannot be filtered afterwards, so only what the caller may describe is summed.
-      permissions === UNRESTRICTED
-        ? allGroupLags()
-        : groupLags(broker, visibleGroups(broker.groups.groupViews(), permissions)),
+      permissions === UNRESTRICTED ? allGroupLags() : visibleGroupLags(broker, permissions),
       body.withQueues === true ? allQueues() : null,
     ])
     if (report === null) return { body: lags }
@@ -183,14 +182,30 @@ async function logStats(
   return [...rows.values()]
 }
 
-/** Keeps the groups, and the topics in them, that the client may describe. */
+async function visibleGroupLags(broker: BrokerNode, permissions: Permissions): Promise<GroupLagsResponse> {
+  const unfiltered = new Map<string, GroupView>()
+  const lags = await groupLags(broker, visibleGroups(broker.groups.groupViews(), permissions, unfiltered))
+  const hiding = await groupsWithHiddenLag(
+    { image: () => broker.image, lagMeter: broker.lagMeter },
+    lags.groups.map(({ groupId }) => unfiltered.get(groupId)!),
+    (topic) => permissions.mayDescribe(topic),
+  )
+  return {
+    ...lags,
+    groups: lags.groups.map((one) => (hiding.has(one.groupId) ? { ...one, hidesTopics: true } : one)),
+  }
+}
+
+/** Keeps the groups, and the topics in them, that the client may describe. `unfiltered` gets each of these groups whole. */
 function* visibleGroups(
   views: Iterable<GroupView>,
   permissions: Permissions,
-): Iterable<GroupView & { readonly hidesTopics: boolean }> {
+  unfiltered: Map<string, GroupView>,
+): Iterable<GroupView> {
   const isVisible = (topic: string): boolean => permissions.mayDescribe(topic)
   for (const view of views) {
     if (!permissions.may('describe', 'group', view.groupId)) continue
+    unfiltered.set(view.groupId, view)
     const members = view.members.map((member) => ({
       ...member,
       topics: member.topics.filter(isVisible),
@@ -200,7 +215,6 @@ function* visibleGroups(
       ...view,
       members,
       positions: view.positions.filter(({ topic }) => isVisible(topic)),
-      hidesTopics: readsHiddenTopic(view, isVisible),
     }
   }
 }
@@ -209,7 +223,7 @@ async function groupLags(broker: BrokerNode, views: Iterable<GroupView>): Promis
   const { hasUnavailableGroups } = broker.groups
   const report = await measureGroupLag(broker, views)
   const groups = report.groups.map((description): GroupLagsResponse['groups'][number] => {
-    const { group: groupId, kind, state, members, verdict, hidesTopics } = description
+    const { group: groupId, kind, state, members, verdict } = description
     return {
       groupId,
       kind,
@@ -218,7 +232,6 @@ async function groupLags(broker: BrokerNode, views: Iterable<GroupView>): Promis
       verdict: verdict === 'falling behind' ? 'catching up' : verdict,
       topics: lagsByTopic(broker, description),
       isFallingBehind: verdict === 'falling behind',
-      ...(hidesTopics && { hidesTopics }),
     }
   })
   const positions = report.groups.reduce((sum, { partitions }) => sum + partitions.length, 0)

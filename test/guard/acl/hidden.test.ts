@@ -2,6 +2,7 @@
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest'
 import { runCommand } from '../../../src/cli/main.ts'
 import { type Admin, createClient, text, type VltavaError } from '../../../src/index.ts'
+import { retryTopicName } from '../../../src/model/queues/dead-letter-format.ts'
 import { capture } from '../../cli/capture.ts'
 import { holdTransaction } from '../../client/admin/held-transaction.ts'
 import { PASSWORD, RuledCluster } from './ruled-cluster.ts'
@@ -114,3 +115,27 @@ it.each([
     expect(await run('auditor')).toEqual({ code: 0, text: expect.not.stringContaining('ACLs') })
   },
 )
+
+it("hidden by ACLs: only the group's retry topic -> the lag is unknown only while replays wait", async () => {
+  const { root } = cluster
+  const [group, topic] = ['shop.mail', 'shop.emails']
+  const retryTopic = retryTopicName(topic, group)
+  const topics = [topic, retryTopic]
+  for (const name of topics) await root.admin.createTopic({ name })
+  await root.topic(topic, { value: text() }).send('a')
+  await root.admin.groups.reset({ group, topics, to: 'beginning' })
+  await using monitor = createClient({
+    bootstrap: cluster.broker.url,
+    auth: { user: 'shop', password: PASSWORD },
+  })
+  const observe = async (): Promise<unknown[]> => {
+    const [survey] = await monitor.admin.surveys.lags()
+    const { hidesTopics } = survey!.answer!.groups.find(({ groupId }) => groupId === group)!
+    return [(await monitor.admin.groups.describe(group)).lag, hidesTopics]
+  }
+  expect(await observe()).toEqual([1, undefined])
+  await root.transaction((tx) => tx.send({ topic: retryTopic, value: 'a' }))
+  expect(await observe()).toEqual([null, true])
+  await root.transaction((tx) => tx.commitOffsets(group, [{ topic: retryTopic, partition: 0, offset: 1 }]))
+  expect(await observe()).toEqual([1, undefined])
+})
