@@ -16,6 +16,7 @@ import { readClusterSecret } from './cluster-secret.ts'
 import type { NodeConfig } from './config.ts'
 import { EmbeddedBroker } from './embedded-broker.ts'
 import { resolveBrokerOptions, type StartBrokerOptions } from './embedded-options.ts'
+import { createIgnoredDirectory } from './ignored-directory.ts'
 import { createNodeEnvironment, type Environment } from './node-environment.ts'
 import { NodeServer } from './node-server.ts'
 
@@ -70,6 +71,12 @@ async function startServer(
   config: NodeConfig,
   lockTimeoutMs: number,
 ): Promise<NodeServer> {
+  const path = resolve(config.texts['log.dir']!)
+  try {
+    createIgnoredDirectory(path)
+  } catch {
+    // The start reports a directory that cannot be written, with its remedy.
+  }
   try {
     return await NodeServer.start({
       environment,
@@ -81,7 +88,6 @@ async function startServer(
       defersBrokerRole: true,
     })
   } catch (cause) {
-    const path = resolve(config.texts['log.dir']!)
     const isInUse = cause instanceof VltavaError && cause.message.includes(`${path} is in use`)
     const owner = isInUse ? await readLockOwner(environment, path) : null
     const { pid, startTime } = environment.process.identity

@@ -1,10 +1,11 @@
 // Starts, finds and stops a local cluster of real processes. Its directory holds the nodes' data directories and logs, the
 // cluster secret, and cluster.json.
 import { randomBytes } from 'node:crypto'
-import { existsSync, mkdirSync, rmSync, statSync, writeFileSync } from 'node:fs'
+import { existsSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { VltavaError } from '../../model/errors.ts'
+import { createIgnoredDirectory } from '../../server/ignored-directory.ts'
 import { clusterFilePath } from '../launch/cluster-json.ts'
 import { whenExitCompletes } from '../launch/process-state.ts'
 import { wallMs } from '../terminal/terminal.ts'
@@ -78,7 +79,7 @@ export class LocalCluster {
 
   static create(options: CreateClusterOptions): LocalCluster {
     const dataDir = resolve(options.dataDir)
-    mkdirSync(dataDir, { recursive: true })
+    createIgnoredDirectory(dataDir)
     writeFileSync(secretFilePath(dataDir), `${randomBytes(32).toString('base64url')}\n`, { mode: 0o600 })
     const nodes = Array.from({ length: options.brokers }, (_, i) =>
       localNode(dataDir, { id: i + 1, port: options.ports[i]!, process: null }),

@@ -1,6 +1,7 @@
 // A local cluster may share its directory with other files, as with `--data-dir .`, and must not overwrite or delete them.
-import { lstatSync, readdirSync, rmSync } from 'node:fs'
-import { dirname } from 'node:path'
+import { lstatSync, readdirSync, readFileSync, rmSync } from 'node:fs'
+import { dirname, join } from 'node:path'
+import { GIT_IGNORE_NAME, GIT_IGNORE_TEXT } from '../../storage/directory/git-ignore.ts'
 import { retryWhileBusySync } from '../../storage/files/node-busy-files.ts'
 import { clusterFilePath } from '../launch/cluster-json.ts'
 import { stopFilePath } from '../launch/stop-file.ts'
@@ -37,9 +38,17 @@ export function deleteClusterFiles({ dataDir, nodes }: LocalCluster): DeletedFil
     clusterFilePath(dataDir),
   ].filter((path) => lstatSync(path, { throwIfNoEntry: false }) !== undefined)
   for (const path of paths) removeTree(path)
-  const isDirectoryDeleted = readdirSync(dataDir).length === 0
+  const isDirectoryDeleted = readdirSync(dataDir).every((name) => isOwnGitIgnore(dataDir, name))
   if (isDirectoryDeleted) removeTree(dataDir)
   return { paths, isDirectoryDeleted }
+}
+
+/** It stays as long as the directory does, because a later cluster there would not write it again. */
+function isOwnGitIgnore(dataDir: string, name: string): boolean {
+  const path = join(dataDir, name)
+  return (
+    name === GIT_IGNORE_NAME && lstatSync(path).isFile() && readFileSync(path, 'utf8') === GIT_IGNORE_TEXT
+  )
 }
 
 /** Retries, because on Windows a virus scanner may have a file open. In Node 20, `maxRetries` misses a busy directory. */

@@ -1,6 +1,7 @@
 // Tells a data directory from the directory of one log, and lists the logs.
 import { VltavaError } from '../../model/errors.ts'
 import { type PartitionKey, partitionKey } from '../../model/ids.ts'
+import { GIT_IGNORE_NAME } from '../directory/git-ignore.ts'
 import { isLockName } from '../directory/lock-owner.ts'
 import { firstOffsetOfSavedTail } from '../directory/saved-tails.ts'
 import { isPartitionName, isTopicId } from '../directory/topic-directories.ts'
@@ -50,7 +51,13 @@ async function dataDirectoryLayout(fileSystem: FileSystem, path: string): Promis
     else if (name === 'metadata' && isDirectory) logs.push({ directory: entryPath, key: METADATA_LOG_KEY })
     else if (
       isDirectory ||
-      !(isStateFile(name) || isLockName(name) || isJournalName(name) || name.endsWith('.tmp'))
+      !(
+        isStateFile(name) ||
+        isLockName(name) ||
+        isJournalName(name) ||
+        name === GIT_IGNORE_NAME ||
+        name.endsWith('.tmp')
+      )
     ) {
       foreign.push(entryPath)
     }

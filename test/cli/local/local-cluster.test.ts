@@ -1,8 +1,9 @@
-import { linkSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
+import { linkSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { LocalCluster } from '../../../src/cli/local/local-cluster.ts'
+import { deleteClusterFiles } from '../../../src/cli/local/own-files.ts'
 
 let scratch: string
 
@@ -25,6 +26,21 @@ describe('local cluster', () => {
     expect(() => cluster.start(1)).toThrow(/shares its files with another directory \(hard links\)/)
     expect(cluster.isRunning(cluster.node(1))).toBe(false)
     expect(readdirSync(copy)).not.toContain('node-1.log')
+  })
+
+  it('a new directory -> ignores itself in git, and is deleted as a whole', () => {
+    const cluster = LocalCluster.create({ dataDir: join(scratch, 'a/b'), brokers: 1, ports: [7101] })
+    expect(readFileSync(join(scratch, 'a/b/.gitignore'), 'utf8')).toMatch(/^\*$/m)
+    expect(deleteClusterFiles(cluster).isDirectoryDeleted).toBe(true)
+    expect(readdirSync(scratch, { recursive: true })).toEqual(['a'])
+  })
+
+  it("an existing directory -> gets no .gitignore, and keeps the user's", () => {
+    const cluster = LocalCluster.create({ dataDir: scratch, brokers: 1, ports: [7101] })
+    expect(readdirSync(scratch)).not.toContain('.gitignore')
+    writeFileSync(join(scratch, '.gitignore'), '*\n')
+    deleteClusterFiles(cluster)
+    expect(readdirSync(scratch)).toEqual(['.gitignore'])
   })
 
   it('moved to other ports -> the same nodes, each at its new one', () => {
