@@ -45,6 +45,8 @@ const DEFAULT_SETTINGS: EmbeddedBrokerSettings = {
   'group.consumer.failover.grace.ms': 2_000,
   // The broker reaches its controller in memory, so only a previous run can be disconnected.
   'broker.disconnect.grace.ms': 0,
+  // A job that crashes its worker leaves no broker to count the attempt.
+  'group.share.persist.deliveries': true,
 }
 
 const START_BROKER_OPTIONS = {

@@ -35,6 +35,7 @@ export function brokerSettings(current: CurrentSettings): BrokerSettings {
       controllerRequestTimeoutMs,
     responsesMaxBytes: current.forComponent('fetch').responsesMaxBytes,
     autoCreatesTopics: current.get('auto.create.topics.enable').value === 'true',
+    persistsDeliveries: current.get('group.share.persist.deliveries').value === 'true',
     topicDefaults: current.staticTopicDefaults(),
     scrub: current.forComponent('scrub'),
     cleaner: current.forComponent('cleaner'),

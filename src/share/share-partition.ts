@@ -105,6 +105,10 @@ const SESSION_ENDED: FailureReason = {
   error: 'The worker closed or lost its connection during the last delivery. The record may have crashed it.',
   cause: null,
 }
+const BROKER_ENDED: FailureReason = {
+  error: 'The broker crashed or stalled during the last delivery. The record may have caused that.',
+  cause: null,
+}
 const RELEASED_ERROR = 'The consumer released the record at the delivery count limit.'
 const REJECTED_ERROR = 'The consumer rejected the record.'
 
@@ -123,6 +127,7 @@ export class SharePartition {
   #logStartOffset: Offset = 0
   #endOffset: Offset
   #revision = 0
+  #persistsDeliveries = false
   #nextDueMs = Number.POSITIVE_INFINITY
 
   constructor(
@@ -157,7 +162,21 @@ export class SharePartition {
     return { endOffset: this.#endOffset, ranges: this.#ranges.all }
   }
 
-  /** Grows with every change that must be stored. Acquiring and renewing are not stored. */
+  /** Like `state`, but a persisted delivery appears as what a crash makes of it. */
+  get stateToStore(): SharePartitionState {
+    if (!this.#persistsDeliveries) return this.state
+    const ranges = this.#ranges.all.map((range) =>
+      range.state === 'acquired' ? { ...unlocked(range), wasAbandoned: true } : range,
+    )
+    return { endOffset: this.#endOffset, ranges }
+  }
+
+  /** If so, each acquisition must be stored, and then passed to `settleDelivery`. Until then, its lock does not expire. */
+  get persistsDeliveries(): boolean {
+    return this.#persistsDeliveries
+  }
+
+  /** Grows with every change that must be stored. Renewing is not stored, and acquiring only with `persistsDeliveries`. */
   get revision(): number {
     return this.#revision
   }
@@ -252,7 +271,7 @@ export class SharePartition {
   acquire(request: AcquireRequest, source: RecordSource): AcquiredRecords[] {
     const { memberId, lockId, maxRecords, nowMs } = request
     const acquired: AcquiredRecords[] = []
-    const dueMs = nowMs + this.policy.lockDurationMs
+    const dueMs = this.#persistsDeliveries ? 0 : nowMs + this.policy.lockDurationMs
     let offset = 0
     let freeCount = this.#freeCountFor(request.abandoned)
     for (let wanted = maxRecords; wanted > 0 && freeCount > 0; ) {
@@ -284,7 +303,39 @@ export class SharePartition {
       freeCount -= lengthOf(locked)
       wanted = isLastAttempt ? 0 : wanted - lengthOf(locked)
     }
+    if (this.#persistsDeliveries && acquired.length > 0) this.#revision++
     return acquired
+  }
+
+  /** Call right after the load. It fails the records whose last attempt was in progress when the state was stored. */
+  startPersistingDeliveries(): void {
+    this.#persistsDeliveries = true
+    this.#ranges.updateAll((range) =>
+      range.state === 'available' &&
+      range.wasAbandoned &&
+      range.deliveryCount >= this.policy.deliveryCountLimit
+        ? this.#abandon(range, BROKER_ENDED)
+        : range,
+    )
+  }
+
+  /** From the next snapshot on, the deliveries in progress do not count. */
+  stopPersistingDeliveries(): void {
+    if (this.#persistsDeliveries && this.#ranges.rangeCounts.acquired > 0) this.#revision++
+    this.#persistsDeliveries = false
+  }
+
+  /** Starts the lock of a stored acquisition, or undoes one that was not stored. Returns whether its member may get the records. */
+  settleDelivery(lockId: number, isStored: boolean, nowMs: number): boolean {
+    let isHeld = false
+    this.#ranges.updateAll((range) => {
+      if (range.lock?.lockId !== lockId) return range
+      isHeld = true
+      return isStored
+        ? this.#scheduled({ ...range, dueMs: nowMs + range.lock.durationMs })
+        : this.#return(range)
+    })
+    return isHeld && isStored
   }
 
   /** Applies all of the acknowledgements, or none and returns the reason. */
@@ -322,7 +373,8 @@ export class SharePartition {
     if (this.#ranges.rangeCounts.acquired === 0) return
     this.#ranges.updateAll((range) => {
       if (range.lock?.memberId !== memberId) return range
-      return how === 'return' ? returned(range) : this.#abandon(range, SESSION_ENDED)
+      // A lock without a due time has not reached its member yet.
+      return how === 'return' || range.dueMs === 0 ? this.#return(range) : this.#abandon(range, SESSION_ENDED)
     })
   }
 
@@ -532,6 +584,11 @@ export class SharePartition {
 
   #nextJitter(): number {
     return this.policy.backoffJitterPercent === undefined ? 0 : this.#random.u32() / 2 ** 32
+  }
+
+  #return(range: RecordRange): RecordRange {
+    if (this.#persistsDeliveries) this.#revision++
+    return returned(range)
   }
 
   #abandon(range: RecordRange, reason: FailureReason): RecordRange | null {

@@ -5,7 +5,10 @@ import { Kafka, logLevel } from 'kafkajs'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { deferred } from '../../src/base/async/deferred.ts'
 import { type Client, createClient, text } from '../../src/client/node.ts'
+import { resolveBrokerOptions } from '../../src/server/embedded-options.ts'
 import { type EmbeddedBroker, type StartBrokerOptions, startBroker } from '../../src/server/index.ts'
+import { NodeFileSystem } from '../../src/storage/files/node-file-system.ts'
+import { detectLayout } from '../../src/storage/inspect/directory-layout.ts'
 import { SMALL_JOURNAL } from '../../src/testing/cluster/node-lifecycle.ts'
 import { TestCluster } from '../../src/testing/cluster/test-cluster.ts'
 import { writeCertificates } from '../support/certificates.ts'
@@ -52,6 +55,24 @@ describe('startBroker', () => {
     onTestFinished(() => admin.disconnect())
     await admin.connect()
     expect((await admin.fetchTopicMetadata({ topics: ['events'] })).topics[0]!.partitions).toHaveLength(3)
+  })
+
+  it.each([
+    ['new', true],
+    ['.', false],
+  ])(
+    'the data directory "%s" -> ignores itself in git only if the broker creates it',
+    async (name, isIgnored) => {
+      const dataDir = join(newDirectory(), name)
+      await (await start({ dataDir })).stop()
+      expect(existsSync(join(dataDir, '.gitignore'))).toBe(isIgnored)
+      expect((await detectLayout(new NodeFileSystem(), dataDir)).foreign).toEqual([])
+    },
+  )
+
+  it('the default settings -> attempts are stored before their jobs start', () => {
+    const { config } = resolveBrokerOptions({ dataDir: './data' })
+    expect(config.texts['group.share.persist.deliveries']).toBe('true')
   })
 
   it('a transaction, a timer and a queue across a restart -> all work, and the default log stays empty', async () => {

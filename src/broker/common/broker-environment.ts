@@ -43,6 +43,7 @@ export interface BrokerSettings extends ComponentSettings<'broker'> {
   /** `queued.max.response.bytes`, or a default derived from the memory limit. */
   readonly responsesMaxBytes: number
   readonly autoCreatesTopics: boolean
+  readonly persistsDeliveries: boolean
   /** Only reported to the controller. The defaults in effect are those of the metadata. */
   readonly topicDefaults: readonly ConfigEntry[]
   readonly scrub: LogScrubSettings

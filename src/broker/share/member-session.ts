@@ -83,10 +83,13 @@ export class MemberSession implements ShareSession {
     }
     const { clock, budget, connection, memberId, newLockId } = this.#options
     return new Promise((resolve) => {
-      const onComplete = (result: ShareFetchResult): void => {
+      const onComplete = (result: ShareFetchResult, deliveryWrites: readonly Promise<void>[]): void => {
         this.#fetches.delete(fetch)
-        this.#options.onFetched(request, result)
-        resolve(result)
+        const finish = (): ShareFetchResult => {
+          this.#options.onFetched(request, result)
+          return result
+        }
+        resolve(deliveryWrites.length === 0 ? finish() : Promise.all(deliveryWrites).then(finish))
       }
       const fetch = new ShareFetch({
         clock,

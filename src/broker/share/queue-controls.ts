@@ -51,10 +51,11 @@ export class QueueControls {
     this.#followPolicy()
   }
 
-  /** Whether other records wait until an accept is stored. */
+  /** Whether other records wait until an accept is stored, or a crash before then would cost the finished job an attempt. */
   get needsPromptWrites(): boolean {
-    const { ordersByKey, concurrencyLimit } = this.#options.core.policy
-    return ordersByKey === true || concurrencyLimit !== undefined
+    const { policy, persistsDeliveries } = this.#options.core
+    const { ordersByKey, concurrencyLimit } = policy
+    return persistsDeliveries || ordersByKey === true || concurrencyLimit !== undefined
   }
 
   /** When the rate limit is expected to allow the next delivery; null if no record waits for it. */

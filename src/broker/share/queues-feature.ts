@@ -38,7 +38,7 @@ export function queuesFeature(
       })
     },
     onImage: () => shares.onImage(),
-    beforeShutdown: () => shares.endWriteDelays(),
+    beforeShutdown: () => shares.storeBeforeShutdown(),
     stop: () => shares.stop(),
     memory: () => ({ share_partitions: shares.memory, share_reads: shares.readMemory }),
     problems: () => [...shares.losses.problems(), ...retention.holds.map(holdFinding)],

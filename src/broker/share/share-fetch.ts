@@ -44,7 +44,8 @@ export interface ShareFetchOptions {
   /** The partitions that have no host. */
   readonly failed: ShareFetchPartitionResult[]
   readonly newLockId: () => number
-  readonly onComplete: (result: ShareFetchResult) => void
+  /** `deliveryWrites` must resolve before the result is used. */
+  readonly onComplete: (result: ShareFetchResult, deliveryWrites: readonly Promise<void>[]) => void
 }
 
 export class ShareFetch implements ParkedShareFetch {
@@ -54,6 +55,8 @@ export class ShareFetch implements ParkedShareFetch {
   readonly #options: ShareFetchOptions
   readonly #results: ShareFetchPartitionResult[]
   readonly #failedTargets = new Set<FetchTarget>()
+  /** The response waits for them. Each replaces its result if it fails. */
+  readonly #deliveryWrites: Promise<void>[] = []
   readonly #arrivedAtMs: number
   #timer: Timer | null = null
   #endMemoryWait: (() => void) | null = null
@@ -125,12 +128,15 @@ export class ShareFetch implements ParkedShareFetch {
     this.#endMemoryWait?.()
     for (const { host } of targets) host.turns.remove(this)
     if (this.#isParked) demand.onUnparked(clock.monotonicMs())
-    onComplete({
-      partitions: this.#results,
-      blockage,
-      hasLastAttempts: targets.some(offersLastAttempt),
-      hasMore: targets.some(({ host }) => this.#hasRecords(host)),
-    })
+    onComplete(
+      {
+        partitions: this.#results,
+        blockage,
+        hasLastAttempts: targets.some(offersLastAttempt),
+        hasMore: targets.some(({ host }) => this.#hasRecords(host)),
+      },
+      this.#deliveryWrites,
+    )
   }
 
   /** Lets each partition record why it holds back records, and returns the blockage that has lasted longest. */
@@ -212,6 +218,7 @@ export class ShareFetch implements ParkedShareFetch {
         const { topicId, partition } = host.id
         const policy = { lockDurationMs, deliveryCountLimit, hasDeadLetterTopic: deadLetterTopic !== null }
         this.#results.push({ topicId, partition, error: null, lockId, ...policy, acquired, batches })
+        this.#persistLastResult(target, lockId)
       } catch (error) {
         if (!(error instanceof VltavaError)) throw error
         // Kafka's clients retry without a pause, so an outage of the store is reported only after the wait (OBJ-15).
@@ -221,6 +228,14 @@ export class ShareFetch implements ParkedShareFetch {
     }
     this.#options.demand.onAcquired(share - maxRecords, nowMs)
     reservation.resize(heldBytes)
+  }
+
+  #persistLastResult({ host, request }: FetchTarget, lockId: number): void {
+    const index = this.#results.length - 1
+    const write = host.persistDelivery(lockId)?.then((error) => {
+      if (error !== null) this.#results[index] = failedPartition(request, toWireError(error))
+    })
+    if (write !== undefined) this.#deliveryWrites.push(write)
   }
 
   #share(ready: readonly FetchTarget[], nowMs: number): number {

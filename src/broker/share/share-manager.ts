@@ -59,6 +59,7 @@ export class ShareManager implements ShareSessions {
   /** By group, while it has a loaded partition. */
   readonly #sharedWrites = new Map<string, SharedWrites>()
   #lockCount = 0
+  #isShuttingDown = false
 
   constructor(options: ShareManagerOptions) {
     const { environment, peers, settings } = options
@@ -73,6 +74,7 @@ export class ShareManager implements ShareSessions {
       readBudget: new ShareReadBudget(budgetBytes('share_reads', memoryMaxBytes)),
       counts: this.counts,
       losses: this.losses,
+      persistsDeliveries: () => settings.persistsDeliveries && !this.#isShuttingDown,
       memory: { usedBytes: 0, limitBytes: budgetBytes('share_partitions', memoryMaxBytes) },
     }
   }
@@ -158,9 +160,17 @@ export class ShareManager implements ShareSessions {
     for (const host of this.#hosts.values()) host.controls?.onImage()
   }
 
-  async endWriteDelays(): Promise<void> {
+  async storeBeforeShutdown(): Promise<void> {
+    this.#isShuttingDown = true
+    const uncounted = [...this.#hosts.values()].flatMap((host) => host.stopPersistingDeliveries() ?? [])
     const stored = [...this.#sharedWrites.values()].flatMap((writes) => writes.endDelays())
     if (stored.length > 0) await settledWithin(this.#options.environment.clock, stored, SHUTDOWN_WAIT_MS)
+    if (uncounted.length > 0)
+      await settledWithin(
+        this.#options.environment.clock,
+        uncounted,
+        this.#options.settings.groups.commitTimeoutMs,
+      )
   }
 
   stop(): void {

@@ -53,6 +53,8 @@ export interface ShareContext extends BrokerContext {
   readonly listOffsets: Pick<ListOffsetsHandler, 'findOffset'>
   readonly counts: ShareCounts
   readonly losses: RetentionLosses
+  /** `group.share.persist.deliveries`, until the broker begins to shut down. */
+  readonly persistsDeliveries: () => boolean
   readonly memory: { usedBytes: number; readonly limitBytes: number }
 }
 
@@ -305,6 +307,34 @@ export class SharePartitionHost implements PartitionWatcher {
     return { acquired, batches: batches.build() }
   }
 
+  /**
+   * Call right after `acquire`. Returns null if the records may go out at once. Otherwise it resolves once their delivery is stored,
+   * or to the reason why they must not go out.
+   */
+  persistDelivery(lockId: number): Promise<VltavaError | null> | null {
+    const { core, stateWriter } = this.#loaded!
+    if (!core.persistsDeliveries) return null
+    return stateWriter.whenStored().then((error) => {
+      if (this.endError !== null) return this.endError
+      const isHeld = core.settleDelivery(
+        lockId,
+        error === null,
+        this.#context.environment.clock.monotonicMs(),
+      )
+      this.onChange()
+      if (error === null) return isHeld ? null : noLocksError()
+      const detail = `The coordinator has not stored the delivery. ${this.stateError?.message ?? 'Try again.'}`
+      return new VltavaError('COORDINATOR_NOT_AVAILABLE', detail)
+    })
+  }
+
+  /** A planned stop must cost the workers in other processes no attempt. Returns the write that ensures it, if one is needed. */
+  stopPersistingDeliveries(): Promise<unknown> | null {
+    if (this.#loaded?.core.persistsDeliveries !== true) return null
+    this.#loaded.core.stopPersistingDeliveries()
+    return this.#loaded.stateWriter.whenStored()
+  }
+
   async acknowledge(
     memberId: string,
     acknowledgements: readonly ShareAcknowledgement[],
@@ -439,13 +469,17 @@ export class SharePartitionHost implements PartitionWatcher {
       })
     const core = new SharePartition(state, policy, counts, environment.random)
     core.hasExactBackoffs = timeSkipsOf(environment.clock) !== undefined
+    if (this.#context.persistsDeliveries()) core.startPersistingDeliveries()
     const stateWriter: ShareStateWriter = new ShareStateWriter({
       environment,
       tasks: this.#tasks,
       sharedWrites: this.#context.sharedWritesOf(id.groupId),
       revision: () => core.revision,
       snapshot: () =>
-        encodeShareState({ ...core.state, leaderEpoch, epochs: log.epochs.entries }, this.#snapshotContext),
+        encodeShareState(
+          { ...core.stateToStore, leaderEpoch, epochs: log.epochs.entries },
+          this.#snapshotContext,
+        ),
       send: (sequence, state, mayWait) => {
         counts.stateWrites++
         counts.stateBytes += state?.snapshot.length ?? 0

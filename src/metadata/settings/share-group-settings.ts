@@ -47,6 +47,15 @@ export const SHARE_GROUP_SETTINGS = {
     2_000,
     'The most members of all share groups that may fetch from this broker at once.',
   ),
+  'group.share.persist.deliveries': {
+    type: 'text',
+    fallback: 'false',
+    form: 'name',
+    synonyms: { on: 'true', off: 'false' },
+    pattern: { regex: /^(true|false)$/, meaning: 'true or false' },
+    doc: "Whether each attempt of a job is stored before a worker gets it, so that it counts even if the job crashes the broker too. It is for workers in the broker's process, and startBroker turns it on.",
+    clusterWide: false,
+  },
   'group.share.session.timeout.ms': setting(
     'shareSessionTimeoutMs',
     SESSION_TIMEOUT,
