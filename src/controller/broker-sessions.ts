@@ -17,6 +17,7 @@ const FENCE_RETRY_MIN_MS = 50
 
 export interface BrokerSessionsOptions {
   readonly clock: Clock
+  readonly nodeId: NodeId
   readonly settings: LivenessSettings
   /** Whether this node's connection to that broker incarnation closed or was refused. */
   readonly isDisconnected: (broker: BrokerImage) => boolean
@@ -216,12 +217,24 @@ export class BrokerSessions {
   #fenceExpiredBrokers(): void {
     this.#expiryCheckTimer = null
     for (const expired of this.#liveness.expiredBrokers(this.#options.clock.monotonicMs())) {
+      if (this.#isOnlyBrokerInThisProcess(expired)) {
+        this.#liveness.heartbeat(expired, this.#options.clock.monotonicMs())
+        continue
+      }
       // Stop tracking the broker, so that it is not fenced twice concurrently.
       this.#liveness.forget(expired.brokerId)
       const retry = (): void => this.#retryFencing(expired)
       this.#options.fence(expired).then((done) => (done ? this.#restartSession(expired) : retry()), retry)
     }
     this.#scheduleExpiryCheck()
+  }
+
+  /** Such a broker is silent only while the process is paused. Nobody could take over, so fencing would just end the locks of its jobs. */
+  #isOnlyBrokerInThisProcess({ brokerId }: ExpiredBroker): boolean {
+    const broker = this.#registeredBrokers.get(brokerId)
+    if (broker === undefined || brokerId !== this.#options.nodeId || this.#registeredBrokers.size > 1)
+      return false
+    return this.#activityByIncarnation.get(broker.incarnationId)?.lastRequestConnection.isOpen === true
   }
 
   /** Starts a new session for a broker that was fenced and unfenced within one metadata commit, which `onImage` misses. */

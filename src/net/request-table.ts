@@ -60,7 +60,7 @@ export class RequestTable {
   /** Overdue requests need no check until the remote end has acknowledged more bytes than this. */
   #minSentBytesWhenOverdue = Number.POSITIVE_INFINITY
 
-  /** Without a `transferMonitor`, deadlines are never extended. */
+  /** Without a `transferMonitor`, only a pause of the process extends a deadline. */
   constructor(clock: Clock, transferMonitor: TransferMonitor | null = null) {
     this.#clock = clock
     this.#transferMonitor = transferMonitor
@@ -173,8 +173,9 @@ export class RequestTable {
     let earliestMs = Number.POSITIVE_INFINITY
     for (const [id, entry] of this.#entries) {
       const { timeoutMs } = entry.request!
-      if (this.#transferMonitor !== null && lateMs >= FREEZE_THRESHOLD_MS)
-        extendDeadlineForProcessPause(entry, lateMs, nowMs)
+      // In-process, the other end was paused too. No poll shows since when, so the timeout starts again.
+      if (lateMs >= FREEZE_THRESHOLD_MS)
+        extendDeadlineForProcessPause(entry, this.#transferMonitor === null ? Infinity : lateMs, nowMs)
       const endMs = this.#timeoutAtMs(entry, nowMs, downloadedAtMs)
       if (Math.min(endMs, entry.hardDeadlineMs) <= nowMs) {
         expired.push({ request: this.#remove(id, entry), isDelayed: endMs > nowMs })

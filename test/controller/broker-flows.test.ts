@@ -30,7 +30,13 @@ class Heartbeats {
     this.#image = this.#counting(image)
     const settings = CONTROLLER_DEFAULTS
     const sessions = new BrokerSessions(
-      { clock: new ManualClock(), settings, isDisconnected: () => false, fence: () => Promise.resolve(true) },
+      {
+        nodeId: 1,
+        clock: new ManualClock(),
+        settings,
+        isDisconnected: () => false,
+        fence: () => Promise.resolve(true),
+      },
       image,
     )
     const run = <Response>(decide: DecideCommand<Response>): Promise<Response> => {

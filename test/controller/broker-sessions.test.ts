@@ -67,7 +67,10 @@ function sessionsOf(
   }
   const isLinkDown = options.isLinkDown ?? (() => false)
   const { settings = SETTINGS } = options
-  const sessions = new BrokerSessions({ clock, settings, isDisconnected: isLinkDown, fence }, image)
+  const sessions = new BrokerSessions(
+    { nodeId: 1, clock, settings, isDisconnected: isLinkDown, fence },
+    image,
+  )
   return { sessions, fenced }
 }
 

@@ -1,4 +1,4 @@
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, vi } from 'vitest'
 import { VltavaError } from '../../src/model/errors.ts'
 import { TransferMonitor } from '../../src/net/link/transfer-monitor.ts'
 import { RequestTable } from '../../src/net/request-table.ts'
@@ -29,6 +29,17 @@ describe('request table', () => {
     expect(new Set(ids).size).toBe(3)
     expect(ids).not.toContain(table.nextId())
     expect(Math.min(...ids)).toBeGreaterThan(0)
+  })
+
+  it('an in-process request: the process pauses beyond its timeout -> the timeout starts again', () => {
+    const { clock, failures, add } = setUp()
+    add('a', 100)
+    const monotonicMs = clock.monotonicMs.bind(clock)
+    vi.spyOn(clock, 'monotonicMs').mockImplementation(() => monotonicMs() + 5_000)
+    clock.advance(199)
+    expect(failures).toEqual([])
+    clock.advance(1)
+    expect(failures).toMatchObject([{ error: { code: 'REQUEST_TIMED_OUT' } }])
   })
 
   it('progress polls: requests on several connections at different times -> at the same moments', () => {
