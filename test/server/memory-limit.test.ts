@@ -1,6 +1,7 @@
 // Nodes with a memory limit so small that a test reaches each budget with a few requests.
 import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest'
-import { type Client, createClient } from '../../src/client/node.ts'
+import { type Client, createClient, text as textCodec } from '../../src/client/node.ts'
+import { KafkaConnection } from '../../src/kafka/listener/kafka-connection.ts'
 import { KAFKA_ERRORS } from '../../src/kafka/serving/kafka-errors.ts'
 import { joinGroupApi } from '../../src/kafka-wire/apis/classic-groups.ts'
 import { consumerGroupHeartbeatApi } from '../../src/kafka-wire/apis/consumer-groups.ts'
@@ -277,7 +278,7 @@ describe('the memory of connections', () => {
 describe('the memory of fetches', () => {
   const PARTITIONS = 80
 
-  it('waiting Kafka fetches use theirs up -> a large one returns at once, a small one still waits', async () => {
+  it('waiting Kafka fetches use theirs up -> a large one returns at once and delays the next, a small one still waits', async () => {
     const node = await LimitedNode.start(16)
     await node.client.admin.createTopic({ name: 'orders', partitions: PARTITIONS })
     const request = (length: number) => ({
@@ -297,12 +298,15 @@ describe('the memory of fetches', () => {
       await until(() => waitingFetches.memory.usedBytes > usedBytes)
       return { response }
     }
+    const delay = vi.spyOn(KafkaConnection.prototype, 'delayNextRequest')
+    onTestFinished(() => delay.mockRestore())
     const waiting = []
     while (waitingFetches.memory.usedBytes < waitingFetches.memory.limitBytes)
       waiting.push(await wait(PARTITIONS))
     const { responses } = await (await node.kafka()).call(fetchApi, 12, request(PARTITIONS))
     expect(responses[0]!.partitions.map(({ errorCode }) => errorCode)).toEqual(Array(PARTITIONS).fill(NONE))
     waiting.push(await wait(1))
+    expect(delay.mock.calls).toEqual([[500]])
     await node.client.producer().send({ topic: 'orders', partition: 0, value: 'apples' })
     await Promise.all(waiting.map(({ response }) => response))
     expect(await node.metric('used', 'waiting_fetches')).toBe(0)
@@ -344,4 +348,26 @@ describe('the memory of fetches', () => {
     expect(usedBytes).toBeGreaterThan(0)
     expect(usedBytes).toBeLessThanOrEqual(await node.metric('limit', 'fetch_sessions'))
   })
+})
+
+it('traffic of four times the memory, through every cache and buffer at once -> all writers and readers finish', async () => {
+  const { client } = await LimitedNode.start(4)
+  const orders = client.topic('orders', { value: textCodec() })
+  await orders.create({ partitions: 4, keyIndex: true })
+  const keys = Array.from({ length: 2_048 }, (_, i) => `key-${i}`)
+  const value = 'x'.repeat(8 * 1024)
+  const seen = (['work', 'work', 'consume', 'consume'] as const).map((method, i) => {
+    const handled = new Set<unknown>()
+    orders[method](`group-${i}`, ({ key }: { key: unknown }) => void handled.add(key), {
+      from: 'beginning',
+      concurrency: 32,
+    })
+    return handled
+  })
+  await Promise.all(
+    keys.map((key, i) => (i % 2 === 0 ? orders.send(value, { key }) : orders.send(value, { key, id: key }))),
+  )
+  const found = await Promise.all(keys.map((key) => orders.get(key)))
+  expect(found.filter((record) => record?.value === value).length).toBe(keys.length)
+  await until(() => seen.every(({ size }) => size === keys.length))
 })

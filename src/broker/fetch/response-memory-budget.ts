@@ -19,6 +19,8 @@ import { UnsentResponses } from './slow-readers.ts'
 export interface FetchConnection {
   readonly isOpen: boolean
   onClose(callback: () => void): () => void
+  /** Only on a Kafka connection, where a parked fetch would delay the next request too. */
+  delayNextRequest?(delayMs: number): void
 }
 
 /** `tailing`: a consumer at the end of its partitions. `backlog`: any other consumer. */

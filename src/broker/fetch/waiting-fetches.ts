@@ -4,13 +4,16 @@
 import { RateLimitedLog } from '../../base/rate-limited-log.ts'
 import { budgetBytes, MEMORY_BYTES_PER_ITEM, type MemoryUse } from '../../model/memory-budgets.ts'
 import type { BrokerEnvironment } from '../common/broker-environment.ts'
+import type { FetchResult } from './fetch-handler.ts'
 import type { FetchRequest } from './fetch-strategy.ts'
 import type { FetchConnection } from './response-memory-budget.ts'
 
 /** Each connection may always park one fetch with up to this many partitions, which needs less memory than the connection. */
 const SMALL_FETCH_PARTITIONS_MAX = 16
+/** Kafka's default of fetch.max.wait.ms. */
+const POLL_DELAY_MAX_MS = 500
 const MEMORY_EXHAUSTED_REASON =
-  'Fetches return without waiting for records, which costs processor time. Add brokers, or give them more memory.'
+  'Fetches return without waiting for records, so readers poll and get them later. Add brokers, or give them more memory.'
 
 export class WaitingFetches {
   readonly #limitBytes: number
@@ -28,11 +31,11 @@ export class WaitingFetches {
   }
 
   /** Charges a fetch to the budget while it is parked. Over the budget, a fetch returns at once with the available records. */
-  serve<Request extends FetchRequest, Response>(
+  serve<Request extends FetchRequest>(
     request: Request,
     connection: FetchConnection,
-    respond: (request: Request) => Response | Promise<Response>,
-  ): Response | Promise<Response> {
+    respond: (request: Request) => FetchResult | Promise<FetchResult>,
+  ): FetchResult | Promise<FetchResult> {
     // Fetches in an existing session are exempt. A request for a new session is charged, because it is served without one if the
     // session cache is full.
     if ((request.session?.epoch ?? 0) > 0) return respond(request)
@@ -49,7 +52,17 @@ export class WaitingFetches {
         reason: MEMORY_EXHAUSTED_REASON,
       })
     const response = respond(mayWait ? request : { ...request, minBytes: 0 })
-    if (!(response instanceof Promise)) return response
+    if (!(response instanceof Promise)) {
+      // Kafka's clients would fetch again at once. Holding the response back would take the memory that is lacking.
+      if (
+        !mayWait &&
+        request.minBytes > 0 &&
+        response.payload.length === 0 &&
+        response.body.sessionId === null
+      )
+        connection.delayNextRequest?.(Math.min(request.maxWaitMs, POLL_DELAY_MAX_MS))
+      return response
+    }
     const count = (change: 1 | -1): void => {
       this.#usedBytes += change * (MEMORY_BYTES_PER_ITEM.waitingFetch + contentBytes)
       this.#waitingCountByConnection.set(

@@ -70,6 +70,7 @@ export class KafkaConnection implements KafkaClientConnection {
   #isOpen = true
   #lastActivityAtMs: number
   #idleTimer: Timer
+  #delayTimer: Timer | null = null
 
   constructor(stream: FrameStream, options: KafkaConnectionOptions) {
     this.host = stream.remoteHost
@@ -169,6 +170,14 @@ export class KafkaConnection implements KafkaClientConnection {
     }
   }
 
+  delayNextRequest(delayMs: number): void {
+    if (!this.#isOpen) return
+    this.#delayTimer ??= this.#options.clock.setTimer(delayMs, () => {
+      this.#delayTimer = null
+      this.#processQueue()
+    })
+  }
+
   #processQueue(): void {
     this.#sendCompletedResponses()
     while (this.#queuedFrames.length > 0 && this.#canStart(this.#queuedFrames[0]!)) {
@@ -182,11 +191,12 @@ export class KafkaConnection implements KafkaClientConnection {
     if (pending === 0 && this.#closeReason !== null) this.#close(this.#closeReason)
     const maxBytes = this.#isUnauthenticated ? MESSAGE_UNAUTHENTICATED_MAX_BYTES : KAFKA_IN_FLIGHT_MAX_BYTES
     const isFull = pending >= REQUESTS_IN_FLIGHT_MAX || this.#pendingRequestBytes >= maxBytes
-    if (this.#isOpen) this.#stream.setPaused(isFull || this.#isMuted)
+    if (this.#isOpen) this.#stream.setPaused(isFull || this.#isMuted || this.#delayTimer !== null)
   }
 
   #canStart(frame: Uint8Array): boolean {
-    if (this.#isMuted || (this.#isOpen && this.#stream.isCongested)) return false
+    if (this.#isMuted || (this.#isOpen && (this.#stream.isCongested || this.#delayTimer !== null)))
+      return false
     const first = this.#inFlight[0]
     return first === undefined || (isProduce(first.frame) && isProduce(frame))
   }
@@ -243,6 +253,7 @@ export class KafkaConnection implements KafkaClientConnection {
     this.#isOpen = false
     if (reason !== null) this.#options.onReject(reason)
     this.#idleTimer.cancel()
+    this.#delayTimer?.cancel()
     this.#stream.close()
     for (const callback of this.#closeCallbacks) callback()
     this.#closeCallbacks.clear()

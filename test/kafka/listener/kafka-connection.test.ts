@@ -170,3 +170,12 @@ describe('a Kafka connection', () => {
     expect(rig.isClosed).toBe(true)
   })
 })
+
+it('a handler delays the next request -> its response goes out, and nothing is read or started until the time is over', async () => {
+  const rig = new Rig([FETCH, FETCH])
+  rig.connection.delayNextRequest(500)
+  await rig.finish(0)
+  expect([rig.sent, rig.begun.length, rig.isPaused]).toEqual([[0], 1, true])
+  rig.clock.advance(500)
+  expect([rig.begun.length, rig.isPaused]).toEqual([2, false])
+})
