@@ -23,6 +23,8 @@ export const WEBSOCKET_FRAGMENTS_MAX = 1_024
 export const BUFFERED_CHUNKS_MAX = 18_000
 /** In-flight requests per connection and direction; further ones are rejected. */
 export const REQUESTS_IN_FLIGHT_MAX = 1024
+/** Long polls that a client parks on one connection. Further ones take turns, which leaves request slots for writes. */
+export const LONG_POLLS_MAX = 768
 /** Size of a connection's send queue. Beyond it the connection is closed, because the other end is not reading. */
 export const OUTPUT_BUFFER_MAX_BYTES = 64 * 1024 * 1024
 /** Time for a new connection to complete the handshake and authenticate. */

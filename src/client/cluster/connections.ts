@@ -16,6 +16,7 @@ import { closedError } from '../common/options.ts'
 import { type BrokerAddress, withAddressHint } from './address-hint.ts'
 import { ClientLogin } from './client-login.ts'
 import type { MetadataChange } from './cluster-view.ts'
+import { LongPolls } from './long-polls.ts'
 import { retryDelayMs } from './retry.ts'
 
 export interface ConnectionsOptions {
@@ -41,6 +42,7 @@ interface PoolEntry {
 }
 
 export class Connections {
+  readonly longPolls = new LongPolls()
   readonly #options: ConnectionsOptions
   readonly #router: Router
   readonly #entries = new Map<string, PoolEntry>()

@@ -16,6 +16,7 @@ import {
 } from '../../protocol/fetch-session-reader.ts'
 import { type FetchLimits, scaleLimitsToBandwidth } from './fetch-plan.ts'
 import type { PartitionRequest, PartitionState } from './partition-state.ts'
+import { PollBackoff } from './poll-backoff.ts'
 
 export interface PendingPartitionRequest {
   readonly state: PartitionState
@@ -42,6 +43,7 @@ interface FetchSessionHandlerOptions {
 export class FetchSessionHandler {
   readonly brokerId: NodeId
   readonly connection: Connection
+  readonly pollBackoff = new PollBackoff()
   readonly #sessionReader: FetchSessionReader<PendingFetch>
   readonly #pendingFetches = new Map<PartitionKey, PendingFetch>()
   readonly #pendingCountByTopic = new Map<TopicId, number>()

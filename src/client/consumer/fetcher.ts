@@ -26,11 +26,9 @@ import {
 } from './fetch-session-handler.ts'
 import { copyBytes, RefCountedResponseBuffer } from './fetched-batches.ts'
 import type { PartitionState } from './partition-state.ts'
+import { EMPTY_RESPONSE_BACKOFF_MS } from './poll-backoff.ts'
 import { sum, TopicBufferBudgets } from './topic-buffer-budgets.ts'
 import { TopicFetch, type TopicFetchOptions, type TopicResolver, throwUncaught } from './topic-fetch.ts'
-
-/** Backoff after an empty response that arrived before `maxWaitMs`, so that such a broker is not polled in a tight loop. */
-const EMPTY_RESPONSE_BACKOFF_MS = 5
 
 /** Timeout of a fetch from a follower, on top of `maxWaitMs`. Short, because the consumer can fall back to the leader. */
 const FOLLOWER_FETCH_TIMEOUT_MS = 5_000
@@ -325,10 +323,18 @@ export class Fetcher {
     const endDownload = session.expectsLargeResponse
       ? session.connection.transferMonitor?.beginLargeFetch()
       : undefined
-    session.connection
-      .request(fetch, body, { timeoutMs: maxWaitMs + graceMs })
+    const { connection, pollBackoff } = session
+    const lane = pollBackoff.isIdle ? 'idle-reader' : 'backlog'
+    this.#options.context.connections.longPolls
+      .send(connection, {
+        lane: request.session === null ? lane : null,
+        maxWaitMs: body.maxWaitMs,
+        isWanted: () => this.#loop !== null && isResponseStillNeeded(inFlight),
+        send: (waitMs) =>
+          connection.request(fetch, { ...body, maxWaitMs: waitMs }, { timeoutMs: maxWaitMs + graceMs }),
+      })
       .then(
-        ({ body: response, payload }) => this.#handleResponse(inFlight, response, payload),
+        ({ body: response, payload }) => this.#handleResponse(inFlight, response, payload, maxWaitMs),
         (error: unknown) => this.#handleFailure(inFlight, toVltavaError(error)),
       )
       .then(() => {
@@ -356,7 +362,12 @@ export class Fetcher {
     })
   }
 
-  #handleResponse(inFlight: FetchInFlight, response: ResponseOf<typeof fetch>, payload: Uint8Array): void {
+  #handleResponse(
+    inFlight: FetchInFlight,
+    response: ResponseOf<typeof fetch>,
+    payload: Uint8Array,
+    maxWaitMs: number,
+  ): void {
     const { session, request, sentAtMs } = inFlight
     const { partitions, sessionId, about } = response
     const payloadBytes = sum(partitions.map(({ batchesBytes }) => batchesBytes))
@@ -375,6 +386,12 @@ export class Fetcher {
     const cameEarly = payload.length === 0 && nowMs - sentAtMs < this.#options.options.maxWaitMs
     session.isIdle = session.isOpen && payload.length === 0 && !cameEarly
     if (cameEarly) session.nextFetchNotBeforeMs = nowMs + EMPTY_RESPONSE_BACKOFF_MS
+    const pauseMs = Math.max(
+      cameEarly ? EMPTY_RESPONSE_BACKOFF_MS : 0,
+      sessionId === null
+        ? session.pollBackoff.afterResponse(partitions, payload, maxWaitMs, nowMs - sentAtMs)
+        : 0,
+    )
     const bytesByTopic = new Map<TopicId, number>()
     for (const [i, one] of matched.entries()) {
       const { batchesBytes } = partitions[i]!
@@ -408,8 +425,7 @@ export class Fetcher {
           topicFrames === null ? payload.subarray(start, position) : copyBytes(payload, start, position),
         frame: topicFrames?.get(topic.topicId!) ?? wholeFrame,
       })
-      if (succeeded && cameEarly && hasEnded)
-        state.fetch.retry.backOffUntil(nowMs + EMPTY_RESPONSE_BACKOFF_MS)
+      if (succeeded && pauseMs > 0 && hasEnded) state.fetch.retry.backOffUntil(nowMs + pauseMs)
     }
   }
 

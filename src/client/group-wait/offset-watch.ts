@@ -158,7 +158,12 @@ export class OffsetWatch {
       this.#lastError === null ? Math.max(0, Math.ceil(poll.endMs - this.#clock.monotonicMs())) : 0
     this.#canLongPoll = connection.supports(awaitOffsets)
     const { body } = this.#canLongPoll
-      ? await connection.request(awaitOffsets, { groupId, topicId, offsets, maxWaitMs }, { timeoutMs })
+      ? await this.#context.connections.longPolls.send(connection, {
+          lane: 'group-wait',
+          maxWaitMs,
+          send: (waitMs) =>
+            connection.request(awaitOffsets, { groupId, topicId, offsets, maxWaitMs: waitMs }, { timeoutMs }),
+        })
       : await connection.request(fetchPositions, { groupId, topics, requireStable: false }, { timeoutMs })
     return new Map(body.positions.map((position) => [position.partition, position]))
   }

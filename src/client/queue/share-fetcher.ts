@@ -404,15 +404,19 @@ export class ShareFetcher {
       maxRecords,
       maxBytes: FETCH_MAX_BYTES,
       abandoned,
-      maxWaitMs,
       extraWaitMs,
       priority: target.priority || undefined,
     }
     leader.fetches.add(fetch)
     if (maxRecords > 0) wakeAt(fetch.sentAtMs + maxWaitMs + RESERVATION_MS)
-    leader.session.connection
-      .request(shareFetch, request, {
-        timeoutMs: maxWaitMs + Math.max(requestTimeoutMs, extraWaitMs + marginMs),
+    const { connection } = leader.session
+    const timeoutMs = maxWaitMs + Math.max(requestTimeoutMs, extraWaitMs + marginMs)
+    client.connections.longPolls
+      .send(connection, {
+        lane: leader.hasMore || maxWaitMs === 0 ? 'backlog' : 'idle-worker',
+        maxWaitMs,
+        isWanted: () => !this.#isClosed,
+        send: (waitMs) => connection.request(shareFetch, { ...request, maxWaitMs: waitMs }, { timeoutMs }),
       })
       .then(
         (response) => this.#handleResponse(leader, fetch, response),

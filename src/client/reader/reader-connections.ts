@@ -6,6 +6,7 @@ import { type BrokerAddress, withAddressHint } from '../cluster/address-hint.ts'
 import { CLIENT_SOFTWARE } from '../cluster/client-init.ts'
 import { ClientLogin } from '../cluster/client-login.ts'
 import type { ClusterView, MetadataChange } from '../cluster/cluster-view.ts'
+import { LongPolls } from '../cluster/long-polls.ts'
 import type { ClientEnvironment, ResolvedClientSettings } from '../common/client-options.ts'
 import { closedError } from '../common/options.ts'
 import { ReaderConnection } from './reader-connection.ts'
@@ -22,6 +23,7 @@ interface PoolEntry {
 }
 
 export class ReaderConnections {
+  readonly longPolls = new LongPolls()
   /** Each is called with the metadata notifications of all connected brokers. */
   readonly metadataListeners = new Set<(change: MetadataChange) => void>()
   readonly #environment: ClientEnvironment

@@ -26,6 +26,7 @@ import {
   withPartitionContext,
 } from '../consumer/partition-error-handler.ts'
 import { PartitionPosition } from '../consumer/partition-state.ts'
+import { EMPTY_RESPONSE_BACKOFF_MS, PollBackoff } from '../consumer/poll-backoff.ts'
 import { recreatedTopicError } from '../consumer/topic-discovery.ts'
 import { chosenPartitions, encodeFilterKeys, filteredWaitMs } from '../reads/key-filter.ts'
 import type { PartitionEnd } from '../reads/transaction-wait.ts'
@@ -35,8 +36,6 @@ import { TopicMetadata } from './topic-metadata.ts'
 
 /** After failed fetches, which may have been too large for the link, `maxBytes` is lowered as far as this. */
 const FETCH_MIN_BYTES = 16 * 1024
-/** Pause after an empty response that arrived before `maxWaitMs`, so that such a broker is not polled in a tight loop. */
-const EMPTY_RESPONSE_BACKOFF_MS = 5
 
 export interface ReaderPartition {
   readonly partition: PartitionIndex
@@ -80,6 +79,7 @@ export class ReaderFetcher {
   readonly #onProgress: () => void
   readonly #metadata: TopicMetadata
   readonly #outOfRangeSinceMs = new Map<ReaderPartition, number>()
+  readonly #pollBackoffs = new Map<NodeId, PollBackoff>()
   #topicId: TopicId | null = null
   #maxBytes: number
   #isStopped = false
@@ -238,12 +238,20 @@ export class ReaderFetcher {
     })
     const connection = await connections.dial(leader)
     const sentAtMs = clock.monotonicMs()
-    const { body, payload } = await connection
-      .request(
-        fetch,
-        { maxWaitMs, minBytes: 1, maxBytes, partitions, session: null, forgotten: [], keys },
-        { timeoutMs: maxWaitMs + requestTimeoutMs },
-      )
+    const backoff = this.#pollBackoffs.get(leader.brokerId) ?? new PollBackoff()
+    this.#pollBackoffs.set(leader.brokerId, backoff)
+    const { body, payload } = await connections.longPolls
+      .send(connection, {
+        lane: backoff.isIdle ? 'idle-reader' : 'backlog',
+        maxWaitMs,
+        isWanted: () => requests.some(isValid),
+        send: (waitMs) =>
+          connection.request(
+            fetch,
+            { maxWaitMs: waitMs, minBytes: 1, maxBytes, partitions, session: null, forgotten: [], keys },
+            { timeoutMs: maxWaitMs + requestTimeoutMs },
+          ),
+      })
       .catch((thrown: unknown) => {
         this.#maxBytes = Math.min(limitBytes, Math.max(FETCH_MIN_BYTES, maxBytes >> 2))
         throw thrown
@@ -252,8 +260,11 @@ export class ReaderFetcher {
     if (body.partitions.length !== requests.length || payloadBytes !== payload.length)
       throw new VltavaError('PROTOCOL_VIOLATION')
     const elapsedMs = clock.monotonicMs() - sentAtMs
-    if (payloadBytes === 0 && elapsedMs < Math.max(1, maxWaitMs))
-      await new Promise<void>((resolve) => clock.setTimer(EMPTY_RESPONSE_BACKOFF_MS, resolve))
+    const pauseMs = Math.max(
+      payloadBytes === 0 && elapsedMs < Math.max(1, maxWaitMs) ? EMPTY_RESPONSE_BACKOFF_MS : 0,
+      backoff.afterResponse(body.partitions, payload, maxWaitMs, elapsedMs),
+    )
+    if (pauseMs > 0) await new Promise<void>((resolve) => clock.setTimer(pauseMs, resolve))
     else if (elapsedMs < requestTimeoutMs / 4) this.#maxBytes = Math.min(limitBytes, 2 * maxBytes)
     let end = 0
     for (const [i, request] of requests.entries()) {

@@ -15,9 +15,6 @@ import type { TokenPositions } from './token-positions.ts'
 /** The longest that a read waits for a replica to catch up, so that the client can check with the leader between attempts. */
 export const REPLICA_WAIT_MAX_MS = 500
 
-/** Waiting reads must leave request slots on the connection for the client's producers and consumers. */
-const READS_IN_FLIGHT_MAX = REQUESTS_IN_FLIGHT_MAX / 2
-
 export type ReadRange = Pick<RequestOf<typeof read>, 'from' | 'limit' | 'maxBytes' | 'isolation' | 'keys'>
 
 /** An empty range, for a read that only waits until the replica has caught up with a consistency token. */
@@ -58,10 +55,12 @@ export async function readReplica(
   const deadlineMs = clock.monotonicMs() + request.timeoutMs
   const connection =
     context.connections.connectedTo(broker) ?? (await abort.step(() => dial(context, request)))
-  if (connection.requestsInFlight >= READS_IN_FLIGHT_MAX)
+  // Reads may take half of the request slots that long polls leave. The rest is for writes and heartbeats.
+  const { requestsInFlight } = connection
+  if (requestsInFlight >= (REQUESTS_IN_FLIGHT_MAX + context.connections.longPolls.countAt(connection)) / 2)
     throw new VltavaError(
       'SERVER_BUSY',
-      `${READS_IN_FLIGHT_MAX} requests wait for this broker already; read less at a time.`,
+      `${requestsInFlight} requests wait for this broker already; read less at a time.`,
     )
   const { topicId } = topic
   const { leaderEpoch } = topic.partitions[partition]!

@@ -6,6 +6,7 @@ import { checkHealth } from '../../client/admin/health/check-health.ts'
 import type { ClusterHealth, ClusterProblem } from '../../client/admin/health/health-report.ts'
 import type { ConnectionPool } from '../../client/cluster/client-context.ts'
 import { closeClientContext, createClientContext } from '../../client/cluster/create-client-context.ts'
+import { LongPolls } from '../../client/cluster/long-polls.ts'
 import { resolveCreateClientOptions } from '../../client/common/client-options.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Connection } from '../../net/connection.ts'
@@ -101,6 +102,7 @@ export class HealthMonitor {
 /** Lends the broker's connections to its peers, so that the check needs no credentials, and no address that only clients reach. */
 function peerPool({ services }: BrokerNode): ConnectionPool {
   return {
+    longPolls: new LongPolls(),
     async dial({ brokerId }) {
       const peer = await services.peers.connect(brokerId ?? services.nodeId)
       const lent: Pick<Connection, 'supports' | 'request'> = {

@@ -318,6 +318,22 @@ describe('reader', () => {
     expect(harness.cluster.broker(1).callsOf(fetch).length).toBeLessThan(25)
   })
 
+  it.each(['reader', 'client'] as const)(
+    'a broker that cannot park fetches -> the %s polls once a second',
+    async (kind) => {
+      const { cluster, clock, topic, read } = await withOrders(kind, [1])
+      const broker = cluster.broker(1)
+      broker.onFetch = (call) =>
+        cluster.fetch(1, { ...call, body: { ...call.body, maxWaitMs: 0, session: null } })
+      const loop = read({ from: 'beginning', consumer: { maxWaitMs: 10_000 } })
+      await clock.run(10_000)
+      expect(broker.callsOf(fetch).length).toBeLessThan(16)
+      append(topic.partitions[0]!, ['a'])
+      await clock.run(1_000)
+      expect(loop.values).toEqual(['a'])
+    },
+  )
+
   it('the signal aborts while the end offsets are looked up -> ABORTED at once', async () => {
     const harness = await withOrders('reader', [1])
     harness.cluster.broker(1).onListOffsets = never

@@ -1,0 +1,72 @@
+// Keeps long polls from taking all request slots of a connection, which writes and heartbeats need too. Beyond the limit, they
+// take turns at short waits. So every reader makes progress, and the rate of empty responses does not grow with their number.
+import { VltavaError } from '../../model/errors.ts'
+import { LONG_POLLS_MAX } from '../../model/limits.ts'
+
+/** For each lane. All lanes and the fetch sessions together fit into the slots that LONG_POLLS_MAX leaves. */
+const TURNS_MAX = 32
+const TURN_WAIT_MS = 125
+
+/** Each lane has its own turns, so that idle readers delay neither a reader with a backlog nor a worker. */
+type LaneName = 'backlog' | 'idle-reader' | 'idle-worker' | 'group-wait'
+
+interface LongPoll<T> {
+  /** null never waits for a turn. It is for fetch sessions, which are few, and whose requests must keep their order. */
+  readonly lane: LaneName | null
+  readonly maxWaitMs: number
+  /** Checked after a wait for a turn. If false, nothing is sent, and the poll fails with CLOSED. */
+  readonly isWanted?: () => boolean
+  readonly send: (maxWaitMs: number) => Promise<T>
+}
+
+interface Slots {
+  count: number
+}
+
+interface Lane extends Slots {
+  /** Oldest first. Empty unless all turns are taken. */
+  readonly waiting: (() => void)[]
+}
+
+interface ConnectionPolls extends Slots {
+  readonly lanes: { [Name in LaneName]?: Lane }
+}
+
+export class LongPolls {
+  readonly #byConnection = new WeakMap<object, ConnectionPolls>()
+
+  countAt(connection: object): number {
+    const { count, lanes } = this.#pollsOf(connection)
+    return Object.values(lanes).reduce((sum, lane) => sum + lane.count, count)
+  }
+
+  send<T>(connection: object, { lane: name, maxWaitMs, isWanted, send }: LongPoll<T>): Promise<T> {
+    const polls = this.#pollsOf(connection)
+    if (name === null || polls.count < LONG_POLLS_MAX) return occupy(polls, send(maxWaitMs))
+    const lane = polls.lanes[name] ?? { count: 0, waiting: [] }
+    polls.lanes[name] = lane
+    const startTurns = (): void => {
+      while (lane.count < TURNS_MAX && lane.waiting.length > 0) lane.waiting.shift()!()
+    }
+    return new Promise((resolve, reject) => {
+      lane.waiting.push(() => {
+        if (isWanted?.() === false) reject(new VltavaError('CLOSED'))
+        else resolve(occupy(lane, send(Math.min(maxWaitMs, TURN_WAIT_MS))).finally(startTurns))
+      })
+      startTurns()
+    })
+  }
+
+  #pollsOf(connection: object): ConnectionPolls {
+    const polls = this.#byConnection.get(connection) ?? { count: 0, lanes: {} }
+    this.#byConnection.set(connection, polls)
+    return polls
+  }
+}
+
+function occupy<T>(slots: Slots, response: Promise<T>): Promise<T> {
+  const release = (): void => void slots.count--
+  slots.count++
+  response.then(release, release)
+  return response
+}
