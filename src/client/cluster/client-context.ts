@@ -10,7 +10,10 @@ import type { Connections } from './connections.ts'
 import type { LastPositions } from './last-positions.ts'
 import type { MetadataCache } from './metadata-cache.ts'
 
-export type ConnectionPool = Pick<Connections, 'dial' | 'connectedTo' | 'isBackingOff' | 'close' | 'longPolls'>
+export type ConnectionPool = Pick<
+  Connections,
+  'dial' | 'connectedTo' | 'isBackingOff' | 'close' | 'longPolls'
+>
 
 /** State shared by all producers, consumers and admin calls of one client. */
 export interface ClientContext {

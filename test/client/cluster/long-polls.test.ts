@@ -1,4 +1,3 @@
-import { setImmediate as nextTurn } from 'node:timers/promises'
 import { expect, it } from 'vitest'
 import { type Deferred, deferred } from '../../../src/base/async/deferred.ts'
 import { LongPolls } from '../../../src/client/cluster/long-polls.ts'
@@ -15,8 +14,8 @@ it('long polls beyond the limit -> take short turns in order, lane by lane, and 
       .catch((error) => error)
   }
   const waitsOf = (...names: string[]) => names.map((name) => sent.get(name)?.waitMs)
-  for (let i = 0; i < LONG_POLLS_MAX; i++) void poll(`parked-${i}`)
-  for (let i = 0; i < 32; i++) void poll(`turn-${i}`)
+  const earlier = Array.from({ length: LONG_POLLS_MAX }, (_, i) => poll(`parked-${i}`))
+  for (let i = 0; i < 32; i++) earlier.push(poll(`turn-${i}`))
   const [closed] = [
     poll('closed'),
     poll('first'),
@@ -37,6 +36,6 @@ it('long polls beyond the limit -> take short turns in order, lane by lane, and 
   expect(await closed).toMatchObject({ code: 'CLOSED' })
   expect(waitsOf('closed', 'first', 'second')).toEqual([undefined, 125, undefined])
   for (const { resolve } of sent.values()) resolve()
-  await nextTurn()
+  await Promise.all(earlier)
   expect([polls.countAt(connection), ...waitsOf('second')]).toEqual([1, 125])
 })

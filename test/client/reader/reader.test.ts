@@ -321,11 +321,12 @@ describe('reader', () => {
   it.each(['reader', 'client'] as const)(
     'a broker that cannot park fetches -> the %s polls once a second',
     async (kind) => {
-      const { cluster, clock, topic, read } = await withOrders(kind, [1])
+      const harness = await withOrders(kind, [1])
+      const { cluster, clock, topic } = harness
       const broker = cluster.broker(1)
       broker.onFetch = (call) =>
         cluster.fetch(1, { ...call, body: { ...call.body, maxWaitMs: 0, session: null } })
-      const loop = read({ from: 'beginning', consumer: { maxWaitMs: 10_000 } })
+      const loop = harness.read({ from: 'beginning', consumer: { maxWaitMs: 10_000 } })
       await clock.run(10_000)
       expect(broker.callsOf(fetch).length).toBeLessThan(16)
       append(topic.partitions[0]!, ['a'])

@@ -63,7 +63,12 @@ const LIMITS: readonly Limit[] = [
     user: follow(() => undefined),
     requestsPerSecondMax: 2_000,
   },
-  { name: 'request slots, by workers', users: 1_100, user: run('work'), requestsPerSecondMax: 1_100 },
+  {
+    name: 'request slots, by followed keys and workers',
+    users: 1_050,
+    user: (rig, i) => (i < 800 ? followKey : run('work'))(rig, i),
+    requestsPerSecondMax: 1_100,
+  },
   {
     name: 'request slots, by reads',
     users: 1_500,
@@ -83,7 +88,7 @@ const LIMITS: readonly Limit[] = [
       if (i >= 300) return await followKey(rig, i)
       const receipt = await rig.other.send('', { key: 'k' })
       return await rig.other
-        .waitForGroup(`absent-${i}`, receipt, { timeout: '25s' })
+        .waitForGroup(`absent-${i}`, receipt, { timeout: '12s' })
         .catch((error: VltavaError) => {
           if (error.code !== 'REQUEST_TIMED_OUT') throw error
         })
