@@ -98,6 +98,7 @@ const GROUPS: readonly Group[] = [
     slow: [
       'broker/{groups/group-coordinator,groups/offset-transactions,groups/share-groups,fetch/unread-responses,transactions/transaction-coordinator}',
       'broker/object-storage/{backup/*,damage/{last-copies,loading-leader},ownership/copies,restore/{restore,downloads,key-index}}',
+      'broker/keys/key-check',
       'broker/fetch/recycled-buffers',
       'broker/groups/offset-epochs',
       'broker/keys/record-loss',

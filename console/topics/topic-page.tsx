@@ -2,9 +2,10 @@ import { Fragment, type VNode } from 'preact'
 import { useCallback, useState } from 'preact/hooks'
 import type { TopicHealthSnapshot } from '../../src/client/admin/cluster-summary-admin.ts'
 import { hasDeadLetterPrefix } from '../../src/client/dead-letters/dead-letter-names.ts'
+import { describeKeyCheck } from '../../src/model/key-check.ts'
 import { isInternalTopicName } from '../../src/model/topic-name.ts'
 import { useClient } from '../app/client.ts'
-import { useHasKeyIndex } from '../app/key-index.ts'
+import { type KeyIndexState, useKeyIndex } from '../app/key-index.ts'
 import { useOperations, usePermissions } from '../app/permissions.ts'
 import { usePoll } from '../app/poll.ts'
 import { href } from '../app/route.ts'
@@ -43,7 +44,7 @@ export function TopicPage({
   const { surveys } = useClient().admin
   const polled = usePoll(useCallback((last: TopicHealthSnapshot | null) => surveys.topics(last), [surveys]))
   const found = polled.value?.topics.find(({ name }) => name === topic)
-  const hasKeyIndex = useHasKeyIndex(topic, found?.topicId)
+  const { hasKeyIndex, keyCheck } = useKeyIndex(topic, found?.topicId)
   const allowed = useOperations('topic', topic) ?? []
   const mayAlterCluster = usePermissions().cluster.includes('alter')
   const [action, setAction] = useState<(typeof ACTIONS)[number] | null>(null)
@@ -84,7 +85,7 @@ export function TopicPage({
     ) : (
       // Keyed by topic id, so that a recreated topic of the same name inherits no UI state, such as a typed confirmation.
       <Fragment key={found.topicId}>
-        {hasKeyIndex && <KeyIndexNote />}
+        <KeyIndexNote topic={topic} hasKeyIndex={hasKeyIndex} keyCheck={keyCheck} />
         <Tabs
           label="Topic"
           base={['topics', topic]}
@@ -110,7 +111,13 @@ export function TopicPage({
   )
 }
 
-function KeyIndexNote(): VNode {
+function KeyIndexNote({
+  topic,
+  hasKeyIndex,
+  keyCheck,
+}: KeyIndexState & { readonly topic: string }): VNode | null {
+  if (keyCheck !== undefined) return <p class="muted">{describeKeyCheck(topic, keyCheck)}</p>
+  if (!hasKeyIndex) return null
   return (
     <p class="muted">
       <Badge tone="plain">Key index</Badge> Each key stays in one partition, so this topic cannot get more

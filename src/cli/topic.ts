@@ -265,7 +265,7 @@ async function describe(name: string, options: CommonOptions, terminal: Terminal
     }))
     const { isStale, id, requestedReplicationFactor, targetReplicationFactor } = topic
     const factors = { requestedReplicationFactor, targetReplicationFactor }
-    printJson(terminal, { isStale, name: topic.name, id, ...factors, partitions })
+    printJson(terminal, { isStale, name: topic.name, id, ...factors, keyCheck: topic.keyCheck, partitions })
     return EXIT.done
   }
   const hasObservers = topic.partitions.some(({ observers }) => observers.length > 0)
@@ -285,6 +285,7 @@ async function describe(name: string, options: CommonOptions, terminal: Terminal
   const partitionsTable = table(hasObservers ? `${header} OBSERVERS` : header, rows)
   const stale = topic.isStale ? ' (stale metadata: leaders and ISR as last known)' : ''
   terminal.stdout.write(`topic ${topic.name}, id ${topic.id}${factorNote(topic)}${stale}\n${partitionsTable}`)
+  if (topic.keyCheck !== undefined) terminal.stdout.write(`\n${topic.keyCheck.detail}\n`)
   for (const details of [tiersTable(topic), inPlaceNote(topic), lagTable(topic)])
     if (details !== '') terminal.stdout.write(`\n${details}`)
   for (const partition of topic.partitions) {

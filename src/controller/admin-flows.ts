@@ -22,6 +22,7 @@ import {
 } from '../metadata/decisions/decide-create-topic.ts'
 import { decideDeleteTopic } from '../metadata/decisions/decide-delete-topic.ts'
 import { decideEnableFeature } from '../metadata/decisions/decide-feature-gate.ts'
+import { decideKeyCheckReport } from '../metadata/decisions/decide-key-check.ts'
 import { decideReassign } from '../metadata/decisions/decide-reassign.ts'
 import { decideReplicaRole } from '../metadata/decisions/decide-replica-role.ts'
 import type { DecisionContext } from '../metadata/decisions/decision.ts'
@@ -40,6 +41,7 @@ import type { alterConfigs } from '../protocol/configs.ts'
 import type { electLeaders } from '../protocol/elect-leaders.ts'
 import { wireErrorOrNone } from '../protocol/error-schema.ts'
 import type { createOffsetsTopic } from '../protocol/groups/group-admin.ts'
+import type { reportKeyCheck } from '../protocol/keys/report-key-check.ts'
 import type { readMetadataLog } from '../protocol/metadata-log.ts'
 import type { enableJobControls, enableShareGroups } from '../protocol/queues/share-group-peer-apis.ts'
 import type { alterPartitionReassignments, listPartitionReassignments } from '../protocol/reassign.ts'
@@ -116,6 +118,15 @@ export class AdminHandlers {
     return {
       body: await this.#options.controller.run(
         (context) => decideEnableFeature(context, gate),
+        body.timeoutMs,
+      ),
+    }
+  }
+
+  async reportKeyCheck({ body }: Call<typeof reportKeyCheck>): Reply<typeof reportKeyCheck> {
+    return {
+      body: await this.#options.controller.run(
+        (context) => decideKeyCheckReport(context, body),
         body.timeoutMs,
       ),
     }

@@ -24,6 +24,7 @@ import { alterConfigs } from '../protocol/configs.ts'
 import { electLeaders } from '../protocol/elect-leaders.ts'
 import { createOffsetsTopic } from '../protocol/groups/group-admin.ts'
 import { enableKeyIndex } from '../protocol/keys/enable-key-index.ts'
+import { reportKeyCheck } from '../protocol/keys/report-key-check.ts'
 import { readMetadataLog } from '../protocol/metadata-log.ts'
 import { allocateProducerIds } from '../protocol/produce.ts'
 import { enableJobControls, enableShareGroups } from '../protocol/queues/share-group-peer-apis.ts'
@@ -240,6 +241,7 @@ export class ControllerNode {
     router.handle(createOffsetsTopic, (call) => admin().createOffsetsTopic(call))
     router.handle(enableShareGroups, (call) => admin().enableShareGroups(call))
     router.handle(enableJobControls, (call) => admin().enableFeature('job-controls-enabled', call))
+    router.handle(reportKeyCheck, (call) => admin().reportKeyCheck(call))
     router.handle(enableKeyIndex, (call) => admin().enableFeature('key-index-enabled', call))
     router.handle(createTransactionsTopic, (call) => admin().createTransactionsTopic(call))
     router.handle(createTimersTopic, (call) => admin().createTimersTopic(call))

@@ -16,6 +16,7 @@ import type {
   TopicName,
   TopicPartition,
 } from '../model/ids.ts'
+import type { KeyCheck } from '../model/key-check.ts'
 import type { AdvertisedListeners } from '../model/listeners/advertised-listeners.ts'
 import type { Quota } from '../model/quotas.ts'
 import type { Recovery } from '../model/recovery.ts'
@@ -133,6 +134,8 @@ export interface TopicImage {
   readonly partitions: readonly PartitionImage[]
   /** Absent while both of its fields would be null. */
   readonly replication?: TopicReplication | undefined
+  /** Present while the topic waits for the key index, or after that was refused. */
+  readonly keyCheck?: KeyCheck | undefined
 }
 
 /** Users, ACLs and quotas. Each Map object is reused until a record changes it, so it can serve as a cache key. */

@@ -92,6 +92,9 @@ function applyByType(draft: ImageDraft, record: MetadataRecord, metadataOffset: 
     case 'topic-deleted':
       applyTopicRecord(draft, record, metadataOffset)
       return
+    case 'key-check-changed':
+      draft.setKeyCheck(record.topicId, record.keyCheck)
+      return
     case 'broker-configs-changed':
       draft.setBrokerConfigs(record.brokerId, toConfigMap(record.configs))
       return

@@ -77,7 +77,10 @@ function topicsWithChangedConfigs(before: ClusterImage, after: ClusterImage): re
   if (before.topics === after.topics) return []
   return [...after.topics.values()].filter((topic) => {
     const previous = before.topics.get(topic.topicId)
-    return previous !== undefined && previous.configs !== topic.configs
+    // A key check changes what leaders accept, as a config does.
+    return (
+      previous !== undefined && (previous.configs !== topic.configs || previous.keyCheck !== topic.keyCheck)
+    )
   })
 }
 

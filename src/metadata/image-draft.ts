@@ -3,6 +3,7 @@
 import { assert } from '../base/assert.ts'
 import { copyMapWithChanges } from '../base/sharded-immutable-map.ts'
 import type { MetadataOffset, NodeId, TopicId, TopicName, TopicPartition } from '../model/ids.ts'
+import type { KeyCheck } from '../model/key-check.ts'
 import { DELETED_TOPICS_MAX } from '../model/limits.ts'
 import { AccessDraft } from './access-draft.ts'
 import type {
@@ -96,6 +97,13 @@ export class ImageDraft {
     const { replication: _, ...rest } = topic
     const isEmpty = replication.requested === null && replication.target === null
     this.#writableTopics().set(topicId, isEmpty ? rest : { ...rest, replication })
+  }
+
+  setKeyCheck(topicId: TopicId, keyCheck: KeyCheck | null): void {
+    const topic = this.topic(topicId)
+    assert(topic !== undefined, `key check of unknown topic ${topicId}`)
+    const { keyCheck: _, ...rest } = topic
+    this.#writableTopics().set(topicId, keyCheck === null ? rest : { ...rest, keyCheck })
   }
 
   setStaticTopicDefaults(configs: ConfigMap): void {

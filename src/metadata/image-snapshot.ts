@@ -34,13 +34,14 @@ function* headerAndStateRecords(image: ClusterImage): Generator<SnapshotRecord> 
   const { metadataOffset, clusterId, voters, metadataVersion } = image
   yield { type: 'snapshot', metadataOffset, clusterId, voters, metadataVersion, tracksAcceptedLoss: true }
   for (const broker of image.brokers.values()) yield { type: 'broker', ...broker }
-  for (const { topicId, name, overrides, partitions, replication } of image.topics.values()) {
+  for (const { topicId, name, overrides, partitions, replication, keyCheck } of image.topics.values()) {
     yield {
       type: 'topic',
       topicId,
       name,
       configs: toConfigList(overrides),
       ...(replication && { replication }),
+      ...(keyCheck && { keyCheck }),
     }
     for (const partition of partitions) yield { type: 'partition', ...partition }
   }
@@ -157,7 +158,7 @@ class ImageBuilder {
   }
 
   #addTopic(record: Extract<SnapshotRecord, { readonly type: 'topic' }>): void {
-    const { topicId, name, replication } = record
+    const { topicId, name, replication, keyCheck } = record
     requireValidSnapshot(
       !this.#topics.has(topicId) && !this.#topicIdsByName.has(name),
       `has topic ${name} twice`,
@@ -171,6 +172,7 @@ class ImageBuilder {
       overrides,
       partitions,
       ...(replication && { replication }),
+      ...(keyCheck && { keyCheck }),
     })
     this.#topicIdsByName.set(name, topicId)
   }

@@ -15,6 +15,7 @@ import {
   topicIdSchema,
 } from '../model/id-schemas.ts'
 import { kafkaAddressSchema } from '../model/kafka-address.ts'
+import { keyCheckSchema } from '../model/key-check.ts'
 import {
   GROUP_NAME_MAX_CHARACTERS,
   REPLICAS_MAX,
@@ -411,6 +412,12 @@ export const metadataRecordSchema = union({
   'upgrade-finalized': struct({
     /** The newest version that the active controller's release reads. */
     metadataVersion: metadataVersionSchema,
+  }),
+  /** Records a step of the check that precedes the key index of an existing topic. */
+  'key-check-changed': struct({
+    topicId: topicIdSchema,
+    /** The complete new state; null once the check has passed or was cancelled. */
+    keyCheck: nullable(keyCheckSchema),
   }),
 })
 

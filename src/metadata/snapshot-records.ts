@@ -15,6 +15,7 @@ import {
 } from '../model/id-schemas.ts'
 import type { BrokerEpoch } from '../model/ids.ts'
 import { kafkaAddressSchema } from '../model/kafka-address.ts'
+import { keyCheckSchema } from '../model/key-check.ts'
 import {
   GROUP_NAME_MAX_CHARACTERS,
   REPLICAS_MAX,
@@ -136,6 +137,8 @@ export const snapshotRecordSchema = union({
     configs: configsSchema,
     /** Absent unless the owner chose the replication factor, or it is being changed. */
     replication: optional(topicReplicationSchema),
+    /** Present while the topic waits for the key index, or after that was refused. */
+    keyCheck: optional(keyCheckSchema),
   }),
   partition: struct(partitionFields),
   'deleted-topic': struct({ topicId: topicIdSchema, metadataOffset: metadataOffsetSchema }),

@@ -51,6 +51,7 @@ export const METADATA_FORMAT_CHANGES = [
   { record: 'job-controls-enabled' },
   { record: 'key-index-enabled' },
   { record: 'upgrade-finalized' },
+  { record: 'key-check-changed' },
 ] as const satisfies readonly MetadataFormatChange[]
 
 type AddedRecord = Extract<(typeof METADATA_FORMAT_CHANGES)[number], { readonly record: string }>['record']
@@ -102,6 +103,9 @@ export const KEY_INDEX_METADATA_VERSION = versionOfRecord('key-index-enabled')
 
 /** A controller that reads this version elects a leader for a partition that awaits a comparison of its logs. */
 export const LOG_COMPARISON_METADATA_VERSION = versionOfRecord('upgrade-finalized')
+
+/** From this version on, an existing topic can get the key index. */
+export const KEY_CHECK_METADATA_VERSION = versionOfRecord('key-check-changed')
 
 function versionOfRecord(type: string): number {
   return METADATA_FORMAT_CHANGES.findIndex((change) => 'record' in change && change.record === type) + 1

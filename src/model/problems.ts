@@ -70,6 +70,7 @@ export const PROBLEMS = {
   'leader-cannot-load': kind('unavailable', 'A leader cannot load its log from the object store'),
   'partitions-below-minimum': kind('unavailable', 'Partitions have too few in-sync replicas for acks=all'),
   'partitions-under-replicated': kind('degraded', 'Partitions have a replica that is out of sync'),
+  'key-index-refused': kind('notice', 'A topic cannot get the key index that was requested'),
   'key-index-stalled': kind('warning', 'A replica cannot update its key index'),
   'erasure-overdue': kind('warning', 'An erasure takes longer than allowed'),
   'key-index-behind': kind('warning', 'A replica is building its key index'),

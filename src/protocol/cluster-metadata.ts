@@ -7,6 +7,7 @@ import {
   partitionIndexSchema,
   topicIdSchema,
 } from '../model/id-schemas.ts'
+import { keyCheckSchema } from '../model/key-check.ts'
 import {
   LISTENER_NAME_MAX_CHARACTERS,
   NODES_MAX,
@@ -80,6 +81,8 @@ const topicMetadataSchema = struct({
   replication: optional(topicReplicationSchema),
   /** Whether retention deletes records by age or size. Absent up to 0.4.0. */
   expiresRecords: optional(boolean()),
+  /** Present while the topic waits for the key index, or after that was refused. */
+  keyCheck: optional(keyCheckSchema),
 })
 
 export const clusterMetadata = defineApi({

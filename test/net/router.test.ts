@@ -422,6 +422,7 @@ describe('router', () => {
         'enable-share-groups': peer,
         'enable-job-controls': peer,
         'enable-key-index': peer,
+        'report-key-check': peer,
         'list-share-topics': peer,
         'find-slowest-queues': peer,
         'expect-dead-letters': peer,

@@ -1,7 +1,8 @@
 // What the handlers of append and get-keys share.
 import { VltavaError } from '../../model/errors.ts'
 import type { TopicPartition } from '../../model/ids.ts'
-import { KEYS_PER_REQUEST_MAX } from '../../model/keys.ts'
+import { addKeyIndexCommand, describeKeyCheck, isKeyCheckRunning } from '../../model/key-check.ts'
+import { hasKeyIndex, KEYS_PER_REQUEST_MAX } from '../../model/keys.ts'
 import type { WireError } from '../../protocol/error-schema.ts'
 import { partitionForKey } from '../../record/key-partition.ts'
 import type { KeyIndexes } from '../../storage/keys/key-indexes.ts'
@@ -43,10 +44,17 @@ export function indexRequiredError(
   { topicId }: TopicPartition,
   feature: string,
 ): VltavaError {
-  const name = registry.appliedImage.topics.get(topicId)?.name ?? topicId
+  const { name = topicId, keyCheck, configs } = registry.appliedImage.topics.get(topicId) ?? {}
+  // The topic has got its index while the request was waiting.
+  if (configs !== undefined && hasKeyIndex(configs)) return new VltavaError('KEY_INDEX_LOADING')
+  if (keyCheck !== undefined)
+    return new VltavaError(
+      isKeyCheckRunning(keyCheck) ? 'KEY_INDEX_LOADING' : 'KEY_INDEX_REQUIRED',
+      describeKeyCheck(name, keyCheck),
+    )
   return new VltavaError(
     'KEY_INDEX_REQUIRED',
-    `${feature} needs a key index, which topic ${name} lacks. Create a topic with keyIndex: true (key.index=true); it cannot be added later.`,
+    `${feature} needs a key index, which topic ${name} lacks. Create the topic with keyIndex: true, or run: ${addKeyIndexCommand(name)}`,
   )
 }
 

@@ -12,6 +12,7 @@ import { handleAppend } from './append-flow.ts'
 import { handleErase } from './erase-flow.ts'
 import { ErasureStatus } from './erasure-status.ts'
 import { GetHandler } from './get-flow.ts'
+import { KeyChecker } from './key-checker.ts'
 import { KeyLookup } from './key-lookup.ts'
 import type { KeyServices } from './key-requests.ts'
 import { LeadershipConfirmer } from './leadership-confirmer.ts'
@@ -32,6 +33,7 @@ export function keysFeature(
   const requestDiskReserve: KeyServices['requestDiskReserve'] = ({ topicId, partition }) =>
     announceJobOutcomes(context, { topicId, partition })
   const services = { ...parts, environment, registry, lookup, leadership, requestDiskReserve }
+  const checker = new KeyChecker(context)
   const gets = new GetHandler(services)
   return {
     indexes,
@@ -47,7 +49,8 @@ export function keysFeature(
       router.handle(confirmLeader, ({ body }) => ({ body: leadership.handle(body) }))
     },
     memory: () => ({ key_indexes: indexes.budget }),
-    problems: () => findProblems(indexes, registry),
+    onImage: () => checker.onImage(),
+    problems: () => [...findProblems(indexes, registry), ...checker.problems()],
   }
 }
 

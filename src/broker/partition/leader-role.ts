@@ -32,7 +32,12 @@ import {
   readReplica,
   replicaBounds,
 } from './replica-read.ts'
-import { type TopicLimits, timestampBoundsOf, usesLogAppendTime } from './topic-limits.ts'
+import {
+  enforcedKeyPartition,
+  type TopicLimits,
+  timestampBoundsOf,
+  usesLogAppendTime,
+} from './topic-limits.ts'
 import { VerificationGuards } from './verification-guards.ts'
 
 export interface LeaderRoleOptions {
@@ -191,7 +196,7 @@ export class LeaderRole implements ReadableReplica, TopicPartition {
         maxBytes: this.#limits.maxMessageBytes,
         origin: 'producer',
         needsKeys: this.#limits.cleanupCompacts,
-        keyPartition: this.#limits.keyPartition ?? null,
+        keyPartition: enforcedKeyPartition(this.#limits),
         timestampBounds: timestampBoundsOf(this.#limits, clock),
         onValidBatch,
       })

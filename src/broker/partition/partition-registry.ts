@@ -390,6 +390,7 @@ export class PartitionRegistry {
     const { key, log } = partition
     const { brokers } = this.#targetImage
     const { config, logSettings } = this.#logs.settingsOf(topic)
+    const placement = { partition: log.partition, partitionsCount: topic.partitions.length }
     // A spread would give each partition's limits a hidden class of their own, and every append reads them.
     const limits: Required<TopicLimits> = {
       maxMessageBytes: config.maxMessageBytes,
@@ -405,9 +406,9 @@ export class PartitionRegistry {
       // The leader gives a timer without a key one.
       cleanupCompacts: config.cleanupCompacts && topic.name !== TIMERS_TOPIC,
       isInternal: isWrittenOnlyByBrokers(topic.name),
-      keyPartition: config.hasKeyIndex
-        ? { partition: log.partition, partitionsCount: topic.partitions.length }
-        : null,
+      keyPartition: config.hasKeyIndex ? placement : null,
+      keyCheck:
+        topic.keyCheck?.phase === 'enforcing' ? { ...placement, checkId: topic.keyCheck.checkId } : null,
     }
     // Clear the outdated flag before the update, so that metadata that arrives meanwhile sets it again.
     this.#outdatedPartitions.delete(key)

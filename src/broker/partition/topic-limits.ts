@@ -1,4 +1,5 @@
 import type { TopicConfig } from '../../metadata/settings/topic-configs.ts'
+import type { MetadataOffset } from '../../model/ids.ts'
 import type { KeyPartition, TimestampBounds } from '../../record/record-rules.ts'
 
 /** The configs by which a leader changes or refuses batches. Without them, it stores what producers send. */
@@ -25,6 +26,12 @@ export interface TopicLimits extends Partial<BatchConfigs> {
   readonly isInternal?: boolean
   /** Set if the topic has a key index. */
   readonly keyPartition?: KeyPartition | null
+  /** Set while the topic has no key index yet, but its check already enforces the partitions of keys. */
+  readonly keyCheck?: (KeyPartition & { readonly checkId: MetadataOffset }) | null
+}
+
+export function enforcedKeyPartition({ keyPartition, keyCheck }: TopicLimits): KeyPartition | null {
+  return keyPartition ?? keyCheck ?? null
 }
 
 export function usesLogAppendTime({ timestampType, isInternal }: TopicLimits): boolean {

@@ -34,6 +34,7 @@ function topicMetadata(topic: TopicImage): TopicMetadata {
     })),
     ...(topic.replication && { replication: topic.replication }),
     expiresRecords: expiresRecords(topic.configs),
+    ...(topic.keyCheck && { keyCheck: topic.keyCheck }),
   }
 }
 

@@ -98,7 +98,7 @@ export function topicConfigEntries(
       allowed: allowedValues(row),
       doc: row.inert === undefined ? row.doc : `Has no effect. ${row.doc}`,
       source: isDefault ? defaultSource : 'topic',
-      dynamic: setting !== KEY_INDEX,
+      dynamic: setting !== KEY_INDEX || value !== 'true',
       hasEffect: row.inert === undefined,
     }
   })

@@ -19,6 +19,7 @@ import type { PendingAck } from '../partition/delayed-requests.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
 import type { Partition } from '../partition/partition.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
+import { enforcedKeyPartition } from '../partition/topic-limits.ts'
 import type { TransactionVerification } from '../partition/verification-guards.ts'
 import { type WriteListener, WriteWatcher } from '../partition/write-watcher.ts'
 import { BatchRecompressor, type Recompression, recompressionFor } from './batch-recompressor.ts'
@@ -257,14 +258,18 @@ class ProduceOperation {
         return undefined
       }
       const request = { batches: target.batches, acks: this.acks, counters }
-      const converted = this.#options.recompressor.recompress(
-        requireWritableLeader(append),
-        request,
-        recompression,
-      )
+      const role = requireWritableLeader(append)
+      const { limits } = role
+      const converted = this.#options.recompressor.recompress(role, request, recompression)
       if (converted instanceof Promise) {
         return converted
-          .then((batches) => this.#appendConverted(append, batches))
+          .then((batches) => {
+            const leader = requireWritableLeader(append)
+            // The topic may have begun to get a key index since the batches were validated.
+            if (enforcedKeyPartition(leader.limits) && !enforcedKeyPartition(limits))
+              leader.validate(batches, this.acks)
+            this.#appendConverted(append, batches)
+          })
           .catch((thrown: unknown) => this.#reject(append, thrown))
       }
       this.#appendConverted(append, converted)

@@ -10,6 +10,7 @@ import {
 } from '../../metadata/settings/topic-defaults.ts'
 import { checkTopicChange, type TopicConfigs } from '../../metadata/settings/topic-rules.ts'
 import type { AclOperation } from '../../model/acls.ts'
+import { hasKeyIndex } from '../../model/keys.ts'
 import { REPLICAS_PER_BROKER_MAX } from '../../model/limits.ts'
 import { hasWorkerTopicPrefix } from '../../model/topic-name.ts'
 import { formatCount, plural } from '../terminal/output.ts'
@@ -26,6 +27,9 @@ import { type Change, diffValues, type Plan, type PlanOptions } from './changes.
 import { type DesiredTopic, plainConfigs } from './desired-state.ts'
 import { defaultsAfter } from './plan-defaults.ts'
 import { recordLossWarnings } from './record-loss.ts'
+
+const KEY_CHECK_WARNING =
+  'The key index is permanent. The brokers first read the whole topic, and refuse it if a key is in the wrong partition.'
 
 export function planTopics(
   plan: Plan,
@@ -200,11 +204,8 @@ class TopicPlanner {
       )
   }
 
-  #alterConfigs(
-    topic: DesiredTopic,
-    { name, configs: before, replicaCounts }: ActualTopic,
-    newFactor: number | null,
-  ): void {
+  #alterConfigs(topic: DesiredTopic, found: ActualTopic, newFactor: number | null): void {
+    const { name, configs: before, replicaCounts } = found
     const desired = plainConfigs(topic.configs)
     const { replicationFactor } = replicaCounts[0]
     // Brokers cap min.insync.replicas at the replication factor, so a higher stored value already has this effect.
@@ -221,7 +222,7 @@ class TopicPlanner {
     this.requirePermission('alter-configs', topic)
     const unpruned: Configs = new Map([...before, ...desired])
     const after = prunes ? desired : unpruned
-    this.#checkRules(topic, before, after)
+    this.#checkRules(topic, found, after)
     const effective = (overrides: Configs): Configs => this.#resolve({ name, overrides })
     const warnings = recordLossWarnings(effective(before), effective(after))
     const prunesRecords =
@@ -234,7 +235,7 @@ class TopicPlanner {
       topic: name,
       configs: changed,
       prunesRecords,
-      warnings,
+      warnings: hasKeyIndex(after) && !hasKeyIndex(before) ? [...warnings, KEY_CHECK_WARNING] : warnings,
       ...(defaults.length > 0 && { defaults: Object.fromEntries(defaults) }),
     })
   }
@@ -324,14 +325,15 @@ class TopicPlanner {
       )
   }
 
-  #checkRules({ name, line }: DesiredTopic, before: Configs | null, after: Configs): void {
+  #checkRules({ name, line, partitions }: DesiredTopic, found: ActualTopic | null, after: Configs): void {
     const resolved = (overrides: Configs): TopicConfigs => ({
       overrides,
       configs: this.#resolve({ name, overrides }),
     })
     const { refusals } = checkTopicChange({
       name,
-      before: before && resolved(before),
+      before: found && resolved(found.configs),
+      partitions: Array.from({ length: partitions?.value ?? found?.partitions ?? 1 }, () => ({})),
       after: resolved(after),
       hasObjectStore: this.#actual.hasObjectStore,
     })

@@ -156,7 +156,7 @@ function checkExisting(
   if (isIndexed(topic) && !isIndexed(existing))
     report.blockers.add(
       'key-index-missing',
-      'These topics exist on the target without the key index of the source, which cannot be added. Delete the topic there.',
+      'These topics exist on the target without the key index of the source. Set key.index=true on them, or delete them there.',
       name,
     )
   if (isIndexed(existing) && !isIndexed(topic) && existing.leaders.length > 1)

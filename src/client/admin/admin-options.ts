@@ -71,7 +71,7 @@ export const CREATE_TOPIC_OPTIONS = {
    */
   queue: booleanOption(false),
   /**
-   * Indexes keys and ids, for `get`, `update`, `ifVersion` and `id`. Sets `key.index`, which cannot change later, and excludes tiering and
+   * Indexes keys and ids, for `get`, `update`, `ifVersion` and `id`. Sets `key.index`, which cannot be turned off, and excludes tiering and
    * added partitions. With `ifNotExists`, an existing topic without the index fails with INVALID_CONFIG. Default false.
    */
   keyIndex: booleanOption(false),

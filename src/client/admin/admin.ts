@@ -8,6 +8,7 @@ import type {
   PartitionIndex,
   TopicId,
 } from '../../model/ids.ts'
+import { describeKeyCheck } from '../../model/key-check.ts'
 import { isInternalTopicName } from '../../model/topic-name.ts'
 import { electLeaders } from '../../protocol/elect-leaders.ts'
 import { fromWireError } from '../../protocol/error-schema.ts'
@@ -154,6 +155,8 @@ export interface TopicDescription extends TopicListing {
   readonly requestedReplicationFactor?: number
   /** The replication factor to which the controller is changing the partitions. Absent if no change is in progress. */
   readonly targetReplicationFactor?: number
+  /** Present while the topic waits for the key index, or after that was refused. */
+  readonly keyCheck?: { readonly isRefused: boolean; readonly detail: string }
   /** The leader, the replicas and the offsets of each partition. */
   readonly partitions: readonly PartitionDescription[]
 }
@@ -360,8 +363,10 @@ export class Admin {
   }
 
   /**
-   * Changes topic configs atomically, and waits up to 5 s until every reachable broker has applied the change.
-   * @throws VltavaError INVALID_CONFIG, UNKNOWN_TOPIC_OR_PARTITION, INVALID_TOPIC, INVALID_ARGUMENT
+   * Changes topic configs atomically, and waits up to 5 s until every reachable broker has applied the change. With `key.index=true`,
+   * it also waits until the brokers have checked the topic's keys; the other configs change even if that check fails.
+   * @throws VltavaError INVALID_CONFIG, UNKNOWN_TOPIC_OR_PARTITION, INVALID_TOPIC, INVALID_ARGUMENT; KEY_INDEX_LOADING if the
+   * check continues after the timeout
    */
   async alterConfigs(options: AlterConfigsOptions): Promise<void> {
     const { timeoutMs, signal, ...request } = resolveAlterConfigs(options)
@@ -485,7 +490,21 @@ export class Admin {
       ...(requested !== null && { requestedReplicationFactor: requested }),
       ...(target !== null && { targetReplicationFactor: target }),
     }
-    return { ...staleFlag(snapshot), name: topic.name, id: topic.topicId, configs, ...factors, partitions }
+    const keyCheck = topic.keyCheck && {
+      keyCheck: {
+        isRefused: topic.keyCheck.phase === 'refused',
+        detail: describeKeyCheck(topic.name, topic.keyCheck),
+      },
+    }
+    return {
+      ...staleFlag(snapshot),
+      name: topic.name,
+      id: topic.topicId,
+      configs,
+      ...factors,
+      ...keyCheck,
+      partitions,
+    }
   }
 
   /** Describes several topics, in the order of the names. */

@@ -1,6 +1,7 @@
 import { VltavaError } from '../../model/errors.ts'
 import { checkGroupId } from '../../model/group-names.ts'
 import type { NodeId } from '../../model/ids.ts'
+import { KEY_INDEX } from '../../model/keys.ts'
 import type { RequestOf } from '../../protocol/api.ts'
 import {
   alterConfigs,
@@ -13,6 +14,7 @@ import { ANY_BROKER, CONTROLLER } from '../cluster/routes.ts'
 import { withPlainNumbers } from '../common/config-units.ts'
 import { isNonNegativeInteger, requireObject, requireTopicName, showValue } from '../common/options.ts'
 import { resolveTimeoutOptions, type TimeoutOptions } from './admin-options.ts'
+import { awaitKeyCheck } from './key-check-wait.ts'
 import { awaitPropagation } from './propagation.ts'
 
 /** The options of `admin.alterConfigs`. */
@@ -157,5 +159,8 @@ export async function changeConfigs(
   request: RequestBody<RequestOf<typeof alterConfigs>>,
 ): Promise<void> {
   const { metadataOffset } = await call.send(alterConfigs, request, CONTROLLER)
-  if (!request.validateOnly) await awaitPropagation(call, metadataOffset)
+  if (request.validateOnly) return
+  await awaitPropagation(call, metadataOffset)
+  if (request.changes.some(({ name, value }) => name === KEY_INDEX && value?.trim().toLowerCase() === 'true'))
+    await awaitKeyCheck(call, request.name)
 }

@@ -1,5 +1,6 @@
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { TopicId } from '../../model/ids.ts'
+import { addKeyIndexCommand } from '../../model/key-check.ts'
 import { hasKeyIndex, KEY_INDEX } from '../../model/keys.ts'
 import { WAIT_FOR_QUEUES, waitForQueuesCommand, waitsForQueues } from '../../model/queues/queue-retention.ts'
 import { createTopic } from '../../protocol/topics.ts'
@@ -54,7 +55,7 @@ export async function requestTopicCreation(
     if (keyIndex && !hasKeyIndex(existing))
       throw new VltavaError(
         'INVALID_CONFIG',
-        `Topic ${topic.name} exists already without a key index, which only a new topic can get. Create another topic, and copy the records to it.`,
+        `Topic ${topic.name} exists already without a key index. To add one, run: ${addKeyIndexCommand(topic.name)}`,
       )
     const [first] = partitions
     const replicationFactor = first === undefined ? 0 : first.replicas.length - first.observers.length

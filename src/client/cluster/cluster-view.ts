@@ -14,6 +14,7 @@ import type {
   PartitionIndex,
   TopicId,
 } from '../../model/ids.ts'
+import type { KeyCheck } from '../../model/key-check.ts'
 import { MAX_MESSAGE_BYTES_DEFAULT } from '../../model/limits.ts'
 import { electionCommand, offlineCause, offlineRemedy } from '../../model/offline-cause.ts'
 import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
@@ -78,6 +79,7 @@ export interface TopicView {
   readonly replication?: MetadataResponse['topics'][number]['replication']
   /** Undefined if the broker is too old to say. */
   readonly expiresRecords?: boolean | undefined
+  readonly keyCheck?: KeyCheck | undefined
   readonly maxMessageBytes: number
   /** Whether the topic is compacted, so that every record needs a key. */
   readonly isCompacted: boolean
@@ -316,6 +318,7 @@ function toTopicView(
     allConfigs: configs,
     replication: response.replication,
     expiresRecords: response.expiresRecords,
+    keyCheck: response.keyCheck,
     maxMessageBytes: parseMaxMessageBytes(configs.get('max.message.bytes')),
     isCompacted: configs.get('cleanup.policy')?.includes('compact') ?? false,
     metadataOffset,

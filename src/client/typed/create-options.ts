@@ -30,7 +30,7 @@ const CREATE_OPTIONS = {
    */
   queue: CREATE_TOPIC_OPTIONS.queue,
   /**
-   * Indexes keys and ids, for `get`, `update`, `ifVersion` and `id`. Sets `key.index`, which cannot change later, and excludes tiering and
+   * Indexes keys and ids, for `get`, `update`, `ifVersion` and `id`. Sets `key.index`, which cannot be turned off, and excludes tiering and
    * added partitions. With `ifNotExists`, an existing topic without the index fails with INVALID_CONFIG. Default false.
    */
   keyIndex: CREATE_TOPIC_OPTIONS.keyIndex,

@@ -5,6 +5,7 @@
 // controller already keeps the removed ones in the ELR. The same applies to flush.messages and the `synced` (fsynced) flag.
 import { printableLine } from '../../base/printable.ts'
 import { VltavaError } from '../../model/errors.ts'
+import { KEY_INDEX } from '../../model/keys.ts'
 import { emptyRange } from '../../model/tiering/remote-log.ts'
 import { checkExistingTopicName } from '../../model/topic-name.ts'
 import { type PartitionImage, type TopicImage, topicNamed } from '../cluster-image.ts'
@@ -19,6 +20,7 @@ import {
   toConfigList,
 } from '../settings/topic-configs.ts'
 import { configResolver, topicDefaultsOf } from '../settings/topic-defaults.ts'
+import { deferKeyIndex } from './decide-key-check.ts'
 import { topicRuleRecords } from './decide-topic-rules.ts'
 import {
   causeOf,
@@ -45,14 +47,29 @@ export function decideAlterTopicConfigs(
   request: AlterTopicConfigs,
 ): Decision<MetadataChangeResponse> {
   const topic = topicNamed(context.image, checkExistingTopicName(request.topic))
-  const overrides = changedConfigs(topic.overrides, request.changes, checkTopicConfigValue)
+  const {
+    overrides,
+    eventualOverrides,
+    records: keyCheck,
+  } = deferKeyIndex(context, topic, {
+    requested: changedConfigs(topic.overrides, request.changes, checkTopicConfigValue),
+    namesKeyIndex: request.changes.some(({ name }) => name === KEY_INDEX),
+  })
+  const resolve = configResolver(topicDefaultsOf(context.image))
+  const eventual = { name: topic.name, overrides: eventualOverrides }
+  const gates = topicRuleRecords(context, {
+    ...topic,
+    before: topic,
+    after: { ...eventual, configs: resolve(eventual) },
+  })
+  if (request.validateOnly) return decisionOf(context, [])
   const detail = describeChanges(topic.overrides, overrides, 'the default')
-  const configs = configResolver(topicDefaultsOf(context.image))({ name: topic.name, overrides })
-  const gates = topicRuleRecords(context, { ...topic, before: topic, after: { overrides, configs } })
-  if (detail === '' || request.validateOnly) return decisionOf(context, [])
+  if (detail === '') return decisionOf(context, keyCheck)
+  const configs = resolve({ name: topic.name, overrides })
   const cause = causeOf(context, 'configs-changed', `an operator changed ${detail}`)
   return decisionOf(context, [
     ...gates,
+    ...keyCheck,
     ...(isTiered(topic.configs) && !isTiered(configs) ? dropObjects(topic) : []),
     { type: 'topic-configs-changed', topicId: topic.topicId, configs: toConfigList(overrides), cause },
     ...reconfigurePartitions({ before: topic, after: { ...topic, overrides, configs }, cause }),

@@ -40,7 +40,7 @@ export function decideCreatePartitions(
       response: { partitions: totalPartitionsCount, metadataOffset: image.metadataOffset },
     }
   }
-  const refusal = addedPartitionsRefusal(topic.name, topic.configs)
+  const refusal = addedPartitionsRefusal(topic.name, topic.configs, topic.keyCheck)
   if (refusal !== null) throw new VltavaError('INVALID_PARTITIONS', refusal)
   const firstPartition = topic.partitions[0]!
   const firstPartitionReplicas = firstPartition.reassignment?.target ?? firstPartition.replicas

@@ -68,7 +68,7 @@ export const TOPIC_SETTINGS = {
   'key.index': {
     ...OFF_BY_DEFAULT,
     since: 'key-index-enabled',
-    doc: 'Whether every replica indexes the keys and ids of the records, for `get`, `ifVersion` and `id`. It can be set only when the topic is created. Such a topic cannot be tiered or get more partitions.',
+    doc: 'Whether every replica indexes the keys and ids of the records, for `get`, `ifVersion` and `id`. An existing topic gets it after a check of its keys, and it cannot be turned off. Such a topic cannot be tiered or get more partitions.',
   },
   'segment.bytes': {
     type: 'integer',

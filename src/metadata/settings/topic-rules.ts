@@ -7,6 +7,7 @@ import type { FeatureGate } from '../../model/metadata-format-changes.ts'
 import { WAIT_FOR_QUEUES, waitsForQueues } from '../../model/queues/queue-retention.ts'
 import type { RemoteLog } from '../../model/tiering/remote-log.ts'
 import { isCoordinatorTopic, TIMERS_TOPIC } from '../../model/topic-name.ts'
+import { RETENTION_CONFIGS } from './indexed-defaults.ts'
 import { COMPACTION_LAG } from './key-index-rules.ts'
 import { gateOfConfig } from './older-topic-configs.ts'
 import { type ConfigMap, isTiered, localRetentionOf, topicConfigOf } from './topic-configs.ts'
@@ -43,10 +44,24 @@ type TopicRule = (topic: ProposedTopic) => string | false
 
 const RULES: readonly TopicRule[] = [
   coordinatorTopicRule,
-  ({ name, before, after }) =>
-    before !== null &&
-    hasKeyIndex(before.configs) !== hasKeyIndex(after.configs) &&
-    `Topic ${name} has ${KEY_INDEX}=${hasKeyIndex(before.configs)}, which is fixed when a topic is created. Keep that value, or create another topic and copy the records to it.`,
+  (topic) =>
+    turnsOff(topic, hasKeyIndex) &&
+    `Topic ${topic.name} has ${KEY_INDEX}=true, which is fixed once it is on. Keep that value, or create another topic and copy the records to it.`,
+  (topic) =>
+    addsKeyIndex(topic) &&
+    (isTiered(topic.before!.configs) || hasObjects(topic, () => true)) &&
+    `Topic ${topic.name} cannot get a key index while it is tiered or has records in the object store. Copy it to a new indexed topic, or download a restored one first: vltava topic download ${operand(topic.name)}`,
+  (topic) =>
+    addsKeyIndex(topic) &&
+    RETENTION_CONFIGS.some((name) => topic.before!.overrides.has(name) && !topic.after.overrides.has(name)) &&
+    `The cluster's default retention could delete records of topic ${topic.name} while its keys are checked. Keep its retention configs until it has the key index.`,
+  (topic) =>
+    addsKeyIndex(topic) &&
+    (topic.name.startsWith('dlq.') ||
+      topic.after.configs.get('errors.deadletterqueue.group.enable') === 'true') &&
+    topic.partitions !== undefined &&
+    topic.partitions.length > 1 &&
+    `Topic ${topic.name} has several partitions and takes dead letters, which a queue does not partition by key. Leave ${KEY_INDEX} off.`,
   ({ name, after: { configs } }) =>
     hasKeyIndex(configs) &&
     isTiered(configs) &&
@@ -109,7 +124,7 @@ function* neededGates(topic: ProposedTopic): Iterable<NeededGate> {
 /** These configs could delete a coordinator's state, reject its batches, or remove tombstones while it loads the partition. */
 function coordinatorTopicRule({ name, before, after }: ProposedTopic): string | false {
   if (before === null || !isCoordinatorTopic(name)) return false
-  const fixed = ['cleanup.policy', 'max.message.bytes', 'delete.retention.ms']
+  const fixed = ['cleanup.policy', 'max.message.bytes', 'delete.retention.ms', KEY_INDEX]
   // A lost decision would leave a transaction committed in some partitions and aborted in others.
   if (name !== OFFSETS_TOPIC) fixed.push('unclean.leader.election.enable')
   // Stamped with the broker's time, timers would seem to confirm a wrong clock.
@@ -139,6 +154,10 @@ function localRetentionRule(config: string, limit: 'retentionMs' | 'retentionByt
 
 function turnsOn({ before, after }: ProposedTopic, isOn: (configs: ConfigMap) => boolean): boolean {
   return isOn(after.configs) && (before === null || !isOn(before.configs))
+}
+
+function addsKeyIndex(topic: ProposedTopic): boolean {
+  return topic.before !== null && turnsOn(topic, hasKeyIndex)
 }
 
 function turnsOff({ before, after }: ProposedTopic, isOn: (configs: ConfigMap) => boolean): boolean {

@@ -20,6 +20,7 @@ import { confirmLeader } from '../keys/confirm-leader.ts'
 import { enableKeyIndex } from '../keys/enable-key-index.ts'
 import { checkErasure, describeErasure, eraseKeys } from '../keys/erasure-apis.ts'
 import { append, getKeys } from '../keys/key-apis.ts'
+import { reportKeyCheck } from '../keys/report-key-check.ts'
 import { listOffsets } from '../list-offsets.ts'
 import { readMetadataLog } from '../metadata-log.ts'
 import { allocateProducerIds, initProducerId, produce } from '../produce.ts'
@@ -207,6 +208,7 @@ export const APIS: readonly AnyApi[] = [
   enableShareGroups,
   enableJobControls,
   enableKeyIndex,
+  reportKeyCheck,
   listShareTopics,
   append,
   getKeys,

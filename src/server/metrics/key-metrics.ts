@@ -82,6 +82,16 @@ export const KEY_METRICS: readonly MetricDefinition[] = [
         value: ageMs / 1_000,
       })),
   },
+  {
+    name: 'vltava_key_check_partitions_left',
+    help: 'The partitions whose keys must still be checked before their topic gets the key index. The check has two passes.',
+    type: 'gauge',
+    labels: ['topic'],
+    *samples({ broker }) {
+      for (const { name: topic, keyCheck } of broker?.image.topics.values() ?? [])
+        if (keyCheck !== undefined) yield { labels: { topic }, value: keyCheck.partitionsLeft.length }
+    },
+  },
   indexGauge('vltava_key_index_files', 'The files of the local key indexes.', ({ runs }) => runs.length),
   indexGauge('vltava_key_index_size_bytes', 'The disk space of the local key indexes.', ({ runs }) =>
     runs.reduce((sum, { header }) => sum + blockPosition(blockCountOf(header.count)), 0),

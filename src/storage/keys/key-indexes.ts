@@ -90,7 +90,7 @@ export class KeyIndexes {
     return failures.find(({ count }) => count >= STALLED_FAILURES)?.reason ?? null
   }
 
-  /** Call while no append is queued. The index is loaded in the background. */
+  /** The index is loaded in the background. It reads the appends that are queued now once they are in the log. */
   open(log: PartitionLog, highWatermark: () => Offset): KeyIndex {
     const { clock, random, log: events } = this.#options.environment
     const { fileSystem, directory, cpu } = log.files.segments.context

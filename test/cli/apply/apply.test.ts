@@ -276,7 +276,20 @@ describe('a topic of jobs', () => {
   })
 })
 
+it('a tiered topic in a cluster without a store -> refused by the plan', async () => {
+  expect(await apply('topics: [{ name: old, configs: { remote.storage.enable: true } }]')).toEqual(
+    ends(2, /:\d+.*needs an object store/),
+  )
+})
+
 describe('an indexed topic', () => {
+  it('the index is added in the file -> one run adds it', async () => {
+    await vltava('topic create later --partitions 2')
+    const file = 'topics: [{ name: later, configs: { key.index: true } }]'
+    expect(await apply(file)).toEqual(ends(0, /key index is permanent/))
+    expect(await apply(file)).toEqual(ends(0, /no changes|nothing/i))
+  })
+
   it('created with --key-index -> exported, and the plan refuses what the index rules out', async () => {
     await vltava('topic create accounts --key-index --partitions 7')
     const { text } = await vltava('export')

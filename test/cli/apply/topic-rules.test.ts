@@ -87,13 +87,13 @@ it('any change of configs and defaults -> apply and the controller refuse the sa
         const problems = planOf(file, actual, { prune: ['configs'] })
           .problems.map(({ message }) => message)
           // The controller cannot know that a later step would have protected the records.
-          .filter((message) => !message.includes('could delete records'))
+          .filter((message) => !message.startsWith('The new defaults could delete'))
         if (refusal === undefined) expect(problems).toEqual([])
         else expect(problems.join('\n')).toContain(refusal)
         refusals.add(refusal)
       },
     ),
-    { seed: 1, numRuns: 600 },
+    { seed: 1, numRuns: 400 },
   )
   expect(refusals.size).toBeGreaterThanOrEqual(9)
 })

@@ -57,7 +57,7 @@ describe('key.index', () => {
   })
 
   it.each([
-    ['turned on later', () => alter(create({}), INDEX), 'key.index=false, which is fixed'],
+    ['turned on later, before finalization', () => alter(create({}), INDEX), 'vltava cluster finalize'],
     ['turned off', () => alter(create(INDEX), { 'key.index': 'false' }), 'key.index=true, which is fixed'],
     ['reset', () => alter(create(INDEX), { 'key.index': null }), 'key.index=true, which is fixed'],
     ['with tiering', () => create({ ...INDEX, ...TIERED }), 'key index and be tiered'],

@@ -201,7 +201,7 @@ function checkedConfigs(configs: readonly ConfigEntry[]): readonly ConfigEntry[]
   if (checked.some(({ name }) => name === KEY_INDEX))
     throw new VltavaError(
       'INVALID_CONFIG',
-      `A restore cannot change ${KEY_INDEX}. Restore the topic as it is, and copy its records to a new topic.`,
+      `A restore cannot change ${KEY_INDEX}. Restore the topic as it is; it can get the index afterwards.`,
     )
   const refused = checked.find(({ name }) => /^(cleanup|remote|local)\./.test(name))
   if (refused === undefined) return checked
