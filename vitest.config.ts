@@ -77,6 +77,7 @@ const GROUPS: readonly Group[] = [
       'client/group/{fetching,fetching-isolation,model,patterns,retries,topics}',
       'client/{dead-letters,transactions}/exactly-once',
       'client/producer/producer-idempotence',
+      'client/typed/write-line',
       'client/table/{table-faults,table-keys}',
       'client/queue/{processes,results,worker}',
       'client/{bundled,typed/under-faults}',

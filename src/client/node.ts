@@ -27,6 +27,7 @@ export { contextualCodec } from './typed/contextual-codec.ts'
 export { msgpack } from './typed/msgpack-codec.ts'
 export { ValidationError } from './typed/standard-schema.ts'
 export { json, text } from './typed/text-codecs.ts'
+export { UNCHANGED } from './typed/unchanged.ts'
 
 /**
  * Creates a client, which connects on first use. A few `bootstrap` brokers are enough; the others are discovered.

@@ -1,20 +1,25 @@
+/** Settles when the writes that its owner has now are with an engine, or have failed. */
+type Drain = () => Promise<unknown>
+
 /** The writes that typed topics have accepted, but not yet passed to an engine. The engine waits for them before it closes. */
 export class AcceptedWrites {
-  readonly #writes = new Set<Promise<unknown>>()
+  /** One for each busy topic or update, because an entry for each send would slow async codecs down. */
+  readonly #drains = new Set<Drain>()
 
   get isEmpty(): boolean {
-    return this.#writes.size === 0
+    return this.#drains.size === 0
   }
 
-  /** @param write settles when the engine has all of its records, or it has failed */
-  add(write: Promise<unknown>): void {
-    const remove = (): boolean => this.#writes.delete(write)
-    this.#writes.add(write)
-    write.then(remove, remove)
+  add(drain: Drain): void {
+    this.#drains.add(drain)
+  }
+
+  delete(drain: Drain): void {
+    this.#drains.delete(drain)
   }
 
   /** Waits for those that are accepted now. Never rejects. */
   drained(): Promise<unknown> {
-    return Promise.allSettled(this.#writes)
+    return Promise.allSettled(Array.from(this.#drains, (drain) => drain()))
   }
 }

@@ -116,9 +116,9 @@ export class Producer {
     return producer.bufferedRecords === 0 && producer.#bufferWaiters.isEmpty
   }
 
-  /** Internal. Makes `flush` and `close` wait until a typed topic has passed on the records of this write. */
-  static accept(producer: Producer, write: Promise<unknown>): void {
-    producer.#accepted.add(write)
+  /** Internal. What `flush` and `close` wait for besides the buffer. */
+  static acceptedBy(producer: Producer): AcceptedWrites {
+    return producer.#accepted
   }
 
   /** Internal. A flush of only the partitions of these keys; null if they have no records here. */

@@ -1,6 +1,6 @@
 // One `topic.update()` call: rounds of get, the caller's function, and a conditional append. All rounds share one id, so at most one
-// of them is stored. The get is a plain one, because the condition catches a stale value. Only a function that throws needs a
-// linearizable one (KEY-23).
+// of them is stored. The get is a plain one, because the condition catches a stale value. Only a function that stores nothing
+// needs a linearizable one (KEY-23).
 import { deferred } from '../../base/async/deferred.ts'
 import { toByteString } from '../../base/byte-string.ts'
 import { messageWithCauses } from '../../base/error-causes.ts'
@@ -23,15 +23,20 @@ import {
   type UpdateOptions,
 } from './key-options.ts'
 import { isPromiseLike, type MaybeAsync, mayBeUnawaited } from './maybe-async.ts'
-import { encodeFields } from './record-encoder.ts'
 import type { TopicKeys } from './topic-keys.ts'
 import type { SendSpan } from './tracing.ts'
+import { UNCHANGED, type UnchangedResult } from './unchanged.ts'
+import { UpdateValue } from './update-value.ts'
 
 /** The result of `topic.update()`. */
 export interface UpdateReceipt<Value> extends AppendReceipt {
   /** The stored value, as `get` would decode it. */
   readonly value: Value
+  /** Absent, unlike in an `UnchangedResult`. */
+  readonly unchanged?: undefined
 }
+
+type UpdateResult = UpdateReceipt<unknown> | UnchangedResult<unknown>
 
 const CONFLICT_BACKOFF_MAX_MS = 500
 /** These end a round whatever the key's value is. */
@@ -60,14 +65,18 @@ export class KeyUpdate {
     this.#span = topic.client.tracing.startSend(topic.format.topic, null)
   }
 
-  run(key: unknown): Promise<UpdateReceipt<unknown>> {
+  run(key: unknown): Promise<UpdateResult> {
     const running = this.#runInTurn(key)
-    this.#topic.client.keys.accepted.add(running)
+    const { accepted } = this.#topic.client.keys
+    const drain = (): Promise<unknown> => running
+    const forget = (): void => accepted.delete(drain)
+    accepted.add(drain)
+    running.then(forget, forget)
     return this.#span === null ? running : this.#span.endAfter(running)
   }
 
   /** A client's updates of one key take turns, since n at once would take n * n / 2 rounds. */
-  async #runInTurn(givenKey: unknown): Promise<UpdateReceipt<unknown>> {
+  async #runInTurn(givenKey: unknown): Promise<UpdateResult> {
     const { lastUpdates } = this.#topic.client.keys
     const { key, earlierAppends } = await this.#passLine(givenKey)
     const name = `${this.#topic.format.topic}/${toByteString(key)}`
@@ -104,20 +113,20 @@ export class KeyUpdate {
     )
   }
 
-  async #runRounds(key: Uint8Array): Promise<UpdateReceipt<unknown>> {
+  async #runRounds(key: Uint8Array): Promise<UpdateResult> {
     const { keys, context } = this.#topic.client
     const { clock, random } = context.environment
     const { attempts = UPDATE_ATTEMPTS_DEFAULT } = this.#options
     let current = await this.#topic.lookUp(key, {}, this.#item.limits)
     let isConfirmed = false
     for (let round = 1; ; round++) {
-      let item: AppendItem
-      try {
-        item = await this.#prepareItem(key, current)
-      } catch (thrown) {
+      const item = await this.#prepareItem(key, current).catch((thrown: unknown) => ({ thrown }))
+      if (item === null || 'thrown' in item) {
+        const thrown = item?.thrown
         const isInterrupted = thrown instanceof VltavaError && INTERRUPTIONS.has(thrown.code)
         const latest = isConfirmed || isInterrupted ? current : await this.#readLatest(key)
-        if (latest?.version === current?.version) return await this.#originalOr(thrown, key)
+        if (latest?.version === current?.version)
+          return await (item === null ? this.#unchanged(key, latest) : this.#originalOr(thrown, key))
         if (round === attempts) return await this.#originalOr(staleValueError(latest, thrown), key)
         current = latest
         isConfirmed = true
@@ -150,28 +159,51 @@ export class KeyUpdate {
     }
   }
 
-  async #prepareItem(key: Uint8Array, found: FoundRecord | null): Promise<AppendItem> {
+  /** Returns null for UNCHANGED. */
+  async #prepareItem(key: Uint8Array, found: FoundRecord | null): Promise<AppendItem | null> {
     const topic = this.#topic
     const change = this.#change
     const { headers, dependsOn } = this.#options
     const current = await topic.decode(found, this.#item.limits)
+    const value = new UpdateValue(topic, { headers, dependsOn })
+    if (current !== null) await this.#wait(value.remember(current), 'the codec')
     const next = await this.#wait(change(current === null ? null : current.value), 'its function')
-    const record = await this.#wait(
-      encodeFields(topic.format, next, { headers, dependsOn }, null, true, 'update'),
-      'the codec',
-    )
+    if (next === UNCHANGED) return null
+    const record = await this.#wait(value.encode(next), 'the codec')
     const condition = toCondition({ ifVersion: current?.version ?? null })
     // The broker looks for a generated id only where this condition could have stored it.
     const isIdGenerated = this.#item.isIdGenerated && !this.#hasUnknownRound
     return topic.toItem([{ ...record, key }], { ...this.#item, condition, isIdGenerated }, this.#span)
   }
 
+  async #unchanged(key: Uint8Array, found: FoundRecord | null): Promise<UpdateResult> {
+    const original = await this.#findOriginal(key)
+    if (original !== null) return original
+    const version = found?.version ?? null
+    if (this.#hasUnknownRound) {
+      const error = new VltavaError(
+        'CONDITION_FAILED',
+        'update: after a conflict, the function returned UNCHANGED.',
+      )
+      throw Object.assign(error, { currentVersion: version })
+    }
+    // The function may have modified the value that it got.
+    const current = await this.#topic.decode(found, this.#item.limits)
+    return { unchanged: true, value: current === null ? null : current.value, version }
+  }
+
+  async #originalOr(thrown: unknown, key: Uint8Array): Promise<UpdateReceipt<unknown>> {
+    const original = await this.#findOriginal(key)
+    if (original === null) throw thrown
+    return original
+  }
+
   /**
-   * The function may have failed only because this update is already applied, as when a purchase has used up the balance. The leader
+   * The function may have declined only because this update is already applied, as when a purchase has used up the balance. The leader
    * checks the id before the condition, so an item whose condition never holds looks the id up.
    */
-  async #originalOr(thrown: unknown, key: Uint8Array): Promise<UpdateReceipt<unknown>> {
-    if (this.#item.isIdGenerated && !this.#hasUnknownRound) throw thrown
+  async #findOriginal(key: Uint8Array): Promise<UpdateReceipt<unknown> | null> {
+    if (this.#item.isIdGenerated && !this.#hasUnknownRound) return null
     const topic = this.#topic
     const condition = toCondition({ ifEndOffset: Number.MAX_SAFE_INTEGER })
     const probe = topic.toItem(
@@ -181,7 +213,8 @@ export class KeyUpdate {
     )
     const result = await topic.client.keys.append(probe).catch(toVltavaError)
     if (!(result instanceof VltavaError)) return await this.#withStoredValue(result, probe)
-    throw result.code === 'CONDITION_FAILED' ? thrown : result
+    if (result.code === 'CONDITION_FAILED') return null
+    throw result
   }
 
   async #withStoredValue(receipt: AppendReceipt, item: AppendItem): Promise<UpdateReceipt<unknown>> {
@@ -241,7 +274,7 @@ export class KeyUpdate {
 
 function staleValueError(latest: FoundRecord | null, cause: unknown): VltavaError {
   const detail =
-    'update: in the last attempt, the function threw on a value that another writer has replaced. Raise "attempts".'
+    'update: in the last attempt, the function threw or returned UNCHANGED for a value that another writer has replaced. Raise "attempts".'
   return Object.assign(new VltavaError('CONDITION_FAILED', detail, { cause }), {
     currentVersion: latest?.version ?? null,
   })

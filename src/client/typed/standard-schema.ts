@@ -59,6 +59,12 @@ export interface Format<Encoded> {
   readonly parse: (encoded: Encoded | Uint8Array) => unknown
 }
 
+/** What a codec was made of. Each of its functions has it as `~definition`, so a copy of the codec that replaces one is told apart. */
+export interface CodecDefinition {
+  readonly format: Format<string | Uint8Array>
+  readonly schema: StandardSchema | undefined
+}
+
 export interface FormatCodec<Encoded> {
   readonly encode: (value: unknown) => MaybeAsync<Encoded>
   readonly decode: (bytes: Uint8Array) => unknown
@@ -103,7 +109,7 @@ export function withSchema<Encoded>(
       })
     })
   }
-  return {
+  const codec: FormatCodec<Encoded> = {
     encode: (value) => {
       const check: ValueCheck = { isConverted: false, losses: [] }
       const encoded = serialize(value, check)
@@ -121,6 +127,9 @@ export function withSchema<Encoded>(
       return isPromiseLike(result) ? result.then((one) => outputOf(one, '')) : outputOf(result, '')
     },
   }
+  const value = { format: { name, serialize, parse }, schema }
+  for (const one of [codec.encode, codec.decode]) Object.defineProperty(one, '~definition', { value })
+  return codec
 }
 
 function andThen<T, Result>(
@@ -140,7 +149,7 @@ function outputOf(result: ValidationResult<unknown>, note: string): unknown {
 }
 
 /** Such as `items[0].cents: expected a number`. */
-function describeIssue({ path = [], message }: SchemaIssue): string {
+export function describeIssue({ path = [], message }: SchemaIssue): string {
   const steps = Array.from(path, (step, index) => {
     const key = typeof step === 'object' ? step.key : step
     if (typeof key !== 'string' || !/^[A-Za-z_$][\w$]*$/.test(key)) return `[${showValue(key)}]`

@@ -25,6 +25,7 @@ import type { Delayed, DelayOptions, NotDelayed, WithOptionalDelay } from '../pr
 import { loadTable, type Table } from '../table/table.ts'
 import type { TableOptions } from '../table/table-options.ts'
 import type { AnyTransaction, WorkerTransaction } from '../transactions/transaction.ts'
+import { withKeyWarning } from './codec-definition.ts'
 import { type TopicCreateOptions, toCreateTopicOptions } from './create-options.ts'
 import { createFailureTopics } from './failure-topics.ts'
 import type { DelayedJob, ResultKeyOptions, ResultOptions } from './job-result-options.ts'
@@ -46,6 +47,7 @@ import { CODEC_OPTIONS, type TopicCodecs, type TopicFormat, topicFormat } from '
 import { TopicKeys, type TopicKeysClient, type VersionedRecord } from './topic-keys.ts'
 import { TopicSender } from './topic-sender.ts'
 import { clientTableSource } from './topic-table.ts'
+import type { Unchanged, UnchangedResult } from './unchanged.ts'
 import { type RecordVersions, withVersions } from './versioned-stream.ts'
 import { Worker } from './worker.ts'
 import {
@@ -148,7 +150,7 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key> {
     )
     this.name = name
     this.#client = client
-    this.#format = topicFormat(name, codecs)
+    this.#format = withKeyWarning(topicFormat(name, codecs), client.keys.warnings)
     const { context, keys, tracing, sharedProducer } = client
     const line = new WriteLine({ topic: name, context, keys, producer: () => producer ?? sharedProducer() })
     this.#line = line
@@ -344,18 +346,36 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key> {
 
   /**
    * Replaces the value of a key with what `change` returns for it, and starts over if another writer came first. At most one result
-   * is stored. A client's updates of one key run one at a time.
+   * is stored. A client's updates of one key run one at a time. What `change` leaves equal stays as it is stored, and so do fields that
+   * the schema does not know.
    * @param change gets null for an absent key. It may run several times, so it should have no side effects. Throw to store nothing;
    * if its value turns out to be stale, it runs again.
-   * @throws VltavaError CONDITION_FAILED after the last of `attempts`; otherwise what `change`, `get` or `append` throws
+   * @throws VltavaError CONDITION_FAILED after the last of `attempts`; INVALID_VALUE if it cannot keep those fields; otherwise what
+   * `change`, `get` or `append` throws
    */
-  async update(
+  update(
     key: KeyInput,
     change: (value: Value | null) => ValueInput | PromiseLike<ValueInput>,
+    options?: UpdateOptions,
+  ): Promise<UpdateReceipt<Value>>
+  /** With a function that may return `UNCHANGED`. The call then stores nothing, once it has confirmed that the value was current. */
+  update(
+    key: KeyInput,
+    change: (value: Value | null) => ValueInput | Unchanged | PromiseLike<ValueInput | Unchanged>,
+    options?: UpdateOptions,
+  ): Promise<UpdateReceipt<Value> | UnchangedResult<Value>>
+  /** The ordinary call again, because `ReturnType` and mocks see only the last overload. */
+  update(
+    key: KeyInput,
+    change: (value: Value | null) => ValueInput | PromiseLike<ValueInput>,
+    options?: UpdateOptions,
+  ): Promise<UpdateReceipt<Value>>
+  async update(
+    key: KeyInput,
+    change: (value: Value | null) => unknown,
     options: UpdateOptions = {},
-  ): Promise<UpdateReceipt<Value>> {
-    const update = new KeyUpdate(this.#keys, change as (value: unknown) => unknown, options)
-    return (await update.run(key)) as UpdateReceipt<Value>
+  ): Promise<unknown> {
+    return await new KeyUpdate(this.#keys, change as (value: unknown) => unknown, options).run(key)
   }
 
   /**

@@ -7,6 +7,7 @@ import type { OpenTelemetryApi, Span, SpanAttributes, Tracer } from '../common/o
 import { showValue } from '../common/options.ts'
 import type { ConsumerRecord, ProducerRecord, Receipt } from '../common/records.ts'
 import { RetryLater } from '../queue/retry-later.ts'
+import type { UnchangedResult } from './unchanged.ts'
 
 const SPAN_KIND_PRODUCER = 3
 const SPAN_KIND_CONSUMER = 4
@@ -23,7 +24,9 @@ export interface TracingOptions {
 export interface SendSpan {
   /** Adds the span's context to the record's headers. */
   readonly inject: (record: ProducerRecord) => ProducerRecord
-  readonly endAfter: <T extends Receipt | Receipt[] | string | string[] | undefined>(
+  readonly endAfter: <
+    T extends Receipt | Receipt[] | string | string[] | UnchangedResult<unknown> | undefined,
+  >(
     sending: Promise<T>,
   ) => Promise<T>
 }
@@ -102,8 +105,7 @@ export class Tracing {
         endAfter(span, async () => {
           const result = await sending
           if (typeof result === 'string') span.setAttributes({ 'messaging.vltava.timer.id': result })
-          else if (result !== undefined && !Array.isArray(result))
-            span.setAttributes(locationAttributes(result))
+          else if (result !== undefined && 'offset' in result) span.setAttributes(locationAttributes(result))
           return result
         }),
     }

@@ -55,7 +55,7 @@ export class WriteLine {
   readonly #options: WriteLineOptions
   /** Resolves when the last call has had its turn; null if all have. */
   #lastTurn: Promise<void> | null = null
-  readonly #lastHeldByLane = new Map<string, HeldWrite>()
+  readonly #lastHeldByLane = new Map<string | symbol, HeldWrite>()
   #producer: Producer | null = null
 
   constructor(options: WriteLineOptions) {
@@ -74,15 +74,14 @@ export class WriteLine {
   }
 
   /** For a write that its engine takes in one step. From then on, only the engine knows whether an error is definite. */
-  async write<T extends Records, Result>(
+  write<T extends Records, Result>(
     write: Write<T>,
     submit: (encoded: T) => Promise<Result>,
   ): Promise<Result> {
     let writing: Promise<Result> | undefined
-    await this.enqueue(write, (encoded) => {
+    return this.enqueue(write, (encoded) => {
       writing = mayBeUnawaited(submit(encoded))
-    })
-    return await writing!
+    }).then(() => writing!)
   }
 
   /** Calls `submit` in order; synchronously if possible. Later writes, and `close`, wait until it has resolved. */
@@ -91,11 +90,26 @@ export class WriteLine {
     if (keys.isClosing) return Promise.reject(closedError('client'))
     const producer = write.engine === 'producer' || write.engine === 'timers' ? this.producer : null
     const submitting = this.#inOrder(write, submit)
-    if (this.#lastTurn !== null || this.#lastHeldByLane.size > 0) {
-      keys.accepted.add(submitting)
-      if (producer !== null) Producer.accept(producer, submitting)
+    if (this.#isBusy) {
+      keys.accepted.add(this.#drain)
+      if (producer !== null) Producer.acceptedBy(producer).add(this.#drain)
     }
     return submitting
+  }
+
+  get #isBusy(): boolean {
+    return this.#lastTurn !== null || this.#lastHeldByLane.size > 0
+  }
+
+  readonly #drain = async (): Promise<void> => {
+    await this.#lastTurn
+    await Promise.all(new Set(Array.from(this.#lastHeldByLane.values(), ({ released }) => released)))
+  }
+
+  #unregisterIfIdle(): void {
+    if (this.#isBusy) return
+    this.#options.keys.accepted.delete(this.#drain)
+    if (this.#producer !== null) Producer.acceptedBy(this.#producer).delete(this.#drain)
   }
 
   async #inOrder<T extends Records>(
@@ -103,16 +117,26 @@ export class WriteLine {
     submit: (encoded: T) => Promise<void> | void,
   ): Promise<void> {
     const { keys } = this.#options
-    const { engine, limits, encoding } = write
+    const { engine, limits } = write
+    let { encoding } = write
     let earlier = this.#lastTurn
+    // Most codecs finish before their turn, and then need no timer.
+    if (earlier !== null && isPromiseLike(encoding))
+      encoding.then(
+        (encoded) => {
+          encoding = encoded
+        },
+        () => {},
+      )
     const { promise, resolve } = deferred<void>()
     this.#lastTurn = promise
     const endTurn = (): void => {
       if (this.#lastTurn === promise) this.#lastTurn = null
+      this.#unregisterIfIdle()
       resolve()
     }
     try {
-      if (earlier !== null) await keys.wait(earlier, limits, 'an earlier call on this topic')
+      if (earlier !== null) await this.#waitForEarlier(earlier, limits)
       earlier = null
       const encoded = isPromiseLike(encoding)
         ? await keys.wait(encoding, this.#codecLimits(write), 'the codec')
@@ -131,6 +155,12 @@ export class WriteLine {
       if (earlier === null) endTurn()
       else earlier.then(endTurn, endTurn)
     }
+  }
+
+  /** The earlier calls end by themselves, also at `close`, so a call without limits of its own needs no more than that. */
+  #waitForEarlier(earlier: Promise<unknown>, limits: CallLimits): Promise<unknown> {
+    if (limits.signal === null && limits.deadlineMs === Number.POSITIVE_INFINITY) return earlier
+    return this.#options.keys.wait(earlier, limits, 'an earlier call on this topic')
   }
 
   #codecLimits({ limits, count = 1 }: Write<Records>): CallLimits {
@@ -155,7 +185,8 @@ export class WriteLine {
   ): Promise<void> {
     const { keys } = this.#options
     const lastHeld = this.#lastHeldByLane
-    const lanes = [...addresses.keys(), ...(engine === 'producer' ? [PRODUCER_LANE] : [])]
+    // An append gets a lane of its own, so that `#drain` also finds one without a key.
+    const lanes = [...addresses.keys(), engine === 'producer' ? PRODUCER_LANE : Symbol()]
     const predecessors = lanes.map((lane) => lastHeld.get(lane))
     const releases = new Set(predecessors.flatMap((one) => one?.released ?? []))
     let earlier = releases.size === 0 ? null : Promise.all(releases)
@@ -164,14 +195,15 @@ export class WriteLine {
     for (const lane of lanes) lastHeld.set(lane, held)
     const release = (): void => {
       for (const lane of lanes) if (lastHeld.get(lane) === held) lastHeld.delete(lane)
+      this.#unregisterIfIdle()
       resolve()
     }
     try {
-      if (earlier !== null) await keys.wait(earlier, limits, 'an earlier call on this topic')
+      if (earlier !== null) await this.#waitForEarlier(earlier, limits)
       earlier = null
       // Those keys have changed engines already. To ask again would cost each append to a busy partition a round trip.
       for (const [i, one] of predecessors.entries())
-        if (one?.engine === engine && one.isSubmitted) addresses.delete(lanes[i]!)
+        if (one?.engine === engine && one.isSubmitted) addresses.delete(lanes[i] as string)
       const leaving = this.#whenOtherEngineIsDone(engine, addresses)
       if (leaving !== null) await keys.wait(leaving, limits, 'an earlier write that must be stored first')
       held.isSubmitted = true

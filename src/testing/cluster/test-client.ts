@@ -33,6 +33,8 @@ interface TestClientContext {
 const MISTAKE_EVENTS: ReadonlySet<string> = new Set([
   'group-starts-at-end',
   'due-time-skipped',
+  'key-schema-changes-key',
+  'update-may-change-fields',
   'topic-retention-differs',
 ])
 

@@ -80,6 +80,21 @@ describe('append, get and update', () => {
       expect(await storedValues(numbers)).toEqual([1, 2, 3, 1, 2, 3, 1, 2, 3, 4, 5])
     }))
 
+  it('sends, an erasure and an update of one key, then close without an await -> all take effect, in order', () =>
+    playKeys({}, async ({ client, numbers, other }) => {
+      const key = 'a'
+      await Promise.all([
+        numbers.sendAll([{ key, value: 0 }]),
+        numbers.erase(key),
+        numbers.send(1, { key, id: 'i' }),
+        numbers.send(2, { key }),
+        numbers.update(key, increment),
+        client.close(),
+      ])
+      const history = await toArray(other().records({ keys: [key], follow: false }))
+      expect(history.flatMap(({ value }) => value ?? [])).toEqual([1, 2, 3])
+    }))
+
   it('KEY-01: 100 appends for one version, in one request and in many -> one wins', () =>
     playKeys({}, async ({ numbers, other }) => {
       const { requests } = tap(append)

@@ -164,9 +164,9 @@ describe('a leader that was not replaced', () => {
       const timeout = '5s'
       const create = () => errorOf(topic.append('a', [1], { ifVersion: null, timeout }))
       const calls = [
+        errorOf(topic.update('a', pay, { timeout })),
         create(),
         errorOf(topic.get('a', { ...LINEARIZABLE, timeout })),
-        errorOf(topic.update('a', pay, { timeout })),
       ]
       for (const call of calls)
         expect(await call).toMatchObject({ code: 'LEADER_NOT_AVAILABLE', definite: true })

@@ -1,7 +1,7 @@
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { deferred } from '../../../src/base/async/deferred.ts'
 import { seededRandom } from '../../../src/base/random.ts'
-import { text } from '../../../src/index.ts'
+import { text, UNCHANGED } from '../../../src/index.ts'
 import { wireError } from '../../../src/protocol/error-schema.ts'
 import { append, getKeys } from '../../../src/protocol/keys/key-apis.ts'
 import { startCluster } from '../../../src/testing/index.ts'
@@ -313,6 +313,13 @@ describe('update under faults', () => {
       const cause = new Error('taken')
       const updating = stage.numbers.update('a', (value) => (value === null ? 1 : Promise.reject(cause)))
       expect(await errorOf(updating)).toMatchObject({ code: 'HANDLER_FAILED', definite: false, cause })
+    }))
+
+  it('KEY-05: the function returns UNCHANGED while the first round may still be stored -> not definite', () =>
+    playKeys({}, async (stage) => {
+      delayFirstAttempt(stage)
+      const updating = stage.numbers.update('a', (value) => (value === null ? 1 : UNCHANGED))
+      expect(await errorOf(updating)).toMatchObject({ code: 'CONDITION_FAILED', definite: false })
     }))
 
   it('a conflict in every round, or a function that hangs -> a definite error, and the next update runs', () =>

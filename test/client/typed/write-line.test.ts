@@ -213,6 +213,14 @@ describe('a key that changes engines', () => {
       expect(await storedValues(numbers)).toEqual([1, 2, null, 4, 5, 6])
     }))
 
+  it('close during a sendAll with ids and no keys that exceeds its window, behind a plain send -> all are stored', () =>
+    playKeys({}, async (stage) => {
+      const { client, topic } = writerOf(stage, null)
+      const records = range(110).map((value) => ({ value, id: `${value}`, headers: LARGE }))
+      const [, receipts] = await Promise.all([topic.send(0), topic.sendAll(records), client.close()])
+      expect(new Set(receipts.map(({ offset }) => offset)).size).toBe(110)
+    }))
+
   it('the caller reuses its buffer while a write is held -> the bytes of the call are stored', () =>
     playKeys({}, async ({ client, numbers }) => {
       const blobs = client.topic('t', { value: bytes() })

@@ -1,4 +1,5 @@
 import { expect } from 'vitest'
+import { z } from 'zod'
 import { type Client, json, type Topic } from '../../../src/client/node.ts'
 import type { Claims } from '../samples/claims.ts'
 import { prints, stored } from '../samples/fixtures.ts'
@@ -14,6 +15,14 @@ const setsFlag = prints(expect.stringContaining('dark-mode'), 'true')
 export const CLAIMS: Claims = {
   'docs/guides/state.md': {
     'State by key': prints('20'),
+    'Change a field, or nothing': async ({ client, run }) => {
+      await (await indexed(client, 'users')).append('ada', [{ isVerified: false, plan: 'pro' }])
+      const users = client.topic('users', { value: json(z.object({ isVerified: z.boolean() })) })
+      const sample = await run()
+      const outcomes = await Promise.all(['ada', 'ada', 'bob'].map((id) => sample.call('verify', users, id)))
+      expect(outcomes).toEqual([true, false, false])
+      expect((await stored(client, 'users')).slice(1)).toEqual(['{"isVerified":true,"plan":"pro"}'])
+    },
     'Read the latest value': async ({ client, run }) => {
       const sessions = await indexed(client, 'sessions')
       const sample = await run()
