@@ -81,12 +81,11 @@ describe('adding the key index', () => {
   it('a misplaced key is being compressed during the whole check -> it is refused', async () => {
     const { virtual, run, topic, addIndex } = await start({ configs: { 'compression.type': 'gzip' } })
     const compressed = deferred<void>()
-    const { recompress } = BatchRecompressor.prototype
-    const spy = vi.spyOn(BatchRecompressor.prototype, 'recompress').mockImplementation(function (
+    const spy = vi.spyOn(BatchRecompressor.prototype, 'recompress').mockImplementationOnce(function (
       this: BatchRecompressor,
       ...args
     ) {
-      const converted = recompress.apply(this, args)
+      const converted = this.recompress(...args)
       return compressed.promise.then(() => converted)
     })
     onTestFinished(() => spy.mockRestore())

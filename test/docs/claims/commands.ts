@@ -196,6 +196,9 @@ export const CLAIMS: Claims = {
       /starts at offset 1500/,
     ),
     'sh: Compaction': empty(CREATED),
+    'sh: Add the index to an existing topic': after('vltava topic create accounts --partitions 3')(
+      /Changed the configs of accounts/,
+    ),
     'sh: Set the codec on the topic': withOrders(CHANGED),
     "sh: Use the leader's time": withOrders(CHANGED),
     'sh: Refuse timestamps that are too old or too new': withOrders(CHANGED),
