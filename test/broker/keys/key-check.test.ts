@@ -73,6 +73,9 @@ describe('adding the key index', () => {
     await virtual.pass(10_000)
     expect(await run(outcomeOf(addIndex(3_000)))).toBe('KEY_INDEX_LOADING')
     expect(await run(outcomeOf(topic.get('k1', { timeout: '1s' })))).toBe('KEY_INDEX_LOADING')
+    // The first pass is over, so the leaders enforce the partitions already.
+    const producer = virtual.cluster.client().client.producer({ acks: 1 })
+    expect(await run(outcomeOf(producer.send({ topic: 't', value: '1', ...STRAY })))).toBe('INVALID_RECORD')
     for (const id of [1, 2]) virtual.cluster.node(id).kill()
     for (const node of virtual.cluster.nodes) node.start()
     expect(await get(KEYS)).toEqual(KEYS)
