@@ -226,7 +226,7 @@ export class Producer {
     // Not async: sends must settle in the same order with and without options.
     try {
       const signal = resolveSignal(options, 'send')
-      refuseAppendOptions(options, 'send')
+      refuseAppendOptions(options, 'send', this.#context.environment.log)
       // Ignoring it would write the record outside the transaction.
       if ((options as { readonly tx?: unknown } | null)?.tx)
         throw new VltavaError(

@@ -66,7 +66,7 @@ export class AttemptOutput implements WorkerTransaction, TransactionWriter {
   send(record: ProducerRecord): Promise<void>
   send(record: ProducerRecord, options?: Delayed): Promise<unknown> {
     return this.writes.track((): Promise<unknown> => {
-      refuseAppendOptions(options, 'send')
+      refuseAppendOptions(options, 'send', this.#options.context.environment.log)
       if (!hasDelayOptions(options)) return this.write(record)
       const { environment } = this.#options.context
       return sendDelayed(record, resolveSchedule(options, environment, 'send'), (timer) => this.write(timer))

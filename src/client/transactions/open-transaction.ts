@@ -65,7 +65,7 @@ export class OpenTransaction implements Transaction, TransactionWriter {
   send(record: ProducerRecord): Promise<Receipt>
   send(record: ProducerRecord, options?: Delayed): Promise<unknown> {
     return this.writes.track((): Promise<unknown> => {
-      refuseAppendOptions(options, 'send')
+      refuseAppendOptions(options, 'send', this.#context.environment.log)
       if (!hasDelayOptions(options)) return this.write(record)
       const { environment } = this.#context
       return sendDelayed(record, resolveSchedule(options, environment, 'send'), (timer) => this.write(timer))

@@ -203,7 +203,7 @@ export class TopicSender {
 
   #encodeAll(given: Iterable<OutgoingRecord<unknown, unknown>>, options: unknown): Bulk {
     const { format, context } = this.#options
-    refuseAppendOptions(options, 'sendAll')
+    refuseAppendOptions(options, 'sendAll', context.environment.log)
     const defaults = hasDelayOptions(options) ? options : null
     if (defaults?.timerId !== undefined)
       throw new VltavaError('INVALID_ARGUMENT', 'sendAll: give each record its own "timerId", not the call.')
