@@ -1,5 +1,6 @@
 // The browser entry point. Nothing that it imports depends on Node.
 
+import { AsyncScope } from '../base/async/async-scope.ts'
 import { type BrowserWebSocketConstructor, WebTransport } from '../net/web/web-transport.ts'
 import { isTracingSdkRegistered } from '../platform/web/open-telemetry-sdk.ts'
 import { createWebClock } from '../platform/web/web-clock.ts'
@@ -354,7 +355,12 @@ export function createClient(options: CreateClientOptions): Client {
     transport: new WebTransport({ clock, WebSocket }),
   }
   return new Client(
-    { bootstrap, environment, settings, requiresTls: tls.isRequired },
+    {
+      bootstrap,
+      environment: { ...environment, transactionScope: new AsyncScope(null) },
+      settings,
+      requiresTls: tls.isRequired,
+    },
     { setting: tracing, isSdkRegistered: isTracingSdkRegistered },
   )
 }

@@ -3,6 +3,7 @@
 import { parseCredentials } from '../net/node/tls-credentials.ts'
 import { WsTransport } from '../net/node/ws-transport.ts'
 import { withCredentials } from '../net/tls-transport.ts'
+import { createNodeAsyncScope } from '../platform/node/node-async-scope.ts'
 import { createNodeClock } from '../platform/node/node-clock.ts'
 import { createNodeClientCpu } from '../platform/node/node-cpu.ts'
 import { createNodeRandom } from '../platform/node/node-crypto.ts'
@@ -62,7 +63,12 @@ export function createClient(options: CreateClientOptions): Client {
     transport: tls.isRequired === true ? withCredentials(transport, () => credentials) : transport,
   }
   return new Client(
-    { bootstrap, environment, settings, requiresTls: tls.isRequired },
+    {
+      bootstrap,
+      environment: { ...environment, transactionScope: createNodeAsyncScope() },
+      settings,
+      requiresTls: tls.isRequired,
+    },
     { setting: tracing, isSdkRegistered: isTracingSdkRegistered, loadPackage: requireOptional },
   )
 }

@@ -3,6 +3,7 @@ import { Client } from '../client/client.ts'
 import { type CreateClientOptions, resolveCreateClientOptions } from '../client/common/client-options.ts'
 import { closedError, requireObject } from '../client/common/options.ts'
 import { VltavaError } from '../model/errors.ts'
+import { createNodeAsyncScope } from '../platform/node/node-async-scope.ts'
 import { createNodeClientCpu } from '../platform/node/node-cpu.ts'
 import { requireOptional } from '../platform/node/optional-package.ts'
 import { isTracingSdkRegistered } from '../platform/web/open-telemetry-sdk.ts'
@@ -64,7 +65,12 @@ export class EmbeddedBroker {
     )
     const environment = { clock, random, hashing, log, transport, cpu: createNodeClientCpu() }
     const client = new Client(
-      { bootstrap, settings, environment, requiresTls: false },
+      {
+        bootstrap,
+        settings,
+        environment: { ...environment, transactionScope: createNodeAsyncScope() },
+        requiresTls: false,
+      },
       { setting: tracing, isSdkRegistered: isTracingSdkRegistered, loadPackage: requireOptional },
       (closed) => this.#clients.delete(closed),
     )

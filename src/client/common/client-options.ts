@@ -1,5 +1,6 @@
 // The options of `createClient`, and the platform interfaces that the client depends on.
 
+import type { AsyncScope } from '../../base/async/async-scope.ts'
 import type { Clock } from '../../base/clock.ts'
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import type { Hashing } from '../../base/hashing.ts'
@@ -32,6 +33,8 @@ export interface ClientEnvironment {
   /** null if the platform has no cryptographic hashing. */
   readonly hashing: Hashing | null
   readonly transport: Transport
+  /** Lets a read recognize the transactions whose callback has called it. Absent in a client that only reads. */
+  readonly transactionScope?: AsyncScope<{ readonly producerId: number | null }>
 }
 
 export const CLIENT_OPTIONS = {

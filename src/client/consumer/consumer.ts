@@ -200,6 +200,7 @@ export class Consumer implements AsyncIterable<ConsumerRecord> {
 
   /**
    * Waits until the transactions that are open now in the consumer's partitions have ended. With read_uncommitted it never waits.
+   * It also returns once a partition is blocked by the transaction whose callback has called it.
    * @returns the partitions that are still blocked after `timeoutMs`, ascending. If there are none, `endOffsets()` covers every
    * record that was acknowledged with `acks: 'all'` before this call.
    * @throws VltavaError as `endOffsets` does; INVALID_ARGUMENT
@@ -218,6 +219,7 @@ export class Consumer implements AsyncIterable<ConsumerRecord> {
       topic,
       timeoutMs,
       clock: this.#context.environment.clock,
+      transactionScope: this.#context.environment.transactionScope,
       lookUp: () => {
         if (this.#isClosed) throw closedError('consumer')
         return this.#lookUpEnds(abort, 'read_uncommitted', (found) => {

@@ -5,6 +5,7 @@ import { VltavaError } from '../../model/errors.ts'
 import type { Offset, PartitionIndex } from '../../model/ids.ts'
 import type { OpenTransactionReport } from '../../protocol/fetch.ts'
 import { type BlockingTransaction, describeBlockingTransaction } from '../common/blocking-transaction.ts'
+import type { ClientEnvironment } from '../common/client-options.ts'
 import { integerOption } from '../common/options.ts'
 import type { TopicPartition } from '../common/topic-partition.ts'
 
@@ -35,6 +36,7 @@ interface TransactionWait {
   readonly topic: string
   readonly timeoutMs: number
   readonly clock: Clock
+  readonly transactionScope?: ClientEnvironment['transactionScope']
   readonly lookUp: () => Promise<ReadonlyMap<PartitionIndex, PartitionEnd>>
   readonly sleep: (delayMs: number) => Promise<unknown>
 }
@@ -44,6 +46,7 @@ export async function findBlockedPartitions({
   topic,
   timeoutMs,
   clock,
+  transactionScope,
   lookUp,
   sleep,
 }: TransactionWait): Promise<BlockedPartition[]> {
@@ -57,7 +60,11 @@ export async function findBlockedPartitions({
         blocked.push({ topic, partition, lastStableOffset, highWatermark, blockedBy })
     }
     const leftMs = deadlineMs - clock.monotonicMs()
-    if (blocked.length === 0 || leftMs <= 0) return blocked
+    // The caller's own transaction cannot end before the read. Waiting for the others could make two such reads wait for each other.
+    const isBlockedByCaller = transactionScope
+      ?.enclosing()
+      .some(({ producerId }) => blocked.some(({ blockedBy }) => blockedBy?.producerId === producerId))
+    if (blocked.length === 0 || isBlockedByCaller || leftMs <= 0) return blocked
     await sleep(Math.min(pauseMs, PAUSE_MAX_MS, Math.ceil(leftMs)))
     ends = await lookUp()
   }

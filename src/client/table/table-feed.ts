@@ -137,6 +137,7 @@ export class TableFeed {
       topic,
       timeoutMs: toMs(this.#options.transactionWait),
       clock: environment.clock,
+      transactionScope: environment.transactionScope,
       lookUp: async () => (await this.#lookUp()).partitions,
       sleep: (delayMs) => this.#sleeper.sleep(delayMs),
     })

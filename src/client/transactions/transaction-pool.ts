@@ -112,8 +112,12 @@ export class TransactionPool {
       )
     if (listener !== undefined) tx.addListener(listener)
     this.#running.add(tx)
+    const run = (): Promise<T> => tx.run(callback, () => this.#giveBack(producer, options))
+    // Only application code reads inside a transaction.
+    const scope =
+      this.#options.writeTimeoutMs === undefined ? this.#context.environment.transactionScope : null
     try {
-      return await tx.run(callback, () => this.#giveBack(producer, options))
+      return await (scope?.run(producer, run) ?? run())
     } finally {
       this.#running.delete(tx)
       stopListening?.()

@@ -75,6 +75,11 @@ export class TransactionalProducer implements TransactionalEpochs {
     return this.#lastAssigned !== null
   }
 
+  /** The producer id in the batches of the current transaction; null once that is ending. */
+  get producerId(): number | null {
+    return this.#writableEpoch?.producerId ?? null
+  }
+
   get hasEpoch(): boolean {
     return this.#writableEpoch !== null
   }

@@ -7,6 +7,7 @@ import type { Auth } from '../../client/common/auth.ts'
 import { type CreateClientOptions, resolveCreateClientOptions } from '../../client/common/client-options.ts'
 import { createDefaultLog } from '../../client/common/default-log.ts'
 import type { Transport } from '../../net/transport.ts'
+import { createNodeAsyncScope } from '../../platform/node/node-async-scope.ts'
 import { createNodeCpu } from '../../platform/node/node-cpu.ts'
 import { createSyncHashing } from '../../platform/node/node-hashing.ts'
 import { requireOptional } from '../../platform/node/optional-package.ts'
@@ -63,7 +64,11 @@ export function createTestClient(options: TestClientOptions, context: TestClient
     transport: context.transport(),
   }
   return new Client(
-    { bootstrap, settings, environment: { ...platform, clock, random, log } },
+    {
+      bootstrap,
+      settings,
+      environment: { ...platform, transactionScope: createNodeAsyncScope(), clock, random, log },
+    },
     { setting: tracing, isSdkRegistered: isTracingSdkRegistered, loadPackage: requireOptional },
   )
 }

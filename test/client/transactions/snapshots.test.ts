@@ -1,10 +1,10 @@
 // `records({ follow: false })` beside open transactions: it is complete, or it says that it is not.
 import { expect, it } from 'vitest'
-import type { RecordsOptions } from '../../../src/index.ts'
+import type { Client, RecordsOptions } from '../../../src/index.ts'
 import { holdTransaction } from '../admin/held-transaction.ts'
 import { errorOf, logOfWarnings, type Stage } from '../group/stage.ts'
 import { toArray } from '../typed/stage.ts'
-import { refund, textTopic, withTransactions } from './stage.ts'
+import { refund, textTopic, valuesOf, withTransactions } from './stage.ts'
 
 /** Partition 1 gets `old`, `open` in a transaction, and `new`. */
 async function openTransaction({ sim, client, producer }: Stage) {
@@ -77,5 +77,70 @@ it(
     ])
     expect(warnings).toEqual([])
     await commit()
+  }),
+)
+
+it.each<[string, (client: Client) => Promise<string[]>]>([
+  ['records', (client) => valuesOf(client)],
+  ['records in a nested transaction', (client) => client.transaction(() => valuesOf(client))],
+  [
+    'table',
+    async (client) => {
+      await using table = await textTopic(client, 'refunds').table()
+      return [...table.values()]
+    },
+  ],
+])('%s: inside transactions that block each other -> they commit', (_name, read) =>
+  withTransactions({ partitions: 2 }, async ({ sim, client, producer }) => {
+    await producer.send({ ...refund('old'), key: 'a' })
+    const reads: string[][] = []
+    let sentCount = 0
+    const transact = (partition: number): Promise<void> =>
+      client.transaction(
+        async (tx) => {
+          await tx.send(refund('open', partition))
+          sentCount++
+          await sim.until(() => sentCount === 2)
+          reads.push(await read(client))
+          await sim.until(() => reads.length === 2)
+        },
+        { timeoutMs: 4_000 },
+      )
+    await Promise.all([0, 1].map(transact))
+    expect(reads).toEqual([['old'], ['old']])
+  })(),
+)
+
+it(
+  'a snapshot: another task of the same client has a transaction -> is waited for, also inside a transaction',
+  withTransactions({ partitions: 2 }, async (stage) => {
+    const { client, sim } = stage
+    const { commit } = await openTransaction(stage)
+    const inside = client.transaction(async (tx) => {
+      await tx.send({ topic: 'orders', value: 'elsewhere' })
+      return await valuesOf(client)
+    })
+    const reads = Promise.all([valuesOf(client), inside])
+    await sim.sleep(2_000)
+    await commit()
+    expect(await reads).toEqual(Array(2).fill(['old', 'open', 'new']))
+  }),
+)
+
+it(
+  'a snapshot: an exactlyOnce handler reads its output topic -> the worker does not block it',
+  withTransactions({ partitions: 1 }, async ({ sim, client }) => {
+    const [orders, refunds] = [textTopic(client, 'orders'), textTopic(client, 'refunds')]
+    await orders.sendAll(['a', 'b', 'c'].map((value) => ({ value })))
+    const worker = orders.consume(
+      'billing',
+      async ({ value, tx }) => {
+        await refunds.send(value, { tx })
+        await toArray(refunds.records({ follow: false, failIfIncomplete: true }))
+      },
+      { from: 'beginning', exactlyOnce: true },
+    )
+    await Promise.race([worker.done, sim.sleep(10_000)])
+    expect(await valuesOf(client)).toEqual(['a', 'b', 'c'])
   }),
 )
