@@ -315,6 +315,7 @@ export { type SchemaIssue, type StandardSchema, ValidationError } from './typed/
 export { json, text } from './typed/text-codecs.ts'
 export type { TimerCallOptions, Topic, TopicKey, TopicOptions, TopicValue } from './typed/topic.ts'
 export type { VersionedRecord } from './typed/topic-keys.ts'
+export { UNCHANGED, type Unchanged, type UnchangedResult } from './typed/unchanged.ts'
 export type { RecordVersions } from './typed/versioned-stream.ts'
 export type { Worker } from './typed/worker.ts'
 export type {
