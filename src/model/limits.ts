@@ -267,9 +267,9 @@ export const PERMISSION_QUERY_RESOURCES_MAX = 1_000
 export const BATCH_ABSOLUTE_MAX_BYTES = 8 * 1024 * 1024
 /** Compressed batches per partition in a request. Each costs the leader a codec initialization; clients send one. */
 export const COMPRESSED_BATCHES_MAX = 256
-/** Appends queued for decompression on a broker: a few seconds of ordinary work. */
+/** Appends queued for decompression on a broker: a few seconds of ordinary work. Partitions with none queued share a quarter more. */
 export const DECOMPRESSION_QUEUE_MAX = 10_000
-/** The total size of the appends queued for decompression on a broker. */
+/** The total size of the appends queued for decompression on a broker, with the same reserve. */
 export const DECOMPRESSION_QUEUE_MAX_BYTES = 64 * 1024 * 1024
 /** Appends that a broker compresses on other threads at once. Each holds its records, and a thread that disk I/O could use. */
 export const COMPRESSION_THREADS_MAX = 2

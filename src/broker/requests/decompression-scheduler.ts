@@ -11,6 +11,8 @@ import { hasBatchNotIn } from '../../record/batch-compression.ts'
 
 /** The time budget for appending compressed batches in one event loop iteration. */
 const TIME_SLICE_MS = 10
+/** A partition with nothing queued may exceed the queue's limits by this factor, so that another's backlog cannot lock it out. */
+const FIRST_APPEND_LIMIT_FACTOR = 1.25
 
 type SchedulerClock = Pick<Clock, 'monotonicMs' | 'afterPendingIo'>
 
@@ -53,9 +55,10 @@ export class DecompressionScheduler {
       this.#start(partition, append)
       return
     }
+    const factor = queue?.length ? 1 : FIRST_APPEND_LIMIT_FACTOR
     if (
-      this.#queuedAppendCount >= DECOMPRESSION_QUEUE_MAX ||
-      this.#queuedAppendBytes >= DECOMPRESSION_QUEUE_MAX_BYTES
+      this.#queuedAppendCount >= factor * DECOMPRESSION_QUEUE_MAX ||
+      this.#queuedAppendBytes >= factor * DECOMPRESSION_QUEUE_MAX_BYTES
     ) {
       throw new VltavaError(
         'SERVER_BUSY',

@@ -64,10 +64,27 @@ describe('appends of compressed batches', () => {
     const batches = concatBytes([COMPRESSED, new Uint8Array(moreBytes)])
     for (let round = 0; round < 2; round++) {
       for (let i = 0; i < 2 + count; i++) send('a', batches)
-      expect(errorOf(() => send('b'))).toMatchObject({ code: 'SERVER_BUSY', definite: true, retriable: true })
+      expect(errorOf(() => send('a'))).toMatchObject({ code: 'SERVER_BUSY', definite: true, retriable: true })
       expect(finish().match(/a/g)).toHaveLength((round + 1) * (2 + count))
     }
   })
+
+  it.each([
+    [DECOMPRESSION_QUEUE_MAX, COMPRESSED.length],
+    [64, DECOMPRESSION_QUEUE_MAX_BYTES / 64],
+  ])(
+    'one partition has queued %d of %d bytes -> others still get a turn, within a reserve',
+    (count, sizeBytes) => {
+      const { send, finish } = slowAppends()
+      const batches = concatBytes([COMPRESSED, new Uint8Array(sizeBytes - COMPRESSED.length)])
+      for (let i = 0; i < 2 + count; i++) send('a', batches)
+      send('b', batches)
+      expect(errorOf(() => send('b'))).toMatchObject({ code: 'SERVER_BUSY' })
+      for (let i = 1; i < count / 4; i++) send(String.fromCharCode(256 + i), batches)
+      expect(errorOf(() => send('c'))).toMatchObject({ code: 'SERVER_BUSY' })
+      expect(finish()).toMatch(/^a a \| a b \|/)
+    },
+  )
 })
 
 describe('appends that go on in a thread', () => {
