@@ -79,6 +79,8 @@ export class RemoteReads {
   readonly #warnings: RateLimitedLog
   /** The loads in flight, each with the error of the attempt before it. */
   readonly #loads = new Map<string, VltavaError | undefined>()
+  /** The partitions whose read found all load slots taken, oldest first. They have no load of their own to wake them. */
+  readonly #awaitingSlot = new Set<PartitionKey>()
   /** A small or busy cache can drop a chunk before its fetch reads again, which would then never make progress. */
   readonly #loaded: LoadOutcomes<RemoteBatches>
   readonly #failures: LoadOutcomes<VltavaError>
@@ -105,8 +107,11 @@ export class RemoteReads {
     if (loaded !== undefined)
       return withinLimits(loaded, request, (part) => this.#options.reader.buffers.copy(part))
     const failure = this.#loads.get(key) ?? this.#failures.get(key)
-    const mayLoad = this.#loads.size < REMOTE_LOADING_POSITIONS_MAX && !this.#options.tasks.isStopped
-    if (mayLoad && !this.#loads.has(key) && this.#backoffs.get(key) === undefined) {
+    const needsLoad =
+      !this.#options.tasks.isStopped && !this.#loads.has(key) && this.#backoffs.get(key) === undefined
+    if (needsLoad && this.#loads.size >= REMOTE_LOADING_POSITIONS_MAX)
+      this.#awaitingSlot.add(partitionKey(log.topicId, log.partition))
+    else if (needsLoad) {
       const read = this.#startRead(log, request)
       if (!(read instanceof Promise)) {
         this.#failures.delete(key)
@@ -211,7 +216,17 @@ export class RemoteReads {
       this.#failures.delete(key)
       this.#loaded.set(key, outcome, { weight })
     }
+    this.#offerFreeSlots()
     wake()
+  }
+
+  #offerFreeSlots(): void {
+    let offerCount = REMOTE_LOADING_POSITIONS_MAX - this.#loads.size
+    for (const key of this.#awaitingSlot) {
+      if (offerCount-- <= 0) return
+      this.#awaitingSlot.delete(key)
+      this.#options.onLoaded(key)
+    }
   }
 
   async #wait<Result>(

@@ -11,6 +11,7 @@ import {
 import { type Replica, readReplica } from '../../../../src/broker/partition/replica-read.ts'
 import { findTimestamp } from '../../../../src/broker/partition/timestamp-search.ts'
 import { VltavaError } from '../../../../src/model/errors.ts'
+import { type PartitionKey, partitionKey } from '../../../../src/model/ids.ts'
 import {
   REMOTE_LOADING_POSITIONS_MAX,
   REMOTE_WAITING_MAX_BYTES,
@@ -62,12 +63,14 @@ async function setUp(cacheBytes = 2 ** 20) {
     append: [await writeObject(context, source)],
   })
   let woken = deferred<void>()
+  const wokenKeys: PartitionKey[] = []
   const remoteReads = new RemoteReads({
     environment: environment as unknown as RemoteReadsOptions['environment'],
     reader,
     tasks: new TaskScope({ clock: environment.clock, process: new MemoryProcess() }),
     objectsOf: () => objects,
-    onLoaded() {
+    onLoaded(key) {
+      wokenKeys.push(key)
       woken.resolve()
       woken = deferred()
     },
@@ -91,7 +94,16 @@ async function setUp(cacheBytes = 2 ** 20) {
     truncations: 0,
     read: (request) => readReplica(replica, request),
   }
-  return { bucket: store.bucket, reader, remoteReads, log, replica, disk, nextWake: () => woken.promise }
+  return {
+    bucket: store.bucket,
+    reader,
+    remoteReads,
+    log,
+    replica,
+    disk,
+    wokenKeys,
+    nextWake: () => woken.promise,
+  }
 }
 
 describe('RemoteReads', () => {
@@ -161,6 +173,16 @@ describe('RemoteReads', () => {
       expect(batches).toEqual([BATCHES[offset]])
       batches[0]!.fill(0)
     }
+  })
+
+  it('more positions than may load -> the others are woken as loads end, before those that had their turn', async () => {
+    const { remoteReads, log, wokenKeys, nextWake } = await setUp()
+    const max = REMOTE_LOADING_POSITIONS_MAX
+    for (let partition = 0; partition < max + 3; partition++)
+      expect(() => remoteReads.readCached({ ...log, partition }, REQUEST)).toThrow('being loaded')
+    while (wokenKeys.length < max) await nextWake()
+    const [first, second, third] = [0, 1, 2].map((i) => partitionKey(log.topicId, max + i))
+    expect(wokenKeys.slice(0, 4)).toEqual([first, expect.anything(), second, third])
   })
 
   it('OBJ-13: the store hangs -> loads and waiting requests stay within their limits', async () => {
