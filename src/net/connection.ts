@@ -57,6 +57,8 @@ export interface ReceivedMessage<T> {
   readonly body: T
   /** A view into the received message; empty if the API has no payload. */
   readonly payload: Uint8Array
+  /** Only in the response to a client that is over a quota. */
+  readonly throttleMs?: number
 }
 
 export interface RequestOptions {
@@ -488,7 +490,8 @@ export class Connection {
       if (response.errorCode === 0) {
         const body =
           this.codecs?.decodeBody(api.response, response.body) ?? decodeResponseBody(api, response.body)
-        resolve({ body, payload: response.payload })
+        const { payload, throttleMs } = response
+        resolve(throttleMs === undefined ? { body, payload } : { body, payload, throttleMs })
         return
       }
       const detail = decodeErrorMessage(response.body)

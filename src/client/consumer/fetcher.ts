@@ -4,7 +4,7 @@
 import type { Timer } from '../../base/clock.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { NodeId, TopicId } from '../../model/ids.ts'
-import type { Connection } from '../../net/connection.ts'
+import type { Connection, ReceivedMessage } from '../../net/connection.ts'
 import type { ResponseOf } from '../../protocol/api.ts'
 import { fetch } from '../../protocol/fetch.ts'
 import { needsNewFetchOffset } from '../../protocol/fetch-session.ts'
@@ -26,7 +26,7 @@ import {
 } from './fetch-session-handler.ts'
 import { copyBytes, RefCountedResponseBuffer } from './fetched-batches.ts'
 import type { PartitionState } from './partition-state.ts'
-import { EMPTY_RESPONSE_BACKOFF_MS } from './poll-backoff.ts'
+import { emptyResponsePauseMs } from './poll-backoff.ts'
 import { sum, TopicBufferBudgets } from './topic-buffer-budgets.ts'
 import { TopicFetch, type TopicFetchOptions, type TopicResolver, throwUncaught } from './topic-fetch.ts'
 
@@ -334,7 +334,7 @@ export class Fetcher {
           connection.request(fetch, { ...body, maxWaitMs: waitMs }, { timeoutMs: maxWaitMs + graceMs }),
       })
       .then(
-        ({ body: response, payload }) => this.#handleResponse(inFlight, response, payload, maxWaitMs),
+        (response) => this.#handleResponse(inFlight, response, maxWaitMs),
         (error: unknown) => this.#handleFailure(inFlight, toVltavaError(error)),
       )
       .then(() => {
@@ -364,12 +364,12 @@ export class Fetcher {
 
   #handleResponse(
     inFlight: FetchInFlight,
-    response: ResponseOf<typeof fetch>,
-    payload: Uint8Array,
+    response: ReceivedMessage<ResponseOf<typeof fetch>>,
     maxWaitMs: number,
   ): void {
     const { session, request, sentAtMs } = inFlight
-    const { partitions, sessionId, about } = response
+    const { body, payload } = response
+    const { partitions, sessionId, about } = body
     const payloadBytes = sum(partitions.map(({ batchesBytes }) => batchesBytes))
     const ends = partitions.map(needsNewFetchOffset)
     const matched =
@@ -385,9 +385,10 @@ export class Fetcher {
     const nowMs = this.#nowMs()
     const cameEarly = payload.length === 0 && nowMs - sentAtMs < this.#options.options.maxWaitMs
     session.isIdle = session.isOpen && payload.length === 0 && !cameEarly
-    if (cameEarly) session.nextFetchNotBeforeMs = nowMs + EMPTY_RESPONSE_BACKOFF_MS
+    const earlyPauseMs = cameEarly ? emptyResponsePauseMs(response, nowMs - sentAtMs) : 0
+    if (cameEarly) session.nextFetchNotBeforeMs = nowMs + earlyPauseMs
     const pauseMs = Math.max(
-      cameEarly ? EMPTY_RESPONSE_BACKOFF_MS : 0,
+      earlyPauseMs,
       sessionId === null
         ? session.pollBackoff.afterResponse(partitions, payload, maxWaitMs, nowMs - sentAtMs)
         : 0,

@@ -1,5 +1,6 @@
 // A broker at the limit of `waiting_fetches` or `key_filters` completes long polls early and without records. The reader must then
 // do the waiting itself, or both would spin.
+import type { ReceivedMessage } from '../../net/connection.ts'
 import type { ResponseOf } from '../../protocol/api.ts'
 import type { fetch } from '../../protocol/fetch.ts'
 import { HEADER_BYTES, nextOffsetOf, recordsCountOf } from '../../record/batch-format.ts'
@@ -10,6 +11,17 @@ const BACKOFF_MAX_MS = 1_000
 const BACKOFF_FACTOR = 4
 
 type Partitions = ResponseOf<typeof fetch>['partitions']
+
+/**
+ * The pause after a response that came early and brought nothing. A broker holds a throttled fetch for up to a second, but returns
+ * it at once if `throttled_requests` is used up. The client then waits for the rest of that time.
+ */
+export function emptyResponsePauseMs(
+  { throttleMs = 0 }: ReceivedMessage<unknown>,
+  elapsedMs: number,
+): number {
+  return Math.max(EMPTY_RESPONSE_BACKOFF_MS, Math.min(throttleMs, BACKOFF_MAX_MS - elapsedMs))
+}
 
 /** For the sessionless fetches of one reader at one broker. */
 export class PollBackoff {

@@ -22,6 +22,7 @@ import type { ResponseOf } from '../../protocol/api.ts'
 import { fromWireError } from '../../protocol/error-schema.ts'
 import { shareFetch } from '../../protocol/queues/share-fetch.ts'
 import type { BrokerView } from '../cluster/cluster-view.ts'
+import { emptyResponsePauseMs } from '../consumer/poll-backoff.ts'
 import { describePartition } from '../group/owned-partition.ts'
 import type { Delivery } from './delivery.ts'
 import type { HandlerPool } from './handler-pool.ts'
@@ -48,8 +49,6 @@ const ACQUIRING_FETCHES_MAX = 4
 const FETCHES_MAX = 16
 /** A fetch that is this late loses its slots, so that an unresponsive broker does not idle the consumer. */
 const RESERVATION_MS = 1_000
-/** After a response that came early and brought nothing, so that such a broker is not polled in a tight loop. */
-const EMPTY_RESPONSE_BACKOFF_MS = 5
 
 interface Fetch {
   readonly target: FetchTarget
@@ -432,8 +431,9 @@ export class ShareFetcher {
   #handleResponse(
     leader: Leader,
     fetch: Fetch,
-    { body, payload }: ReceivedMessage<ResponseOf<typeof shareFetch>>,
+    response: ReceivedMessage<ResponseOf<typeof shareFetch>>,
   ): void {
+    const { body, payload } = response
     const { partitions } = this.#parts
     const { session } = leader
     const { target, maxRecords, maxWaitMs, sentAtMs } = fetch
@@ -474,7 +474,7 @@ export class ShareFetcher {
     // A fetch that finds a leader drained is followed by a watch, which must not miss the next record.
     const isInVain = body.hasMore || fetch.abandoned === 'last-attempt' ? maxRecords > 0 : maxWaitMs > 0
     if (isInVain && payload.length === 0 && nowMs - sentAtMs < PARKED_WAIT_MS)
-      leader.notBeforeMs = nowMs + EMPTY_RESPONSE_BACKOFF_MS
+      leader.notBeforeMs = nowMs + emptyResponsePauseMs(response, nowMs - sentAtMs)
   }
 
   #offer(fetch: Fetch, deliveries: readonly Delivery[]): void {

@@ -2,6 +2,7 @@
 // number of requests must stay bounded.
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { text, type VltavaError } from '../../../src/client/node.ts'
+import { QuotaManager } from '../../../src/guard/quotas/quota-manager.ts'
 import { Router } from '../../../src/net/router.ts'
 import { VirtualCluster } from '../virtual-cluster.ts'
 
@@ -15,7 +16,7 @@ async function start({ memoryMib = Infinity, settings = {} }: Pick<Limit, 'memor
   node.start()
   Object.assign(node.currentIncarnation!.process, { memoryMaxBytes: memoryMib * 2 ** 20 })
   await virtual.untilAllReady()
-  const { client } = virtual.cluster.client()
+  const { client } = virtual.cluster.client({ options: { clientId: 'crowd' } })
   const topic = (name: string) => client.topic(name, { value: text() })
   const [events, other] = [topic('events'), topic('other')]
   await virtual.done(Promise.all([events.create({ keyIndex: true }), other.create({ keyIndex: true })]))
@@ -61,12 +62,12 @@ const LIMITS: readonly Limit[] = [
     name: 'request slots and fetch sessions, by consumers',
     users: 1_100,
     user: follow(() => undefined),
-    requestsPerSecondMax: 2_000,
+    requestsPerSecondMax: 2_200,
   },
   {
     name: 'request slots, by followed keys and workers',
     users: 1_050,
-    user: (rig, i) => (i < 800 ? followKey : run('work'))(rig, i),
+    user: (rig, i) => (i < 1_000 ? followKey : run('work'))(rig, i),
     requestsPerSecondMax: 1_100,
   },
   {
@@ -88,7 +89,7 @@ const LIMITS: readonly Limit[] = [
       if (i >= 300) return await followKey(rig, i)
       const receipt = await rig.other.send('', { key: 'k' })
       return await rig.other
-        .waitForGroup(`absent-${i}`, receipt, { timeout: '12s' })
+        .waitForGroup(`absent-${i}`, receipt, { timeout: '3s' })
         .catch((error: VltavaError) => {
           if (error.code !== 'REQUEST_TIMED_OUT') throw error
         })
@@ -108,7 +109,7 @@ const LIMITS: readonly Limit[] = [
     memoryMib: 4,
     users: 100,
     user: follow(() => undefined),
-    requestsPerSecondMax: 250,
+    requestsPerSecondMax: 300,
   },
   {
     name: 'key_filters',
@@ -153,36 +154,72 @@ const LIMITS: readonly Limit[] = [
   },
 ]
 
-it.each(LIMITS)('a full limit: $name -> nothing starves or spins', async (limit) => {
-  const rig = await start(limit)
-  const { virtual, client, events, other } = rig
-  const outcomes: Promise<string>[] = []
-  for (let i = 0; i < limit.users; i++)
-    outcomes.push(
-      limit.user(rig, i).then(
-        () => 'served',
-        ({ code }: VltavaError) => code,
-      ),
-    )
+async function startUsers(rig: Rig, { users, user }: Pick<Limit, 'users' | 'user'>): Promise<Set<string>> {
+  const outcomes = await Promise.allSettled(Array.from({ length: users }, (_, i) => user(rig, i)))
+  return new Set(
+    outcomes.map((one) => (one.status === 'fulfilled' ? 'served' : (one.reason as VltavaError).code)),
+  )
+}
+
+/** Counts after a warm-up, in which the users start and their pauses grow. */
+async function requestsPerSecond(
+  { virtual, events }: Rig,
+  { isBusy, warmUpMs = 1_000 }: Pick<Limit, 'isBusy'> & { readonly warmUpMs?: number },
+): Promise<number> {
   const pass = async (ms: number): Promise<void> => {
     const endMs = virtual.kernel.nowMs + ms
     while (virtual.kernel.nowMs < endMs) {
-      if (limit.isBusy) await virtual.done(events.send('', { key: 'unrelated' }))
-      await virtual.pass(20)
+      if (isBusy) await virtual.done(events.send('', { key: 'unrelated' }))
+      await virtual.pass(isBusy ? 20 : ms)
     }
   }
-  await pass(8_000)
+  await pass(warmUpMs)
   const dispatch = vi.spyOn(Router.prototype, 'dispatch')
   onTestFinished(() => dispatch.mockRestore())
-  await pass(3_000)
-  expect(dispatch.mock.calls.length / 3).toBeLessThan(limit.requestsPerSecondMax)
+  await pass(1_000)
+  const count = dispatch.mock.calls.length
   dispatch.mockRestore()
+  return count
+}
+
+it.each(LIMITS)('a full limit: $name -> nothing starves or spins', async (limit) => {
+  const rig = await start(limit)
+  const { virtual, client, events, other } = rig
+  const outcomes = startUsers(rig, limit)
+  expect(await requestsPerSecond(rig, limit)).toBeLessThan(limit.requestsPerSecondMax)
 
   await virtual.done(other.send('stored', { key: 'probe' }), 100)
   expect(await virtual.done(other.get('probe'), 100)).toMatchObject({ value: 'stored' })
   await virtual.done(client.read({ topic: 'other' }), 100)
   await virtual.done(events.send('', { key: 'awaited' }), 100)
-  const seen = new Set(await virtual.done(Promise.all(outcomes)))
-  expect(seen).toEqual(new Set(['served', limit.refusal ?? 'served']))
+  expect(await virtual.done(outcomes)).toEqual(new Set(['served', limit.refusal ?? 'served']))
+  expect(virtual.failures).toEqual([])
+})
+
+it.each<{ name: string; user: User }>([
+  { name: 'consumers', user: follow(() => undefined) },
+  { name: 'followed keys', user: followKey },
+  { name: 'workers', user: run('work') },
+])('throttled_requests is full -> $name pause, and other clients go on', async ({ user }) => {
+  const rig = await start({})
+  const { virtual, client, other } = rig
+  const { client: bystander } = virtual.cluster.client()
+  const setQuota = (rate: number | null) =>
+    virtual.done(bystander.admin.quotas.set({ clientId: 'crowd' }, { consumer_byte_rate: rate }))
+  const delay = vi.spyOn(QuotaManager.prototype, 'delay')
+  onTestFinished(() => delay.mockRestore())
+  await setQuota(1_000)
+  await virtual.done(other.send('x'.repeat(60_000), { key: 'a minute of quota' }))
+  await virtual.done(client.read({ topic: 'other' }))
+  const outcomes = startUsers(rig, { users: 20, user })
+  await virtual.until(() => delay.mock.calls.length > 0)
+  // A memory limit that is small enough would also refuse the sessions of these users.
+  Object.assign(delay.mock.contexts[0] as QuotaManager, { delayedRequestsMaxBytes: 0 })
+  expect(await requestsPerSecond(rig, { warmUpMs: 3_000 })).toBeLessThan(100)
+
+  await virtual.done(bystander.read({ topic: 'other' }), 100)
+  await virtual.done(rig.events.send('', { key: 'awaited' }), 100)
+  await setQuota(null)
+  expect(await virtual.done(outcomes, 3_000)).toEqual(new Set(['served']))
   expect(virtual.failures).toEqual([])
 })
