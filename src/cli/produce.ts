@@ -10,7 +10,12 @@ import type { CompressionType } from '../record/batch-format.ts'
 import { type AppendFlags, parseAppendFlags, withAppendOptions } from './records/append-options.ts'
 import { runAppend } from './records/append-run.ts'
 import { type DelayFlags, parseDelayFlags } from './records/delay-options.ts'
-import { IdKeepingSender, partitionedByKey } from './records/indexed-copy.ts'
+import {
+  hasHistory,
+  IdKeepingSender,
+  partitionedByKey,
+  refusingPendingErasures,
+} from './records/indexed-copy.ts'
 import { isLfDelimiter, withLineEndWarning } from './records/line-ends.ts'
 import { ProduceRun } from './records/produce-run.ts'
 import { type RecordReader, recordReader } from './records/record-reader.ts'
@@ -242,21 +247,27 @@ async function produce(command: ProduceCommand): Promise<number> {
       compression,
       ...(deliveryTimeoutMs === null ? {} : { deliveryTimeoutMs }),
     })
+    const idSender = options.keepIds
+      ? new IdKeepingSender(client, topic, producer, deliveryTimeoutMs ?? APPEND_TIMEOUT_DEFAULT_MS)
+      : undefined
     const run = new ProduceRun({
       topic,
       partition,
       terminal,
       producer,
-      idSender: options.keepIds
-        ? new IdKeepingSender(client, topic, producer, deliveryTimeoutMs ?? APPEND_TIMEOUT_DEFAULT_MS)
-        : undefined,
+      idSender,
       verb: acks === 0 ? 'sent' : 'acknowledged',
       isJson: options.json === true,
       delayed,
       dependsOn: parsed.dependsOn,
       tokenBuilder: options.printToken === true ? new ConsistencyTokenBuilder() : undefined,
     })
-    return run.run(input)
+    const isInCopy = async (key: Uint8Array): Promise<boolean> => {
+      await idSender?.flush()
+      await producer.flush()
+      return await hasHistory(client, topic, key)
+    }
+    return run.run(isIndexed ? refusingPendingErasures(input, isInCopy) : input)
   })
 }
 

@@ -152,3 +152,14 @@ it('erase -> the key is gone at once, and --status names the broker that still h
   })
   expect((await vltava('erase plain gone')).text).toContain('needs a key index')
 })
+
+it('a copy during a pending erasure -> fails instead of bringing the records back unnoticed', async () => {
+  for (const name of ['erased', 'early', 'late'])
+    await vltava(`topic create ${name} --partitions 1 --key-index`)
+  await vltava('produce erased -k ada secret')
+  await vltava('erase erased ada')
+  const { out } = await vltava('consume erased --json --exit-at-end')
+  const early = await vltava('produce early --input json --keep-ids', out)
+  expect(early).toMatchObject({ code: 1, text: expect.stringContaining('Line 2 is the erasure') })
+  expect(await vltava('produce late --input json --keep-ids', out.split('\n')[1])).toMatchObject({ code: 0 })
+})

@@ -6,7 +6,7 @@ import type { Producer } from '../../client/producer/producer.ts'
 import { bytes } from '../../client/typed/codec.ts'
 import type { Topic } from '../../client/typed/topic.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
-import { APPEND_TIMEOUT_MAX_MS, ID_HEADER } from '../../model/keys.ts'
+import { APPEND_TIMEOUT_MAX_MS, ERASED_HEADER, ID_HEADER } from '../../model/keys.ts'
 import { toBytes } from './append-run.ts'
 import type { InputRecord } from './record-reader.ts'
 
@@ -30,6 +30,38 @@ export async function* partitionedByKey(input: Input, onFirstId: () => void): In
         : { ...read, record: { ...read.record, partition: undefined } },
     )
   }
+}
+
+/**
+ * Stops a copy that has brought erased records back: a finished erasure leaves no record of the key before its marker. The copy
+ * does not repeat the erasure, because whoever may write the source can forge the header.
+ */
+export async function* refusingPendingErasures(
+  input: Input,
+  hasRecords: (key: Uint8Array) => Promise<boolean>,
+): Input {
+  for await (const records of input) {
+    let start = 0
+    for (const [i, { record, line }] of records.entries()) {
+      if (record?.value !== null || !record.headers?.some(({ key }) => key === ERASED_HEADER)) continue
+      yield records.slice(start, i)
+      start = i
+      const key = toBytes(record.key ?? null)
+      if (key !== null && (await hasRecords(key)))
+        throw new VltavaError(
+          'POLICY_VIOLATION',
+          `Line ${line} is the erasure of a key whose records the copy already has. Delete the copy, and repeat it once "vltava erase --status" reports that erasure as complete.`,
+        )
+    }
+    yield records.slice(start)
+  }
+}
+
+/** Whether the topic has a record of the key, which may be a tombstone. */
+export async function hasHistory(client: Client, topic: string, key: Uint8Array): Promise<boolean> {
+  const copy = client.topic(topic, { key: bytes(), value: bytes(), tombstones: true })
+  for await (const _ of copy.records({ keys: [key], follow: false })) return true
+  return false
 }
 
 /** What the next record of a key waits for. Appends and plain records travel separately, and could overtake each other. */
