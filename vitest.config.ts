@@ -80,7 +80,7 @@ const GROUPS: readonly Group[] = [
       'client/typed/write-line',
       'client/table/{table-faults,table-keys}',
       'client/queue/{processes,results,worker}',
-      'client/{bundled,typed/under-faults}',
+      'client/{bundled,rare-options,typed/under-faults}',
     ],
   },
   {

@@ -2,7 +2,7 @@
 import type { Duration } from '../../base/units.ts'
 import type { Offset } from '../../model/ids.ts'
 import { startCall } from '../admin/admin-call.ts'
-import { integerOption } from '../common/options.ts'
+import { integerOption, type OptionTable } from '../common/options.ts'
 import { toMs } from '../common/unit-options.ts'
 import type { AppendReceipt } from '../keys/append-api.ts'
 import { type ErasureStatus, fetchErasureStatus } from '../keys/erasure-status.ts'
@@ -24,7 +24,7 @@ export interface ErasureStatusOptions extends EraseOptions {
   readonly offset?: Offset | undefined
 }
 
-const STATUS_OPTIONS: typeof CALL_OPTIONS = {
+const STATUS_OPTIONS: OptionTable = {
   ...CALL_OPTIONS,
   offset: integerOption({ min: 0, max: Number.MAX_SAFE_INTEGER, fallback: 0 }),
 }

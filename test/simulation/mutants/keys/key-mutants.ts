@@ -89,7 +89,7 @@ export const KEY_MUTANTS: readonly Mutant[] = [
       text: 'keys.latestOffset(keySlice(record)) <= record.offset',
       replacement: '[-1, record.offset].includes(keys.latestOffset(keySlice(record)))',
     },
-    killer: { kind: 'simulation', expected: /ERASURE|SAME-AS-SCAN|CONDITION|ID-ONCE/ },
+    killer: { kind: 'simulation', expected: /ERASURE|INV-1|SAME-AS-SCAN|CONDITION|ID-ONCE/ },
   },
   {
     id: 'K9',
