@@ -122,6 +122,7 @@ group.consumer.min.assignment.interval.ms: {"min":0,"max":3600000,"pattern":"^([
 group.consumer.max.assignment.interval.ms: {"min":0,"max":3600000,"pattern":"^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$","allowed":"0 to 1 hour, as an integer or a duration such as 500ms, 30s, 15m, 12h, 7d or 2w"}
 group.share.max.size: {"min":1,"max":1000,"pattern":"^[0-9]+$","allowed":"an integer, 1 to 1000"}
 group.share.max.share.sessions: {"min":1,"max":2147483647,"pattern":"^[0-9]+$","allowed":"an integer, 1 to 2^31-1"}
+group.share.persist.deliveries: {"pattern":"(?i)^(true|false)$|^on$|^off$","allowed":"true or false"}
 group.share.session.timeout.ms: {"min":100,"max":3600000,"pattern":"^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$","allowed":"100 ms to 1 hour, as an integer or a duration such as 500ms, 30s, 15m, 12h, 7d or 2w"}
 group.share.heartbeat.interval.ms: {"min":10,"max":600000,"pattern":"^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$","allowed":"10 ms to 10 minutes, as an integer or a duration such as 500ms, 30s, 15m, 12h, 7d or 2w"}
 group.share.assignment.interval.ms: {"min":0,"max":3600000,"pattern":"^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$","allowed":"0 to 1 hour, as an integer or a duration such as 500ms, 30s, 15m, 12h, 7d or 2w"}
@@ -190,6 +191,7 @@ log.scrub.interval.ms: {"min":0,"max":2073600000,"pattern":"^([0-9]+([.][0-9]+)?
 log.scrub.bytes.per.second: {"min":1024,"max":1073741824,"pattern":"^[0-9]+([.][0-9]+)? ?([KkMGT]i?)?B$","allowed":"1 KiB to 1 GiB, as an integer or a size such as 512KiB, 64MiB, 10GiB or 500MB"}
 log.cleaner.backoff.ms: {"min":1,"max":86400000,"pattern":"^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$","allowed":"1 ms to 1 day, as an integer or a duration such as 500ms, 30s, 15m, 12h, 7d or 2w"}
 log.cleaner.dedupe.buffer.size: {"min":1048576,"max":2147483647,"pattern":"^[0-9]+([.][0-9]+)? ?([KkMGT]i?)?B$","allowed":"1 MiB to 2^31-1 bytes, as an integer or a size such as 512KiB, 64MiB, 10GiB or 500MB"}
+log.cleaner.erase.max.lag.ms: {"min":1800000,"max":31536000000,"pattern":"^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$","allowed":"30 minutes to 365 days, as an integer or a duration such as 500ms, 30s, 15m, 12h, 7d or 2w"}
 log.cleaner.io.max.bytes.per.second: {"min":1048576,"max":9007199254740991,"pattern":"^[0-9]+([.][0-9]+)? ?([KkMGT]i?)?B$","allowed":"1 MiB or more, as an integer or a size such as 512KiB, 64MiB, 10GiB or 500MB"}
 max.connections.per.ip: {"min":1,"max":2147483647,"pattern":"^[0-9]+$","allowed":"an integer, 1 to 2^31-1"}
 max.connections.per.user: {"min":1,"max":2147483647,"pattern":"^[0-9]+$","allowed":"an integer, 1 to 2^31-1"}
