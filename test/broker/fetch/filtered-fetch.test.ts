@@ -86,7 +86,7 @@ describe('a fetch with keys', () => {
       await append('other')
       await append('ada', { records: 3 })
       await append('other')
-      Object.assign(partition, { keyIndex: { history: () => Promise.resolve(page) } })
+      Object.assign(partition, { keyIndex: { unerasedFrom: 0, history: () => Promise.resolve(page) } })
       expect(await fetch('ada', 0)).toBe(expected)
     },
   )

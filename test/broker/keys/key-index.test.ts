@@ -61,7 +61,8 @@ describe('KEY-02: a write arrives while the lookup waits for a file', () => {
     }
     const appending = topic.append('ada', ['stale'], { ifVersion: version }).catch((error) => error)
     await virtual.until(() => isHeld)
-    await run(topic.send('between', { key: 'ada', delay: writer === 'a timer' ? '10ms' : undefined }))
+    const other = virtual.cluster.client().client.topic('t', { value: json() })
+    await run(other.send('between', { key: 'ada', delay: writer === 'a timer' ? '10ms' : undefined }))
     await virtual.pass(1_500)
     if (flushes) await fill()
     const error = await run(appending)

@@ -299,6 +299,11 @@ export const CHANGING_METHODS: readonly Row[] = [
     'append',
     ({ client }) => topicOf(client, 'indexed').update('k', () => 'w', { timeout: `${TIMEOUT_MS}ms` }),
   ],
+  [
+    'topic.erase',
+    'erase-keys',
+    ({ client }) => topicOf(client, 'indexed').erase('k', { timeout: `${TIMEOUT_MS}ms` }),
+  ],
   ['topic.cancelTimer', 'produce', ({ client }) => topicOf(client, 't').cancelTimer('a')],
   ['topic.schedule', 'produce', ({ client }) => topicOf(client, 't').schedule('a', 'v', { every: '1d' })],
 ]

@@ -92,7 +92,7 @@ export class KeyEraser {
       demand(
         found.length === 0,
         'ERASURE',
-        () => `the erasure of ${key} at ${offset} is complete, but node ${id} has ${found}`,
+        () => `the erasure of ${key} at ${offset} is complete, but node ${id} has ${found.join()}`,
       )
       if (values.length > 0) onMark('erasure complete, and no file has its values')
     }
