@@ -168,3 +168,24 @@ it("another reader follows the key -> the broker's cache of its new records does
   expect(await history('eve', offset)).toEqual([])
   await run(stream.close())
 })
+
+it("the marker's time is a year ahead -> erased all the same, by the monotonic clock", async () => {
+  const virtual = new VirtualCluster({
+    seed: 1,
+    nodes: 1,
+    voters: 1,
+    settings: { 'log.cleaner.erase.max.lag.ms': HOUR_MS / 2 },
+  })
+  const node = virtual.cluster.node(1)
+  node.start()
+  await virtual.untilAllReady()
+  const topic = virtual.cluster.client().client.topic('t', { value: text() })
+  await virtual.done(topic.create({ keyIndex: true, partitions: 1 }))
+  await virtual.done(topic.append('ada', ['secret']))
+  node.currentIncarnation!.clock.jumpWall(8_760 * HOUR_MS)
+  await virtual.done(topic.erase('ada'))
+  node.currentIncarnation!.clock.jumpWall(-8_760 * HOUR_MS)
+  expect(filesContaining(node.disk.fileSystem, DATA_DIR, ['secret'])).not.toEqual([])
+  await virtual.pass(16 * 60_000)
+  expect(filesContaining(node.disk.fileSystem, DATA_DIR, ['secret'])).toEqual([])
+})

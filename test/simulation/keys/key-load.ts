@@ -22,6 +22,9 @@ import { KeyWriter } from './key-writer.ts'
 import { readLinearizably } from './linearizable-reader.ts'
 
 const WRITERS = ['writer-1', 'writer-2', 'writer-3']
+const DELAYING_FAULTS = ['clock', 'full-disk', 'bit-flip', 'dead-flip']
+/** A broker notices a step of its clock within ten seconds. */
+const LATE_ERASURE_WAIT_MS = 12_000
 
 export class KeyLoad implements ModelledLoad {
   readonly cleanedTopic = ACCOUNTS
@@ -90,11 +93,11 @@ export class KeyLoad implements ModelledLoad {
       eraser?.run(),
     ])
     await this.#awaitTransactions()
-    if (eraser !== null) {
+    if (eraser !== null)
       for (let ms = 0; ms < ERASE_MAX_LAG_MS; ms += CLOCK_STEP_MS) this.#faults.stepClocks()
-      await this.#eventually(() => eraser.whyPending())
-    }
+    // These writes also make the brokers trust their clocks again.
     await this.#checkWritesSucceed()
+    if (eraser !== null) await this.#awaitErasures(eraser)
     await driver.settle('PROGRESS', () => follower.whyBehind())
     done.abort()
     await following
@@ -149,6 +152,15 @@ export class KeyLoad implements ModelledLoad {
       )
     }
     for (const topic of [ACCOUNTS, EVENTS]) await this.#eventually(() => writer.appendAtEnd(topic, KEYS[0]!))
+  }
+
+  /** With a wrong clock, or after a failed rewrite, a replica waits for longer than a run lasts. */
+  async #awaitErasures(eraser: KeyEraser): Promise<void> {
+    const { faults, clocksAheadMs } = this.#context.plan
+    const { clock } = this.#driver.process
+    const mayBeLate = clocksAheadMs !== undefined || faults.some((fault) => DELAYING_FAULTS.includes(fault))
+    const giveUpAtMs = mayBeLate ? clock.monotonicMs() + LATE_ERASURE_WAIT_MS : Number.POSITIVE_INFINITY
+    await this.#eventually(async () => clock.monotonicMs() < giveUpAtMs && (await eraser.whyPending()))
   }
 
   #awaitTransactions(): Promise<void> {
