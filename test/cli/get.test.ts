@@ -161,5 +161,7 @@ it('a copy during a pending erasure -> fails instead of bringing the records bac
   const { out } = await vltava('consume erased --json --exit-at-end')
   const early = await vltava('produce early --input json --keep-ids', out)
   expect(early).toMatchObject({ code: 1, text: expect.stringContaining('Line 2 is the erasure') })
-  expect(await vltava('produce late --input json --keep-ids', out.split('\n')[1])).toMatchObject({ code: 0 })
+  expect(
+    await vltava('produce late --input json --keep-ids', `${out.split('\n')[1]}\n`.repeat(2)),
+  ).toMatchObject({ code: 0 })
 })

@@ -57,10 +57,10 @@ export async function* refusingPendingErasures(
   }
 }
 
-/** Whether the topic has a record of the key, which may be a tombstone. */
+/** Whether the topic has any value of the key. Compaction can leave an earlier marker, so tombstones do not count. */
 export async function hasHistory(client: Client, topic: string, key: Uint8Array): Promise<boolean> {
   const copy = client.topic(topic, { key: bytes(), value: bytes(), tombstones: true })
-  for await (const _ of copy.records({ keys: [key], follow: false })) return true
+  for await (const { value } of copy.records({ keys: [key], follow: false })) if (value !== null) return true
   return false
 }
 
