@@ -152,6 +152,7 @@ async function compactUnderLoad(logs: {
 }): Promise<{ readonly delay: Delay; readonly outcome: unknown }> {
   const { compacted, loaded } = logs
   let outcome: unknown = null
+  const tasks = new TaskScope({ clock, process: createNodeProcess() })
   const delay = await underLoad(loaded, async () => {
     await new Promise<void>((resolve, reject) => {
       const log = {
@@ -163,7 +164,7 @@ async function compactUnderLoad(logs: {
         error: (_event: string, fields: unknown) => reject(new Error(JSON.stringify(fields))),
       }
       const cleaner = new LogCleaner({
-        tasks: new TaskScope({ clock, process: createNodeProcess() }),
+        tasks,
         environment: { clock, cpu, log, random: createNodeRandom(), process: createNodeProcess() },
         settings: {
           backoffMs: 1_000,
@@ -181,7 +182,7 @@ async function compactUnderLoad(logs: {
         },
       })
       cleaner.partitionsChanged()
-    })
+    }).finally(() => tasks.cancel())
   })
   return { delay, outcome }
 }

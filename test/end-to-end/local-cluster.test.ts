@@ -160,6 +160,7 @@ describe('cluster up', () => {
 describe('a cluster among other files', () => {
   it('down --delete-data -> only the files of the cluster go; an empty --data-dir is the default', async () => {
     const cwd = place('project')
+    mkdirSync(cwd, { recursive: true })
     for (const dataDir of [cwd, join(cwd, '.vltava')]) {
       const cluster = LocalCluster.create({ dataDir, brokers: 1, ports: [1] })
       cluster.useTls()

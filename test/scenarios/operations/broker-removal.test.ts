@@ -144,6 +144,10 @@ describe('a broker is taken away for good', () => {
     await virtual.until(() => nodes[3]!.currentIncarnation === null)
     nodes[3]!.start()
     await virtual.untilAllReady()
+    // Any broker may respond, and the others learn of it a moment later.
+    await virtual.until(() =>
+      nodes.every(({ server }) => server!.broker!.image.brokers.get(4)?.fenced === false),
+    )
     expect((await listed(virtual, client)).at(-1)).toMatchObject({
       id: 4,
       isFenced: false,

@@ -1,7 +1,8 @@
 // What a start finds in the journal: torn rounds, corruption, fences and reused space.
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { SECTOR_BYTES } from '../../../src/storage/files/file-system.ts'
 import type { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
+import { JournalFile } from '../../../src/storage/journal/journal-file.ts'
 import { HEADER_POSITIONS, RING_POSITION } from '../../../src/storage/journal/journal-format.ts'
 import type { PartitionLog } from '../../../src/storage/partition-log/partition-log.ts'
 import { GatedDisk, settled } from '../append/gated-disk.ts'
@@ -73,6 +74,9 @@ describe('replay', () => {
   })
 
   it('reused space with entries from before a truncation -> never replayed', async () => {
+    // The checkpoints of a busy journal wipe nothing.
+    const wipe = vi.spyOn(JournalFile.prototype, 'wipe').mockResolvedValue()
+    onTestFinished(() => wipe.mockRestore())
     const disk = memoryDisk()
     const { open, directory } = await openJournaled(disk)
     const log = await open(P0)
