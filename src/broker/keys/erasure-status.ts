@@ -10,7 +10,7 @@ import { fromWireError } from '../../protocol/error-schema.ts'
 import { checkErasure, describeErasure } from '../../protocol/keys/erasure-apis.ts'
 import { findStrayCopy } from '../../storage/directory/stray-copies.ts'
 import { JOURNAL_FILE } from '../../storage/journal/journal-format.ts'
-import { type ErasureMarker, readMarker } from '../../storage/keys/erasure-markers.ts'
+import { type ErasureMarker, readErasureMarker } from '../../storage/keys/erasure-markers.ts'
 import type { KeyIndex } from '../../storage/keys/key-index.ts'
 import type { LogDirectory } from '../../storage/log-directory.ts'
 import type { BrokerContext } from '../feature/broker-feature.ts'
@@ -121,7 +121,7 @@ async function findMarker(index: KeyIndex, { key, offset: given }: Request): Pro
     endOffset: log.logEndOffset,
   })
   if (revision !== index.revision) throw logChangedError()
-  if (offset !== null) return await readMarker(index, offset)
+  if (offset !== null) return await readErasureMarker(index, offset)
   const mayBeRemoved = given !== null && given < Math.max(log.logStartOffset, log.compaction.removedBelow)
   return mayBeRemoved ? { offset: given, key: null, timestampMs: -1 } : null
 }

@@ -1,5 +1,5 @@
+import { mayBeUnawaited } from '../../base/async/maybe-async.ts'
 import type { Consumer } from '../../client/consumer/consumer.ts'
-import { mayBeUnawaited } from '../../client/typed/maybe-async.ts'
 import { recordKeyText } from './labels.ts'
 import { disconnectReplicaFromLeader, READ_TIMEOUT_MS, REPLICA_DISCONNECTED_MS } from './lagging-replica.ts'
 import type { DemoScenarioCluster } from './stage.ts'

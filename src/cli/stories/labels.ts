@@ -1,9 +1,9 @@
 // Each record in a demo scenario has a short label as its key, usually its number, so that a log can be printed as "1-70,81".
 
+import { mayBeUnawaited } from '../../base/async/maybe-async.ts'
 import type { Receipt } from '../../client/common/records.ts'
 import type { Producer } from '../../client/producer/producer.ts'
 import type { ReadResult } from '../../client/session/one-shot-reader.ts'
-import { mayBeUnawaited } from '../../client/typed/maybe-async.ts'
 import { toVltavaError } from '../../model/errors.ts'
 
 export function numberedRecordKeys(first: number, last: number): readonly string[] {

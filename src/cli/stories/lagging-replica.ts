@@ -1,5 +1,5 @@
 // Shared setup for the demos of stale reads: broker 3 is an observer that stops receiving records from the leader, broker 1.
-import { mayBeUnawaited } from '../../client/typed/maybe-async.ts'
+import { mayBeUnawaited } from '../../base/async/maybe-async.ts'
 import type { DemoScenarioCluster } from './stage.ts'
 import type { TopicInspector } from './topic-watch.ts'
 

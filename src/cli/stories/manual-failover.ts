@@ -1,5 +1,5 @@
+import { mayBeUnawaited } from '../../base/async/maybe-async.ts'
 import type { LeaderElected } from '../../client/admin/admin.ts'
-import { mayBeUnawaited } from '../../client/typed/maybe-async.ts'
 import { formatCount, formatSeconds } from '../terminal/output.ts'
 import { sendRecordsWithKeys } from './labels.ts'
 import type { DemoScenarioCluster } from './stage.ts'

@@ -1,7 +1,8 @@
 // Looks inside `json`, `text` and `msgpack`, for the places where it matters that a schema's output is not what is stored.
+
+import { isPromiseLike } from '../../base/async/maybe-async.ts'
 import type { TopicWarnings } from '../common/topic-warnings.ts'
 import type { AnyCodec } from './contextual-codec.ts'
-import { isPromiseLike } from './maybe-async.ts'
 import { type CodecDefinition, type StandardSchema, withSchema } from './standard-schema.ts'
 import type { TopicFormat } from './topic-codecs.ts'
 import { isSameValue } from './value-fingerprint.ts'

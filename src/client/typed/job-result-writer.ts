@@ -1,4 +1,6 @@
 // Stores what a handler returns before its job is accepted, so that a finished job has its result (ADR 91).
+
+import { mayBeUnawaited } from '../../base/async/maybe-async.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import { JOB_HEADER } from '../../model/keys.ts'
 import { startCall } from '../admin/admin-call.ts'
@@ -10,7 +12,6 @@ import { nextRetryState, type RetryState } from '../group/group-context.ts'
 import { PermanentError } from '../group/permanent-error.ts'
 import { type Delivery, RETURN } from '../queue/delivery.ts'
 import { describeResultsTopic, jobKey, RESULT_ID, type ResultsTopic } from './job-result-format.ts'
-import { mayBeUnawaited } from './maybe-async.ts'
 import type { WorkerHandler } from './worker-handler.ts'
 
 /** Errors that concern one value. Any other would hit every job. */

@@ -7,7 +7,6 @@ import { toMs } from '../common/unit-options.ts'
 import type { AppendReceipt } from '../keys/append-api.ts'
 import { type ErasureStatus, fetchErasureStatus } from '../keys/erasure-status.ts'
 import { CALL_OPTIONS, checkOptions, TIMEOUT_DEFAULT_MS } from './key-options.ts'
-import { isPromiseLike, mayBeUnawaited } from './maybe-async.ts'
 import type { TopicKeys } from './topic-keys.ts'
 
 /** The options of `topic.erase()`. */
@@ -36,12 +35,8 @@ export async function eraseKey(
 ): Promise<AppendReceipt> {
   checkOptions(CALL_OPTIONS, options, 'erase')
   const limits = topic.limitsOf(options, 'erase')
-  const bytes = topic.keyBytesOf(key, limits)
-  const encoding = isPromiseLike(bytes)
-    ? mayBeUnawaited(Promise.resolve(bytes).then((encoded) => ({ key: encoded })))
-    : { key: bytes }
-  return await topic.line.write({ engine: 'appends', limits, encoding }, (encoded) => {
-    const tombstone = { topic: topic.format.topic, key: encoded.key, value: null }
+  return await topic.afterEarlierWrites(topic.keyBytesOf(key, limits), limits, (bytes) => {
+    const tombstone = { topic: topic.format.topic, key: bytes, value: null }
     return topic.client.keys.append({
       ...topic.toItem([tombstone], topic.itemOptionsOf({}, limits), null),
       isErasure: true,

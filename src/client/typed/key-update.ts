@@ -2,6 +2,7 @@
 // of them is stored. The get is a plain one, because the condition catches a stale value. Only a function that stores nothing
 // needs a linearizable one (KEY-23).
 import { deferred } from '../../base/async/deferred.ts'
+import { isPromiseLike, type MaybeAsync } from '../../base/async/maybe-async.ts'
 import { toByteString } from '../../base/byte-string.ts'
 import { messageWithCauses } from '../../base/error-causes.ts'
 import type { ErrorName } from '../../model/error-codes.ts'
@@ -22,7 +23,6 @@ import {
   UPDATE_OPTIONS,
   type UpdateOptions,
 } from './key-options.ts'
-import { isPromiseLike, type MaybeAsync, mayBeUnawaited } from './maybe-async.ts'
 import type { TopicKeys } from './topic-keys.ts'
 import type { SendSpan } from './tracing.ts'
 import { UNCHANGED, type UnchangedResult } from './unchanged.ts'
@@ -102,13 +102,10 @@ export class KeyUpdate {
   #passLine(
     givenKey: unknown,
   ): Promise<{ readonly key: Uint8Array; readonly earlierAppends: Promise<unknown> | null }> {
-    const { line, client, format } = this.#topic
+    const { client, format } = this.#topic
     const { limits } = this.#item
     const bytes = this.#topic.keyBytesOf(givenKey, limits, this.#options.headers)
-    const encoding = isPromiseLike(bytes)
-      ? mayBeUnawaited(Promise.resolve(bytes).then((key) => ({ key })))
-      : { key: bytes }
-    return line.write({ engine: 'appends', limits, encoding }, ({ key }) =>
+    return this.#topic.afterEarlierWrites(bytes, limits, (key) =>
       Promise.resolve({ key, earlierAppends: client.keys.whenAppendsEnd(format.topic, [orderKeyOf(key)]) }),
     )
   }

@@ -1,10 +1,11 @@
 // Adapts a typed handler and its callbacks to a queue consumer, which knows only raw records.
+
+import { isPromiseLike } from '../../base/async/maybe-async.ts'
 import type { Log } from '../../base/log.ts'
 import { describeThrown } from '../group/failure-reason.ts'
 import type { Delivery } from '../queue/delivery.ts'
 import type { QueueConsumerOptions } from '../queue/queue-context.ts'
 import type { ResultWriter } from './job-result-writer.ts'
-import { isPromiseLike } from './maybe-async.ts'
 import type { ResolvedQueueWorkerOptions } from './queue-worker-options.ts'
 import {
   createDeliver,

@@ -1,11 +1,12 @@
 // Turns consumed records into typed ones.
+
+import { isPromiseLike, type MaybeAsync } from '../../base/async/maybe-async.ts'
 import { messageWithCauses } from '../../base/error-causes.ts'
 import { isCodecUnavailable, VltavaError } from '../../model/errors.ts'
 import type { Offset, PartitionIndex } from '../../model/ids.ts'
 import { ERASED_HEADER } from '../../model/keys.ts'
 import { stripPeriod } from '../common/options.ts'
 import type { ConsumerRecord } from '../common/records.ts'
-import { isPromiseLike, type MaybeAsync } from './maybe-async.ts'
 import type { TopicFormat } from './topic-codecs.ts'
 
 /** A record of a typed topic. */

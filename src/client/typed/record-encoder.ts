@@ -1,5 +1,6 @@
 // Turns typed keys and values into the records that a producer sends.
 
+import { isPromiseLike, type MaybeAsync, mayBeUnawaited } from '../../base/async/maybe-async.ts'
 import { messageWithCauses } from '../../base/error-causes.ts'
 import { isDate, isUint8Array } from '../../base/type-checks.ts'
 import { isWellFormed, LONE_SURROGATE } from '../../base/unicode.ts'
@@ -12,7 +13,6 @@ import { isNonNegativeInteger, requireObject, showValue, stripPeriod } from '../
 import type { ProducerHeader, ProducerRecord } from '../common/records.ts'
 import { copyIfBytes } from '../producer/record-input.ts'
 import type { Transaction } from '../transactions/transaction.ts'
-import { isPromiseLike, type MaybeAsync, mayBeUnawaited } from './maybe-async.ts'
 import type { TopicFormat } from './topic-codecs.ts'
 
 /** The parts of a record besides its value. All are optional. */

@@ -1,6 +1,7 @@
 // Reads a typed topic without a group. It imports no producer, group or admin code, so that pages that only read stay small.
 
 import { ASYNC_DISPOSE } from '../../base/async/dispose.ts'
+import { isPromiseLike } from '../../base/async/maybe-async.ts'
 import { messageWithCauses } from '../../base/error-causes.ts'
 import type { Log } from '../../base/log.ts'
 import type { Duration } from '../../base/units.ts'
@@ -28,7 +29,6 @@ import {
   incompleteReadError,
   TRANSACTION_WAIT_OPTION,
 } from '../reads/transaction-wait.ts'
-import { isPromiseLike } from './maybe-async.ts'
 import { RecordDecoder, type TypedRecord } from './record-decoder.ts'
 import type { TopicFormat } from './topic-codecs.ts'
 

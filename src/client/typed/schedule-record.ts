@@ -1,4 +1,6 @@
 // Turns the arguments of `topic.schedule()` into a record of the timer topic. The broker checks the pattern and the zone.
+
+import { isPromiseLike, type MaybeAsync, mayBeUnawaited } from '../../base/async/maybe-async.ts'
 import { DURATION_FORMS, type Duration } from '../../base/units.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import { TIMER_DELAY_MAX_MS } from '../../model/limits.ts'
@@ -10,7 +12,6 @@ import type { ProducerHeader, ProducerRecord } from '../common/records.ts'
 import { toMs } from '../common/unit-options.ts'
 import { toTimerRecord } from '../producer/timer-record.ts'
 import type { AnyTransaction } from '../transactions/transaction.ts'
-import { isPromiseLike, type MaybeAsync, mayBeUnawaited } from './maybe-async.ts'
 import { encodeRecord, type RecordOptions } from './record-encoder.ts'
 import type { TopicFormat } from './topic-codecs.ts'
 

@@ -1,9 +1,10 @@
 // Validates values with any library that implements Standard Schema (https://standardschema.dev), such as Zod or Valibot.
+
+import { andThen, isPromiseLike, type MaybeAsync } from '../../base/async/maybe-async.ts'
 import { brandErrorClass } from '../../base/error-brand.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { showValue } from '../common/options.ts'
 import { probeLosses, valueAt } from './loss-probe.ts'
-import { isPromiseLike, type MaybeAsync } from './maybe-async.ts'
 import type { Loss, ValueCheck } from './value-check.ts'
 
 /** How many issues an error message lists. The error's `issues` has all of them. */
@@ -59,7 +60,7 @@ export interface Format<Encoded> {
   readonly parse: (encoded: Encoded | Uint8Array) => unknown
 }
 
-/** What a codec was made of. Each of its functions has it as `~definition`, so a copy of the codec that replaces one is told apart. */
+/** What a codec was made of. Each of its functions has it as `~definition`, which reveals a copy of the codec that replaces one. */
 export interface CodecDefinition {
   readonly format: Format<string | Uint8Array>
   readonly schema: StandardSchema | undefined
@@ -130,13 +131,6 @@ export function withSchema<Encoded>(
   const value = { format: { name, serialize, parse }, schema }
   for (const one of [codec.encode, codec.decode]) Object.defineProperty(one, '~definition', { value })
   return codec
-}
-
-function andThen<T, Result>(
-  value: MaybeAsync<T>,
-  next: (value: T) => MaybeAsync<Result>,
-): MaybeAsync<Result> {
-  return isPromiseLike(value) ? value.then(next) : next(value)
 }
 
 function refuse(loss: Loss | undefined): void {

@@ -1,4 +1,11 @@
 // The calls by key of a typed topic: checks their arguments, runs the codecs, and puts appends into the topic's line.
+
+import {
+  allMaybeAsync,
+  isPromiseLike,
+  type MaybeAsync,
+  mayBeUnawaited,
+} from '../../base/async/maybe-async.ts'
 import { toVltavaError } from '../../model/errors.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import { CallAbort } from '../common/abort.ts'
@@ -37,7 +44,6 @@ import {
   TIMEOUT_DEFAULT_MS,
   toCondition,
 } from './key-options.ts'
-import { allMaybeAsync, isPromiseLike, type MaybeAsync } from './maybe-async.ts'
 import { RecordDecoder, type TypedRecord } from './record-decoder.ts'
 import { encodeFields, encodeKey, type OutgoingRecord, type RecordOptions } from './record-encoder.ts'
 import type { TopicFormat } from './topic-codecs.ts'
@@ -61,10 +67,10 @@ export class TopicKeys {
   readonly client: TopicKeysClient
   readonly format: TopicFormat
   readonly decoder: RecordDecoder
-  readonly line: WriteLine
+  readonly #line: WriteLine
 
   constructor(client: TopicKeysClient, format: TopicFormat, line: WriteLine) {
-    this.line = line
+    this.#line = line
     this.client = client
     this.format = format
     this.decoder = new RecordDecoder(format)
@@ -119,7 +125,7 @@ export class TopicKeys {
     const sink = new ItemWindow((item) =>
       keys.append({ ...item, limits: this.limitsOf({ timeout, signal }, 'sendAll') }),
     )
-    const sending = this.line
+    const sending = this.#line
       .enqueue({ engine: 'appends', limits, encoding: allMaybeAsync(encodings) }, (encoded) =>
         delivery.enqueue(
           sink,
@@ -186,6 +192,18 @@ export class TopicKeys {
       : toKeyBytes(encoding!, environment, limits.method)
   }
 
+  /** Calls `submit` in the order of the key's writes, for a call that has no value to encode first. */
+  afterEarlierWrites<Result>(
+    bytes: MaybeAsync<Uint8Array>,
+    limits: CallLimits,
+    submit: (key: Uint8Array) => Promise<Result>,
+  ): Promise<Result> {
+    const encoding = isPromiseLike(bytes)
+      ? mayBeUnawaited(Promise.resolve(bytes).then((key) => ({ key })))
+      : { key: bytes }
+    return this.#line.write({ engine: 'appends', limits, encoding }, ({ key }) => submit(key))
+  }
+
   limitsOf({ timeout = TIMEOUT_DEFAULT_MS, signal = null }: GetOptions, method: string): CallLimits {
     return { method, signal, deadlineMs: this.client.context.environment.clock.monotonicMs() + toMs(timeout) }
   }
@@ -215,7 +233,7 @@ export class TopicKeys {
     const { headers, partition, dependsOn } = options
     const item = this.itemOptionsOf(options, this.limitsOf(options, method))
     const isBatch = values.length > 1
-    const mayWait = isBatch || !this.line.isClearFor('appends')
+    const mayWait = isBatch || !this.#line.isClearFor('appends')
     const encodings: MaybeAsync<ProducerRecord>[] = []
     for (let i = 0; i < values.length; i++) {
       const fields = { key: i === 0 ? key : null, headers, partition, dependsOn }
@@ -223,9 +241,9 @@ export class TopicKeys {
     }
     const records = allMaybeAsync(encodings)
     const span = tracing.startSend(this.format.topic, isBatch ? values.length : null)
-    if (span === null && this.line.isClearFor('appends') && !isPromiseLike(records))
+    if (span === null && this.#line.isClearFor('appends') && !isPromiseLike(records))
       return keys.append(this.toItem(records, item, null))
-    const sending = this.line.write(
+    const sending = this.#line.write(
       { engine: 'appends', limits: item.limits, encoding: records },
       (encoded) => keys.append(this.toItem(encoded, item, span)),
     )

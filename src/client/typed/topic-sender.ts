@@ -1,5 +1,11 @@
 // The sends and timers of a typed topic: encodes their records, and puts them into the topic's line for a producer or a transaction.
 
+import {
+  allMaybeAsync,
+  isPromiseLike,
+  type MaybeAsync,
+  mayBeUnawaited,
+} from '../../base/async/maybe-async.ts'
 import { isDate } from '../../base/type-checks.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
@@ -21,7 +27,6 @@ import {
 import { trackIn } from '../transactions/pending-writes.ts'
 import { BulkDelivery } from './bulk-delivery.ts'
 import { hasId } from './key-options.ts'
-import { allMaybeAsync, isPromiseLike, type MaybeAsync, mayBeUnawaited } from './maybe-async.ts'
 import { encodeRecord, type OutgoingRecord, type SendOptions } from './record-encoder.ts'
 import { type ScheduleOptions, toScheduleError, toScheduleRecord } from './schedule-record.ts'
 import { withSendTimeout } from './send-timeout.ts'

@@ -1,10 +1,11 @@
 // Encodes what the function of an `update` returns, so that what it did not change stays as it is stored (ADR 103).
+
+import { isPromiseLike, type MaybeAsync } from '../../base/async/maybe-async.ts'
 import { equalBytes } from '../../base/bytes.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { ProducerRecord } from '../common/records.ts'
 import { definitionOf } from './codec-definition.ts'
 import { valueAt } from './loss-probe.ts'
-import { isPromiseLike, type MaybeAsync } from './maybe-async.ts'
 import type { TypedRecord } from './record-decoder.ts'
 import { encodeFields, type RecordOptions } from './record-encoder.ts'
 import { describeIssue } from './standard-schema.ts'

@@ -1,5 +1,6 @@
 // A three-way merge for `update`: applies to the stored value what a function has changed in the schema's output (ADR 103).
 // It assumes that input and output correspond field by field. A schema need not keep to that, so update-value.ts checks the result.
+import { groupBy } from '../../base/group-by.ts'
 import { fingerprint, hasToJson, isInstance, isRecord, isSameValue, ownValue } from './value-fingerprint.ts'
 
 export type Path = (string | number)[]
@@ -147,6 +148,7 @@ export class Merge {
     for (const [ofPart, ofItem] of ITEM_LABELS) {
       const items = groupBy(next.keys(), (i) => (matches[i] === undefined ? ofItem(next[i]) : undefined))
       for (const [label, alike] of groupBy(unmatched, ofPart)) {
+        if (label === undefined) continue
         const indexes = items.get(label) ?? []
         if (
           indexes.length !== alike.length &&
@@ -190,15 +192,3 @@ const ITEM_LABELS: readonly (readonly [(part: Part) => string | undefined, (item
     (item) => fingerprint(ownValue(item, 'id')),
   ],
 ]
-
-/** Leaves out what has no label. */
-function groupBy<T>(values: Iterable<T>, labelOf: (value: T) => string | undefined): Map<string, T[]> {
-  const groups = new Map<string, T[]>()
-  for (const value of values) {
-    const label = labelOf(value)
-    if (label === undefined) continue
-    if (!groups.has(label)) groups.set(label, [])
-    groups.get(label)!.push(value)
-  }
-  return groups
-}

@@ -1,5 +1,6 @@
 // Adapts a typed handler to one of raw records: decodes the record, traces the attempt, and reports its failure.
 
+import { isPromiseLike, type MaybeAsync } from '../../base/async/maybe-async.ts'
 import type { Log } from '../../base/log.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset, PartitionIndex } from '../../model/ids.ts'
@@ -12,7 +13,6 @@ import { isRetried } from '../group/handler-invoker.ts'
 import { PermanentError } from '../group/permanent-error.ts'
 import type { HandlerContext, RecordHandler, WorkerHandlerContext } from '../group/run-options.ts'
 import type { WorkerTransaction } from '../transactions/transaction.ts'
-import { isPromiseLike, type MaybeAsync } from './maybe-async.ts'
 import type { RecordDecoder, TypedRecord } from './record-decoder.ts'
 import type { Tracing } from './tracing.ts'
 import type { FailedAttempt, ResolvedWorkerOptions } from './worker-options.ts'

@@ -4,6 +4,7 @@
 // once. One whose key is still in the other engine is held until it has left that. It gives up its turn meanwhile, because the key
 // may be waiting for a transaction that has more to send. Only the writes that share a lane with it wait behind it.
 import { deferred } from '../../base/async/deferred.ts'
+import { isPromiseLike, type MaybeAsync, mayBeUnawaited } from '../../base/async/maybe-async.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import { abortedError } from '../common/abort.ts'
 import { closedError } from '../common/options.ts'
@@ -13,7 +14,6 @@ import type { CallLimits } from '../keys/key-call.ts'
 import type { KeyClient } from '../keys/key-client.ts'
 import { Producer } from '../producer/producer.ts'
 import type { KeyAddress } from '../producer/topic-queue.ts'
-import { isPromiseLike, type MaybeAsync, mayBeUnawaited } from './maybe-async.ts'
 
 /** Timers go through the producer. They and transactions take effect later, so they keep their turn but wait for no key. */
 export type Engine = 'producer' | 'appends' | 'timers' | 'transaction'

@@ -1,5 +1,6 @@
 // The objects of one partition, read through the broker's cache. Every result is synchronous if it is cached. A step hands its
 // result to the next one directly, so a read completes however small the cache is (OBJ-19).
+import { andThen } from '../../base/async/maybe-async.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
 import { MANIFEST_FAN_OUT } from '../../model/tiering/object-limits.ts'
@@ -39,10 +40,6 @@ export interface CachedChunk extends Chunk {
 
 export interface CacheContext extends ReadContext {
   readonly buffers: ReadBuffers
-}
-
-export function andThen<T, U>(value: T | Promise<T>, next: (value: T) => U | Promise<U>): U | Promise<U> {
-  return value instanceof Promise ? value.then(next) : next(value)
 }
 
 export class CachedObjects {

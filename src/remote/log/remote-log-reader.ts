@@ -1,5 +1,6 @@
 // Reads ranges from object stores. A broker has one reader, so all its partitions share one cache. A failure is
 // REMOTE_STORAGE_UNAVAILABLE or REMOTE_OBJECT_DAMAGED, and never an empty result. It is not cached, so callers must back off.
+import { andThen } from '../../base/async/maybe-async.ts'
 import type { Clock } from '../../base/clock.ts'
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import type { AbortedTransaction } from '../../log/aborted-index.ts'
@@ -20,7 +21,7 @@ import {
 } from '../../tiering/manifest.ts'
 import { abortedOverlapping } from '../../tiering/object-index.ts'
 import { type ReadStream, ReadStreams } from '../../tiering/read-streams.ts'
-import { andThen, type CachedChunk, CachedObjects } from './cached-objects.ts'
+import { type CachedChunk, CachedObjects } from './cached-objects.ts'
 import { ObjectCache } from './object-cache.ts'
 import { type IndexedObject, loadProducerState } from './object-loads.ts'
 import type { PartitionObjects } from './partition-objects.ts'

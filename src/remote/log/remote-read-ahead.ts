@@ -1,12 +1,13 @@
 // Starts the GETs that a sequential reader will need next, in parallel and across the borders of objects. Nothing waits for them,
 // and their errors are dropped: the read that needs the data fetches it again, and reports its own error.
+import { andThen } from '../../base/async/maybe-async.ts'
 import type { Offset } from '../../model/ids.ts'
 import { REMOTE_CHUNK_BYTES, REMOTE_READ_AHEAD_MAX_OBJECTS } from '../../model/tiering/object-limits.ts'
 import type { RemoteRange } from '../../model/tiering/remote-log.ts'
 import { firstEndingAfter } from '../../tiering/manifest.ts'
 import { blockPosition } from '../../tiering/object-index.ts'
 import type { ReadStream } from '../../tiering/read-streams.ts'
-import { andThen, type CachedObjects } from './cached-objects.ts'
+import type { CachedObjects } from './cached-objects.ts'
 import type { IndexedObject } from './object-loads.ts'
 
 /** A small window is still fetched in this many chunks, so that some are in flight while one is consumed. */

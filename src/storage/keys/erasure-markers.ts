@@ -22,13 +22,13 @@ export async function* pendingMarkers(index: KeyIndex, belowOffset: Offset): Asy
   const endOffset = Math.min(belowOffset, index.coveredBelow)
   for (let startOffset = Math.max(compaction.erasedBelow, firstReadableOffset); startOffset < endOffset; ) {
     const offsets = await index.erasures({ startOffset, endOffset }, PAGE_MARKERS)
-    for (const offset of offsets) yield await readMarker(index, offset)
+    for (const offset of offsets) yield await readErasureMarker(index, offset)
     startOffset = offsets.length < PAGE_MARKERS ? endOffset : offsets.at(-1)! + 1
   }
 }
 
 /** @throws VltavaError OFFSET_OUT_OF_RANGE or OFFSET_NOT_AVAILABLE if the log has shrunk meanwhile */
-export async function readMarker({ log }: KeyIndex, offset: Offset): Promise<ErasureMarker> {
+export async function readErasureMarker({ log }: KeyIndex, offset: Offset): Promise<ErasureMarker> {
   const parts = await log.read({ offset, endOffset: log.logEndOffset, maxBytes: 1, atLeastOneBatch: true })
   const [first] = parts
   if (first === undefined) throw new VltavaError('OFFSET_NOT_AVAILABLE')

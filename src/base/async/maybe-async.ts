@@ -1,9 +1,13 @@
-// Codecs and schemas may be async, but most are not, and a promise for each step would double the cost of a record.
+// For steps that may be async but mostly are not, such as codecs and cached reads. A promise for each would double the cost of a record.
 
 export type MaybeAsync<T> = T | PromiseLike<T>
 
 export function isPromiseLike<T>(value: MaybeAsync<T>): value is PromiseLike<T> {
   return typeof value === 'object' && value !== null && typeof (value as PromiseLike<T>).then === 'function'
+}
+
+export function andThen<T, U>(value: MaybeAsync<T>, next: (value: T) => U | Promise<U>): U | Promise<U> {
+  return isPromiseLike(value) ? Promise.resolve(value).then(next) : next(value)
 }
 
 /** For a promise that is awaited late, or never if another step fails first: its rejection does not count as unhandled. */
