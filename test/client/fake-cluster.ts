@@ -96,6 +96,7 @@ export interface FakeTopic {
   id: string
   configs: { name: string; value: string }[]
   partitions: FakePartition[]
+  expiresRecords?: boolean
 }
 
 /** A test's answer to one call; `undefined`: the broker's own. */
@@ -468,7 +469,7 @@ export class FakeCluster {
       }
     })
     const configs = topic.configs.map((config) => ({ ...config, configured: null, isInherited: false }))
-    return { error: null, name, topicId: topic.id, configs, partitions }
+    return { error: null, name, topicId: topic.id, configs, partitions, expiresRecords: topic.expiresRecords }
   }
 
   #led(

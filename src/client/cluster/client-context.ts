@@ -3,6 +3,7 @@ import { FETCH_SESSIONS_PER_CONNECTION_MAX } from '../../model/limits.ts'
 import type { AwaitedOffsets } from '../../protocol/groups/await-offsets.ts'
 import type { ClientEnvironment, ResolvedClientSettings } from '../common/client-options.ts'
 import type { SharedAbortListeners } from '../common/shared-abort-listeners.ts'
+import type { TopicWarnings } from '../common/topic-warnings.ts'
 import type { AnyBrokerSender } from './any-broker.ts'
 import type { MetadataChange } from './cluster-view.ts'
 import type { CommitTimes } from './commit-times.ts'
@@ -28,10 +29,7 @@ export interface ClientContext {
   readonly backoffSleeper: InterruptibleSleep
   readonly fetchSessionIds: FetchSessionIds
   readonly abortListeners: SharedAbortListeners
-  /** The topics that `work()` has warned about. */
-  readonly topicsWithExpiringJobs: Set<string>
-  /** The topics for which `state-can-expire` is no longer due. */
-  readonly topicsWithExpiringState: Set<string>
+  readonly warnings: TopicWarnings
   readonly groupMemberListeners: Map<string, MemberListener>
   /** Notified of leader changes, so that a request to a deposed coordinator does not wait for its timeout. */
   readonly transactionCoordinators: Set<Pick<MemberListener, 'applyMetadataChange'>>

@@ -2,6 +2,7 @@
 
 import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
 import { SharedAbortListeners } from '../common/shared-abort-listeners.ts'
+import { TopicWarnings } from '../common/topic-warnings.ts'
 import { AnyBrokerSender } from './any-broker.ts'
 import { type ClientContext, type ConnectionPool, FetchSessionIds } from './client-context.ts'
 import { CLIENT_SOFTWARE, type ClientInit, resolveBootstrap } from './client-init.ts'
@@ -48,8 +49,7 @@ export function createClientContext(init: ClientInit, pool?: ConnectionPool): Cl
     abortListeners: new SharedAbortListeners(),
     groupMemberListeners: new Map(),
     transactionCoordinators: new Set(),
-    topicsWithExpiringJobs: new Set(),
-    topicsWithExpiringState: new Set(),
+    warnings: new TopicWarnings(log),
   }
   return context
 }

@@ -1,25 +1,28 @@
 import type { Log } from '../../base/log.ts'
 
-/** Beyond this, the client forgets which topics it has warned of. */
+/** Bounds the memory and the log of a client that uses ever new topics. */
 const WARNINGS_MAX = 10_000
 
 /** Warns once for each topic of a client, which may define the same topic for every request. */
 export class TopicWarnings {
   readonly #log: Log
-  readonly #logged = new Set<string>()
+  readonly #suppressed = new Set<string>()
 
   constructor(log: Log) {
     this.#log = log
   }
 
-  has(event: string, topic: string): boolean {
-    return this.#logged.has(`${event}/${topic}`)
+  isDue(event: string, topic: string): boolean {
+    return this.#suppressed.size < WARNINGS_MAX && !this.#suppressed.has(`${event}/${topic}`)
+  }
+
+  suppress(event: string, topic: string): void {
+    if (this.isDue(event, topic)) this.#suppressed.add(`${event}/${topic}`)
   }
 
   warn(event: string, topic: string, detail: string): void {
-    if (this.has(event, topic)) return
-    if (this.#logged.size >= WARNINGS_MAX) this.#logged.clear()
-    this.#logged.add(`${event}/${topic}`)
+    if (!this.isDue(event, topic)) return
+    this.suppress(event, topic)
     this.#log.warn(event, { topic, detail })
   }
 }

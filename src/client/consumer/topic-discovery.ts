@@ -75,7 +75,7 @@ export class TopicDiscovery implements TopicResolver {
       for (const [partition, start] of starts) subscription.add(partition, start)
       this.topicId = topicId
       this.#partitionsCount = partitionsCount
-      if (keys !== undefined && options.from === 'beginning') warnIfStateExpires(context, topic)
+      if (keys !== undefined && options.from === 'beginning') warnIfStateExpires(context.warnings, topic)
       onSubscribed(subscription)
     } else if (topicId !== this.topicId) {
       throw recreatedTopicError(name)

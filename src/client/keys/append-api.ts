@@ -51,7 +51,8 @@ export class AppendApi implements KeyApi<AppendItem, AppendReceipt> {
   route(item: AppendItem, topic: TopicView, mayBeStored: boolean): Target | MetadataCheck {
     const { view } = this.#context.metadata
     const { condition, lastTarget, dependsOn } = item
-    if (condition.type === 'version' || condition.type === 'absent') warnIfStateExpires(this.#context, topic)
+    if (condition.type === 'version' || condition.type === 'absent')
+      warnIfStateExpires(this.#context.warnings, topic)
     // Only the log of the first attempt can recognize a retry, and an offset has a meaning in only one log.
     const isPinned =
       lastTarget !== null && (mayBeStored || (condition.type === 'end-offset' && condition.offset > 0))

@@ -76,7 +76,7 @@ export class GetApi implements KeyApi<Lookup, FoundRecord | null> {
   route(lookup: Lookup, topic: TopicView): Target | MetadataCheck {
     const { view } = this.#context.metadata
     const { key, after, readFrom, replicaFailure } = lookup
-    warnIfStateExpires(this.#context, topic)
+    warnIfStateExpires(this.#context.warnings, topic)
     if (after !== null) {
       const mismatched = positionsContradictingMetadata(after, topic, view.clusterId!)
       if (mismatched.length > 0) return () => fetchFreshTopic(this.#context, lookup, mismatched)

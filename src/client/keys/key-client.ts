@@ -5,7 +5,6 @@ import type { ClientContext } from '../cluster/client-context.ts'
 import { abortedError } from '../common/abort.ts'
 import { AcceptedWrites } from '../common/accepted-writes.ts'
 import { closedError } from '../common/options.ts'
-import { TopicWarnings } from '../common/topic-warnings.ts'
 import { AppendApi, type AppendReceipt } from './append-api.ts'
 import type { AppendItem } from './append-item.ts'
 import { type FoundRecord, GetApi, type Lookup } from './get-api.ts'
@@ -18,7 +17,6 @@ export class KeyClient {
   readonly lastUpdates = new Map<string, Promise<unknown>>()
   /** Includes plain sends, because `close` also ends their waits. */
   readonly accepted = new AcceptedWrites()
-  readonly warnings: TopicWarnings
   readonly #context: ClientContext
   readonly #waits = new Set<(error: VltavaError) => void>()
   #appends: KeyDispatcher<AppendItem, AppendReceipt> | null = null
@@ -30,7 +28,6 @@ export class KeyClient {
 
   constructor(context: ClientContext) {
     this.#context = context
-    this.warnings = new TopicWarnings(context.environment.log)
   }
 
   /** From now on, only the writes that are already accepted go on. */

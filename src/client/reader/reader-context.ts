@@ -4,6 +4,7 @@ import { type ClientInit, resolveBootstrap } from '../cluster/client-init.ts'
 import { ClusterView } from '../cluster/cluster-view.ts'
 import type { ClientEnvironment, ResolvedClientSettings } from '../common/client-options.ts'
 import { SharedAbortListeners } from '../common/shared-abort-listeners.ts'
+import { TopicWarnings } from '../common/topic-warnings.ts'
 import type { ReaderConnection } from './reader-connection.ts'
 import { ReaderConnections } from './reader-connections.ts'
 
@@ -21,6 +22,7 @@ export interface ReaderContext extends Pick<ReaderInit, 'loadCodec'> {
   readonly connections: ReaderConnections
   readonly anyBroker: AnyBrokerSender<ReaderConnection>
   readonly abortListeners: SharedAbortListeners
+  readonly warnings: TopicWarnings
   /** The open consumers, which closing the reader ends. */
   readonly consumers: Set<{ stop(): void }>
 }
@@ -39,6 +41,7 @@ export function createReaderContext(init: ReaderInit): ReaderContext {
     connections,
     anyBroker,
     abortListeners: new SharedAbortListeners(),
+    warnings: new TopicWarnings(environment.log),
     consumers: new Set(),
   }
 }

@@ -10,6 +10,7 @@ import { fromWireError } from '../../protocol/error-schema.ts'
 import { fetch } from '../../protocol/fetch.ts'
 import { listOffsets } from '../../protocol/list-offsets.ts'
 import { type BrokerView, leaderOf, noLeaderError, type TopicView } from '../cluster/cluster-view.ts'
+import { warnIfStateExpires } from '../cluster/expiring-state.ts'
 import {
   readsAllPartitions,
   resolveStartOffset,
@@ -183,6 +184,7 @@ export class ReaderFetcher {
       const starts = startingPositions(from, { name, partitionsCount: partitions.length, chosen })
       for (const [partition, start] of starts) add(partition, start)
       this.#topicId = topicId
+      if (this.#keys !== undefined && from === 'beginning') warnIfStateExpires(this.#context.warnings, topic)
     }
     if (topicId !== this.#topicId) throw recreatedTopicError(name)
     // Partitions added later are read from the beginning, whatever `from` says: all their records are newer than the consumer.

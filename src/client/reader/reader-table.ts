@@ -17,6 +17,7 @@ export function readerTableSource(format: TopicFormat, context: ReaderContext): 
   return {
     ...tableCodecs(format),
     environment: context.environment,
+    warnings: context.warnings,
     abortListeners: context.abortListeners,
     createConsumer: (options) => new ReaderConsumer(context, resolveReaderConsumerOptions(options)),
     lookUp: async (choose) => {

@@ -4,7 +4,7 @@ import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { Offset, PartitionIndex } from '../../model/ids.ts'
 import { partitionForKey } from '../../record/key-partition.ts'
-import { logExpiringState } from '../cluster/expiring-state.ts'
+import { warnIfStateExpires } from '../cluster/expiring-state.ts'
 import { closedError } from '../common/options.ts'
 import type { ConsumerRecord } from '../common/records.ts'
 import { toBytes, toMs } from '../common/unit-options.ts'
@@ -127,7 +127,7 @@ export class TableFeed {
     const keys = given && (await Promise.all(given.map(async (key) => await source.encodeKey(key))))
     this.keys = encodeFilterKeys({ keys, from: 'beginning' }, source.environment.cpu)
     await this.#waitForTransactions()
-    if (this.lastLookup!.topic.expiresRecords) logExpiringState(source.environment.log, source.topic)
+    warnIfStateExpires(source.warnings, this.lastLookup!.topic, true)
     await Promise.all([this.#runPasses(), this.#checkRegularly()])
   }
 

@@ -1,9 +1,11 @@
 // What a table needs of the full client, or of the reader.
+
 import type { Offset, PartitionIndex } from '../../model/ids.ts'
 import type { TopicView } from '../cluster/cluster-view.ts'
 import type { ClientEnvironment } from '../common/client-options.ts'
 import type { ConsumerRecord } from '../common/records.ts'
 import type { SharedAbortListeners } from '../common/shared-abort-listeners.ts'
+import type { TopicWarnings } from '../common/topic-warnings.ts'
 import type { ConsumerProblem } from '../consumer/basic-consumer-options.ts'
 import type { Consumer } from '../consumer/consumer.ts'
 import type { ConsumerBatch } from '../consumer/consumer-batch.ts'
@@ -32,6 +34,7 @@ export interface Decoded {
 export interface TableSource {
   readonly topic: string
   readonly environment: ClientEnvironment
+  readonly warnings: TopicWarnings
   readonly abortListeners: SharedAbortListeners
   encodeKey(key: unknown): string | Uint8Array | PromiseLike<string | Uint8Array>
   decode(record: ConsumerRecord): Decoded | PromiseLike<Decoded>

@@ -41,7 +41,7 @@ export function withKeyWarning(topicFormat: TopicFormat, warnings: TopicWarnings
       if (
         output !== input &&
         typeof output === typeof input &&
-        !warnings.has(KEY_WARNING, topic) &&
+        warnings.isDue(KEY_WARNING, topic) &&
         isOtherKey(input, output)
       )
         warnings.warn(

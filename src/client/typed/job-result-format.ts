@@ -5,7 +5,7 @@ import { hasKeyIndex } from '../../model/keys.ts'
 import { jobName } from '../admin/queues/job-text.ts'
 import type { JobAddress } from '../admin/queues/job-types.ts'
 import type { Call } from '../cluster/call.ts'
-import { noteExpiringState } from '../cluster/expiring-state.ts'
+import { STATE_CAN_EXPIRE } from '../cluster/expiring-state.ts'
 import { fetchMetadata, fetchTopic } from '../cluster/routes.ts'
 import type { AbortOptions } from '../common/abort.ts'
 import type { Option } from '../common/options.ts'
@@ -67,6 +67,6 @@ export async function describeResultsTopic(
   if (!hasKeyIndex(configs))
     throw new VltavaError('KEY_INDEX_REQUIRED', `Topic "${name}" has no key index. ${remedy}`)
   // Results are meant to expire.
-  noteExpiringState(call.context, name)
+  call.context.warnings.suppress(STATE_CAN_EXPIRE, name)
   return { isCompacted: configs.get('cleanup.policy')?.includes('compact') === true }
 }

@@ -7,9 +7,6 @@ import type { ClientContext } from '../cluster/client-context.ts'
 import { fetchMetadata } from '../cluster/routes.ts'
 import { createFailureTopics, type FailureTopics } from './failure-topics.ts'
 
-/** A client that has warned about this many topics has made its point. */
-const WARNED_TOPICS_MAX = 1_000
-
 export async function prepareQueueTopics(
   context: ClientContext,
   topic: string,
@@ -28,7 +25,6 @@ async function warnIfJobsCanExpire(
   names: readonly string[],
   signal: AbortSignal,
 ): Promise<void> {
-  const { topicsWithExpiringJobs: warned, environment } = context
   const { topics } = await fetchMetadata(startCall(context, { signal }, 'work'), names)
   for (const { name: topic, error, configs: entries, expiresRecords } of topics) {
     const configs = new Map(entries.map(({ name, value }) => [name, value]))
@@ -36,12 +32,10 @@ async function warnIfJobsCanExpire(
     const isCompacted = configs.get('cleanup.policy')?.includes('compact')
     // No job is at risk, and as a queue the topic would take the default retention, and lose its state.
     if (hasKeyIndex(configs) && expiresRecords === false && !isCompacted) return
-    if (warned.has(topic) || warned.size >= WARNED_TOPICS_MAX) return
-    warned.add(topic)
     const detail = isCompacted
       ? 'Compaction of this topic deletes unfinished jobs. To keep them, use a topic that was created with { queue: true }.'
       : `The retention of this topic does not wait for unfinished jobs. Create such topics with { queue: true }, or run: ${waitForQueuesCommand(topic)}`
-    environment.log.warn('jobs-can-expire', { topic, detail })
+    context.warnings.warn('jobs-can-expire', topic, detail)
     // The retry topic matters only once its source is safe.
     return
   }

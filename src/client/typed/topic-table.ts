@@ -24,5 +24,12 @@ export function clientTableSource(
     })
     return { topic: topic!, partitions }
   }
-  return { ...tableCodecs(format), environment, abortListeners, createConsumer, lookUp }
+  return {
+    ...tableCodecs(format),
+    environment,
+    abortListeners,
+    warnings: context.warnings,
+    createConsumer,
+    lookUp,
+  }
 }

@@ -150,7 +150,7 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key> {
     )
     this.name = name
     this.#client = client
-    this.#format = withKeyWarning(topicFormat(name, codecs), client.keys.warnings)
+    this.#format = withKeyWarning(topicFormat(name, codecs), client.context.warnings)
     const { context, keys, tracing, sharedProducer } = client
     const line = new WriteLine({ topic: name, context, keys, producer: () => producer ?? sharedProducer() })
     this.#line = line

@@ -133,7 +133,7 @@ export class UpdateValue {
   /** Another codec is a black box. It may also differ for a good reason, such as encryption, so this only warns. */
   async #checkRoundTrip({ value, headers, raw }: TypedRecord<unknown, unknown>): Promise<void> {
     const { format, client } = this.#topic
-    if (client.keys.warnings.has(WARNING, format.topic)) return
+    if (!client.context.warnings.isDue(WARNING, format.topic)) return
     try {
       if (equalBytes(this.#bytesOf(await encodeFields(format, value, { headers }, null, false)), raw.value!))
         return
@@ -168,7 +168,7 @@ export class UpdateValue {
   #warn(path: Path | undefined, message: string): void {
     if (path === undefined) return
     const detail = `update: ${describeIssue({ path, message })}. To replace a value as a whole, use get and append with ifVersion.`
-    this.#topic.client.keys.warnings.warn(WARNING, this.#topic.format.topic, detail)
+    this.#topic.client.context.warnings.warn(WARNING, this.#topic.format.topic, detail)
   }
 
   #refusal(path: Path, message: string): VltavaError {

@@ -29,6 +29,7 @@ describe('state-can-expire', () => {
     ['update', (topic) => topic.update('ada', () => '1'), 1],
     ['ifVersion', (topic) => topic.append('bob', ['1'], { ifVersion: null }), 1],
     ['a table', async (topic) => (await topic.table()).close(), 1],
+    ['a table of one key', async (topic) => (await topic.table({ keys: ['ada'] })).close(), 1],
     [
       'a history',
       async (topic) => {

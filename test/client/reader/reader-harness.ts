@@ -20,7 +20,7 @@ export interface ReaderHarness extends Harness {
   /** The reader or the full client, whichever `read` uses. */
   readonly subject: { close(): Promise<void> }
   /** Starts a loop over a topic in the background. */
-  read(options?: ReaderRecordsOptions, name?: string): Loop
+  read(options?: ReaderRecordsOptions<string>, name?: string): Loop
 }
 
 export interface ReaderHarnessOptions {
@@ -43,7 +43,7 @@ export async function withOrders(
     settings: resolveClientSettings(settings),
     loadCodec,
   })
-  const read = (options: ReaderRecordsOptions = { from: 'beginning' }, name = 'orders'): Loop => {
+  const read = (options: ReaderRecordsOptions<string> = { from: 'beginning' }, name = 'orders'): Loop => {
     const codecs = { value: text() }
     const stream = (kind === 'reader' ? reader.topic(name, codecs) : client.topic(name, codecs)).records(
       options,

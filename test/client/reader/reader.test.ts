@@ -40,6 +40,20 @@ describe.each(['reader', 'client'] as const)('records() of a %s', (kind) => {
     expect(loop.end.state).toBe('done')
   })
 
+  it.each([
+    [{ keys: ['ada'], from: 'beginning' }, true, 1],
+    [{ keys: ['ada'], from: 'beginning' }, false, 0],
+    [{ keys: ['ada'], from: 'end' }, true, 0],
+    [{ from: 'beginning' }, true, 0],
+  ] as const)('%j twice, where expiry is %s -> %i warnings', async (options, expiresRecords, count) => {
+    const harness = await withOrders(kind, [1])
+    Object.assign(harness.topic, { expiresRecords, configs: [{ name: 'key.index', value: 'true' }] })
+    harness.read(options)
+    harness.read(options)
+    await harness.clock.run(1_000)
+    expect(harness.log.named('state-can-expire')).toHaveLength(count)
+  })
+
   it('follow: false, with an empty and an unchosen partition -> ends at the end offsets', async () => {
     const harness = await withOrders(kind, [1, 2, 2, 3])
     const [first, second, , unchosen] = harness.topic.partitions
