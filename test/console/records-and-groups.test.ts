@@ -98,6 +98,17 @@ describeInChromium('console: records and groups', (open) => {
     await keys(page).toEqual(['ada', 'ada', 'ada'])
   })
 
+  it('the key index is refused for an existing topic -> its page says why', async () => {
+    const scattered = client.topic('scattered', { value: text() })
+    await scattered.create({ partitions: 2 })
+    onTestFinished(() => client.admin.deleteTopic('scattered'))
+    await scattered.sendAll([0, 1].map((partition) => ({ key: 'ada', value: '1', partition })))
+    await expect(
+      client.admin.alterConfigs({ topic: 'scattered', set: { 'key.index': 'true' } }),
+    ).rejects.toThrow('belongs in')
+    await shows(await open(consoleUrl(cluster, '/topics/scattered')), 'belongs in')
+  })
+
   it('SEC-19: line breaks and bidi controls in a record and a group -> escapes in the dialog and the heading', async () => {
     const odd = 'a\nb\u202e'
     await client.admin.createTopic({ name: 'odd' })

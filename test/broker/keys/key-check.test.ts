@@ -6,6 +6,7 @@ import { text } from '../../../src/client/typed/text-codecs.ts'
 import { toVltavaError } from '../../../src/model/errors.ts'
 import { partitionForKey } from '../../../src/record/key-partition.ts'
 import { VirtualCluster } from '../../scenarios/virtual-cluster.ts'
+import { keySamples } from './key-samples.ts'
 
 const KEYS = Array.from({ length: 12 }, (_, i) => `k${i}`)
 const STRAY = { key: 'stray', partition: (partitionForKey(Buffer.from('stray'), 3) + 1) % 3 }
@@ -73,12 +74,16 @@ describe('adding the key index', () => {
     await virtual.pass(10_000)
     expect(await run(outcomeOf(addIndex(3_000)))).toBe('KEY_INDEX_LOADING')
     expect(await run(outcomeOf(topic.get('k1', { timeout: '1s' })))).toBe('KEY_INDEX_LOADING')
+    const partitionsLeft = () => keySamples(virtual.cluster.node(1), 'vltava_key_check_partitions_left')
+    expect(await partitionsLeft()).toEqual([{ labels: { topic: 't' }, value: 3 }])
     // The first pass is over, so the leaders enforce the partitions already.
     const producer = virtual.cluster.client().client.producer({ acks: 1 })
     expect(await run(outcomeOf(producer.send({ topic: 't', value: '1', ...STRAY })))).toBe('INVALID_RECORD')
     for (const id of [1, 2]) virtual.cluster.node(id).kill()
     for (const node of virtual.cluster.nodes) node.start()
     expect(await get(KEYS)).toEqual(KEYS)
+    await virtual.untilAllReady()
+    expect(await partitionsLeft()).toEqual([])
   })
 
   it('a misplaced key is being compressed during the whole check -> it is refused', async () => {

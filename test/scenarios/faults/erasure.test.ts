@@ -2,6 +2,7 @@ import { expect, it, onTestFinished, vi } from 'vitest'
 import { text } from '../../../src/index.ts'
 import { KeyIndex } from '../../../src/storage/keys/key-index.ts'
 import { DATA_DIR } from '../../../src/testing/simulation/simulated-cluster.ts'
+import { keySamples } from '../../broker/keys/key-samples.ts'
 import { toArray } from '../../client/typed/stage.ts'
 import { filesContaining } from '../../storage/file-search.ts'
 import { VirtualCluster } from '../virtual-cluster.ts'
@@ -123,8 +124,11 @@ it('a replica cannot erase -> health warns once the time is over', async () => {
   expect(await isOverdue()).toBe(false)
   await skip(2 * HOUR_MS)
   expect(await isOverdue()).toBe(true)
+  const pending = () => keySamples(leader, 'vltava_erasure_pending_seconds')
+  expect(await pending()).toEqual([{ labels: { topic: 't' }, value: expect.closeTo(25 * 3_600, -2) }])
   held.mockRestore()
   await skip(0)
+  expect(await pending()).toEqual([])
   expect(await isOverdue()).toBe(false)
 })
 
