@@ -39,10 +39,10 @@ export const stablePrefixSchema = struct({
   compactedBelow: offsetSchema,
   /** Below which offset that log could lack tombstones and markers. */
   removedBelow: offsetSchema,
-  /** The objects have no record that an erasure marker below this offset has erased. Default 0. */
-  erasedBelow: optional(offsetSchema),
   /** The root of the tiered objects that it was built on. */
   tieredManifest: optional(text(200)),
+  /** The objects have no record that an erasure marker below this offset has erased. Default 0. */
+  erasedBelow: optional(offsetSchema),
 })
 
 export type StablePrefix = Infer<typeof stablePrefixSchema>
