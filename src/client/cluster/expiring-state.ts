@@ -5,13 +5,13 @@ import type { TopicView } from './cluster-view.ts'
 
 export const STATE_CAN_EXPIRE = 'state-can-expire'
 
-/** @param isState by default, a topic is taken to hold state if it is indexed */
+/** @param isTable a table reads state even from a topic without a key index */
 export function warnIfStateExpires(
   warnings: TopicWarnings,
   { name, configs, expiresRecords }: TopicView,
-  isState: boolean = hasKeyIndex(configs),
+  isTable = false,
 ): void {
-  if (!expiresRecords || !isState) return
+  if (!expiresRecords || !(isTable || hasKeyIndex(configs))) return
   const detail = `Retention deletes old records of topic ${name}, so a quiet key becomes absent. To keep them, run: vltava config alter --topic ${name} --set retention.ms=-1 --set retention.bytes=-1`
   warnings.warn(STATE_CAN_EXPIRE, name, detail)
 }
