@@ -53,6 +53,7 @@ async function loadSchemas(source: string, bundle: string): Promise<Map<string, 
   return schemas
 }
 
+// A shallow clone lacks the release's source.
 it.skipIf(!hasCommit(LAST_RELEASE))('every schema of the last release: has only been extended', async () => {
   const release = await buildRelease(LAST_RELEASE)
   const bundles = mkdtempSync(`${release}-schemas-`)

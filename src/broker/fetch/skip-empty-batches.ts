@@ -1,6 +1,7 @@
 // Where Kafka's compaction leaves a gap, ours leaves an empty batch, and a read can end with those: at the end of a segment, or
 // before a batch that does not fit. kafkajs advances by records alone, so it would repeat that fetch for ever. Kafka's clients
 // therefore get the batches after the empty ones, which looks like a gap to them.
+import { andThen } from '../../base/async/maybe-async.ts'
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import type { Offset } from '../../model/ids.ts'
 import { batchSizeOf, HEADER_BYTES, leaderEpochOf, nextOffsetOf } from '../../record/batch-format.ts'
@@ -25,7 +26,7 @@ export function readSkippingEmptyBatches(
     return readAfterEmptyBatches(replica, { ...request, offset: endOffset }, lastOffset)
   }
   const first = replica.read(request)
-  return first instanceof Promise ? first.then(skipIfEmpty) : skipIfEmpty(first)
+  return andThen(first, skipIfEmpty)
 }
 
 /** The scan has its own read size, which a fetch reserves for any file read. The client's limit may fit only one batch. */

@@ -2,6 +2,7 @@
 // A read never waits for new records, so it has no deadline. Waiting is up to the request, which may span many partitions.
 
 import { assert } from '../../base/assert.ts'
+import { andThen } from '../../base/async/maybe-async.ts'
 import { abortedInBatches, hasTransactionalBatch } from '../../log/aborted-batches.ts'
 import type { AbortedTransaction } from '../../log/aborted-index.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -206,5 +207,5 @@ function withAborted(
     return { batches, bounds: start.bounds, aborted: abortedInBatches(batches, candidates) }
   }
   const candidates = log.transactions.abortedIn(start.offset, offsetAfter(batches))
-  return candidates instanceof Promise ? candidates.then(complete) : complete(candidates)
+  return andThen(candidates, complete)
 }

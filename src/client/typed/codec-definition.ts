@@ -1,6 +1,6 @@
 // Looks inside `json`, `text` and `msgpack`, for the places where it matters that a schema's output is not what is stored.
 
-import { isPromiseLike } from '../../base/async/maybe-async.ts'
+import { andThen } from '../../base/async/maybe-async.ts'
 import type { TopicWarnings } from '../common/topic-warnings.ts'
 import type { AnyCodec } from './contextual-codec.ts'
 import { type CodecDefinition, type StandardSchema, withSchema } from './standard-schema.ts'
@@ -51,8 +51,7 @@ export function withKeyWarning(topicFormat: TopicFormat, warnings: TopicWarnings
         )
       return result
     }
-    const result = standard.validate(input)
-    return isPromiseLike(result) ? result.then(check) : check(result)
+    return andThen(standard.validate(input), check)
   }
   const { encode } = withSchema(definition.format, { '~standard': { version: 1, validate } })
   return { ...topicFormat, key: { encode, decode: key.decode } }

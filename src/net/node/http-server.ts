@@ -1,4 +1,5 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
+import { andThen } from '../../base/async/maybe-async.ts'
 import type { Log } from '../../base/log.ts'
 import type { TlsInfo } from '../tls.ts'
 import { type AnyHttpResponse, type HttpHandler, SUBPROTOCOL } from '../transport.ts'
@@ -62,7 +63,7 @@ function handleRequest(exchange: HttpExchange): AnyHttpResponse | Promise<AnyHtt
     authorization: request.headers.authorization,
   }
   const result = handler?.({ method, path, encodings, ...caller }) ?? null
-  return result instanceof Promise ? result.then(orDefault) : orDefault(result)
+  return andThen(result, orDefault)
 }
 
 function textResponse(status: number, body: string): AnyHttpResponse {
