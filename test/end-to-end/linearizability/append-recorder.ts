@@ -10,6 +10,11 @@ import type { History, RegisterOperation } from './porcupine.ts'
 
 export const TOPIC = 'registers'
 export const KEYS = ['a', 'b', 'c'] as const
+/**
+ * Its writers append in pairs. A pair shares a request, so the broker looks both up before it stores either. Separate writers seldom
+ * meet in that short window.
+ */
+export const PAIRED_KEY = KEYS[0]
 /** Each client has a writer for each key and timeout. One gives up during a fault, and the other retries through it. */
 const TIMEOUTS_MS = [150, 20_000]
 /** Leaves CPU time for the brokers that restart. */
@@ -117,8 +122,10 @@ export class AppendRecorder {
   }
 
   async #write(topic: Topic<string>, key: string, timeout: number): Promise<void> {
-    for (let version: string | null = null; !this.#isStopping; await delay(PAUSE_MS))
-      version = await this.append(topic, key, version, timeout)
+    for (let version: string | null = null; !this.#isStopping; await delay(PAUSE_MS)) {
+      const append = (): Promise<string | null> => this.append(topic, key, version, timeout)
+      version = key === PAIRED_KEY ? (await Promise.all([append(), append()]))[1] : await append()
+    }
   }
 
   async #read(topic: Topic<string>, key: string): Promise<void> {

@@ -11,7 +11,7 @@ import { mutantOf } from '../../simulation/mutants/mutants.ts'
 import { removeDirectory } from '../command.ts'
 import { MixedCluster } from '../mixed-cluster.ts'
 import { eventually } from '../numbered-stream.ts'
-import { AppendRecorder, KEYS, TOPIC } from './append-recorder.ts'
+import { AppendRecorder, KEYS, PAIRED_KEY, TOPIC } from './append-recorder.ts'
 import { buildMutant } from './mutant-build.ts'
 import { checkHistories, type History, type RegisterOperation, type Verdict } from './porcupine.ts'
 
@@ -143,7 +143,7 @@ describe.skipIf(lacksGo)('Porcupine (needs Go)', () => {
     onTestFinished(() => removeDirectory(release))
     await buildMutant(mutantOf('K1'), release)
     const verdicts = await check('mutant', await recordHistories(release, ['kill']))
-    expect(verdicts).toContain('Illegal')
+    expect(verdicts[KEYS.indexOf(PAIRED_KEY)]).toBe('Illegal')
     expect(verdicts).not.toContain('Unknown')
   })
 
