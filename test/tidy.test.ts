@@ -7,6 +7,7 @@ import type { Planted } from './tidy/planted/planted.ts'
 import { PLANTED_IMPURITIES } from './tidy/planted/purity.ts'
 import { PLANTED_SHAPES } from './tidy/planted/shape.ts'
 import { PLANTED_STATE } from './tidy/planted/state.ts'
+import { PLANTED_TASKS } from './tidy/planted/tasks.ts'
 import { readRealTree } from './tidy/real-tree.ts'
 import { RULES } from './tidy/rules.ts'
 import { formatFinding, parseTree } from './tidy/source-tree.ts'
@@ -15,6 +16,7 @@ const PLANTED: readonly Planted[] = [
   ...PLANTED_IMPORTS,
   ...PLANTED_IMPURITIES,
   ...PLANTED_STATE,
+  ...PLANTED_TASKS,
   ...PLANTED_SHAPES,
 ]
 

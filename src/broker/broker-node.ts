@@ -3,7 +3,7 @@
 // and other brokers. Everything else is a feature (feature/broker-feature.ts), which the constructor adds to one list.
 
 import { InterruptibleSleep } from '../base/async/interruptible-sleep.ts'
-import { TaskScope } from '../base/async/task-scope.ts'
+import type { TaskScope } from '../base/async/task-scope.ts'
 import { ThresholdWaiters } from '../base/async/threshold-waiters.ts'
 import type { AuthorizingRouter } from '../guard/acl/native-authorization.ts'
 import type { SecurityServices } from '../guard/guard.ts'
@@ -77,6 +77,8 @@ import { LogMaintenance } from './upkeep/log-maintenance.ts'
 
 export interface BrokerNodeOptions {
   readonly environment: BrokerEnvironment
+  /** The broker stops this scope when it stops. */
+  readonly tasks: TaskScope
   readonly settings: BrokerSettings
   /** The broker applies dynamic config changes to these settings. */
   readonly currentSettings: CurrentSettings
@@ -141,7 +143,7 @@ export class BrokerNode {
     const { connect } = peers
     const whenApplied = (offset: MetadataOffset, timeoutMs: number): Promise<void> =>
       this.#whenMetadataApplied(offset, timeoutMs)
-    const tasks = new TaskScope(environment)
+    const { tasks } = options
     this.tasks = tasks
     this.#options = options
     this.#wasCleanShutdown =
@@ -399,7 +401,7 @@ export class BrokerNode {
       }),
       produce: new ProduceHandler({ environment, registry, counters, verifier, timers }),
       producerIds,
-      fetch: new ConsumerFetch({ ...fetchOptions, readBuffers: directory.readBuffers }),
+      fetch: new ConsumerFetch({ ...fetchOptions, tasks: this.tasks, readBuffers: directory.readBuffers }),
       listOffsets,
       describeReplicas: new DescribeReplicasHandler({ registry }),
       deleteRecords: new DeleteRecordsHandler({

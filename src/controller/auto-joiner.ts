@@ -1,5 +1,8 @@
 // Observes the other controllers, and runs the steps of auto-join on the active one. It needs no timer: a learner responds to
 // every heartbeat, and each of its messages is an occasion for the next step.
+
+import type { TaskRun } from '../base/async/task-monitor.ts'
+import type { TaskScope } from '../base/async/task-scope.ts'
 import {
   decideAutoJoin,
   type NonVoter,
@@ -19,7 +22,8 @@ import type { RaftDriver } from './raft-driver.ts'
 const LOST_DIRECTORY_ELECTION_TIMEOUTS = 3
 
 export interface AutoJoinerOptions extends Pick<QuorumObservation, 'initialVoters' | 'configured'> {
-  readonly environment: Pick<ControllerEnvironment, 'clock' | 'log' | 'process'>
+  readonly environment: Pick<ControllerEnvironment, 'clock' | 'log'>
+  readonly tasks: TaskScope
   readonly settings: Pick<ControllerSettings, 'electionTimeoutMs'>
   readonly own: Sender
   readonly controller: Controller
@@ -46,7 +50,7 @@ export class AutoJoiner {
 
   /** Call after Raft has handled the message. */
   onMessage(sender: Sender): void {
-    const { controller, environment } = this.#options
+    const { controller, environment, tasks } = this.#options
     const { directoryId, isNewcomer } = sender
     const atMs = environment.clock.monotonicMs()
     const url = sender.url ?? this.#lastMessages.get(directoryId)?.url ?? null
@@ -59,9 +63,7 @@ export class AutoJoiner {
     if (term === null) return
     if (this.#activeSince?.term !== term) this.#activeSince = { term, atMs }
     if (this.#isStepInFlight || hasVote(controller.image, sender)) return
-    this.#step().catch((error: unknown) =>
-      environment.process.fail('the controller contradicts itself', error),
-    )
+    tasks.spawn({ name: 'auto-join', onError: 'fatal' }, (run) => this.#step(run))
   }
 
   /** Only the active controller knows who follows. */
@@ -91,7 +93,7 @@ export class AutoJoiner {
     return silentMs >= settings.electionTimeoutMs * LOST_DIRECTORY_ELECTION_TIMEOUTS
   }
 
-  async #step(): Promise<void> {
+  async #step(run: TaskRun): Promise<void> {
     const { controller, environment } = this.#options
     this.#isStepInFlight = true
     try {
@@ -102,6 +104,7 @@ export class AutoJoiner {
     } catch (thrown) {
       if (!(thrown instanceof VltavaError)) throw thrown
       // Another change is in flight, or the leadership moves. The learner's next message brings another attempt.
+      run.recordFailure(thrown)
       environment.log.debug('auto-join-deferred', { code: thrown.code, reason: thrown.message })
     } finally {
       this.#isStepInFlight = false

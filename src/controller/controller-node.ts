@@ -3,6 +3,7 @@
 
 import { assert } from '../base/assert.ts'
 import { deferred } from '../base/async/deferred.ts'
+import type { TaskScope } from '../base/async/task-scope.ts'
 import { type ClusterImage, EMPTY_IMAGE } from '../metadata/cluster-image.ts'
 import type { AuthorizerConfig } from '../metadata/security/access-decision.ts'
 import { hasVote } from '../metadata/vote-changes.ts'
@@ -67,6 +68,7 @@ import { addRestoreHandlers } from './tiering/restore-handlers.ts'
 import { Voter, type VoterOptions } from './voter.ts'
 
 export interface ControllerNodeOptions extends ControllerEnvironment, Pick<FormationOptions, 'callers'> {
+  readonly tasks: TaskScope
   readonly nodeId: NodeId
   readonly incarnationId: IncarnationId
   /** The configured controllers, including this one. */
@@ -80,13 +82,14 @@ export interface ControllerNodeOptions extends ControllerEnvironment, Pick<Forma
 }
 
 export class ControllerNode {
+  readonly tasks: TaskScope
   readonly #options: ControllerNodeOptions
   readonly #formation: ClusterFormation
+  readonly #formationTasks: TaskScope
   readonly #hardStateFile: HardStateFile
   readonly #clusterFormed = deferred<ClusterId>()
   readonly #imageListeners = new Set<(image: ClusterImage) => void>()
   #voter: Voter | null = null
-  #formationTask: Promise<void> = Promise.resolve()
   #formationWrite: Promise<void> = Promise.resolve()
   #storedLogOpened: Promise<void> = Promise.resolve()
   #isDirectoryLoaded = false
@@ -98,6 +101,8 @@ export class ControllerNode {
     const voters = options.voters.map((voter) => voter.nodeId)
     assert(voters.includes(nodeId), `controller ${nodeId} is not among the voters ${voters.join(', ')}`)
     this.#options = options
+    this.tasks = options.tasks
+    this.#formationTasks = options.tasks.child()
     const metadataPath = metadataPathOf(directory)
     this.#hardStateFile = new HardStateFile(options, metadataPath)
     this.#formation = new ClusterFormation({
@@ -187,7 +192,7 @@ export class ControllerNode {
 
   /** Loads the data directory and starts. Cluster formation may continue in the background (see `formed`). */
   async start(): Promise<void> {
-    const { fileSystem, directory, process } = this.#options
+    const { fileSystem, directory } = this.#options
     await makeDurableDirectory(fileSystem, metadataPathOf(directory))
     const membership = await this.#formation.load()
     this.#isDirectoryLoaded = true
@@ -198,17 +203,18 @@ export class ControllerNode {
       await joined
       return
     }
-    this.#formationTask = this.#formOrDiscoverCluster().catch((error: unknown) => {
-      process.fail('the controller could not enter its cluster', error)
-    })
+    this.#formationTasks.spawn({ name: 'cluster-discovery', onError: 'fatal' }, () =>
+      this.#formOrDiscoverCluster(),
+    )
   }
 
   /** Resigns leadership and resolves once all background work has stopped. */
   async stop(): Promise<void> {
     this.#stopped = true
     this.#formation.stop()
-    await this.#formationTask
+    await this.#formationTasks.stop()
     await this.#voter?.stop()
+    this.tasks.cancel()
     await this.#formationWrite
   }
 
@@ -331,6 +337,7 @@ export class ControllerNode {
     const { nodeId, incarnationId, settings, connectPeer, url, directory, voters } = this.#options
     const voter = new Voter({
       environment: this.#options,
+      tasks: this.tasks.child(),
       nodeId,
       incarnationId,
       directoryId: this.voterDirectoryId,

@@ -1,6 +1,9 @@
 // The metadata state machine. Every quorum member maintains the committed image. The quorum leader is the active controller: it
 // runs commands against an image that includes uncommitted records, proposes their records, and responds after the commit.
 import { assert } from '../base/assert.ts'
+import type { TaskRun } from '../base/async/task-monitor.ts'
+import type { TaskScope } from '../base/async/task-scope.ts'
+import { NEVER } from '../base/async/task-scope.ts'
 import type { ExpiredBroker } from '../metadata/broker-liveness.ts'
 import { type ClusterImage, EMPTY_IMAGE } from '../metadata/cluster-image.ts'
 import { decidePreferredLeaders } from '../metadata/decisions/decide-elect-leader.ts'
@@ -37,6 +40,7 @@ import { UncleanElections } from './unclean-elections.ts'
 
 export interface ControllerOptions {
   readonly environment: ControllerEnvironment
+  readonly tasks: TaskScope
   readonly settings: ControllerSettings
   readonly nodeId: NodeId
   readonly incarnationId: IncarnationId
@@ -49,6 +53,7 @@ export interface ControllerOptions {
 
 interface ActiveControllerState {
   readonly term: number
+  readonly tasks: TaskScope
   readonly speculativeImage: SpeculativeImage
   readonly pendingCommands: PendingCommands
   readonly sessions: BrokerSessions
@@ -83,6 +88,7 @@ export class Controller implements StateMachine {
     this.#snapshotGenerator = new SnapshotGenerator({
       ...options.environment,
       ...options.settings,
+      tasks: options.tasks.child(),
       files: options.snapshotFiles,
       onWritten: (snapshot) => {
         const lastDropped = driver().compact(snapshot)
@@ -228,6 +234,24 @@ export class Controller implements StateMachine {
     }
   }
 
+  /** Runs the command of a background task, and returns whether it was committed. A refusal or a timeout is a failure of the task. */
+  async runForTask(run: TaskRun, decide: DecideCommand<unknown>): Promise<boolean> {
+    try {
+      await this.run(decide)
+      return true
+    } catch (thrown) {
+      if (!(thrown instanceof VltavaError)) throw thrown
+      const { code, message } = thrown
+      run.recordFailure(thrown)
+      this.#options.environment.log.warn('controller-command-failed', {
+        what: run.name,
+        code,
+        reason: message,
+      })
+      return false
+    }
+  }
+
   notControllerError(): VltavaError {
     const { nodeId } = this.#options
     const { leader } = this.#driver()
@@ -337,6 +361,7 @@ export class Controller implements StateMachine {
       this.#image.metadataOffset === lastIndex,
       `the log ends at ${lastIndex}, but only ${this.#image.metadataOffset} is applied`,
     )
+    const tasks = this.#options.tasks.child()
     const sessions = new BrokerSessions(
       {
         nodeId,
@@ -345,69 +370,57 @@ export class Controller implements StateMachine {
         // This node has no connection to itself. Its own broker counts as disconnected if another process registered it.
         isDisconnected: ({ brokerId, incarnationId }) =>
           brokerId === nodeId ? incarnationId !== own : peers.isDown(brokerId, incarnationId),
-        fence: (expired) => this.#fenceBroker(expired).catch(this.#failProcess),
+        fence: (expired) => this.#fenceBroker(tasks, expired),
       },
       this.#image,
     )
     this.#activeTermState = {
       term,
+      tasks,
       speculativeImage: new SpeculativeImage(this.#image),
       pendingCommands: new PendingCommands(environment.clock, term),
       sessions,
-      balancer: this.#newBalancer(sessions),
-      uncleanElections: new UncleanElections({ environment, settings, sessions, controller: this }),
+      balancer: this.#newBalancer(tasks, sessions),
+      uncleanElections: new UncleanElections({ environment, tasks, settings, sessions, controller: this }),
     }
     this.#activeTermState.uncleanElections.onImage()
     environment.log.info('controller-active', { term, metadataOffset: lastIndex })
     if (this.#image.clusterId === null) {
-      this.#runInternalCommand('form-cluster', (context) =>
-        decideFormCluster(context, formation, settings.autoFinalize),
-      ).catch(this.#failProcess)
+      tasks.spawn({ name: 'form-cluster', onError: 'fatal' }, (run) =>
+        this.runForTask(run, (context) => decideFormCluster(context, formation, settings.autoFinalize)),
+      )
     }
   }
 
-  #newBalancer({ health }: BrokerSessions): LeaderBalancer {
+  #newBalancer(tasks: TaskScope, { health }: BrokerSessions): LeaderBalancer {
     const { environment, settings } = this.#options
-    const decide: DecideCommand<null> = (context) => decidePreferredLeaders(context, health)
-    const balance = (): void => {
-      this.#runInternalCommand('balance-leaders', decide).catch(this.#failProcess)
-    }
-    return new LeaderBalancer({ clock: environment.clock, settings, balance }, this.#image)
+    const loop = tasks.whenWoken({ name: 'balance-leaders', onError: 'fatal' }, async (run) => {
+      await this.runForTask(run, (context) => decidePreferredLeaders(context, health))
+      return NEVER
+    })
+    return new LeaderBalancer({ clock: environment.clock, settings, balance: () => loop.wake() }, this.#image)
   }
 
   #stepDown(): void {
-    const { term, pendingCommands, sessions, balancer, uncleanElections } = this.#activeTermState!
+    const { term, tasks, pendingCommands, sessions, balancer } = this.#activeTermState!
     this.#activeTermState = null
     sessions.stop()
     balancer.stop()
-    uncleanElections.stop()
+    tasks.cancel()
     this.#options.environment.log.info('controller-standby', { term, leader: this.#driver().leader })
     pendingCommands.failAll()
     this.committedLog.wakeWaitingFetches()
   }
 
-  async #fenceBroker(expired: ExpiredBroker): Promise<boolean> {
+  #fenceBroker(tasks: TaskScope, expired: ExpiredBroker): Promise<boolean> {
     const { brokerId, brokerEpoch, evidence, detail } = expired
     this.#options.environment.log.warn('broker-fenced', { brokerId, brokerEpoch, evidence, detail })
-    return await this.#runInternalCommand('fence-broker', (context) => decideFenceBroker(context, expired))
-  }
-
-  /** Runs a command that the controller itself initiated, and returns whether it was committed. */
-  async #runInternalCommand(what: string, decide: DecideCommand<unknown>): Promise<boolean> {
-    try {
-      await this.run(decide)
-      return true
-    } catch (thrown) {
-      if (!(thrown instanceof VltavaError)) throw thrown
-      const { code, message } = thrown
-      this.#options.environment.log.warn('controller-command-failed', { what, code, reason: message })
-      return false
-    }
-  }
-
-  readonly #failProcess = (error: unknown): false => {
-    this.#options.environment.process.fail('the controller contradicts itself', error)
-    return false
+    return new Promise((resolve) => {
+      if (tasks.isStopped) resolve(false)
+      tasks.spawn({ name: 'fence-broker', onError: 'fatal' }, async (run) =>
+        resolve(await this.runForTask(run, (context) => decideFenceBroker(context, expired))),
+      )
+    })
   }
 }
 

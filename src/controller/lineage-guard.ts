@@ -1,8 +1,4 @@
-// Stands between the other controllers and Raft, which assumes that no disk ever goes back in time. It keeps a leader of another
-// history away from this node's log, and withholds the vote from a candidate that lacks committed entries.
-
-import { InterruptibleSleep } from '../base/async/interruptible-sleep.ts'
-import { WakeTimer } from '../base/async/wake-timer.ts'
+import type { Task, TaskScope } from '../base/async/task-scope.ts'
 import type { IncarnationId, NodeId } from '../model/ids.ts'
 import {
   extendLineage,
@@ -22,10 +18,12 @@ import type { Controller } from './controller.ts'
 import type { ControllerEnvironment } from './controller-environment.ts'
 import type { RaftDriver } from './raft-driver.ts'
 
-const SURVEY_RETRY_MS = 50
+/** A peer may be starting too. */
+const SURVEY: Task<Error> = { name: 'voter-survey', onError: { retry: Error, backoff: 50 } }
 
 export interface LineageGuardOptions {
   readonly environment: ControllerEnvironment
+  readonly tasks: TaskScope
   readonly nodeId: NodeId
   readonly controller: Controller
   readonly driver: RaftDriver
@@ -45,15 +43,11 @@ export class LineageGuard {
   // Both maps have at most one entry for each authenticated controller.
   readonly #runs = new Map<NodeId, PeerRun>()
   readonly #summaries = new Map<NodeId, LogSummary>()
-  readonly #surveyTimer: WakeTimer
-  readonly #surveySleeper: InterruptibleSleep
-  #isSurveying = false
+  #surveyTasks: TaskScope | null = null
   #conflict: string | null = null
 
   constructor(options: LineageGuardOptions) {
     this.#options = options
-    this.#surveySleeper = new InterruptibleSleep(options.environment.clock)
-    this.#surveyTimer = new WakeTimer(options.environment.clock, () => this.#endSurvey())
   }
 
   get summary(): LogSummary {
@@ -82,31 +76,16 @@ export class LineageGuard {
     timeoutMs: number,
   ): void {
     if (peerIds.length === 0) return
-    this.#isSurveying = true
-    this.#surveyTimer.arm(this.#options.environment.clock.monotonicMs() + timeoutMs)
-    const queries = peerIds.map(async (peerId) => {
-      while (this.#isSurveying) {
-        try {
-          const summary = await query(peerId)
-          if (summary !== undefined && !this.#summaries.has(peerId)) this.#summaries.set(peerId, summary)
-          return
-        } catch {
-          // The peer may be starting too.
-          await this.#surveySleeper.sleep(SURVEY_RETRY_MS)
-        }
-      }
-    })
-    Promise.all(queries)
-      .then(() => this.#endSurvey())
-      .catch((error: unknown) =>
-        this.#options.environment.process.fail('the survey of the voters failed', error),
-      )
-  }
-
-  stop(): void {
-    this.#isSurveying = false
-    this.#surveyTimer.cancel()
-    this.#surveySleeper.stop()
+    const tasks = this.#options.tasks.child()
+    this.#surveyTasks = tasks
+    tasks.own(tasks.clock.setTimer(timeoutMs, () => this.#endSurvey()))
+    let pendingCount = peerIds.length
+    for (const peerId of peerIds)
+      tasks.spawn(SURVEY, async () => {
+        const summary = await query(peerId)
+        if (summary !== undefined && !this.#summaries.has(peerId)) this.#summaries.set(peerId, summary)
+        if (--pendingCount === 0) this.#endSurvey()
+      })
   }
 
   /** Among intact disks, a candidate that this refuses after the survey could not have won anyway. */
@@ -138,7 +117,7 @@ export class LineageGuard {
     if (summary !== undefined && (summary.term !== term || this.#isInConflict(from, summary))) return false
     run.leaderTerm = term
     this.#conflict = null
-    this.#isSurveying = false
+    this.#surveyTasks?.cancel()
     return true
   }
 
@@ -179,10 +158,13 @@ export class LineageGuard {
     return run
   }
 
+  get #isSurveying(): boolean {
+    return this.#surveyTasks?.isStopped === false
+  }
+
   #endSurvey(): void {
-    this.#surveyTimer.cancel()
     if (!this.#isSurveying) return
-    this.#isSurveying = false
+    this.#surveyTasks?.cancel()
     this.#options.driver.campaignSoon()
   }
 }

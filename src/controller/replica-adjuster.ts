@@ -1,7 +1,9 @@
 // Takes the active controller's steps toward the replication factor that topics should have, and handles the requests that set it.
+
+import type { TaskRun } from '../base/async/task-monitor.ts'
+import type { Task, TaskScope } from '../base/async/task-scope.ts'
 import type { Clock, Timer } from '../base/clock.ts'
 import type { Log } from '../base/log.ts'
-import type { Process } from '../base/process.ts'
 import { type ClusterImage, topicNamed } from '../metadata/cluster-image.ts'
 import {
   type AdjustmentFacts,
@@ -27,6 +29,7 @@ import type { alterReplicationFactor, describeReplicationFactor } from '../proto
 import type { Controller } from './controller.ts'
 import type { Reply } from './controller-environment.ts'
 
+const STEP: Task<never> = { name: 'adjust-replicas', onError: 'fatal' }
 /** Lets one step see the ends of several moves. */
 const STEP_DELAY_MS = 50
 /** A step reads all partitions, so heartbeats cause few steps, however many brokers there are. */
@@ -49,7 +52,7 @@ export interface ReplicaAdjusterOptions {
   readonly controller: Controller
   readonly clock: Clock
   readonly log: Log
-  readonly process: Process
+  readonly tasks: TaskScope
 }
 
 export class ReplicaAdjuster {
@@ -99,12 +102,7 @@ export class ReplicaAdjuster {
 
   /** Proposes a step that is due at once, so that a balance or a drain that lists the moves does not plan between two steps. */
   stepIfDue(): void {
-    if (this.#timer !== null) this.#step()
-  }
-
-  stop(): void {
-    this.#timer?.cancel()
-    this.#timer = null
+    if (this.#timer !== null) this.#options.tasks.spawn(STEP, (run) => this.#step(run))
   }
 
   async alterReplicationFactor({
@@ -149,12 +147,13 @@ export class ReplicaAdjuster {
 
   #schedule(): void {
     if (this.#options.controller.activeTerm === null) return
-    this.#timer ??= this.#options.clock.setTimer(STEP_DELAY_MS, () => this.#step())
+    this.#timer ??= this.#options.tasks.spawnAfter(STEP, STEP_DELAY_MS, (run) => this.#step(run))
   }
 
-  #step(): void {
-    const { controller, clock, log, process } = this.#options
-    this.stop()
+  async #step(run: TaskRun): Promise<void> {
+    const { controller, clock } = this.#options
+    this.#timer?.cancel()
+    this.#timer = null
     this.#lastStepMs = clock.monotonicMs()
     for (const [topicId, untilMs] of this.#pausedUntilMs)
       if (untilMs <= this.#lastStepMs) this.#pausedUntilMs.delete(topicId)
@@ -163,16 +162,7 @@ export class ReplicaAdjuster {
     const facts = this.#facts(image)
     this.#hasWork = [...image.topics.values()].some((topic) => needsAdjustment(image, topic, facts))
     if (!this.#hasWork) return
-    controller
-      .run((context) => decideAdjustReplicas(context, this.#facts(context.image)))
-      .catch((error: unknown) => {
-        if (!(error instanceof VltavaError)) return process.fail('the controller contradicts itself', error)
-        log.warn('controller-command-failed', {
-          what: 'adjust-replicas',
-          code: error.code,
-          reason: error.message,
-        })
-      })
+    await controller.runForTask(run, (context) => decideAdjustReplicas(context, this.#facts(context.image)))
   }
 
   #facts(image: ClusterImage): AdjustmentFacts {

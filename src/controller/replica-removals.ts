@@ -2,7 +2,8 @@
 // reads its log, and those that go compare theirs with the result. It keeps no durable state: the next controller checks again.
 import { type Deferred, deferred } from '../base/async/deferred.ts'
 import { settledWithin } from '../base/async/settled-within.ts'
-import { NEVER, type TaskLoop, TaskScope } from '../base/async/task-scope.ts'
+import type { TaskRun } from '../base/async/task-monitor.ts'
+import { NEVER, type TaskLoop, type TaskScope } from '../base/async/task-scope.ts'
 import { type Backoff, backoffDelayMs } from '../base/backoff.ts'
 import { RateLimitedLog } from '../base/rate-limited-log.ts'
 import {
@@ -39,6 +40,7 @@ const LOOK_PAUSE_MS = 50
 
 export interface ReplicaRemovalsOptions {
   readonly environment: ControllerEnvironment
+  readonly tasks: TaskScope
   readonly controller: Controller
   readonly replicaAdjuster: Pick<ReplicaAdjuster, 'isKnownDamaged'>
 }
@@ -67,7 +69,7 @@ export class ReplicaRemovals {
   constructor(options: ReplicaRemovalsOptions) {
     const { environment, controller } = options
     this.#options = options
-    this.#tasks = new TaskScope(environment)
+    this.#tasks = options.tasks.child()
     this.#warnings = new RateLimitedLog(environment)
     this.#loop = this.#tasks.whenWoken({ name: 'replica-removals', onError: 'fatal' }, async () => {
       await this.#tasks.sleep(LOOK_PAUSE_MS)
@@ -123,13 +125,13 @@ export class ReplicaRemovals {
       if (this.#tasks.isStopped || this.#running.size === CONCURRENT_REMOVAL_CHECKS_MAX) return
       if (this.#running.has(key) || nowMs < removal.retryAtMs) continue
       this.#running.add(key)
-      this.#tasks.spawn({ name: 'replica-removal-check', onError: 'fatal' }, () =>
-        this.#attempt(key, removal),
+      this.#tasks.spawn({ name: 'replica-removal-check', onError: 'fatal' }, (run) =>
+        this.#attempt(key, removal, run),
       )
     }
   }
 
-  async #attempt(key: PartitionKey, removal: Removal): Promise<void> {
+  async #attempt(key: PartitionKey, removal: Removal, run: TaskRun): Promise<void> {
     const { clock } = this.#options.environment
     const startedAtMs = clock.monotonicMs()
     const reason = await this.#checkAndRemove(removal.target).catch(reasonOf)
@@ -137,6 +139,7 @@ export class ReplicaRemovals {
       if (this.#removals.get(key) === removal) this.#removals.delete(key)
       removal.ended.resolve()
     } else {
+      run.recordFailure(new Error(`${removal.topic}/${removal.target.partition}: ${reason}`))
       // The pause grows with the check, so that large logs that keep failing leave the disks and the slots to others.
       const nowMs = clock.monotonicMs()
       removal.retryAtMs =

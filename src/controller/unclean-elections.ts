@@ -1,6 +1,6 @@
 // The active controller's unclean elections. Each surveys the replicas' logs first, and then decides in one synchronous step, which
 // discards the reports that the metadata has outdated meanwhile.
-import { NEVER, type TaskLoop, TaskScope } from '../base/async/task-scope.ts'
+import { NEVER, type TaskLoop, type TaskScope } from '../base/async/task-scope.ts'
 import { type ClusterImage, partitionOf } from '../metadata/cluster-image.ts'
 import { decideElectLeaders } from '../metadata/decisions/decide-elect-leader.ts'
 import { awaitsComparison } from '../metadata/decisions/decide-log-comparison.ts'
@@ -45,7 +45,9 @@ type RunCommand = <Response>(
 ) => Promise<Response>
 
 export interface UncleanElectionsOptions extends Pick<LogSurveyOptions, 'sessions'> {
-  readonly environment: Pick<ControllerEnvironment, 'clock' | 'log' | 'process'>
+  readonly environment: Pick<ControllerEnvironment, 'clock' | 'log'>
+  /** Ends with the controller's term. */
+  readonly tasks: TaskScope
   readonly settings: Pick<ControllerSettings, 'uncleanElectionWaitMs'>
   readonly controller: {
     /** The committed metadata. */
@@ -67,7 +69,7 @@ export class UncleanElections {
     const onFailure = ({ code, message }: VltavaError): void =>
       log.warn('controller-command-failed', { what: 'unclean-recovery', code, reason: message })
     this.#options = options
-    this.#tasks = new TaskScope(options.environment)
+    this.#tasks = options.tasks
     this.#recovery = this.#tasks.whenWoken(
       { name: 'unclean-recovery', onError: { retry: VltavaError, backoff: RECHECK_MS, onFailure } },
       () => this.#recover(),
@@ -77,10 +79,6 @@ export class UncleanElections {
   /** Call on activation, and with each committed image. */
   onImage(): void {
     this.#recovery.wake()
-  }
-
-  stop(): void {
-    this.#tasks.cancel()
   }
 
   async plan(

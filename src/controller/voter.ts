@@ -1,4 +1,6 @@
 // Wires up one running member (voter or learner) of the controller quorum.
+
+import type { TaskScope } from '../base/async/task-scope.ts'
 import { brokersExpectedToRegister } from '../metadata/placement/awaited-brokers.ts'
 import { isSoleVoter } from '../metadata/vote-changes.ts'
 import type { IncarnationId, NodeId } from '../model/ids.ts'
@@ -33,6 +35,8 @@ const TYPICAL_ENTRY_BYTES = 1_024
 export interface VoterOptions
   extends Pick<RaftPeersOptions, 'nodeId' | 'directoryId' | 'url' | 'isNewcomer' | 'connectPeer'> {
   readonly environment: ControllerEnvironment
+  /** The voter cancels this scope when it stops. */
+  readonly tasks: TaskScope
   readonly settings: ControllerSettings
   readonly incarnationId: IncarnationId
   /** The controllers in controller.quorum.voters, including this node. */
@@ -62,7 +66,7 @@ export class Voter {
   readonly #peers: RaftPeers
 
   constructor(options: VoterOptions) {
-    const { environment, settings, nodeId, directoryId, url, storedLog } = options
+    const { environment, tasks, settings, nodeId, directoryId, url, storedLog } = options
     const { clock, random, log } = environment
     this.#options = options
     this.#initialVoters = options.formation.voters.map((voter) => voter.nodeId)
@@ -91,13 +95,13 @@ export class Voter {
       stateMachine: this.controller,
       diskStallMs: settings.electionTimeoutMs * DISK_STALL_ELECTION_TIMEOUTS,
     })
-    const parts = { nodeId, controller: this.controller, driver: this.driver, peers, log }
+    const parts = { nodeId, controller: this.controller, driver: this.driver, peers, log, tasks }
     this.lineageGuard = new LineageGuard({ ...parts, environment })
     this.brokerConflicts = new BrokerConflicts(parts)
     const isNewCluster = storedLog.loadedSnapshot === null && storedLog.entries.length === 0
     this.expectedBrokers = (image) =>
       brokersExpectedToRegister(image, { uptimeMs: this.#uptimeMs, isNewCluster })
-    const replicaAdjuster = new ReplicaAdjuster({ ...environment, controller: this.controller })
+    const replicaAdjuster = new ReplicaAdjuster({ ...parts, clock })
     this.replicaAdjuster = replicaAdjuster
     this.#replicaRemovals = new ReplicaRemovals({ ...parts, environment, replicaAdjuster })
     this.adminHandlers = new AdminHandlers({
@@ -166,8 +170,8 @@ export class Voter {
   /** Resigns leadership. Resolves when no write is in flight. */
   async stop(): Promise<void> {
     this.quorumHandlers.stop()
-    this.lineageGuard.stop()
-    this.replicaAdjuster.stop()
+    // Not awaited: a task may wait for a peer, and the node closes those connections only after its roles.
+    this.#options.tasks.cancel()
     this.#replicaRemovals.stop()
     const stopped = this.driver.stop()
     const written = this.controller.stop()

@@ -1,6 +1,7 @@
 // The composition root: wires up the data directory, listeners, peer connections and roles of one node.
 
 import { posix, resolve } from 'node:path'
+import { TaskScope } from '../base/async/task-scope.ts'
 import { toBase64Url } from '../base/bytes.ts'
 import type { Timer } from '../base/clock.ts'
 import { BrokerNode } from '../broker/broker-node.ts'
@@ -489,12 +490,14 @@ function makeRoles(parts: {
   const connectPeer = (id: NodeId, url: string | null = null): Promise<Connection> =>
     parts.peers.connect(id, url)
   const { nodeId } = identity
+  const tasks = new TaskScope(environment)
   // The controller has its own settings object, because each role applies the metadata log independently.
   const currentOfController = new CurrentSettings(config)
   const controller = config.roles.controller
     ? new ControllerNode({
         ...environment,
         fileSystem: directory.fileSystem,
+        tasks: tasks.child(),
         nodeId,
         incarnationId: identity.incarnationId,
         voters,
@@ -517,6 +520,7 @@ function makeRoles(parts: {
   const broker = config.roles.broker
     ? new BrokerNode({
         environment,
+        tasks: tasks.child(),
         settings: brokerSettings(current),
         currentSettings: current,
         guard,

@@ -55,6 +55,7 @@ export interface HostedPartition {
   readonly partition: Partition
   readonly clock: ManualClock
   readonly environment: BrokerEnvironment
+  readonly tasks: TaskScope
   readonly contacts: FollowerLivenessTracker
   readonly budget: ResponseMemoryBudget
   /** Knows this partition alone. */
@@ -90,12 +91,13 @@ export async function hostedPartition(
   }
   const ignore = (): void => {}
   const conflicts = new LogConflicts({ nodeId: 1, environment, mayBeRolledBack: false, onConflict: ignore })
+  const tasks = new TaskScope(environment)
   const partition = new Partition(log, 2, {
     lease: { hasExpired: () => false, possibleLeaders: () => [] },
     nodeId: 1,
     environment,
     settings: { replicaLagTimeMaxMs: 30_000 } as unknown as BrokerSettings,
-    tasks: new TaskScope(environment),
+    tasks,
     keyIndexes: { open: () => expect.unreachable(), close: async () => {} },
     conflicts,
     directory: { lowerHighWatermark: () => null, saveTail: () => expect.unreachable() },
@@ -122,6 +124,7 @@ export async function hostedPartition(
     partition,
     clock,
     environment,
+    tasks,
     contacts,
     budget: new ResponseMemoryBudget({ clock, log: silentLog, maxBytes: 256 * 1024 * 1024 }),
     registry: {

@@ -2,6 +2,7 @@
 // for each that survives kills. Nothing moves unless a test lets time pass.
 import { setImmediate } from 'node:timers/promises'
 import { assert } from '../../src/base/assert.ts'
+import { TaskScope } from '../../src/base/async/task-scope.ts'
 import type { Clock } from '../../src/base/clock.ts'
 import { seededRandom } from '../../src/base/random.ts'
 import type { ConnectPeer, ControllerSettings } from '../../src/controller/controller-environment.ts'
@@ -140,6 +141,7 @@ export class ControllerCluster {
     const router = new Router(log)
     const listener = await this.#listen({ nodeId, incarnationId, router, clock, directory, log })
     const node = new ControllerNode({
+      tasks: new TaskScope(environment),
       authorizer: { isOn: false, superUsers: [] },
       ...environment,
       nodeId,

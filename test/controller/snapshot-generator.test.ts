@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest'
+import { TaskScope } from '../../src/base/async/task-scope.ts'
 import { SnapshotFiles } from '../../src/controller/snapshot-files.ts'
 import { SnapshotGenerator } from '../../src/controller/snapshot-generator.ts'
 import { EMPTY_IMAGE } from '../../src/metadata/cluster-image.ts'
@@ -17,12 +18,13 @@ describe('snapshot maker', () => {
       await fileSystem.makeDirectory('/metadata')
       const log = new RecordingLog()
       const process = new MemoryProcess()
+      const clock = new ManualClock()
       const made: Snapshot[] = []
       const maker = new SnapshotGenerator({
-        clock: new ManualClock(),
+        clock,
         cpu,
         log,
-        process,
+        tasks: new TaskScope({ clock, process }),
         files: new SnapshotFiles({ fileSystem, cpu, log, path: '/metadata' }),
         bytesBetweenSnapshots: 1,
         snapshotIntervalMs: 0,

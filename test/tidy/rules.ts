@@ -11,6 +11,7 @@ import { abovePurityLine, belowPurityLine, codeFromText } from './purity-rules.t
 import { declarations, fileLength, fileNames, functionLength, refusedTexts } from './shape-rules.ts'
 import type { Rule } from './source-tree.ts'
 import { moduleState } from './state-rules.ts'
+import { taskScopes } from './task-rules.ts'
 
 /** All rules, keyed by the name used in their findings. */
 export const RULES: ReadonlyMap<string, Rule> = new Map<string, Rule>([
@@ -25,6 +26,7 @@ export const RULES: ReadonlyMap<string, Rule> = new Map<string, Rule>([
   ['above-purity-line', abovePurityLine],
   ['code-from-text', codeFromText],
   ['module-state', moduleState],
+  ['task-scopes', taskScopes],
   ['file-length', fileLength],
   ['function-length', functionLength],
   ['file-names', fileNames],

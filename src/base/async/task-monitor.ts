@@ -46,12 +46,12 @@ export class TaskRun {
   outcome: 'succeeded' | 'failed' | 'skipped' | null = null
   /** The consecutive failed runs, which determine the backoff. A task may reset it when their cause is gone. */
   failureCount = 0
-  readonly #name: string
+  readonly name: string
   readonly #owner: Owner
   readonly #clock: Clock
 
   constructor(name: string, owner: Owner, clock: Clock) {
-    this.#name = name
+    this.name = name
     this.#owner = owner
     this.#clock = clock
   }
@@ -65,13 +65,13 @@ export class TaskRun {
     if (this.#owner.isStopped) return
     const { failing, streaks } = this.#owner.monitor
     const nowMs = this.#clock.monotonicMs()
-    const last = streaks.get(this.#name)
+    const last = streaks.get(this.name)
     const { sinceMs, count } =
       last !== undefined && nowMs - last.lastMs <= FAILURE_STREAK_GAP_MS ? last : { sinceMs: nowMs, count: 0 }
-    streaks.set(this.#name, { sinceMs, lastMs: nowMs, count: count + 1, error })
+    streaks.set(this.name, { sinceMs, lastMs: nowMs, count: count + 1, error })
     this.#totals.failures++
     failing.set(this, {
-      name: this.#name,
+      name: this.name,
       sinceMs: failing.get(this)?.sinceMs ?? nowMs,
       error,
     })
@@ -81,7 +81,7 @@ export class TaskRun {
     this.outcome = 'succeeded'
     this.failureCount = 0
     this.#owner.monitor.failing.delete(this)
-    this.#owner.monitor.streaks.delete(this.#name)
+    this.#owner.monitor.streaks.delete(this.name)
     if (!this.#owner.isStopped) this.#totals.lastSuccessAtMs = this.#clock.wallMs()
   }
 
@@ -92,7 +92,7 @@ export class TaskRun {
 
   get #totals(): TaskTotals {
     const { totals } = this.#owner.monitor
-    if (!totals.has(this.#name)) totals.set(this.#name, { failures: 0, lastSuccessAtMs: null })
-    return totals.get(this.#name)!
+    if (!totals.has(this.name)) totals.set(this.name, { failures: 0, lastSuccessAtMs: null })
+    return totals.get(this.name)!
   }
 }

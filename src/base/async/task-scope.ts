@@ -1,4 +1,4 @@
-// The owner of background work. Scopes nest: a node has one, each feature has a child of it, and each leadership a child of that.
+// The owner of background work. Scopes nest: a node has the root, and its roles, their features and each leadership have children.
 // Cancellation is cooperative: a task checks `isStopped` between its steps, and whoever stops a scope also closes the stores and
 // connections that its tasks may be waiting for.
 import { AssertionError } from '../assert.ts'
@@ -72,6 +72,10 @@ export class TaskScope {
     parent?.own(this)
   }
 
+  get clock(): Clock {
+    return this.#environment.clock
+  }
+
   get isStopped(): boolean {
     return this.#sleeper.isStopped
   }
@@ -112,6 +116,21 @@ export class TaskScope {
   /** Starts the work before it returns, and repeats it in the background until it does not throw. */
   spawn<E>(task: Task<E>, work: Work<unknown>): void {
     this.retry(task, work).catch((error: unknown) => this.#fail(task, error))
+  }
+
+  /** Like `spawn`, after a delay. Cancelling the timer or stopping this scope prevents the start. */
+  spawnAfter<E>(task: Task<E>, delayMs: number, work: Work<unknown>): Timer {
+    const timer = this.clock.setTimer(delayMs, () => {
+      this.#owned.delete(pending)
+      this.spawn(task, work)
+    })
+    const pending: Timer = {
+      cancel: () => {
+        this.#owned.delete(pending)
+        timer.cancel()
+      },
+    }
+    return this.own(pending)
   }
 
   /** Like `spawn`, for a step of another task. Resolves to null if the scope stops first, and rejects with a fatal error. */

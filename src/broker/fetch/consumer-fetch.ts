@@ -1,3 +1,4 @@
+import type { TaskScope } from '../../base/async/task-scope.ts'
 import { ACTIONS } from '../../guard/acl/actions.ts'
 import { type Permissions, UNRESTRICTED } from '../../guard/acl/permissions.ts'
 import { hasTransactionalBatch } from '../../log/aborted-batches.ts'
@@ -80,7 +81,7 @@ export class ConsumerFetch {
   readonly filteredReads: FilteredReads
   readonly #handler: FetchHandler<Request, ConsumerPosition>
 
-  constructor(options: ConsumerFetchOptions) {
+  constructor(options: ConsumerFetchOptions & { readonly tasks: TaskScope }) {
     const { environment, budget } = options
     this.waitingFetches = new WaitingFetches(environment)
     this.filteredReads = new FilteredReads(options)

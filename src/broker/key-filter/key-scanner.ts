@@ -1,4 +1,6 @@
 // Finds the older records of a filter's keys, one bounded step at a time: through the key index if there is one, else by a scan.
+
+import type { TaskScope } from '../../base/async/task-scope.ts'
 import { AbortedBatches } from '../../log/aborted-batches.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
@@ -30,6 +32,7 @@ const INDEXED_READS_MAX = 64
 
 export interface KeyFilterServices {
   readonly environment: Pick<BrokerEnvironment, 'clock' | 'cpu' | 'process'>
+  readonly tasks: TaskScope
   readonly counters: BrokerCounters
   readonly readBuffers?: ReadBuffers
 }

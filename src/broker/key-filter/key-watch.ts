@@ -4,7 +4,7 @@
 // It is only a cache. After a change of role or a failed read it forgets what it knew and wakes every reader, which then reads the
 // log itself and gets any error from there.
 import { CoalescedTask } from '../../base/async/coalesced-task.ts'
-import type { Timer } from '../../base/clock.ts'
+import type { TaskScope } from '../../base/async/task-scope.ts'
 import { AbortedBatches } from '../../log/aborted-batches.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
@@ -40,16 +40,17 @@ interface WatchPosition {
 
 export class KeyWatch implements PartitionWatcher {
   readonly #options: KeyWatchOptions
+  readonly #tasks: TaskScope
   readonly #keys = new Map<string, WatchedKey>()
   readonly #update = new CoalescedTask(() => this.#catchUp())
   /** null while the partition serves no consumers here. */
   #position: WatchPosition | null = null
-  #sweepTimer: Timer
   #isClosed = false
 
   constructor(options: KeyWatchOptions) {
     this.#options = options
-    this.#sweepTimer = this.#scheduleSweep()
+    this.#tasks = options.tasks.child()
+    this.#scheduleSweep()
     options.partition.highWatermarkWaiters.watch(this)
   }
 
@@ -145,18 +146,21 @@ export class KeyWatch implements PartitionWatcher {
   }
 
   #catchUp(): void {
-    const { partition, isolation, environment } = this.#options
-    // A partition without a role would not report that it closes, and the sweep timer would outlive the broker.
+    const { partition, isolation } = this.#options
+    // A partition without a role would not report that it closes.
     if (partition.leader === null && partition.follower === null) this.#close()
     const position = this.#currentPosition()
     if (position === null || position.isReading || position.offset >= position.replica.bounds[isolation])
       return
     position.isReading = true
-    this.#readToEnd(position).catch((thrown: unknown) => {
-      if (!(thrown instanceof VltavaError))
-        environment.process.fail('filtering new records by key failed', thrown)
-      else if (position === this.#position) this.#reset()
-    })
+    this.#tasks.spawn({ name: 'key-watch-read', onError: 'fatal' }, (run) =>
+      this.#readToEnd(position).catch((thrown: unknown) => {
+        if (!(thrown instanceof VltavaError)) throw thrown
+        if (position !== this.#position) return run.skip()
+        run.recordFailure(thrown)
+        this.#reset()
+      }),
+    )
   }
 
   async #readToEnd(position: WatchPosition): Promise<void> {
@@ -203,8 +207,10 @@ export class KeyWatch implements PartitionWatcher {
     }
   }
 
-  #scheduleSweep(): Timer {
-    return this.#options.environment.clock.setTimer(KEY_SWEEP_INTERVAL_MS, () => this.#sweep())
+  #scheduleSweep(): void {
+    this.#tasks.spawnAfter({ name: 'key-watch-sweep', onError: 'fatal' }, KEY_SWEEP_INTERVAL_MS, () =>
+      this.#sweep(),
+    )
   }
 
   #sweep(): void {
@@ -220,14 +226,14 @@ export class KeyWatch implements PartitionWatcher {
     }
     if (position !== null) position.offsetAtLastSweep = position.offset
     if (this.#keys.size === 0) this.#close()
-    else this.#sweepTimer = this.#scheduleSweep()
+    else this.#scheduleSweep()
   }
 
   #close(): void {
     if (this.#isClosed) return
     const { partition, watchedKeys, onClosed } = this.#options
     this.#isClosed = true
-    this.#sweepTimer.cancel()
+    this.#tasks.cancel()
     partition.highWatermarkWaiters.unwatch(this)
     this.#reset()
     for (const key of this.#keys.values()) watchedKeys.release(key)

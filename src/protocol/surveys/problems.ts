@@ -21,7 +21,7 @@ export const surveyProblems = defineApi({
   request: struct({
     /** How long a broker may wait for other nodes. It reports the queues that it could not measure by then as unchecked. */
     waitMs: integer(0, PROBLEM_SURVEY_WAIT_MAX_MS),
-    /** Set by a broker that asks a controller for its client. The response then covers only the node's certificate, memory and disk. */
+    /** Set by a broker that asks a controller for its client. The response then covers only the node's certificate, memory, disk and tasks. */
     isRelayed: boolean(),
   }),
   response: struct({

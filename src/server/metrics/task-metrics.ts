@@ -8,10 +8,12 @@ function taskMetric(
   return {
     ...definition,
     labels: ['task'],
-    *samples({ broker }) {
-      if (broker === null) return
-      const { totals, failing } = broker.tasks.monitor
-      const nowMs = broker.services.environment.clock.monotonicMs()
+    *samples({ broker, controller }) {
+      // The roles of a node share one monitor.
+      const tasks = (broker ?? controller)?.tasks
+      if (tasks === undefined) return
+      const { totals, failing } = tasks.monitor
+      const nowMs = tasks.clock.monotonicMs()
       const failingMs = new Map<string, number>()
       for (const { name, sinceMs } of failing.values())
         failingMs.set(name, Math.max(failingMs.get(name) ?? 0, nowMs - sinceMs))
@@ -28,7 +30,7 @@ export const TASK_METRICS: readonly MetricDefinition[] = [
     {
       name: 'vltava_task_failures_total',
       type: 'counter',
-      help: 'Failures of a background task of this broker. A few are normal during a failover. A task appears with its first outcome.',
+      help: 'Failures of a background task of this node. A few are normal during a failover. A task appears with its first outcome.',
     },
     ({ failures }) => failures,
   ),

@@ -17,6 +17,7 @@ import { measureDeadLetters, measureQueueProblems, UNMEASURED_QUEUES } from './m
 import { nodeProblems } from './node-problems.ts'
 import { measureOffsetProblems, UNMEASURED_OFFSETS } from './offset-problems.ts'
 import { reportProblems } from './problem-report.ts'
+import { taskProblems } from './task-problems.ts'
 
 const CONTROLLER_TIMEOUT_MS = 1_000
 
@@ -31,7 +32,9 @@ export interface ProblemSurveyOptions extends MetricsSource {
 type Measurement = () => Promise<readonly NodeFinding[]>
 
 export function addProblemSurvey(router: AuthorizingRouter, node: ProblemSurveyOptions): void {
-  const { broker } = node
+  const { broker, controller, nodeId } = node
+  const { monitor, clock } = (broker ?? controller!).tasks
+  const role = broker === null ? 'controller' : 'broker'
   const measure = broker === null ? null : measurements(broker, node)
   router.handle(surveyProblems, async ({ body }, permissions) => {
     // A broker that has not registered looks like a controller, and must not pass the request on.
@@ -39,7 +42,14 @@ export function addProblemSurvey(router: AuthorizingRouter, node: ProblemSurveyO
       measure === null || body.isRelayed
         ? []
         : [...(await measure(body.waitMs)), ...nodeProblems({ broker: broker! })]
-    return { body: { problems: reportProblems([...machineProblems(node), ...ofBroker], permissions) } }
+    const ofTasks = taskProblems(monitor, {
+      role,
+      nodeId,
+      nowMs: clock.monotonicMs(),
+      isRelayed: body.isRelayed,
+    })
+    const findings = [...machineProblems(node), ...ofBroker, ...ofTasks]
+    return { body: { problems: reportProblems(findings, permissions) } }
   })
 }
 

@@ -3,6 +3,7 @@ import { FAILURE_STREAK_GAP_MS, type TaskMonitor } from '../../base/async/task-m
 import { messageWithCauses } from '../../base/error-causes.ts'
 import type { NodeId } from '../../model/ids.ts'
 import type { NodeFinding } from '../../model/problems.ts'
+import { fileErrorCodeOf } from '../../storage/files/file-system.ts'
 
 /** A failover makes tasks fail for a few seconds. */
 const FAILING_MIN_MS = 60_000
@@ -19,9 +20,17 @@ const REPORTED_ELSEWHERE: ReadonlySet<string> = new Set([
   'history-download',
 ])
 
+export interface TaskProblemOptions {
+  readonly role: 'broker' | 'controller'
+  readonly nodeId: NodeId
+  readonly nowMs: number
+  /** A broker passes relayed problems on to any caller. An error's message may name a topic, so they give only its code. */
+  readonly isRelayed: boolean
+}
+
 export function taskProblems(
   { failing, streaks }: TaskMonitor,
-  { nodeId, nowMs }: { readonly nodeId: NodeId; readonly nowMs: number },
+  { role, nodeId, nowMs, isRelayed }: TaskProblemOptions,
 ): readonly NodeFinding[] {
   const errors = new Map<string, unknown>()
   for (const [name, { sinceMs, lastMs, count, error }] of streaks) {
@@ -34,8 +43,13 @@ export function taskProblems(
     .filter(([name]) => !REPORTED_ELSEWHERE.has(name))
     .map(([name, error]) => ({
       code: 'task-failing',
-      message: `The background task ${name} of broker ${nodeId} keeps failing: ${messageWithCauses(error)}`,
-      advice: "Fix the cause; the broker's log has the details. The task then continues by itself.",
+      message: `The background task ${name} of ${role} ${nodeId} keeps failing${isRelayed ? codeSuffix(error) : `: ${messageWithCauses(error)}`}`,
+      advice: `Fix the cause; the ${role}'s log has the details. The task then continues by itself.`,
       mayNameAnything: true,
     }))
+}
+
+function codeSuffix(error: unknown): string {
+  const code = fileErrorCodeOf(error)
+  return code === undefined ? '' : `: ${code}`
 }

@@ -28,6 +28,7 @@ function start() {
 type Form = (tasks: TaskScope, task: Task<Error>, work: () => Promise<void>) => void
 const FORMS: Record<string, Form> = {
   spawn: (tasks, task, work) => tasks.spawn(task, work),
+  spawnAfter: (tasks, task, work) => tasks.spawnAfter(task, 1, work),
   every: (tasks, task, work) => tasks.every(task, () => 1, work),
   whenWoken: (tasks, task, work) => tasks.whenWoken(task, () => work().then(() => NEVER)).wake(),
 }
@@ -181,5 +182,19 @@ describe('task scope', () => {
     ).rejects.toThrow('gave up')
     expect(await Promise.all([tasks.retry(RETRIED, fail), tasks.stop()])).toEqual([null, undefined])
     expect(fatal).toEqual([])
+  })
+})
+
+describe('task scope: a delayed start', () => {
+  it('three tasks, of which one is cancelled and one is stopped -> only the third runs, once', async () => {
+    const { clock, tasks, runs, noteRun, pass } = start()
+    const child = tasks.child()
+    tasks.spawnAfter(FATAL, 2, noteRun).cancel()
+    child.spawnAfter(FATAL, 3, noteRun)
+    tasks.spawnAfter(FATAL, 4, noteRun)
+    await child.stop()
+    expect(clock.pendingTimers).toBe(1)
+    await pass(10)
+    expect(runs).toEqual([4])
   })
 })

@@ -53,7 +53,13 @@ async function following(
 ): Promise<Following> {
   const found = hosted ?? (await hostedPartition(2, options))
   const { environment, registry, partition, budget } = found
-  const flow = new ConsumerFetch({ environment, registry, budget, counters: new BrokerCounters() })
+  const flow = new ConsumerFetch({
+    tasks: found.tasks,
+    environment,
+    registry,
+    budget,
+    counters: new BrokerCounters(),
+  })
   let sessions = 0
   return {
     ...found,

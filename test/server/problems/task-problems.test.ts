@@ -26,9 +26,12 @@ describe('taskProblems', () => {
       if (kind === 'starts anew') monitor.failing.delete(run)
       clock.advance(20_000)
     }
-    const messages = taskProblems(monitor, { nodeId: 1, nowMs: clock.monotonicMs() }).map(
-      ({ message }) => message,
-    )
+    const messages = taskProblems(monitor, {
+      role: 'broker',
+      isRelayed: false,
+      nodeId: 1,
+      nowMs: clock.monotonicMs(),
+    }).map(({ message }) => message)
     expect(messages).toEqual(isReported ? ['The background task work of broker 1 keeps failing: EIO'] : [])
   })
 })

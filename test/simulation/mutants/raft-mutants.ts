@@ -149,9 +149,9 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     item: 'RAFT-29',
     edit: {
       file: 'src/controller/snapshot-generator.ts',
-      text: 'this.#pendingWrite = this.#writeSnapshot(state).finally(',
+      text: 'this.#pending = state',
       replacement:
-        'this.#pendingWrite = this.#writeSnapshot({ ...state, image: { ...state.image, metadataOffset: state.image.metadataOffset - 1 } }).finally(',
+        'this.#pending = { ...state, image: { ...state.image, metadataOffset: state.image.metadataOffset - 1 } }',
     },
     killer: { kind: 'simulation', expected: /INV-(10|22)\b|contradicts|the metadata log cannot be applied/ },
   },
