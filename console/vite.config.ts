@@ -19,19 +19,6 @@ const smallApis: Plugin = {
   transform: { filter: { id: /\/src\/protocol\// }, handler: withoutApiDocs },
 }
 
-/** Imports of the client that the page never uses, or loads on demand. */
-const LEFT_OUT = [
-  /^\.\/(group\/group-(consumer|options)|session\/session|causal-batch-splitter|drain-plan|replication-factor|(acl|cluster|quota|token|user)-admin)\.ts$/,
-  /^(\.\/common\/default-log|\.\.\/\.\.\/base\/logger-adapter|\.\/unknown-field-warner)\.ts$/,
-  /^\.\/(consistency-token-waiter|replica-lag-poller)\.ts$/,
-  /^\.\/(common\/)?tls-option\.ts$/,
-  /^\.\.\/protocol\/wire\/api-table\.ts$/,
-  /^\.\/(consumer\/consumer|dead-letters\/dead-letters)\.ts$/,
-  /^\.\/(queues\/queue|timers\/timer|backups\/(backup|restore))-admin\.ts$/,
-  /^\.\/(typed\/(topic|tracing|queue-worker-start)|group-wait\/group-waits|keys\/key-client)\.ts$/,
-  /^fflate\/browser$/,
-]
-
 export default defineConfig({
   // Relative addresses also work behind a proxy that adds a path.
   base: './',
@@ -39,7 +26,6 @@ export default defineConfig({
   logLevel: 'warn',
   resolve: {
     alias: [
-      ...LEFT_OUT.map((find) => ({ find, replacement: '/app/left-out.ts' })),
       // The field `browser` of package.json does the same for bundles of dist.
       { find: /^\.\/msgpack\.ts$/, replacement: './small-msgpack.ts' },
     ],
@@ -50,6 +36,8 @@ export default defineConfig({
     target: 'es2023',
     // The policy allows no data: addresses.
     assetsInlineLimit: 0,
+    // test/console/serving.test.ts has the budgets.
+    chunkSizeWarningLimit: Number.POSITIVE_INFINITY,
     modulePreload: false,
     rolldownOptions: { checks: { bundlerTimings: false } },
     license: { fileName: 'LICENSES.txt' },

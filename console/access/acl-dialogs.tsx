@@ -11,7 +11,7 @@ import {
   ANY_PRINCIPAL,
   aclKey,
 } from '../../src/model/acls.ts'
-import { SHORT_TIMEOUT } from '../app/client.ts'
+import { SHORT_TIMEOUT, useClient } from '../app/client.ts'
 import { usePermissions } from '../app/permissions.ts'
 import { useRoute } from '../app/route.ts'
 import { FormDialog } from '../ui/dialog.tsx'
@@ -19,7 +19,6 @@ import { plural } from '../ui/format.ts'
 import { SelectField, TextField } from '../ui/inputs.tsx'
 import { type AclDraft, draftOf, EMPTY_DRAFT, expandDraft } from './acl-draft.ts'
 import type { EntryDialogProps } from './entry-list.tsx'
-import { useAccessAdmin } from './use-access-admin.ts'
 
 export const RESOURCE_LABELS: Readonly<Record<AclResource, string>> = {
   topic: 'Topic',
@@ -45,7 +44,7 @@ export function aclText(acl: Acl): string {
 
 /** Adds ACLs, or replaces one. */
 export function AclDialog({ entry, onChanged, onClose }: EntryDialogProps<Acl | null>): VNode {
-  const { acls } = useAccessAdmin()
+  const { acls } = useClient().admin
   const shownPrincipal = useRoute().query.get('principal') ?? ''
   const [draft, setDraft] = useState(entry ? draftOf(entry) : { ...EMPTY_DRAFT, principal: shownPrincipal })
   const change = (part: Partial<AclDraft>): void => setDraft((before) => ({ ...before, ...part }))
@@ -162,7 +161,7 @@ function ResourceFields(props: {
 }
 
 export function DeleteAcl({ entry, onChanged, onClose }: EntryDialogProps<Acl>): VNode {
-  const { acls } = useAccessAdmin()
+  const { acls } = useClient().admin
   return (
     <FormDialog
       title="Delete an ACL"

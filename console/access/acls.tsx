@@ -3,7 +3,7 @@ import { useCallback } from 'preact/hooks'
 import { printableLine } from '../../src/base/printable.ts'
 import { aclMatcher } from '../../src/model/acl-filter.ts'
 import { ACL_WILDCARD, type Acl, ANY_PRINCIPAL, aclKey } from '../../src/model/acls.ts'
-import { SHORT_TIMEOUT } from '../app/client.ts'
+import { SHORT_TIMEOUT, useClient } from '../app/client.ts'
 import { usePermissions } from '../app/permissions.ts'
 import { setQuery, useRoute } from '../app/route.ts'
 import { Select } from '../ui/inputs.tsx'
@@ -11,7 +11,6 @@ import { Badge } from '../ui/page.tsx'
 import { type Column, useSearch } from '../ui/table.tsx'
 import { AclDialog, aclText, DeleteAcl, RESOURCE_LABELS, resourceText } from './acl-dialogs.tsx'
 import { EntryList, Name } from './entry-list.tsx'
-import { useAccessAdmin } from './use-access-admin.ts'
 
 const COLUMNS: readonly Column<Acl>[] = [
   {
@@ -32,7 +31,7 @@ const COLUMNS: readonly Column<Acl>[] = [
 const ANY_ACL = { principal: null, host: null, operation: null, permission: null, resource: null }
 
 export function Acls(): VNode {
-  const { acls } = useAccessAdmin()
+  const { acls } = useClient().admin
   const { query } = useRoute()
   const [resource, principal] = [query.get('resource') ?? '', query.get('principal')]
   const matches = useSearch()

@@ -12,7 +12,7 @@ import {
   quotaKey,
   withCanonicalIp,
 } from '../../src/model/quotas.ts'
-import { SHORT_TIMEOUT } from '../app/client.ts'
+import { SHORT_TIMEOUT, useClient } from '../app/client.ts'
 import { usePermissions } from '../app/permissions.ts'
 import { Field, FormDialog } from '../ui/dialog.tsx'
 import { SelectField } from '../ui/inputs.tsx'
@@ -26,7 +26,6 @@ import {
   quotaText,
   quotaToInput,
 } from './quota-draft.ts'
-import { useAccessAdmin } from './use-access-admin.ts'
 
 const COLUMNS: readonly Column<Quota>[] = [
   {
@@ -59,7 +58,7 @@ const HINTS: Readonly<Record<QuotaName, string>> = {
 }
 
 export function Quotas(): VNode {
-  const { quotas } = useAccessAdmin()
+  const { quotas } = useClient().admin
   const matches = useSearch()
   return (
     <EntryList
@@ -80,7 +79,7 @@ export function Quotas(): VNode {
 }
 
 function QuotaDialog({ entry, onChanged, onClose }: EntryDialogProps<Quota | null>): VNode {
-  const { quotas } = useAccessAdmin()
+  const { quotas } = useClient().admin
   const [kind, setKind] = useState<keyof typeof KINDS>('user')
   const parts = kind.split(',') as (keyof QuotaEntity)[]
   const names = quotaNamesOf(entry ? entry.entity.ip !== null : kind === 'ip')
@@ -137,7 +136,7 @@ function QuotaDialog({ entry, onChanged, onClose }: EntryDialogProps<Quota | nul
 }
 
 function DeleteQuota({ entry: { entity }, onChanged, onClose }: EntryDialogProps<Quota>): VNode {
-  const { quotas } = useAccessAdmin()
+  const { quotas } = useClient().admin
   const removal = Object.fromEntries(quotaNamesOf(entity.ip !== null).map((name) => [name, null]))
   return (
     <FormDialog

@@ -3,13 +3,12 @@ import { useRef, useState } from 'preact/hooks'
 import { printableLine } from '../../src/base/printable.ts'
 import type { UserListing } from '../../src/client/browser.ts'
 import { userNameValidationError } from '../../src/model/users.ts'
-import { SHORT_TIMEOUT } from '../app/client.ts'
+import { SHORT_TIMEOUT, useClient } from '../app/client.ts'
 import { usePermissions } from '../app/permissions.ts'
 import { Command } from '../ui/copy.tsx'
 import { ConfirmDialog, Dialog, Field, FormDialog } from '../ui/dialog.tsx'
 import { SelectField } from '../ui/inputs.tsx'
 import type { EntryDialogProps } from './entry-list.tsx'
-import { useAccessAdmin } from './use-access-admin.ts'
 
 const SOURCES = { generated: 'Generate a random one', typed: 'Type my own' }
 
@@ -22,7 +21,7 @@ function randomPassword(): string {
 
 /** Creates a user, or replaces a user's password. */
 export function PasswordDialog({ entry, onChanged, onClose }: EntryDialogProps<UserListing | null>): VNode {
-  const { users } = useAccessAdmin()
+  const { users } = useClient().admin
   const isOwn = usePermissions().principal === `User:${entry?.name}` && entry !== null
   const [generated] = useState(randomPassword)
   const [source, setSource] = useState<keyof typeof SOURCES>('generated')
@@ -118,7 +117,7 @@ function GeneratedPassword(props: {
 }
 
 export function DeleteUser({ entry: { name }, onChanged, onClose }: EntryDialogProps<UserListing>): VNode {
-  const { users, acls } = useAccessAdmin()
+  const { users, acls } = useClient().admin
   const principal = `User:${name}`
   const isOwn = usePermissions().principal === principal
   const remove = async (field: (name: string) => string): Promise<void> => {

@@ -1,17 +1,16 @@
 import type { VNode } from 'preact'
 import { useCallback } from 'preact/hooks'
 import type { UserListing } from '../../src/client/browser.ts'
-import { SHORT_TIMEOUT } from '../app/client.ts'
+import { SHORT_TIMEOUT, useClient } from '../app/client.ts'
 import { usePermissions } from '../app/permissions.ts'
 import { href } from '../app/route.ts'
 import { Badge } from '../ui/page.tsx'
 import { type Column, useSearch } from '../ui/table.tsx'
 import { EntryList, Name } from './entry-list.tsx'
-import { useAccessAdmin } from './use-access-admin.ts'
 import { DeleteUser, PasswordDialog } from './user-dialogs.tsx'
 
 export function Users(): VNode {
-  const { users } = useAccessAdmin()
+  const { users } = useClient().admin
   const { principal, cluster } = usePermissions()
   const mayAlter = cluster.includes('alter')
   const matches = useSearch()

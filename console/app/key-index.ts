@@ -1,10 +1,11 @@
 import { useCallback } from 'preact/hooks'
+import { Client } from '../../src/client/client.ts'
 import { Call } from '../../src/client/cluster/call.ts'
 import { fetchTopic } from '../../src/client/cluster/routes.ts'
 import type { KeyCheck } from '../../src/model/key-check.ts'
 import { hasKeyIndex } from '../../src/model/keys.ts'
+import { useClient } from './client.ts'
 import { usePoll } from './poll.ts'
-import { useClientParts } from './use-client-parts.ts'
 
 const POLL_MS = 5_000
 
@@ -17,7 +18,7 @@ const NO_INDEX: KeyIndexState = { hasKeyIndex: false }
 
 /** No index until it is known. It needs only the permission `describe`. */
 export function useKeyIndex(topic: string, topicId: string | undefined): KeyIndexState {
-  const { context } = useClientParts()
+  const context = Client.contextOf(useClient())
   const load = async (): Promise<KeyIndexState> => {
     if (topicId === undefined) return NO_INDEX
     const { configs, keyCheck } = (await fetchTopic(new Call(context), topic)).topic

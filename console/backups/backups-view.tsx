@@ -1,12 +1,10 @@
 import type { VNode } from 'preact'
 import { useCallback, useMemo, useState } from 'preact/hooks'
-import { BackupAdmin } from '../../src/client/admin/backups/backup-admin.ts'
 import type { BackupDescription } from '../../src/client/admin/backups/backup-types.ts'
-import { SHORT_TIMEOUT } from '../app/client.ts'
+import { SHORT_TIMEOUT, useClient } from '../app/client.ts'
 import { usePermissions } from '../app/permissions.ts'
 import { pollIntervalMs, usePoll } from '../app/poll.ts'
 import { useTimeZone } from '../app/preferences.ts'
-import { useClientParts } from '../app/use-client-parts.ts'
 import { Command } from '../ui/copy.tsx'
 import { FormDialog } from '../ui/dialog.tsx'
 import { byteSize, count, timeFormat } from '../ui/format.ts'
@@ -29,8 +27,7 @@ function backupColumns(formatTime: (ms: number) => string): readonly Column<Back
 }
 
 export function BackupsView(): VNode {
-  const { context } = useClientParts()
-  const backups = useMemo(() => new BackupAdmin(context), [context])
+  const { backups } = useClient().admin
   const polled = usePoll(
     useCallback(async () => (await backups.list(SHORT_TIMEOUT)).toReversed(), [backups]),
     (rows) => pollIntervalMs(rows.length),

@@ -1,10 +1,8 @@
 import type { VNode } from 'preact'
 import { useCallback } from 'preact/hooks'
-import { RestoreAdmin } from '../../src/client/admin/backups/restore-admin.ts'
 import type { RestoreDescription } from '../../src/client/admin/backups/restore-types.ts'
-import { SHORT_TIMEOUT } from '../app/client.ts'
+import { SHORT_TIMEOUT, useClient } from '../app/client.ts'
 import { usePoll } from '../app/poll.ts'
-import { useClientParts } from '../app/use-client-parts.ts'
 import { byteSize } from '../ui/format.ts'
 import { Card } from '../ui/page.tsx'
 import { ErrorNotice } from '../ui/states.tsx'
@@ -21,8 +19,8 @@ const COLUMNS: readonly Column<RestoreDescription>[] = [
 
 /** Renders nothing in a cluster that never restored anything. */
 export function Restores(): VNode {
-  const { context } = useClientParts()
-  const polled = usePoll(useCallback(() => new RestoreAdmin(context).list(SHORT_TIMEOUT), [context]))
+  const { restores } = useClient().admin
+  const polled = usePoll(useCallback(() => restores.list(SHORT_TIMEOUT), [restores]))
   const rows = polled.value?.toReversed() ?? []
   return (
     <>

@@ -1,14 +1,8 @@
-// The requests of a drain. It has no state of its own: every round plans again from the metadata, so any page or
-// `vltava broker drain` can continue it.
-import { drainPlan } from '../../src/client/admin/drain-plan.ts'
 import { followMoves, type MoveRound } from '../../src/client/admin/follow-moves.ts'
 import type { Admin, DrainPlan, NodeId } from '../../src/client/browser.ts'
 import { SHORT_TIMEOUT } from '../app/client.ts'
-import { provideDrainPlan } from '../app/left-out.ts'
 import { applyThrottle } from '../topics/throttle.ts'
 import { replicasLeft } from './drain-review.ts'
-
-provideDrainPlan(drainPlan)
 
 export function previewDrain(admin: Admin, broker: NodeId): Promise<DrainPlan> {
   return admin.brokers.drain({ broker, movesMax: 0, ...SHORT_TIMEOUT })

@@ -7,6 +7,7 @@ import {
   describeHeldBack,
   describeReplay,
 } from '../../src/client/dead-letters/replay-result.ts'
+import { useClient } from '../app/client.ts'
 import { usePoll } from '../app/poll.ts'
 import { useTimeZone } from '../app/preferences.ts'
 import { href, setQuery, useRoute } from '../app/route.ts'
@@ -17,7 +18,6 @@ import { Badge, Stat } from '../ui/page.tsx'
 import { Empty, Loaded } from '../ui/states.tsx'
 import { type Column, Table } from '../ui/table.tsx'
 import { ReplayDialog } from './replay-dialog.tsx'
-import { useDeadLetters } from './use-dead-letters.ts'
 
 const LISTED_LETTERS_MAX = 500
 /** Longer than elsewhere, because counting a shared topic reads its pending letters. */
@@ -26,7 +26,7 @@ const POLL_MS = 5_000
 type Snapshot = DeadLetterTopicDescription & DeadLetterList
 
 export function DeadLettersView({ topic }: { readonly topic: string }): VNode {
-  const deadLetters = useDeadLetters()
+  const { deadLetters } = useClient()
   const { query } = useRoute()
   const all = query.has('all')
   const [report, setReport] = useState<readonly string[]>([])

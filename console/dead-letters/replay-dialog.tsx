@@ -1,9 +1,9 @@
 import type { VNode } from 'preact'
 import { useEffect, useMemo, useState } from 'preact/hooks'
 import type { DeadLetterPosition, ReplayResult } from '../../src/client/browser.ts'
+import { useClient } from '../app/client.ts'
 import { FormDialog } from '../ui/dialog.tsx'
 import { SelectField, TextField } from '../ui/inputs.tsx'
-import { useDeadLetters } from './use-dead-letters.ts'
 
 const DESTINATIONS = { group: 'The group that failed', source: 'The source topic, for every group' }
 
@@ -16,7 +16,7 @@ interface ReplayDialogProps {
 }
 
 export function ReplayDialog({ topic, letter, onReplayed, onClose }: ReplayDialogProps): VNode {
-  const deadLetters = useDeadLetters()
+  const { deadLetters } = useClient()
   const [destination, setDestination] = useState<keyof typeof DESTINATIONS>('group')
   // Not filled in from a letter, because naming a source confirms it.
   const [sourceTopic, setSourceTopic] = useState('')

@@ -30,7 +30,14 @@ export function useSession(): Session {
     const bootstrap = location.origin.replace(/^http/, 'ws') + location.pathname
     // Force TLS: brokers may advertise ws:// URLs, which an https page cannot use (mixed content).
     const tls = location.protocol === 'https:' ? { tls: true as const } : {}
-    return createClient({ bootstrap, auth, ...tls, clientId: 'vltava-console', bootstrapTimeoutMs: 3_000 })
+    return createClient({
+      bootstrap,
+      auth,
+      ...tls,
+      clientId: 'vltava-console',
+      bootstrapTimeoutMs: 3_000,
+      log: null,
+    })
   }, [auth])
   useEffect(() => () => void client.close({ timeoutMs: 0 }).catch(reportError), [client])
   const check = useCallback(

@@ -13,7 +13,6 @@ import { type Freshness, useFreshness } from '../app/freshness.tsx'
 import { usePermissions } from '../app/permissions.ts'
 import { pollIntervalMs, usePoll } from '../app/poll.ts'
 import { href } from '../app/route.ts'
-import { useClientParts } from '../app/use-client-parts.ts'
 import { TrafficCharts } from '../traffic/traffic-charts.tsx'
 import { Command } from '../ui/copy.tsx'
 import { count } from '../ui/format.ts'
@@ -82,14 +81,11 @@ function withStaleness(cluster: Cluster, { isStale, isUnreachable }: Freshness):
 }
 
 function Alerts({ isStale }: { readonly isStale: boolean }): VNode | null {
-  const { context } = useClientParts()
+  const { admin } = useClient()
   const { cluster: allowed, principal } = usePermissions()
   // Polled separately, because the check waits for nodes that are silent.
   const { value: health, error } = usePoll(
-    useCallback(async () => {
-      const { checkHealth } = await import('../../src/client/admin/health/check-health.ts')
-      return await checkHealth(context, { timeoutMs: HEALTH_TIMEOUT_MS })
-    }, [context]),
+    useCallback(() => admin.cluster.health({ timeoutMs: HEALTH_TIMEOUT_MS }), [admin]),
     ({ partitions, groups }) => pollIntervalMs((partitions?.total ?? 0) + 5 * (groups?.total ?? 0)),
   )
   if (health === null || error !== null) return null

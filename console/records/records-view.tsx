@@ -3,13 +3,11 @@
 import type { VNode } from 'preact'
 import { useCallback, useLayoutEffect, useMemo, useState } from 'preact/hooks'
 import type { ConsumerRecord, Receipt } from '../../src/client/browser.ts'
-import { Consumer } from '../../src/client/consumer/consumer.ts'
+import { Client } from '../../src/client/client.ts'
 import { isInternalTopicName } from '../../src/model/topic-name.ts'
 import { useClient } from '../app/client.ts'
-import { provideConsumer } from '../app/left-out.ts'
 import { useOperations } from '../app/permissions.ts'
 import { setQuery, useRoute } from '../app/route.ts'
-import { useClientParts } from '../app/use-client-parts.ts'
 import { plural } from '../ui/format.ts'
 import { Empty, ErrorNotice } from '../ui/states.tsx'
 import { LatestValue } from './latest-value.tsx'
@@ -22,8 +20,6 @@ import { RecordDialog } from './record-dialog.tsx'
 import { formatRecordId } from './record-table.tsx'
 import { Results } from './results.tsx'
 import { SearchForm } from './search-form.tsx'
-
-provideConsumer(Consumer)
 
 export function RecordsView({ topic }: { readonly topic: string }): VNode {
   const allowed = useOperations('topic', topic)
@@ -103,7 +99,7 @@ function RecordSearch({ topic, round, actions, onSearch, onSendAgain }: RecordSe
   const { query } = useRoute()
   // Opening a record changes the URL but must not restart the search.
   const params = useMemo(() => parseSearchParams(query), [JSON.stringify(parseSearchParams(query))])
-  const { context } = useClientParts()
+  const context = Client.contextOf(useClient())
   const keyQuery = useMemo(() => ({ context, topic, key: params.key }), [context, topic, params, round])
   const reader = useReader(keyQuery, params, round)
   const [clicked, setClicked] = useState<ConsumerRecord | null>(null)

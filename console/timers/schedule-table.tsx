@@ -2,14 +2,12 @@
 import type { VNode } from 'preact'
 import { useCallback, useMemo } from 'preact/hooks'
 import { printableLine } from '../../src/base/printable.ts'
-import { TimerAdmin } from '../../src/client/admin/timers/timer-admin.ts'
 import type { PendingTimer, QueueDescription, TimerList } from '../../src/client/browser.ts'
 import { describeSchedule } from '../../src/model/timers/schedule.ts'
-import { SHORT_TIMEOUT } from '../app/client.ts'
+import { SHORT_TIMEOUT, useClient } from '../app/client.ts'
 import { useOperations } from '../app/permissions.ts'
 import { usePoll } from '../app/poll.ts'
 import { useTimeZone } from '../app/preferences.ts'
-import { useClientParts } from '../app/use-client-parts.ts'
 import { count, duration, timeFormat } from '../ui/format.ts'
 import { Card } from '../ui/page.tsx'
 import { Loaded } from '../ui/states.tsx'
@@ -61,12 +59,12 @@ export function QueueSchedules({ topics }: Pick<QueueDescription, 'topics'>): VN
 }
 
 function TopicSchedules({ topic }: { readonly topic: string }): VNode | null {
-  const { context } = useClientParts()
+  const { admin } = useClient()
   const mayRead = useOperations('topic', topic)?.includes('read') === true
   const load = useCallback(async () => {
     const query = { topic, schedulesOnly: true, limit: LISTED_TIMERS_MAX, ...SHORT_TIMEOUT }
-    return mayRead ? await new TimerAdmin(context).list(query) : NO_TIMERS
-  }, [context, topic, mayRead])
+    return mayRead ? await admin.timers.list(query) : NO_TIMERS
+  }, [admin, topic, mayRead])
   const polled = usePoll(load, TIMERS_POLL_MS)
   if (polled.value === null && polled.error === null) return null
   return (

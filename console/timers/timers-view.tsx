@@ -2,14 +2,12 @@
 import type { VNode } from 'preact'
 import { useCallback, useMemo, useState } from 'preact/hooks'
 import { operand, printableLine } from '../../src/base/printable.ts'
-import { TimerAdmin } from '../../src/client/admin/timers/timer-admin.ts'
 import type { PendingTimer, TimerCount, TimerList } from '../../src/client/browser.ts'
 import { SHORT_TIMEOUT, useClient } from '../app/client.ts'
 import { useOperations } from '../app/permissions.ts'
 import { usePoll } from '../app/poll.ts'
 import { useTimeZone } from '../app/preferences.ts'
 import { useRoute } from '../app/route.ts'
-import { useClientParts } from '../app/use-client-parts.ts'
 import { preview } from '../records/record-table.tsx'
 import { Command } from '../ui/copy.tsx'
 import { FormDialog } from '../ui/dialog.tsx'
@@ -29,14 +27,12 @@ interface Snapshot {
 }
 
 export function TimersView({ topic }: { readonly topic: string }): VNode {
-  const { context } = useClientParts()
+  const admin = useClient().admin.timers
   const allowed = useOperations('topic', topic)
   const mayRead = allowed?.includes('read') === true
   const timerId = useRoute().query.get('q') || null
   const [cancelling, setCancelling] = useState<PendingTimer | null>(null)
   const load = useCallback(async (): Promise<Snapshot> => {
-    // The page's client is built without `admin.timers`.
-    const admin = new TimerAdmin(context)
     const [counts] = await admin.count({ topic, ...SHORT_TIMEOUT })
     if (counts === undefined || !mayRead) return { counts, schedules: NO_TIMERS, ...NO_TIMERS }
     const query = { topic, timerId, limit: LISTED_TIMERS_MAX, ...SHORT_TIMEOUT }
@@ -45,7 +41,7 @@ export function TimersView({ topic }: { readonly topic: string }): VNode {
       counts.schedules === counts.pending ? NO_TIMERS : admin.list(query),
     ])
     return { counts, schedules, timers: timers.filter(({ schedule }) => schedule === undefined), hasMore }
-  }, [context, topic, timerId, mayRead])
+  }, [admin, topic, timerId, mayRead])
   const polled = usePoll(load, TIMERS_POLL_MS)
   const timeZone = useTimeZone()
   const mayWrite = allowed?.includes('write') === true

@@ -1,12 +1,8 @@
 import type { VNode } from 'preact'
-import { changeReplicationFactor } from '../../src/client/admin/replication-factor.ts'
 import { REPLICAS_MAX } from '../../src/model/limits.ts'
 import { useClient } from '../app/client.ts'
-import { provideChangeFactor } from '../app/left-out.ts'
 import { Field, FormDialog } from '../ui/dialog.tsx'
 import type { TopicDialogProps } from './topic-dialogs.tsx'
-
-provideChangeFactor(changeReplicationFactor)
 
 export function ChangeReplicas({ topic, replicationFactor, onClose, onChanged }: TopicDialogProps): VNode {
   const { admin } = useClient()

@@ -239,6 +239,11 @@ export class Client {
     await this.#closing
   }
 
+  /** Internal. The console sends its lookups by key over the client's connections. */
+  static contextOf(client: Client): ClientContext {
+    return client.#context
+  }
+
   /** Internal. Closes the workers of all clients before any client, because a handler may send through another client. */
   static async closeAll(clients: readonly Client[]): Promise<void> {
     const workers = clients.flatMap((client) => [...client.#groupConsumers])

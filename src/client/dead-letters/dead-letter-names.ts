@@ -1,4 +1,4 @@
-// Recognizes dead-letter topics by name. The console's first view needs this, and none of the rest.
+// Recognizes dead-letter topics by name.
 
 export function hasDeadLetterPrefix(topic: string): boolean {
   return topic.startsWith('dlq.')
