@@ -1,14 +1,7 @@
 // Lets a lookup read one record without its batch, which may be a thousand times larger. The batch's checksum cannot vouch for a
 // part of it, so the index keeps one over the batch header and the record. It stops matching when compaction rewrites the batch.
 import type { ChecksumsAndCodecs } from '../base/cpu.ts'
-import {
-  attributesOf,
-  HEADER_BYTES,
-  withCompression,
-  writeAttributes,
-  writeBatchSize,
-  writeRecordsCount,
-} from '../record/batch-format.ts'
+import { HEADER_BYTES } from '../record/batch-format.ts'
 import { readVarint } from '../record/varint.ts'
 
 /** The record can be read only with its batch. */
@@ -43,12 +36,4 @@ export function verifyExtent(
   if (!readVarint(bytes, length, bytes.length) || length.value <= 0) return null
   const cut = bytes.subarray(0, length.position + length.value)
   return (cpu.crc32c(cut) | 0) === checksum ? cut : null
-}
-
-/** Turns a batch header and one uncompressed record into a batch, in place. It keeps its range of offsets, and its stale CRC. */
-export function toSingleRecordBatch(bytes: Uint8Array): Uint8Array {
-  writeAttributes(bytes, 0, withCompression(attributesOf(bytes, 0), 'none'))
-  writeBatchSize(bytes, 0, bytes.length)
-  writeRecordsCount(bytes, 0, 1)
-  return bytes
 }

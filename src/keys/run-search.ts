@@ -1,4 +1,6 @@
 // Finds where a hash and an offset belong in a run. The caller reads the blocks that the search names.
+
+import { countWhile } from '../base/count-while.ts'
 import type { Offset } from '../model/ids.ts'
 import { compareToHash, ENTRY_WORDS, type KeyEntry, type KeyHash, offsetAt, readEntry } from './key-entry.ts'
 import { BLOCK_ENTRIES, blockCountOf, type RunHeader } from './run-format.ts'
@@ -64,15 +66,4 @@ export class RunSearch {
     this.#firstBlock = before < entryCount ? this.#endBlock : block + 1
     this.#lowestHash = words[at]!
   }
-}
-
-function countWhile(length: number, holds: (index: number) => boolean): number {
-  let low = 0
-  let high = length
-  while (low < high) {
-    const middle = (low + high) >>> 1
-    if (holds(middle)) low = middle + 1
-    else high = middle
-  }
-  return low
 }

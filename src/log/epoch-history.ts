@@ -1,6 +1,7 @@
 // The leader epochs of one log with their start offsets (Kafka: leader epoch cache). Two replicas compare their histories to find
 // where their logs diverge (KIP-101, KIP-279). The partition log owns and persists the mutable instance.
 import { assert, assertSafeInteger } from '../base/assert.ts'
+import { countWhile } from '../base/count-while.ts'
 import type { LeaderEpoch, Offset } from '../model/ids.ts'
 
 /** Records from `startOffset` up to the start of the next entry were written by the leader of `epoch`. */
@@ -124,14 +125,7 @@ export class EpochHistory implements ReadonlyEpochHistory {
 
   /** Binary search; the predicate must hold for a prefix of the entries. */
   #countWhile(condition: (entry: EpochEntry) => boolean): number {
-    let low = 0
-    let high = this.#entries.length
-    while (low < high) {
-      const middle = (low + high) >>> 1
-      if (condition(this.#entries[middle]!)) low = middle + 1
-      else high = middle
-    }
-    return low
+    return countWhile(this.#entries.length, (i) => condition(this.#entries[i]!))
   }
 }
 

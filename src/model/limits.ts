@@ -387,3 +387,6 @@ export const TIMER_BATCH_BYTES = 16 * 1024
 export const TIMER_ROUND_MAX = 2_500
 /** The transactional ids of one partition of the timer topic. Each unavailable target can keep one from being used. */
 export const TIMER_PUBLISHERS_MAX = 32
+
+/** With fewer voters or replicas than this, the loss of one stops the quorum or the writes, whatever is configured. */
+export const FAULT_TOLERANT_COUNT = 3

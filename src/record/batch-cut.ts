@@ -2,6 +2,7 @@
 // shares no memory with its source, names no producer, and has no valid checksum until it is sent.
 
 import { toByteString } from '../base/byte-string.ts'
+import { concatBytes } from '../base/bytes.ts'
 import type { ChecksumsAndCodecs } from '../base/cpu.ts'
 import type { Offset } from '../model/ids.ts'
 import { LOOKUP_KEY_MAX_BYTES } from '../model/keys.ts'
@@ -70,16 +71,26 @@ function currentRecord({ bytes, recordPosition, recordEnd }: RecordCursor): Uint
 }
 
 function buildCut(source: Uint8Array, records: readonly Uint8Array[]): Uint8Array {
-  const cut = new Uint8Array(records.reduce((sum, { length }) => sum + length, HEADER_BYTES))
-  cut.set(source.subarray(0, HEADER_BYTES))
-  let at = HEADER_BYTES
-  for (const record of records) {
-    cut.set(record, at)
-    at += record.length
-  }
-  writeAttributes(cut, 0, withCompression(attributesOf(cut, 0), 'none'))
+  const cut = withRecords(source, records, records.length)
   writeProducerFields(cut, 0, NO_PRODUCER)
-  writeBatchSize(cut, 0, cut.length)
-  writeRecordsCount(cut, 0, records.length)
   return cut
+}
+
+/** A copy of the batch's header, followed by these uncompressed records. Each part may hold several. */
+export function withRecords(
+  batch: Uint8Array,
+  parts: readonly Uint8Array[],
+  recordsCount: number,
+): Uint8Array {
+  // Copied, because concatBytes returns a single part as it is.
+  const header = new Uint8Array(batch.subarray(0, HEADER_BYTES))
+  return fitHeaderToRecords(concatBytes([header, ...parts]), recordsCount)
+}
+
+/** Turns a batch header and uncompressed records into a batch, in place. It keeps its range of offsets, and its stale CRC. */
+export function fitHeaderToRecords(bytes: Uint8Array, recordsCount: number): Uint8Array {
+  writeAttributes(bytes, 0, withCompression(attributesOf(bytes, 0), 'none'))
+  writeBatchSize(bytes, 0, bytes.length)
+  writeRecordsCount(bytes, 0, recordsCount)
+  return bytes
 }

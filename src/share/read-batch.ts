@@ -5,18 +5,14 @@ import { AbortedBatches } from '../log/aborted-batches.ts'
 import type { AbortedTransaction } from '../log/aborted-index.ts'
 import type { Offset } from '../model/ids.ts'
 import { decompressRecords } from '../record/batch-compression.ts'
+import { withRecords } from '../record/batch-cut.ts'
 import {
-  attributesOf,
   baseOffsetOf,
   compressionOf,
   HEADER_BYTES,
   nextOffsetOf,
   recordsCountOf,
   updateCrc,
-  withCompression,
-  writeAttributes,
-  writeBatchSize,
-  writeRecordsCount,
 } from '../record/batch-format.ts'
 import { forEachBatch } from '../record/batch-reader.ts'
 import { murmur2 } from '../record/key-partition.ts'
@@ -127,17 +123,7 @@ export class ReadBatch {
       recordsCount += count
       return bytes.subarray(positions[index], positions[index + count])
     })
-    const batch = new Uint8Array(parts.reduce((sum, { length }) => sum + length, HEADER_BYTES))
-    batch.set(this.stored.subarray(0, HEADER_BYTES))
-    let at = HEADER_BYTES
-    for (const part of parts) {
-      batch.set(part, at)
-      at += part.length
-    }
-    writeAttributes(batch, 0, withCompression(attributesOf(batch, 0), 'none'))
-    writeBatchSize(batch, 0, batch.length)
-    writeRecordsCount(batch, 0, recordsCount)
-    return updateCrc(batch, this.#opener.cpu)
+    return updateCrc(withRecords(this.stored, parts, recordsCount), this.#opener.cpu)
   }
 
   #hashKeys(): Int32Array {

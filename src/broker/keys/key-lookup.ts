@@ -1,5 +1,5 @@
 // Turns the entries of a key index into records that count: those that are still in the log, and were not aborted.
-import { concatBytes, equalBytes } from '../../base/bytes.ts'
+import { equalBytes } from '../../base/bytes.ts'
 import {
   type KeyEntry,
   type KeyHash,
@@ -7,12 +7,12 @@ import {
   sliceOf,
   TRANSACTIONAL_FLAG,
 } from '../../keys/key-entry.ts'
-import { toSingleRecordBatch } from '../../keys/record-extent.ts'
 import { AbortedBatches } from '../../log/aborted-batches.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
 import { decompressRecords } from '../../record/batch-compression.ts'
-import { baseOffsetOf, batchSizeOf, HEADER_BYTES } from '../../record/batch-format.ts'
+import { withRecords } from '../../record/batch-cut.ts'
+import { baseOffsetOf, batchSizeOf } from '../../record/batch-format.ts'
 import { RecordCursor } from '../../record/record-cursor.ts'
 import { readExtent } from '../../storage/keys/extent-read.ts'
 import type { KeyIndex } from '../../storage/keys/key-index.ts'
@@ -139,7 +139,7 @@ export class KeyLookup {
       while (cursor.next() && cursor.offset < offset) gapStart = cursor.offset + 1
       if (cursor.offset !== offset) return gapStart
       const record = cursor.bytes.subarray(cursor.recordPosition, cursor.recordEnd)
-      return found(toSingleRecordBatch(concatBytes([batch.subarray(0, HEADER_BYTES), record])))
+      return found(withRecords(batch, [record], 1))
     } finally {
       replica.log.files.readBuffers.recycle(batches)
     }

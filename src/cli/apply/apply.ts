@@ -36,7 +36,7 @@ import { runChanges } from './run-changes.ts'
 const EXIT_DRIFT = 3
 
 interface ApplyOptions extends CommonOptions {
-  readonly file: readonly string[]
+  readonly file: string
   readonly dryRun?: boolean
   readonly check?: boolean
   readonly only?: readonly string[]
@@ -56,11 +56,7 @@ interface Run {
 
 export function addApplyCommand(command: Command, terminal: Terminal, run: RunAction): void {
   withConnectionOptions(command)
-    .requiredOption(
-      '-f, --file <path>',
-      'the YAML or JSON file, or - for standard input',
-      collectRepeatedOption,
-    )
+    .requiredOption('-f, --file <path>', 'the YAML or JSON file, or - for standard input')
     .option('--dry-run', 'show the changes without making them')
     .option('--check', `like --dry-run, but exit with ${EXIT_DRIFT} if there are changes`)
     .option(...ONLY_OPTION)
@@ -93,8 +89,7 @@ export function addApplyCommand(command: Command, terminal: Terminal, run: RunAc
 }
 
 async function apply(options: ApplyOptions, terminal: Terminal): Promise<number> {
-  const [path = '', ...morePaths] = options.file
-  if (morePaths.length > 0) throw new UsageError('--file is given twice; apply one file at a time')
+  const path = options.file
   const sections = parseOnly(options.only)
   const planOptions = parsePlanOptions(options, sections)
   const run = { options, terminal, fileName: path === '-' ? 'standard input' : path }
@@ -248,7 +243,7 @@ async function confirmDeletions(changes: readonly Change[], { options, terminal 
   if (topics.length === 0 || options.yes === true) return
   const loss = `deletes records of ${topics.length === 1 ? `topic ${topics[0]}` : plural(topics.length, 'topic')} permanently`
   // With --json no diff was shown, and with -f - the input is used up.
-  if (!terminal.isInputTty || !terminal.isErrorTty || options.json === true || options.file[0] === '-')
+  if (!terminal.isInputTty || !terminal.isErrorTty || options.json === true || options.file === '-')
     throw new UsageError(`pruning ${loss}; add --yes if you mean it. Nothing was changed.`)
   await askForYes(terminal, `Pruning ${loss}`)
 }

@@ -8,11 +8,10 @@ import {
   reachableReplicationFactor,
 } from '../../metadata/replication-factor.ts'
 import { topicConfigOf } from '../../metadata/settings/topic-configs.ts'
+import { FAULT_TOLERANT_COUNT } from '../../model/limits.ts'
 import type { NodeFinding } from '../../model/problems.ts'
 import type { InternalTopicFactors } from '../../model/topic-replication.ts'
 
-/** With fewer nodes or replicas than this, the loss of one stops the quorum or the writes whatever is configured. */
-const FAULT_TOLERANT_COUNT = 3
 /** The names in one finding. Its texts must stay below PROBLEM_TEXT_MAX_CHARACTERS. */
 const NAMES_MAX_CHARACTERS = 1_500
 

@@ -1,14 +1,9 @@
 // Reads one record from a segment by the extent in its index entry (keys/record-extent.ts).
 import { AssertionError } from '../../base/assert.ts'
 import type { KeyEntry } from '../../keys/key-entry.ts'
-import {
-  extentMaxBytes,
-  extentPosition,
-  NO_EXTENT,
-  toSingleRecordBatch,
-  verifyExtent,
-} from '../../keys/record-extent.ts'
+import { extentMaxBytes, extentPosition, NO_EXTENT, verifyExtent } from '../../keys/record-extent.ts'
 import { bytesOfWords } from '../../keys/run-format.ts'
+import { fitHeaderToRecords } from '../../record/batch-cut.ts'
 import { batchSizeOf, HEADER_BYTES, nextOffsetOf } from '../../record/batch-format.ts'
 import { readFully } from '../files/file-io.ts'
 import type { SegmentView } from '../segment/log-segment.ts'
@@ -28,7 +23,7 @@ export async function readExtent({ log, context }: KeyIndex, entry: KeyEntry): P
   try {
     const read = await segment.use((view) => readHeaderAndExtent(view, entry, bytesOfWords(block)))
     const verified = read && verifyExtent(read, entry.checksum, context.cpu)
-    return verified && toSingleRecordBatch(verified)
+    return verified && fitHeaderToRecords(verified, 1)
   } catch (error) {
     if (error instanceof AssertionError) throw error
     return null

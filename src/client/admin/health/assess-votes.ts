@@ -1,13 +1,11 @@
 // Controllers that lack their vote, and a quorum that is too small for its cluster. No I/O.
 import { plural } from '../../../base/number-text.ts'
 import type { NodeId } from '../../../model/ids.ts'
+import { FAULT_TOLERANT_COUNT } from '../../../model/limits.ts'
 import { NON_VOTER_REASONS } from '../../../model/non-voter-states.ts'
 import type { Finding } from '../../../model/problems.ts'
 import type { NonVoter, QuorumDescription } from '../quorum-admin.ts'
 import type { ObservedQuorum } from './observation.ts'
-
-/** The smallest quorum that survives the loss of a voter. */
-const FAULT_TOLERANT_VOTERS = 3
 
 /** An earlier release does not report the states. There, a learner gets a vote only from an operator. */
 export function nonVotersIn({ members, nonVoters }: QuorumDescription): readonly NonVoter[] {
@@ -24,9 +22,9 @@ export function voteProblems(quorum: ObservedQuorum, brokerIds: readonly NodeId[
   const { voters, nonVoters = [] } = quorum
   const missing = nonVoters.flatMap((nonVoter) => missingVoter(nonVoter, voters) ?? [])
   // A missing voter is the cause of a small quorum, and has the better remedy.
-  if (missing.length > 0 || voters.length >= FAULT_TOLERANT_VOTERS) return missing
+  if (missing.length > 0 || voters.length >= FAULT_TOLERANT_COUNT) return missing
   const { size } = new Set([...brokerIds, ...voters, ...(quorum.learners ?? [])])
-  return size < FAULT_TOLERANT_VOTERS ? [] : [fragileQuorum(quorum, size)]
+  return size < FAULT_TOLERANT_COUNT ? [] : [fragileQuorum(quorum, size)]
 }
 
 function missingVoter({ nodeId, state }: NonVoter, voters: readonly NodeId[]): Finding | null {

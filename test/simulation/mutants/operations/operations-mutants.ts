@@ -30,8 +30,8 @@ export const OPERATIONS_MUTANTS: readonly Mutant[] = [
     item: 'ONE-NODE',
     edit: {
       file: 'src/client/admin/health/assess-votes.ts',
-      text: 'voters.length >= FAULT_TOLERANT_VOTERS) return missing',
-      replacement: 'voters.length >= FAULT_TOLERANT_VOTERS) return []',
+      text: 'voters.length >= FAULT_TOLERANT_COUNT) return missing',
+      replacement: 'voters.length >= FAULT_TOLERANT_COUNT) return []',
     },
     killer: { kind: 'simulation', expected: /ONE-NODE/ },
   },
