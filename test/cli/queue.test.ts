@@ -293,7 +293,7 @@ describe('jobs and policies', () => {
 
   it('pin and pause -> shown, exported, pruned and applied with warnings, and kept by a deletion', async () => {
     const flags =
-      '--attempts 9 --backoff 2s --max-backoff 1m --jitter 0.5 --lock-duration 20s --order-by-key true --global-concurrency 7 --rate-limit 100/1m'
+      '--attempts 9 --backoff 2s --max-backoff 1m --jitter 0.5 --lock-duration 20s --order-by-key true --global-concurrency 7 --rate-limit 100/m'
     const { out: policy } = await vltava(`queue pin post ${flags}`)
     expect(policy).toMatch(/mail 9 2s..1min 20s.*mail by key 7 100\/1m 50%/s)
     expect((await vltava('queue pause post --json')).out).toBe('{"queue":"post","isPaused":true}\n')

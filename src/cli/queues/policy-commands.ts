@@ -7,8 +7,8 @@ import {
   SHARE_LIMIT_MAX,
   SHARE_LOCK_MAX_MS,
   SHARE_LOCK_MIN_MS,
-  SHARE_RATE_PERIOD_MAX_MS,
 } from '../../model/limits.ts'
+import { parseRate } from '../../model/queues/rate-limit.ts'
 import { ISOLATION_LEVELS } from '../../model/transactions/transaction.ts'
 import { type CommonOptions, withClient } from '../terminal/client-options.ts'
 import { examples } from '../terminal/help-text.ts'
@@ -131,7 +131,7 @@ function parsePinFlags(flags: PinFlags): PinQueueOptions {
       flags.globalConcurrency,
       (text) => text !== 'none' && parseLimit(text, '--global-concurrency'),
     ),
-    rateLimit: given(flags.rateLimit, (text) => text !== 'none' && parseRate(text)),
+    rateLimit: given(flags.rateLimit, (text) => text !== 'none' && parseRateOption(text)),
   }
 }
 
@@ -146,15 +146,10 @@ function parseLimit(text: string, option: string): number {
   return parseInteger(text, { option, min: 1, max: SHARE_LIMIT_MAX })
 }
 
-function parseRate(text: string): { readonly max: number; readonly per: number } {
-  const option = '--rate-limit'
-  const [, max, per] = /^(\d+)\/(\d.*)$/.exec(text) ?? []
-  if (max === undefined || per === undefined)
-    throw new UsageError(
-      `${option}: must be a count and a period such as 100/1s, or none, got ${JSON.stringify(text)}`,
-    )
-  return {
-    max: parseLimit(max, option),
-    per: parseDuration(per, { option, minMs: 1, maxMs: SHARE_RATE_PERIOD_MAX_MS }),
-  }
+function parseRateOption(text: string): { readonly max: number; readonly per: number } {
+  const rate = parseRate(text)
+  if (rate !== undefined) return { max: rate.max, per: rate.perMs }
+  throw new UsageError(
+    `--rate-limit: must be a count from 1 to ${SHARE_LIMIT_MAX} and a period of up to a day, such as 100/1s, or none, got ${JSON.stringify(text)}`,
+  )
 }

@@ -2,6 +2,7 @@
 import type { Duration } from '../../base/units.ts'
 import { SHARE_LIMIT_MAX } from '../../model/limits.ts'
 import type { QueueOptions, QueueRateLimit } from '../../model/queues/queue-policy.ts'
+import { isQueueLimit } from '../../model/queues/rate-limit.ts'
 import { customOption, type Option, type ResolvedOptions, resolveOptions } from '../common/options.ts'
 import { durationOption, toMs } from '../common/unit-options.ts'
 
@@ -15,7 +16,7 @@ export interface QueueRateLimitOptions {
 
 const LIMIT: Option<number> = {
   allowed: `an integer from 1 to ${SHARE_LIMIT_MAX} (to stop all jobs, use "vltava queue pause")`,
-  check: (value) => Number.isInteger(value) && (value as number) >= 1 && (value as number) <= SHARE_LIMIT_MAX,
+  check: isQueueLimit,
 }
 
 export const LIMIT_OPTIONS = {

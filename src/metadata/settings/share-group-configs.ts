@@ -1,12 +1,10 @@
 // The configs of share groups that override no node setting. The others are in group-configs.ts.
 
-import { parseDurationMs } from '../../base/units.ts'
 import type { TopicName } from '../../model/ids.ts'
 import {
   SHARE_BACKOFF_MAX_MS,
   SHARE_BACKOFF_RECORDS_MAX,
   SHARE_LIMIT_MAX,
-  SHARE_RATE_PERIOD_MAX_MS,
   SHARE_STATE_RANGES_MAX,
 } from '../../model/limits.ts'
 import {
@@ -16,6 +14,7 @@ import {
   type QueueConfig,
 } from '../../model/queues/queue-config.ts'
 import type { QueueOptions, QueueRateLimit } from '../../model/queues/queue-policy.ts'
+import { parseRate } from '../../model/queues/rate-limit.ts'
 import { ISOLATION_LEVELS } from '../../model/transactions/transaction.ts'
 import type { GroupConfigSpec } from './inert-group-configs.ts'
 import type { ComponentSettings } from './node-settings.ts'
@@ -189,14 +188,9 @@ function parseConcurrencyLimit(value: string): number {
   return value === 'none' ? 0 : Math.max(0, Number(value))
 }
 
-/** Reads `100/1s` and `100/s`. Returns undefined if the value is not allowed. */
+/** Returns undefined if the value is not allowed. */
 function parseRateLimit(value: string): QueueRateLimit | undefined {
-  if (value === 'none' || value === '-1') return { max: 0, perMs: 1 }
-  const [, count = '0', period = ''] = /^(\d+) ?\/ ?(.+)$/.exec(value) ?? []
-  const max = Number(count)
-  const perMs = parseDurationMs(/^[a-z]/.test(period) ? `1${period}` : period) ?? 0
-  const isAllowed = max >= 1 && max <= SHARE_LIMIT_MAX && perMs >= 1 && perMs <= SHARE_RATE_PERIOD_MAX_MS
-  return isAllowed ? { max, perMs } : undefined
+  return value === 'none' || value === '-1' ? { max: 0, perMs: 1 } : parseRate(value)
 }
 
 /** The dead-letter topic that a change of configs sets; null if it sets none. */

@@ -9,6 +9,7 @@ import {
   SHARE_LOCK_MIN_MS,
   SHARE_RATE_PERIOD_MAX_MS,
 } from '../../../model/limits.ts'
+import { isQueueLimit } from '../../../model/queues/rate-limit.ts'
 import { ISOLATION_LEVELS } from '../../../model/transactions/transaction.ts'
 import {
   choiceOption,
@@ -31,9 +32,7 @@ const unsetOr = <T>(allowed: string, check: (value: unknown) => boolean): Option
 function isRateLimit(value: unknown): boolean {
   const { max, per, ...others } = value as { readonly max: unknown; readonly per: Duration }
   return (
-    isWithin(max, 1, SHARE_LIMIT_MAX) &&
-    isWithin(toMs(per), 1, SHARE_RATE_PERIOD_MAX_MS) &&
-    Object.keys(others).length === 0
+    isQueueLimit(max) && isWithin(toMs(per), 1, SHARE_RATE_PERIOD_MAX_MS) && Object.keys(others).length === 0
   )
 }
 
@@ -60,7 +59,7 @@ const PIN_OPTIONS = {
   /** The most active jobs of the whole queue; `false` for no limit. Default (null): unchanged. */
   globalConcurrency: unsetOr<number | false>(
     `an integer from 1 to ${SHARE_LIMIT_MAX}, or false for no limit`,
-    (value) => value === false || isWithin(value, 1, SHARE_LIMIT_MAX),
+    (value) => value === false || isQueueLimit(value),
   ),
   /** The most deliveries of the whole queue in a period; `false` for no limit. Default (null): unchanged. */
   rateLimit: unsetOr<{ readonly max: number; readonly per: Duration } | false>(
