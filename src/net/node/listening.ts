@@ -20,6 +20,8 @@ export interface ListenerSettings {
   readonly requestsMaxBytes?: number
   /** Maximum unsent response bytes, excluding record batches; beyond it connections are closed. Default: no limit. */
   readonly outputBuffersMaxBytes?: number
+  /** How long a client has to send an HTTP request. Default HTTP_REQUEST_TIMEOUT_MS. Node times it, not `clock`. */
+  readonly httpRequestTimeoutMs?: number
   /** Connection and memory limits shared by several listeners; overrides the individual limit settings. */
   readonly capacity?: ListenerCapacity
 }

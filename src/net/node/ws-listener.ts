@@ -76,12 +76,13 @@ class WsListener implements Listener {
       clientTracking: false,
       handleProtocols: () => SUBPROTOCOL,
     })
+    const { httpRequestTimeoutMs = HTTP_REQUEST_TIMEOUT_MS } = settings
     this.#server = createServer({
       maxHeaderSize: HTTP_HEADER_MAX_BYTES,
-      headersTimeout: HTTP_REQUEST_TIMEOUT_MS,
-      requestTimeout: HTTP_REQUEST_TIMEOUT_MS,
-      keepAliveTimeout: HTTP_REQUEST_TIMEOUT_MS,
-      connectionsCheckingInterval: TIMEOUT_CHECK_INTERVAL_MS,
+      headersTimeout: httpRequestTimeoutMs,
+      requestTimeout: httpRequestTimeoutMs,
+      keepAliveTimeout: httpRequestTimeoutMs,
+      connectionsCheckingInterval: Math.min(TIMEOUT_CHECK_INTERVAL_MS, httpRequestTimeoutMs),
     })
     this.#tlsTerminator = options.tls === undefined ? null : this.#terminateTls(options.tls)
     this.#server.maxHeadersCount = HTTP_HEADERS_MAX

@@ -2,6 +2,7 @@ import { readFileSync } from 'node:fs'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { WebSocket } from 'ws'
 import {
+  CLOSE_TIMEOUT_MS,
   HELLO_TIMEOUT_MS,
   MESSAGE_MAX_BYTES,
   MESSAGE_UNAUTHENTICATED_MAX_BYTES,
@@ -93,7 +94,8 @@ describe('ws listener', () => {
 
   it('SEC-01: before the hello a message may have 64 KiB -> the rest of a larger one is not even received', async () => {
     const node = testNode({ clock, nodeId: 1 })
-    await listen({ onChannel: node.onChannel })
+    const manual = new ManualClock()
+    await listen({ onChannel: node.onChannel }, { clock: manual })
     const raw = await RawSocket.upgraded(listener.port)
     const huge = clientFrame(FINAL_BINARY, new Uint8Array(8 * 1024 * 1024))
     // All but its last byte, so that it never becomes a message.
@@ -101,6 +103,7 @@ describe('ws listener', () => {
     expect(await raw.closeCode()).toBe(4_005)
     expect(raw.text).toContain(`at most ${MESSAGE_UNAUTHENTICATED_MAX_BYTES} are allowed here`)
     expect(node.connections.map(({ handshakeStage: session }) => session)).toEqual(['new'])
+    manual.advance(CLOSE_TIMEOUT_MS)
     // Far less than what was sent was taken; the kernel's buffers hold the rest.
     await raw.closed()
     const { connection } = await openConnection(
@@ -309,11 +312,18 @@ describe('ws listener', () => {
     expect(refused[0]!.fields?.['problem']).toMatch(/https:\/\/shop\.example .* allowed\.origins/)
   })
 
-  it('SEC-07: header bytes that drip, a request that stops half way -> closed in time, others are served', async () => {
+  it('SEC-07: a request that stops half way -> others are served', async () => {
+    const raw = await RawSocket.open(listener.port)
+    raw.write('GET / HTTP/1.1\r\nHost: x\r\nX-Slow: ')
+    await stillServes()
+    raw.socket.destroy()
+  })
+
+  it('SEC-07: header bytes that drip -> closed in time', async () => {
+    await listen({}, { httpRequestTimeoutMs: 250 })
     const raw = await RawSocket.open(listener.port)
     raw.write('GET / HTTP/1.1\r\nHost: x\r\nX-Slow: ')
     const drip = setInterval(() => raw.write('x'), 200)
-    await stillServes()
     await raw.closed()
     clearInterval(drip)
     expect(raw.text).toContain(' 408 ')
@@ -529,11 +539,16 @@ describe('ws listener', () => {
     })
 
     it('close: a client that never answers the close frame -> is dropped after CLOSE_TIMEOUT_MS', async () => {
+      const manual = new ManualClock()
+      await listen({}, { clock: manual })
       const raw = await RawSocket.upgraded(listener.port)
       const idle = await RawSocket.open(listener.port)
       const half = await RawSocket.open(listener.port)
       half.write('GET /healthz HTTP/1.1\r\n')
-      await listener.close()
+      const closed = listener.close()
+      await raw.until(() => raw.received.length > 0)
+      manual.advance(CLOSE_TIMEOUT_MS)
+      await closed
       expect(accepted[0]!.closes.length).toBe(1)
       expect(raw.received[0]).toBe(0x88)
       await Promise.all([raw.closed(), idle.closed(), half.closed()])
