@@ -1,14 +1,13 @@
-// `npm test` runs the projects without a prefix, and `npm run test:rest` those named `slow*`. Each test file is in exactly one.
+// `npm test` runs the projects without a prefix, and scripts/test-all.mjs those named `slow*`. Each test file is in exactly one.
+// A file is named `*.slow.test.ts` if it takes over two seconds, needs more than Node, or tests the simulation.
 import { availableParallelism } from 'node:os'
 import { defineConfig, type TestProjectInlineConfiguration } from 'vitest/config'
 
 interface Group {
   readonly name: string
-  /** Globs below test/, without the `.test.ts`. A file belongs to the first group that matches it. */
+  /** Globs below test/, without the `.test.ts` or `.slow.test.ts`. A file belongs to the first group that matches it. */
   readonly files: readonly string[]
-  /** The files that `npm test` leaves out. They take several seconds each, need more than Node, or test the simulation. */
-  readonly slow: readonly string[]
-  /** For slow files that are a step of their own in `npm run test:rest`. Default: `slow:<name>`. */
+  /** For slow files that are a part of their own in `npm run test:all`. Default: `slow:<name>`. */
   readonly slowName?: string
   /** Whether each file gets a new process. Otherwise a worker loads and compiles the source only once. */
   readonly isolate?: true
@@ -18,17 +17,17 @@ interface Group {
   readonly env?: Record<string, string>
 }
 
-const BROWSER_FILES = [
-  'browser/*',
-  'console/{access-views,backup-views,broker-views,cluster-views,layout-and-json,queue-views,records-and-groups,transaction-views}',
-]
-
 const GROUPS: readonly Group[] = [
-  { name: 'browser', files: BROWSER_FILES, slow: BROWSER_FILES },
+  {
+    // `npm run check` runs these.
+    name: 'structure',
+    files: ['tidy', 'browser/*-size', 'console/serving', 'end-to-end/loaded-modules'],
+    slowName: 'slow-structure',
+  },
+  { name: 'browser', files: ['{browser,console}/**/*'] },
   {
     name: 'end-to-end',
     files: ['end-to-end/**/*', 'remote/node/real-broker'],
-    slow: ['end-to-end/!(one-failover)', 'end-to-end/{backups,linearizability}/*', 'remote/node/real-broker'],
     slowName: 'slow-end-to-end',
     // Brokers inherit it. Node 20 parses all CA certificates at each start if it is set, and these processes stay on loopback.
     env: { NODE_EXTRA_CA_CERTS: '' },
@@ -36,7 +35,6 @@ const GROUPS: readonly Group[] = [
   {
     name: 'mocked',
     files: ['simulation/worker-pool'],
-    slow: ['simulation/worker-pool'],
     mocksModules: true,
   },
   {
@@ -51,101 +49,38 @@ const GROUPS: readonly Group[] = [
       'storage/segment/tail-cache',
       'testing/{handles,sandboxes}',
     ],
-    slow: ['server/memory-limit', 'simulation/{main,report,run-seed}', 'testing/{handles,sandboxes}'],
     isolate: true,
   },
   {
-    name: 'docs-and-structure',
-    files: ['docs/**/*', 'public-exports', 'simulation/mutants/*', 'testing/guide*', 'tidy'],
-    slow: [
-      'docs/{acceptance,client-api,samples,security}',
-      'docs/programs/*',
-      'public-exports',
-      'simulation/mutants/*',
-      'testing/guide*',
-      'tidy',
-    ],
+    name: 'docs',
+    files: ['docs/**/*', 'public-exports', 'simulation/mutants/*', 'testing/guide*'],
   },
   {
     // `client` and `server` are apart from `cluster` to get new workers: a worker keeps the top-level variables of all its files.
     name: 'client',
     files: ['{cli,client}/**/*'],
-    slow: [
-      'cli/{access/access,apply/apply,bench/bench,local/local-lock,stale-metadata,stories/stories,wrong-files}',
-      'cli/{kafka-client/reading,migrate/commands,queue}',
-      'client/keys/{linearizable,under-faults}',
-      'client/group/{fetching,fetching-isolation,model,patterns,retries,topics}',
-      'client/{dead-letters,transactions}/exactly-once',
-      'client/producer/producer-idempotence',
-      'client/typed/write-line',
-      'client/table/{table-faults,table-keys}',
-      'client/queue/{processes,results,worker}',
-      'client/{bundled,rare-options,typed/under-faults}',
-    ],
   },
   {
     name: 'server',
     files: ['{guard,kafka,server}/**/*'],
-    slow: [
-      'guard/{acl/clients,authentication/locked-cluster,quotas/clients}',
-      'kafka/{data/fetch-session-model,listener/bad-input,share/share-fetch}',
-      'server/secured-network',
-    ],
   },
   {
     // Nodes, clients and whole clusters inside the test's process, mostly on virtual time.
     name: 'cluster',
     files: ['{broker,controller,scenarios,simulation,testing}/**/*', 'raft/simulation'],
-    slow: [
-      'broker/{groups/group-coordinator,groups/offset-transactions,groups/share-groups,fetch/unread-responses,transactions/transaction-coordinator}',
-      'broker/object-storage/{backup/*,damage/{last-copies,loading-leader},ownership/copies,restore/{restore,downloads,key-index}}',
-      'broker/keys/key-check',
-      'broker/fetch/recycled-buffers',
-      'broker/groups/offset-epochs',
-      'broker/keys/record-loss',
-      '{broker/object-storage/restore,scenarios/faults}/erasure',
-      'broker/share/retention/full-disk',
-      'broker/share/share-manager',
-      'broker/timers/faults',
-      'broker/timers/schedules',
-      'controller/{crash-sweep,formation,raft-log-store,voter-changes}',
-      'raft/simulation',
-      'scenarios/faults/{cluster-recovery,controller-link,damaged-logs,dropped-tails,flips-above-high-watermark,gray-failures}',
-      'scenarios/faults/{last-node-stops,leader-lease,restart-order,rolled-back-disk,starting-cluster,storage-faults,unclean-elections}',
-      'scenarios/{history/many-readers,random-faults}',
-      'scenarios/links/*',
-      'scenarios/reads/key-filter-faults',
-      'scenarios/recovery/!(survivor)',
-      'scenarios/operations/!(reassignment|topic-settings)',
-      'scenarios/{compacted-transactions,reads/causal,reads/point-reads,retention,virtual-time}',
-      'simulation/**/*',
-      'testing/{cluster/start-cluster,scenario/simulate,simulation/nemesis,time/advance-time-cases}',
-    ],
   },
   {
     name: 'unit',
     files: ['**/*'],
-    slow: [
-      'history/large-history',
-      'remote/node/minio',
-      'share/share-partition',
-      'storage/directory-sweep',
-      'metadata/image-properties',
-      'storage/segment/recovery',
-      'remote/log/manifest-writer',
-      'storage/partition-log/tiered-log',
-      'storage/journal/journal-sweep',
-      'storage/transactions/transaction-properties',
-      'storage/upkeep/{compaction-replicas,corrupt-timestamps,damage,damage-before-tail}',
-    ],
   },
 ]
 
-const toPaths = (globs: readonly string[]): string[] => globs.map((glob) => `test/${glob}.test.ts`)
+const toPaths = (globs: readonly string[], marks = ['', '.slow']): string[] =>
+  globs.flatMap((glob) => marks.map((mark) => `test/${glob}${mark}.test.ts`))
 
 const DEPLOY_FILES = 'deploy/**/*'
 
-/** Runs the files of deploy/ in namespaces. Its prefix differs because it is a step of its own in `npm run test:rest`. */
+/** Runs the files of deploy/ in namespaces. Its prefix differs because it is a part of its own in `npm run test:all`. */
 const DEPLOY_PROJECT: TestProjectInlineConfiguration = {
   extends: true,
   test: {
@@ -200,11 +135,11 @@ function workerOptions({ isolate, mocksModules, env }: Group): TestProjectInline
 const SLOW_WORKERS = { maxWorkers: availableParallelism() + 1, sequence: { groupOrder: 1 } }
 
 function projectsOf(group: Group, index: number): TestProjectInlineConfiguration[] {
-  const { name, files, slow, slowName = `slow:${name}` } = group
+  const { name, files, slowName = `slow:${name}` } = group
   const earlier = [DEPLOY_FILES, ENGINE_FILES, ...GROUPS.slice(0, index).flatMap((other) => other.files)]
   return [
-    { name, include: toPaths(files), exclude: toPaths([...earlier, ...slow]) },
-    { name: slowName, include: toPaths(slow), exclude: toPaths(earlier), ...SLOW_WORKERS },
+    { name, include: toPaths(files), exclude: toPaths([...earlier, '**/*.slow']) },
+    { name: slowName, include: toPaths(files, ['.slow']), exclude: toPaths(earlier), ...SLOW_WORKERS },
   ].map((project) => ({ extends: true, test: { ...project, ...workerOptions(group) } }))
 }
 

@@ -53,7 +53,7 @@ jobs:
           cache: npm
       - run: npm ci
       - run: npm run demo
-      - run: npx vitest run test/end-to-end/portable-tour.test.ts
+      - run: npx vitest run test/end-to-end/portable-tour.slow.test.ts
       - run: npm test
 
   # The deployment tests need root, so the job `ci` skips most of them.

@@ -1,4 +1,4 @@
-// The entry point `vltava/client/reader`. Nothing that it imports depends on Node, and test/browser/reader-size.test.ts holds it
+// The entry point `vltava/client/reader`. Nothing that it imports depends on Node, and test/browser/reader-size.slow.test.ts holds it
 // to its size budget.
 import { VltavaError } from '../model/errors.ts'
 import { type BrowserWebSocketConstructor, WebTransport } from '../net/web/web-transport.ts'

@@ -1,4 +1,4 @@
-// S3 runs the same suite in test/remote/node/minio.test.ts.
+// S3 runs the same suite in test/remote/node/minio.slow.test.ts.
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'

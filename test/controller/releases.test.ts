@@ -1,4 +1,4 @@
-// Brokers of an earlier release at a controller of this one. test/end-to-end/upgrade.test.ts runs that release itself.
+// Brokers of an earlier release at a controller of this one. test/end-to-end/upgrade.slow.test.ts runs that release itself.
 import { expect, it } from 'vitest'
 import type { DecisionContext } from '../../src/metadata/decisions/decision.ts'
 import type { Cause, MetadataRecord } from '../../src/metadata/metadata-records.ts'

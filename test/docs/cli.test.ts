@@ -46,7 +46,7 @@ describe('docs/reference/cli.md', () => {
     expect(described.filter(([, description]) => description === '')).toEqual([])
   })
 
-  it('the examples of --help: are shell samples of the page, which test/docs/samples.test.ts checks', () => {
+  it('the examples of --help: are shell samples of the page, which test/docs/samples.slow.test.ts checks', () => {
     const samples = codeBlocks(readDocument(path)).filter(({ language }) => language === 'sh')
     const examples = commands.flatMap(exampleLines)
     expect(examples).toContain('vltava topic alter orders --partitions 12')

@@ -77,7 +77,7 @@ export function simulate(options: SimulationOptions): Coverage {
     }).run()
   } catch (error) {
     const spares = options.spares === undefined ? '' : ` RAFT_SPARES=${options.spares}`
-    const replay = `RAFT_SEED=${options.seed} RAFT_VOTERS=${options.voters}${spares} npx vitest run test/raft/simulation.test.ts`
+    const replay = `RAFT_SEED=${options.seed} RAFT_VOTERS=${options.voters}${spares} npx vitest run test/raft/simulation.slow.test.ts`
     const reason = error instanceof Error ? error.message : String(error)
     throw new Error(`${reason}\nreplay: ${replay}\n${trace.slice(-40).join('\n')}`, { cause: error })
   }

@@ -53,7 +53,7 @@ async function expectUntouched(child: ChildProcess): Promise<void> {
   expect(child.signalCode).toBe('SIGVTALRM')
 }
 
-// The stand-ins for brokers need sh, ps and signals. On Windows, portable-tour.test.ts covers pid reuse.
+// The stand-ins for brokers need sh, ps and signals. On Windows, portable-tour.slow.test.ts covers pid reuse.
 describe.skipIf(process.platform === 'win32')('the process of a broker', () => {
   it.each([
     [`serve --node-id 1 --launch-id ${LAUNCH_ID}`, LAUNCH_ID, 'running'],
@@ -111,7 +111,7 @@ describe.skipIf(process.platform === 'win32')('the process of a broker', () => {
   })
 })
 
-// These use the same stand-ins. On Windows, portable-tour.test.ts covers discovery.
+// These use the same stand-ins. On Windows, portable-tour.slow.test.ts covers discovery.
 describe.skipIf(process.platform === 'win32')('findLocalCluster', () => {
   beforeEach(() => {
     const child = startProcess(`serve --launch-id ${LAUNCH_ID}`)

@@ -1,4 +1,4 @@
-// A call of every admin method. admin-abort.test.ts checks that the tables are complete, and that only CHANGES send a change.
+// A call of every admin method. admin-abort.slow.test.ts checks that the tables are complete, and that only CHANGES send a change.
 import type { Admin } from '../../../src/client/admin/admin.ts'
 import type { AbortOptions } from '../../../src/client/common/abort.ts'
 

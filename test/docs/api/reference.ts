@@ -8,7 +8,7 @@ import { TypePrinter } from './type-text.ts'
 
 const INDEX = 'index'
 const FOOTER =
-  '---\n\n[All pages of the client API](../client-api.md)\n\n<!-- Generated from the TSDoc comments in the source by test/docs/client-api.test.ts. -->\n'
+  '---\n\n[All pages of the client API](../client-api.md)\n\n<!-- Generated from the TSDoc comments in the source by test/docs/client-api.slow.test.ts. -->\n'
 
 export interface Reference {
   /** By file name. */

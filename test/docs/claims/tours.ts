@@ -6,12 +6,14 @@ function runBy(test: string, names: readonly string[]): Claims[string] {
 }
 
 export const CLAIMS: Claims = {
-  'docs/start/getting-started.md': runBy('test/docs/programs/getting-started.test.ts', [
+  'docs/start/getting-started.md': runBy('test/docs/programs/getting-started.slow.test.ts', [
     'Write a program',
     'Run jobs from a queue',
   ]),
-  'docs/operations/security.md': runBy('test/docs/security.test.ts', ['Try a secure cluster in ten minutes']),
-  'docs/guides/testing.md': runBy('test/testing/guide.test.ts', [
+  'docs/operations/security.md': runBy('test/docs/security.slow.test.ts', [
+    'Try a secure cluster in ten minutes',
+  ]),
+  'docs/guides/testing.md': runBy('test/testing/guide.slow.test.ts', [
     'Test your application',
     'Test a queue',
     'Test a delayed job',

@@ -1,4 +1,4 @@
-// Requests that name both allowed and denied resources. every-api.test.ts covers those that are denied as a whole.
+// Requests that name both allowed and denied resources. every-api.slow.test.ts covers those that are denied as a whole.
 import { afterAll, beforeAll, expect, it, vi } from 'vitest'
 import { findCoordinatorApi } from '../../../src/kafka-wire/apis/classic-groups.ts'
 import { produceApi } from '../../../src/kafka-wire/apis/produce.ts'

@@ -1,4 +1,4 @@
-// What test/guard/acl/every-api.test.ts cannot see with one request for each API: topics in sessions and in descriptions, and quotas.
+// What test/guard/acl/every-api.slow.test.ts cannot see with one request for each API: topics in sessions and in descriptions, and quotas.
 import { afterAll, beforeAll, expect, it, vi } from 'vitest'
 import { produceApi } from '../../../src/kafka-wire/apis/produce.ts'
 import {

@@ -22,7 +22,7 @@ export const READ_MUTANTS: readonly Mutant[] = [
     edit: { file: 'src/client/common/token.ts', text: 'leaderEpoch + 1, offset]', replacement: '0, offset]' },
     killer: {
       kind: 'tests',
-      files: ['test/scenarios/reads/point-reads.test.ts'],
+      files: ['test/scenarios/reads/point-reads.slow.test.ts'],
       expected: /a lost record -> TOKEN_TRUNCATED on every replica/,
       reason: 'whole clusters find it (OWN-WRITES), but rarely',
     },
@@ -49,7 +49,7 @@ export const READ_MUTANTS: readonly Mutant[] = [
     },
     killer: {
       kind: 'tests',
-      files: ['test/scenarios/reads/causal.test.ts'],
+      files: ['test/scenarios/reads/causal.slow.test.ts'],
       expected: /an answer that arrives first -> it waits for its question/,
       reason: 'whole clusters find it (CAUSAL), but rarely',
     },

@@ -16,7 +16,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     },
     killer: {
       kind: 'tests',
-      files: ['test/storage/segment/recovery.test.ts'],
+      files: ['test/storage/segment/recovery.slow.test.ts'],
       expected: /damage, not a torn tail/,
       reason: 'whole clusters find it (INV-5, dead-flip), but rarely',
     },
@@ -65,7 +65,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     },
     killer: {
       kind: 'tests',
-      files: ['test/storage/directory-sweep.test.ts', 'test/storage/files/atomic-file.test.ts'],
+      files: ['test/storage/directory-sweep.slow.test.ts', 'test/storage/files/atomic-file.test.ts'],
       expected: /STO-1[45]/,
       reason: 'whole clusters find it, but rarely',
     },

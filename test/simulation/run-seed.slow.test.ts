@@ -59,7 +59,7 @@ describe('runSeed', () => {
         }
       })
       expect(report.failure?.what).toMatch(new RegExp(`^POISON: PoisonError: ${name} was used inside`))
-      expect(report.failure?.what).toContain('run-seed.test.ts')
+      expect(report.failure?.what).toContain('run-seed.slow.test.ts')
       expect(report.recent.length).toBeGreaterThan(0)
       expect(NondeterministicApiGuard.isInstalled).toBe(false)
     })

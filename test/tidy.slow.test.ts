@@ -27,7 +27,7 @@ describe('tidy', () => {
     const paths = [...realTree.modules.keys()]
     expect(paths.filter((path) => path.startsWith('src/')).length).toBeGreaterThan(50)
     expect(paths).toContain('src/base/assert.ts')
-    expect(paths).toContain('test/tidy.test.ts')
+    expect(paths).toContain('test/tidy.slow.test.ts')
   })
 
   it('planted files: every one of them -> belongs to a rule', () => {

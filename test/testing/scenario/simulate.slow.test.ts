@@ -195,7 +195,7 @@ describe('simulate: what is real', () => {
     )
     expect(error.cause).toBeInstanceOf(PoisonError)
     expect(error.message).toContain(`: ${name} was used inside of a simulation.`)
-    expect(error.message).toMatch(/It was at [^\n]*simulate\.test\.ts:\d+:\d+\./)
+    expect(error.message).toMatch(/It was at [^\n]*simulate\.slow\.test\.ts:\d+:\d+\./)
   })
 
   it('in the first turn of the scenario, and in a process -> found as well', async () => {

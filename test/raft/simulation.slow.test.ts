@@ -87,7 +87,7 @@ describe('simulation', () => {
       throw new Error('broken on purpose')
     }
     expect(() => simulate({ seed: 5, voters: 3, steps: 10, trace })).toThrow(
-      'broken on purpose\nreplay: RAFT_SEED=5 RAFT_VOTERS=3 npx vitest run test/raft/simulation.test.ts',
+      'broken on purpose\nreplay: RAFT_SEED=5 RAFT_VOTERS=3 npx vitest run test/raft/simulation.slow.test.ts',
     )
   })
 })
