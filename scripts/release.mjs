@@ -1,5 +1,5 @@
 // Prepares a release: npm run release -- <version> [--push] [--publish]
-// Sets the version, dates the changelog, runs .ci/run, and creates the commit, the tag and the tarball. Nothing leaves this machine
+// Sets the version, dates the changelog, runs test:all, and creates the commit, the tag and the tarball. Nothing leaves this machine
 // without --push or --publish. Run it again on the tagged commit with these flags to finish a prepared release.
 import { execFileSync } from 'node:child_process'
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
@@ -28,7 +28,8 @@ function commitAndTag(version, tag) {
     run('npm', 'version', version, '--no-git-tag-version', '--allow-same-version')
     run(process.execPath, 'scripts/write-version.mjs')
     writeFileSync(chart, readFileSync(chart, 'utf8').replace(/^(version|appVersion): .*/gm, `$1: ${version}`))
-    run('.ci/run')
+    run('npm', 'ci')
+    run('npm', 'run', 'test:all')
   } catch (error) {
     git('restore', '--', ...files)
     fail(`${error.message}\nNothing was committed.`)
@@ -44,7 +45,7 @@ const { values, positionals } = parseArgs({
 const [version] = positionals
 if (positionals.length !== 1 || !/^\d+\.\d+\.\d+$/.test(version))
   fail('usage: npm run release -- <major.minor.patch> [--push] [--publish]')
-if (process.platform !== 'linux') fail('a release must pass .ci/run, which needs Linux.')
+if (process.platform !== 'linux') fail('a release must pass "npm run test:all", which needs Linux.')
 if (git('status', '--porcelain') !== '') fail('the working tree has uncommitted changes.')
 if (git('branch', '--show-current') !== 'main') fail('releases are made from the branch main.')
 

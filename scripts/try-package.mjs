@@ -1,6 +1,7 @@
 // Installs the package into empty projects as users do, from a tarball and from a git URL, starts a broker, and produces and consumes
 // with the CLI and the client. Runs on this Node and on the runtimes in the arguments: `node scripts/try-package.mjs 22 24 bun`.
 // Both are also installed with pnpm. The tarball is bundled, used from TypeScript, and tested under Jest.
+// With --tarball-only, it installs only the tarball, with npm and for this Node.
 import { deepStrictEqual } from 'node:assert'
 import { execFileSync, spawn } from 'node:child_process'
 import {
@@ -147,14 +148,7 @@ async function mainJob(directory, { name, program }, { bundles = [], typedJob = 
   }
 }
 
-try {
-  run('npm', ['pack', '--silent', '--pack-destination', work], { cwd: checkout })
-  // The variable applies only to the checkout. The clones of the git installs have no build yet.
-  delete process.env.VLTAVA_SKIP_BUILD
-  const packed = join(
-    work,
-    readdirSync(work).find((name) => name.endsWith('.tgz')),
-  )
+async function tryEveryInstall(packed) {
   const runtimes = ['node', ...process.argv.slice(2)].map((name) => ({ name, program: programOf(name) }))
   const gitUrl = `git+${pathToFileURL(checkout).href.replace(/\/$/, '')}`
   const [fromPack, fromGit] = [projectWith('packed', packed), projectWith('by-git-url', gitUrl)]
@@ -173,6 +167,19 @@ try {
   await mainJob(projectWith('by-pnpm', packed, installWithPnpm), runtimes[0])
   await mainJob(projectWith('by-pnpm-from-git', gitUrl, installFromGitWithPnpm), runtimes[0])
   runJest(withTools)
+}
+
+try {
+  run('npm', ['pack', '--silent', '--pack-destination', work], { cwd: checkout })
+  // The variable applies only to the checkout. The clones of the git installs have no build yet.
+  delete process.env.VLTAVA_SKIP_BUILD
+  const packed = join(
+    work,
+    readdirSync(work).find((name) => name.endsWith('.tgz')),
+  )
+  if (process.argv.includes('--tarball-only'))
+    await mainJob(projectWith('packed', packed), { name: 'node', program: process.execPath })
+  else await tryEveryInstall(packed)
 } finally {
   rmSync(work, { recursive: true, force: true })
 }

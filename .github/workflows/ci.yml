@@ -24,11 +24,17 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v4
         with:
-          # The oldest supported version; .ci/run also tries newer ones.
+          # The oldest supported version; .ci/run also uses Node 24.
           node-version: 20
           cache: npm
+      - uses: actions/setup-go@v5
+        with:
+          go-version: stable
+          cache: false
+      # .ci/run installs MinIO with it.
+      - uses: mamba-org/setup-micromamba@v2
       # .ci/run installs system packages only as root. The runner image already has Chromium.
-      - run: sudo apt-get update && sudo apt-get install --yes --no-install-recommends kcat
+      - run: sudo apt-get update && sudo apt-get install --yes --no-install-recommends kcat postgresql
       - run: .ci/run
 
   # What a developer does on a laptop: the README's two commands, and a local cluster.
@@ -55,20 +61,3 @@ jobs:
       - run: npm run demo
       - run: npx vitest run test/end-to-end/portable-tour.slow.test.ts
       - run: npm test
-
-  # The deployment tests need root, so the job `ci` skips most of them.
-  deployment:
-    runs-on: ubuntu-latest
-    timeout-minutes: 30
-    steps:
-      - uses: actions/checkout@v4
-        with:
-          persist-credentials: false
-      - uses: actions/setup-node@v4
-        with:
-          node-version: 20
-          cache: npm
-      - run: sudo apt-get update && sudo apt-get install --yes --no-install-recommends strace
-      - run: '"$CONDA/bin/conda" create --yes --prefix "$RUNNER_TEMP/tools" --override-channels --channel conda-forge docker-compose kubernetes-helm prometheus'
-      - run: npm ci && npm run build
-      - run: sudo env "PATH=$PATH" "DEPLOY_TOOLS=$RUNNER_TEMP/tools/bin" REQUIRE_DEPLOY_TOOLS=1 npx vitest run --project slow-deploy

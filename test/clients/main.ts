@@ -124,4 +124,5 @@ console.log(
 )
 if (options.publish && skipped > 0) command.error('The table was not written, because a client was skipped.')
 if (options.publish) publish(results, options.records)
-process.exitCode = failed > 0 || !codecsAgree ? 1 : 0
+const lacksNamedClient = command.args.length > 0 && skipped > 0
+process.exitCode = failed > 0 || lacksNamedClient || !codecsAgree ? 1 : 0

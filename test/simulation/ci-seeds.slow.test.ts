@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { ciSeeds, FIXED_SEEDS_MAX } from './ci-seeds.ts'
+import { ciSeeds, FIXED_SEEDS_MAX, landingSeeds } from './ci-seeds.ts'
 import { COVERAGE, Coverage } from './coverage.ts'
 import { Lanes } from './lanes.ts'
 import type { RunReport, RunRequest } from './messages.ts'
@@ -41,6 +41,12 @@ describe("CI's seeds", () => {
     expect(seeds.filter(isCompared).map(loadKindOf)).toEqual(
       LOAD_KINDS.flatMap((kind) => Array(5).fill(kind)),
     )
+  })
+
+  it('a landing -> the first five seeds of each kind, and five more', () => {
+    const { seeds } = landingSeeds()
+    expect(seeds.map(loadKindOf)).toEqual(LOAD_KINDS.flatMap((kind) => Array(10).fill(kind)))
+    for (const kind of LOAD_KINDS) expect(seeds).toContain(FIRST_SEEDS[kind] + 4)
   })
 
   it('SIM-25: a mark is missing -> its kind goes on until a seed reaches it', async () => {

@@ -1,4 +1,4 @@
-// The seeds of `npm run sim -- --ci`.
+// The seeds of `npm run sim -- --ci` and `--landing`.
 import type { Coverage } from './coverage.ts'
 import { FIRST_SEEDS, LOAD_KINDS, type LoadKind } from './seed-ranges.ts'
 import { freshSeeds, seedsFrom } from './seeds.ts'
@@ -13,8 +13,9 @@ const FIXED_SEEDS: Readonly<Record<LoadKind, number>> = {
   slow: 5,
   keys: 40,
 }
-/** Of each kind. They run twice, to check determinism. */
+/** Of each kind. With --ci they run twice, to check determinism. */
 const FRESH_SEEDS = 5
+const LANDING_FIXED_SEEDS = 5
 /**
  * Which seed reaches a rare mark changes with the code, so a kind goes on while it lacks one, up to this many fixed seeds. They miss
  * a mark that one seed in a hundred reaches with a chance of 1 in 23,000.
@@ -46,6 +47,20 @@ export function ciSeeds(coverage: Coverage): ChosenSeeds {
       return kind === undefined ? null : FIRST_SEEDS[kind] + taken[kind]++
     },
     described: `at least ${describeRanges(fixed)}; twice ${describeRanges(fresh)}`,
+  }
+}
+
+/** Too few to reach every mark. The fresh ones find bugs that no fixed seed does. */
+export function landingSeeds(): ChosenSeeds {
+  const ranges = LOAD_KINDS.flatMap((kind) => [
+    seedsFrom(FIRST_SEEDS[kind], LANDING_FIXED_SEEDS),
+    freshSeeds(FRESH_SEEDS, kind),
+  ])
+  return {
+    seeds: ranges.flat(),
+    isCompared: () => false,
+    extraSeed: () => null,
+    described: describeRanges(ranges),
   }
 }
 

@@ -2,7 +2,7 @@
 import { availableParallelism } from 'node:os'
 import { parseArgs } from 'node:util'
 import { FAULT_NAMES, type FaultName } from '../../src/testing/simulation/nemesis.ts'
-import { type ChosenSeeds, ciSeeds } from './ci-seeds.ts'
+import { type ChosenSeeds, ciSeeds, landingSeeds } from './ci-seeds.ts'
 import { Coverage } from './coverage.ts'
 import { Lanes } from './lanes.ts'
 import type { RunReport } from './messages.ts'
@@ -29,7 +29,8 @@ const USAGE = `npm run sim -- [options]
   --keys            take fresh seeds that run conditional appends and reads by key: those from ${FIRST_SEEDS.keys} on
   --from S          take the seeds from S on instead of fresh ones
   --twice           run every seed in two processes and compare their traces
-  --ci              what CI runs: fixed and fresh seeds of each kind, until every required mark is reached
+  --landing         what .ci/run runs: five fixed and five fresh seeds of each kind
+  --ci              what test:all runs: fixed and fresh seeds of each kind, until every required mark is reached
   --seed S          one seed, in this process
     --verbose       print its trace
     --until E       stop it after E events
@@ -72,6 +73,7 @@ interface Flags {
   readonly twice: boolean
   readonly kind: LoadKind
   readonly ci: boolean
+  readonly landing: boolean
   readonly verbose: boolean
   readonly invariants: boolean
   readonly measure: boolean
@@ -97,6 +99,7 @@ const OPTIONS = {
   slow: FLAG,
   keys: FLAG,
   ci: FLAG,
+  landing: FLAG,
   verbose: FLAG,
   'no-invariants': FLAG,
   measure: FLAG,
@@ -112,13 +115,16 @@ function parse(args: readonly string[]): ReturnType<typeof parseArgs<{ options: 
 /** Options that mean something only with a seed, or only without one. */
 function checkTogether(values: ReturnType<typeof parse>): void {
   const withSeed = (['until', 'verbose', 'shrink', 'no-invariants'] as const).filter((name) => values[name])
-  const withoutSeed = (['minutes', 'seeds', 'from', 'twice', 'ci', 'marks', ...KIND_FLAGS] as const).filter(
-    (name) => values[name],
-  )
+  const withoutSeed = (
+    ['minutes', 'seeds', 'from', 'twice', 'ci', 'landing', 'marks', ...KIND_FLAGS] as const
+  ).filter((name) => values[name])
   if (values.seed === undefined && withSeed.some((name) => name !== 'no-invariants'))
     throw new UsageError(`--${withSeed[0]}: needs --seed`)
   if (values.seed !== undefined && withoutSeed.length > 0)
     throw new UsageError(`--${withoutSeed[0]}: does not go with --seed, which runs one seed once`)
+  const besideLanding = withoutSeed.find((name) => name !== 'landing' && name !== 'marks')
+  if (values.landing && besideLanding !== undefined)
+    throw new UsageError(`--${besideLanding}: does not go with --landing, which chooses the seeds itself`)
   const [kind, other] = KIND_FLAGS.filter((name) => values[name])
   if (other !== undefined)
     throw new UsageError(`--${other}: does not go with --${kind}, because a seed runs one kind of load`)
@@ -139,12 +145,13 @@ function readFlags(args: readonly string[]): Flags | null {
   }
   const given = Object.fromEntries(Object.entries(optional).filter(([, value]) => value !== undefined))
   checkTogether(values)
-  const { twice, ci, verbose, measure, marks, shrink: shrinks } = values
+  const { twice, ci, landing, verbose, measure, marks, shrink: shrinks } = values
   return {
     ...given,
     twice: twice || ci,
     kind: KIND_FLAGS.find((name) => values[name]) ?? 'plain',
     ci,
+    landing,
     verbose,
     measure,
     marks,
@@ -178,9 +185,11 @@ class Runner {
   async run(): Promise<boolean> {
     const { seeds, isCompared, extraSeed, described } = this.#flags.ci
       ? ciSeeds(this.#coverage)
-      : sweepSeeds(this.#flags)
+      : this.#flags.landing
+        ? landingSeeds()
+        : sweepSeeds(this.#flags)
     const until =
-      this.#flags.seeds === undefined && !this.#flags.ci
+      this.#flags.seeds === undefined && !this.#flags.ci && !this.#flags.landing
         ? this.#startMs + (this.#flags.minutes ?? 1) * 60_000
         : Number.POSITIVE_INFINITY
     console.log(`simulation of ${this.#commit} on Node ${process.version}: ${described}`)

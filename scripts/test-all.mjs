@@ -1,0 +1,177 @@
+// Runs every check, or the parts that are named. A failed build or `check` ends the run; after other failures the rest still runs.
+import { execFileSync, spawn, spawnSync } from 'node:child_process'
+import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { delimiter, dirname, join } from 'node:path'
+import { text } from 'node:stream/consumers'
+import { fileURLToPath } from 'node:url'
+import { parseArgs } from 'node:util'
+import { provideTools, TOOL_ENV } from './test-tools.mjs'
+
+const SIMULATION = 'node dist-simulation/test/simulation'
+const CLIENTS = 'npm run --silent build:clients && node dist-clients/main.js --records 20000'
+// A rebuild would delete dist/ under the other parts.
+const INSTALLS = 'VLTAVA_SKIP_BUILD=1 node scripts/try-package.mjs'
+
+/**
+ * A part has a shell `command`, or the arguments of `vitest`. It runs on Node 24, which needs much less CPU time for code that runs
+ * only for seconds, unless it stays `onThisNode`, which in CI is the oldest supported one. `landing` puts it into .ci/run, with the
+ * fields that differ there.
+ */
+const PARTS = {
+  check: { command: 'npm run check', onThisNode: true },
+  quick: { command: 'npm test', onThisNode: true },
+  'package-lint': { command: 'npm run --silent lint:package' },
+  // Node 20 has no zstd.
+  zstd: { command: 'vitest run node-zstd.test node-compressors.test', landing: {} },
+  slow: { vitest: '--project "slow:*"', needs: ['chromium', 'minio', 'postgres'], landing: {} },
+  'end-to-end': {
+    vitest: '--project slow-end-to-end',
+    needs: ['go', 'minio'],
+    onThisNode: true,
+    landing: { onThisNode: false },
+  },
+  demo: { command: 'node bin/vltava.cjs demo', onThisNode: true, landing: {} },
+  benchmarks: {
+    command: 'npm run --silent build:benchmarks && node dist-benchmarks/main.js --small',
+    needs: ['chromium', 'minio'],
+    onThisNode: true,
+  },
+  deployment: {
+    vitest: '--project slow-deploy',
+    needs: ['deploy-tools', 'ip', 'openssl', 'strace', 'systemd-analyze'],
+    needsRoot: true,
+  },
+  // `npm run test:engines` also runs Connect, Debezium and Flink.
+  engines: {
+    vitest: '--project slow-engines --no-file-parallelism /migration.test /mirror-maker.test /streams.test',
+    needs: ['javac', 'mvn'],
+    onThisNode: true,
+  },
+  clients: {
+    command: CLIENTS,
+    needs: ['go', 'javac', 'kcat', 'mvn', 'python3'],
+    landing: { command: `${CLIENTS} kcat`, needs: ['kcat'] },
+  },
+  installs: {
+    command: `${INSTALLS} 20 22 bun`,
+    landing: { command: `${INSTALLS} --tarball-only`, onThisNode: true },
+  },
+  mutants: { command: `${SIMULATION}/mutants/run-mutants.js` },
+  simulation: {
+    command: `${SIMULATION}/main.js --ci`,
+    landing: { command: `${SIMULATION}/main.js --landing` },
+  },
+}
+
+const USAGE = `npm run test:all -- [options] [<part>...]
+
+Parts: ${Object.keys(PARTS).join(', ')}
+
+  --landing      only what .ci/run adds to "npm run check" and "npm test", on the build that they left
+  --tools-only   install the programs that the parts need, and run nothing
+  --reports DIR  write Vitest's JSON reports there`
+
+function exitWith(message, status) {
+  console[status === 0 ? 'log' : 'error'](message)
+  process.exit(status)
+}
+
+function readArguments() {
+  const flag = { type: 'boolean' }
+  const options = { landing: flag, 'tools-only': flag, help: flag, reports: { type: 'string' } }
+  try {
+    const { values, positionals } = parseArgs({ options, allowPositionals: true })
+    if (values.help) exitWith(USAGE, 0)
+    const known = Object.keys(PARTS).filter((name) => !values.landing || 'landing' in PARTS[name])
+    const unknown = positionals.find((name) => !known.includes(name))
+    if (unknown !== undefined)
+      throw new Error(`There is no part "${unknown}"${values.landing ? ' in .ci/run' : ''}.`)
+    return { ...values, names: positionals.length > 0 ? positionals : known }
+  } catch (error) {
+    return exitWith(`${error.message}\n\n${USAGE}`, 2)
+  }
+}
+
+/** Runs the selected ones of these parts in turn. */
+async function run(names, niceness = 0) {
+  for (const name of names) if (selected.has(name)) results.push(await runPart(name, niceness))
+}
+
+/** Parts overlap, so their CPU time says more than their duration. */
+async function runPart(name, niceness) {
+  const { vitest, command = `vitest run ${vitest} --reporter=default "$@"`, onThisNode } = selected.get(name)
+  const args =
+    options.reports === undefined
+      ? []
+      : ['--reporter=json', `--outputFile.json=${join(options.reports, name)}.json`]
+  console.log(`\n== ${name}`)
+  const startMs = performance.now()
+  const script = `{ ${command}; } 3>&-; status=$?; times >&3; exit $status`
+  const child = spawn('nice', ['-n', String(niceness), 'sh', '-c', script, 'sh', ...args], {
+    env: { ...process.env, ...TOOL_ENV, ...(onThisNode ? {} : node24Env) },
+    stdio: ['inherit', 'inherit', 'inherit', 'pipe'],
+  })
+  const [code, times] = await Promise.all([
+    new Promise((resolve, reject) => child.on('close', resolve).on('error', reject)),
+    text(child.stdio[3]),
+  ])
+  const cpuSeconds = [...times.matchAll(/(\d+)m(\d+)/g)].reduce(
+    (sum, [, m, s]) => sum + 60 * m + Number(s),
+    0,
+  )
+  return { name, passed: code === 0, seconds: Math.round((performance.now() - startMs) / 1_000), cpuSeconds }
+}
+
+function build(script) {
+  if (spawnSync('npm', ['run', '--silent', script], { stdio: 'inherit' }).status !== 0)
+    exitWith(`"npm run ${script}" failed.`, 1)
+}
+
+function findNode24() {
+  const args = ['-y', '-p', 'node@24', '-c', 'node -p process.execPath']
+  const directory = dirname(execFileSync('npx', args, { encoding: 'utf8' }).trim())
+  // The tests start hundreds of processes that load the same modules.
+  const cache = mkdtempSync(join(tmpdir(), 'vltava-compile-cache-'))
+  process.on('exit', () => rmSync(cache, { recursive: true, force: true }))
+  return { PATH: `${directory}${delimiter}${process.env.PATH}`, NODE_COMPILE_CACHE: cache }
+}
+
+process.chdir(fileURLToPath(new URL('..', import.meta.url)))
+const options = readArguments()
+const skipped = options.names.filter((name) => PARTS[name].needsRoot && process.getuid() !== 0)
+const selected = new Map(
+  options.names
+    .filter((name) => !skipped.includes(name))
+    .map((name) => [name, { ...PARTS[name], ...(options.landing && PARTS[name].landing) }]),
+)
+if (selected.size === 0) exitWith(`The part ${skipped[0]} creates namespaces. Run it as root.`, 1)
+const missingTools = provideTools([...selected.values()].flatMap(({ needs = [] }) => needs))
+if (missingTools !== null) exitWith(missingTools, 1)
+if (options['tools-only']) process.exit(0)
+
+const node24Env = findNode24()
+const results = []
+await run(['check'])
+if (results[0]?.passed === false) exitWith('"npm run check" failed, so no other part has run.', 1)
+await run(['quick'])
+if (results.length === 0 && !options.landing) build('build')
+if (['slow', 'mutants', 'simulation'].some((name) => selected.has(name))) build('build:simulation')
+// The slow tests keep every core busy themselves.
+await run(['package-lint', 'zstd', 'slow'])
+// These only compute, so they take whatever CPU the others leave idle while they wait for real processes.
+const computing = run(['mutants', 'simulation'], 10)
+// Their brokers have short timeouts, so nothing else of normal priority runs beside them.
+await run(['end-to-end', 'demo', 'benchmarks', 'deployment'])
+await Promise.all([computing, run(['engines', 'clients']), run(['installs'])])
+
+console.log()
+for (const { name, passed, seconds, cpuSeconds } of results)
+  console.log(`${passed ? 'ok     ' : 'FAILED '} ${name} (${seconds} s, ${cpuSeconds} s of CPU)`)
+for (const name of skipped) console.log(`skipped ${name} (it needs root)`)
+const failed = results.flatMap(({ name, passed }) => (passed ? [] : name))
+if (failed.length > 0)
+  console.log(
+    `\nTo repeat what failed: npm run test:all -- ${options.landing ? '--landing ' : ''}${failed.join(' ')}`,
+  )
+process.exitCode = failed.length === 0 ? 0 : 1

@@ -1,0 +1,97 @@
+// Finds or installs the programs that the parts of `npm run test:all` need. A missing one stops the run before its first test.
+import { spawnSync } from 'node:child_process'
+import { existsSync, readdirSync } from 'node:fs'
+import { homedir } from 'node:os'
+import { delimiter, join } from 'node:path'
+
+const INSTALL_TIMEOUT_MS = 900_000
+const S3_PREFIX = join(homedir(), '.cache/vltava-s3')
+const DEPLOY_PREFIX = join(homedir(), '.cache/vltava-deploy')
+/** Debian keeps PostgreSQL's server off PATH. */
+const POSTGRES_ROOT = '/usr/lib/postgresql'
+
+/** Tells the tests where the programs are, and to fail rather than skip without one. */
+export const TOOL_ENV = {
+  S3_TOOLS: process.env.S3_TOOLS || join(S3_PREFIX, 'bin'),
+  DEPLOY_TOOLS: process.env.DEPLOY_TOOLS || join(DEPLOY_PREFIX, 'bin'),
+  REQUIRE_CHROMIUM: '1',
+  REQUIRE_DEPLOY_TOOLS: '1',
+  REQUIRE_GO: '1',
+  REQUIRE_MINIO: '1',
+  REQUIRE_POSTGRES: '1',
+}
+
+function has(program, ...directories) {
+  return [...directories, ...process.env.PATH.split(delimiter)].some((path) =>
+    existsSync(join(path, program)),
+  )
+}
+
+function hasPostgres() {
+  const versions = existsSync(POSTGRES_ROOT) ? readdirSync(POSTGRES_ROOT) : []
+  return has('initdb', ...versions.map((version) => join(POSTGRES_ROOT, version, 'bin')))
+}
+
+/** Without `isFound`, the name is that of a program on PATH. */
+const TOOLS = {
+  chromium: {
+    debian: 'chromium',
+    isFound: () =>
+      'CHROMIUM_PATH' in process.env ||
+      ['chromium', 'chromium-browser', 'google-chrome'].some((name) => has(name)),
+  },
+  go: { debian: 'golang-go' },
+  ip: { debian: 'iproute2' },
+  javac: { debian: 'default-jdk-headless' },
+  kcat: { debian: 'kcat' },
+  mvn: { debian: 'maven' },
+  openssl: { debian: 'openssl' },
+  postgres: { debian: 'postgresql', isFound: hasPostgres },
+  python3: { debian: 'python3-venv' },
+  strace: { debian: 'strace' },
+  'systemd-analyze': { debian: 'systemd' },
+  minio: { conda: ['minio-server'], prefix: S3_PREFIX, isFound: () => has('minio', TOOL_ENV.S3_TOOLS) },
+  'deploy-tools': {
+    conda: ['docker-compose', 'kubernetes-helm', 'prometheus'],
+    prefix: DEPLOY_PREFIX,
+    isFound: () => ['docker-compose', 'helm', 'prometheus'].every((name) => has(name, TOOL_ENV.DEPLOY_TOOLS)),
+  },
+}
+
+const missingOf = (names) => [...new Set(names)].filter((name) => !(TOOLS[name].isFound?.() ?? has(name)))
+
+function installCommands(names) {
+  const tools = names.map((name) => TOOLS[name])
+  const debian = tools.flatMap((tool) => tool.debian ?? [])
+  const apt = [
+    ['apt-get', '-qq', 'update'],
+    ['apt-get', '-qq', 'install', '--no-install-recommends', ...debian],
+  ]
+  const create = ['micromamba', 'create', '--quiet', '--yes', '--channel', 'conda-forge', '--prefix']
+  return [
+    ...(debian.length > 0 ? apt : []),
+    ...tools.flatMap(({ conda, prefix }) => (conda === undefined ? [] : [[...create, prefix, ...conda]])),
+  ]
+}
+
+/** Installs what it may: Debian's packages only as root. Returns null, or what is still missing and how to get it. */
+export function provideTools(names) {
+  for (const [program, ...args] of installCommands(missingOf(names))) {
+    if (!has(program) || (program === 'apt-get' && process.getuid() !== 0)) continue
+    console.log(`${program} ${args.join(' ')}`)
+    spawnSync(program, args, {
+      env: { ...process.env, DEBIAN_FRONTEND: 'noninteractive' },
+      stdio: ['ignore', 'ignore', 'inherit'],
+      timeout: INSTALL_TIMEOUT_MS,
+    })
+  }
+  const missing = missingOf(names)
+  if (missing.length === 0) return null
+  const commands = installCommands(missing).map(
+    (words) => `  ${words[0] === 'apt-get' ? 'sudo ' : ''}${words.join(' ')}`,
+  )
+  return [
+    `The tests need ${missing.join(', ')}. On Debian, with micromamba for conda-forge's packages:`,
+    ...commands,
+  ].join('\n')
+}
