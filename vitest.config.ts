@@ -27,7 +27,7 @@ const GROUPS: readonly Group[] = [
   { name: 'browser', files: ['{browser,console}/**/*'] },
   {
     name: 'end-to-end',
-    files: ['end-to-end/**/*', 'remote/node/real-broker'],
+    files: ['end-to-end/**/*', 'io/object-storage/node/real-broker'],
     slowName: 'slow-end-to-end',
     // Brokers inherit it. Node 20 parses all CA certificates at each start if it is set, and these processes stay on loopback.
     env: { NODE_EXTRA_CA_CERTS: '' },
@@ -42,11 +42,11 @@ const GROUPS: readonly Group[] = [
     name: 'isolated',
     files: [
       'client/{entries,typed/tracing}',
-      'platform/{node-fence,node-heap,node-poison}',
+      'io/platform/{node-fence,node-heap,node-poison}',
       'scenarios/work-counts',
       'server/{memory-limit,setting-paths}',
       'simulation/{main,report,run-seed}',
-      'storage/segment/tail-cache',
+      'io/storage/segment/tail-cache',
       'testing/{handles,sandboxes}',
     ],
     isolate: true,
@@ -62,12 +62,12 @@ const GROUPS: readonly Group[] = [
   },
   {
     name: 'server',
-    files: ['{guard,kafka,server}/**/*'],
+    files: ['{kafka,security,server}/**/*'],
   },
   {
     // Nodes, clients and whole clusters inside the test's process, mostly on virtual time.
     name: 'cluster',
-    files: ['{broker,controller,scenarios,simulation,testing}/**/*', 'raft/simulation'],
+    files: ['{broker,controller,scenarios,simulation,testing}/**/*', 'core/raft/simulation'],
   },
   {
     name: 'unit',

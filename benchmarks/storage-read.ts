@@ -2,7 +2,7 @@
 import { closeSync, openSync, read } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
-import type { PartitionLog } from '../dist/storage/partition-log/partition-log.js'
+import type { PartitionLog } from '../dist/io/storage/partition-log/partition-log.js'
 import type { BenchmarkOptions } from './benchmark.js'
 import {
   compare,

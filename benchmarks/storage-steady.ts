@@ -1,7 +1,7 @@
 // Soak test: appends at a steady rate for minutes while old segments are deleted. Memory and open files must not grow.
 import { readdirSync } from 'node:fs'
 import { setTimeout as delay } from 'node:timers/promises'
-import type { PartitionLog } from '../dist/storage/partition-log/partition-log.js'
+import type { PartitionLog } from '../dist/io/storage/partition-log/partition-log.js'
 import type { BenchmarkOptions } from './benchmark.js'
 import {
   countingFileSystem,

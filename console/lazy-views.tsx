@@ -8,8 +8,8 @@ const loadGroup = async () => (await import('./groups/group-view.tsx')).GroupVie
 const loadQueues = async () => (await import('./queues/queues-view.tsx')).QueuesView
 const loadTransactions = async () => (await import('./transactions/transactions-view.tsx')).TransactionsView
 const loadBrokers = async () => (await import('./brokers/brokers-view.tsx')).BrokersView
-const loadBackups = async () => (await import('./backups/backups-view.tsx')).BackupsView
-const loadAccess = async () => (await import('./access/access-view.tsx')).AccessView
+const loadBackups = async () => (await import('./object-storage/backups-view.tsx')).BackupsView
+const loadAccess = async () => (await import('./security/access-view.tsx')).AccessView
 
 export const TopicPage = lazy(loadTopic)
 export const GroupsView = lazy(loadGroups)

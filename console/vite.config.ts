@@ -16,7 +16,7 @@ const brotli: Plugin = {
 
 const smallApis: Plugin = {
   name: 'without-api-docs',
-  transform: { filter: { id: /\/src\/protocol\// }, handler: withoutApiDocs },
+  transform: { filter: { id: /\/src\/formats\/protocol\// }, handler: withoutApiDocs },
 }
 
 export default defineConfig({

@@ -22,12 +22,12 @@ const ENTRIES = [
 /** These keep their file names and exports. */
 const FIXED_CHUNKS = {
   // package.json names them under `browser` and `sideEffects`.
-  'chunks/msgpack': 'protocol/wire/msgpack',
-  'chunks/small-msgpack': 'protocol/wire/small-msgpack',
-  'chunks/missing-globals': 'platform/node/missing-globals',
+  'chunks/msgpack': 'formats/protocol/wire/msgpack',
+  'chunks/small-msgpack': 'formats/protocol/wire/small-msgpack',
+  'chunks/missing-globals': 'io/platform/node/missing-globals',
   // The reader imports them on demand, which would otherwise add a helper to every page.
-  'chunks/portable-codecs': 'compression/portable-codecs',
-  'chunks/web-gzip': 'platform/web/web-gzip',
+  'chunks/portable-codecs': 'formats/compression/portable-codecs',
+  'chunks/web-gzip': 'io/platform/web/web-gzip',
 }
 
 /**
@@ -37,19 +37,19 @@ const FIXED_CHUNKS = {
 const SEPARATE_CHUNKS = {
   bytes: ['base/bytes', 'base/codec'],
   errors: ['model/errors'],
-  'permanent-error': ['client/group/permanent-error'],
+  'permanent-error': ['client/groups/permanent-error'],
   codecs: ['client/typed/codec', 'client/typed/contextual-codec', 'client/typed/text-codecs'],
 }
 
 /** Stack traces show the names of chunks. Each of these is named after a module that it contains. */
 const CHUNK_NAMES = {
-  core: 'schema/schema',
+  core: 'base/schema',
   client: 'client/client',
   reader: 'client/reader/reader',
   table: 'client/table/table',
-  compression: 'compression/lz4',
-  node: 'net/node/ws-transport',
-  web: 'net/web/web-transport',
+  compression: 'formats/compression/lz4',
+  node: 'io/net/node/ws-transport',
+  web: 'io/net/web/web-transport',
   server: 'server/node-server',
 }
 

@@ -8,8 +8,8 @@ import { stripApiDocs, stripSchemaDocs } from './strip-api-docs.mjs'
 const pathOf = (path) => fileURLToPath(new URL(`../${path}`, import.meta.url))
 const isPackage = (id) => !id.startsWith('.') && !isAbsolute(id)
 
-stripApiDocs(pathOf('dist/protocol'))
-stripSchemaDocs(pathOf('dist/schema/schema.js'))
+stripApiDocs(pathOf('dist/formats/protocol'))
+stripSchemaDocs(pathOf('dist/base/schema.js'))
 
 await build({
   input: pathOf('scripts/bundle-shims/codecs-entry.mjs'),
@@ -25,8 +25,8 @@ await build({
   resolve: {
     alias: {
       ws: pathOf('scripts/bundle-shims/ws.mjs'),
-      '../../compression/portable-codecs.js': pathOf('scripts/bundle-shims/portable-codecs.mjs'),
-      '../../compression/strict-codecs.js': pathOf('scripts/bundle-shims/portable-codecs.mjs'),
+      '../../../formats/compression/portable-codecs.js': pathOf('scripts/bundle-shims/portable-codecs.mjs'),
+      '../../../formats/compression/strict-codecs.js': pathOf('scripts/bundle-shims/portable-codecs.mjs'),
     },
   },
   output: {
@@ -35,9 +35,9 @@ await build({
     codeSplitting: {
       groups: [
         // Nearly every command needs these modules, which would otherwise be split over a dozen small chunks.
-        { name: 'common', test: /[\\/]dist[\\/](base|model|schema)[\\/]/ },
+        { name: 'common', test: /[\\/]dist[\\/](base|model)[\\/]/ },
         // Every command that connects needs these to find its brokers.
-        { name: 'discovery', test: /[\\/]dist[\\/](cli[\\/]launch[\\/]|net[\\/]server-address)/ },
+        { name: 'discovery', test: /[\\/]dist[\\/](cli[\\/]launch[\\/]|io[\\/]net[\\/]server-address)/ },
       ],
     },
   },

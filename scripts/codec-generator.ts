@@ -1,8 +1,9 @@
 // Turns schemas into TypeScript with one function for each struct and list, so that every property access sees one object shape.
-import type { AnyApi } from '../src/protocol/api.ts'
-import type { Schema, SchemaShape } from '../src/schema/schema.ts'
 
-/** For each generated file: the modules in src/protocol, and those of their APIs that get a codec. */
+import type { Schema, SchemaShape } from '../src/base/schema.ts'
+import type { AnyApi } from '../src/formats/protocol/api.ts'
+
+/** For each generated file: the modules in src/formats/protocol, and those of their APIs that get a codec. */
 const FILES: Readonly<Record<string, Readonly<Record<string, readonly string[]>>>> = {
   record: { 'produce.ts': ['produce'], 'fetch.ts': ['fetch'] },
   replica: { 'replica-fetch.ts': ['replicaFetch', 'flushNotification', 'highWatermarkNotification'] },
@@ -38,7 +39,7 @@ export async function generateCodecs(): Promise<readonly GeneratedFile[]> {
     const file = new CodecFile(patterns)
     for (const [path, names] of Object.entries(modules)) {
       const apis: Record<string, AnyApi> = await import(
-        new URL(`../src/protocol/${path}`, import.meta.url).href
+        new URL(`../src/formats/protocol/${path}`, import.meta.url).href
       )
       file.addImport(path, names)
       for (const name of names) file.addApi(name, apis[name]!)
@@ -56,7 +57,7 @@ export async function generateCodecs(): Promise<readonly GeneratedFile[]> {
 
 function generatedFile(name: string, lines: readonly string[]): GeneratedFile {
   return {
-    url: new URL(`../src/protocol/wire/generated/${name}.ts`, import.meta.url),
+    url: new URL(`../src/formats/protocol/wire/generated/${name}.ts`, import.meta.url),
     source: `// Generated from the schemas by \`npm run codecs\`. Do not edit.\n${lines.join('\n')}\n`,
   }
 }
@@ -94,7 +95,7 @@ class CodecFile {
 
   lines(exportName: string): readonly string[] {
     return [
-      "import type { Infer } from '../../../schema/schema.ts'",
+      "import type { Infer } from '../../../../base/schema.ts'",
       ...this.#imports,
       "import type { BodyCodec } from '../body-codec.ts'",
       "import type { MsgpackReader } from '../msgpack-reader.ts'",

@@ -1,4 +1,4 @@
-// Writes src/protocol/wire/generated. With --check it only compares, because a stale codec would drop a new field silently.
+// Writes src/formats/protocol/wire/generated. With --check it only compares, because a stale codec would drop a new field silently.
 import './register-typescript.mjs'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'

@@ -1,9 +1,9 @@
 // A consumer of Kafka's protocol with the default fetch sizes. It costs far less processor time than a client library.
 import { connect } from 'node:net'
 import { setTimeout as delay } from 'node:timers/promises'
-import { fetchApi } from '../../dist/kafka-wire/apis/fetch.js'
-import { decodeResponse, encodeRequest } from '../../dist/kafka-wire/codec/frame.js'
-import { baseOffsetOf, batchSizeOf, lastOffsetDeltaOf } from '../../dist/record/batch-format.js'
+import { fetchApi } from '../../dist/formats/kafka-wire/apis/fetch.js'
+import { decodeResponse, encodeRequest } from '../../dist/formats/kafka-wire/codec/frame.js'
+import { baseOffsetOf, batchSizeOf, lastOffsetDeltaOf } from '../../dist/formats/record/batch-format.js'
 import { MIB } from './container.js'
 
 const VERSION = 4

@@ -3,7 +3,7 @@
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import type { ObjectStore } from '../../dist/remote/store/object-store.js'
+import type { ObjectStore } from '../../dist/io/object-storage/store/object-store.js'
 import { createLogger, createNodeEnvironment, NodeServer, readConfig } from '../../dist/server/index.js'
 
 function withoutDurability(store: ObjectStore): ObjectStore {

@@ -1,6 +1,6 @@
 // The work that three servers do for one operation. Counts show gains that the noise of a machine hides in times.
 import { resolve } from 'node:path'
-import { API_BY_KEY } from '../../dist/protocol/wire/api-table.js'
+import { API_BY_KEY } from '../../dist/formats/protocol/wire/api-table.js'
 import { stopwatch } from '../cpu-time.js'
 import { chosen, type Flags, paceOf } from '../peers/plan.js'
 import { withProcessGroups } from '../peers/process-groups.js'

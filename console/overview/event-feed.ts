@@ -5,10 +5,10 @@ import {
   type MetadataRecord,
   type MetadataRecordOf,
   metadataBatchSchema,
-} from '../../src/metadata/metadata-records.ts'
-import { describeFencingChange, PartitionHistory } from '../../src/metadata/partition-history.ts'
+} from '../../src/core/metadata/metadata-records.ts'
+import { describeFencingChange, PartitionHistory } from '../../src/core/metadata/partition-history.ts'
+import { decodeWire } from '../../src/formats/protocol/wire/codec.ts'
 import type { NodeId, TopicId, TopicPartition } from '../../src/model/ids.ts'
-import { decodeWire } from '../../src/protocol/wire/codec.ts'
 import { plural } from '../ui/format.ts'
 
 /** The maximum number of events kept, and of metadata log entries read back. */

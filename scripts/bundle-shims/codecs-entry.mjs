@@ -1,3 +1,3 @@
 // What portable-codecs.mjs loads on demand.
-export { createPortableCodec } from '../../dist/compression/portable-codecs.js'
-export { createStrictCodec } from '../../dist/compression/strict-codecs.js'
+export { createPortableCodec } from '../../dist/formats/compression/portable-codecs.js'
+export { createStrictCodec } from '../../dist/formats/compression/strict-codecs.js'

@@ -1,4 +1,4 @@
-// Stands in for portable-codecs.ts and strict-codecs.ts of src/compression in the bundle of the commands. Most commands need no
+// Stands in for portable-codecs.ts and strict-codecs.ts of src/formats/compression in the bundle of the commands. Most commands need no
 // codec, the others need it synchronously, and only CommonJS can be loaded synchronously on demand.
 import { createRequire } from 'node:module'
 

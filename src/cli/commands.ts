@@ -130,22 +130,22 @@ export const COMMAND_GROUPS: readonly CommandGroup[] = [
       {
         usage: 'user',
         summary: 'create, list and delete users, and change their passwords',
-        load: async () => (await import('./access/user.ts')).addUserCommands,
+        load: async () => (await import('./security/user.ts')).addUserCommands,
       },
       {
         usage: 'acl',
         summary: 'add, list and remove ACLs',
-        load: async () => (await import('./access/acl.ts')).addAclCommands,
+        load: async () => (await import('./security/acl.ts')).addAclCommands,
       },
       {
         usage: 'token',
         summary: 'create short-lived authentication tokens that are limited to some topics',
-        load: async () => (await import('./access/token.ts')).addTokenCommands,
+        load: async () => (await import('./security/token.ts')).addTokenCommands,
       },
       {
         usage: 'quota',
         summary: 'set and show quotas for users, client ids and IP addresses',
-        load: async () => (await import('./access/quota.ts')).addQuotaCommands,
+        load: async () => (await import('./security/quota.ts')).addQuotaCommands,
       },
     ],
   },
@@ -155,17 +155,17 @@ export const COMMAND_GROUPS: readonly CommandGroup[] = [
       {
         usage: 'backup',
         summary: 'create, list, verify and delete backups',
-        load: async () => (await import('./backups/backup.ts')).addBackupCommands,
+        load: async () => (await import('./object-storage/backup.ts')).addBackupCommands,
       },
       {
         usage: 'restore',
         summary: 'restore a cluster or one topic from a backup',
-        load: async () => (await import('./backups/restore.ts')).addRestoreCommand,
+        load: async () => (await import('./object-storage/restore.ts')).addRestoreCommand,
       },
       {
         usage: 'store',
         summary: "take over the cluster's prefix in the object store",
-        load: async () => (await import('./backups/store.ts')).addStoreCommands,
+        load: async () => (await import('./object-storage/store.ts')).addStoreCommands,
       },
       {
         usage: 'migrate',
@@ -210,7 +210,7 @@ export const COMMAND_GROUPS: readonly CommandGroup[] = [
       {
         usage: 'profile',
         summary: 'save the addresses and credentials of clusters, and switch between them',
-        load: async () => (await import('./access/profile.ts')).addProfileCommands,
+        load: async () => (await import('./security/profile.ts')).addProfileCommands,
       },
       {
         usage: 'completion <shell>',

@@ -4,8 +4,12 @@ import { printableLine } from '../base/printable.ts'
 import type { TopicListing } from '../client/admin/admin.ts'
 import type { Client } from '../client/client.ts'
 import type { PartitionView } from '../client/cluster/cluster-view.ts'
-import type { MetadataRecord } from '../metadata/metadata-records.ts'
-import { type HistoryEvent, type InitialPartition, PartitionHistory } from '../metadata/partition-history.ts'
+import type { MetadataRecord } from '../core/metadata/metadata-records.ts'
+import {
+  type HistoryEvent,
+  type InitialPartition,
+  PartitionHistory,
+} from '../core/metadata/partition-history.ts'
 import { VltavaError } from '../model/errors.ts'
 import type { MetadataOffset, TopicId, TopicPartition } from '../model/ids.ts'
 import { isAliveAmong, offlineReason } from '../model/offline-cause.ts'

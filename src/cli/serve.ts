@@ -1,6 +1,6 @@
 import { type Command, Option } from 'commander'
 import { VERSION } from '../base/version.ts'
-import { NODE_SETTINGS, type NodeSettingName } from '../metadata/settings/node-settings.ts'
+import { NODE_SETTINGS, type NodeSettingName } from '../core/metadata/settings/node-settings.ts'
 import { readClusterSecret } from '../server/cluster-secret.ts'
 import { expandTilde, type NodeConfig, readConfig } from '../server/config.ts'
 import { readConfigFile } from '../server/config-file.ts'

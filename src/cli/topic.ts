@@ -1,8 +1,8 @@
 import type { Command } from 'commander'
 import type { Admin, TopicDescription } from '../client/admin/admin.ts'
 import { toVltavaError } from '../model/errors.ts'
+import { describeDamagedTier } from '../model/object-storage/offset-ranges.ts'
 import { isAliveAmong, offlineReason } from '../model/offline-cause.ts'
-import { describeDamagedTier } from '../model/tiering/offset-ranges.ts'
 import {
   type CommonOptions,
   requireYes,

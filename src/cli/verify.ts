@@ -5,9 +5,18 @@ import type { Readable } from 'node:stream'
 import type { Command } from 'commander'
 import { printable, printableLine } from '../base/printable.ts'
 import { splitList } from '../base/text-list.ts'
-import { CHECK_ID_BY_NAME, CHECK_NAMES, type CheckName, type ClassifiedAnomaly } from '../history/anomaly.ts'
-import { type CheckedHistory, checkHistory, type HistoryStatistics } from '../history/check-history.ts'
-import { type HistoryFile, HistoryParser } from '../history/history-file.ts'
+import {
+  CHECK_ID_BY_NAME,
+  CHECK_NAMES,
+  type CheckName,
+  type ClassifiedAnomaly,
+} from '../core/history-checker/anomaly.ts'
+import {
+  type CheckedHistory,
+  checkHistory,
+  type HistoryStatistics,
+} from '../core/history-checker/check-history.ts'
+import { type HistoryFile, HistoryParser } from '../core/history-checker/history-file.ts'
 import { VltavaError } from '../model/errors.ts'
 import { stripBom } from './terminal/bom-text.ts'
 import { describeArguments, examples } from './terminal/help-text.ts'

@@ -1,13 +1,13 @@
 // The browser entry point. Nothing that it imports depends on Node.
 
 import { AsyncScope } from '../base/async/async-scope.ts'
-import { type BrowserWebSocketConstructor, WebTransport } from '../net/web/web-transport.ts'
-import { isTracingSdkRegistered } from '../platform/web/open-telemetry-sdk.ts'
-import { createWebClock } from '../platform/web/web-clock.ts'
-import { warnOnConsole } from '../platform/web/web-console.ts'
-import { createWebCpu } from '../platform/web/web-cpu.ts'
-import { createWebHashing } from '../platform/web/web-hashing.ts'
-import { createWebRandom } from '../platform/web/web-random.ts'
+import { type BrowserWebSocketConstructor, WebTransport } from '../io/net/web/web-transport.ts'
+import { isTracingSdkRegistered } from '../io/platform/web/open-telemetry-sdk.ts'
+import { createWebClock } from '../io/platform/web/web-clock.ts'
+import { warnOnConsole } from '../io/platform/web/web-console.ts'
+import { createWebCpu } from '../io/platform/web/web-cpu.ts'
+import { createWebHashing } from '../io/platform/web/web-hashing.ts'
+import { createWebRandom } from '../io/platform/web/web-random.ts'
 import { Client } from './client.ts'
 import { type CreateClientOptions, resolveCreateClientOptions } from './common/client-options.ts'
 import { createDefaultLog } from './common/default-log.ts'
@@ -16,6 +16,7 @@ import { rejectNodeOnlyTlsOptions } from './common/tls-option.ts'
 export type { Log, LogFields } from '../base/log.ts'
 export type { Logger } from '../base/logger-adapter.ts'
 export type { Duration, Size } from '../base/units.ts'
+export type { RecordHeader } from '../formats/record/batch-builder.ts'
 export type { Acl, AclOperation, AclPattern, AclPermission, AclResource } from '../model/acls.ts'
 export { ERRORS, type ErrorName, type ErrorRow } from '../model/error-codes.ts'
 export { type EpochPosition, VltavaError, type VltavaErrorOptions } from '../model/errors.ts'
@@ -28,7 +29,6 @@ export type { Quota, QuotaEntity, QuotaName, QuotaValues } from '../model/quotas
 export type { TimerSchedule } from '../model/timers/schedule.ts'
 export type { IsolationLevel, TransactionState } from '../model/transactions/transaction.ts'
 export type { ScramMechanism, UserListing } from '../model/users.ts'
-export type { RecordHeader } from '../record/batch-builder.ts'
 export type { AclAdmin, AclFilter, NewAcl } from './admin/acl-admin.ts'
 export type {
   Admin,
@@ -52,34 +52,6 @@ export type {
   ReplicaRoleOptions,
   TimeoutOptions,
 } from './admin/admin-options.ts'
-export type { BackupAdmin } from './admin/backups/backup-admin.ts'
-export type {
-  BackupDescription,
-  BackupProblem,
-  BackupVerification,
-  CreateBackupOptions,
-  DeleteBackupOptions,
-  ListBackupsOptions,
-  StartBackupOptions,
-  StoreCheck,
-  VerifyBackupOptions,
-  WaitForBackupOptions,
-} from './admin/backups/backup-types.ts'
-export type { RestoreAdmin } from './admin/backups/restore-admin.ts'
-export type {
-  InPlaceHistory,
-  RestoreDescription,
-  StartRestoreOptions,
-  WaitForDownloadOptions,
-  WaitForRestoreOptions,
-} from './admin/backups/restore-types.ts'
-export type {
-  MissingHistory,
-  StoreAdmin,
-  TakeOverOptions,
-  TakeoverPlan,
-  UnknownObjects,
-} from './admin/backups/store-admin.ts'
 export type { BalanceOptions } from './admin/balance/balance-cluster.ts'
 export type {
   BalanceMove,
@@ -132,6 +104,34 @@ export type {
   PartitionCounts,
   QuorumHealth,
 } from './admin/health/health-report.ts'
+export type { BackupAdmin } from './admin/object-storage/backup-admin.ts'
+export type {
+  BackupDescription,
+  BackupProblem,
+  BackupVerification,
+  CreateBackupOptions,
+  DeleteBackupOptions,
+  ListBackupsOptions,
+  StartBackupOptions,
+  StoreCheck,
+  VerifyBackupOptions,
+  WaitForBackupOptions,
+} from './admin/object-storage/backup-types.ts'
+export type { RestoreAdmin } from './admin/object-storage/restore-admin.ts'
+export type {
+  InPlaceHistory,
+  RestoreDescription,
+  StartRestoreOptions,
+  WaitForDownloadOptions,
+  WaitForRestoreOptions,
+} from './admin/object-storage/restore-types.ts'
+export type {
+  MissingHistory,
+  StoreAdmin,
+  TakeOverOptions,
+  TakeoverPlan,
+  UnknownObjects,
+} from './admin/object-storage/store-admin.ts'
 export type { Permissions, PermissionsOptions } from './admin/permissions.ts'
 export type {
   JobAddress,
@@ -245,13 +245,13 @@ export type {
 } from './dead-letters/dead-letters.ts'
 export type { DeadLetter } from './dead-letters/letter-scan.ts'
 export type { ReplayResult } from './dead-letters/replay-result.ts'
-export type { CommitOptions, GroupConsumer } from './group/group-consumer.ts'
-export type { GroupConsumerHealth, HeldPartitionHealth } from './group/group-health.ts'
-export type { GroupConsumerOptions, Stall } from './group/group-options.ts'
-export type { TopicPosition } from './group/owned-partition.ts'
-export { PermanentError } from './group/permanent-error.ts'
-export type { HandlerContext, RecordHandler, RetryOptions, RunOptions } from './group/run-options.ts'
 export type { AwaitedRecord, WaitForGroupOptions } from './group-wait/wait-arguments.ts'
+export type { CommitOptions, GroupConsumer } from './groups/group-consumer.ts'
+export type { GroupConsumerHealth, HeldPartitionHealth } from './groups/group-health.ts'
+export type { GroupConsumerOptions, Stall } from './groups/group-options.ts'
+export type { TopicPosition } from './groups/owned-partition.ts'
+export { PermanentError } from './groups/permanent-error.ts'
+export type { HandlerContext, RecordHandler, RetryOptions, RunOptions } from './groups/run-options.ts'
 export type { AppendReceipt } from './keys/append-api.ts'
 export type { ErasureStatus, PendingErasure } from './keys/erasure-status.ts'
 export type { Producer } from './producer/producer.ts'
@@ -265,8 +265,8 @@ export type {
   TimerAddress,
   WithOptionalDelay,
 } from './producer/timer-record.ts'
-export type { QueueWorkerHealth } from './queue/queue-health.ts'
-export { RetryLater } from './queue/retry-later.ts'
+export type { QueueWorkerHealth } from './queues/queue-health.ts'
+export { RetryLater } from './queues/retry-later.ts'
 export type { ReadFrom } from './reads/replica-choice.ts'
 export type { BlockedPartition } from './reads/transaction-wait.ts'
 export type { ReadResult } from './session/one-shot-reader.ts'

@@ -11,18 +11,18 @@ import { Consumer } from './consumer/consumer.ts'
 import { type ConsumerOptions, resolveConsumerOptions } from './consumer/consumer-options.ts'
 import { countPendingLetters, DeadLetters } from './dead-letters/dead-letters.ts'
 import type { DeadLetterHost } from './dead-letters/letter-scan.ts'
-import { GroupConsumer } from './group/group-consumer.ts'
+import { GroupWaits } from './group-wait/group-waits.ts'
+import { GroupConsumer } from './groups/group-consumer.ts'
 import {
   type GroupConsumerOptions,
   type ResolvedGroupOptions,
   resolveGroupOptions,
-} from './group/group-options.ts'
-import { GroupWaits } from './group-wait/group-waits.ts'
+} from './groups/group-options.ts'
 import { KeyClient } from './keys/key-client.ts'
 import { CLOSE_OPTIONS, Producer } from './producer/producer.ts'
 import { type ProducerOptions, resolveProducerOptions } from './producer/producer-options.ts'
-import { LastAttemptGate } from './queue/last-attempt-gate.ts'
-import type { QueueConsumer } from './queue/queue-consumer.ts'
+import { LastAttemptGate } from './queues/last-attempt-gate.ts'
+import type { QueueConsumer } from './queues/queue-consumer.ts'
 import type { TokenPositions } from './reads/token-positions.ts'
 import { OneShotReader, type ReadResult } from './session/one-shot-reader.ts'
 import type { ReadOptions } from './session/read-options.ts'

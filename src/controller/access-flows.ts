@@ -1,16 +1,12 @@
 // Handlers for user, ACL and quota requests. The broker that forwarded the request has already authorized it.
 import type { Clock } from '../base/clock.ts'
-import type { AccessImage } from '../metadata/cluster-image.ts'
-import type { Decision, MetadataChangeResponse } from '../metadata/decisions/decision.ts'
-import type { AccessContext, AuthorizerConfig } from '../metadata/security/access-decision.ts'
-import { decideCreateAcls, decideDeleteAcls } from '../metadata/security/decide-acls.ts'
-import { decideAlterQuotas } from '../metadata/security/decide-quotas.ts'
-import { decideAlterUser } from '../metadata/security/decide-user.ts'
-import { Paginator } from '../metadata/security/paginator.ts'
-import { aclMatcher } from '../model/acl-filter.ts'
-import { quotaMatcher, toQuotaValueList } from '../model/quotas.ts'
-import { toUserListing } from '../model/users.ts'
-import type { Router } from '../net/router.ts'
+import type { AccessImage } from '../core/metadata/cluster-image.ts'
+import type { Decision, MetadataChangeResponse } from '../core/metadata/decisions/decision.ts'
+import type { AccessContext, AuthorizerConfig } from '../core/metadata/security/access-decision.ts'
+import { decideCreateAcls, decideDeleteAcls } from '../core/metadata/security/decide-acls.ts'
+import { decideAlterQuotas } from '../core/metadata/security/decide-quotas.ts'
+import { decideAlterUser } from '../core/metadata/security/decide-user.ts'
+import { Paginator } from '../core/metadata/security/paginator.ts'
 import {
   alterQuotas,
   alterUser,
@@ -19,7 +15,11 @@ import {
   describeAcls,
   describeQuotas,
   describeUsers,
-} from '../protocol/security/access-admin.ts'
+} from '../formats/protocol/security/access-admin.ts'
+import type { Router } from '../io/net/router.ts'
+import { aclMatcher } from '../model/acl-filter.ts'
+import { quotaMatcher, toQuotaValueList } from '../model/quotas.ts'
+import { toUserListing } from '../model/users.ts'
 import type { Controller } from './controller.ts'
 
 const BROKERS_APPLY_WAIT_MS = 2_000

@@ -9,8 +9,8 @@ import {
   nonVotersOf,
   type ObservedController,
   type QuorumObservation,
-} from '../metadata/decisions/decide-auto-join.ts'
-import { hasVote } from '../metadata/vote-changes.ts'
+} from '../core/metadata/decisions/decide-auto-join.ts'
+import { hasVote } from '../core/metadata/vote-changes.ts'
 import { VltavaError } from '../model/errors.ts'
 import type { DirectoryId, NodeId } from '../model/ids.ts'
 import { QUORUM_MEMBERS_MAX } from '../model/limits.ts'

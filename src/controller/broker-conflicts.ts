@@ -1,10 +1,11 @@
 // Refuses brokers that have applied metadata which this controller's log lacks. Following the older history would make them delete
 // or truncate logs by assignments and leaders that were replaced long ago.
+
+import type { Connection } from '../io/net/connection.ts'
 import { VltavaError } from '../model/errors.ts'
 import type { NodeId } from '../model/ids.ts'
 import { lacksPosition, METADATA_CONFLICT_ADVICE, type MetadataPosition } from '../model/metadata-lineage.ts'
 import type { NodeFinding } from '../model/problems.ts'
-import type { Connection } from '../net/connection.ts'
 import { peerIdentity } from './broker-flows.ts'
 import { COMMAND_TIMEOUT_MS } from './controller-environment.ts'
 import { conflictMessage, type LineageGuardOptions } from './lineage-guard.ts'

@@ -4,14 +4,18 @@
 import { ThresholdWaiters } from '../base/async/threshold-waiters.ts'
 import { setTimerAfterIo } from '../base/async/timer-after-io.ts'
 import type { Clock, Timer } from '../base/clock.ts'
-import { BrokerHealth, type HealthReport } from '../metadata/broker-health.ts'
-import { BrokerLiveness, type ExpiredBroker, type LivenessSettings } from '../metadata/broker-liveness.ts'
-import type { BrokerImage, ClusterImage } from '../metadata/cluster-image.ts'
-import type { IncarnationLiveness } from '../metadata/decisions/decide-broker-removal.ts'
-import { LeaderHandover } from '../metadata/decisions/decide-hand-over.ts'
+import { BrokerHealth, type HealthReport } from '../core/metadata/broker-health.ts'
+import {
+  BrokerLiveness,
+  type ExpiredBroker,
+  type LivenessSettings,
+} from '../core/metadata/broker-liveness.ts'
+import type { BrokerImage, ClusterImage } from '../core/metadata/cluster-image.ts'
+import type { IncarnationLiveness } from '../core/metadata/decisions/decide-broker-removal.ts'
+import { LeaderHandover } from '../core/metadata/decisions/decide-hand-over.ts'
+import { describeReplicas } from '../formats/protocol/describe-replicas.ts'
+import type { Connection, PeerIdentity } from '../io/net/connection.ts'
 import type { IncarnationId, MetadataOffset, NodeId } from '../model/ids.ts'
-import type { Connection, PeerIdentity } from '../net/connection.ts'
-import { describeReplicas } from '../protocol/describe-replicas.ts'
 
 const FENCE_RETRY_MIN_MS = 50
 

@@ -3,10 +3,10 @@
 import { assert } from '../base/assert.ts'
 import { InterruptibleSleep } from '../base/async/interruptible-sleep.ts'
 import type { Clock } from '../base/clock.ts'
+import type { Entry, Snapshot } from '../core/raft/types.ts'
 import { VltavaError } from '../model/errors.ts'
 import type { MetadataOffset } from '../model/ids.ts'
 import { NODES_MAX } from '../model/limits.ts'
-import type { Entry, Snapshot } from '../raft/types.ts'
 
 /** Maximum bytes of log entries per response (but at least one entry), to stay below the 4 MiB limit on a frame's header. */
 const READ_MAX_BYTES = 2 * 1024 * 1024

@@ -3,12 +3,12 @@ import type { ChecksumsAndCodecs } from '../base/cpu.ts'
 import type { Log } from '../base/log.ts'
 import type { Process } from '../base/process.ts'
 import type { Random } from '../base/random.ts'
-import type { ComponentSettings } from '../metadata/settings/node-settings.ts'
+import type { ComponentSettings } from '../core/metadata/settings/node-settings.ts'
+import type { ResponseOf } from '../formats/protocol/api.ts'
+import type { Connection } from '../io/net/connection.ts'
+import type { FileSystem } from '../io/storage/files/file-system.ts'
+import type { LogDirectory } from '../io/storage/log-directory.ts'
 import type { NodeId } from '../model/ids.ts'
-import type { Connection } from '../net/connection.ts'
-import type { ResponseOf } from '../protocol/api.ts'
-import type { FileSystem } from '../storage/files/file-system.ts'
-import type { LogDirectory } from '../storage/log-directory.ts'
 
 export interface ControllerEnvironment {
   readonly clock: Clock
@@ -19,7 +19,7 @@ export interface ControllerEnvironment {
   readonly process: Process
 }
 
-/** The controller's settings from src/metadata/settings/node-settings.ts. Each field is a getter for the current value. */
+/** The controller's settings from src/core/metadata/settings/node-settings.ts. Each field is a getter for the current value. */
 export type ControllerSettings = ComponentSettings<'controller'> & {
   /** The value of auto.finalize. */
   readonly autoFinalize: string

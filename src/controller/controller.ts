@@ -4,27 +4,30 @@ import { assert } from '../base/assert.ts'
 import type { TaskRun } from '../base/async/task-monitor.ts'
 import type { TaskScope } from '../base/async/task-scope.ts'
 import { NEVER } from '../base/async/task-scope.ts'
-import type { ExpiredBroker } from '../metadata/broker-liveness.ts'
-import { type ClusterImage, EMPTY_IMAGE } from '../metadata/cluster-image.ts'
-import { decidePreferredLeaders } from '../metadata/decisions/decide-elect-leader.ts'
-import { decideFenceBroker } from '../metadata/decisions/decide-fence-broker.ts'
-import { decideFormCluster, type InitialClusterConfig } from '../metadata/decisions/decide-form-cluster.ts'
-import type { Decision, DecisionContext } from '../metadata/decisions/decision.ts'
-import { applyBatch } from '../metadata/image-apply.ts'
-import { type MetadataRecord, metadataBatchSchema } from '../metadata/metadata-records.ts'
+import type { ExpiredBroker } from '../core/metadata/broker-liveness.ts'
+import { type ClusterImage, EMPTY_IMAGE } from '../core/metadata/cluster-image.ts'
+import { decidePreferredLeaders } from '../core/metadata/decisions/decide-elect-leader.ts'
+import { decideFenceBroker } from '../core/metadata/decisions/decide-fence-broker.ts'
+import {
+  decideFormCluster,
+  type InitialClusterConfig,
+} from '../core/metadata/decisions/decide-form-cluster.ts'
+import type { Decision, DecisionContext } from '../core/metadata/decisions/decision.ts'
+import { applyBatch } from '../core/metadata/image-apply.ts'
+import { type MetadataRecord, metadataBatchSchema } from '../core/metadata/metadata-records.ts'
 import {
   downgradeRecords,
   inFinalizedFormats,
   nodesBelowMetadataVersion,
   type QuorumMember,
-} from '../metadata/readable-records.ts'
-import { SpeculativeImage } from '../metadata/speculative-image.ts'
+} from '../core/metadata/readable-records.ts'
+import { SpeculativeImage } from '../core/metadata/speculative-image.ts'
+import type { Entry, Snapshot, VoterKey } from '../core/raft/types.ts'
+import { decodeWire, encodeWire } from '../formats/protocol/wire/codec.ts'
 import { VltavaError } from '../model/errors.ts'
 import type { IncarnationId, NodeId } from '../model/ids.ts'
 import { METADATA_VERSION } from '../model/metadata-format-changes.ts'
 import { EMPTY_LINEAGE, extendLineage, type Lineage } from '../model/metadata-lineage.ts'
-import { decodeWire, encodeWire } from '../protocol/wire/codec.ts'
-import type { Entry, Snapshot, VoterKey } from '../raft/types.ts'
 import { BrokerSessions } from './broker-sessions.ts'
 import { CommittedLog } from './committed-log.ts'
 import type { ControllerEnvironment, ControllerSettings } from './controller-environment.ts'

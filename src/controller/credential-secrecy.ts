@@ -1,7 +1,7 @@
 // Keeps SCRAM salts and keys inside the cluster, since they would allow offline password guessing (SEC-36).
-import type { ClusterImage } from '../metadata/cluster-image.ts'
-import { type MetadataRecord, metadataBatchSchema } from '../metadata/metadata-records.ts'
-import { decodeWire, encodeWire } from '../protocol/wire/codec.ts'
+import type { ClusterImage } from '../core/metadata/cluster-image.ts'
+import { type MetadataRecord, metadataBatchSchema } from '../core/metadata/metadata-records.ts'
+import { decodeWire, encodeWire } from '../formats/protocol/wire/codec.ts'
 import type { ControllerEnvironment } from './controller-environment.ts'
 
 const NO_BYTES = new Uint8Array(0)

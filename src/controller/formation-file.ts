@@ -1,11 +1,12 @@
 // The metadata/formation file: the cluster id, the initial voters, and whether this node may vote.
+
+import { type Infer, SchemaError } from '../base/schema.ts'
+import { clusterBootstrapSchema } from '../formats/protocol/quorum.ts'
+import { AtomicFile, isObject } from '../io/storage/files/atomic-file.ts'
+import { joinPath } from '../io/storage/files/file-system.ts'
 import { VltavaError } from '../model/errors.ts'
 import { directoryIdSchema } from '../model/id-schemas.ts'
 import type { DirectoryId } from '../model/ids.ts'
-import { clusterBootstrapSchema } from '../protocol/quorum.ts'
-import { type Infer, SchemaError } from '../schema/schema.ts'
-import { AtomicFile, isObject } from '../storage/files/atomic-file.ts'
-import { joinPath } from '../storage/files/file-system.ts'
 import type { ControllerEnvironment } from './controller-environment.ts'
 
 export type Formation = Infer<typeof clusterBootstrapSchema>

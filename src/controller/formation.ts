@@ -4,14 +4,14 @@
 // cluster joins as a learner, and the active controller then gives it a vote (ADR 65).
 import { InterruptibleSleep } from '../base/async/interruptible-sleep.ts'
 import { toBase64Url } from '../base/bytes.ts'
-import { sameMembers } from '../metadata/partition-change.ts'
+import { sameMembers } from '../core/metadata/partition-change.ts'
+import type { ResponseOf } from '../formats/protocol/api.ts'
+import { quorumProbe } from '../formats/protocol/quorum.ts'
+import { backoffMs } from '../io/net/backoff.ts'
 import { toVltavaError, VltavaError } from '../model/errors.ts'
 import type { ClusterId, NodeId } from '../model/ids.ts'
 import { ROUND_TRIP_TIMEOUT_MS } from '../model/limits.ts'
 import type { NodeFinding } from '../model/problems.ts'
-import { backoffMs } from '../net/backoff.ts'
-import type { ResponseOf } from '../protocol/api.ts'
-import { quorumProbe } from '../protocol/quorum.ts'
 import type { ConnectPeer, ControllerDirectory, ControllerEnvironment } from './controller-environment.ts'
 import { type Formation, FormationFile, type QuorumMembership } from './formation-file.ts'
 

@@ -1,8 +1,8 @@
 // Automatic preferred leader election, run periodically and shortly after brokers return. Without it, a restarted broker would
 // never get its leaderships back.
 import type { Clock, Timer } from '../base/clock.ts'
-import { type ClusterImage, isBrokerActive } from '../metadata/cluster-image.ts'
-import { hasLeaderImbalance } from '../metadata/decisions/decide-elect-leader.ts'
+import { type ClusterImage, isBrokerActive } from '../core/metadata/cluster-image.ts'
+import { hasLeaderImbalance } from '../core/metadata/decisions/decide-elect-leader.ts'
 import type { ControllerSettings } from './controller-environment.ts'
 
 /** Debounce delay after a broker state change, so that leaders move only once when several nodes start in sequence. */

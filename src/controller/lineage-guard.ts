@@ -1,4 +1,7 @@
 import type { Task, TaskScope } from '../base/async/task-scope.ts'
+import type { Message } from '../core/raft/messages.ts'
+import { isLeaderMessage } from '../core/raft/step-message.ts'
+import type { EntryId } from '../core/raft/types.ts'
 import type { IncarnationId, NodeId } from '../model/ids.ts'
 import {
   extendLineage,
@@ -11,9 +14,6 @@ import {
   type MetadataPosition,
 } from '../model/metadata-lineage.ts'
 import type { NodeFinding } from '../model/problems.ts'
-import type { Message } from '../raft/messages.ts'
-import { isLeaderMessage } from '../raft/step-message.ts'
-import type { EntryId } from '../raft/types.ts'
 import type { Controller } from './controller.ts'
 import type { ControllerEnvironment } from './controller-environment.ts'
 import type { RaftDriver } from './raft-driver.ts'

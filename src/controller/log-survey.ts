@@ -1,14 +1,14 @@
 // Requests the logs of leaderless partitions from their live replicas, like GetReplicaLogInfo in KIP-966.
 import type { TaskScope } from '../base/async/task-scope.ts'
 import type { Clock } from '../base/clock.ts'
-import { type BrokerImage, type ClusterImage, isBrokerActive } from '../metadata/cluster-image.ts'
-import type { TopicAndPartitionImage } from '../metadata/partition-change.ts'
-import type { BrokerLogReports, LogSurvey } from '../metadata/replica-logs.ts'
+import { type BrokerImage, type ClusterImage, isBrokerActive } from '../core/metadata/cluster-image.ts'
+import type { TopicAndPartitionImage } from '../core/metadata/partition-change.ts'
+import type { BrokerLogReports, LogSurvey } from '../core/metadata/replica-logs.ts'
+import type { RequestOf } from '../formats/protocol/api.ts'
+import { describeLogEnds } from '../formats/protocol/unclean-elections.ts'
 import { VltavaError } from '../model/errors.ts'
 import { type LeaderEpoch, type NodeId, type PartitionKey, partitionKey } from '../model/ids.ts'
 import { electionPages, type LogReport } from '../model/unclean-election.ts'
-import type { RequestOf } from '../protocol/api.ts'
-import { describeLogEnds } from '../protocol/unclean-elections.ts'
 import type { BrokerSessions } from './broker-sessions.ts'
 
 /** The pause before a broker is asked again for logs that it is still opening. */

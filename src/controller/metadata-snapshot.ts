@@ -1,14 +1,14 @@
 // The metadata snapshot format, on disk and on the wire: record batches with one snapshot record per value, and the Raft term as
 // the leader epoch.
 import type { ChecksumsAndCodecs } from '../base/cpu.ts'
-import type { ClusterImage } from '../metadata/cluster-image.ts'
-import { imageOfRecords, recordsOfImage } from '../metadata/image-snapshot.ts'
-import { type SnapshotRecord, snapshotRecordSchema } from '../metadata/snapshot-records.ts'
+import type { ClusterImage } from '../core/metadata/cluster-image.ts'
+import { imageOfRecords, recordsOfImage } from '../core/metadata/image-snapshot.ts'
+import { type SnapshotRecord, snapshotRecordSchema } from '../core/metadata/snapshot-records.ts'
+import type { Snapshot, VoterKey } from '../core/raft/types.ts'
+import { decodeWire, encodeWire } from '../formats/protocol/wire/codec.ts'
+import { packValues, unpackValues } from '../formats/record/batch-values.ts'
 import { VltavaError } from '../model/errors.ts'
 import type { Lineage } from '../model/metadata-lineage.ts'
-import { decodeWire, encodeWire } from '../protocol/wire/codec.ts'
-import type { Snapshot, VoterKey } from '../raft/types.ts'
-import { packValues, unpackValues } from '../record/batch-values.ts'
 
 export interface SnapshotState {
   readonly image: ClusterImage

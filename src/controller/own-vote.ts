@@ -1,7 +1,7 @@
 // Whether this controller still waits for its vote, for the in-sync check. Only committed metadata counts, and only once the node
 // has caught up: the log of a disk that was away still shows the vote that it had then.
-import type { ClusterImage } from '../metadata/cluster-image.ts'
-import { type ControllerIdentity, hasVote, isRemovedByOperator } from '../metadata/vote-changes.ts'
+import type { ClusterImage } from '../core/metadata/cluster-image.ts'
+import { type ControllerIdentity, hasVote, isRemovedByOperator } from '../core/metadata/vote-changes.ts'
 import type { DirectoryId, NodeId } from '../model/ids.ts'
 import { VOTERS_MAX } from '../model/limits.ts'
 

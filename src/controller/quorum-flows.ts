@@ -1,29 +1,29 @@
 import { InterruptibleSleep } from '../base/async/interruptible-sleep.ts'
 import type { Clock } from '../base/clock.ts'
 import type { Log } from '../base/log.ts'
+import { SchemaError } from '../base/schema.ts'
 import {
   decideAddVoter,
   decideRemoveVoter,
   type VotersChanged,
-} from '../metadata/decisions/decide-change-voters.ts'
-import { decideFinalize } from '../metadata/decisions/decide-finalize.ts'
-import { hasVote } from '../metadata/vote-changes.ts'
-import { VltavaError } from '../model/errors.ts'
-import type { DirectoryId, NodeId } from '../model/ids.ts'
-import { QUORUM_MEMBERS_MAX } from '../model/limits.ts'
-import { METADATA_VERSION } from '../model/metadata-format-changes.ts'
-import type { Call } from '../net/router.ts'
-import type { RequestOf, ResponseOf } from '../protocol/api.ts'
-import type { raftMessage } from '../protocol/quorum.ts'
+} from '../core/metadata/decisions/decide-change-voters.ts'
+import { decideFinalize } from '../core/metadata/decisions/decide-finalize.ts'
+import { hasVote } from '../core/metadata/vote-changes.ts'
+import { type Message, raftMessageSchema } from '../core/raft/messages.ts'
+import type { RequestOf, ResponseOf } from '../formats/protocol/api.ts'
+import type { raftMessage } from '../formats/protocol/quorum.ts'
 import type {
   addVoter,
   describeQuorum,
   finalizeUpgrade,
   removeVoter,
   transferController,
-} from '../protocol/quorum-admin.ts'
-import { type Message, raftMessageSchema } from '../raft/messages.ts'
-import { SchemaError } from '../schema/schema.ts'
+} from '../formats/protocol/quorum-admin.ts'
+import type { Call } from '../io/net/router.ts'
+import { VltavaError } from '../model/errors.ts'
+import type { DirectoryId, NodeId } from '../model/ids.ts'
+import { QUORUM_MEMBERS_MAX } from '../model/limits.ts'
+import { METADATA_VERSION } from '../model/metadata-format-changes.ts'
 import type { AutoJoiner } from './auto-joiner.ts'
 import { peerIdentity } from './broker-flows.ts'
 import type { Controller } from './controller.ts'

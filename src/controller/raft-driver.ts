@@ -6,10 +6,9 @@ import { AdaptiveTimeout } from '../base/async/adaptive-timeout.ts'
 import { InterruptibleSleep } from '../base/async/interruptible-sleep.ts'
 import { WakeTimer } from '../base/async/wake-timer.ts'
 import type { Timer } from '../base/clock.ts'
-import type { VoterChange as MetadataVoterChange } from '../metadata/decisions/decision.ts'
-import { VltavaError } from '../model/errors.ts'
-import type { ReceivedMessage } from '../raft/messages.ts'
-import type { RaftNode } from '../raft/raft-node.ts'
+import type { VoterChange as MetadataVoterChange } from '../core/metadata/decisions/decision.ts'
+import type { ReceivedMessage } from '../core/raft/messages.ts'
+import type { RaftNode } from '../core/raft/raft-node.ts'
 import type {
   Entry,
   FollowerStatus,
@@ -19,9 +18,10 @@ import type {
   Snapshot,
   VoterChange,
   VoterChangeResult,
-} from '../raft/types.ts'
-import type { VoterSet } from '../raft/voter-history.ts'
-import { isTransientFailure } from '../storage/files/storage-failure.ts'
+} from '../core/raft/types.ts'
+import type { VoterSet } from '../core/raft/voter-history.ts'
+import { isTransientFailure } from '../io/storage/files/storage-failure.ts'
+import { VltavaError } from '../model/errors.ts'
 import type { ControllerEnvironment } from './controller-environment.ts'
 import { PendingReads } from './pending-reads.ts'
 import type { RaftPeers } from './raft-peers.ts'

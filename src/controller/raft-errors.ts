@@ -1,5 +1,5 @@
+import type { LeaderTransferResult, VoterChangeRejection, VoterChangeResult } from '../core/raft/types.ts'
 import { VltavaError } from '../model/errors.ts'
-import type { LeaderTransferResult, VoterChangeRejection, VoterChangeResult } from '../raft/types.ts'
 
 type RejectedProposal = Exclude<VoterChangeResult, { readonly kind: 'accepted' | 'not-leader' }>
 

@@ -1,13 +1,13 @@
 // A controller's outgoing Raft connections, to the other voters and to learners. Raft tolerates message loss, so messages that
 // cannot be sent soon are dropped.
 import type { Timer } from '../base/clock.ts'
+import { type Message, raftMessageSchema } from '../core/raft/messages.ts'
+import { raftMessage } from '../formats/protocol/quorum.ts'
+import { backoffMs } from '../io/net/backoff.ts'
+import type { Connection } from '../io/net/connection.ts'
 import { toVltavaError } from '../model/errors.ts'
 import type { DirectoryId, IncarnationId, NodeId } from '../model/ids.ts'
 import type { LogSummary } from '../model/metadata-lineage.ts'
-import { backoffMs } from '../net/backoff.ts'
-import type { Connection } from '../net/connection.ts'
-import { raftMessage } from '../protocol/quorum.ts'
-import { type Message, raftMessageSchema } from '../raft/messages.ts'
 import type { ConnectPeer, ControllerEnvironment } from './controller-environment.ts'
 
 /** Maximum messages queued per disconnected peer; enough for the first election at startup. */

@@ -4,15 +4,25 @@ import type { TaskRun } from '../base/async/task-monitor.ts'
 import type { Task, TaskScope } from '../base/async/task-scope.ts'
 import type { Clock, Timer } from '../base/clock.ts'
 import type { Log } from '../base/log.ts'
-import { type ClusterImage, topicNamed } from '../metadata/cluster-image.ts'
+import { type ClusterImage, topicNamed } from '../core/metadata/cluster-image.ts'
 import {
   type AdjustmentFacts,
   decideAdjustReplicas,
   needsAdjustment,
   obstacleTo,
-} from '../metadata/decisions/decide-adjust-replicas.ts'
-import { decideReplicationFactor, partitionsLeft } from '../metadata/decisions/decide-replication-factor.ts'
-import { highestInternalFactors } from '../metadata/replication-factor.ts'
+} from '../core/metadata/decisions/decide-adjust-replicas.ts'
+import {
+  decideReplicationFactor,
+  partitionsLeft,
+} from '../core/metadata/decisions/decide-replication-factor.ts'
+import { highestInternalFactors } from '../core/metadata/replication-factor.ts'
+import type { RequestOf } from '../formats/protocol/api.ts'
+import type { brokerHeartbeat } from '../formats/protocol/broker-lifecycle.ts'
+import type {
+  alterReplicationFactor,
+  describeReplicationFactor,
+} from '../formats/protocol/replication-factor.ts'
+import type { Call } from '../io/net/router.ts'
 import { VltavaError } from '../model/errors.ts'
 import {
   type NodeId,
@@ -22,10 +32,6 @@ import {
   type TopicPartition,
 } from '../model/ids.ts'
 import { checkExistingTopicName, isCoordinatorTopic } from '../model/topic-name.ts'
-import type { Call } from '../net/router.ts'
-import type { RequestOf } from '../protocol/api.ts'
-import type { brokerHeartbeat } from '../protocol/broker-lifecycle.ts'
-import type { alterReplicationFactor, describeReplicationFactor } from '../protocol/replication-factor.ts'
 import type { Controller } from './controller.ts'
 import type { Reply } from './controller-environment.ts'
 

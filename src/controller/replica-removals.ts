@@ -11,24 +11,24 @@ import {
   isBrokerUnfenced,
   type PartitionImage,
   partitionOf,
-} from '../metadata/cluster-image.ts'
+} from '../core/metadata/cluster-image.ts'
 import {
   awaitsRemovalCheck,
   decideReplicaRemoval,
   isRemovalCheckCurrent,
-} from '../metadata/decisions/decide-replica-removal.ts'
-import { addingReplicas, removingReplicas } from '../metadata/reassignment.ts'
-import { VltavaError } from '../model/errors.ts'
-import { type NodeId, type PartitionKey, partitionKey, type TopicPartition } from '../model/ids.ts'
-import { untrustedRanges } from '../model/tiering/log-damage.ts'
-import { describeRanges, type OffsetRange } from '../model/tiering/offset-ranges.ts'
-import type { Connection } from '../net/connection.ts'
+} from '../core/metadata/decisions/decide-replica-removal.ts'
+import { addingReplicas, removingReplicas } from '../core/metadata/reassignment.ts'
 import {
   CONCURRENT_REMOVAL_CHECKS_MAX,
   findLastCopies,
   type KeptLog,
   verifyReplica,
-} from '../protocol/replica-removal.ts'
+} from '../formats/protocol/replica-removal.ts'
+import type { Connection } from '../io/net/connection.ts'
+import { VltavaError } from '../model/errors.ts'
+import { type NodeId, type PartitionKey, partitionKey, type TopicPartition } from '../model/ids.ts'
+import { untrustedRanges } from '../model/object-storage/log-damage.ts'
+import { describeRanges, type OffsetRange } from '../model/object-storage/offset-ranges.ts'
 import type { Controller } from './controller.ts'
 import type { ControllerEnvironment } from './controller-environment.ts'
 import type { ReplicaAdjuster } from './replica-adjuster.ts'

@@ -4,12 +4,12 @@
 
 import { concatBytes } from '../base/bytes.ts'
 import { messageWithCauses } from '../base/error-causes.ts'
-import type { ClusterImage } from '../metadata/cluster-image.ts'
+import type { ClusterImage } from '../core/metadata/cluster-image.ts'
+import { SNAPSHOT_MAX_BYTES } from '../core/raft/messages.ts'
+import type { EntryId, Snapshot } from '../core/raft/types.ts'
+import { readSmallFile, removeIfPresent, writeFully } from '../io/storage/files/file-io.ts'
+import { joinPath } from '../io/storage/files/file-system.ts'
 import { VltavaError } from '../model/errors.ts'
-import { SNAPSHOT_MAX_BYTES } from '../raft/messages.ts'
-import type { EntryId, Snapshot } from '../raft/types.ts'
-import { readSmallFile, removeIfPresent, writeFully } from '../storage/files/file-io.ts'
-import { joinPath } from '../storage/files/file-system.ts'
 import type { ControllerEnvironment } from './controller-environment.ts'
 import { decodeSnapshot, voterKeysOf } from './metadata-snapshot.ts'
 

@@ -1,31 +1,31 @@
 // The active controller's unclean elections. Each surveys the replicas' logs first, and then decides in one synchronous step, which
 // discards the reports that the metadata has outdated meanwhile.
 import { NEVER, type TaskLoop, type TaskScope } from '../base/async/task-scope.ts'
-import { type ClusterImage, partitionOf } from '../metadata/cluster-image.ts'
-import { decideElectLeaders } from '../metadata/decisions/decide-elect-leader.ts'
-import { awaitsComparison } from '../metadata/decisions/decide-log-comparison.ts'
+import { type ClusterImage, partitionOf } from '../core/metadata/cluster-image.ts'
+import { decideElectLeaders } from '../core/metadata/decisions/decide-elect-leader.ts'
+import { awaitsComparison } from '../core/metadata/decisions/decide-log-comparison.ts'
 import {
   decidePlannedElections,
   planUncleanElection,
   selectPartitions,
-} from '../metadata/decisions/decide-unclean-election.ts'
+} from '../core/metadata/decisions/decide-unclean-election.ts'
 import {
   type RecoveryWait,
   recoverablePartitions,
   recoverPartition,
   waitsFor,
-} from '../metadata/decisions/decide-unclean-recovery.ts'
-import type { Decision, DecisionContext } from '../metadata/decisions/decision.ts'
-import type { ElectLeadersResult } from '../metadata/decisions/election-results.ts'
-import type { TopicAndPartitionImage } from '../metadata/partition-change.ts'
-import { type LogSurvey, replicaLogs } from '../metadata/replica-logs.ts'
+} from '../core/metadata/decisions/decide-unclean-recovery.ts'
+import type { Decision, DecisionContext } from '../core/metadata/decisions/decision.ts'
+import type { ElectLeadersResult } from '../core/metadata/decisions/election-results.ts'
+import type { TopicAndPartitionImage } from '../core/metadata/partition-change.ts'
+import { type LogSurvey, replicaLogs } from '../core/metadata/replica-logs.ts'
+import type { RequestOf, ResponseOf } from '../formats/protocol/api.ts'
+import type { electLeaders } from '../formats/protocol/elect-leaders.ts'
+import { wireErrorOrNone } from '../formats/protocol/error-schema.ts'
+import type { electUncleanLeaders, planUncleanElections } from '../formats/protocol/unclean-elections.ts'
 import { VltavaError } from '../model/errors.ts'
 import type { TopicPartition } from '../model/ids.ts'
 import { electionPages } from '../model/unclean-election.ts'
-import type { RequestOf, ResponseOf } from '../protocol/api.ts'
-import type { electLeaders } from '../protocol/elect-leaders.ts'
-import { wireErrorOrNone } from '../protocol/error-schema.ts'
-import type { electUncleanLeaders, planUncleanElections } from '../protocol/unclean-elections.ts'
 import {
   COMMAND_TIMEOUT_MS,
   type ControllerEnvironment,

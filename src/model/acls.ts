@@ -1,5 +1,5 @@
 // ACLs in Kafka's model: a principal from a host is allowed or denied an operation on a resource.
-import { oneOf, type Schema, struct, text } from '../schema/schema.ts'
+import { oneOf, type Schema, struct, text } from '../base/schema.ts'
 import { canonicalIpOrRange } from './ip-address.ts'
 import { IP_ADDRESS_MAX_CHARACTERS, PRINCIPAL_MAX_CHARACTERS, TOPIC_NAME_MAX_CHARACTERS } from './limits.ts'
 import { nameValidationError } from './plain-name.ts'

@@ -1,5 +1,5 @@
 // Schemas that validate ids received from the network or read from disk.
-import { integer, text } from '../schema/schema.ts'
+import { integer, text } from '../base/schema.ts'
 import type {
   BrokerEpoch,
   ClusterId,

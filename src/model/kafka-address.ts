@@ -1,5 +1,5 @@
 // The address of a Kafka listener in the metadata: host:port, with brackets around an IPv6 address.
-import { nullable, text, withOmittedFallback } from '../schema/schema.ts'
+import { nullable, text, withOmittedFallback } from '../base/schema.ts'
 
 export interface KafkaAddress {
   /** Without brackets, as Kafka's protocol carries it. */

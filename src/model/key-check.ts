@@ -1,5 +1,5 @@
 // The check that an existing topic must pass before it gets the key index: every key is in its murmur2 partition (ADR 102).
-import { type Infer, list, nullable, oneOf, struct } from '../schema/schema.ts'
+import { type Infer, list, nullable, oneOf, struct } from '../base/schema.ts'
 import { metadataOffsetSchema, offsetSchema, partitionIndexSchema } from './id-schemas.ts'
 import { PARTITIONS_PER_TOPIC_MAX } from './limits.ts'
 

@@ -1,5 +1,5 @@
 // A broker's report that the leader of a partition lacks records of another replica (ADR 92).
-import { type Infer, struct } from '../schema/schema.ts'
+import { type Infer, struct } from '../base/schema.ts'
 import { leaderEpochSchema, nodeIdSchema, partitionIndexSchema, topicIdSchema } from './id-schemas.ts'
 
 export const logConflictSchema = struct({

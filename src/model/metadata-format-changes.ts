@@ -1,9 +1,9 @@
 // Metadata format changes since 0.1.0, in order of introduction. A node exits on an unknown record, so the controller uses a new
-// form only once every node supports it, and writes the older form until then (metadata/readable-records.ts).
+// form only once every node supports it, and writes the older form until then (core/metadata/readable-records.ts).
 //
 // A release's metadata version is the number of entries here. Only append, and never change a released entry. A new field needs
 // an entry if a node that ignores it would build a different metadata image.
-import { integer } from '../schema/schema.ts'
+import { integer } from '../base/schema.ts'
 
 export type MetadataFormatChange =
   /** A new value for the `cause` field of a metadata record; `before` is written instead until every node supports it. */

@@ -1,7 +1,7 @@
 // Tells two histories of one cluster's metadata log apart. Raft takes an index and a term to identify an entry, but a voter on a
 // rolled-back disk can help to elect a second leader for a term. The first records of each term differ, though, so their checksum
 // identifies the leadership (docs/adr/0093-nodes-remember-the-metadata-they-applied.md).
-import { type Infer, integer, list, nullable, struct } from '../schema/schema.ts'
+import { type Infer, integer, list, nullable, struct } from '../base/schema.ts'
 
 /** Keeps a lineage below 4 KB. A node that has missed more terms than this is compared by its index alone. */
 export const LINEAGE_TERMS_MAX = 256

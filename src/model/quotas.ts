@@ -1,5 +1,5 @@
 // Quotas as the metadata stores them, with Kafka's entities and names.
-import { decimal, list, nullable, oneOf, type Schema, struct, text } from '../schema/schema.ts'
+import { decimal, list, nullable, oneOf, type Schema, struct, text } from '../base/schema.ts'
 import { canonicalIp } from './ip-address.ts'
 import { IP_ADDRESS_MAX_CHARACTERS, PRINCIPAL_MAX_CHARACTERS } from './limits.ts'
 import { nameValidationError } from './plain-name.ts'

@@ -1,4 +1,4 @@
-import { nullable, text, withOmittedFallback } from '../schema/schema.ts'
+import { nullable, text, withOmittedFallback } from '../base/schema.ts'
 import { VltavaError } from './errors.ts'
 import type { NodeId } from './ids.ts'
 import { RACK_MAX_CHARACTERS } from './limits.ts'

@@ -1,5 +1,5 @@
 // Apart from recovery.ts, because the handshake is part of the browser reader, which has a size budget.
-import { text } from '../schema/schema.ts'
+import { text } from '../base/schema.ts'
 
 /** The generation, which counts the recoveries of the cluster, and then a random part with a checksum. */
 export const RECOVERY_ID_FORMAT = {

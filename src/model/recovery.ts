@@ -1,6 +1,6 @@
 // A forced recovery (`vltava cluster recover`) keeps the cluster id, but starts a new history. Nodes of two histories must never
 // exchange a message (docs/adr/0068-a-recovery-starts-a-new-history.md).
-import { type Infer, integer, list, struct } from '../schema/schema.ts'
+import { type Infer, integer, list, struct } from '../base/schema.ts'
 import { leaderEpochSchema, metadataOffsetSchema, nodeIdSchema } from './id-schemas.ts'
 import type { ClusterId } from './ids.ts'
 import { NODES_MAX } from './limits.ts'

@@ -1,5 +1,5 @@
 // The schemas of a topic's replication factor, which the metadata log and the protocol share.
-import { type Infer, integer, nullable, struct } from '../schema/schema.ts'
+import { type Infer, integer, nullable, struct } from '../base/schema.ts'
 import { REPLICAS_MAX } from './limits.ts'
 
 export const replicationFactorSchema = integer(1, REPLICAS_MAX)

@@ -1,5 +1,5 @@
 // What replicas report for an unclean election, and what the controller makes of it (KIP-966, unclean recovery).
-import { boolean, type Infer, list, nullable, oneOf, optional, struct, text } from '../schema/schema.ts'
+import { boolean, type Infer, list, nullable, oneOf, optional, struct, text } from '../base/schema.ts'
 import {
   leaderEpochOrNoneSchema,
   leaderEpochSchema,

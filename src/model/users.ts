@@ -1,5 +1,5 @@
 // SCRAM users as stored in the metadata: derived keys, never the password (RFC 5802, section 3).
-import { bytes, integer, list, oneOf, type Schema, struct, text } from '../schema/schema.ts'
+import { bytes, integer, list, oneOf, type Schema, struct, text } from '../base/schema.ts'
 import {
   SCRAM_ITERATIONS_MAX,
   SCRAM_ITERATIONS_MIN,

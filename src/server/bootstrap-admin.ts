@@ -1,9 +1,9 @@
 // Creates the first user of a cluster from a password file, so that a cluster can require authentication from its first start.
 import type { BrokerNode } from '../broker/broker-node.ts'
 import { makeScramCredential } from '../client/common/auth.ts'
+import { alterUser } from '../formats/protocol/security/access-admin.ts'
 import { VltavaError } from '../model/errors.ts'
 import { SCRAM_MECHANISMS, userNameValidationError } from '../model/users.ts'
-import { alterUser } from '../protocol/security/access-admin.ts'
 import type { NodeConfig } from './config.ts'
 import { invalidSettingError } from './config-sources.ts'
 import type { Environment } from './node-environment.ts'

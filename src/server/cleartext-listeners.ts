@@ -1,5 +1,5 @@
 import type { Log } from '../base/log.ts'
-import type { StaticSettings } from '../metadata/settings/current-settings.ts'
+import type { StaticSettings } from '../core/metadata/settings/current-settings.ts'
 import { describeListener, planListeners } from './listeners/listener-plan.ts'
 import type { LoginConfig } from './security/login-config.ts'
 

@@ -1,5 +1,5 @@
 import type { Document, LineCounter, ParsedNode, Scalar, YAMLMap } from 'yaml'
-import { isNodeSetting, NODE_SETTINGS, type NodeSetting } from '../metadata/settings/node-settings.ts'
+import { isNodeSetting, NODE_SETTINGS, type NodeSetting } from '../core/metadata/settings/node-settings.ts'
 import { CONFIG_FILE_ENTRIES_MAX, CONFIG_FILE_MAX_BYTES } from '../model/limits.ts'
 import { type ConfigSources, invalidSettingError } from './config-sources.ts'
 import { readBoundedFile } from './security/bounded-file.ts'

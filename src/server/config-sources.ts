@@ -1,4 +1,4 @@
-import { isNodeSetting, type NodeSettingName } from '../metadata/settings/node-settings.ts'
+import { isNodeSetting, type NodeSettingName } from '../core/metadata/settings/node-settings.ts'
 import { VltavaError } from '../model/errors.ts'
 import { environmentVariable } from './setting-names.ts'
 

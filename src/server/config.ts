@@ -1,8 +1,11 @@
 import { existsSync } from 'node:fs'
 import { homedir, hostname } from 'node:os'
 import { isQuantityUnit, readQuantity } from '../base/units.ts'
-import { type AuthorizerSettings, parseAuthorizerSettings } from '../metadata/settings/authorizer-settings.ts'
-import type { StaticSettings } from '../metadata/settings/current-settings.ts'
+import {
+  type AuthorizerSettings,
+  parseAuthorizerSettings,
+} from '../core/metadata/settings/authorizer-settings.ts'
+import type { StaticSettings } from '../core/metadata/settings/current-settings.ts'
 import {
   type IntegerSetting,
   type IntegerSettingName,
@@ -12,14 +15,14 @@ import {
   type NodeSetting,
   type NodeSettingName,
   type TextSetting,
-} from '../metadata/settings/node-settings.ts'
-import { allowedValues, canonicalValue } from '../metadata/settings/topic-config-values.ts'
+} from '../core/metadata/settings/node-settings.ts'
+import { allowedValues, canonicalValue } from '../core/metadata/settings/topic-config-values.ts'
 import {
   isTopicDefault,
   TOPIC_DEFAULTS,
   type TopicDefaultName,
-} from '../metadata/settings/topic-default-settings.ts'
-import { JOURNAL_MIN_BYTES } from '../storage/journal/journal-format.ts'
+} from '../core/metadata/settings/topic-default-settings.ts'
+import { JOURNAL_MIN_BYTES } from '../io/storage/journal/journal-format.ts'
 import {
   type ConfigSources,
   checkSources,

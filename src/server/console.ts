@@ -3,7 +3,7 @@ import { readdir, readFile } from 'node:fs/promises'
 import { extname, join } from 'node:path'
 import { promisify } from 'node:util'
 import { gzip } from 'node:zlib'
-import type { AnyHttpResponse, HttpHandler, HttpRequest } from '../net/transport.ts'
+import type { AnyHttpResponse, HttpHandler, HttpRequest } from '../io/net/transport.ts'
 import { packageFile } from './package-files.ts'
 
 const CONTENT_TYPES: Readonly<Record<string, string>> = {

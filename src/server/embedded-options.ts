@@ -11,7 +11,7 @@ import {
   showValue,
 } from '../client/common/options.ts'
 import { durationOption } from '../client/common/unit-options.ts'
-import type { NodeSettingName } from '../metadata/settings/node-settings.ts'
+import type { NodeSettingName } from '../core/metadata/settings/node-settings.ts'
 import { VltavaError } from '../model/errors.ts'
 import { type NodeConfig, readConfig } from './config.ts'
 import { checkSettingNames, nodeSettingsOption } from './settings-option.ts'

@@ -1,6 +1,6 @@
+import type { HttpHandler, HttpRequest, HttpResponse } from '../io/net/transport.ts'
 import type { ClusterId, NodeId } from '../model/ids.ts'
 import { STALE_METADATA_WARNING } from '../model/stale-metadata.ts'
-import type { HttpHandler, HttpRequest, HttpResponse } from '../net/transport.ts'
 
 /** Identifies the responding node, so that a launcher can tell its own node from another one on the same port. */
 interface NodeIdentity {

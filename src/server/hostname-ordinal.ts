@@ -1,4 +1,4 @@
-import { NODE_SETTINGS } from '../metadata/settings/node-settings.ts'
+import { NODE_SETTINGS } from '../core/metadata/settings/node-settings.ts'
 import type { NodeId } from '../model/ids.ts'
 import { type ConfigSources, invalidSettingError, resolveValue } from './config-sources.ts'
 

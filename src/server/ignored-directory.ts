@@ -1,6 +1,6 @@
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
-import { GIT_IGNORE_NAME, GIT_IGNORE_TEXT } from '../storage/directory/git-ignore.ts'
+import { GIT_IGNORE_NAME, GIT_IGNORE_TEXT } from '../io/storage/directory/git-ignore.ts'
 
 /** Creates a directory that git ignores. One that exists is left alone, because it may hold the user's own files. */
 export function createIgnoredDirectory(path: string): void {

@@ -1,6 +1,10 @@
 import type { OwnVote } from '../controller/own-vote.ts'
-import { type ClusterImage, nonObserverReplicas, type PartitionImage } from '../metadata/cluster-image.ts'
-import { isBeingAdded } from '../metadata/reassignment.ts'
+import {
+  type ClusterImage,
+  nonObserverReplicas,
+  type PartitionImage,
+} from '../core/metadata/cluster-image.ts'
+import { isBeingAdded } from '../core/metadata/reassignment.ts'
 import type { NodeId } from '../model/ids.ts'
 
 /** The roles of a ready node; null for a role that it does not have. */

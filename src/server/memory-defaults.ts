@@ -1,5 +1,5 @@
 // Caps the default of each memory setting at its share of the node's memory. Explicit values are not changed.
-import type { IntegerSettingName } from '../metadata/settings/node-settings.ts'
+import type { IntegerSettingName } from '../core/metadata/settings/node-settings.ts'
 import { budgetBytes, METADATA_LOG_MEMORY_FACTOR } from '../model/memory-budgets.ts'
 import type { NodeConfig } from './config.ts'
 

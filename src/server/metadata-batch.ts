@@ -1,11 +1,11 @@
-import { type MetadataRecord, metadataBatchSchema } from '../metadata/metadata-records.ts'
-import { recordsForVersion } from '../metadata/readable-records.ts'
+import { type MetadataRecord, metadataBatchSchema } from '../core/metadata/metadata-records.ts'
+import { recordsForVersion } from '../core/metadata/readable-records.ts'
+import type { ResponseOf } from '../formats/protocol/api.ts'
+import type { readMetadataLog } from '../formats/protocol/metadata-log.ts'
+import { decodeWire, encodeWire } from '../formats/protocol/wire/codec.ts'
+import type { Call } from '../io/net/router.ts'
 import { VltavaError } from '../model/errors.ts'
 import { METADATA_VERSION } from '../model/metadata-format-changes.ts'
-import type { Call } from '../net/router.ts'
-import type { ResponseOf } from '../protocol/api.ts'
-import type { readMetadataLog } from '../protocol/metadata-log.ts'
-import { decodeWire, encodeWire } from '../protocol/wire/codec.ts'
 
 /**
  * Decodes one entry of the metadata log, as `Admin.readMetadataLog` returns it.

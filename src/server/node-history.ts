@@ -1,11 +1,11 @@
 // What a starting node does about forced recoveries.
 
 import { settledWithin } from '../base/async/settled-within.ts'
+import { HistoryGate } from '../io/net/history-gate.ts'
+import { SupersededMarker } from '../io/storage/directory/superseded-marker.ts'
+import type { LogDirectory } from '../io/storage/log-directory.ts'
 import { VltavaError } from '../model/errors.ts'
 import type { NodeId } from '../model/ids.ts'
-import { HistoryGate } from '../net/history-gate.ts'
-import { SupersededMarker } from '../storage/directory/superseded-marker.ts'
-import type { LogDirectory } from '../storage/log-directory.ts'
 import type { Environment } from './node-environment.ts'
 
 /** A stuck disk must not keep a superseded node running. */

@@ -1,11 +1,11 @@
 import type { BrokerSettings } from '../broker/common/broker-environment.ts'
 import type { ControllerSettings } from '../controller/controller-environment.ts'
-import type { CurrentSettings } from '../metadata/settings/current-settings.ts'
-import { storeSettings } from '../metadata/settings/remote-storage-settings.ts'
+import type { CurrentSettings } from '../core/metadata/settings/current-settings.ts'
+import { storeSettings } from '../core/metadata/settings/remote-storage-settings.ts'
+import { LOG_DIRECTORY_SETTINGS_DEFAULT, type LogDirectorySettings } from '../io/storage/log-directory.ts'
 import { splitFileDescriptorLimit } from '../model/file-descriptor-limits.ts'
 import { ROUND_TRIP_TIMEOUT_MS } from '../model/limits.ts'
 import { budgetBytes } from '../model/memory-budgets.ts'
-import { LOG_DIRECTORY_SETTINGS_DEFAULT, type LogDirectorySettings } from '../storage/log-directory.ts'
 
 /** A broker heartbeat times out after at most the session timeout divided by this. */
 const HEARTBEATS_PER_SESSION = 4

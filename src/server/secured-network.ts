@@ -1,10 +1,10 @@
 // Applies a node's TLS settings to its transport and to each of its listeners.
 
 import { unskippedClock } from '../base/time-skips.ts'
-import type { MetadataCache } from '../guard/common/metadata-cache.ts'
+import type { ListenerTls } from '../io/net/tls.ts'
 import { VltavaError } from '../model/errors.ts'
 import type { NodeFinding } from '../model/problems.ts'
-import type { ListenerTls } from '../net/tls.ts'
+import type { MetadataCache } from '../security/common/metadata-cache.ts'
 import type { NodeConfig } from './config.ts'
 import { interBrokerListener, type PlannedListener } from './listeners/listener-plan.ts'
 import type { Environment } from './node-environment.ts'

@@ -3,8 +3,8 @@ import {
   isNodeSetting,
   NODE_SETTING_NAMES,
   type NodeSettingName,
-} from '../metadata/settings/node-settings.ts'
-import { defaultNamesOf } from '../metadata/settings/topic-default-settings.ts'
+} from '../core/metadata/settings/node-settings.ts'
+import { defaultNamesOf } from '../core/metadata/settings/topic-default-settings.ts'
 
 export function environmentVariable(name: NodeSettingName): string {
   return `VLTAVA_${name.toUpperCase().replace(/[.-]/g, '_')}`

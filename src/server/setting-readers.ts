@@ -1,10 +1,10 @@
 import { splitList } from '../base/text-list.ts'
-import type { TextSetting } from '../metadata/settings/node-settings.ts'
+import type { TextSetting } from '../core/metadata/settings/node-settings.ts'
+import { parseServerAddress, withoutBrackets } from '../io/net/server-address.ts'
+import { parseOrigin } from '../io/net/web-origin.ts'
+import { readStoreUrl } from '../io/object-storage/store/store-url.ts'
 import { INT32_MAX } from '../model/id-schemas.ts'
 import type { NodeId } from '../model/ids.ts'
-import { parseServerAddress, withoutBrackets } from '../net/server-address.ts'
-import { parseOrigin } from '../net/web-origin.ts'
-import { readStoreUrl } from '../remote/store/store-url.ts'
 import {
   ADVERTISED_HOSTS,
   ADVERTISED_URLS,

@@ -1,6 +1,6 @@
 // The option `settings` of the functions that start nodes in this process.
 import { customOption, type Option } from '../client/common/options.ts'
-import { isNodeSetting, NODE_SETTING_NAMES } from '../metadata/settings/node-settings.ts'
+import { isNodeSetting, NODE_SETTING_NAMES } from '../core/metadata/settings/node-settings.ts'
 import { VltavaError } from '../model/errors.ts'
 import { nearestSetting } from './setting-names.ts'
 

@@ -1,11 +1,11 @@
 // vltava/testing: an in-process cluster, a deterministic simulator for testing producers and consumers, and the in-memory clock,
 // network, file system and process that they use.
-import '../platform/node/missing-globals.ts'
+import '../io/platform/node/missing-globals.ts'
 
+export { MemoryNetwork } from '../io/net/memory-transport.ts'
+export { PoisonError } from '../io/platform/node/nondeterministic-api-guard.ts'
+export { MemoryFileSystem, type PowerLoss, randomPowerLoss } from '../io/storage/files/memory-file-system.ts'
 export { VltavaError } from '../model/errors.ts'
-export { MemoryNetwork } from '../net/memory-transport.ts'
-export { PoisonError } from '../platform/node/nondeterministic-api-guard.ts'
-export { MemoryFileSystem, type PowerLoss, randomPowerLoss } from '../storage/files/memory-file-system.ts'
 export { type StartClusterOptions, startCluster } from './cluster/start-cluster.ts'
 export type { TestClientOptions } from './cluster/test-client.ts'
 export type { Party, TestCluster } from './cluster/test-cluster.ts'

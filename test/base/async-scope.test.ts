@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import { AsyncScope } from '../../src/base/async/async-scope.ts'
 import { deferred } from '../../src/base/async/deferred.ts'
-import { createNodeAsyncScope } from '../../src/platform/node/node-async-scope.ts'
+import { createNodeAsyncScope } from '../../src/io/platform/node/node-async-scope.ts'
 
 it.each([
   ['Node', () => createNodeAsyncScope<string>(), ['outer', 'inner']],

@@ -10,11 +10,11 @@ import { LogConflicts } from '../../src/broker/partition/log-conflicts.ts'
 import { Partition, type RemoteTargetState } from '../../src/broker/partition/partition.ts'
 import type { PartitionRegistry } from '../../src/broker/partition/partition-registry.ts'
 import type { TopicLimits } from '../../src/broker/partition/topic-limits.ts'
-import type { PartitionImage } from '../../src/metadata/cluster-image.ts'
+import type { PartitionImage } from '../../src/core/metadata/cluster-image.ts'
+import { MemoryFileSystem } from '../../src/io/storage/files/memory-file-system.ts'
 import type { NodeId, Offset } from '../../src/model/ids.ts'
-import { MemoryFileSystem } from '../../src/storage/files/memory-file-system.ts'
 import { ManualClock } from '../../src/testing/process/manual-clock.ts'
-import { batchOf, cpu, openTestLog, type TestLogOptions } from '../storage/fixtures.ts'
+import { batchOf, cpu, openTestLog, type TestLogOptions } from '../io/storage/fixtures.ts'
 
 const REPLICAS = [1, 2]
 

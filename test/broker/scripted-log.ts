@@ -4,7 +4,7 @@ import type { LeaderRole } from '../../src/broker/partition/leader-role.ts'
 import { type Offset, partitionKey } from '../../src/model/ids.ts'
 import type { IsolationLevel } from '../../src/model/transactions/transaction.ts'
 import type { NodeServer } from '../../src/server/node-server.ts'
-import { batchOf, record } from '../record/batches.ts'
+import { batchOf, record } from '../formats/record/batches.ts'
 
 export const producerIdFor = (name: string): number => 1_000_000 + name.charCodeAt(0)
 

@@ -6,8 +6,8 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { deferred } from '../../src/base/async/deferred.ts'
 import { runCommand } from '../../src/cli/main.ts'
 import type { Terminal } from '../../src/cli/terminal/terminal.ts'
-import { formatHistory } from '../history/history-text.ts'
-import { Script } from '../history/script.ts'
+import { formatHistory } from '../core/history-checker/history-text.ts'
+import { Script } from '../core/history-checker/script.ts'
 
 interface Ran {
   readonly code: number

@@ -10,8 +10,8 @@ import { type Terminal, wallMs } from '../../src/cli/terminal/terminal.ts'
 import { localCaFileOf, readClientTls, resolveTls } from '../../src/cli/terminal/tls-options.ts'
 import { readConfig } from '../../src/server/config.ts'
 import { readLoginConfig } from '../../src/server/security/login-config.ts'
+import { formatHistory } from '../core/history-checker/history-text.ts'
 import { makeDirectory, removeDirectory } from '../end-to-end/command.ts'
-import { formatHistory } from '../history/history-text.ts'
 import { capture } from './capture.ts'
 
 const HISTORY = formatHistory([])

@@ -1,4 +1,4 @@
-import type { CompressionType } from '../../src/record/batch-format.ts'
+import type { CompressionType } from '../../src/formats/record/batch-format.ts'
 import type { StoredRecord, TestRecord, Trait } from './records.ts'
 import type { Stage } from './stage.ts'
 

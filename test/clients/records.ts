@@ -1,6 +1,6 @@
 // The records that every client writes and reads.
 import zlib from 'node:zlib'
-import { COMPRESSION_TYPES, type CompressionType } from '../../src/record/batch-format.ts'
+import { COMPRESSION_TYPES, type CompressionType } from '../../src/formats/record/batch-format.ts'
 
 /** One character for each byte, so that `===` compares. */
 export type Bytes = string | null

@@ -1,6 +1,6 @@
 // The table of docs/guides/kafka-clients.md.
 import { readFileSync, writeFileSync } from 'node:fs'
-import { COMPRESSION_TYPES } from '../../src/record/batch-format.ts'
+import { COMPRESSION_TYPES } from '../../src/formats/record/batch-format.ts'
 import { packageFile } from '../../src/server/package-files.ts'
 import { table, withSection } from '../docs/markdown.ts'
 import type { KafkaClient } from './driver.ts'

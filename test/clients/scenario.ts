@@ -1,15 +1,15 @@
 // The steps that every client goes through. The native client judges each, since many tools hide their errors.
 import assert from 'node:assert/strict'
-import { listGroupsApi } from '../../src/kafka-wire/apis/group-admin.ts'
-import { OFFSETS_TOPIC } from '../../src/model/group-names.ts'
+import { listGroupsApi } from '../../src/formats/kafka-wire/apis/group-admin.ts'
 import {
   batchSizeOf,
   COMPRESSION_TYPES,
   compressionOf,
   HEADER_BYTES,
   nextOffsetOf,
-} from '../../src/record/batch-format.ts'
-import { forEachBatch } from '../../src/record/batch-reader.ts'
+} from '../../src/formats/record/batch-format.ts'
+import { forEachBatch } from '../../src/formats/record/batch-reader.ts'
+import { OFFSETS_TOPIC } from '../../src/model/group-names.ts'
 import { logBytes } from '../end-to-end/command.ts'
 import { eventually } from '../end-to-end/numbered-stream.ts'
 import { KafkaSocket } from '../kafka/kafka-socket.ts'

@@ -1,13 +1,13 @@
 // A client writes transactions of its own. Then it reads logs that are hard for read_committed, which are written request by request.
 import assert from 'node:assert/strict'
 import { committedBatches } from '../../src/cli/kafka-client/committed-records.ts'
-import { findCoordinatorApi } from '../../src/kafka-wire/apis/classic-groups.ts'
-import { offsetCommitApi } from '../../src/kafka-wire/apis/group-offsets.ts'
-import { describeTransactionsApi } from '../../src/kafka-wire/apis/transaction-admin.ts'
+import { findCoordinatorApi } from '../../src/formats/kafka-wire/apis/classic-groups.ts'
+import { offsetCommitApi } from '../../src/formats/kafka-wire/apis/group-offsets.ts'
+import { describeTransactionsApi } from '../../src/formats/kafka-wire/apis/transaction-admin.ts'
+import { cpu } from '../formats/record/batches.ts'
 import { fetch, offsetsIn } from '../kafka/data/calls.ts'
 import { KafkaSocket } from '../kafka/kafka-socket.ts'
 import { WireProducer } from '../kafka/transactions/wire-producer.ts'
-import { cpu } from '../record/batches.ts'
 import type { Run } from './scenario.ts'
 import { PARTITIONS, type Stage, TOPIC } from './stage.ts'
 

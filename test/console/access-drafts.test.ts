@@ -1,9 +1,9 @@
 // The forms for ACLs and quotas, without a browser.
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import { type AclDraft, draftOf, EMPTY_DRAFT, expandDraft } from '../../console/access/acl-draft.ts'
-import { entityText, quotaChanges, quotaText, quotaToInput } from '../../console/access/quota-draft.ts'
-import { type AclOptions, parseAcls } from '../../src/cli/access/acl-options.ts'
+import { type AclDraft, draftOf, EMPTY_DRAFT, expandDraft } from '../../console/security/acl-draft.ts'
+import { entityText, quotaChanges, quotaText, quotaToInput } from '../../console/security/quota-draft.ts'
+import { type AclOptions, parseAcls } from '../../src/cli/security/acl-options.ts'
 import type { Acl } from '../../src/model/acls.ts'
 import { ACLS_PER_CHANGE_MAX } from '../../src/model/limits.ts'
 import { QUOTA_NAMES, type QuotaName } from '../../src/model/quotas.ts'

@@ -3,11 +3,11 @@ import { expect, it, onTestFinished } from 'vitest'
 import { WebSocket } from 'ws'
 import { silentLog } from '../../src/base/log.ts'
 import { freePorts } from '../../src/cli/local/free-ports.ts'
-import { SUBPROTOCOL } from '../../src/net/transport.ts'
+import { SUBPROTOCOL } from '../../src/io/net/transport.ts'
 import {
   makeTemporaryDirectory,
   removeTemporaryDirectory,
-} from '../../src/platform/node/temporary-directory.ts'
+} from '../../src/io/platform/node/temporary-directory.ts'
 import { createNodeEnvironment, NodeServer, readConfig } from '../../src/server/index.ts'
 import { writeCertificates } from '../support/certificates.ts'
 import { consoleUrl } from './chromium.ts'

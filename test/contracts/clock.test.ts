@@ -1,8 +1,8 @@
 import { onTestFinished } from 'vitest'
 import { deferred } from '../../src/base/async/deferred.ts'
 import { ClockExcludingEventLoopStalls } from '../../src/cli/stories/clock-excluding-event-loop-stalls.ts'
-import { createNodeClock } from '../../src/platform/node/node-clock.ts'
-import { createWebClock } from '../../src/platform/web/web-clock.ts'
+import { createNodeClock } from '../../src/io/platform/node/node-clock.ts'
+import { createWebClock } from '../../src/io/platform/web/web-clock.ts'
 import { ManualClock } from '../../src/testing/process/manual-clock.ts'
 import { type ClockHarness, clockContract } from './clock-contract.ts'
 

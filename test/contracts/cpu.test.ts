@@ -1,5 +1,5 @@
-import { createNodeCpu } from '../../src/platform/node/node-cpu.ts'
-import { createWebCpu } from '../../src/platform/web/web-cpu.ts'
+import { createNodeCpu } from '../../src/io/platform/node/node-cpu.ts'
+import { createWebCpu } from '../../src/io/platform/web/web-cpu.ts'
 import { cpuContract } from './cpu-contract.ts'
 
 cpuContract('node', createNodeCpu)

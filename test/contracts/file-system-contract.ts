@@ -1,7 +1,7 @@
-// The contract of storage/files/file-system.ts, run against every file system.
+// The contract of io/storage/files/file-system.ts, run against every file system.
 import { beforeEach, describe, expect, it } from 'vitest'
-import type { FileHandle, FileSystem } from '../../src/storage/files/file-system.ts'
-import { fileErrorCodeOf } from '../../src/storage/files/file-system.ts'
+import type { FileHandle, FileSystem } from '../../src/io/storage/files/file-system.ts'
+import { fileErrorCodeOf } from '../../src/io/storage/files/file-system.ts'
 
 export interface FileSystemUnderTest {
   readonly fileSystem: FileSystem

@@ -1,4 +1,4 @@
-import { createNodeMac } from '../../src/platform/node/node-crypto.ts'
+import { createNodeMac } from '../../src/io/platform/node/node-crypto.ts'
 import { macContract } from './mac-contract.ts'
 
 macContract('node', createNodeMac)

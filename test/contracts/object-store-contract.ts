@@ -2,7 +2,7 @@ import { describe, expect, onTestFinished, test } from 'vitest'
 import { deferred } from '../../src/base/async/deferred.ts'
 import { equalBytes } from '../../src/base/bytes.ts'
 import { seededRandom } from '../../src/base/random.ts'
-import type { ObjectStore, StreamedBody } from '../../src/remote/store/object-store.ts'
+import type { ObjectStore, StreamedBody } from '../../src/io/object-storage/store/object-store.ts'
 
 const DIGITS = Uint8Array.of(0, 1, 2, 3, 4, 5, 6, 7, 8, 9)
 

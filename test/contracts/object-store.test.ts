@@ -1,13 +1,13 @@
-// S3 runs the same suite in test/remote/node/minio.slow.test.ts.
+// S3 runs the same suite in test/io/object-storage/node/minio.slow.test.ts.
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { afterAll } from 'vitest'
-import { createNodeClock } from '../../src/platform/node/node-clock.ts'
-import { DirectoryStore } from '../../src/remote/node/directory-store.ts'
-import { MemoryBuckets } from '../../src/remote/store/memory-bucket.ts'
-import { MemoryObjectStore } from '../../src/remote/store/memory-store.ts'
+import { DirectoryStore } from '../../src/io/object-storage/node/directory-store.ts'
+import { MemoryBuckets } from '../../src/io/object-storage/store/memory-bucket.ts'
+import { MemoryObjectStore } from '../../src/io/object-storage/store/memory-store.ts'
+import { createNodeClock } from '../../src/io/platform/node/node-clock.ts'
 import { objectStoreContract } from './object-store-contract.ts'
 
 const buckets = new MemoryBuckets()

@@ -2,7 +2,7 @@ import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
 import { execPath, platform } from 'node:process'
-import { createNodeProcess } from '../../src/platform/node/node-process.ts'
+import { createNodeProcess } from '../../src/io/platform/node/node-process.ts'
 import { MemoryMachine, MemoryProcess } from '../../src/testing/process/memory-process.ts'
 import { type ProcessHarness, processContract } from './process-contract.ts'
 

@@ -1,6 +1,6 @@
 import { seededRandom } from '../../src/base/random.ts'
-import { createNodeRandom } from '../../src/platform/node/node-crypto.ts'
-import { createWebRandom } from '../../src/platform/web/web-random.ts'
+import { createNodeRandom } from '../../src/io/platform/node/node-crypto.ts'
+import { createWebRandom } from '../../src/io/platform/web/web-random.ts'
 import { randomContract } from './random-contract.ts'
 
 randomContract('node', createNodeRandom)

@@ -1,8 +1,7 @@
-// The contract of net/transport.ts, run against every transport.
+// The contract of io/net/transport.ts, run against every transport.
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { equalBytes } from '../../src/base/bytes.ts'
-import { MESSAGE_MAX_BYTES } from '../../src/model/limits.ts'
-import { CLOSE_CODES } from '../../src/net/close-codes.ts'
+import { CLOSE_CODES } from '../../src/io/net/close-codes.ts'
 import type {
   Channel,
   CloseReason,
@@ -10,8 +9,9 @@ import type {
   Listener,
   ListenerFactory,
   Transport,
-} from '../../src/net/transport.ts'
-import { DRAIN_THRESHOLD_BYTES } from '../../src/net/transport.ts'
+} from '../../src/io/net/transport.ts'
+import { DRAIN_THRESHOLD_BYTES } from '../../src/io/net/transport.ts'
+import { MESSAGE_MAX_BYTES } from '../../src/model/limits.ts'
 
 export interface TransportUnderTest {
   readonly name: string

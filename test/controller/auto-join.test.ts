@@ -1,10 +1,10 @@
 // Controllers that get their votes by themselves, on virtual time. They have no broker role.
 import { describe, expect, it } from 'vitest'
+import { raftMessageSchema } from '../../src/core/raft/messages.ts'
+import { raftMessage } from '../../src/formats/protocol/quorum.ts'
+import { addVoter, removeVoter } from '../../src/formats/protocol/quorum-admin.ts'
+import { removeTree } from '../../src/io/storage/files/file-io.ts'
 import type { NodeId } from '../../src/model/ids.ts'
-import { raftMessage } from '../../src/protocol/quorum.ts'
-import { addVoter, removeVoter } from '../../src/protocol/quorum-admin.ts'
-import { raftMessageSchema } from '../../src/raft/messages.ts'
-import { removeTree } from '../../src/storage/files/file-io.ts'
 import { ControllerCluster, runId } from './controller-cluster.ts'
 import { TestBroker } from './test-broker.ts'
 

@@ -2,12 +2,12 @@ import { expect, it } from 'vitest'
 import { BrokerHandlers, type BrokerHandlersOptions } from '../../src/controller/broker-flows.ts'
 import { BrokerSessions } from '../../src/controller/broker-sessions.ts'
 import type { Controller, DecideCommand } from '../../src/controller/controller.ts'
-import type { ClusterImage } from '../../src/metadata/cluster-image.ts'
+import type { ClusterImage } from '../../src/core/metadata/cluster-image.ts'
+import type { brokerHeartbeat } from '../../src/formats/protocol/broker-lifecycle.ts'
+import type { Connection } from '../../src/io/net/connection.ts'
+import type { Call } from '../../src/io/net/router.ts'
 import type { NodeId } from '../../src/model/ids.ts'
 import { METADATA_VERSION } from '../../src/model/metadata-format-changes.ts'
-import type { Connection } from '../../src/net/connection.ts'
-import type { Call } from '../../src/net/router.ts'
-import type { brokerHeartbeat } from '../../src/protocol/broker-lifecycle.ts'
 import { ManualClock } from '../../src/testing/process/manual-clock.ts'
 import {
   clusterOf,
@@ -16,8 +16,8 @@ import {
   epochOf,
   incarnation,
   withTopic,
-} from '../metadata/cluster-fixture.ts'
-import { FULL, misses, WELL } from '../metadata/decisions/conditions-fixture.ts'
+} from '../core/metadata/cluster-fixture.ts'
+import { FULL, misses, WELL } from '../core/metadata/decisions/conditions-fixture.ts'
 import { CONTROLLER_DEFAULTS } from './controller-cluster.ts'
 
 /** Heartbeats of brokers at an active controller that commits at once and counts who looks at the topics. */

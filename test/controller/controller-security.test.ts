@@ -1,12 +1,16 @@
 import { describe, expect, it } from 'vitest'
-import type { Connection } from '../../src/net/connection.ts'
-import { alterPartition } from '../../src/protocol/alter-partition.ts'
-import type { AnyApi } from '../../src/protocol/api.ts'
-import { brokerHeartbeat, fetchMetadata, registerBroker } from '../../src/protocol/broker-lifecycle.ts'
-import { findController, quorumProbe, raftMessage } from '../../src/protocol/quorum.ts'
-import { createTopic } from '../../src/protocol/topics.ts'
-import { type Message, raftMessageSchema } from '../../src/raft/messages.ts'
-import type { Wire } from '../../src/schema/schema.ts'
+import type { Wire } from '../../src/base/schema.ts'
+import { type Message, raftMessageSchema } from '../../src/core/raft/messages.ts'
+import { alterPartition } from '../../src/formats/protocol/alter-partition.ts'
+import type { AnyApi } from '../../src/formats/protocol/api.ts'
+import {
+  brokerHeartbeat,
+  fetchMetadata,
+  registerBroker,
+} from '../../src/formats/protocol/broker-lifecycle.ts'
+import { findController, quorumProbe, raftMessage } from '../../src/formats/protocol/quorum.ts'
+import { createTopic } from '../../src/formats/protocol/topics.ts'
+import type { Connection } from '../../src/io/net/connection.ts'
 import { ControllerCluster, codeOf, runId } from './controller-cluster.ts'
 import { TestBroker } from './test-broker.ts'
 

@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest'
 import { seededRandom } from '../../src/base/random.ts'
-import type { ClusterImage } from '../../src/metadata/cluster-image.ts'
+import type { ClusterImage } from '../../src/core/metadata/cluster-image.ts'
+import { createTopic } from '../../src/formats/protocol/topics.ts'
+import { type MemoryFileSystem, randomPowerLoss } from '../../src/io/storage/files/memory-file-system.ts'
 import type { NodeId } from '../../src/model/ids.ts'
-import { createTopic } from '../../src/protocol/topics.ts'
-import { type MemoryFileSystem, randomPowerLoss } from '../../src/storage/files/memory-file-system.ts'
 import { ControllerCluster, runId } from './controller-cluster.ts'
 import { liveBrokers, TestBroker } from './test-broker.ts'
 

@@ -4,11 +4,11 @@ import { join } from 'node:path'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { silentLog } from '../../src/base/log.ts'
 import { restrictDirectoryIfUsersExist } from '../../src/controller/credential-secrecy.ts'
-import { alterUser } from '../../src/protocol/security/access-admin.ts'
+import { alterUser } from '../../src/formats/protocol/security/access-admin.ts'
+import { MemoryFileSystem } from '../../src/io/storage/files/memory-file-system.ts'
 import { createNodeEnvironment } from '../../src/server/node-environment.ts'
-import { MemoryFileSystem } from '../../src/storage/files/memory-file-system.ts'
+import { userChange } from '../core/metadata/security/fixtures.ts'
 import { Nodes } from '../kafka/nodes.ts'
-import { userChange } from '../metadata/security/fixtures.ts'
 
 describe('the directory of the metadata', () => {
   // Windows has no modes for owner, group and others.

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { LeaderBalancer } from '../../src/controller/leader-balancer.ts'
-import { type ClusterImage, EMPTY_IMAGE } from '../../src/metadata/cluster-image.ts'
-import { decideFenceBroker } from '../../src/metadata/decisions/decide-fence-broker.ts'
+import { type ClusterImage, EMPTY_IMAGE } from '../../src/core/metadata/cluster-image.ts'
+import { decideFenceBroker } from '../../src/core/metadata/decisions/decide-fence-broker.ts'
 import { ManualClock } from '../../src/testing/process/manual-clock.ts'
 import {
   clusterOf,
@@ -11,7 +11,7 @@ import {
   registered,
   withFencing,
   withTopic,
-} from '../metadata/cluster-fixture.ts'
+} from '../core/metadata/cluster-fixture.ts'
 
 describe('LeaderBalancer: now and then', () => {
   it('checks after each interval, and no more once it is stopped', () => {

@@ -1,12 +1,12 @@
 import { describe, expect, it } from 'vitest'
 import { TaskScope } from '../../src/base/async/task-scope.ts'
 import { surveyLogs } from '../../src/controller/log-survey.ts'
-import { replicaLogs } from '../../src/metadata/replica-logs.ts'
+import { replicaLogs } from '../../src/core/metadata/replica-logs.ts'
+import type { Connection } from '../../src/io/net/connection.ts'
 import { VltavaError } from '../../src/model/errors.ts'
-import type { Connection } from '../../src/net/connection.ts'
 import { ManualClock } from '../../src/testing/process/manual-clock.ts'
-import { clusterOf, incarnation, partition, TOPIC, withTopic } from '../metadata/cluster-fixture.ts'
-import { logOf } from '../metadata/survey-fixture.ts'
+import { clusterOf, incarnation, partition, TOPIC, withTopic } from '../core/metadata/cluster-fixture.ts'
+import { logOf } from '../core/metadata/survey-fixture.ts'
 
 describe('a survey of logs', () => {
   it('replicas that are late, fail, never finish, or lack the request -> each has its state at the timeout', async () => {

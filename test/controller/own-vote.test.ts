@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { type OwnVoteFacts, ownVoteOf, THIRD_CONTROLLER_WAIT_MS } from '../../src/controller/own-vote.ts'
-import { EMPTY_IMAGE } from '../../src/metadata/cluster-image.ts'
-import { formed, onNewDisk, running } from '../metadata/decisions/quorum-fixture.ts'
+import { EMPTY_IMAGE } from '../../src/core/metadata/cluster-image.ts'
+import { formed, onNewDisk, running } from '../core/metadata/decisions/quorum-fixture.ts'
 
 const ALONE = { image: formed(1), initialVoters: [1] }
 

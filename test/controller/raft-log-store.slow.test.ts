@@ -6,17 +6,17 @@ import { decodeSnapshot, encodeSnapshot } from '../../src/controller/metadata-sn
 import type { PersistedState } from '../../src/controller/raft-driver.ts'
 import { RaftLogStore, type StoredLog } from '../../src/controller/raft-log-store.ts'
 import { SnapshotFiles } from '../../src/controller/snapshot-files.ts'
-import { EMPTY_IMAGE } from '../../src/metadata/cluster-image.ts'
-import { VltavaError } from '../../src/model/errors.ts'
-import { createNodeCpu } from '../../src/platform/node/node-cpu.ts'
-import type { Entry, HardState, Snapshot } from '../../src/raft/types.ts'
-import { makeDurableDirectory } from '../../src/storage/files/file-io.ts'
+import { EMPTY_IMAGE } from '../../src/core/metadata/cluster-image.ts'
+import type { Entry, HardState, Snapshot } from '../../src/core/raft/types.ts'
+import { createNodeCpu } from '../../src/io/platform/node/node-cpu.ts'
+import { makeDurableDirectory } from '../../src/io/storage/files/file-io.ts'
 import {
   MemoryFileSystem,
   type MemoryFileSystemOptions,
   randomPowerLoss,
-} from '../../src/storage/files/memory-file-system.ts'
-import { LOG_DIRECTORY_SETTINGS_DEFAULT, LogDirectory } from '../../src/storage/log-directory.ts'
+} from '../../src/io/storage/files/memory-file-system.ts'
+import { LOG_DIRECTORY_SETTINGS_DEFAULT, LogDirectory } from '../../src/io/storage/log-directory.ts'
+import { VltavaError } from '../../src/model/errors.ts'
 import { ManualClock } from '../../src/testing/process/manual-clock.ts'
 import { MemoryMachine, MemoryProcess } from '../../src/testing/process/memory-process.ts'
 import { RecordingLog } from '../../src/testing/process/recording-log.ts'

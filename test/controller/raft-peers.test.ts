@@ -2,14 +2,14 @@ import { setImmediate } from 'node:timers/promises'
 import { describe, expect, it } from 'vitest'
 import { seededRandom } from '../../src/base/random.ts'
 import { RaftPeers } from '../../src/controller/raft-peers.ts'
+import { type Message, raftMessageSchema } from '../../src/core/raft/messages.ts'
+import type { Connection } from '../../src/io/net/connection.ts'
+import type { CloseReason } from '../../src/io/net/transport.ts'
 import { VltavaError } from '../../src/model/errors.ts'
 import type { NodeId } from '../../src/model/ids.ts'
-import type { Connection } from '../../src/net/connection.ts'
-import type { CloseReason } from '../../src/net/transport.ts'
-import { type Message, raftMessageSchema } from '../../src/raft/messages.ts'
 import { ManualClock } from '../../src/testing/process/manual-clock.ts'
 import { RecordingLog } from '../../src/testing/process/recording-log.ts'
-import { incarnation } from '../metadata/cluster-fixture.ts'
+import { incarnation } from '../core/metadata/cluster-fixture.ts'
 
 /** As much of a connection as a link needs. */
 class FakeConnection {

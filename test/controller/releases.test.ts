@@ -1,10 +1,10 @@
 // Brokers of an earlier release at a controller of this one. test/end-to-end/upgrade.slow.test.ts runs that release itself.
 import { expect, it } from 'vitest'
-import type { DecisionContext } from '../../src/metadata/decisions/decision.ts'
-import type { Cause, MetadataRecord } from '../../src/metadata/metadata-records.ts'
+import type { DecisionContext } from '../../src/core/metadata/decisions/decision.ts'
+import type { Cause, MetadataRecord } from '../../src/core/metadata/metadata-records.ts'
+import { APIS } from '../../src/formats/protocol/wire/api-table.ts'
 import { METADATA_VERSION } from '../../src/model/metadata-format-changes.ts'
-import { APIS } from '../../src/protocol/wire/api-table.ts'
-import { CAUSE } from '../metadata/cluster-fixture.ts'
+import { CAUSE } from '../core/metadata/cluster-fixture.ts'
 import { ControllerCluster } from './controller-cluster.ts'
 import { TestBroker } from './test-broker.ts'
 

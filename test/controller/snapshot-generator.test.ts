@@ -2,13 +2,13 @@ import { describe, expect, it } from 'vitest'
 import { TaskScope } from '../../src/base/async/task-scope.ts'
 import { SnapshotFiles } from '../../src/controller/snapshot-files.ts'
 import { SnapshotGenerator } from '../../src/controller/snapshot-generator.ts'
-import { EMPTY_IMAGE } from '../../src/metadata/cluster-image.ts'
-import type { Snapshot } from '../../src/raft/types.ts'
-import { MemoryFileSystem } from '../../src/storage/files/memory-file-system.ts'
+import { EMPTY_IMAGE } from '../../src/core/metadata/cluster-image.ts'
+import type { Snapshot } from '../../src/core/raft/types.ts'
+import { MemoryFileSystem } from '../../src/io/storage/files/memory-file-system.ts'
 import { ManualClock } from '../../src/testing/process/manual-clock.ts'
 import { MemoryProcess } from '../../src/testing/process/memory-process.ts'
 import { RecordingLog } from '../../src/testing/process/recording-log.ts'
-import { cpu } from '../record/batches.ts'
+import { cpu } from '../formats/record/batches.ts'
 
 describe('snapshot maker', () => {
   it.each(['descriptorsMax', 'capacityBytes'] as const)(

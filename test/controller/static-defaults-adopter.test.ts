@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest'
 import type { Log } from '../../src/base/log.ts'
 import { StaticDefaultsAdopter } from '../../src/controller/defaults/static-defaults-adopter.ts'
-import type { Decision, DecisionContext } from '../../src/metadata/decisions/decision.ts'
-import { clusterOf, contextOf, decided, epochOf } from '../metadata/cluster-fixture.ts'
+import type { Decision, DecisionContext } from '../../src/core/metadata/decisions/decision.ts'
+import { clusterOf, contextOf, decided, epochOf } from '../core/metadata/cluster-fixture.ts'
 
 function twoBrokers(outdated: number[] = []) {
   const warnings: unknown[] = []

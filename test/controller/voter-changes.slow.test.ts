@@ -1,9 +1,14 @@
 // Voters that come and go, on real controllers with virtual time: their log, votes and snapshots on disks that can be lost.
 import { describe, expect, it } from 'vitest'
+import type { RequestOf, ResponseOf } from '../../src/formats/protocol/api.ts'
+import {
+  addVoter,
+  describeQuorum,
+  removeVoter,
+  transferController,
+} from '../../src/formats/protocol/quorum-admin.ts'
+import type { Connection } from '../../src/io/net/connection.ts'
 import type { NodeId } from '../../src/model/ids.ts'
-import type { Connection } from '../../src/net/connection.ts'
-import type { RequestOf, ResponseOf } from '../../src/protocol/api.ts'
-import { addVoter, describeQuorum, removeVoter, transferController } from '../../src/protocol/quorum-admin.ts'
 import { ControllerCluster, codeOf } from './controller-cluster.ts'
 import { TestBroker } from './test-broker.ts'
 

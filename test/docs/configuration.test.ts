@@ -7,22 +7,22 @@ import {
   allowedGroupConfigValues,
   GROUP_CONFIGS,
   nodeSettingOfGroupConfig,
-} from '../../src/metadata/settings/group-configs.ts'
-import type { GroupConfigSpec } from '../../src/metadata/settings/inert-group-configs.ts'
+} from '../../src/core/metadata/settings/group-configs.ts'
+import type { GroupConfigSpec } from '../../src/core/metadata/settings/inert-group-configs.ts'
 import {
   isDynamicSetting,
   NODE_SETTINGS,
   type NodeSetting,
   type NodeSettingName,
-} from '../../src/metadata/settings/node-settings.ts'
-import { allowedValues, type TopicSetting } from '../../src/metadata/settings/topic-config-values.ts'
-import { TOPIC_SETTINGS } from '../../src/metadata/settings/topic-configs.ts'
+} from '../../src/core/metadata/settings/node-settings.ts'
+import { allowedValues, type TopicSetting } from '../../src/core/metadata/settings/topic-config-values.ts'
+import { TOPIC_SETTINGS } from '../../src/core/metadata/settings/topic-configs.ts'
 import {
   DEFAULT_TARGETS,
   defaultNamesOf,
   isTopicDefault,
   TOPIC_DEFAULTS,
-} from '../../src/metadata/settings/topic-default-settings.ts'
+} from '../../src/core/metadata/settings/topic-default-settings.ts'
 import { environmentVariable } from '../../src/server/setting-names.ts'
 import { expectGenerated, readDocument } from './documents.ts'
 import { code, table } from './markdown.ts'

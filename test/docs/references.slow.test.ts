@@ -10,7 +10,7 @@ import { anchors, codeBlocks, linkTargets, table, withSection } from './markdown
 import { packedAmong } from './packed-files.ts'
 
 const FOLDERS = ['src', 'test', 'bin', 'benchmarks', 'scripts', 'docs', 'examples'] as const
-/** Such as `src/net/` or `test/docs/readme.test.ts`; the end of a sentence does not belong to it. */
+/** Such as `src/io/net/` or `test/docs/readme.test.ts`; the end of a sentence does not belong to it. */
 const PATHS = new RegExp(`(?<![\\w./-])(?:${FOLDERS.join('|')})/[\\w./-]*[\\w/]`, 'g')
 
 const documents = documentPaths().map((path) => ({ path, text: readDocument(path) }))

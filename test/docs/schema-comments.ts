@@ -4,7 +4,7 @@
 import { readdirSync, readFileSync } from 'node:fs'
 import { posix } from 'node:path'
 import ts from 'typescript'
-import type { SchemaDoc } from '../../src/schema/schema.ts'
+import type { SchemaDoc } from '../../src/base/schema.ts'
 import { REPOSITORY_ROOT } from '../tidy/real-tree.ts'
 
 export interface FieldRow {
@@ -40,9 +40,12 @@ export class SchemaComments {
   readonly #files = new Map<string, ts.SourceFile>()
 
   ofApi(name: string): ApiSource {
-    for (const file of readdirSync(`${REPOSITORY_ROOT}src/protocol`, { recursive: true, encoding: 'utf8' })) {
+    for (const file of readdirSync(`${REPOSITORY_ROOT}src/formats/protocol`, {
+      recursive: true,
+      encoding: 'utf8',
+    })) {
       if (!file.endsWith('.ts')) continue
-      const path = `src/protocol/${file.replaceAll('\\', '/')}`
+      const path = `src/formats/protocol/${file.replaceAll('\\', '/')}`
       for (const { initializer: call } of declarationsIn(this.#file(path))) {
         if (call === undefined || !ts.isCallExpression(call) || call.expression.getText() !== 'defineApi')
           continue
@@ -54,7 +57,7 @@ export class SchemaComments {
         return { request: partOf('request'), response: partOf('response') }
       }
     }
-    throw new Error(`no file of src/protocol defines the API ${name}`)
+    throw new Error(`no file of src/formats/protocol defines the API ${name}`)
   }
 
   /** A schema that a file declares or imports as a constant. */

@@ -2,8 +2,8 @@ import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterAll, describe, expect, it } from 'vitest'
 import { LocalCluster } from '../../src/cli/local/local-cluster.ts'
-import { checkHistory } from '../../src/history/check-history.ts'
-import { parseHistory } from '../history/history-text.ts'
+import { checkHistory } from '../../src/core/history-checker/check-history.ts'
+import { parseHistory } from '../core/history-checker/history-text.ts'
 import { makeDirectory, removeDirectory, runCommand, startCommand } from './command.ts'
 
 describe('vltava chaos run', () => {

@@ -78,6 +78,8 @@ describe('modules that a command loads', () => {
       /dist\/(server|broker|controller|storage|raft|replication|testing)\/|node_modules\/(pino|prom-client|yaml)/
     expect(modules.filter((url) => ofNodes.test(url))).toEqual([])
     // In the commands, portable-codecs is one line that loads the others on demand.
-    expect(modules.filter((url) => /dist\/compression\/(?!portable-codecs)|fflate/.test(url))).toEqual([])
+    expect(
+      modules.filter((url) => /dist\/formats\/compression\/(?!portable-codecs)|fflate/.test(url)),
+    ).toEqual([])
   })
 })

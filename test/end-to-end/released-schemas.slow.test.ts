@@ -4,8 +4,8 @@ import { basename, isAbsolute, join } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import { build } from 'rolldown'
 import { expect, it, onTestFinished } from 'vitest'
-import type { SchemaDoc } from '../../src/schema/schema.ts'
-import { breakingChanges } from '../schema/schema-changes.ts'
+import type { SchemaDoc } from '../../src/base/schema.ts'
+import { breakingChanges } from '../base/schema-changes.ts'
 import { buildRelease, hasCommit, LAST_RELEASE } from './released-build.ts'
 
 const SOURCE = fileURLToPath(new URL('../../src', import.meta.url))

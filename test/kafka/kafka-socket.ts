@@ -1,10 +1,10 @@
 import { once } from 'node:events'
 import { connect, type Socket } from 'node:net'
 import { type Deferred, deferred } from '../../src/base/async/deferred.ts'
-import type { KafkaApi } from '../../src/kafka-wire/codec/api.ts'
-import { decodeResponse, encodeRequest } from '../../src/kafka-wire/codec/frame.ts'
+import type { KafkaApi } from '../../src/formats/kafka-wire/codec/api.ts'
+import { decodeResponse, encodeRequest } from '../../src/formats/kafka-wire/codec/frame.ts'
+import { FrameSplitter } from '../../src/io/net/node/frame-splitter.ts'
 import { parseKafkaAddress } from '../../src/model/kafka-address.ts'
-import { FrameSplitter } from '../../src/net/node/frame-splitter.ts'
 
 export type Sent<A extends KafkaApi> = Parameters<typeof encodeRequest<A>>[3]
 export type Received<A extends KafkaApi> = ReturnType<typeof decodeResponse<A>>['response']

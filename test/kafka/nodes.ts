@@ -1,9 +1,9 @@
 import { vi } from 'vitest'
+import { MemoryFileSystem } from '../../src/io/storage/files/memory-file-system.ts'
 import { readConfig } from '../../src/server/config.ts'
 import type { ConfigSource } from '../../src/server/config-sources.ts'
 import { createNodeEnvironment, type Environment } from '../../src/server/node-environment.ts'
 import { NodeServer, type NodeServerOptions } from '../../src/server/node-server.ts'
-import { MemoryFileSystem } from '../../src/storage/files/memory-file-system.ts'
 import { SMALL_JOURNAL } from '../../src/testing/cluster/node-lifecycle.ts'
 import { RecordingLog } from '../../src/testing/process/recording-log.ts'
 

@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest'
+import { createNodeCpu } from '../../src/io/platform/node/node-cpu.ts'
 import {
   EMPTY_LINEAGE,
   extendLineage,
@@ -10,7 +11,6 @@ import {
   lacksPosition,
   lastPositionOf,
 } from '../../src/model/metadata-lineage.ts'
-import { createNodeCpu } from '../../src/platform/node/node-cpu.ts'
 
 const cpu = createNodeCpu(null)
 

@@ -1,8 +1,8 @@
 import { X509Certificate } from 'node:crypto'
 import { describe, expect, it } from 'vitest'
 import { seededRandom } from '../../src/base/random.ts'
+import { certificateName } from '../../src/io/net/node/certificate-name.ts'
 import { PrincipalIndex, principalMatcher } from '../../src/model/principal-matching.ts'
-import { certificateName } from '../../src/net/node/certificate-name.ts'
 import { testCertificate } from '../support/certificates.ts'
 
 const matches = (configured: string, client: string): boolean =>

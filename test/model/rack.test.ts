@@ -1,11 +1,11 @@
 import { describe, expect, it } from 'vitest'
-import { metadataRecordSchema } from '../../src/metadata/metadata-records.ts'
-import { snapshotRecordSchema } from '../../src/metadata/snapshot-records.ts'
+import type { Schema } from '../../src/base/schema.ts'
+import { metadataRecordSchema } from '../../src/core/metadata/metadata-records.ts'
+import { snapshotRecordSchema } from '../../src/core/metadata/snapshot-records.ts'
+import { registerBroker } from '../../src/formats/protocol/broker-lifecycle.ts'
+import { clusterMetadata } from '../../src/formats/protocol/cluster-metadata.ts'
 import { RACK_MAX_CHARACTERS } from '../../src/model/limits.ts'
 import { checkRack, rackSchema } from '../../src/model/rack.ts'
-import { registerBroker } from '../../src/protocol/broker-lifecycle.ts'
-import { clusterMetadata } from '../../src/protocol/cluster-metadata.ts'
-import type { Schema } from '../../src/schema/schema.ts'
 import { brokerImage } from '../simulation/invariants/fixtures.ts'
 
 describe('the rack of a broker', () => {

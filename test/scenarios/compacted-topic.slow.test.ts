@@ -3,7 +3,7 @@ import { afterEach, describe, expect, it } from 'vitest'
 import type { Client } from '../../src/client/client.ts'
 import { startCluster } from '../../src/testing/cluster/start-cluster.ts'
 import type { TestCluster } from '../../src/testing/cluster/test-cluster.ts'
-import { batchesOf, keyedRecords, lastOf } from '../storage/upkeep/compaction-fixtures.ts'
+import { batchesOf, keyedRecords, lastOf } from '../io/storage/upkeep/compaction-fixtures.ts'
 import { waitingOn } from './text-topic.ts'
 
 const TOPIC = 't'

@@ -1,15 +1,15 @@
 // Tombstones and transactions under compaction, retention and DeleteRecords, in whole clusters on virtual time.
 import { describe, expect, it } from 'vitest'
-import { fillTimestamps } from '../../src/record/batch-format.ts'
-import type { MemoryFileSystem } from '../../src/storage/files/memory-file-system.ts'
-import { cpu, readFile, writeFile } from '../storage/fixtures.ts'
-import { keyedBatch, keyedRecords } from '../storage/upkeep/compaction-fixtures.ts'
+import { fillTimestamps } from '../../src/formats/record/batch-format.ts'
+import type { MemoryFileSystem } from '../../src/io/storage/files/memory-file-system.ts'
+import { cpu, readFile, writeFile } from '../io/storage/fixtures.ts'
+import { keyedBatch, keyedRecords } from '../io/storage/upkeep/compaction-fixtures.ts'
 import {
   committedRecords,
   markerOffsets,
   TransactionalBatches,
   valuesByKey,
-} from '../storage/upkeep/compaction-transaction-fixtures.ts'
+} from '../io/storage/upkeep/compaction-transaction-fixtures.ts'
 import { VirtualCluster } from './virtual-cluster.ts'
 import { VirtualTopic } from './virtual-topic.ts'
 

@@ -1,9 +1,9 @@
 // compression.type, LogAppendTime, idempotence and compaction together, on three nodes in virtual time.
 import { describe, expect, it } from 'vitest'
 import type { Receipt } from '../../src/client/common/records.ts'
-import { compressionOf, logAppendTimeOf } from '../../src/record/batch-format.ts'
-import { isEmptyBatch } from '../../src/record/empty-batch.ts'
-import { batchesOf } from '../storage/upkeep/compaction-fixtures.ts'
+import { compressionOf, logAppendTimeOf } from '../../src/formats/record/batch-format.ts'
+import { isEmptyBatch } from '../../src/formats/record/empty-batch.ts'
+import { batchesOf } from '../io/storage/upkeep/compaction-fixtures.ts'
 import { VirtualCluster } from './virtual-cluster.ts'
 import { VirtualTopic } from './virtual-topic.ts'
 

@@ -1,7 +1,7 @@
 // The levels of durability that docs/reference/guarantees.md promises, each with whole nodes that lose their power.
 import { afterEach, describe, expect, it } from 'vitest'
 import type { Client } from '../../src/client/client.ts'
-import type { MemoryFileSystem } from '../../src/storage/files/memory-file-system.ts'
+import type { MemoryFileSystem } from '../../src/io/storage/files/memory-file-system.ts'
 import { startCluster } from '../../src/testing/cluster/start-cluster.ts'
 import type { TestCluster } from '../../src/testing/cluster/test-cluster.ts'
 import { readAll, send, TOPIC, waitingOn } from './text-topic.ts'

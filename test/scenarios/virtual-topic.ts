@@ -3,7 +3,7 @@
 import type { Partition } from '../../src/broker/partition/partition.ts'
 import type { Client } from '../../src/client/client.ts'
 import type { ProducerOptions } from '../../src/client/producer/producer-options.ts'
-import type { PartitionImage } from '../../src/metadata/cluster-image.ts'
+import type { PartitionImage } from '../../src/core/metadata/cluster-image.ts'
 import { toVltavaError, type VltavaError } from '../../src/model/errors.ts'
 import { type PartitionKey, partitionKey, type TopicId } from '../../src/model/ids.ts'
 import type { SimulatedNode } from '../../src/testing/simulation/simulated-node.ts'

@@ -3,7 +3,7 @@ import {
   NODE_SETTINGS,
   type NodeSetting,
   type NodeSettingName,
-} from '../../src/metadata/settings/node-settings.ts'
+} from '../../src/core/metadata/settings/node-settings.ts'
 import { readConfig } from '../../src/server/config.ts'
 import type { ConfigSources } from '../../src/server/config-sources.ts'
 import { environmentVariable } from '../../src/server/setting-names.ts'

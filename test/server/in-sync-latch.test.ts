@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import type { OwnVote } from '../../src/controller/own-vote.ts'
-import type { PartitionImage } from '../../src/metadata/cluster-image.ts'
+import type { PartitionImage } from '../../src/core/metadata/cluster-image.ts'
 import { InSyncLatch, type InSyncRoles } from '../../src/server/in-sync-latch.ts'
 
 function imageOf(...changes: Partial<PartitionImage>[]): InSyncRoles {

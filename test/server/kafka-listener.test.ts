@@ -1,15 +1,15 @@
 import { afterEach, describe, expect, it } from 'vitest'
-import { metadataApi } from '../../src/kafka-wire/apis/metadata.ts'
+import { metadataApi } from '../../src/formats/kafka-wire/apis/metadata.ts'
+import type { FrameListenerFactory } from '../../src/io/net/frame-stream.ts'
+import { TcpListenerFactory } from '../../src/io/net/node/frame-listener.ts'
+import { resolveCapacity } from '../../src/io/net/node/listening.ts'
+import { WsListenerFactory } from '../../src/io/net/node/ws-listener.ts'
 import { parseKafkaAddress } from '../../src/model/kafka-address.ts'
-import type { FrameListenerFactory } from '../../src/net/frame-stream.ts'
-import { TcpListenerFactory } from '../../src/net/node/frame-listener.ts'
-import { resolveCapacity } from '../../src/net/node/listening.ts'
-import { WsListenerFactory } from '../../src/net/node/ws-listener.ts'
 import { readConfig } from '../../src/server/config.ts'
+import { batchOf, record } from '../formats/record/batches.ts'
 import { FOR_EVER_MS, fetch, produce, startCalmCluster } from '../kafka/data/calls.ts'
 import { KafkaSocket } from '../kafka/kafka-socket.ts'
 import { Nodes } from '../kafka/nodes.ts'
-import { batchOf, record } from '../record/batches.ts'
 
 const nodes = new Nodes()
 afterEach(() => nodes.stop())

@@ -1,5 +1,5 @@
 import { expect, it, vi } from 'vitest'
-import { LogSink } from '../../src/platform/node/log-sink.ts'
+import { LogSink } from '../../src/io/platform/node/log-sink.ts'
 import { createLogger } from '../../src/server/logger.ts'
 
 it('an error with a cause -> the line of a node has both', () => {

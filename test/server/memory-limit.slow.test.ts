@@ -1,13 +1,14 @@
 // Nodes with a memory limit so small that a test reaches each budget with a few requests.
 import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { type Client, createClient, text as textCodec } from '../../src/client/node.ts'
+import { joinGroupApi } from '../../src/formats/kafka-wire/apis/classic-groups.ts'
+import { consumerGroupHeartbeatApi } from '../../src/formats/kafka-wire/apis/consumer-groups.ts'
+import { fetchApi } from '../../src/formats/kafka-wire/apis/fetch.ts'
+import { offsetCommitApi } from '../../src/formats/kafka-wire/apis/group-offsets.ts'
+import { metadataApi } from '../../src/formats/kafka-wire/apis/metadata.ts'
+import type { ListenerCapacity } from '../../src/io/net/node/listening.ts'
 import { KafkaConnection } from '../../src/kafka/listener/kafka-connection.ts'
 import { KAFKA_ERRORS } from '../../src/kafka/serving/kafka-errors.ts'
-import { joinGroupApi } from '../../src/kafka-wire/apis/classic-groups.ts'
-import { consumerGroupHeartbeatApi } from '../../src/kafka-wire/apis/consumer-groups.ts'
-import { fetchApi } from '../../src/kafka-wire/apis/fetch.ts'
-import { offsetCommitApi } from '../../src/kafka-wire/apis/group-offsets.ts'
-import { metadataApi } from '../../src/kafka-wire/apis/metadata.ts'
 import {
   budgetBytes,
   clientConnectionsMax,
@@ -16,7 +17,6 @@ import {
   MEMORY_BYTES_PER_ITEM,
   type MemoryBudgetName,
 } from '../../src/model/memory-budgets.ts'
-import type { ListenerCapacity } from '../../src/net/node/listening.ts'
 import { createNodeEnvironment } from '../../src/server/node-environment.ts'
 import type { NodeServer } from '../../src/server/node-server.ts'
 import { FOR_EVER_MS } from '../kafka/data/calls.ts'

@@ -1,9 +1,9 @@
 import { expect, it } from 'vitest'
-import { type MetadataRecord, metadataBatchSchema } from '../../src/metadata/metadata-records.ts'
+import { type MetadataRecord, metadataBatchSchema } from '../../src/core/metadata/metadata-records.ts'
+import { encodeWire } from '../../src/formats/protocol/wire/codec.ts'
 import { METADATA_VERSION } from '../../src/model/metadata-format-changes.ts'
-import { encodeWire } from '../../src/protocol/wire/codec.ts'
 import { decodeMetadataBatch, downConvert } from '../../src/server/metadata-batch.ts'
-import { CAUSE } from '../metadata/cluster-fixture.ts'
+import { CAUSE } from '../core/metadata/cluster-fixture.ts'
 
 it('the metadata log for a client of 0.1.0 -> causes that it knows; for one of this release -> as it is', () => {
   const record: MetadataRecord = {

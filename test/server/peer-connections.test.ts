@@ -1,17 +1,17 @@
 // Relays between three nodes in memory: node 1 reaches node 3 through node 2.
 import { describe, expect, it } from 'vitest'
 import { seededRandom } from '../../src/base/random.ts'
+import { findController } from '../../src/formats/protocol/quorum.ts'
+import { openRelay } from '../../src/formats/protocol/relay.ts'
+import { MemoryNetwork } from '../../src/io/net/memory-transport.ts'
+import { openConnection } from '../../src/io/net/open-connection.ts'
 import { toVltavaError } from '../../src/model/errors.ts'
 import { RELAYS_PER_CONNECTION_MAX } from '../../src/model/limits.ts'
-import { MemoryNetwork } from '../../src/net/memory-transport.ts'
-import { openConnection } from '../../src/net/open-connection.ts'
-import { findController } from '../../src/protocol/quorum.ts'
-import { openRelay } from '../../src/protocol/relay.ts'
 import type { Environment } from '../../src/server/node-environment.ts'
 import { PeerConnections } from '../../src/server/peer-connections.ts'
 import { ManualClock } from '../../src/testing/process/manual-clock.ts'
-import { settle } from '../net/settle.ts'
-import { CLUSTER, incarnationOf, mac, openOptions, SECRET, testNode } from '../net/test-node.ts'
+import { settle } from '../io/net/settle.ts'
+import { CLUSTER, incarnationOf, mac, openOptions, SECRET, testNode } from '../io/net/test-node.ts'
 
 const urlOf = (nodeId: number): string => `ws://node-${nodeId}:7101`
 

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { NODE_SETTINGS } from '../../src/metadata/settings/node-settings.ts'
+import { NODE_SETTINGS } from '../../src/core/metadata/settings/node-settings.ts'
 import { nearestSetting, unknownEnvVariables } from '../../src/server/setting-names.ts'
 
 describe('a name that is no setting', () => {

@@ -2,12 +2,12 @@
 import type { FaultName } from '../../src/testing/cluster/faults.ts'
 import type { RandomStreams } from '../../src/testing/simulation/random-streams.ts'
 import { withKeys } from './keys/key-plan.ts'
+import { withTiering } from './object-storage/tiering-plan.ts'
 import { withQueues } from './queues/queue-plan.ts'
 import { withWaitingRetention } from './queues/waiting-retention.ts'
 import { planOf, type SimulationPlan } from './run/simulation-plan.ts'
 import { faultedKindOf, loadKindOf } from './seed-ranges.ts'
 import { randomSlowness } from './slow/slowness.ts'
-import { withTiering } from './tiering/tiering-plan.ts'
 import { withTransactions } from './transactions/transaction-plan.ts'
 
 const WITH_LOAD = { transactions: withTransactions, queues: withQueues, tiering: withTiering, keys: withKeys }

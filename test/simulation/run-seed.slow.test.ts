@@ -1,6 +1,6 @@
 // SIM-2 and SIM-14 as the runner sees them: a real call fails the seed, even when its error is swallowed.
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
-import { NondeterministicApiGuard } from '../../src/platform/node/nondeterministic-api-guard.ts'
+import { NondeterministicApiGuard } from '../../src/io/platform/node/nondeterministic-api-guard.ts'
 import type { RunReport } from './messages.ts'
 import type { SimulationOptions } from './run/simulation-run.ts'
 import { runSeed } from './run-seed.ts'

@@ -2,7 +2,7 @@
 import {
   NondeterministicApiGuard,
   type PoisonError,
-} from '../../src/platform/node/nondeterministic-api-guard.ts'
+} from '../../src/io/platform/node/nondeterministic-api-guard.ts'
 import type { RunReport } from './messages.ts'
 import { type OperationsResult, runOperations } from './operations/operations-run.ts'
 import { runSimulation, type SimulationOptions } from './run/simulation-run.ts'

@@ -50,7 +50,7 @@ describe('vltava/testing: fake timers', () => {
     const names = new Set(['queueMicrotask', 'setImmediate', 'setTimeout', 'setInterval'])
     const tree = readRealTree(['src'])
     const uses = [...tree.modules]
-      .filter(([path]) => /^src\/(client|net|broker|controller|storage|guard|kafka)\//.test(path))
+      .filter(([path]) => /^src\/(client|io\/net|broker|controller|io\/storage|security|kafka)\//.test(path))
       .flatMap(([path, module]) =>
         globalReferences({ tree, module, names, inTypes: false }).map(
           ({ text }) => `${path}: import ${text} from microtask.ts or real-timers.ts`,

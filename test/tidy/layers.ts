@@ -1,57 +1,88 @@
 // The import table of the design: which directory of src may import which. Everything else in test/tidy reads it here.
 
-const FOUNDATION = ['base', 'schema', 'model'] as const
-const FORMATS = ['protocol', 'record'] as const
+const FOUNDATION = ['base', 'base/schema', 'model'] as const
+const FORMATS = ['formats/protocol', 'formats/record'] as const
 const CORES = [
-  'log',
-  'raft',
-  'replication',
-  'metadata',
-  'groups',
-  'transactions',
-  'share',
-  'timers',
-  'keys',
-  'tiering',
-  'history',
-  'access',
+  'core/log',
+  'core/raft',
+  'core/replication',
+  'core/metadata',
+  'core/groups',
+  'core/transactions',
+  'core/queues',
+  'core/timers',
+  'core/keys',
+  'core/object-storage',
+  'core/history-checker',
+  'core/security',
 ] as const
-const ADAPTERS = ['storage', 'net', 'platform'] as const
+const ADAPTERS = ['io/storage', 'io/net', 'io/platform'] as const
 const SHELLS = ['broker', 'controller', 'client'] as const
-const BELOW_SHELLS = [...FOUNDATION, ...FORMATS, ...CORES, ...ADAPTERS, 'guard', 'remote'] as const
+const BELOW_SHELLS = [
+  ...FOUNDATION,
+  ...FORMATS,
+  ...CORES,
+  ...ADAPTERS,
+  'security',
+  'io/object-storage',
+] as const
 
-/** A directory may always import itself. `index` is src/index.ts. */
+/** A directory may always import itself. `index` is src/index.ts, and `base/schema` is src/base/schema.ts. */
 export const IMPORT_TABLE: ReadonlyMap<string, readonly string[]> = new Map<string, readonly string[]>([
   ['base', []],
   ['base/async', ['base']],
-  ['schema', ['base']],
-  ['model', ['base', 'schema']],
-  ['compression', ['base']],
-  ['record', ['base', 'model']],
-  ['protocol', ['base', 'schema', 'model']],
-  ['kafka-wire', ['base', 'model']],
-  ['log', ['base', 'model', 'record']],
-  ['raft', ['base', 'schema']],
-  ['replication', ['base', 'model', 'log']],
-  ['metadata', ['base', 'schema', 'model', 'access']],
-  ['groups', ['base', 'schema', 'model', 'kafka-wire']],
-  ['transactions', ['base', 'model', 'kafka-wire']],
-  ['share', ['base', 'model', 'record', 'log']],
-  ['timers', ['base', 'model', 'record', 'log']],
-  ['keys', ['base', 'model', 'record', 'log']],
-  ['tiering', ['base', 'schema', 'model', 'record', 'log']],
-  ['history', ['base', 'model']],
-  ['access', ['base', 'schema', 'model']],
+  ['base/schema', ['base']],
+  ['model', ['base', 'base/schema']],
+  ['formats/compression', ['base']],
+  ['formats/record', ['base', 'model']],
+  ['formats/protocol', ['base', 'base/schema', 'model']],
+  ['formats/kafka-wire', ['base', 'model']],
+  ['core/log', ['base', 'model', 'formats/record']],
+  ['core/raft', ['base', 'base/schema']],
+  ['core/replication', ['base', 'model', 'core/log']],
+  ['core/metadata', ['base', 'base/schema', 'model', 'core/security']],
+  ['core/groups', ['base', 'base/schema', 'model', 'formats/kafka-wire']],
+  ['core/transactions', ['base', 'model', 'formats/kafka-wire']],
+  ['core/queues', ['base', 'model', 'formats/record', 'core/log']],
+  ['core/timers', ['base', 'model', 'formats/record', 'core/log']],
+  ['core/keys', ['base', 'model', 'formats/record', 'core/log']],
+  ['core/object-storage', ['base', 'base/schema', 'model', 'formats/record', 'core/log']],
+  ['core/history-checker', ['base', 'model']],
+  ['core/security', ['base', 'base/schema', 'model']],
   // The purity line: from here on, base/async may be imported as well.
-  ['storage', ['base', 'base/async', 'model', 'record', 'log', 'keys']],
-  ['net', ['base', 'base/async', 'schema', 'model', 'protocol', 'platform']],
-  ['platform', ['base', 'base/async', 'compression']],
-  ['guard', ['base/async', ...FOUNDATION, 'protocol', 'metadata', 'access', 'net']],
-  ['remote', ['base/async', ...FOUNDATION, ...FORMATS, 'log', 'tiering', 'metadata', 'storage']],
-  ['client', ['base', 'base/async', 'schema', 'model', 'record', 'protocol', 'access', 'net', 'platform']],
+  ['io/storage', ['base', 'base/async', 'model', 'formats/record', 'core/log', 'core/keys']],
+  ['io/net', ['base', 'base/async', 'base/schema', 'model', 'formats/protocol', 'io/platform']],
+  ['io/platform', ['base', 'base/async', 'formats/compression']],
+  ['security', ['base/async', ...FOUNDATION, 'formats/protocol', 'core/metadata', 'core/security', 'io/net']],
+  [
+    'io/object-storage',
+    [
+      'base/async',
+      ...FOUNDATION,
+      ...FORMATS,
+      'core/log',
+      'core/object-storage',
+      'core/metadata',
+      'io/storage',
+    ],
+  ],
+  [
+    'client',
+    [
+      'base',
+      'base/async',
+      'base/schema',
+      'model',
+      'formats/record',
+      'formats/protocol',
+      'core/security',
+      'io/net',
+      'io/platform',
+    ],
+  ],
   ['broker', ['base/async', ...BELOW_SHELLS]],
   ['controller', ['base/async', ...BELOW_SHELLS]],
-  ['kafka', ['base/async', ...BELOW_SHELLS, 'kafka-wire', 'broker']],
+  ['kafka', ['base/async', ...BELOW_SHELLS, 'formats/kafka-wire', 'broker']],
   ['server', ['base/async', ...BELOW_SHELLS, ...SHELLS, 'kafka']],
   ['testing', ['base/async', ...BELOW_SHELLS, ...SHELLS, 'server']],
   [
@@ -62,18 +93,18 @@ export const IMPORT_TABLE: ReadonlyMap<string, readonly string[]> = new Map<stri
       'model',
       'server',
       'client',
-      'history',
-      'record',
-      'metadata',
-      'storage',
+      'core/history-checker',
+      'formats/record',
+      'core/metadata',
+      'io/storage',
       'testing',
-      'kafka-wire',
-      'access',
-      'net',
-      'platform',
+      'formats/kafka-wire',
+      'core/security',
+      'io/net',
+      'io/platform',
     ],
   ],
-  ['index', ['client', 'model', 'record']],
+  ['index', ['client', 'model', 'formats/record']],
 ])
 
 /**
@@ -81,22 +112,33 @@ export const IMPORT_TABLE: ReadonlyMap<string, readonly string[]> = new Map<stri
  * own files. A directory that is not listed has no subdirectories.
  */
 export const SUBDIRECTORY_ORDER: ReadonlyMap<string, readonly string[]> = new Map([
-  ['model', ['.', 'listeners', 'transactions', 'queues', 'timers', 'tiering']],
-  ['remote', ['store', 'node', 'log', 'backups']],
-  ['net', ['link', '.', 'relay', 'node', 'web']],
-  ['platform', ['node', 'web']],
-  ['groups', ['share', '.']],
-  ['controller', ['defaults', 'tiering', '.']],
+  ['model', ['.', 'listeners', 'transactions', 'queues', 'timers', 'object-storage']],
+  ['io/object-storage', ['store', 'node', 'log', 'backups']],
+  ['io/net', ['link', '.', 'relay', 'node', 'web']],
+  ['io/platform', ['node', 'web']],
+  ['core/groups', ['queues', '.']],
+  ['controller', ['defaults', 'object-storage', '.']],
   [
-    'protocol',
-    ['.', 'transactions', 'groups', 'queues', 'timers', 'keys', 'security', 'tiering', 'surveys', 'wire'],
+    'formats/protocol',
+    [
+      '.',
+      'transactions',
+      'groups',
+      'queues',
+      'timers',
+      'keys',
+      'security',
+      'object-storage',
+      'surveys',
+      'wire',
+    ],
   ],
-  ['metadata', ['settings', '.', 'placement', 'decisions', 'security', 'tiering', 'recovery']],
+  ['core/metadata', ['settings', '.', 'placement', 'decisions', 'security', 'object-storage', 'recovery']],
   [
-    'storage',
+    'io/storage',
     ['files', 'segment', 'journal', 'append', 'upkeep', 'partition-log', 'keys', 'directory', 'inspect', '.'],
   ],
-  ['guard', ['common', 'acl', 'authentication', 'quotas', '.']],
+  ['security', ['common', 'acl', 'authentication', 'quotas', '.']],
   [
     'client',
     [
@@ -106,8 +148,8 @@ export const SUBDIRECTORY_ORDER: ReadonlyMap<string, readonly string[]> = new Ma
       'consumer',
       'producer',
       'transactions',
-      'group',
-      'queue',
+      'groups',
+      'queues',
       'session',
       'keys',
       'admin',
@@ -135,7 +177,7 @@ export const SUBDIRECTORY_ORDER: ReadonlyMap<string, readonly string[]> = new Ma
       'coordinator-runtime',
       'groups',
       'transactions',
-      'share',
+      'queues',
       'timers',
       'keys',
       'object-storage/ownership',
@@ -149,7 +191,7 @@ export const SUBDIRECTORY_ORDER: ReadonlyMap<string, readonly string[]> = new Ma
       '.',
     ],
   ],
-  ['kafka-wire', ['codec', 'apis']],
+  ['formats/kafka-wire', ['codec', 'apis']],
   ['kafka', ['serving', 'data', 'admin', 'groups', 'share', 'transactions', 'policies', 'listener']],
   ['server', ['listeners', 'metrics', 'problems', 'security', 'yaml', '.', 'recovery']],
   ['testing', ['network', 'process', 'recording', 'time', 'cluster', 'simulation', 'scenario', '.']],
@@ -161,14 +203,14 @@ export const SUBDIRECTORY_ORDER: ReadonlyMap<string, readonly string[]> = new Ma
       'local',
       'moves',
       'cluster',
-      'access',
+      'security',
       'apply',
       'kafka-client',
       'migrate',
       'records',
       'topics',
       'queues',
-      'backups',
+      'object-storage',
       'log',
       'bench',
       'chaos',
@@ -195,25 +237,25 @@ export const RESTRICTED_IMPORTS: readonly {
   },
   {
     from: 'cli',
-    to: 'platform',
+    to: 'io/platform',
     files: /^src\/cli\/(kafka-client|migrate|launch)\//,
     reason: 'only a migration and the local cluster work without the client',
   },
-  ...['kafka-wire', 'access', 'net'].map((to) => ({
+  ...['formats/kafka-wire', 'core/security', 'io/net'].map((to) => ({
     from: 'cli',
     to,
     files: /^src\/cli\/(kafka-client|migrate)\//,
     reason: "only a migration speaks Kafka's protocol; other commands go through the client",
   })),
   {
-    from: 'net',
-    to: 'platform',
-    files: /^src\/net\/node\//,
+    from: 'io/net',
+    to: 'io/platform',
+    files: /^src\/io\/net\/node\//,
     reason: 'only real sockets need the real timers',
   },
   {
     from: 'index',
-    to: 'record',
+    to: 'formats/record',
     typesOnly: true,
     reason: 'the main entry re-exports the types of records, not their code',
   },
@@ -223,8 +265,8 @@ const BELOW_PURITY_LINE: ReadonlySet<string> = new Set([
   ...FOUNDATION,
   ...FORMATS,
   ...CORES,
-  'compression',
-  'kafka-wire',
+  'formats/compression',
+  'formats/kafka-wire',
 ])
 
 /** Whether code of this file must be a function of its arguments. `base/async` is a row of its own, above the line. */
@@ -237,21 +279,21 @@ export const PACKAGE_TABLE: ReadonlyMap<string, readonly string[]> = new Map([
   [
     'node:',
     [
-      'src/platform/node/',
-      'src/storage/files/node-busy-files.ts',
-      'src/storage/files/node-file-holds.ts',
-      'src/storage/files/node-flock-holds.ts',
-      'src/storage/files/node-file-system.ts',
-      'src/net/node/',
-      'src/remote/node/',
+      'src/io/platform/node/',
+      'src/io/storage/files/node-busy-files.ts',
+      'src/io/storage/files/node-file-holds.ts',
+      'src/io/storage/files/node-flock-holds.ts',
+      'src/io/storage/files/node-file-system.ts',
+      'src/io/net/node/',
+      'src/io/object-storage/node/',
       'src/server/',
       'src/cli/',
       'src/client/node.ts',
     ],
   ],
-  ['msgpackr', ['src/protocol/wire/msgpack.ts', 'src/client/typed/msgpack-codec.ts']],
-  ['ws', ['src/net/node/']],
-  ['aws4fetch', ['src/remote/node/']],
+  ['msgpackr', ['src/formats/protocol/wire/msgpack.ts', 'src/client/typed/msgpack-codec.ts']],
+  ['ws', ['src/io/net/node/']],
+  ['aws4fetch', ['src/io/object-storage/node/']],
   ['pino', ['src/server/']],
   ['prom-client', ['src/server/metrics/']],
   ['jose', ['src/server/security/jwt-check.ts', 'src/server/security/provider-keys.ts']],
@@ -259,22 +301,22 @@ export const PACKAGE_TABLE: ReadonlyMap<string, readonly string[]> = new Map([
   ['re2js', ['src/kafka/serving/regex.ts']],
   ['croner', ['src/broker/timers/cron-times.ts']],
   ['commander', ['src/cli/']],
-  ['fflate', ['src/platform/web/']],
-  ['@aws-sdk/credential-provider-node', ['src/platform/node/aws-environment.ts']],
-  ['zstd-napi', ['src/platform/node/']],
-  ['@node-rs/crc32', ['src/platform/node/']],
+  ['fflate', ['src/io/platform/web/']],
+  ['@aws-sdk/credential-provider-node', ['src/io/platform/node/aws-environment.ts']],
+  ['zstd-napi', ['src/io/platform/node/']],
+  ['@node-rs/crc32', ['src/io/platform/node/']],
 ])
 
 /** Code that touches the machine; only what wires a process together may import it. */
 export const REAL_ADAPTERS: readonly string[] = [
-  'src/platform/node/',
-  'src/platform/web/',
-  'src/net/node/',
-  'src/net/web/',
-  'src/remote/node/',
-  'src/storage/files/node-busy-files.ts',
-  'src/storage/files/node-file-holds.ts',
-  'src/storage/files/node-file-system.ts',
+  'src/io/platform/node/',
+  'src/io/platform/web/',
+  'src/io/net/node/',
+  'src/io/net/web/',
+  'src/io/object-storage/node/',
+  'src/io/storage/files/node-busy-files.ts',
+  'src/io/storage/files/node-file-holds.ts',
+  'src/io/storage/files/node-file-system.ts',
 ]
 
 export const COMPOSITION_ROOTS: readonly string[] = [
@@ -306,16 +348,21 @@ export const PACKAGE_ENTRIES: readonly string[] = [
   'src/testing/index.ts',
 ]
 
+/** Each directory in these has a row of its own. */
+const GROUPING_DIRECTORIES: readonly string[] = ['formats', 'core', 'io']
+
 /** The row of the import table a file of src belongs to; a directory without a row keeps its name. */
 export function directoryOf(path: string): string {
   if (path === 'src/index.ts') return 'index'
   if (path.startsWith('src/base/async/')) return 'base/async'
-  return path.slice('src/'.length).split('/', 1)[0]!
+  if (path === 'src/base/schema.ts') return 'base/schema'
+  const [, top, below] = path.split('/')
+  return GROUPING_DIRECTORIES.includes(top!) ? `${top}/${below}` : top!
 }
 
 /** The subdirectory of a file within its directory of src; `.` if it is in none. A nested one counts if `order` lists it. */
 export function subdirectoryOf(path: string, order: readonly string[]): string {
-  const [, , subdirectory, next] = path.split('/')
+  const [subdirectory, next] = path.slice(`src/${directoryOf(path)}/`.length).split('/')
   if (next === undefined) return '.'
   return order.includes(`${subdirectory}/${next}`) ? `${subdirectory}/${next}` : subdirectory!
 }

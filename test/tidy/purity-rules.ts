@@ -60,13 +60,13 @@ const FORBIDDEN_ABOVE: ReadonlySet<string> = new Set([
 
 /** The platform implementations of the interfaces that other code has injected. */
 const PLATFORM_ADAPTERS: readonly string[] = [
-  'src/platform/',
-  'src/net/node/',
-  'src/net/web/',
-  'src/remote/node/',
-  'src/storage/files/node-busy-files.ts',
-  'src/storage/files/node-file-holds.ts',
-  'src/storage/files/node-file-system.ts',
+  'src/io/platform/',
+  'src/io/net/node/',
+  'src/io/net/web/',
+  'src/io/object-storage/node/',
+  'src/io/storage/files/node-busy-files.ts',
+  'src/io/storage/files/node-file-holds.ts',
+  'src/io/storage/files/node-file-system.ts',
 ]
 
 /** Built-in modules that are equivalent to a forbidden global. */

@@ -47,7 +47,7 @@ const ALLOWED_SINGLETONS: readonly {
   readonly reason: string
 }[] = [
   {
-    path: 'src/protocol/wire/msgpack.ts',
+    path: 'src/formats/protocol/wire/msgpack.ts',
     name: 'Packr',
     reason:
       'without records it carries nothing from one message to the next, and its setup costs too much for each',

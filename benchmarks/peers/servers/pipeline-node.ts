@@ -5,8 +5,8 @@ import { randomUUID } from 'node:crypto'
 import { closeSync, fdatasync, openSync, unlinkSync, writev } from 'node:fs'
 import { promisify } from 'node:util'
 import { type WebSocket, WebSocketServer } from 'ws'
-import { createNodeCpu } from '../../../dist/platform/node/node-cpu.js'
-import { ATTRIBUTES_POSITION, crcOf } from '../../../dist/record/batch-format.js'
+import { ATTRIBUTES_POSITION, crcOf } from '../../../dist/formats/record/batch-format.js'
+import { createNodeCpu } from '../../../dist/io/platform/node/node-cpu.js'
 import { bareSocket } from '../../bare-ws.js'
 
 const [port, ...otherPorts] = process.argv.slice(2).map(Number)

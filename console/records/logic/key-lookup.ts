@@ -6,12 +6,12 @@ import type { ClientContext } from '../../../src/client/cluster/client-context.t
 import { leaderOf, noLeaderError } from '../../../src/client/cluster/cluster-view.ts'
 import { fetchTopic, type TopicSnapshot } from '../../../src/client/cluster/routes.ts'
 import { recordToken, topicIdentity } from '../../../src/client/common/token.ts'
+import { fromWireError } from '../../../src/formats/protocol/error-schema.ts'
+import { getKeys } from '../../../src/formats/protocol/keys/key-apis.ts'
+import { leaderEpochOf } from '../../../src/formats/record/batch-format.ts'
+import { readRecords } from '../../../src/formats/record/batch-reader.ts'
+import { partitionForKey } from '../../../src/formats/record/key-partition.ts'
 import { hasKeyIndex, LOOKUP_KEY_MAX_BYTES } from '../../../src/model/keys.ts'
-import { fromWireError } from '../../../src/protocol/error-schema.ts'
-import { getKeys } from '../../../src/protocol/keys/key-apis.ts'
-import { leaderEpochOf } from '../../../src/record/batch-format.ts'
-import { readRecords } from '../../../src/record/batch-reader.ts'
-import { partitionForKey } from '../../../src/record/key-partition.ts'
 import { byteForms } from './filter.ts'
 
 const TIMEOUT_MS = 6_000

@@ -1,8 +1,8 @@
 // Connects a broker to the active controller through another voter while it cannot connect directly.
 import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
+import type { Connection } from '../../io/net/connection.ts'
 import { toVltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
-import type { Connection } from '../../net/connection.ts'
 import type { BrokerEnvironment } from '../common/broker-environment.ts'
 
 const ROUTE_CHECK_INTERVAL_MS = 1_000

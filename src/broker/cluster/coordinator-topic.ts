@@ -1,15 +1,15 @@
 // A coordinator keeps its state in a compacted internal topic. The leader of a partition coordinates the keys that hash to it.
 
-import type { ClusterImage, TopicImage } from '../../metadata/cluster-image.ts'
+import type { ClusterImage, TopicImage } from '../../core/metadata/cluster-image.ts'
+import { createOffsetsTopic } from '../../formats/protocol/groups/group-admin.ts'
+import { createTimersTopic } from '../../formats/protocol/timers/timers.ts'
+import { createTransactionsTopic } from '../../formats/protocol/transactions/create-transactions-topic.ts'
 import type { ErrorName } from '../../model/error-codes.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { checkGroupId, OFFSETS_TOPIC } from '../../model/group-names.ts'
 import type { LeaderEpoch, NodeId, PartitionIndex, TopicName, TopicPartition } from '../../model/ids.ts'
 import { TIMERS_TOPIC, TRANSACTIONS_TOPIC } from '../../model/topic-name.ts'
 import { checkTransactionalId } from '../../model/transactions/transaction.ts'
-import { createOffsetsTopic } from '../../protocol/groups/group-admin.ts'
-import { createTimersTopic } from '../../protocol/timers/timers.ts'
-import { createTransactionsTopic } from '../../protocol/transactions/create-transactions-topic.ts'
 
 export interface CoordinatorTopic {
   readonly name: TopicName

@@ -1,6 +1,6 @@
 import type { Clock } from '../../base/clock.ts'
+import type { FollowerHealth } from '../../core/replication/follower-progress.ts'
 import type { NodeId } from '../../model/ids.ts'
-import type { FollowerHealth } from '../../replication/follower-progress.ts'
 
 /** At most this much of the time between two ticks counts as follower silence. The rest is a stall of this process. */
 const SILENCE_PER_TICK_MAX_MS = 1_000

@@ -2,11 +2,11 @@
 // create, and cannot otherwise know which one a producer needs. The message is a high-watermark-note with offset 0, which a
 // follower of any release ignores if it has the log.
 import type { Clock } from '../../base/clock.ts'
+import { highWatermarkNotification } from '../../formats/protocol/replica-fetch.ts'
+import type { Connection } from '../../io/net/connection.ts'
 import type { LeaderEpoch, NodeId, PartitionKey, TopicPartition } from '../../model/ids.ts'
 import { partitionKey } from '../../model/ids.ts'
 import { PARTITIONS_PER_REQUEST_MAX } from '../../model/limits.ts'
-import type { Connection } from '../../net/connection.ts'
-import { highWatermarkNotification } from '../../protocol/replica-fetch.ts'
 
 export interface PartitionAwaitingFollower extends TopicPartition {
   readonly leaderEpoch: LeaderEpoch

@@ -1,13 +1,13 @@
-// Feeds the leader lease (replication/leader-lease.ts): from the metadata fetches, and without a controller from the other
+// Feeds the leader lease (core/replication/leader-lease.ts): from the metadata fetches, and without a controller from the other
 // brokers. They are polled with cluster-metadata, which every release serves from memory.
 import type { TaskScope } from '../../base/async/task-scope.ts'
 import type { Clock } from '../../base/clock.ts'
-import { type ClusterImage, EMPTY_IMAGE } from '../../metadata/cluster-image.ts'
-import { topicConfigOf } from '../../metadata/settings/topic-configs.ts'
+import { type ClusterImage, EMPTY_IMAGE } from '../../core/metadata/cluster-image.ts'
+import { topicConfigOf } from '../../core/metadata/settings/topic-configs.ts'
+import { LeaderLease, type Leadership, type LeasedPartition } from '../../core/replication/leader-lease.ts'
+import { clusterMetadata } from '../../formats/protocol/cluster-metadata.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { MetadataOffset, NodeId, TopicId, TopicPartition } from '../../model/ids.ts'
-import { clusterMetadata } from '../../protocol/cluster-metadata.ts'
-import { LeaderLease, type Leadership, type LeasedPartition } from '../../replication/leader-lease.ts'
 import type { Peers } from './peers.ts'
 
 export interface LeaseKeeperOptions {

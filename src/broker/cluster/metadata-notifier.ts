@@ -1,11 +1,11 @@
-import type { Authorizer } from '../../guard/acl/authorizer.ts'
-import type { ClusterImage } from '../../metadata/cluster-image.ts'
-import { imageDeltaForBroker } from '../../metadata/image-delta.ts'
+import type { ClusterImage } from '../../core/metadata/cluster-image.ts'
+import { imageDeltaForBroker } from '../../core/metadata/image-delta.ts'
+import type { RequestOf } from '../../formats/protocol/api.ts'
+import { metadataChanged } from '../../formats/protocol/cluster-metadata.ts'
+import type { Connection } from '../../io/net/connection.ts'
 import type { TopicId } from '../../model/ids.ts'
 import { TOPICS_PER_REQUEST_MAX } from '../../model/limits.ts'
-import type { Connection } from '../../net/connection.ts'
-import type { RequestOf } from '../../protocol/api.ts'
-import { metadataChanged } from '../../protocol/cluster-metadata.ts'
+import type { Authorizer } from '../../security/acl/authorizer.ts'
 
 type Notification = RequestOf<typeof metadataChanged>
 

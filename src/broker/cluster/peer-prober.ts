@@ -1,9 +1,9 @@
 import { NEVER, type TaskLoop, type TaskScope } from '../../base/async/task-scope.ts'
 import type { Log } from '../../base/log.ts'
+import { describeReplicas } from '../../formats/protocol/describe-replicas.ts'
 import type { ErrorName } from '../../model/error-codes.ts'
 import { toVltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
-import { describeReplicas } from '../../protocol/describe-replicas.ts'
 import type { Peers } from './peers.ts'
 
 const PROBE_PAUSE_MS = 1_000

@@ -1,14 +1,17 @@
 // A broker of an older release would skip or misread the records that a newer feature stores in an internal topic. So the first
 // such record waits until the controller has locked those releases out.
 
-import type { ClusterImage } from '../../metadata/cluster-image.ts'
+import type { ClusterImage } from '../../core/metadata/cluster-image.ts'
+import { enableKeyIndex } from '../../formats/protocol/keys/enable-key-index.ts'
+import {
+  enableJobControls,
+  type enableShareGroups,
+} from '../../formats/protocol/queues/share-group-peer-apis.ts'
 import { VltavaError } from '../../model/errors.ts'
 import {
   JOB_CONTROLS_METADATA_VERSION,
   KEY_INDEX_METADATA_VERSION,
 } from '../../model/metadata-format-changes.ts'
-import { enableKeyIndex } from '../../protocol/keys/enable-key-index.ts'
-import { enableJobControls, type enableShareGroups } from '../../protocol/queues/share-group-peer-apis.ts'
 import type { ControllerChannel } from './controller-channel.ts'
 
 const ENABLE_TIMEOUT_MS = 2_000

@@ -1,9 +1,9 @@
 // Queries all voters of the controller quorum for their time, because the active controller's clock may be the wrong one.
 import type { TaskScope } from '../../base/async/task-scope.ts'
 import type { Clock } from '../../base/clock.ts'
-import type { VoterWallClockReply } from '../../log/wall-clock-validator.ts'
+import type { VoterWallClockReply } from '../../core/log/wall-clock-validator.ts'
+import { findController } from '../../formats/protocol/quorum.ts'
 import type { NodeId } from '../../model/ids.ts'
-import { findController } from '../../protocol/quorum.ts'
 import type { ConnectPeer } from '../common/broker-environment.ts'
 import type { ControllerAddress } from './controller-channel.ts'
 

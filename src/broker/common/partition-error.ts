@@ -1,6 +1,6 @@
 import { AssertionError } from '../../base/assert.ts'
+import { toWireError, type WireError, wireError } from '../../formats/protocol/error-schema.ts'
 import { VltavaError } from '../../model/errors.ts'
-import { toWireError, type WireError, wireError } from '../../protocol/error-schema.ts'
 
 /**
  * Converts an exception to a partition's error in a response. The message of an unexpected error is withheld, because it may

@@ -1,6 +1,6 @@
 // Implements FindCoordinator, and creates the coordinator's topic on first use.
 
-import type { TopicImage } from '../../metadata/cluster-image.ts'
+import type { TopicImage } from '../../core/metadata/cluster-image.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { TopicPartition } from '../../model/ids.ts'
 import {

@@ -2,7 +2,7 @@
 // one leader epoch; the next epoch gets a new shard, loaded from the log.
 
 import type { TaskScope } from '../../base/async/task-scope.ts'
-import type { TopicImage } from '../../metadata/cluster-image.ts'
+import type { TopicImage } from '../../core/metadata/cluster-image.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { type PartitionIndex, partitionKey } from '../../model/ids.ts'
 import {

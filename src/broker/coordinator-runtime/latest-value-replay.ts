@@ -1,5 +1,5 @@
 import { equalBytes } from '../../base/bytes.ts'
-import { visitRecords } from '../../record/batch-reader.ts'
+import { visitRecords } from '../../formats/record/batch-reader.ts'
 import type { Replay } from './shard-loader.ts'
 import type { EncodedRecord } from './shard-writer.ts'
 

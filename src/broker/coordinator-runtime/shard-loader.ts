@@ -1,11 +1,11 @@
 // Replays one partition of a coordinator's topic at the start of a leader epoch.
 
 import type { TaskScope } from '../../base/async/task-scope.ts'
+import { nextOffsetOf } from '../../formats/record/batch-format.ts'
+import { forEachBatch } from '../../formats/record/batch-reader.ts'
+import { validateBatch } from '../../formats/record/batch-validation.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES } from '../../model/limits.ts'
-import { nextOffsetOf } from '../../record/batch-format.ts'
-import { forEachBatch } from '../../record/batch-reader.ts'
-import { validateBatch } from '../../record/batch-validation.ts'
 import type { CoordinatorTopic } from '../cluster/coordinator-topic.ts'
 import type { BrokerContext } from '../feature/broker-feature.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'

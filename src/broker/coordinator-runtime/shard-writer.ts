@@ -5,6 +5,9 @@
 import { AdaptiveTimeout } from '../../base/async/adaptive-timeout.ts'
 import { type Deferred, deferred } from '../../base/async/deferred.ts'
 import { WakeTimer } from '../../base/async/wake-timer.ts'
+import { type AssignedBatchHeaderFields, BatchBuilder } from '../../formats/record/batch-builder.ts'
+import { writeBaseOffsetAndEpoch } from '../../formats/record/batch-format.ts'
+import type { AppendResult } from '../../io/storage/append/append-queue.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
 import { COORDINATOR_RECORDS_WAITING_MAX, MAX_MESSAGE_BYTES_DEFAULT } from '../../model/limits.ts'
@@ -13,9 +16,6 @@ import type {
   TransactionMarker,
   TransactionVersion,
 } from '../../model/transactions/transaction.ts'
-import { type AssignedBatchHeaderFields, BatchBuilder } from '../../record/batch-builder.ts'
-import { writeBaseOffsetAndEpoch } from '../../record/batch-format.ts'
-import type { AppendResult } from '../../storage/append/append-queue.ts'
 import type { CoordinatorTopic } from '../cluster/coordinator-topic.ts'
 import type { BrokerContext } from '../feature/broker-feature.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'

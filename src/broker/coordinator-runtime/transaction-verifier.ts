@@ -1,5 +1,8 @@
 // A leader's question to the transaction coordinator before a transaction's first write to a partition (KIP-890).
 
+import type { RequestOf } from '../../formats/protocol/api.ts'
+import { fromWireError, type WireError } from '../../formats/protocol/error-schema.ts'
+import { verifyTransactions } from '../../formats/protocol/transactions/peer-apis.ts'
 import type { ErrorName } from '../../model/error-codes.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { TopicPartition } from '../../model/ids.ts'
@@ -9,9 +12,6 @@ import {
   type TransactionalProducerIdentity,
   type TransactionVersion,
 } from '../../model/transactions/transaction.ts'
-import type { RequestOf } from '../../protocol/api.ts'
-import { fromWireError, type WireError } from '../../protocol/error-schema.ts'
-import { verifyTransactions } from '../../protocol/transactions/peer-apis.ts'
 import { type FoundCoordinator, TRANSACTION_COORDINATOR_TOPIC } from '../cluster/coordinator-topic.ts'
 import { PeerRequestBatcher } from '../cluster/peer-request-batcher.ts'
 import type { Peers } from '../cluster/peers.ts'

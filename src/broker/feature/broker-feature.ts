@@ -1,11 +1,11 @@
 // How a feature plugs into the broker: what it gets, and the calls that it can take part in.
 
 import type { TaskScope } from '../../base/async/task-scope.ts'
-import type { AuthorizingRouter } from '../../guard/acl/native-authorization.ts'
-import type { ClusterImage } from '../../metadata/cluster-image.ts'
+import type { ClusterImage } from '../../core/metadata/cluster-image.ts'
 import type { BrokerEpoch, MetadataOffset, NodeId } from '../../model/ids.ts'
 import type { MemoryBudgetName, MemoryUse } from '../../model/memory-budgets.ts'
 import type { NodeFinding } from '../../model/problems.ts'
+import type { AuthorizingRouter } from '../../security/acl/native-authorization.ts'
 import type { ControllerChannel } from '../cluster/controller-channel.ts'
 import type { Peers } from '../cluster/peers.ts'
 import type { BrokerEnvironment, BrokerSettings } from '../common/broker-environment.ts'

@@ -1,5 +1,5 @@
+import type { PendingResponse } from '../../io/net/pending-response.ts'
 import { VltavaError } from '../../model/errors.ts'
-import type { PendingResponse } from '../../net/pending-response.ts'
 import {
   type FetchConnection,
   MEMORY_WAIT_MIN_MS,

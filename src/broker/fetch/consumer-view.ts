@@ -5,8 +5,7 @@
 // A loop that waits for a batch to reach the end of the log then ends with its last record. The batch must be of their leader
 // epoch, or the consumer's next fetch would look like a divergence.
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
-import { AbortedBatches } from '../../log/aborted-batches.ts'
-import type { LeaderEpoch, Offset } from '../../model/ids.ts'
+import { AbortedBatches } from '../../core/log/aborted-batches.ts'
 import {
   baseOffsetOf,
   baseSequenceOf,
@@ -18,9 +17,10 @@ import {
   updateCrc,
   writeLastOffsetDelta,
   writeProducerFields,
-} from '../../record/batch-format.ts'
-import { EMPTY_BATCH_OFFSETS_MAX, emptyBatch } from '../../record/empty-batch.ts'
-import type { ReadBuffers } from '../../storage/segment/read-buffers.ts'
+} from '../../formats/record/batch-format.ts'
+import { EMPTY_BATCH_OFFSETS_MAX, emptyBatch } from '../../formats/record/empty-batch.ts'
+import type { ReadBuffers } from '../../io/storage/segment/read-buffers.ts'
+import type { LeaderEpoch, Offset } from '../../model/ids.ts'
 import type { ReadResult } from '../partition/replica-read.ts'
 
 export interface ConsumerViewOptions {

@@ -9,12 +9,12 @@
 // These are not async functions: a fetch served from memory completes synchronously, and memory that the budget grants must be
 // taken within its callback.
 import type { Clock } from '../../base/clock.ts'
+import { pendingUpdates, type SessionPartition } from '../../core/replication/fetch-session.ts'
+import { needsNewFetchOffset } from '../../formats/protocol/fetch-session.ts'
+import type { PendingResponse } from '../../io/net/pending-response.ts'
+import { READ_MIN_BYTES } from '../../io/storage/segment/segment-reader.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { TopicPartition } from '../../model/ids.ts'
-import type { PendingResponse } from '../../net/pending-response.ts'
-import { needsNewFetchOffset } from '../../protocol/fetch-session.ts'
-import { pendingUpdates, type SessionPartition } from '../../replication/fetch-session.ts'
-import { READ_MIN_BYTES } from '../../storage/segment/segment-reader.ts'
 import { DelayedFetch } from './delayed-fetch.ts'
 import { type FetchContext, FetchSessions, SessionlessFetchContext } from './fetch-sessions.ts'
 import type { FetchRequest, FetchStrategy, HighWatermarkUpdate, ReadPosition } from './fetch-strategy.ts'

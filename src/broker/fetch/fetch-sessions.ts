@@ -1,5 +1,7 @@
 // The broker's state of fetch sessions (KIP-227): the position of a client in each partition, and which partitions changed.
 import type { Clock } from '../../base/clock.ts'
+import { FetchSession, type SessionPartition } from '../../core/replication/fetch-session.ts'
+import { needsNewFetchOffset } from '../../formats/protocol/fetch-session.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { TopicPartition } from '../../model/ids.ts'
 import {
@@ -8,8 +10,6 @@ import {
   FETCH_SESSIONS_PER_CONNECTION_MAX,
 } from '../../model/limits.ts'
 import { MEMORY_BYTES_PER_ITEM, type MemoryUse } from '../../model/memory-budgets.ts'
-import { needsNewFetchOffset } from '../../protocol/fetch-session.ts'
-import { FetchSession, type SessionPartition } from '../../replication/fetch-session.ts'
 import { ParkedFetches, type PartitionWatcher } from '../partition/delayed-requests.ts'
 import type { FetchRequest } from './fetch-strategy.ts'
 import { HighWatermarkDelay } from './high-watermark-delay.ts'

@@ -1,5 +1,5 @@
+import type { PendingResponse } from '../../io/net/pending-response.ts'
 import type { TopicPartition } from '../../model/ids.ts'
-import type { PendingResponse } from '../../net/pending-response.ts'
 import type { ParkedFetches } from '../partition/delayed-requests.ts'
 import type { ReadLimit } from '../partition/replica-read.ts'
 import type { PartitionData, PartitionResponse } from './partition-data.ts'

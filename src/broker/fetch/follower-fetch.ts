@@ -1,16 +1,16 @@
 import { untilNextTickMs } from '../../base/ticks.ts'
-import { lacksRemoteEpochs } from '../../log/remote-part.ts'
-import { VltavaError } from '../../model/errors.ts'
-import type { LeaderEpoch, NodeId, Offset, TopicPartition } from '../../model/ids.ts'
-import type { Connection } from '../../net/connection.ts'
-import type { PendingResponse } from '../../net/pending-response.ts'
-import type { RequestOf } from '../../protocol/api.ts'
+import { lacksRemoteEpochs } from '../../core/log/remote-part.ts'
+import { UNKNOWN } from '../../core/replication/follower-progress.ts'
+import type { RequestOf } from '../../formats/protocol/api.ts'
 import {
   type flushNotification,
   highWatermarkNotification,
   type replicaFetch,
-} from '../../protocol/replica-fetch.ts'
-import { UNKNOWN } from '../../replication/follower-progress.ts'
+} from '../../formats/protocol/replica-fetch.ts'
+import type { Connection } from '../../io/net/connection.ts'
+import type { PendingResponse } from '../../io/net/pending-response.ts'
+import { VltavaError } from '../../model/errors.ts'
+import type { LeaderEpoch, NodeId, Offset, TopicPartition } from '../../model/ids.ts'
 import type { FollowerLivenessTracker } from '../cluster/follower-liveness-tracker.ts'
 import { toPartitionError } from '../common/partition-error.ts'
 import type { ReassignmentThrottle } from '../following/reassignment-throttle.ts'

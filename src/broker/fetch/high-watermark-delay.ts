@@ -1,6 +1,6 @@
 import { WakeTimer } from '../../base/async/wake-timer.ts'
 import type { Clock } from '../../base/clock.ts'
-import { HIGH_WATERMARK_DELAY_MAX_MS } from '../../protocol/replica-fetch.ts'
+import { HIGH_WATERMARK_DELAY_MAX_MS } from '../../formats/protocol/replica-fetch.ts'
 
 /** The delay after a pause, when another response is unlikely to follow soon. */
 export const HIGH_WATERMARK_DELAY_MIN_MS = 10

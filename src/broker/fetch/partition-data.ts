@@ -1,7 +1,7 @@
+import type { ResponseOf } from '../../formats/protocol/api.ts'
+import type { replicaFetch } from '../../formats/protocol/replica-fetch.ts'
+import { batchSizeOf, isControl, recordsCountOf } from '../../formats/record/batch-format.ts'
 import type { Offset } from '../../model/ids.ts'
-import type { ResponseOf } from '../../protocol/api.ts'
-import type { replicaFetch } from '../../protocol/replica-fetch.ts'
-import { batchSizeOf, isControl, recordsCountOf } from '../../record/batch-format.ts'
 import type { ReadResult, ReplicaBounds } from '../partition/replica-read.ts'
 
 /** One partition of a native fetch response. The schema for consumers omits `compactedBelow`. */

@@ -1,5 +1,5 @@
+import type { PendingResponse } from '../../io/net/pending-response.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES } from '../../model/limits.ts'
-import type { PendingResponse } from '../../net/pending-response.ts'
 import type { UnsentResponses } from './slow-readers.ts'
 
 /** The overhead of a Uint8Array view and its entry in a socket's send queue. */

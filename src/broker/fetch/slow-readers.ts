@@ -2,7 +2,7 @@
 // lack memory, so a harmless slow consumer stays connected. A disconnected client reconnects and repeats its fetch.
 import type { Clock } from '../../base/clock.ts'
 import type { LogFields } from '../../base/log.ts'
-import type { ResponseOutput } from '../../net/pending-response.ts'
+import type { ResponseOutput } from '../../io/net/pending-response.ts'
 
 /** The longest time without send progress. It allows several TCP retransmissions, and is well below request timeouts. */
 export const NO_SEND_PROGRESS_MAX_MS = 5_000

@@ -2,7 +2,7 @@
 // before the controller has elected a new leader, and then back off (kafkajs for 0.9 or 2.1 s). A follower has seen that socket
 // close too, so it delays its response until it knows the new leader.
 import type { Clock } from '../../base/clock.ts'
-import type { ClusterImage } from '../../metadata/cluster-image.ts'
+import type { ClusterImage } from '../../core/metadata/cluster-image.ts'
 import type { NodeId } from '../../model/ids.ts'
 
 /** Long enough for broker.disconnect.grace.ms and a controller election. */

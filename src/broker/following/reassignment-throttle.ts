@@ -3,8 +3,8 @@
 
 import type { Clock, Timer } from '../../base/clock.ts'
 import { ThrottleBudget } from '../../base/throttle-budget.ts'
-import { type ClusterImage, partitionOf } from '../../metadata/cluster-image.ts'
-import { isBeingAdded } from '../../metadata/reassignment.ts'
+import { type ClusterImage, partitionOf } from '../../core/metadata/cluster-image.ts'
+import { isBeingAdded } from '../../core/metadata/reassignment.ts'
 import type { NodeId, TopicPartition } from '../../model/ids.ts'
 import type { ParkedFetches } from '../partition/delayed-requests.ts'
 

@@ -1,5 +1,5 @@
+import type { Connection } from '../../io/net/connection.ts'
 import type { NodeId, Offset } from '../../model/ids.ts'
-import type { Connection } from '../../net/connection.ts'
 import type { FollowerRole } from '../partition/follower-role.ts'
 import type { LeaderFetchers, Partition } from '../partition/partition.ts'
 import { ReplicaFetcher, type ReplicaFetcherOptions } from './replica-fetcher.ts'

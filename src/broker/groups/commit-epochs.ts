@@ -1,8 +1,8 @@
 // Finds the leader epoch for a position that comes without one. The applied metadata alone does not do: if it lags behind a clean
 // election, the position would seem to be in a lost tail, and be rewound.
 import { settledWithin } from '../../base/async/settled-within.ts'
-import type { CommitEpoch } from '../../groups/offset-epochs.ts'
-import { partitionOf } from '../../metadata/cluster-image.ts'
+import type { CommitEpoch } from '../../core/groups/offset-epochs.ts'
+import { partitionOf } from '../../core/metadata/cluster-image.ts'
 import { type Offset, partitionKey, type TopicPartition } from '../../model/ids.ts'
 import type { BrokerContext } from '../feature/broker-feature.ts'
 import type { LogEndLookup } from './log-end-lookup.ts'

@@ -2,15 +2,15 @@
 // the records there: read every topic of the group, and write to that topic. Only the group's coordinator knows its
 // topics, so the broker that forwards the change checks this. The coordinator checks the topics that are added later.
 
-import { deadLetterCycleError } from '../../groups/share-topics.ts'
-import { throwIfDenied } from '../../guard/acl/native-policy.ts'
-import type { Permissions } from '../../guard/acl/permissions.ts'
-import { newDeadLetterTopic } from '../../metadata/settings/share-group-configs.ts'
+import { deadLetterCycleError } from '../../core/groups/share-topics.ts'
+import { newDeadLetterTopic } from '../../core/metadata/settings/share-group-configs.ts'
+import type { RequestOf } from '../../formats/protocol/api.ts'
+import type { alterConfigs } from '../../formats/protocol/configs.ts'
+import { listShareTopics } from '../../formats/protocol/queues/share-group-peer-apis.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { TopicName } from '../../model/ids.ts'
-import type { RequestOf } from '../../protocol/api.ts'
-import type { alterConfigs } from '../../protocol/configs.ts'
-import { listShareTopics } from '../../protocol/queues/share-group-peer-apis.ts'
+import { throwIfDenied } from '../../security/acl/native-policy.ts'
+import type { Permissions } from '../../security/acl/permissions.ts'
 import type { Peers } from '../cluster/peers.ts'
 import type { GroupCoordinator } from './group-coordinator.ts'
 

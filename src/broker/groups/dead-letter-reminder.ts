@@ -1,7 +1,7 @@
 // A new leader loads a share partition at its first fetch. In a queue without workers, pending dead letters would then wait until
 // retention has deleted their records. Only the coordinator knows of them, so it asks the leaders to load those partitions.
-import type { ShareGroupView } from '../../groups/share/share-views.ts'
-import { resumeDeadLetters } from '../../protocol/queues/share-peer-apis.ts'
+import type { ShareGroupView } from '../../core/groups/queues/share-views.ts'
+import { resumeDeadLetters } from '../../formats/protocol/queues/share-peer-apis.ts'
 import type { Peers } from '../cluster/peers.ts'
 
 export const DEAD_LETTER_REMINDER_INTERVAL_MS = 10_000

@@ -11,25 +11,30 @@ import type {
   RemovalResults,
   SyncRequest,
   SyncResult,
-} from '../../groups/classic-requests.ts'
-import type { TopicCatalog } from '../../groups/context.ts'
-import type { CommitResults, Group, LogEndsByPartition, OffsetCommitRequest } from '../../groups/group.ts'
-import type { NamedPartition } from '../../groups/group-records.ts'
-import type { GroupView, OffsetView } from '../../groups/group-view.ts'
-import type { Heartbeat, HeartbeatResult, LeaveRequest, MemberState } from '../../groups/membership.ts'
-import type { PartitionSet } from '../../groups/partition-sets.ts'
-import type { Authorizer } from '../../guard/acl/authorizer.ts'
-import { partitionOf } from '../../metadata/cluster-image.ts'
-import { withGroupConfigs } from '../../metadata/settings/group-configs.ts'
+} from '../../core/groups/classic-requests.ts'
+import type { TopicCatalog } from '../../core/groups/context.ts'
+import type {
+  CommitResults,
+  Group,
+  LogEndsByPartition,
+  OffsetCommitRequest,
+} from '../../core/groups/group.ts'
+import type { NamedPartition } from '../../core/groups/group-records.ts'
+import type { GroupView, OffsetView } from '../../core/groups/group-view.ts'
+import type { Heartbeat, HeartbeatResult, LeaveRequest, MemberState } from '../../core/groups/membership.ts'
+import type { PartitionSet } from '../../core/groups/partition-sets.ts'
+import { partitionOf } from '../../core/metadata/cluster-image.ts'
+import { withGroupConfigs } from '../../core/metadata/settings/group-configs.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { PartitionIndex, TopicName, TopicPartition } from '../../model/ids.ts'
-import { restoredEpochOf } from '../../model/tiering/remote-log.ts'
+import { restoredEpochOf } from '../../model/object-storage/remote-log.ts'
 import { TRANSACTIONS_TOPIC } from '../../model/topic-name.ts'
 import type {
   TransactionalProducerIdentity,
   TransactionMarker,
   TransactionVersion,
 } from '../../model/transactions/transaction.ts'
+import type { Authorizer } from '../../security/acl/authorizer.ts'
 import { type FoundCoordinator, GROUP_COORDINATOR_TOPIC } from '../cluster/coordinator-topic.ts'
 import type { GroupSettings } from '../common/broker-environment.ts'
 import { CoordinatorFinder } from '../coordinator-runtime/coordinator-finder.ts'

@@ -2,7 +2,7 @@
 // overwriting an offset succeeds unless its metadata grows a lot.
 
 import { RateLimitedLog } from '../../base/rate-limited-log.ts'
-import type { Group } from '../../groups/group.ts'
+import type { Group } from '../../core/groups/group.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { budgetBytes, type MemoryBudgetName, type MemoryUse } from '../../model/memory-budgets.ts'
 import type { BrokerEnvironment } from '../common/broker-environment.ts'

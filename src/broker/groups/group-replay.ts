@@ -1,8 +1,6 @@
-import type { GroupRecord } from '../../groups/group-records.ts'
-import { decodeRecord } from '../../groups/record-format.ts'
-import { StoredGroup } from '../../groups/stored-group.ts'
-import { VltavaError } from '../../model/errors.ts'
-import type { LeaderEpoch } from '../../model/ids.ts'
+import type { GroupRecord } from '../../core/groups/group-records.ts'
+import { decodeRecord } from '../../core/groups/record-format.ts'
+import { StoredGroup } from '../../core/groups/stored-group.ts'
 import {
   baseOffsetOf,
   isControl,
@@ -10,9 +8,11 @@ import {
   leaderEpochOf,
   producerIdOf,
   recordsCountOf,
-} from '../../record/batch-format.ts'
-import { visitRecords } from '../../record/batch-reader.ts'
-import { readMarker } from '../../record/transaction-marker.ts'
+} from '../../formats/record/batch-format.ts'
+import { visitRecords } from '../../formats/record/batch-reader.ts'
+import { readMarker } from '../../formats/record/transaction-marker.ts'
+import { VltavaError } from '../../model/errors.ts'
+import type { LeaderEpoch } from '../../model/ids.ts'
 import { LatestValueReplay } from '../coordinator-runtime/latest-value-replay.ts'
 import type { Replay } from '../coordinator-runtime/shard-loader.ts'
 

@@ -11,20 +11,24 @@ import type {
   RequestId,
   SyncRequest,
   SyncResult,
-} from '../../groups/classic-requests.ts'
-import { type CoordinatorContext, newCoordinatorContext, type TopicCatalog } from '../../groups/context.ts'
+} from '../../core/groups/classic-requests.ts'
+import {
+  type CoordinatorContext,
+  newCoordinatorContext,
+  type TopicCatalog,
+} from '../../core/groups/context.ts'
 import {
   type CommitResults,
   Group,
   type LogEndsByPartition,
   type OffsetCommitRequest,
-} from '../../groups/group.ts'
-import type { GroupRecord } from '../../groups/group-records.ts'
-import type { GroupView } from '../../groups/group-view.ts'
-import type { Heartbeat, HeartbeatResult, LeaveRequest } from '../../groups/membership.ts'
-import { encodeRecord } from '../../groups/record-format.ts'
-import { evictMembers } from '../../groups/restored-progress.ts'
-import { StoredGroup } from '../../groups/stored-group.ts'
+} from '../../core/groups/group.ts'
+import type { GroupRecord } from '../../core/groups/group-records.ts'
+import type { GroupView } from '../../core/groups/group-view.ts'
+import type { Heartbeat, HeartbeatResult, LeaveRequest } from '../../core/groups/membership.ts'
+import { encodeRecord } from '../../core/groups/record-format.ts'
+import { evictMembers } from '../../core/groups/restored-progress.ts'
+import { StoredGroup } from '../../core/groups/stored-group.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { OFFSETS_TOPIC } from '../../model/group-names.ts'
 import type { LeaderEpoch } from '../../model/ids.ts'

@@ -1,6 +1,6 @@
 // Decides whether the topics that a caller may describe add up to the lag of a group.
-import type { GroupView } from '../../groups/group-view.ts'
-import type { ClusterImage } from '../../metadata/cluster-image.ts'
+import type { GroupView } from '../../core/groups/group-view.ts'
+import type { ClusterImage } from '../../core/metadata/cluster-image.ts'
 import {
   groupOffsets,
   readsHiddenTopic,

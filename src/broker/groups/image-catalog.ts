@@ -1,6 +1,6 @@
-import type { TopicCatalog, TopicInfo } from '../../groups/context.ts'
-import type { ClusterImage } from '../../metadata/cluster-image.ts'
-import { queueDeadLettersRefusal } from '../../metadata/settings/key-index-rules.ts'
+import type { TopicCatalog, TopicInfo } from '../../core/groups/context.ts'
+import type { ClusterImage } from '../../core/metadata/cluster-image.ts'
+import { queueDeadLettersRefusal } from '../../core/metadata/settings/key-index-rules.ts'
 import { partitionKey, type TopicId, type TopicName } from '../../model/ids.ts'
 
 /** Looks up topics in one metadata image for the group coordinator, and caches the results. */

@@ -1,5 +1,5 @@
 // Samples the lag of active groups periodically, so that a single describe request can report a trend.
-import type { GroupView } from '../../groups/group-view.ts'
+import type { GroupView } from '../../core/groups/group-view.ts'
 import {
   type GroupOffset,
   groupOffsets,

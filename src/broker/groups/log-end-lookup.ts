@@ -1,9 +1,10 @@
 // Finds the log end offsets that commits are validated against, from a local replica or else from the leader. An
 // unresponsive leader delays a commit only briefly.
 
-import type { LogEnd, LogEndsByPartition, OffsetToCommit } from '../../groups/group.ts'
-import type { EpochReport } from '../../groups/offset-epochs.ts'
-import { partitionOf } from '../../metadata/cluster-image.ts'
+import type { LogEnd, LogEndsByPartition, OffsetToCommit } from '../../core/groups/group.ts'
+import type { EpochReport } from '../../core/groups/offset-epochs.ts'
+import { partitionOf } from '../../core/metadata/cluster-image.ts'
+import { listOffsets } from '../../formats/protocol/list-offsets.ts'
 import {
   type LeaderEpoch,
   type NodeId,
@@ -12,7 +13,6 @@ import {
   type TopicPartition,
 } from '../../model/ids.ts'
 import { PARTITIONS_PER_REQUEST_MAX } from '../../model/limits.ts'
-import { listOffsets } from '../../protocol/list-offsets.ts'
 import { PeerRequestBatcher } from '../cluster/peer-request-batcher.ts'
 import type { LeaderQueryOptions } from '../requests/lag-meter.ts'
 

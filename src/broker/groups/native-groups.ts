@@ -1,15 +1,15 @@
-import type { AuthorizingRouter } from '../../guard/acl/native-authorization.ts'
-import type { Connection } from '../../net/connection.ts'
-import { wireErrorOrNone } from '../../protocol/error-schema.ts'
-import { awaitOffsets, offsetsAwaited } from '../../protocol/groups/await-offsets.ts'
-import { deleteGroup, describeGroup, listGroups } from '../../protocol/groups/group-admin.ts'
+import { wireErrorOrNone } from '../../formats/protocol/error-schema.ts'
+import { awaitOffsets, offsetsAwaited } from '../../formats/protocol/groups/await-offsets.ts'
+import { deleteGroup, describeGroup, listGroups } from '../../formats/protocol/groups/group-admin.ts'
 import {
   findCoordinator,
   groupChanged,
   groupHeartbeat,
   leaveGroup,
-} from '../../protocol/groups/membership.ts'
-import { commitPositions, fetchPositions } from '../../protocol/groups/positions.ts'
+} from '../../formats/protocol/groups/membership.ts'
+import { commitPositions, fetchPositions } from '../../formats/protocol/groups/positions.ts'
+import type { Connection } from '../../io/net/connection.ts'
+import type { AuthorizingRouter } from '../../security/acl/native-authorization.ts'
 import type { GroupCoordinator } from './group-coordinator.ts'
 import { groupsWithHiddenLag, type HiddenLagParts } from './hidden-lag.ts'
 import type { LagTrends } from './lag-trends.ts'

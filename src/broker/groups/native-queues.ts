@@ -1,12 +1,21 @@
 import type { TaskScope } from '../../base/async/task-scope.ts'
-import type { AuthorizingRouter } from '../../guard/acl/native-authorization.ts'
+import { toWireError } from '../../formats/protocol/error-schema.ts'
+import {
+  deleteQueue,
+  describeQueue,
+  listQueues,
+  resetQueue,
+} from '../../formats/protocol/queues/queue-admin.ts'
+import { leaveQueue, queueHeartbeat } from '../../formats/protocol/queues/queue-membership.ts'
+import { listShareTopics } from '../../formats/protocol/queues/share-group-peer-apis.ts'
+import {
+  loadShareState,
+  readShareState,
+  writeShareState,
+} from '../../formats/protocol/queues/share-peer-apis.ts'
+import type { Connection } from '../../io/net/connection.ts'
 import { VltavaError } from '../../model/errors.ts'
-import type { Connection } from '../../net/connection.ts'
-import { toWireError } from '../../protocol/error-schema.ts'
-import { deleteQueue, describeQueue, listQueues, resetQueue } from '../../protocol/queues/queue-admin.ts'
-import { leaveQueue, queueHeartbeat } from '../../protocol/queues/queue-membership.ts'
-import { listShareTopics } from '../../protocol/queues/share-group-peer-apis.ts'
-import { loadShareState, readShareState, writeShareState } from '../../protocol/queues/share-peer-apis.ts'
+import type { AuthorizingRouter } from '../../security/acl/native-authorization.ts'
 import type { GroupCoordinator } from './group-coordinator.ts'
 import type { MemberConnection } from './member-connection-tracker.ts'
 

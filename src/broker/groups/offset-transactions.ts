@@ -3,9 +3,16 @@
 // producer is then current when it is checked, and stays so until the append.
 
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
-import type { CoordinatorContext } from '../../groups/context.ts'
-import type { CommitResults, Group, LogEndsByPartition, OffsetCommitRequest } from '../../groups/group.ts'
-import type { GroupRecord } from '../../groups/group-records.ts'
+import type { CoordinatorContext } from '../../core/groups/context.ts'
+import type {
+  CommitResults,
+  Group,
+  LogEndsByPartition,
+  OffsetCommitRequest,
+} from '../../core/groups/group.ts'
+import type { GroupRecord } from '../../core/groups/group-records.ts'
+import { BatchBuilder } from '../../formats/record/batch-builder.ts'
+import { buildMarker } from '../../formats/record/transaction-marker.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { OFFSETS_TOPIC } from '../../model/group-names.ts'
 import { OPEN_TRANSACTIONS_PER_PARTITION_MAX } from '../../model/limits.ts'
@@ -14,8 +21,6 @@ import type {
   TransactionMarker,
   TransactionVersion,
 } from '../../model/transactions/transaction.ts'
-import { BatchBuilder } from '../../record/batch-builder.ts'
-import { buildMarker } from '../../record/transaction-marker.ts'
 import type { ShardWriter } from '../coordinator-runtime/shard-writer.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
 import { type TransactionVerification, VerificationGuards } from '../partition/verification-guards.ts'

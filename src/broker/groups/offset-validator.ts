@@ -3,12 +3,18 @@
 import { forEachConcurrently } from '../../base/async/for-each-concurrently.ts'
 import { NEVER, type TaskLoop } from '../../base/async/task-scope.ts'
 import { WakeTimer } from '../../base/async/wake-timer.ts'
-import type { Group, OffsetCommitRequest, OffsetToCommit } from '../../groups/group.ts'
-import type { CommittedOffset, NamedPartition } from '../../groups/group-records.ts'
-import { type EpochReport, epochOf, epochToStore, judgeOffset, mayRead } from '../../groups/offset-epochs.ts'
-import type { PartitionSet } from '../../groups/partition-sets.ts'
-import { evictMembers } from '../../groups/restored-progress.ts'
-import { type ClusterImage, partitionOf } from '../../metadata/cluster-image.ts'
+import type { Group, OffsetCommitRequest, OffsetToCommit } from '../../core/groups/group.ts'
+import type { CommittedOffset, NamedPartition } from '../../core/groups/group-records.ts'
+import {
+  type EpochReport,
+  epochOf,
+  epochToStore,
+  judgeOffset,
+  mayRead,
+} from '../../core/groups/offset-epochs.ts'
+import type { PartitionSet } from '../../core/groups/partition-sets.ts'
+import { evictMembers } from '../../core/groups/restored-progress.ts'
+import { type ClusterImage, partitionOf } from '../../core/metadata/cluster-image.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, TopicPartition } from '../../model/ids.ts'
 import type { CoordinatorShards } from '../coordinator-runtime/coordinator-shards.ts'

@@ -4,11 +4,11 @@
 import { deferred } from '../../base/async/deferred.ts'
 import type { Clock, Timer } from '../../base/clock.ts'
 import { groupBy } from '../../base/group-by.ts'
-import type { TopicCatalog } from '../../groups/context.ts'
-import type { Group } from '../../groups/group.ts'
+import type { TopicCatalog } from '../../core/groups/context.ts'
+import type { Group } from '../../core/groups/group.ts'
+import type { RequestOf } from '../../formats/protocol/api.ts'
+import type { AwaitedOffsets, awaitOffsets } from '../../formats/protocol/groups/await-offsets.ts'
 import type { PartitionKey } from '../../model/ids.ts'
-import type { RequestOf } from '../../protocol/api.ts'
-import type { AwaitedOffsets, awaitOffsets } from '../../protocol/groups/await-offsets.ts'
 import type { MemberConnection } from './member-connection-tracker.ts'
 
 /** The offsets that all waiting requests of a broker may hold, about 10 MB. Further requests do not wait. */

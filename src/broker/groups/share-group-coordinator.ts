@@ -1,32 +1,32 @@
 // The group coordinator's requests for share groups. It is protocol-neutral: native-queues.ts and kafka/share translate them.
 
 import { NEVER, type PeriodicTask } from '../../base/async/task-scope.ts'
-import type { TopicCatalog } from '../../groups/context.ts'
-import type { GroupRecord } from '../../groups/group-records.ts'
-import type { ShareGroupView } from '../../groups/share/share-views.ts'
+import type { TopicCatalog } from '../../core/groups/context.ts'
+import type { GroupRecord } from '../../core/groups/group-records.ts'
+import type { ShareGroupView } from '../../core/groups/queues/share-views.ts'
 import type {
   LoadedShareState,
   QueueHeartbeat,
   ReadShareState,
   ShareHeartbeat,
   ShareWriteResult,
-} from '../../groups/share-group.ts'
-import type { ShareHeartbeatResult } from '../../groups/share-membership.ts'
-import type { ShareReset, ShareStateLoad, ShareStateWrite } from '../../groups/share-states.ts'
-import type { ShareCaller } from '../../groups/share-topics.ts'
-import type { Authorizer } from '../../guard/acl/authorizer.ts'
-import { configExposesTopic } from '../../guard/acl/dead-letter-trust.ts'
-import { throwIfDenied } from '../../guard/acl/native-policy.ts'
-import { type Permissions, UNRESTRICTED } from '../../guard/acl/permissions.ts'
-import { queueConfigOf } from '../../metadata/settings/share-group-configs.ts'
+} from '../../core/groups/share-group.ts'
+import type { ShareHeartbeatResult } from '../../core/groups/share-membership.ts'
+import type { ShareReset, ShareStateLoad, ShareStateWrite } from '../../core/groups/share-states.ts'
+import type { ShareCaller } from '../../core/groups/share-topics.ts'
+import { queueConfigOf } from '../../core/metadata/settings/share-group-configs.ts'
+import { enableShareGroups } from '../../formats/protocol/queues/share-group-peer-apis.ts'
+import { offerPermits } from '../../formats/protocol/queues/share-peer-apis.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { partitionOfKey, type TopicId, type TopicName, type TopicPartition } from '../../model/ids.ts'
 import { SHARE_GROUPS_METADATA_VERSION } from '../../model/metadata-format-changes.ts'
 import { needsJobControls, type QueueConfig, type QueueProtocol } from '../../model/queues/queue-config.ts'
 import type { QueuePolicyConflict } from '../../model/queues/queue-policy.ts'
 import { shareStateAt } from '../../model/queues/share-state.ts'
-import { enableShareGroups } from '../../protocol/queues/share-group-peer-apis.ts'
-import { offerPermits } from '../../protocol/queues/share-peer-apis.ts'
+import type { Authorizer } from '../../security/acl/authorizer.ts'
+import { configExposesTopic } from '../../security/acl/dead-letter-trust.ts'
+import { throwIfDenied } from '../../security/acl/native-policy.ts'
+import { type Permissions, UNRESTRICTED } from '../../security/acl/permissions.ts'
 import { type GatedFeature, jobControl, VersionGate } from '../cluster/version-gate.ts'
 import type { GroupSettings } from '../common/broker-environment.ts'
 import type { CoordinatorShards } from '../coordinator-runtime/coordinator-shards.ts'

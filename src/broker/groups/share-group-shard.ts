@@ -1,24 +1,24 @@
 // The share groups of one group shard.
 
-import type { CoordinatorContext } from '../../groups/context.ts'
-import type { Group } from '../../groups/group.ts'
-import type { GroupRecord } from '../../groups/group-records.ts'
-import { restoreProgress } from '../../groups/restored-progress.ts'
+import type { CoordinatorContext } from '../../core/groups/context.ts'
+import type { Group } from '../../core/groups/group.ts'
+import type { GroupRecord } from '../../core/groups/group-records.ts'
+import { restoreProgress } from '../../core/groups/restored-progress.ts'
 import type {
   LoadedShareState,
   QueueHeartbeat,
   ShareGroup,
   ShareHeartbeat,
   ShareWriteResult,
-} from '../../groups/share-group.ts'
-import type { ShareHeartbeatResult } from '../../groups/share-membership.ts'
+} from '../../core/groups/share-group.ts'
+import type { ShareHeartbeatResult } from '../../core/groups/share-membership.ts'
 import {
   fencedStateError,
   type ShareReset,
   type ShareStateLoad,
   type ShareStateWrite,
-} from '../../groups/share-states.ts'
-import type { ShareCaller } from '../../groups/share-topics.ts'
+} from '../../core/groups/share-states.ts'
+import type { ShareCaller } from '../../core/groups/share-topics.ts'
 import type { PartitionKey, TopicId } from '../../model/ids.ts'
 import type { QueueConfig } from '../../model/queues/queue-config.ts'
 import type { QueuePolicyConflict } from '../../model/queues/queue-policy.ts'

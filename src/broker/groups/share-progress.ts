@@ -1,14 +1,14 @@
 // Completes the stored view of share groups with what only the partitions' leaders know: locks, pauses, and the end of the log.
 
 import { settledWithin } from '../../base/async/settled-within.ts'
-import type { ShareGroupView, SharePartitionView } from '../../groups/share/share-views.ts'
-import { partitionOf } from '../../metadata/cluster-image.ts'
+import type { Infer } from '../../base/schema.ts'
+import type { ShareGroupView, SharePartitionView } from '../../core/groups/queues/share-views.ts'
+import { partitionOf } from '../../core/metadata/cluster-image.ts'
+import type { shareStatusSchema } from '../../formats/protocol/queues/queue-schemas.ts'
+import { describeSharePartitions } from '../../formats/protocol/queues/share-peer-apis.ts'
 import { type NodeId, type Offset, partitionKey, type TopicId } from '../../model/ids.ts'
 import { PARTITIONS_PER_REQUEST_MAX } from '../../model/limits.ts'
 import type { ShareBlockage } from '../../model/queues/share-state.ts'
-import type { shareStatusSchema } from '../../protocol/queues/queue-schemas.ts'
-import { describeSharePartitions } from '../../protocol/queues/share-peer-apis.ts'
-import type { Infer } from '../../schema/schema.ts'
 import type { Lag, LagMeter, LeaderQueryOptions } from '../requests/lag-meter.ts'
 
 /** With the lag meter's own timeout, this stays well below Prometheus's default scrape timeout of 10 s. */

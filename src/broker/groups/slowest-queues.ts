@@ -1,12 +1,12 @@
 // The coordinator's side of retention that waits for queues (ADR 84). It writes nothing, so it also works on a full disk.
 import { groupBy } from '../../base/group-by.ts'
-import type { Group } from '../../groups/group.ts'
+import type { Group } from '../../core/groups/group.ts'
+import { firstUnfinishedOffset, type QueueProgress, slowerQueue } from '../../core/queues/queue-progress.ts'
+import type { RequestOf } from '../../formats/protocol/api.ts'
+import type { findSlowestQueues } from '../../formats/protocol/queues/queue-retention-apis.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { OFFSETS_TOPIC } from '../../model/group-names.ts'
 import { isRetryTopicOf } from '../../model/queues/dead-letter-format.ts'
-import type { RequestOf } from '../../protocol/api.ts'
-import type { findSlowestQueues } from '../../protocol/queues/queue-retention-apis.ts'
-import { firstUnfinishedOffset, type QueueProgress, slowerQueue } from '../../share/queue-progress.ts'
 import type { BrokerEnvironment } from '../common/broker-environment.ts'
 import type { GroupCoordinator } from './group-coordinator.ts'
 

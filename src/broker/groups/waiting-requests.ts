@@ -1,5 +1,10 @@
 import { type Deferred, deferred } from '../../base/async/deferred.ts'
-import type { JoinOrSyncReply, JoinResult, RequestId, SyncResult } from '../../groups/classic-requests.ts'
+import type {
+  JoinOrSyncReply,
+  JoinResult,
+  RequestId,
+  SyncResult,
+} from '../../core/groups/classic-requests.ts'
 import { VltavaError } from '../../model/errors.ts'
 
 /** Pending JoinGroup and SyncGroup requests, at most one per member. */

@@ -1,8 +1,7 @@
 // The result of a filtered read in one partition: the matching records, in batches that cover every offset that was searched. To a
 // client it looks like a compacted log, so positions advance and divergence is detected as without a filter.
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
-import type { ReadonlyEpochHistory } from '../../log/epoch-history.ts'
-import type { LeaderEpoch, Offset } from '../../model/ids.ts'
+import type { ReadonlyEpochHistory } from '../../core/log/epoch-history.ts'
 import {
   baseOffsetOf,
   HEADER_BYTES,
@@ -11,8 +10,9 @@ import {
   recordsCountOf,
   updateCrc,
   writeLastOffsetDelta,
-} from '../../record/batch-format.ts'
-import { EMPTY_BATCH_OFFSETS_MAX, emptyBatch } from '../../record/empty-batch.ts'
+} from '../../formats/record/batch-format.ts'
+import { EMPTY_BATCH_OFFSETS_MAX, emptyBatch } from '../../formats/record/empty-batch.ts'
+import type { LeaderEpoch, Offset } from '../../model/ids.ts'
 import type { ReadLimit } from '../partition/replica-read.ts'
 
 export interface PageLimit extends ReadLimit {

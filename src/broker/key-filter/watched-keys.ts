@@ -1,8 +1,8 @@
 // The keys that filtered fetches follow, each with its newest records, within the memory budget `key_filters`.
 import { LinkedQueue, QueueNode } from '../../base/linked-queue.ts'
+import { nextOffsetOf } from '../../formats/record/batch-format.ts'
 import type { Offset } from '../../model/ids.ts'
 import { MEMORY_BYTES_PER_ITEM, type MemoryUse } from '../../model/memory-budgets.ts'
-import { nextOffsetOf } from '../../record/batch-format.ts'
 import { ParkedFetches } from '../partition/delayed-requests.ts'
 
 /** A reader that is further behind reads the log, where so many matches are worth a scan. */

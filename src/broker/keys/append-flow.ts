@@ -1,9 +1,10 @@
 // Handles the `append` API: hands the items of each partition to its leader.
+
+import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
+import type { append } from '../../formats/protocol/keys/key-apis.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { MEMORY_BYTES_PER_ITEM } from '../../model/memory-budgets.ts'
 import { TIMERS_TOPIC } from '../../model/topic-name.ts'
-import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
-import type { append } from '../../protocol/keys/key-apis.ts'
 import { toPartitionError } from '../common/partition-error.ts'
 import { LEADER_EPOCH_WAIT_MAX_MS } from '../requests/produce-flow.ts'
 import { type ItemResult, type ItemValidator, validateItem } from './append-item.ts'

@@ -1,9 +1,7 @@
 // One item of an append request: its validation, and its result.
-import { idHeaderOf } from '../../keys/index-batches.ts'
-import { VltavaError } from '../../model/errors.ts'
-import { ID_HEADER, ID_MAX_BYTES } from '../../model/keys.ts'
-import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
-import type { append } from '../../protocol/keys/key-apis.ts'
+import { idHeaderOf } from '../../core/keys/index-batches.ts'
+import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
+import type { append } from '../../formats/protocol/keys/key-apis.ts'
 import {
   baseOffsetOf,
   compressionOf,
@@ -11,10 +9,12 @@ import {
   maxTimestampOf,
   nextOffsetOf,
   producerIdOf,
-} from '../../record/batch-format.ts'
-import { validateBatch } from '../../record/batch-validation.ts'
-import { RecordCursor } from '../../record/record-cursor.ts'
-import { checkRecordRules } from '../../record/record-rules.ts'
+} from '../../formats/record/batch-format.ts'
+import { validateBatch } from '../../formats/record/batch-validation.ts'
+import { RecordCursor } from '../../formats/record/record-cursor.ts'
+import { checkRecordRules } from '../../formats/record/record-rules.ts'
+import { VltavaError } from '../../model/errors.ts'
+import { ID_HEADER, ID_MAX_BYTES } from '../../model/keys.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
 import { hasKey } from './key-lookup.ts'
 import { indexRequiredError, type KeyServices, requireKeyPartition, toLookupError } from './key-requests.ts'

@@ -1,6 +1,6 @@
 // What the key index holds for one item: the latest record of its key, and the record with its id. Most of the search needs files.
 // Its last part, the records that arrived meanwhile, is synchronous, so that nothing comes between it and the append (KEY-02).
-import { type KeyEntry, type KeyHash, sliceOf } from '../../keys/key-entry.ts'
+import { type KeyEntry, type KeyHash, sliceOf } from '../../core/keys/key-entry.ts'
 import type { Offset } from '../../model/ids.ts'
 import { type ItemRequest, namesVersion } from './append-item.ts'
 import { type IndexedReplica, isTransactional, type KeyLookup, type LatestEntry } from './key-lookup.ts'

@@ -1,8 +1,9 @@
 // Reads the partitions that this broker leads of a topic that is to get the key index, and reports to the controller whether their
 // keys are in the right partitions (ADR 102). It reads one partition at a time.
 import { NEVER, type TaskLoop } from '../../base/async/task-scope.ts'
-import { findMisplacedKey } from '../../keys/find-misplaced-key.ts'
-import type { TopicImage } from '../../metadata/cluster-image.ts'
+import { findMisplacedKey } from '../../core/keys/find-misplaced-key.ts'
+import type { TopicImage } from '../../core/metadata/cluster-image.ts'
+import { reportKeyCheck } from '../../formats/protocol/keys/report-key-check.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { type MetadataOffset, type Offset, partitionKey } from '../../model/ids.ts'
 import {
@@ -12,7 +13,6 @@ import {
   type MisplacedKey,
 } from '../../model/key-check.ts'
 import type { NodeFinding } from '../../model/problems.ts'
-import { reportKeyCheck } from '../../protocol/keys/report-key-check.ts'
 import type { BrokerContext } from '../feature/broker-feature.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
 

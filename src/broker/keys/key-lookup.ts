@@ -6,16 +6,16 @@ import {
   type OffsetRange,
   sliceOf,
   TRANSACTIONAL_FLAG,
-} from '../../keys/key-entry.ts'
-import { AbortedBatches } from '../../log/aborted-batches.ts'
+} from '../../core/keys/key-entry.ts'
+import { AbortedBatches } from '../../core/log/aborted-batches.ts'
+import { decompressRecords } from '../../formats/record/batch-compression.ts'
+import { withRecords } from '../../formats/record/batch-cut.ts'
+import { baseOffsetOf, batchSizeOf } from '../../formats/record/batch-format.ts'
+import { RecordCursor } from '../../formats/record/record-cursor.ts'
+import { readExtent } from '../../io/storage/keys/extent-read.ts'
+import type { KeyIndex } from '../../io/storage/keys/key-index.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
-import { decompressRecords } from '../../record/batch-compression.ts'
-import { withRecords } from '../../record/batch-cut.ts'
-import { baseOffsetOf, batchSizeOf } from '../../record/batch-format.ts'
-import { RecordCursor } from '../../record/record-cursor.ts'
-import { readExtent } from '../../storage/keys/extent-read.ts'
-import type { KeyIndex } from '../../storage/keys/key-index.ts'
 import type { BrokerEnvironment } from '../common/broker-environment.ts'
 import { blockingTransaction, type Replica, requireSameLog } from '../partition/replica-read.ts'
 

@@ -1,11 +1,12 @@
 // What the handlers of append and get-keys share.
+
+import type { WireError } from '../../formats/protocol/error-schema.ts'
+import { partitionForKey } from '../../formats/record/key-partition.ts'
+import type { KeyIndexes } from '../../io/storage/keys/key-indexes.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { TopicPartition } from '../../model/ids.ts'
 import { addKeyIndexCommand, describeKeyCheck, isKeyCheckRunning } from '../../model/key-check.ts'
 import { hasKeyIndex, KEYS_PER_REQUEST_MAX } from '../../model/keys.ts'
-import type { WireError } from '../../protocol/error-schema.ts'
-import { partitionForKey } from '../../record/key-partition.ts'
-import type { KeyIndexes } from '../../storage/keys/key-indexes.ts'
 import type { BrokerCounters } from '../common/broker-counters.ts'
 import type { BrokerEnvironment } from '../common/broker-environment.ts'
 import { toPartitionError } from '../common/partition-error.ts'

@@ -1,13 +1,13 @@
 // Proves that a leader had no successor when a request arrived, like Raft's ReadIndex (ADR 96). Either all possible successors still
 // follow it, or a linearizable read of the metadata still names it. Timers only decide when to give up, never the result.
 import { deferred } from '../../base/async/deferred.ts'
-import { partitionOf } from '../../metadata/cluster-image.ts'
+import { partitionOf } from '../../core/metadata/cluster-image.ts'
+import { coversEarlierEpochs, possibleSuccessors } from '../../core/replication/possible-successors.ts'
+import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
+import { confirmLeader } from '../../formats/protocol/keys/confirm-leader.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
 import { PARTITIONS_PER_REQUEST_MAX } from '../../model/limits.ts'
-import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
-import { confirmLeader } from '../../protocol/keys/confirm-leader.ts'
-import { coversEarlierEpochs, possibleSuccessors } from '../../replication/possible-successors.ts'
 import { PeerRequestBatcher } from '../cluster/peer-request-batcher.ts'
 import type { BrokerContext } from '../feature/broker-feature.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'

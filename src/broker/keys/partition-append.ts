@@ -3,13 +3,13 @@
 // A failed condition also waits until the leadership is confirmed, because it may hold at a successor (KEY-23).
 import { forEachConcurrently } from '../../base/async/for-each-concurrently.ts'
 import { concatBytes, equalBytes } from '../../base/bytes.ts'
-import { isJobBatch, itemIdOf } from '../../keys/index-batches.ts'
-import { type KeyEntry, TOMBSTONE_FLAG } from '../../keys/key-entry.ts'
+import { isJobBatch, itemIdOf } from '../../core/keys/index-batches.ts'
+import { type KeyEntry, TOMBSTONE_FLAG } from '../../core/keys/key-entry.ts'
+import { checkTokenPosition } from '../../core/replication/token-check.ts'
+import { stampLogAppendTime } from '../../formats/record/batch-format.ts'
+import type { KeyIndex } from '../../io/storage/keys/key-index.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, Offset } from '../../model/ids.ts'
-import { stampLogAppendTime } from '../../record/batch-format.ts'
-import { checkTokenPosition } from '../../replication/token-check.ts'
-import type { KeyIndex } from '../../storage/keys/key-index.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
 import {
   batchResult,

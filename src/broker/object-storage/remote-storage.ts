@@ -1,12 +1,12 @@
 // Constructs, starts and stops a broker's components that use object stores. A broker without a store has them too, because it
 // can restore from one; they then set no timers and send nothing.
 
-import type { AuthorizingRouter } from '../../guard/acl/native-authorization.ts'
+import { RemoteLogReader } from '../../io/object-storage/log/remote-log-reader.ts'
+import { isTemporaryStore } from '../../io/object-storage/store/store-url.ts'
+import type { ReadBuffers } from '../../io/storage/segment/read-buffers.ts'
 import type { Offset, PartitionKey, TopicPartition } from '../../model/ids.ts'
 import type { NodeFinding } from '../../model/problems.ts'
-import { RemoteLogReader } from '../../remote/log/remote-log-reader.ts'
-import { isTemporaryStore } from '../../remote/store/store-url.ts'
-import type { ReadBuffers } from '../../storage/segment/read-buffers.ts'
+import type { AuthorizingRouter } from '../../security/acl/native-authorization.ts'
 import type { BrokerContext, BrokerFeature, FeatureMemory } from '../feature/broker-feature.ts'
 import { Backups, type BackupsOptions } from './backup/backups.ts'
 import { backupProblems, historyProblems } from './check/damage-problems.ts'

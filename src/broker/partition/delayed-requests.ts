@@ -1,9 +1,9 @@
 // Requests that wait at a partition (Kafka's purgatory): an acks=all produce until its records are committed, a DeleteRecords
 // until all ISR members have applied it, and a fetch until there is data.
 
+import type { PartitionLeader } from '../../core/replication/partition-leader.ts'
 import type { VltavaError } from '../../model/errors.ts'
 import type { NodeId, Offset } from '../../model/ids.ts'
-import type { PartitionLeader } from '../../replication/partition-leader.ts'
 
 /** A produce request that waits for the high watermark, or with acks=1 the leader's fsync, to reach `endOffset`. */
 export interface PendingAck {

@@ -3,23 +3,23 @@
 
 import { AssertionError } from '../../base/assert.ts'
 import type { LogFields } from '../../base/log.ts'
-import { hasMissedRemovals } from '../../log/compaction-mixing.ts'
-import { toVltavaError } from '../../model/errors.ts'
-import type { LeaderEpoch, NodeId, Offset, PartitionIndex, TopicId, TopicPartition } from '../../model/ids.ts'
-import { BATCH_ABSOLUTE_MAX_BYTES } from '../../model/limits.ts'
-import { baseOffsetOf, HEADER_BYTES, nextOffsetOf } from '../../record/batch-format.ts'
-import { validateBatches } from '../../record/batch-validation.ts'
-import { clipLeadingEmptyBatch } from '../../record/empty-batch.ts'
+import { hasMissedRemovals } from '../../core/log/compaction-mixing.ts'
 import type {
   FetchRequest,
   FetchResponse,
   FollowerAction,
   PartitionFollower,
-} from '../../replication/partition-follower.ts'
-import type { Tail } from '../../storage/directory/saved-tails.ts'
-import type { LocalStart } from '../../storage/partition-log/log-truncation.ts'
-import type { PartitionLog } from '../../storage/partition-log/partition-log.ts'
-import type { LeaderCompaction } from '../../storage/upkeep/log-compaction.ts'
+} from '../../core/replication/partition-follower.ts'
+import { baseOffsetOf, HEADER_BYTES, nextOffsetOf } from '../../formats/record/batch-format.ts'
+import { validateBatches } from '../../formats/record/batch-validation.ts'
+import { clipLeadingEmptyBatch } from '../../formats/record/empty-batch.ts'
+import type { Tail } from '../../io/storage/directory/saved-tails.ts'
+import type { LocalStart } from '../../io/storage/partition-log/log-truncation.ts'
+import type { PartitionLog } from '../../io/storage/partition-log/partition-log.ts'
+import type { LeaderCompaction } from '../../io/storage/upkeep/log-compaction.ts'
+import { toVltavaError } from '../../model/errors.ts'
+import type { LeaderEpoch, NodeId, Offset, PartitionIndex, TopicId, TopicPartition } from '../../model/ids.ts'
+import { BATCH_ABSOLUTE_MAX_BYTES } from '../../model/limits.ts'
 import type { BrokerEnvironment } from '../common/broker-environment.ts'
 import type { ParkedFetches } from './delayed-requests.ts'
 import type { LocalStartLoader } from './local-start-loader.ts'

@@ -1,10 +1,10 @@
 // Counts the offsets that carry no record for a consumer: transaction markers, aborted records, and what compaction left of them.
 // No index has their number, so the batches are read, within a budget. Offsets that were not read count as records.
 
-import { AbortedBatches } from '../../log/aborted-batches.ts'
+import { AbortedBatches } from '../../core/log/aborted-batches.ts'
+import { baseOffsetOf, batchSizeOf, nextOffsetOf } from '../../formats/record/batch-format.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
-import { baseOffsetOf, batchSizeOf, nextOffsetOf } from '../../record/batch-format.ts'
 import { type ConsumerBound, hasOnlyRemoteFrom, type ReadRequest, type Replica } from './replica-read.ts'
 
 /** The most that one request reads of a partition to get past hidden offsets. */

@@ -2,7 +2,7 @@
 // waits briefly for the role changes and new logs that it causes. It never waits for a slow disk or a large topic.
 import { settledWithin } from '../../base/async/settled-within.ts'
 import type { Clock, Timer } from '../../base/clock.ts'
-import { type ClusterImage, EMPTY_IMAGE } from '../../metadata/cluster-image.ts'
+import { type ClusterImage, EMPTY_IMAGE } from '../../core/metadata/cluster-image.ts'
 import type { MetadataOffset } from '../../model/ids.ts'
 
 /** The longest time that a metadata image is hidden from clients while local partitions apply it. */

@@ -1,23 +1,23 @@
 // The leader role of a partition. It passes each event to the replication core (PartitionLeader) and applies the result: it
 // completes produce requests, wakes fetches and proposes ISR changes.
 
-import { VltavaError } from '../../model/errors.ts'
-import type { LeaderEpoch, NodeId, Offset, PartitionIndex, TopicId, TopicPartition } from '../../model/ids.ts'
-import type { TransactionMarker, TransactionVersion } from '../../model/transactions/transaction.ts'
-import { stampLogAppendTime } from '../../record/batch-format.ts'
-import { type ValidBatchListener, validateBatches } from '../../record/batch-validation.ts'
-import { buildMarker } from '../../record/transaction-marker.ts'
-import type { DivergingEpoch, FetchPosition, ReadError } from '../../replication/fetch-check.ts'
-import type { IsrProposal, IsrResponse } from '../../replication/isr.ts'
+import type { DivergingEpoch, FetchPosition, ReadError } from '../../core/replication/fetch-check.ts'
+import type { IsrProposal, IsrResponse } from '../../core/replication/isr.ts'
 import type {
   FollowerFetch,
   FollowerFetchResult,
   FollowerFlush,
   LeaderUpdate,
-} from '../../replication/leader-types.ts'
-import type { PartitionLeader } from '../../replication/partition-leader.ts'
-import type { LeaderAppendResult } from '../../storage/append/append-queue.ts'
-import type { PartitionLog } from '../../storage/partition-log/partition-log.ts'
+} from '../../core/replication/leader-types.ts'
+import type { PartitionLeader } from '../../core/replication/partition-leader.ts'
+import { stampLogAppendTime } from '../../formats/record/batch-format.ts'
+import { type ValidBatchListener, validateBatches } from '../../formats/record/batch-validation.ts'
+import { buildMarker } from '../../formats/record/transaction-marker.ts'
+import type { LeaderAppendResult } from '../../io/storage/append/append-queue.ts'
+import type { PartitionLog } from '../../io/storage/partition-log/partition-log.ts'
+import { VltavaError } from '../../model/errors.ts'
+import type { LeaderEpoch, NodeId, Offset, PartitionIndex, TopicId, TopicPartition } from '../../model/ids.ts'
+import type { TransactionMarker, TransactionVersion } from '../../model/transactions/transaction.ts'
 import type { FollowerLivenessTracker } from '../cluster/follower-liveness-tracker.ts'
 import type { BrokerEnvironment } from '../common/broker-environment.ts'
 import type { RemoteReads } from '../object-storage/reads/remote-reads.ts'

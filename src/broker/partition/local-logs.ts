@@ -2,20 +2,20 @@
 // when, and never runs two operations on one partition at once.
 
 import { messageWithCauses } from '../../base/error-causes.ts'
-import { rangeInPlace } from '../../log/remote-part.ts'
+import { rangeInPlace } from '../../core/log/remote-part.ts'
 import {
   type ClusterImage,
   isInIsrOrElr,
   type PartitionImage,
   partitionOf,
   type TopicImage,
-} from '../../metadata/cluster-image.ts'
-import { type TopicConfig, topicConfigOf } from '../../metadata/settings/topic-configs.ts'
+} from '../../core/metadata/cluster-image.ts'
+import { type TopicConfig, topicConfigOf } from '../../core/metadata/settings/topic-configs.ts'
+import { LOG_SETTINGS_DEFAULT, type LogSettings } from '../../io/storage/append/log-settings.ts'
+import type { LogDirectory } from '../../io/storage/log-directory.ts'
+import { CorruptLogError } from '../../io/storage/segment/batch-scan.ts'
 import { type PartitionKey, partitionKey, partitionOfKey, type TopicPartition } from '../../model/ids.ts'
 import { isWrittenOnlyByBrokers } from '../../model/topic-name.ts'
-import { LOG_SETTINGS_DEFAULT, type LogSettings } from '../../storage/append/log-settings.ts'
-import type { LogDirectory } from '../../storage/log-directory.ts'
-import { CorruptLogError } from '../../storage/segment/batch-scan.ts'
 import { Partition, type PartitionServices } from './partition.ts'
 
 /** A partition that the metadata assigns to this broker. */

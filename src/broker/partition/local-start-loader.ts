@@ -1,8 +1,8 @@
 // Loads the state with which a follower starts at an object border, once its leader no longer has the fetch offset on disk. The
 // follower keeps fetching meanwhile, so each response tells whether the loaded border is still of use.
 import type { TaskRun } from '../../base/async/task-monitor.ts'
+import type { LocalStart } from '../../io/storage/partition-log/log-truncation.ts'
 import type { Offset } from '../../model/ids.ts'
-import type { LocalStart } from '../../storage/partition-log/log-truncation.ts'
 import { isWorthLogging, type RemoteReplicaOptions } from './remote-replica.ts'
 
 const RETRY_MS = 2_000

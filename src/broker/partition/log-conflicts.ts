@@ -1,7 +1,9 @@
 // The partitions of this broker whose leader lacks records of another replica. Heartbeats report them, and the controller then
 // compares the logs (ADR 92).
-import { discardableBelowEpoch } from '../../metadata/accepted-loss.ts'
-import type { PartitionImage } from '../../metadata/cluster-image.ts'
+import { discardableBelowEpoch } from '../../core/metadata/accepted-loss.ts'
+import type { PartitionImage } from '../../core/metadata/cluster-image.ts'
+import type { PartitionLeader } from '../../core/replication/partition-leader.ts'
+import { type DivergingFollower, UnconfirmedLog } from '../../core/replication/unconfirmed-log.ts'
 import {
   type LeaderEpoch,
   type NodeId,
@@ -10,8 +12,6 @@ import {
   partitionOfKey,
 } from '../../model/ids.ts'
 import type { LogConflict } from '../../model/log-conflict.ts'
-import type { PartitionLeader } from '../../replication/partition-leader.ts'
-import { type DivergingFollower, UnconfirmedLog } from '../../replication/unconfirmed-log.ts'
 import type { BrokerEnvironment } from '../common/broker-environment.ts'
 
 /** A follower's refusal to discard its committed records from `offset` to `highWatermark`. */

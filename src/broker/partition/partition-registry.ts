@@ -4,10 +4,16 @@
 import { settledWithin } from '../../base/async/settled-within.ts'
 import { ThresholdWaiters } from '../../base/async/threshold-waiters.ts'
 import { WakeTimer } from '../../base/async/wake-timer.ts'
-import { type ClusterImage, EMPTY_IMAGE, isInIsrOrElr, partitionOf } from '../../metadata/cluster-image.ts'
-import type { TruncationReport } from '../../metadata/decisions/decide-heartbeat.ts'
-import { minIsrOf } from '../../metadata/eligible-replicas.ts'
-import { type ImageDelta, imageDeltaForBroker } from '../../metadata/image-delta.ts'
+import {
+  type ClusterImage,
+  EMPTY_IMAGE,
+  isInIsrOrElr,
+  partitionOf,
+} from '../../core/metadata/cluster-image.ts'
+import type { TruncationReport } from '../../core/metadata/decisions/decide-heartbeat.ts'
+import { minIsrOf } from '../../core/metadata/eligible-replicas.ts'
+import { type ImageDelta, imageDeltaForBroker } from '../../core/metadata/image-delta.ts'
+import { isOperatorFixable } from '../../io/storage/files/storage-failure.ts'
 import { VltavaError } from '../../model/errors.ts'
 import {
   type BrokerEpoch,
@@ -20,9 +26,8 @@ import {
   type TopicId,
   type TopicPartition,
 } from '../../model/ids.ts'
-import type { RemoteLog } from '../../model/tiering/remote-log.ts'
+import type { RemoteLog } from '../../model/object-storage/remote-log.ts'
 import { isWrittenOnlyByBrokers, TIMERS_TOPIC } from '../../model/topic-name.ts'
-import { isOperatorFixable } from '../../storage/files/storage-failure.ts'
 import type { PartitionHistory } from '../object-storage/reads/partition-history.ts'
 import { ImagePublisher } from './image-publisher.ts'
 import { LocalLogs, type LocalLogsOptions, type LocalPartitionAssignment } from './local-logs.ts'

@@ -1,18 +1,18 @@
 // The replicas that consumers can read from: a leader, or a follower (KIP-392).
 
 import type { Clock } from '../../base/clock.ts'
-import { VltavaError } from '../../model/errors.ts'
-import type { LeaderEpoch, Offset } from '../../model/ids.ts'
-import type { IsolationLevel } from '../../model/transactions/transaction.ts'
 import {
   checkFollowerReadPosition,
   checkLeaderEpoch,
   type DivergingEpoch,
   type FetchPosition,
   type ReadError,
-} from '../../replication/fetch-check.ts'
-import type { PartitionFollower } from '../../replication/partition-follower.ts'
-import type { PartitionLog } from '../../storage/partition-log/partition-log.ts'
+} from '../../core/replication/fetch-check.ts'
+import type { PartitionFollower } from '../../core/replication/partition-follower.ts'
+import type { PartitionLog } from '../../io/storage/partition-log/partition-log.ts'
+import { VltavaError } from '../../model/errors.ts'
+import type { LeaderEpoch, Offset } from '../../model/ids.ts'
+import type { IsolationLevel } from '../../model/transactions/transaction.ts'
 import type { BrokerSettings } from '../common/broker-environment.ts'
 import type { RemoteReads } from '../object-storage/reads/remote-reads.ts'
 import type { ParkedFetches } from './delayed-requests.ts'

@@ -1,8 +1,8 @@
+import type { ReplicaDescription } from '../../core/replication/leader-types.ts'
+import type { ResponseOf } from '../../formats/protocol/api.ts'
+import type { describeReplicas } from '../../formats/protocol/describe-replicas.ts'
+import { SegmentRemovedError } from '../../io/storage/segment/pooled-file.ts'
 import type { Offset } from '../../model/ids.ts'
-import type { ResponseOf } from '../../protocol/api.ts'
-import type { describeReplicas } from '../../protocol/describe-replicas.ts'
-import type { ReplicaDescription } from '../../replication/leader-types.ts'
-import { SegmentRemovedError } from '../../storage/segment/pooled-file.ts'
 import type { LeaderRole } from './leader-role.ts'
 
 export type ReplicaLag = ResponseOf<typeof describeReplicas>['partitions'][number]['replicas'][number]

@@ -3,14 +3,14 @@
 
 import { assert } from '../../base/assert.ts'
 import { andThen } from '../../base/async/maybe-async.ts'
-import { abortedInBatches, hasTransactionalBatch } from '../../log/aborted-batches.ts'
-import type { AbortedTransaction } from '../../log/aborted-index.ts'
+import { abortedInBatches, hasTransactionalBatch } from '../../core/log/aborted-batches.ts'
+import type { AbortedTransaction } from '../../core/log/aborted-index.ts'
+import type { OpenTransactionReport } from '../../formats/protocol/fetch.ts'
+import type { PartitionLog } from '../../io/storage/partition-log/partition-log.ts'
+import { offsetAfter } from '../../io/storage/partition-log/read-ahead.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
 import type { IsolationLevel } from '../../model/transactions/transaction.ts'
-import type { OpenTransactionReport } from '../../protocol/fetch.ts'
-import type { PartitionLog } from '../../storage/partition-log/partition-log.ts'
-import { offsetAfter } from '../../storage/partition-log/read-ahead.ts'
 import type { RemoteBatches, RemoteReads } from '../object-storage/reads/remote-reads.ts'
 
 /** The offsets that delimit a replica's log at one moment. The upper bounds are exclusive. */

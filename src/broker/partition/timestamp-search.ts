@@ -1,6 +1,7 @@
 // Finds records by time in both tiers of a log. The remote part is older, so it is searched first.
+
+import type { TimestampAndOffset } from '../../io/storage/append/timestamp-lookup.ts'
 import { VltavaError } from '../../model/errors.ts'
-import type { TimestampAndOffset } from '../../storage/append/timestamp-lookup.ts'
 import type { RemoteSearch } from '../object-storage/reads/remote-reads.ts'
 import { hasOnlyRemoteFrom, type Replica, requireRemoteReads } from './replica-read.ts'
 

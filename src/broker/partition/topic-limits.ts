@@ -1,6 +1,6 @@
-import type { TopicConfig } from '../../metadata/settings/topic-configs.ts'
+import type { TopicConfig } from '../../core/metadata/settings/topic-configs.ts'
+import type { KeyPartition, TimestampBounds } from '../../formats/record/record-rules.ts'
 import type { MetadataOffset } from '../../model/ids.ts'
-import type { KeyPartition, TimestampBounds } from '../../record/record-rules.ts'
 
 /** The configs by which a leader changes or refuses batches. Without them, it stores what producers send. */
 type BatchConfigs = Pick<

@@ -1,12 +1,12 @@
 // Rewrites the URLs in responses for the listener that the client used. The metadata and the controller know each node by its
 // inter-broker URL.
-import type { ClusterImage } from '../../metadata/cluster-image.ts'
+import type { ClusterImage } from '../../core/metadata/cluster-image.ts'
+import type { ResponseOf } from '../../formats/protocol/api.ts'
+import type { clusterMetadata } from '../../formats/protocol/cluster-metadata.ts'
+import type { Connection } from '../../io/net/connection.ts'
+import { toSecureUrl } from '../../io/net/tls-transport.ts'
 import type { NodeId } from '../../model/ids.ts'
 import { addressOnListener } from '../../model/listeners/advertised-listeners.ts'
-import type { Connection } from '../../net/connection.ts'
-import { toSecureUrl } from '../../net/tls-transport.ts'
-import type { ResponseOf } from '../../protocol/api.ts'
-import type { clusterMetadata } from '../../protocol/cluster-metadata.ts'
 import type { BrokerIdentity, OwnListener } from '../common/broker-environment.ts'
 
 type Metadata = ResponseOf<typeof clusterMetadata>

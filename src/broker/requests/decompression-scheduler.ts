@@ -1,13 +1,13 @@
 // Spreads appends that decompress or compress batches over event loop iterations (SEC-14). A few hundred bytes can decompress to
 // 8 MiB, so one socket read could otherwise block heartbeats and all other clients for seconds.
 import type { Clock } from '../../base/clock.ts'
+import { hasBatchNotIn } from '../../formats/record/batch-compression.ts'
 import { VltavaError } from '../../model/errors.ts'
 import {
   COMPRESSION_THREADS_MAX,
   DECOMPRESSION_QUEUE_MAX,
   DECOMPRESSION_QUEUE_MAX_BYTES,
 } from '../../model/limits.ts'
-import { hasBatchNotIn } from '../../record/batch-compression.ts'
 
 /** The time budget for appending compressed batches in one event loop iteration. */
 const TIME_SLICE_MS = 10

@@ -1,11 +1,11 @@
-import type { ClusterImage, TopicImage } from '../../metadata/cluster-image.ts'
-import { expiresRecords } from '../../metadata/settings/topic-configs.ts'
+import type { ClusterImage, TopicImage } from '../../core/metadata/cluster-image.ts'
+import { expiresRecords } from '../../core/metadata/settings/topic-configs.ts'
+import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
+import { type clusterMetadata, PRODUCER_CONFIGS } from '../../formats/protocol/cluster-metadata.ts'
+import { wireError } from '../../formats/protocol/error-schema.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES } from '../../model/limits.ts'
-import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
-import { type clusterMetadata, PRODUCER_CONFIGS } from '../../protocol/cluster-metadata.ts'
-import { wireError } from '../../protocol/error-schema.ts'
 
 type Request = RequestOf<typeof clusterMetadata>
 type Response = ResponseOf<typeof clusterMetadata>

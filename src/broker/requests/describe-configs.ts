@@ -1,12 +1,12 @@
-import { type ClusterImage, mayTakeReplicas, topicNamed } from '../../metadata/cluster-image.ts'
-import type { CurrentSettings } from '../../metadata/settings/current-settings.ts'
+import { type ClusterImage, mayTakeReplicas, topicNamed } from '../../core/metadata/cluster-image.ts'
+import type { CurrentSettings } from '../../core/metadata/settings/current-settings.ts'
 import {
   allowedGroupConfigValues,
   GROUP_CONFIGS,
   groupConfigSpec,
   nodeSettingOfGroupConfig,
-} from '../../metadata/settings/group-configs.ts'
-import { inheritedConfigs } from '../../metadata/settings/indexed-defaults.ts'
+} from '../../core/metadata/settings/group-configs.ts'
+import { inheritedConfigs } from '../../core/metadata/settings/indexed-defaults.ts'
 import {
   DYNAMIC_SETTING_NAMES,
   describeAllowedNodeValues,
@@ -15,16 +15,20 @@ import {
   NODE_SETTINGS,
   type NodeSettingName,
   parseBoundedInteger,
-} from '../../metadata/settings/node-settings.ts'
-import { allowedValues, type TopicSetting } from '../../metadata/settings/topic-config-values.ts'
-import { TOPIC_SETTINGS, type TopicSettingName, toConfigList } from '../../metadata/settings/topic-configs.ts'
+} from '../../core/metadata/settings/node-settings.ts'
+import { allowedValues, type TopicSetting } from '../../core/metadata/settings/topic-config-values.ts'
+import {
+  TOPIC_SETTINGS,
+  type TopicSettingName,
+  toConfigList,
+} from '../../core/metadata/settings/topic-configs.ts'
 import {
   builtInReplicationFactor,
   isTopicDefault,
   TOPIC_DEFAULT_NAMES,
   TOPIC_DEFAULTS,
   type TopicDefaultName,
-} from '../../metadata/settings/topic-default-settings.ts'
+} from '../../core/metadata/settings/topic-default-settings.ts'
 import {
   clusterDefaultConfigs,
   defaultsForTopic,
@@ -32,17 +36,17 @@ import {
   effectiveDefault,
   type TopicDefaults,
   topicDefaultsOf,
-} from '../../metadata/settings/topic-defaults.ts'
-import { VltavaError } from '../../model/errors.ts'
-import { checkGroupId } from '../../model/group-names.ts'
-import type { NodeId } from '../../model/ids.ts'
-import { KEY_INDEX } from '../../model/keys.ts'
-import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
+} from '../../core/metadata/settings/topic-defaults.ts'
+import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
 import {
   type describeConfigs,
   GROUP_CONFIGS_PAGE_MAX,
   type listGroupConfigs,
-} from '../../protocol/configs.ts'
+} from '../../formats/protocol/configs.ts'
+import { VltavaError } from '../../model/errors.ts'
+import { checkGroupId } from '../../model/group-names.ts'
+import type { NodeId } from '../../model/ids.ts'
+import { KEY_INDEX } from '../../model/keys.ts'
 
 type Request = RequestOf<typeof describeConfigs>
 type Response = ResponseOf<typeof describeConfigs>

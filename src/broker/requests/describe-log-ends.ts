@@ -1,9 +1,9 @@
 // Reports this broker's logs to the controller, which compares the replicas of a partition that has no complete one.
-import { leaderPreparation } from '../../log/remote-part.ts'
+import { leaderPreparation } from '../../core/log/remote-part.ts'
+import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
+import type { describeLogEnds } from '../../formats/protocol/unclean-elections.ts'
 import { partitionKey } from '../../model/ids.ts'
 import { type LogReport, REPORTED_EPOCHS_MAX } from '../../model/unclean-election.ts'
-import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
-import type { describeLogEnds } from '../../protocol/unclean-elections.ts'
 import type { Partition } from '../partition/partition.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
 

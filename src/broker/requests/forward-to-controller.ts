@@ -1,6 +1,6 @@
 import type { Clock } from '../../base/clock.ts'
+import type { AnyApi, RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
 import type { MetadataOffset } from '../../model/ids.ts'
-import type { AnyApi, RequestOf, ResponseOf } from '../../protocol/api.ts'
 import type { ControllerChannel } from '../cluster/controller-channel.ts'
 import { requireStoreForTiering, type TieringGateOptions, turnsTieringOn } from './tiering-gate.ts'
 

@@ -1,9 +1,10 @@
 // Allocates producer ids from blocks that the controller grants. A block's number is the metadata offset of its grant. A broker's
 // registration grants its first block, so producers can start while no controller is active.
+
+import type { ResponseOf } from '../../formats/protocol/api.ts'
+import { allocateProducerIds, type initProducerId } from '../../formats/protocol/produce.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { PRODUCER_IDS_PER_BLOCK } from '../../model/limits.ts'
-import type { ResponseOf } from '../../protocol/api.ts'
-import { allocateProducerIds, type initProducerId } from '../../protocol/produce.ts'
 import type { BrokerLifecycle } from '../cluster/broker-lifecycle.ts'
 import type { ControllerChannel } from '../cluster/controller-channel.ts'
 import type { BrokerSettings } from '../common/broker-environment.ts'

@@ -1,12 +1,12 @@
 // Reads the timestamps of the records at groups' committed offsets, to report consumer lag in seconds. The results are cached,
 // because an idle group's offset points at old data that must be read from disk.
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
+import { decompressRecords } from '../../formats/record/batch-compression.ts'
+import { batchSizeOf, nextOffsetOf } from '../../formats/record/batch-format.ts'
+import { RecordCursor } from '../../formats/record/record-cursor.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset, PartitionKey } from '../../model/ids.ts'
 import { CACHED_RECORD_TIMESTAMPS_MAX } from '../../model/limits.ts'
-import { decompressRecords } from '../../record/batch-compression.ts'
-import { batchSizeOf, nextOffsetOf } from '../../record/batch-format.ts'
-import { RecordCursor } from '../../record/record-cursor.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
 import { TwoGenerationCache } from './two-generation-cache.ts'
 

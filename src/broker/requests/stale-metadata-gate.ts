@@ -2,10 +2,10 @@
 // refuse, or they would never find the new leader. It cannot refuse for good: a new client needs the list of brokers, and if the
 // others are really down, this metadata is the best there is. So each connection gets refusals and responses in turns.
 import type { Clock } from '../../base/clock.ts'
-import type { ClusterImage } from '../../metadata/cluster-image.ts'
+import type { ClusterImage } from '../../core/metadata/cluster-image.ts'
+import type { RequestOf } from '../../formats/protocol/api.ts'
+import type { clusterMetadata } from '../../formats/protocol/cluster-metadata.ts'
 import { VltavaError } from '../../model/errors.ts'
-import type { RequestOf } from '../../protocol/api.ts'
-import type { clusterMetadata } from '../../protocol/cluster-metadata.ts'
 import type { LeaseKeeper } from '../cluster/lease-keeper.ts'
 
 /** Outlasts a client's backoff, so that all brokers on this side of a cut refuse it in the same round. */

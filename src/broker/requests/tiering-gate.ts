@@ -1,13 +1,13 @@
 // Refuses to turn tiering on while this broker's check of the object store fails. The controller cannot see the store: it only
 // knows whether the cluster ever had one.
-import type { ClusterImage } from '../../metadata/cluster-image.ts'
-import type { ConfigChange } from '../../metadata/decisions/decide-alter-configs.ts'
-import { canonicalValue } from '../../metadata/settings/topic-config-values.ts'
-import { isTiered, TOPIC_SETTINGS } from '../../metadata/settings/topic-configs.ts'
+import type { ClusterImage } from '../../core/metadata/cluster-image.ts'
+import type { ConfigChange } from '../../core/metadata/decisions/decide-alter-configs.ts'
+import { canonicalValue } from '../../core/metadata/settings/topic-config-values.ts'
+import { isTiered, TOPIC_SETTINGS } from '../../core/metadata/settings/topic-configs.ts'
+import type { AnyApi, RequestOf } from '../../formats/protocol/api.ts'
+import { alterConfigs } from '../../formats/protocol/configs.ts'
+import { changeTopic, createTopic } from '../../formats/protocol/topics.ts'
 import { VltavaError } from '../../model/errors.ts'
-import type { AnyApi, RequestOf } from '../../protocol/api.ts'
-import { alterConfigs } from '../../protocol/configs.ts'
-import { changeTopic, createTopic } from '../../protocol/topics.ts'
 
 export interface TieringGateOptions {
   readonly image: () => ClusterImage

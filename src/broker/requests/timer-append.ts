@@ -1,7 +1,8 @@
 // What the produce path needs from the timers: a batch for the timer topic is checked and converted before it is appended.
-import type { Permissions } from '../../guard/acl/permissions.ts'
+
+import type { LeaderAppendResult } from '../../io/storage/append/append-queue.ts'
 import type { TransactionVersion } from '../../model/transactions/transaction.ts'
-import type { LeaderAppendResult } from '../../storage/append/append-queue.ts'
+import type { Permissions } from '../../security/acl/permissions.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
 
 export interface TimerAppend {

@@ -1,7 +1,5 @@
 // What a transactional batch needs before a leader appends it.
-import type { Permissions } from '../../guard/acl/permissions.ts'
-import { VltavaError } from '../../model/errors.ts'
-import type { TransactionVersion } from '../../model/transactions/transaction.ts'
+
 import {
   HEADER_BYTES,
   isTransactional,
@@ -9,7 +7,10 @@ import {
   magicOf,
   producerEpochOf,
   producerIdOf,
-} from '../../record/batch-format.ts'
+} from '../../formats/record/batch-format.ts'
+import { VltavaError } from '../../model/errors.ts'
+import type { TransactionVersion } from '../../model/transactions/transaction.ts'
+import type { Permissions } from '../../security/acl/permissions.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
 import type { TransactionVerification, VerificationGuard } from '../partition/verification-guards.ts'
 

@@ -1,10 +1,10 @@
 // The times of a cron pattern. croner only calculates here: it starts no timer, and reads no clock.
 import { Cron } from 'croner'
+import { quoted } from '../../core/timers/due-time.ts'
+import { invalidPattern } from '../../core/timers/schedule-headers.ts'
+import type { NextTime } from '../../core/timers/schedule-runs.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { DEFAULT_TIME_ZONE } from '../../model/timers/schedule.ts'
-import { quoted } from '../../timers/due-time.ts'
-import { invalidPattern } from '../../timers/schedule-headers.ts'
-import type { NextTime } from '../../timers/schedule-runs.ts'
 
 /**
  * `nextRun(after)` is `_nextTarget(after, new Date())`. It ignores that second time, but reading it fails a simulation. The method is

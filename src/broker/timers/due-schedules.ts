@@ -1,9 +1,9 @@
 // Gives each due schedule of a round its successor, before the round's transaction begins.
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
+import { type DueTimer, describeProblem, type PublicationPlan } from '../../core/timers/publication.ts'
+import { planRun } from '../../core/timers/schedule-runs.ts'
+import { decodeSchedule } from '../../core/timers/stored-timer.ts'
 import { SCHEDULES_PER_ROUND_MAX } from '../../model/timers/schedule.ts'
-import { type DueTimer, describeProblem, type PublicationPlan } from '../../timers/publication.ts'
-import { planRun } from '../../timers/schedule-runs.ts'
-import { decodeSchedule } from '../../timers/stored-timer.ts'
 import type { ScheduleCalculator, TimeCache } from './schedule-calculator.ts'
 
 /** The skipped runs of one pattern are counted in one slice. */

@@ -4,13 +4,17 @@
 // No id needs to be fenced for safety: a deposed leader cannot commit its tombstones, and so never writes to a target.
 import type { TaskScope } from '../../base/async/task-scope.ts'
 import type { Backoff } from '../../base/backoff.ts'
+import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
+import {
+  endTransaction,
+  initTransactions,
+  SLOW_END_MS,
+} from '../../formats/protocol/transactions/transactions.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { PartitionIndex } from '../../model/ids.ts'
 import { TIMER_PUBLISHERS_MAX } from '../../model/limits.ts'
 import { TIMER_TRANSACTIONAL_ID_PREFIX } from '../../model/timers/timer-headers.ts'
 import type { TransactionalProducerIdentity } from '../../model/transactions/transaction.ts'
-import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
-import { endTransaction, initTransactions, SLOW_END_MS } from '../../protocol/transactions/transactions.ts'
 import { TRANSACTION_COORDINATOR_TOPIC } from '../cluster/coordinator-topic.ts'
 import type { BrokerContext } from '../feature/broker-feature.ts'
 import type { TransactionCoordinator } from '../transactions/transaction-coordinator.ts'

@@ -1,9 +1,9 @@
 // Computes the times of schedules in slices, between which the event loop runs (JOB-13). A pattern takes about 0.2 ms, and up to
 // 20 ms if it never matches. All partitions of a broker share one calculator, so their slices do not add up.
 import type { Clock } from '../../base/clock.ts'
+import { intervalTimes, type NextTime } from '../../core/timers/schedule-runs.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { TimerSchedule } from '../../model/timers/schedule.ts'
-import { intervalTimes, type NextTime } from '../../timers/schedule-runs.ts'
 import { cronTimes } from './cron-times.ts'
 
 const SLICE_MS = 5

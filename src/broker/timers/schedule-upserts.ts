@@ -1,9 +1,10 @@
 // Computes the first runs of the schedules in a client's batch.
+
+import { planUpsert, type ScheduleProgress } from '../../core/timers/schedule-runs.ts'
+import { invalid, type Refusal } from '../../core/timers/target-topic.ts'
+import type { TimerIndex } from '../../core/timers/timer-index.ts'
+import type { ScheduleUpsert } from '../../core/timers/timer-intake.ts'
 import { VltavaError } from '../../model/errors.ts'
-import { planUpsert, type ScheduleProgress } from '../../timers/schedule-runs.ts'
-import { invalid, type Refusal } from '../../timers/target-topic.ts'
-import type { TimerIndex } from '../../timers/timer-index.ts'
-import type { ScheduleUpsert } from '../../timers/timer-intake.ts'
 import type { VersionGate } from '../cluster/version-gate.ts'
 import type { ScheduleCalculator, TimeCache } from './schedule-calculator.ts'
 import type { TimerClock } from './timer-clock.ts'

@@ -1,10 +1,10 @@
 // Describes a topic of the metadata as the target of timers.
-import type { TopicImage } from '../../metadata/cluster-image.ts'
-import { minIsrOf } from '../../metadata/eligible-replicas.ts'
-import { topicConfigOf } from '../../metadata/settings/topic-configs.ts'
+import type { TopicImage } from '../../core/metadata/cluster-image.ts'
+import { minIsrOf } from '../../core/metadata/eligible-replicas.ts'
+import { topicConfigOf } from '../../core/metadata/settings/topic-configs.ts'
+import type { TargetTopic } from '../../core/timers/target-topic.ts'
+import { HEADER_BYTES } from '../../formats/record/batch-format.ts'
 import type { PartitionIndex } from '../../model/ids.ts'
-import { HEADER_BYTES } from '../../record/batch-format.ts'
-import type { TargetTopic } from '../../timers/target-topic.ts'
 
 export function toTargetTopic({ topicId, name, partitions, configs }: TopicImage): TargetTopic {
   const { maxMessageBytes, cleanupCompacts, compressionType, hasKeyIndex } = topicConfigOf(configs)

@@ -3,8 +3,8 @@
 
 import { type Backoff, backoffDelayMs } from '../../base/backoff.ts'
 import { timeSkipsOf } from '../../base/time-skips.ts'
-import type { VoterWallClockReply } from '../../log/wall-clock-validator.ts'
-import { quorumTimeBounds, type TimeBounds } from '../../timers/quorum-time.ts'
+import type { VoterWallClockReply } from '../../core/log/wall-clock-validator.ts'
+import { quorumTimeBounds, type TimeBounds } from '../../core/timers/quorum-time.ts'
 import type { VoterClockReader } from '../cluster/voter-clock-reader.ts'
 import type { BrokerContext } from '../feature/broker-feature.ts'
 

@@ -1,12 +1,13 @@
 // Delayed delivery (docs/adr/0061-timers-live-in-a-compacted-topic.md). The leader of each partition of the timer topic indexes
 // its timers, and publishes them when they are due. Without that topic, nothing here runs.
+
+import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
+import type { countTimers, listTimers, prepareTimers } from '../../formats/protocol/timers/timers.ts'
+import type { LeaderAppendResult } from '../../io/storage/append/append-queue.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { budgetBytes, type MemoryUse } from '../../model/memory-budgets.ts'
 import { TIMERS_TOPIC } from '../../model/topic-name.ts'
 import type { TransactionMarker } from '../../model/transactions/transaction.ts'
-import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
-import type { countTimers, listTimers, prepareTimers } from '../../protocol/timers/timers.ts'
-import type { LeaderAppendResult } from '../../storage/append/append-queue.ts'
 import { TIMER_COORDINATOR_TOPIC } from '../cluster/coordinator-topic.ts'
 import { jobControl, VersionGate } from '../cluster/version-gate.ts'
 import { CoordinatorFinder } from '../coordinator-runtime/coordinator-finder.ts'

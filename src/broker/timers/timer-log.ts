@@ -1,14 +1,15 @@
 // One leadership of a partition of the timer topic: its log together with its index. Every append goes through here, so the index
 // always reflects the end of the log, and a check of the index followed by an append is atomic.
+
+import type { DueTimer } from '../../core/timers/publication.ts'
+import { readTimer, TOPIC_ID_BYTES } from '../../core/timers/stored-timer.ts'
+import type { TimerIndex } from '../../core/timers/timer-index.ts'
+import type { IndexedTimer } from '../../core/timers/timer-table.ts'
+import { forEachBatch } from '../../formats/record/batch-reader.ts'
+import { RecordCursor } from '../../formats/record/record-cursor.ts'
+import type { LeaderAppendResult } from '../../io/storage/append/append-queue.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
-import { forEachBatch } from '../../record/batch-reader.ts'
-import { RecordCursor } from '../../record/record-cursor.ts'
-import type { LeaderAppendResult } from '../../storage/append/append-queue.ts'
-import type { DueTimer } from '../../timers/publication.ts'
-import { readTimer, TOPIC_ID_BYTES } from '../../timers/stored-timer.ts'
-import type { TimerIndex } from '../../timers/timer-index.ts'
-import type { IndexedTimer } from '../../timers/timer-table.ts'
 import type { BrokerEnvironment } from '../common/broker-environment.ts'
 import type { ShardLoader } from '../coordinator-runtime/shard-loader.ts'
 import { whenOffsetCommitted } from '../coordinator-runtime/shard-writer.ts'

@@ -3,9 +3,9 @@
 // The next timer of a schedule follows the tombstones, so it exists exactly if the run was published.
 
 import { AdaptiveTimeout } from '../../base/async/adaptive-timeout.ts'
+import { buildSuccessors, fillBatch, type PartitionWrite } from '../../core/timers/publication.ts'
+import { buildTombstones } from '../../core/timers/stored-timer.ts'
 import type { VltavaError } from '../../model/errors.ts'
-import { buildSuccessors, fillBatch, type PartitionWrite } from '../../timers/publication.ts'
-import { buildTombstones } from '../../timers/stored-timer.ts'
 import type { BrokerContext } from '../feature/broker-feature.ts'
 import type { TransactionVerification } from '../partition/verification-guards.ts'
 import type { Publisher } from './publisher-pool.ts'

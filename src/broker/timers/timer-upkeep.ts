@@ -2,11 +2,11 @@
 // existing target.
 import { NEVER, type TaskLoop } from '../../base/async/task-scope.ts'
 import { RateLimitedLog } from '../../base/rate-limited-log.ts'
+import { buildTombstones, packTimers } from '../../core/timers/stored-timer.ts'
+import { TimerSelection } from '../../core/timers/timer-table.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { TopicId } from '../../model/ids.ts'
 import { TIMER_ROUND_MAX } from '../../model/limits.ts'
-import { buildTombstones, packTimers } from '../../timers/stored-timer.ts'
-import { TimerSelection } from '../../timers/timer-table.ts'
 import type { VersionGate } from '../cluster/version-gate.ts'
 import type { BrokerContext } from '../feature/broker-feature.ts'
 import type { TimerClock } from './timer-clock.ts'

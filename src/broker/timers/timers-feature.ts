@@ -1,4 +1,4 @@
-import { countTimers, listTimers, prepareTimers } from '../../protocol/timers/timers.ts'
+import { countTimers, listTimers, prepareTimers } from '../../formats/protocol/timers/timers.ts'
 import type { BrokerContext, BrokerFeature } from '../feature/broker-feature.ts'
 import { TimerCoordinator, type TimerCoordinatorOptions } from './timer-coordinator.ts'
 

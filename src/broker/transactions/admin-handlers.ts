@@ -1,15 +1,16 @@
 // The native APIs that list, describe and abort transactions.
-import type { AuthorizingRouter } from '../../guard/acl/native-authorization.ts'
-import type { Permissions } from '../../guard/acl/permissions.ts'
-import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
+
+import { isOpen, type TransactionView } from '../../core/transactions/transaction-metadata.ts'
+import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
 import {
   abortTransaction,
   describeTransaction,
   identifyTransactions,
   listHangingTransactions,
   listTransactions,
-} from '../../protocol/transactions/transaction-admin.ts'
-import { isOpen, type TransactionView } from '../../transactions/transaction-metadata.ts'
+} from '../../formats/protocol/transactions/transaction-admin.ts'
+import type { AuthorizingRouter } from '../../security/acl/native-authorization.ts'
+import type { Permissions } from '../../security/acl/permissions.ts'
 import {
   abortHangingTransaction,
   findHangingTransactions,

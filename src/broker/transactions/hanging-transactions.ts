@@ -2,12 +2,12 @@
 // A coordinator has a partition from before the first batch until the marker is committed. So a transaction hangs if it is open
 // both before and after every coordinator has denied having it.
 
+import type { ResponseOf } from '../../formats/protocol/api.ts'
+import type { listHangingTransactions } from '../../formats/protocol/transactions/transaction-admin.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { type Offset, partitionKey, type TopicPartition } from '../../model/ids.ts'
 import { TRANSACTIONS_PER_RESPONSE_MAX } from '../../model/limits.ts'
 import { TRANSACTIONS_TOPIC } from '../../model/topic-name.ts'
-import type { ResponseOf } from '../../protocol/api.ts'
-import type { listHangingTransactions } from '../../protocol/transactions/transaction-admin.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
 import type { MarkerWriter } from './marker-writer.ts'
 import { identifyInCluster, type LookupOptions } from './transaction-lookup.ts'

@@ -4,12 +4,15 @@ import { ADAPTIVE_TIMEOUT_MAX_MS, AdaptiveTimeout } from '../../base/async/adapt
 import type { Task, TaskScope } from '../../base/async/task-scope.ts'
 import { type Backoff, backoffDelayMs } from '../../base/backoff.ts'
 import { RateLimitedLog } from '../../base/rate-limited-log.ts'
-import { partitionOf } from '../../metadata/cluster-image.ts'
+import { partitionOf } from '../../core/metadata/cluster-image.ts'
+import type {
+  TransactionMetadata,
+  TransactionPartition,
+} from '../../core/transactions/transaction-metadata.ts'
+import { fromWireError, type WireError } from '../../formats/protocol/error-schema.ts'
+import { writeMarkers } from '../../formats/protocol/transactions/peer-apis.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
-import { fromWireError, type WireError } from '../../protocol/error-schema.ts'
-import { writeMarkers } from '../../protocol/transactions/peer-apis.ts'
-import type { TransactionMetadata, TransactionPartition } from '../../transactions/transaction-metadata.ts'
 import { PeerRequestBatcher } from '../cluster/peer-request-batcher.ts'
 import { RESPONSE_GRACE_MS } from '../cluster/peers.ts'
 import type { ShardLoader } from '../coordinator-runtime/shard-loader.ts'

@@ -5,14 +5,14 @@
 // later request; the delayed one is refused in each case.
 
 import { settledWithin } from '../../base/async/settled-within.ts'
+import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
+import { type WireError, wireError } from '../../formats/protocol/error-schema.ts'
+import type { writeMarkers } from '../../formats/protocol/transactions/peer-apis.ts'
+import type { LeaderAppendResult } from '../../io/storage/append/append-queue.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { OFFSETS_TOPIC } from '../../model/group-names.ts'
 import type { NodeId, TopicPartition } from '../../model/ids.ts'
 import type { TransactionMarker, TransactionVersion } from '../../model/transactions/transaction.ts'
-import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
-import { type WireError, wireError } from '../../protocol/error-schema.ts'
-import type { writeMarkers } from '../../protocol/transactions/peer-apis.ts'
-import type { LeaderAppendResult } from '../../storage/append/append-queue.ts'
 import { findCoordinatorTopic, TRANSACTION_COORDINATOR_TOPIC } from '../cluster/coordinator-topic.ts'
 import { toPartitionError } from '../common/partition-error.ts'
 import { whenOffsetCommitted } from '../coordinator-runtime/shard-writer.ts'

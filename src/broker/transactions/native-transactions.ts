@@ -1,11 +1,11 @@
-import type { AuthorizingRouter } from '../../guard/acl/native-authorization.ts'
-import type { WireError } from '../../protocol/error-schema.ts'
-import { verifyTransactions, writeMarkers } from '../../protocol/transactions/peer-apis.ts'
+import type { WireError } from '../../formats/protocol/error-schema.ts'
+import { verifyTransactions, writeMarkers } from '../../formats/protocol/transactions/peer-apis.ts'
 import {
   endTransaction,
   findTransactionCoordinator,
   initTransactions,
-} from '../../protocol/transactions/transactions.ts'
+} from '../../formats/protocol/transactions/transactions.ts'
+import type { AuthorizingRouter } from '../../security/acl/native-authorization.ts'
 import { toPartitionError } from '../common/partition-error.ts'
 import type { VerifyRequest } from '../coordinator-runtime/transaction-verifier.ts'
 import type { MarkerWriter } from './marker-writer.ts'

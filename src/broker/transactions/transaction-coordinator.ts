@@ -3,16 +3,12 @@
 import type { TaskRun } from '../../base/async/task-monitor.ts'
 import { NEVER, type PeriodicTask } from '../../base/async/task-scope.ts'
 import { skippedMs } from '../../base/time-skips.ts'
-import { VltavaError } from '../../model/errors.ts'
-import type { LeaderEpoch, PartitionIndex, PartitionKey, TopicPartition } from '../../model/ids.ts'
-import { TRANSACTIONS_TOPIC } from '../../model/topic-name.ts'
-import type { ProducerIdAndEpoch } from '../../model/transactions/transaction.ts'
 import {
   currentProducer,
   type TransactionMetadata,
   type TransactionPartition,
   type TransactionView,
-} from '../../transactions/transaction-metadata.ts'
+} from '../../core/transactions/transaction-metadata.ts'
 import {
   type AddPartitionsRequest,
   abortByCoordinator,
@@ -22,7 +18,11 @@ import {
   endTransaction,
   type InitRequest,
   initProducer,
-} from '../../transactions/transitions.ts'
+} from '../../core/transactions/transitions.ts'
+import { VltavaError } from '../../model/errors.ts'
+import type { LeaderEpoch, PartitionIndex, PartitionKey, TopicPartition } from '../../model/ids.ts'
+import { TRANSACTIONS_TOPIC } from '../../model/topic-name.ts'
+import type { ProducerIdAndEpoch } from '../../model/transactions/transaction.ts'
 import { type FoundCoordinator, TRANSACTION_COORDINATOR_TOPIC } from '../cluster/coordinator-topic.ts'
 import type { TransactionSettings } from '../common/broker-environment.ts'
 import { CoordinatorFinder } from '../coordinator-runtime/coordinator-finder.ts'

@@ -1,10 +1,10 @@
 // The coordinator's memory budget. It only rejects growth: stored ids always load, and an open transaction can always end.
 import { RateLimitedLog } from '../../base/rate-limited-log.ts'
+import type { TransactionView } from '../../core/transactions/transaction-metadata.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { TRANSACTIONAL_IDS_PER_PARTITION_MAX } from '../../model/limits.ts'
 import { budgetBytes, MEMORY_BYTES_PER_ITEM, type MemoryUse } from '../../model/memory-budgets.ts'
 import { TRANSACTIONS_TOPIC } from '../../model/topic-name.ts'
-import type { TransactionView } from '../../transactions/transaction-metadata.ts'
 import type { BrokerEnvironment } from '../common/broker-environment.ts'
 
 /** Existing producers may add partitions up to this multiple of the budget, so that abandoned ids cannot stop them. */

@@ -2,21 +2,21 @@
 // machine, stores the result, and carries out decisions and timeouts.
 import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
 import { WakeTimer } from '../../base/async/wake-timer.ts'
-import { VltavaError } from '../../model/errors.ts'
 import {
   decodeTransactionRecord,
   encodeTransactionRecord,
   type TransactionRecord,
-} from '../../transactions/record-format.ts'
-import { isOpen, isPrepared, type TransactionMetadata } from '../../transactions/transaction-metadata.ts'
-import { TransactionTimeouts } from '../../transactions/transaction-timeouts.ts'
+} from '../../core/transactions/record-format.ts'
+import { isOpen, isPrepared, type TransactionMetadata } from '../../core/transactions/transaction-metadata.ts'
+import { TransactionTimeouts } from '../../core/transactions/transaction-timeouts.ts'
 import {
   abortByCoordinator,
   complete,
   isExpired,
   type Transition,
   type TransitionContext,
-} from '../../transactions/transitions.ts'
+} from '../../core/transactions/transitions.ts'
+import { VltavaError } from '../../model/errors.ts'
 import { TRANSACTION_COORDINATOR_TOPIC } from '../cluster/coordinator-topic.ts'
 import type { BrokerEnvironment, TransactionSettings } from '../common/broker-environment.ts'
 import { LatestValueReplay } from '../coordinator-runtime/latest-value-replay.ts'

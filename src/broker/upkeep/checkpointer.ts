@@ -1,7 +1,7 @@
 import { AssertionError } from '../../base/assert.ts'
 import type { TaskRun } from '../../base/async/task-monitor.ts'
 import type { TaskScope } from '../../base/async/task-scope.ts'
-import type { LogDirectory } from '../../storage/log-directory.ts'
+import type { LogDirectory } from '../../io/storage/log-directory.ts'
 import type { BrokerEnvironment, BrokerSettings } from '../common/broker-environment.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
 

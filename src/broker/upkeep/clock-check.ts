@@ -1,15 +1,15 @@
 // Provides the time by which retention and compaction delete records, and whether the wall clock can be trusted (decided by
-// log/wall-clock-validator.ts). Logs each change of that trust.
+// core/log/wall-clock-validator.ts). Logs each change of that trust.
 import { AssertionError } from '../../base/assert.ts'
 import { timeSkipsOf } from '../../base/time-skips.ts'
 import { utcText } from '../../base/utc-text.ts'
-import { type RetentionClockReading, wallTimeAt } from '../../log/retention-plan.ts'
+import { type RetentionClockReading, wallTimeAt } from '../../core/log/retention-plan.ts'
 import {
   type ClockDistrustReason,
   majorityAgreesWithClock,
   type VoterWallClockReply,
   WallClockValidator,
-} from '../../log/wall-clock-validator.ts'
+} from '../../core/log/wall-clock-validator.ts'
 import type { VoterClockReader } from '../cluster/voter-clock-reader.ts'
 import type { BrokerEnvironment } from '../common/broker-environment.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'

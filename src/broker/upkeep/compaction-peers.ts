@@ -1,7 +1,9 @@
 // Finds out how far the other replicas have compacted, because a tombstone or a marker may go only once all of them have passed it
 // (ADR 58). Only partitions with expired tombstones or markers are polled. Nothing is stored: each poll replaces the last one.
 import { AssertionError } from '../../base/assert.ts'
-import { isBrokerUnfenced, partitionOf } from '../../metadata/cluster-image.ts'
+import { isBrokerUnfenced, partitionOf } from '../../core/metadata/cluster-image.ts'
+import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
+import { compactionProgress } from '../../formats/protocol/replica-fetch.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import {
   type LeaderEpoch,
@@ -11,8 +13,6 @@ import {
   partitionKey,
 } from '../../model/ids.ts'
 import { PARTITIONS_PER_REQUEST_MAX } from '../../model/limits.ts'
-import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
-import { compactionProgress } from '../../protocol/replica-fetch.ts'
 import type { Peers } from '../cluster/peers.ts'
 import type { BrokerEnvironment, BrokerIdentity } from '../common/broker-environment.ts'
 import type { Partition } from '../partition/partition.ts'

@@ -3,8 +3,8 @@
 // loop, and so share its memory and its I/O limit.
 import type { TaskRun } from '../../base/async/task-monitor.ts'
 import type { TaskLoop, TaskScope } from '../../base/async/task-scope.ts'
-import { type RetentionClockReading, wallTimeAt } from '../../log/retention-plan.ts'
-import type { ClusterImage } from '../../metadata/cluster-image.ts'
+import { type RetentionClockReading, wallTimeAt } from '../../core/log/retention-plan.ts'
+import type { ClusterImage } from '../../core/metadata/cluster-image.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset, PartitionKey } from '../../model/ids.ts'
 import type { MemoryUse } from '../../model/memory-budgets.ts'

@@ -1,11 +1,11 @@
 // Runs a broker's background tasks on its logs: scrubbing for corruption, repair, retention, compaction and checkpoints.
 
-import type { AuthorizingRouter } from '../../guard/acl/native-authorization.ts'
+import type { LogDirectory } from '../../io/storage/log-directory.ts'
+import { LogScrub } from '../../io/storage/upkeep/log-scrub.ts'
 import type { TopicId } from '../../model/ids.ts'
 import type { MemoryUse } from '../../model/memory-budgets.ts'
 import type { NodeFinding } from '../../model/problems.ts'
-import type { LogDirectory } from '../../storage/log-directory.ts'
-import { LogScrub } from '../../storage/upkeep/log-scrub.ts'
+import type { AuthorizingRouter } from '../../security/acl/native-authorization.ts'
 import { type ControllerAddress, knownControllers } from '../cluster/controller-channel.ts'
 import { VoterClockReader } from '../cluster/voter-clock-reader.ts'
 import type { BrokerSettings, ConnectPeer } from '../common/broker-environment.ts'

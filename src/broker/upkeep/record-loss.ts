@@ -1,16 +1,20 @@
 // Lets an operator give up corrupt records that no repair can bring back. Only the leader does so. Followers with the
 // same damage then repair it from the leader.
 import { operand } from '../../base/printable.ts'
-import type { AuthorizingRouter } from '../../guard/acl/native-authorization.ts'
-import { type ClusterImage, partitionOf } from '../../metadata/cluster-image.ts'
+import { type ClusterImage, partitionOf } from '../../core/metadata/cluster-image.ts'
+import type { RequestOf } from '../../formats/protocol/api.ts'
+import {
+  acceptRecordLoss,
+  describeCorruptRanges,
+  LOST_RANGES_MAX,
+} from '../../formats/protocol/record-loss.ts'
+import type { PartitionLog } from '../../io/storage/partition-log/partition-log.ts'
+import { eraseRange, findEndangeredTransaction } from '../../io/storage/partition-log/range-erasure.ts'
+import type { CorruptRange } from '../../io/storage/upkeep/corrupt-ranges.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { type NodeId, partitionKey, type TopicPartition } from '../../model/ids.ts'
 import { isInternalTopicName } from '../../model/topic-name.ts'
-import type { RequestOf } from '../../protocol/api.ts'
-import { acceptRecordLoss, describeCorruptRanges, LOST_RANGES_MAX } from '../../protocol/record-loss.ts'
-import type { PartitionLog } from '../../storage/partition-log/partition-log.ts'
-import { eraseRange, findEndangeredTransaction } from '../../storage/partition-log/range-erasure.ts'
-import type { CorruptRange } from '../../storage/upkeep/corrupt-ranges.ts'
+import type { AuthorizingRouter } from '../../security/acl/native-authorization.ts'
 import type { ReplicaRepairer, ReplicaRepairerOptions } from './replica-repairer.ts'
 
 const REQUEST_TIMEOUT_MS = 3_000

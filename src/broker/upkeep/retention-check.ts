@@ -8,9 +8,9 @@ import {
   planRetention,
   type RetentionClockReading,
   type RetentionPlan,
-} from '../../log/retention-plan.ts'
+} from '../../core/log/retention-plan.ts'
+import { SegmentRemovedError } from '../../io/storage/segment/pooled-file.ts'
 import type { Offset } from '../../model/ids.ts'
-import { SegmentRemovedError } from '../../storage/segment/pooled-file.ts'
 import type { BrokerEnvironment, BrokerSettings } from '../common/broker-environment.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
 import type { Partition } from '../partition/partition.ts'

@@ -1,6 +1,6 @@
 // What a cluster has, as far as the caller may see it.
 import type { Permissions } from '../../client/admin/permissions.ts'
-import type { TopicSettingName } from '../../metadata/settings/topic-configs.ts'
+import type { TopicSettingName } from '../../core/metadata/settings/topic-configs.ts'
 import type { Acl } from '../../model/acls.ts'
 import type { Quota } from '../../model/quotas.ts'
 import { plural } from '../terminal/output.ts'

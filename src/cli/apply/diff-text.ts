@@ -1,7 +1,7 @@
 // The text that `vltava apply` shows for a plan.
 import { unreachable } from '../../base/assert.ts'
 import { printableLine } from '../../base/printable.ts'
-import { topicSettingOf } from '../../metadata/settings/topic-configs.ts'
+import { topicSettingOf } from '../../core/metadata/settings/topic-configs.ts'
 import { ACL_WILDCARD, type Acl } from '../../model/acls.ts'
 import { QUOTA_ENTITY_FIELDS, type QuotaEntity } from '../../model/quotas.ts'
 import { formatCount, plural } from '../terminal/output.ts'

@@ -1,4 +1,4 @@
-import { splitCommas } from '../access/acl-options.ts'
+import { splitCommas } from '../security/acl-options.ts'
 import { collectRepeatedOption } from '../terminal/repeated-options.ts'
 import { parseChoice } from '../terminal/text-options.ts'
 import { SECTIONS, type Section } from './desired-state.ts'

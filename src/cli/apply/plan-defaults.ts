@@ -3,8 +3,8 @@ import {
   configResolver,
   type ResolveConfigs,
   type TopicDefaults,
-} from '../../metadata/settings/topic-defaults.ts'
-import { checkTopicChange } from '../../metadata/settings/topic-rules.ts'
+} from '../../core/metadata/settings/topic-defaults.ts'
+import { checkTopicChange } from '../../core/metadata/settings/topic-rules.ts'
 import { plural } from '../terminal/output.ts'
 import { type ActualState, type Configs, isUnreadable } from './actual-state.ts'
 import type { Change, Plan, ValueChange } from './changes.ts'

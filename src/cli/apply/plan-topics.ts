@@ -1,14 +1,14 @@
 import { operand } from '../../base/printable.ts'
-import { inheritedConfigs } from '../../metadata/settings/indexed-defaults.ts'
-import { addedPartitionsRefusal } from '../../metadata/settings/key-index-rules.ts'
-import { builtInReplicationFactor } from '../../metadata/settings/topic-default-settings.ts'
+import { inheritedConfigs } from '../../core/metadata/settings/indexed-defaults.ts'
+import { addedPartitionsRefusal } from '../../core/metadata/settings/key-index-rules.ts'
+import { builtInReplicationFactor } from '../../core/metadata/settings/topic-default-settings.ts'
 import {
   configResolver,
   defaultReplicationFactor,
   type ResolveConfigs,
   type TopicDefaults,
-} from '../../metadata/settings/topic-defaults.ts'
-import { checkTopicChange, type TopicConfigs } from '../../metadata/settings/topic-rules.ts'
+} from '../../core/metadata/settings/topic-defaults.ts'
+import { checkTopicChange, type TopicConfigs } from '../../core/metadata/settings/topic-rules.ts'
 import type { AclOperation } from '../../model/acls.ts'
 import { hasKeyIndex } from '../../model/keys.ts'
 import { REPLICAS_PER_BROKER_MAX } from '../../model/limits.ts'

@@ -1,19 +1,19 @@
 // Reads an apply file, and finds every problem that can be found without a cluster.
 
 import { withPlainNumbers } from '../../client/common/config-units.ts'
-import { checkGroupConfigValue, GROUP_CONFIGS } from '../../metadata/settings/group-configs.ts'
+import { checkGroupConfigValue, GROUP_CONFIGS } from '../../core/metadata/settings/group-configs.ts'
 import {
   checkedDynamicName,
   checkedDynamicValue,
   DYNAMIC_SETTING_NAMES,
   isNodeSetting,
-} from '../../metadata/settings/node-settings.ts'
+} from '../../core/metadata/settings/node-settings.ts'
 import {
   checkTopicConfigValue,
   isTopicSetting,
   TOPIC_SETTINGS,
-} from '../../metadata/settings/topic-configs.ts'
-import { TOPIC_DEFAULT_NAMES } from '../../metadata/settings/topic-default-settings.ts'
+} from '../../core/metadata/settings/topic-configs.ts'
+import { TOPIC_DEFAULT_NAMES } from '../../core/metadata/settings/topic-default-settings.ts'
 import { checkGroupId } from '../../model/group-names.ts'
 import { PARTITIONS_PER_TOPIC_MAX, REPLICAS_MAX } from '../../model/limits.ts'
 import { topicNameValidationError } from '../../model/topic-name.ts'

@@ -9,7 +9,7 @@ import {
   toQuotaValues,
   withCanonicalIp,
 } from '../../model/quotas.ts'
-import { readQuotaValue } from '../access/quota-value.ts'
+import { readQuotaValue } from '../security/quota-value.ts'
 import type { Located } from './desired-state.ts'
 import type { ValueReader } from './value-reader.ts'
 import type { YamlValue } from './yaml-tree.ts'

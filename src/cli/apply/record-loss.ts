@@ -1,4 +1,4 @@
-import { isTiered, topicConfigOf } from '../../metadata/settings/topic-configs.ts'
+import { isTiered, topicConfigOf } from '../../core/metadata/settings/topic-configs.ts'
 import type { Configs } from './actual-state.ts'
 import { configText } from './value-text.ts'
 

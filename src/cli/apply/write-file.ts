@@ -2,8 +2,8 @@
 
 import { Document, isScalar, visit } from 'yaml'
 import { starredPrefix, toPrincipal } from '../../client/common/acl-shorthands.ts'
-import { builtInReplicationFactor } from '../../metadata/settings/topic-default-settings.ts'
-import { defaultReplicationFactor } from '../../metadata/settings/topic-defaults.ts'
+import { builtInReplicationFactor } from '../../core/metadata/settings/topic-default-settings.ts'
+import { defaultReplicationFactor } from '../../core/metadata/settings/topic-defaults.ts'
 import { ACL_OPERATIONS, ACL_WILDCARD, type Acl } from '../../model/acls.ts'
 import { userNameOf } from '../../model/login.ts'
 import { QUEUE_PAUSED_CONFIG } from '../../model/queues/queue-config.ts'

@@ -1,5 +1,5 @@
 import { splitList } from '../../base/text-list.ts'
-import { isNodeSetting } from '../../metadata/settings/node-settings.ts'
+import { isNodeSetting } from '../../core/metadata/settings/node-settings.ts'
 import { unknownSettingMessage } from '../../server/setting-names.ts'
 import { FAULT_ALIASES } from '../../testing/cluster/faults.ts'
 import { UsageError } from '../terminal/terminal.ts'

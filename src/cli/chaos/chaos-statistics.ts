@@ -1,5 +1,5 @@
 // Counts the client operations of a chaos test, for the progress line and the summary.
-import type { HistoryEvent, TopicPartitionKey } from '../../history/history.ts'
+import type { HistoryEvent, TopicPartitionKey } from '../../core/history-checker/history.ts'
 
 export class ChaosStatistics {
   operations = 0

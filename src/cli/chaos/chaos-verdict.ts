@@ -1,4 +1,4 @@
-import type { CheckedHistory } from '../../history/check-history.ts'
+import type { CheckedHistory } from '../../core/history-checker/check-history.ts'
 import { formatCount, formatSeconds, plural } from '../terminal/output.ts'
 import { EXIT } from '../terminal/terminal.ts'
 import { CHAOS_FAULT_NAMES, type ChaosFaultName } from './chaos-schedule.ts'

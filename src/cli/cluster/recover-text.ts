@@ -6,7 +6,7 @@ import type {
   PartitionAssessment,
   PartitionOutcome,
   TopicAssessment,
-} from '../../metadata/recovery/assess-survivor.ts'
+} from '../../core/metadata/recovery/assess-survivor.ts'
 import type { JoinReport } from '../../server/recovery/join-recovered-cluster.ts'
 import type { RecoveryReport } from '../../server/recovery/recover-directory.ts'
 import { formatCount, plural, table } from '../terminal/output.ts'

@@ -1,6 +1,9 @@
 // ACLs, users and quotas. A cluster may lack these APIs or deny them, which is a result and not a failure.
-import { createAclsApi, describeAclsApi } from '../../kafka-wire/apis/acls.ts'
-import { describeClientQuotasApi, describeUserScramCredentialsApi } from '../../kafka-wire/apis/users.ts'
+import { createAclsApi, describeAclsApi } from '../../formats/kafka-wire/apis/acls.ts'
+import {
+  describeClientQuotasApi,
+  describeUserScramCredentialsApi,
+} from '../../formats/kafka-wire/apis/users.ts'
 import { ACL_OPERATIONS, ACL_PATTERNS, ACL_PERMISSIONS, ACL_RESOURCES, type Acl } from '../../model/acls.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { KAFKA_ACLS_AT_ONCE_MAX } from '../../model/limits.ts'

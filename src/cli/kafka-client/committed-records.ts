@@ -1,8 +1,6 @@
 // Decodes a partition of a Fetch response as a read_committed consumer sees it: no transaction markers, no aborted records.
 import { isCodecError } from '../../base/codec.ts'
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
-import { VltavaError } from '../../model/errors.ts'
-import { MIGRATE_RESPONSE_MAX_BYTES } from '../../model/limits.ts'
 import {
   ATTRIBUTES_POSITION,
   baseOffsetOf,
@@ -18,9 +16,11 @@ import {
   nextOffsetOf,
   producerIdOf,
   recordsCountOf,
-} from '../../record/batch-format.ts'
-import { type RecordView, readRecords } from '../../record/batch-reader.ts'
-import { recordBytes } from '../../record/batch-rewrite.ts'
+} from '../../formats/record/batch-format.ts'
+import { type RecordView, readRecords } from '../../formats/record/batch-reader.ts'
+import { recordBytes } from '../../formats/record/batch-rewrite.ts'
+import { VltavaError } from '../../model/errors.ts'
+import { MIGRATE_RESPONSE_MAX_BYTES } from '../../model/limits.ts'
 
 export interface FetchedPartition {
   readonly records: Uint8Array

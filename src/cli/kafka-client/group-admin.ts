@@ -1,7 +1,7 @@
 import { groupBy } from '../../base/group-by.ts'
-import { findCoordinatorApi } from '../../kafka-wire/apis/classic-groups.ts'
-import { describeGroupsApi, listGroupsApi } from '../../kafka-wire/apis/group-admin.ts'
-import { offsetCommitApi, offsetFetchApi } from '../../kafka-wire/apis/group-offsets.ts'
+import { findCoordinatorApi } from '../../formats/kafka-wire/apis/classic-groups.ts'
+import { describeGroupsApi, listGroupsApi } from '../../formats/kafka-wire/apis/group-admin.ts'
+import { offsetCommitApi, offsetFetchApi } from '../../formats/kafka-wire/apis/group-offsets.ts'
 import type { KafkaCluster } from './kafka-cluster.ts'
 
 export interface GroupListing {

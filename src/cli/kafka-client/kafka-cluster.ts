@@ -1,7 +1,7 @@
 // The connections to one cluster, its metadata, and retries while leaders and coordinators move.
 import { setTimeout as delay } from 'node:timers/promises'
-import { metadataApi } from '../../kafka-wire/apis/metadata.ts'
-import type { KafkaApi } from '../../kafka-wire/codec/api.ts'
+import { metadataApi } from '../../formats/kafka-wire/apis/metadata.ts'
+import type { KafkaApi } from '../../formats/kafka-wire/codec/api.ts'
 import { ERRORS, errorNameForCode } from '../../model/error-codes.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { formatKafkaAddress, type KafkaAddress } from '../../model/kafka-address.ts'

@@ -1,9 +1,9 @@
 // Offsets and records of partitions, always from their leaders.
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import { groupBy } from '../../base/group-by.ts'
-import { fetchApi } from '../../kafka-wire/apis/fetch.ts'
-import { listOffsetsApi } from '../../kafka-wire/apis/log-offsets.ts'
-import { produceApi } from '../../kafka-wire/apis/produce.ts'
+import { fetchApi } from '../../formats/kafka-wire/apis/fetch.ts'
+import { listOffsetsApi } from '../../formats/kafka-wire/apis/log-offsets.ts'
+import { produceApi } from '../../formats/kafka-wire/apis/produce.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { committedBatches, type FetchedBatch } from './committed-records.ts'
 import { chunksOf, type KafkaCluster } from './kafka-cluster.ts'

@@ -1,9 +1,9 @@
 import { randomUUID } from 'node:crypto'
-import { buildClientFirst, buildOAuthBearerMessage } from '../../access/sasl-messages.ts'
 import { ScramClient } from '../../client/common/scram-client.ts'
-import { saslAuthenticateApi, saslHandshakeApi } from '../../kafka-wire/apis/sasl.ts'
+import { buildClientFirst, buildOAuthBearerMessage } from '../../core/security/sasl-messages.ts'
+import { saslAuthenticateApi, saslHandshakeApi } from '../../formats/kafka-wire/apis/sasl.ts'
+import { createNodeHashing } from '../../io/platform/node/node-hashing.ts'
 import { VltavaError } from '../../model/errors.ts'
-import { createNodeHashing } from '../../platform/node/node-hashing.ts'
 import type { KafkaConnection } from './connection.ts'
 import type { Sasl } from './endpoint.ts'
 

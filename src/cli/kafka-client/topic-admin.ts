@@ -1,5 +1,5 @@
-import { describeConfigsApi, incrementalAlterConfigsApi } from '../../kafka-wire/apis/configs.ts'
-import { createTopicsApi } from '../../kafka-wire/apis/topics.ts'
+import { describeConfigsApi, incrementalAlterConfigsApi } from '../../formats/kafka-wire/apis/configs.ts'
+import { createTopicsApi } from '../../formats/kafka-wire/apis/topics.ts'
 import { ERRORS } from '../../model/error-codes.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { chunksOf, type KafkaCluster } from './kafka-cluster.ts'

@@ -3,7 +3,7 @@ import { spawnSync } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { setTimeout as delay } from 'node:timers/promises'
 import type { ProcessIdentity } from '../../base/process.ts'
-import { isPidInUse, readProcessIdentity } from '../../platform/node/node-process.ts'
+import { isPidInUse, readProcessIdentity } from '../../io/platform/node/node-process.ts'
 import { hasLaunchPipe } from './launch-pipe.ts'
 
 const PS_TIMEOUT_MS = 5_000

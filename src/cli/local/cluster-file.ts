@@ -2,7 +2,7 @@
 // directory can be renamed or copied. The nodes of a copied directory count as stopped.
 
 import { renameSync, writeFileSync } from 'node:fs'
-import { retryWhileBusySync } from '../../storage/files/node-busy-files.ts'
+import { retryWhileBusySync } from '../../io/storage/files/node-busy-files.ts'
 import {
   type ClusterJson,
   clusterFilePath,

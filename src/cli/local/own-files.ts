@@ -1,8 +1,8 @@
 // A local cluster may share its directory with other files, as with `--data-dir .`, and must not overwrite or delete them.
 import { lstatSync, readdirSync, readFileSync, rmSync } from 'node:fs'
 import { dirname, join } from 'node:path'
-import { GIT_IGNORE_NAME, GIT_IGNORE_TEXT } from '../../storage/directory/git-ignore.ts'
-import { retryWhileBusySync } from '../../storage/files/node-busy-files.ts'
+import { GIT_IGNORE_NAME, GIT_IGNORE_TEXT } from '../../io/storage/directory/git-ignore.ts'
+import { retryWhileBusySync } from '../../io/storage/files/node-busy-files.ts'
 import { clusterFilePath } from '../launch/cluster-json.ts'
 import { stopFilePath } from '../launch/stop-file.ts'
 import { UsageError } from '../terminal/terminal.ts'

@@ -1,4 +1,4 @@
-import { fileErrorCodeOf } from '../../storage/files/file-system.ts'
+import { fileErrorCodeOf } from '../../io/storage/files/file-system.ts'
 import { UsageError } from '../terminal/terminal.ts'
 
 const FILE_ERROR_MESSAGES: Readonly<Record<string, string>> = {

@@ -1,6 +1,6 @@
-import type { DirectoryOverview, LogOverview } from '../../storage/inspect/directory-overview.ts'
-import type { JournalOverview } from '../../storage/inspect/journal-inspection.ts'
-import type { StateFile } from '../../storage/inspect/state-files.ts'
+import type { DirectoryOverview, LogOverview } from '../../io/storage/inspect/directory-overview.ts'
+import type { JournalOverview } from '../../io/storage/inspect/journal-inspection.ts'
+import type { StateFile } from '../../io/storage/inspect/state-files.ts'
 import { formatByteSize, formatColumns, plural } from '../terminal/output.ts'
 
 export function overviewAsText(overview: DirectoryOverview): string {

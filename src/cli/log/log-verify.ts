@@ -1,13 +1,13 @@
 import { resolve } from 'node:path'
 import { silentLog } from '../../base/log.ts'
 import { printable } from '../../base/printable.ts'
-import { createNodeEnvironment } from '../../server/node-environment.ts'
 import {
   type VerifyProgress,
   type VerifyReport,
   verifyDirectory,
-} from '../../storage/inspect/directory-verifier.ts'
-import type { Severity, VerificationIssue } from '../../storage/inspect/verification-issues.ts'
+} from '../../io/storage/inspect/directory-verifier.ts'
+import type { Severity, VerificationIssue } from '../../io/storage/inspect/verification-issues.ts'
+import { createNodeEnvironment } from '../../server/node-environment.ts'
 import { formatByteSize, plural } from '../terminal/output.ts'
 import { ProgressLine } from '../terminal/progress-line.ts'
 import { EXIT, jsonForOutput, type Terminal, write } from '../terminal/terminal.ts'

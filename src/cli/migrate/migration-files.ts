@@ -1,9 +1,9 @@
 // The directory of a migration: MirrorMaker's properties for both directions, their secrets, and the offsets at the switch.
 import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
+import { retryWhileBusySync } from '../../io/storage/files/node-busy-files.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { formatKafkaAddress } from '../../model/kafka-address.ts'
-import { retryWhileBusySync } from '../../storage/files/node-busy-files.ts'
 import { expandHome } from '../terminal/secret-file.ts'
 import { UsageError } from '../terminal/terminal.ts'
 import { type MirrorCluster, mirrorProperties } from './mirror-properties.ts'

@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto'
-import type { RecordView } from '../../record/batch-reader.ts'
+import type { RecordView } from '../../formats/record/batch-reader.ts'
 import type { FetchedBatch } from '../kafka-client/committed-records.ts'
 import type { RecordDigest } from './comparison.ts'
 

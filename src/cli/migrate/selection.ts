@@ -1,7 +1,7 @@
 // Which topics and groups a migration covers, and which names MirrorMaker cannot handle.
 import { VltavaError } from '../../model/errors.ts'
-import { splitCommas } from '../access/acl-options.ts'
 import type { KafkaCluster, TopicMetadata } from '../kafka-client/kafka-cluster.ts'
+import { splitCommas } from '../security/acl-options.ts'
 import { UsageError } from '../terminal/terminal.ts'
 
 export interface SelectionOptions {

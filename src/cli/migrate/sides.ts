@@ -1,7 +1,7 @@
 // Connects to the two clusters. Vltava is reached through its Kafka listener too, as MirrorMaker will reach it.
 import type { Command } from 'commander'
+import { parseServerUrl } from '../../io/net/server-address.ts'
 import { formatKafkaAddress } from '../../model/kafka-address.ts'
-import { parseServerUrl } from '../../net/server-address.ts'
 import {
   type Endpoint,
   type EndpointNames,

@@ -2,9 +2,9 @@
 import { setTimeout as delay } from 'node:timers/promises'
 import { forEachConcurrently } from '../../base/async/for-each-concurrently.ts'
 import { groupBy } from '../../base/group-by.ts'
+import { createNodeClientCpu } from '../../io/platform/node/node-cpu.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { MIGRATE_PARTITIONS_AT_ONCE_MAX } from '../../model/limits.ts'
-import { createNodeClientCpu } from '../../platform/node/node-cpu.ts'
 import type { KafkaCluster } from '../kafka-client/kafka-cluster.ts'
 import {
   type LogOffsets,

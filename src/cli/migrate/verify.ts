@@ -1,6 +1,6 @@
 import { setTimeout as delay } from 'node:timers/promises'
 import { groupBy } from '../../base/group-by.ts'
-import { splitCommas } from '../access/acl-options.ts'
+import { splitCommas } from '../security/acl-options.ts'
 import { formatCount, plural, table } from '../terminal/output.ts'
 import { ProgressLine } from '../terminal/progress-line.ts'
 import { EXIT, printJson, type Terminal } from '../terminal/terminal.ts'

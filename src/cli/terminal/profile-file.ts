@@ -104,7 +104,7 @@ export async function changeProfiles(
   // A change that is refused must not create the directory or the lock.
   changed()
   // Imported lazily, so that commands which only read profiles load no storage code.
-  const { retryWhileBusySync } = await import('../../storage/files/node-busy-files.ts')
+  const { retryWhileBusySync } = await import('../../io/storage/files/node-busy-files.ts')
   try {
     mkdirSync(dirname(path), { recursive: true, mode: 0o700 })
     // Replace the target of a symbolic link, as dotfile managers make them, and keep the link.

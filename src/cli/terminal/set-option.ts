@@ -1,4 +1,4 @@
-import { isNodeSetting } from '../../metadata/settings/node-settings.ts'
+import { isNodeSetting } from '../../core/metadata/settings/node-settings.ts'
 import { unknownSettingMessage } from '../../server/setting-names.ts'
 import { UsageError } from './terminal.ts'
 import { parsePair } from './text-options.ts'

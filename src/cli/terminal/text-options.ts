@@ -1,7 +1,7 @@
 import { parseDurationMs, type QuantityUnit, readQuantity } from '../../base/units.ts'
 import { withPlainNumbers } from '../../client/common/config-units.ts'
 import type { ReadFrom } from '../../client/reads/replica-choice.ts'
-import { COMPRESSION_TYPES, type CompressionType } from '../../record/batch-format.ts'
+import { COMPRESSION_TYPES, type CompressionType } from '../../formats/record/batch-format.ts'
 import { UsageError } from './terminal.ts'
 import { parseTime, TIME_FORMATS_HELP } from './time-text.ts'
 

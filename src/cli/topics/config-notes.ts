@@ -1,5 +1,5 @@
 import { printableLine } from '../../base/printable.ts'
-import { topicSettingOf } from '../../metadata/settings/topic-configs.ts'
+import { topicSettingOf } from '../../core/metadata/settings/topic-configs.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES } from '../../model/limits.ts'
 import { printToStderr, type Terminal } from '../terminal/terminal.ts'
 

@@ -1,6 +1,6 @@
 import type { Command } from 'commander'
 import { operand } from '../../base/printable.ts'
-import type { InPlaceHistory } from '../../client/admin/backups/restore-types.ts'
+import type { InPlaceHistory } from '../../client/admin/object-storage/restore-types.ts'
 import { type CommonOptions, withClient, withConnectionOptions } from '../terminal/client-options.ts'
 import { examples } from '../terminal/help-text.ts'
 import { formatByteSize, plural } from '../terminal/output.ts'

@@ -1,3 +1,4 @@
+import { createAcls, deleteAcls, describeAcls } from '../../formats/protocol/security/access-admin.ts'
 import type { AclQuery } from '../../model/acl-filter.ts'
 import {
   ACL_OPERATIONS,
@@ -15,7 +16,6 @@ import {
   PRINCIPAL_MAX_CHARACTERS,
   TOPIC_NAME_MAX_CHARACTERS,
 } from '../../model/limits.ts'
-import { createAcls, deleteAcls, describeAcls } from '../../protocol/security/access-admin.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import { CONTROLLER } from '../cluster/routes.ts'
 import { choiceOption, type Option, type OptionsInput, resolveOptions } from '../common/options.ts'

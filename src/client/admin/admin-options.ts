@@ -1,9 +1,9 @@
+import type { RequestOf } from '../../formats/protocol/api.ts'
+import type { changeReplicaRole } from '../../formats/protocol/replica-role.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { NodeId, Offset, PartitionIndex } from '../../model/ids.ts'
 import { KEY_INDEX } from '../../model/keys.ts'
 import { WAIT_FOR_QUEUES } from '../../model/queues/queue-retention.ts'
-import type { RequestOf } from '../../protocol/api.ts'
-import type { changeReplicaRole } from '../../protocol/replica-role.ts'
 import type { OffsetSpec } from '../cluster/start-position.ts'
 import { SIGNAL_OPTION } from '../common/abort.ts'
 import {

@@ -1,6 +1,6 @@
+import { cordonBroker, unregisterBroker } from '../../formats/protocol/broker-removal.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
-import { cordonBroker, unregisterBroker } from '../../protocol/broker-removal.ts'
 import type { RetryPolicy } from '../cluster/call.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import { CONTROLLER, fetchMetadata, toBroker } from '../cluster/routes.ts'

@@ -1,4 +1,4 @@
-import { finalizeUpgrade } from '../../protocol/quorum-admin.ts'
+import { finalizeUpgrade } from '../../formats/protocol/quorum-admin.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import { CONTROLLER } from '../cluster/routes.ts'
 import { startCall } from './admin-call.ts'

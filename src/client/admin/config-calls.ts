@@ -1,14 +1,14 @@
-import { VltavaError } from '../../model/errors.ts'
-import { checkGroupId } from '../../model/group-names.ts'
-import type { NodeId } from '../../model/ids.ts'
-import { KEY_INDEX } from '../../model/keys.ts'
-import type { RequestOf } from '../../protocol/api.ts'
+import type { RequestOf } from '../../formats/protocol/api.ts'
 import {
   alterConfigs,
   describeConfigs,
   GROUP_CONFIGS_PAGE_MAX,
   listGroupConfigs,
-} from '../../protocol/configs.ts'
+} from '../../formats/protocol/configs.ts'
+import { VltavaError } from '../../model/errors.ts'
+import { checkGroupId } from '../../model/group-names.ts'
+import type { NodeId } from '../../model/ids.ts'
+import { KEY_INDEX } from '../../model/keys.ts'
 import type { Call, RequestBody, Route } from '../cluster/call.ts'
 import { ANY_BROKER, CONTROLLER } from '../cluster/routes.ts'
 import { withPlainNumbers } from '../common/config-units.ts'

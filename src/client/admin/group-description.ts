@@ -1,3 +1,6 @@
+import type { ResponseOf } from '../../formats/protocol/api.ts'
+import type { describeGroup } from '../../formats/protocol/groups/group-admin.ts'
+import type { measureLag } from '../../formats/protocol/groups/measure-lag.ts'
 import {
   GROUP_HEALTH_STATUSES,
   type GroupOffset,
@@ -8,9 +11,6 @@ import {
 } from '../../model/group-lag.ts'
 import type { GroupKind, GroupState } from '../../model/group-names.ts'
 import { type NodeId, type Offset, partitionKey } from '../../model/ids.ts'
-import type { ResponseOf } from '../../protocol/api.ts'
-import type { describeGroup } from '../../protocol/groups/group-admin.ts'
-import type { measureLag } from '../../protocol/groups/measure-lag.ts'
 import { type BlockingTransaction, describeBlockingTransaction } from '../common/blocking-transaction.ts'
 import type { TopicPartition } from '../common/topic-partition.ts'
 import type { MaybeStale } from './metadata-freshness.ts'

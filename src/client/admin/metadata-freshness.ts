@@ -1,8 +1,8 @@
 // A broker without contact to an active controller reports no controller id, and its metadata is stale: it reflects no later
 // fencing or elections. That broker may just be partitioned, so the others are probed before a result is marked as stale.
 import { settledWithin } from '../../base/async/settled-within.ts'
+import { clusterMetadata } from '../../formats/protocol/cluster-metadata.ts'
 import type { NodeId } from '../../model/ids.ts'
-import { clusterMetadata } from '../../protocol/cluster-metadata.ts'
 import type { Call } from '../cluster/call.ts'
 import type { BrokerView, MetadataResponse } from '../cluster/cluster-view.ts'
 import { fetchMetadata, toBroker } from '../cluster/routes.ts'

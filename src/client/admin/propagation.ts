@@ -1,6 +1,6 @@
+import { clusterMetadata } from '../../formats/protocol/cluster-metadata.ts'
 import { ERRORS } from '../../model/error-codes.ts'
 import type { MetadataOffset } from '../../model/ids.ts'
-import { clusterMetadata } from '../../protocol/cluster-metadata.ts'
 import type { Call } from '../cluster/call.ts'
 import type { BrokerView } from '../cluster/cluster-view.ts'
 import { fetchMetadata, toBroker } from '../cluster/routes.ts'

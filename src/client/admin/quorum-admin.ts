@@ -1,7 +1,12 @@
+import {
+  addVoter,
+  describeQuorum,
+  removeVoter,
+  transferController,
+} from '../../formats/protocol/quorum-admin.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { DirectoryId, MetadataOffset, NodeId } from '../../model/ids.ts'
 import type { NonVoterState } from '../../model/non-voter-states.ts'
-import { addVoter, describeQuorum, removeVoter, transferController } from '../../protocol/quorum-admin.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import { CONTROLLER } from '../cluster/routes.ts'
 import { requireNonNegativeInteger, requireObject, showValue } from '../common/options.ts'

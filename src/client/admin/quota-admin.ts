@@ -1,3 +1,4 @@
+import { alterQuotas, describeQuotas } from '../../formats/protocol/security/access-admin.ts'
 import { IP_ADDRESS_MAX_CHARACTERS, PRINCIPAL_MAX_CHARACTERS } from '../../model/limits.ts'
 import {
   QUOTA_NAMES,
@@ -6,7 +7,6 @@ import {
   quotaChangeValidationError,
   toQuotaValues,
 } from '../../model/quotas.ts'
-import { alterQuotas, describeQuotas } from '../../protocol/security/access-admin.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import { CONTROLLER } from '../cluster/routes.ts'
 import { customOption, type OptionsInput, resolveOptions } from '../common/options.ts'

@@ -1,6 +1,10 @@
+import {
+  acceptRecordLoss,
+  describeCorruptRanges,
+  LOST_RANGES_MAX,
+} from '../../formats/protocol/record-loss.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { NodeId, Offset, TopicId } from '../../model/ids.ts'
-import { acceptRecordLoss, describeCorruptRanges, LOST_RANGES_MAX } from '../../protocol/record-loss.ts'
 import type { Call } from '../cluster/call.ts'
 import { toLeader } from '../cluster/routes.ts'
 import { isNonNegativeInteger } from '../common/options.ts'

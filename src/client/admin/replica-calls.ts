@@ -1,5 +1,5 @@
+import { describeReplicas } from '../../formats/protocol/describe-replicas.ts'
 import type { NodeId, Offset, PartitionIndex } from '../../model/ids.ts'
-import { describeReplicas } from '../../protocol/describe-replicas.ts'
 import type { Call } from '../cluster/call.ts'
 import { type BrokerView, leaderOf } from '../cluster/cluster-view.ts'
 import { type TopicSnapshot, toBroker } from '../cluster/routes.ts'

@@ -1,8 +1,12 @@
 // `admin.alterReplicationFactor`. The controller carries out the change, so it goes on when the caller stops waiting.
+
+import {
+  alterReplicationFactor,
+  describeReplicationFactor,
+} from '../../formats/protocol/replication-factor.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { INT32_MAX } from '../../model/id-schemas.ts'
 import type { MetadataOffset } from '../../model/ids.ts'
-import { alterReplicationFactor, describeReplicationFactor } from '../../protocol/replication-factor.ts'
 import type { Call } from '../cluster/call.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import { CONTROLLER } from '../cluster/routes.ts'

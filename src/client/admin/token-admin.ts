@@ -1,6 +1,6 @@
+import { createToken } from '../../formats/protocol/security/create-token.ts'
 import { TOKEN_LIFETIME_MAX_MS } from '../../model/limits.ts'
 import { type Scope, scopesValidationError } from '../../model/login.ts'
-import { createToken } from '../../protocol/security/create-token.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import { ANY_BROKER } from '../cluster/routes.ts'
 import { booleanOption, integerOption, type Option, resolveOptions } from '../common/options.ts'

@@ -1,15 +1,15 @@
-import { toVltavaError, VltavaError } from '../../model/errors.ts'
-import type { NodeId } from '../../model/ids.ts'
-import { TRANSACTIONS_PER_RESPONSE_MAX } from '../../model/limits.ts'
-import { TRANSACTIONS_TOPIC } from '../../model/topic-name.ts'
-import { transactionalIdValidationError } from '../../model/transactions/transaction.ts'
-import type { Api, RequestOf } from '../../protocol/api.ts'
+import type { Api, RequestOf } from '../../formats/protocol/api.ts'
 import {
   abortTransaction,
   describeTransaction,
   listHangingTransactions,
   listTransactions,
-} from '../../protocol/transactions/transaction-admin.ts'
+} from '../../formats/protocol/transactions/transaction-admin.ts'
+import { toVltavaError, VltavaError } from '../../model/errors.ts'
+import type { NodeId } from '../../model/ids.ts'
+import { TRANSACTIONS_PER_RESPONSE_MAX } from '../../model/limits.ts'
+import { TRANSACTIONS_TOPIC } from '../../model/topic-name.ts'
+import { transactionalIdValidationError } from '../../model/transactions/transaction.ts'
 import type { Attempt, Call } from '../cluster/call.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import { COORDINATOR_TIMEOUT_MS, Coordinator } from '../cluster/coordinator.ts'

@@ -1,9 +1,10 @@
 // Unclean elections in two steps: a plan that shows what would be lost, and its execution.
+
+import { fromWireError } from '../../formats/protocol/error-schema.ts'
+import { electUncleanLeaders, planUncleanElections } from '../../formats/protocol/unclean-elections.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, NodeId, Offset, PartitionIndex, TopicId } from '../../model/ids.ts'
 import { electionPages, electionPlanSchema } from '../../model/unclean-election.ts'
-import { fromWireError } from '../../protocol/error-schema.ts'
-import { electUncleanLeaders, planUncleanElections } from '../../protocol/unclean-elections.ts'
 import type { Call } from '../cluster/call.ts'
 import { CONTROLLER } from '../cluster/routes.ts'
 import { showValue } from '../common/options.ts'

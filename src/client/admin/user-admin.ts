@@ -1,3 +1,5 @@
+import { alterUser, describeUsers } from '../../formats/protocol/security/access-admin.ts'
+import { NEW_CREDENTIAL_PARAMS } from '../../io/net/scram-keys.ts'
 import { SCRAM_ITERATIONS_MAX, SCRAM_ITERATIONS_MIN } from '../../model/limits.ts'
 import {
   SCRAM_MECHANISMS,
@@ -5,8 +7,6 @@ import {
   type UserListing,
   userNameValidationError,
 } from '../../model/users.ts'
-import { NEW_CREDENTIAL_PARAMS } from '../../net/scram-keys.ts'
-import { alterUser, describeUsers } from '../../protocol/security/access-admin.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import { CONTROLLER } from '../cluster/routes.ts'
 import { makeScramCredential } from '../common/auth.ts'

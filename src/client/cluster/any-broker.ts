@@ -1,10 +1,10 @@
 // Sends requests that any broker can handle: metadata requests, and those that brokers forward to the controller.
 
+import { clusterMetadata } from '../../formats/protocol/cluster-metadata.ts'
+import type { Connection, RequestChannel } from '../../io/net/connection.ts'
+import { tlsFailureCause } from '../../io/net/tls.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
-import type { Connection, RequestChannel } from '../../net/connection.ts'
-import { tlsFailureCause } from '../../net/tls.ts'
-import { clusterMetadata } from '../../protocol/cluster-metadata.ts'
 import type { CallAbort } from '../common/abort.ts'
 import type { ClientEnvironment } from '../common/client-options.ts'
 import { stripPeriod } from '../common/options.ts'

@@ -1,6 +1,6 @@
 import { splitList } from '../../base/text-list.ts'
+import { parseServerAddress } from '../../io/net/server-address.ts'
 import { VltavaError } from '../../model/errors.ts'
-import { parseServerAddress } from '../../net/server-address.ts'
 import { showValue } from '../common/options.ts'
 
 const BOOTSTRAP_ADDRESSES_MAX = 100

@@ -1,10 +1,10 @@
 // One call to the cluster: its deadline, its signal, its retries, and whether any of its requests may have changed something.
 import type { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
 import { ProcessFreezeDetector } from '../../base/async/process-freeze-detector.ts'
+import type { AnyApi, Api } from '../../formats/protocol/api.ts'
+import type { Connection } from '../../io/net/connection.ts'
 import type { ErrorName } from '../../model/error-codes.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
-import type { Connection } from '../../net/connection.ts'
-import type { AnyApi, Api } from '../../protocol/api.ts'
 import { type CallAbort, CHANGE_WAS_SENT, neverAborted } from '../common/abort.ts'
 import { closedError } from '../common/options.ts'
 import type { ClientContext } from './client-context.ts'

@@ -1,6 +1,6 @@
 import type { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
+import type { AwaitedOffsets } from '../../formats/protocol/groups/await-offsets.ts'
 import { FETCH_SESSIONS_PER_CONNECTION_MAX } from '../../model/limits.ts'
-import type { AwaitedOffsets } from '../../protocol/groups/await-offsets.ts'
 import type { ClientEnvironment, ResolvedClientSettings } from '../common/client-options.ts'
 import type { SharedAbortListeners } from '../common/shared-abort-listeners.ts'
 import type { TopicWarnings } from '../common/topic-warnings.ts'

@@ -1,6 +1,6 @@
 // What an entry point passes to a client or a reader.
 import { VERSION } from '../../base/version.ts'
-import { toSecureUrl, withForcedTls } from '../../net/tls-transport.ts'
+import { toSecureUrl, withForcedTls } from '../../io/net/tls-transport.ts'
 import { parseBootstrap } from './bootstrap.ts'
 import type { ClientContext } from './client-context.ts'
 

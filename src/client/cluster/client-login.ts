@@ -1,18 +1,19 @@
 // Authenticates a client's connections, and re-authenticates before tokens expire.
+
+import { deferred } from '../../base/async/deferred.ts'
+import { toBase64Url } from '../../base/bytes.ts'
+import type { Timer } from '../../base/clock.ts'
 import {
   authenticationFailed,
   buildClientFirst,
   buildOAuthBearerMessage,
   SCRAM_NONCE_BYTES,
-} from '../../access/sasl-messages.ts'
-import { deferred } from '../../base/async/deferred.ts'
-import { toBase64Url } from '../../base/bytes.ts'
-import type { Timer } from '../../base/clock.ts'
+} from '../../core/security/sasl-messages.ts'
+import { logIn } from '../../formats/protocol/security/login.ts'
+import type { RequestChannel } from '../../io/net/connection.ts'
+import type { LogIn } from '../../io/net/open-connection.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import { LOGIN_TOKEN_MAX_CHARACTERS } from '../../model/limits.ts'
-import type { RequestChannel } from '../../net/connection.ts'
-import type { LogIn } from '../../net/open-connection.ts'
-import { logIn } from '../../protocol/security/login.ts'
 import { type Auth, requireHashing, type TokenAuth } from '../common/auth.ts'
 import type { ClientEnvironment } from '../common/client-options.ts'
 import { closedError } from '../common/options.ts'

@@ -4,6 +4,9 @@
 // ignore older responses. Pushed notifications cover only some partitions, so they are compared by leader epoch. A partition's
 // leader epoch never decreases.
 import { operand } from '../../base/printable.ts'
+import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
+import type { clusterMetadata, metadataChanged } from '../../formats/protocol/cluster-metadata.ts'
+import { fromWireError } from '../../formats/protocol/error-schema.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type {
   ClusterId,
@@ -17,9 +20,6 @@ import type {
 import type { KeyCheck } from '../../model/key-check.ts'
 import { MAX_MESSAGE_BYTES_DEFAULT } from '../../model/limits.ts'
 import { electionCommand, offlineCause, offlineRemedy } from '../../model/offline-cause.ts'
-import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
-import type { clusterMetadata, metadataChanged } from '../../protocol/cluster-metadata.ts'
-import { fromWireError } from '../../protocol/error-schema.ts'
 
 export type MetadataResponse = ResponseOf<typeof clusterMetadata>
 export type MetadataChange = RequestOf<typeof metadataChanged>

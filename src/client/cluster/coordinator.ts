@@ -1,13 +1,13 @@
 // Finds the coordinator of one group or transactional id, and sends requests to it.
 
 import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
+import type { ResponseOf } from '../../formats/protocol/api.ts'
+import { findCoordinator } from '../../formats/protocol/groups/membership.ts'
+import { findTransactionCoordinator } from '../../formats/protocol/transactions/transactions.ts'
+import type { Connection } from '../../io/net/connection.ts'
+import { isSlowNetworkTimeout } from '../../io/net/request-table.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
-import type { Connection } from '../../net/connection.ts'
-import { isSlowNetworkTimeout } from '../../net/request-table.ts'
-import type { ResponseOf } from '../../protocol/api.ts'
-import { findCoordinator } from '../../protocol/groups/membership.ts'
-import { findTransactionCoordinator } from '../../protocol/transactions/transactions.ts'
 import type { BrokerRequest } from './any-broker.ts'
 import { Call, type RetryPolicy, type Route } from './call.ts'
 import type { ClientContext } from './client-context.ts'

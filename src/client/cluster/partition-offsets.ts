@@ -1,9 +1,10 @@
 // Looks up the offsets of partitions at their leaders.
+
+import { fromWireError } from '../../formats/protocol/error-schema.ts'
+import { listOffsets } from '../../formats/protocol/list-offsets.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, Offset, PartitionIndex } from '../../model/ids.ts'
 import type { IsolationLevel } from '../../model/transactions/transaction.ts'
-import { fromWireError } from '../../protocol/error-schema.ts'
-import { listOffsets } from '../../protocol/list-offsets.ts'
 import type { BlockingTransaction } from '../common/blocking-transaction.ts'
 import type { Call } from './call.ts'
 import { type BrokerView, leaderOf, noLeaderError, type TopicView } from './cluster-view.ts'

@@ -1,8 +1,8 @@
 import type { Random } from '../../base/random.ts'
+import { backoffMs } from '../../io/net/backoff.ts'
 import type { ErrorName } from '../../model/error-codes.ts'
 import type { VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch } from '../../model/ids.ts'
-import { backoffMs } from '../../net/backoff.ts'
 import type { ResolvedClientSettings } from '../common/client-options.ts'
 
 /** `fail`: not retriable. `retry`: back off, then try the same broker. `refresh`: refresh metadata, back off, then retry. */

@@ -1,8 +1,9 @@
 // Where a call can send a request, and the metadata lookups that find the broker. A `Coordinator` is a route too.
+
+import type { Connection } from '../../io/net/connection.ts'
+import { tlsFailureCause } from '../../io/net/tls.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, PartitionIndex, TopicId } from '../../model/ids.ts'
-import type { Connection } from '../../net/connection.ts'
-import { tlsFailureCause } from '../../net/tls.ts'
 import { type MetadataOptions, metadataRequest } from './any-broker.ts'
 import type { Call, Route } from './call.ts'
 import {

@@ -1,10 +1,10 @@
 // Resolves a consumer's `from` option to a start offset for each partition; no I/O.
 import { unreachable } from '../../base/assert.ts'
+import type { Infer } from '../../base/schema.ts'
 import { isDate } from '../../base/type-checks.ts'
+import type { offsetSpecSchema } from '../../formats/protocol/list-offsets.ts'
 import { type EpochPosition, VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, Offset, PartitionIndex } from '../../model/ids.ts'
-import type { offsetSpecSchema } from '../../protocol/list-offsets.ts'
-import type { Infer } from '../../schema/schema.ts'
 import { isNonNegativeInteger, showValue } from '../common/options.ts'
 
 /**

@@ -1,6 +1,7 @@
 // Has the cluster create the timer topic, which does not exist before the first delayed record.
+
+import { prepareTimers } from '../../formats/protocol/timers/timers.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
-import { prepareTimers } from '../../protocol/timers/timers.ts'
 import { Call } from './call.ts'
 import type { ClientContext } from './client-context.ts'
 import { ANY_BROKER } from './routes.ts'

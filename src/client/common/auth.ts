@@ -1,9 +1,9 @@
 // The `auth` option, and the derivation of SCRAM credentials from a password.
 import type { Hashing } from '../../base/hashing.ts'
 import type { Random } from '../../base/random.ts'
+import { keysFromPassword, NEW_CREDENTIAL_PARAMS, SCRAM_HASHES } from '../../io/net/scram-keys.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { ScramCredential, ScramMechanism } from '../../model/users.ts'
-import { keysFromPassword, NEW_CREDENTIAL_PARAMS, SCRAM_HASHES } from '../../net/scram-keys.ts'
 import type { Option } from './options.ts'
 
 /** Authenticates with a user name and a password. */

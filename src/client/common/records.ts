@@ -1,7 +1,8 @@
 // The public record types of producers and consumers.
+
+import type { RecordHeader } from '../../formats/record/batch-builder.ts'
 import type { VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, NodeId, Offset, PartitionIndex } from '../../model/ids.ts'
-import type { RecordHeader } from '../../record/batch-builder.ts'
 
 /** A header of a record to send. */
 export interface ProducerHeader {

@@ -1,13 +1,13 @@
+import { toBase64 } from '../../base/bytes.ts'
+import type { Hashing, Pbkdf2Params } from '../../base/hashing.ts'
 import {
   authenticationFailed,
   readServerFirst,
   type ScramClientFirstMessage,
   xorBytes,
-} from '../../access/sasl-messages.ts'
-import { toBase64 } from '../../base/bytes.ts'
-import type { Hashing, Pbkdf2Params } from '../../base/hashing.ts'
+} from '../../core/security/sasl-messages.ts'
+import { keysFromPassword, SCRAM_HASHES, type ScramKeys } from '../../io/net/scram-keys.ts'
 import type { ScramMechanism } from '../../model/users.ts'
-import { keysFromPassword, SCRAM_HASHES, type ScramKeys } from '../../net/scram-keys.ts'
 import type { PasswordAuth } from './auth.ts'
 
 /** The client side of SCRAM (RFC 5802, section 3). */

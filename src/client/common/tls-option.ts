@@ -1,6 +1,7 @@
 // The `tls` option of `createClient`. Error messages never include its values, which could be a private key.
+
+import type { TlsCredentials } from '../../io/net/tls.ts'
 import { VltavaError } from '../../model/errors.ts'
-import type { TlsCredentials } from '../../net/tls.ts'
 import type { Option } from './options.ts'
 
 /** The supported subset of Node's `tls.connect` options. Not available in browsers. */

@@ -1,7 +1,7 @@
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
+import type { RecordHeader } from '../../formats/record/batch-builder.ts'
+import { RecordCursor } from '../../formats/record/record-cursor.ts'
 import type { Offset, PartitionIndex } from '../../model/ids.ts'
-import type { RecordHeader } from '../../record/batch-builder.ts'
-import { RecordCursor } from '../../record/record-cursor.ts'
 import type { ConsumerRecord } from '../common/records.ts'
 import type { FetchedBatch } from './fetched-batches.ts'
 

@@ -1,12 +1,12 @@
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
-import type { LeaderEpoch, Offset, PartitionIndex } from '../../model/ids.ts'
 import {
   baseOffsetOf,
   lastOffsetDeltaOf,
   maxTimestampOf,
   nextOffsetOf,
   recordsCountOf,
-} from '../../record/batch-format.ts'
+} from '../../formats/record/batch-format.ts'
+import type { LeaderEpoch, Offset, PartitionIndex } from '../../model/ids.ts'
 import type { ConsumerRecord } from '../common/records.ts'
 import { BatchCursor, type BatchSlice } from './batch-cursor.ts'
 

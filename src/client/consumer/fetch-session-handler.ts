@@ -2,18 +2,18 @@
 // an error for it, so an idle partition is listed only once.
 import { setTimerAfterIo } from '../../base/async/timer-after-io.ts'
 import type { Clock, Timer } from '../../base/clock.ts'
-import { type NodeId, type PartitionKey, partitionKey, type TopicId } from '../../model/ids.ts'
-import type { IsolationLevel } from '../../model/transactions/transaction.ts'
-import type { Connection } from '../../net/connection.ts'
-import { LARGE_TRANSFER_BYTES, MIN_PROGRESS_BYTES } from '../../net/link/transfer-monitor.ts'
-import type { RequestOf } from '../../protocol/api.ts'
-import { fetch } from '../../protocol/fetch.ts'
+import type { RequestOf } from '../../formats/protocol/api.ts'
+import { fetch } from '../../formats/protocol/fetch.ts'
 import {
   FetchSessionReader,
   type RespondedFetchState,
   type SessionRequest,
   type SessionResponse,
-} from '../../protocol/fetch-session-reader.ts'
+} from '../../formats/protocol/fetch-session-reader.ts'
+import type { Connection } from '../../io/net/connection.ts'
+import { LARGE_TRANSFER_BYTES, MIN_PROGRESS_BYTES } from '../../io/net/link/transfer-monitor.ts'
+import { type NodeId, type PartitionKey, partitionKey, type TopicId } from '../../model/ids.ts'
+import type { IsolationLevel } from '../../model/transactions/transaction.ts'
 import { type FetchLimits, scaleLimitsToBandwidth } from './fetch-plan.ts'
 import type { PartitionRequest, PartitionState } from './partition-state.ts'
 import { PollBackoff } from './poll-backoff.ts'

@@ -1,11 +1,11 @@
 // Splits a fetch response into batches and validates them: each needs a valid checksum and must follow the previous one without
 // an offset gap. Compaction leaves empty batches, not gaps.
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
+import { baseOffsetOf, isControl, leaderEpochOf, nextOffsetOf } from '../../formats/record/batch-format.ts'
+import { validateFetchedBatch } from '../../formats/record/batch-validation.ts'
+import { isEmptyBatch } from '../../formats/record/empty-batch.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, Offset } from '../../model/ids.ts'
-import { baseOffsetOf, isControl, leaderEpochOf, nextOffsetOf } from '../../record/batch-format.ts'
-import { validateFetchedBatch } from '../../record/batch-validation.ts'
-import { isEmptyBatch } from '../../record/empty-batch.ts'
 
 /** Reference-counts the memory of a fetch response, which is held until its last batch is released. */
 export class RefCountedResponseBuffer {

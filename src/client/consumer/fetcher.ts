@@ -2,13 +2,13 @@
 // every topic (topic-fetch.ts), merges the plans by broker, and sends the fetches that the buffer has space for.
 
 import type { Timer } from '../../base/clock.ts'
+import type { ResponseOf } from '../../formats/protocol/api.ts'
+import { fetch } from '../../formats/protocol/fetch.ts'
+import { needsNewFetchOffset } from '../../formats/protocol/fetch-session.ts'
+import type { SessionRequest } from '../../formats/protocol/fetch-session-reader.ts'
+import type { Connection, ReceivedMessage } from '../../io/net/connection.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { NodeId, TopicId } from '../../model/ids.ts'
-import type { Connection, ReceivedMessage } from '../../net/connection.ts'
-import type { ResponseOf } from '../../protocol/api.ts'
-import { fetch } from '../../protocol/fetch.ts'
-import { needsNewFetchOffset } from '../../protocol/fetch-session.ts'
-import type { SessionRequest } from '../../protocol/fetch-session-reader.ts'
 import { WorkLoop } from '../cluster/work-loop.ts'
 import { filteredWaitMs } from '../reads/key-filter.ts'
 import {

@@ -1,8 +1,8 @@
 // Keeps track of the transactions that hold back a consumer's partitions, for `health()`. Fetch responses have only producer ids.
 // Most transactions end within milliseconds, so only those that last are looked up by name.
 import { WakeTimer } from '../../base/async/wake-timer.ts'
+import type { OpenTransactionReport } from '../../formats/protocol/fetch.ts'
 import type { TopicId } from '../../model/ids.ts'
-import type { OpenTransactionReport } from '../../protocol/fetch.ts'
 import { Call } from '../cluster/call.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import { findTransactionalIds } from '../reads/transactional-ids.ts'

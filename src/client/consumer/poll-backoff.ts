@@ -1,9 +1,10 @@
 // A broker at the limit of `waiting_fetches` or `key_filters` completes long polls early and without records. The reader must then
 // do the waiting itself, or both would spin.
-import type { ReceivedMessage } from '../../net/connection.ts'
-import type { ResponseOf } from '../../protocol/api.ts'
-import type { fetch } from '../../protocol/fetch.ts'
-import { HEADER_BYTES, nextOffsetOf, recordsCountOf } from '../../record/batch-format.ts'
+
+import type { ResponseOf } from '../../formats/protocol/api.ts'
+import type { fetch } from '../../formats/protocol/fetch.ts'
+import { HEADER_BYTES, nextOffsetOf, recordsCountOf } from '../../formats/record/batch-format.ts'
+import type { ReceivedMessage } from '../../io/net/connection.ts'
 
 /** The pause after any empty response that arrived before `maxWaitMs`. */
 export const EMPTY_RESPONSE_BACKOFF_MS = 5

@@ -1,8 +1,9 @@
 // Delivers the batches that the Fetcher has buffered, record by record or whole, round-robin over the topics.
+
+import { decompressRecords } from '../../formats/record/batch-compression.ts'
+import { isEmptyBatch } from '../../formats/record/empty-batch.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
-import { decompressRecords } from '../../record/batch-compression.ts'
-import { isEmptyBatch } from '../../record/empty-batch.ts'
 import type { ConsumerRecord } from '../common/records.ts'
 import type { TokenPosition } from '../common/token.ts'
 import type { TokenPositions } from '../reads/token-positions.ts'

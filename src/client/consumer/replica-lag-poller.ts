@@ -1,8 +1,8 @@
 // Polls the lag of the followers that a consumer fetches from, for `health()`. It queries the leaders, because an isolated
 // follower believes that it is up to date.
 import type { Timer } from '../../base/clock.ts'
+import { describeReplicas } from '../../formats/protocol/describe-replicas.ts'
 import { VltavaError } from '../../model/errors.ts'
-import { describeReplicas } from '../../protocol/describe-replicas.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import { type BrokerView, leaderOf, type TopicView } from '../cluster/cluster-view.ts'
 import type { PartitionState } from './partition-state.ts'

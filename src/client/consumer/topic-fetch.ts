@@ -1,9 +1,10 @@
 // The per-topic part of the Fetcher: plans requests, looks up start offsets, and buffers the fetched batches.
+
+import type { ResponseOf } from '../../formats/protocol/api.ts'
+import { fromWireError } from '../../formats/protocol/error-schema.ts'
+import type { fetch } from '../../formats/protocol/fetch.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { NodeId, Offset, TopicId } from '../../model/ids.ts'
-import type { ResponseOf } from '../../protocol/api.ts'
-import { fromWireError } from '../../protocol/error-schema.ts'
-import type { fetch } from '../../protocol/fetch.ts'
 import { Call } from '../cluster/call.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import { noLeaderError, type TopicView } from '../cluster/cluster-view.ts'

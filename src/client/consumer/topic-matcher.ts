@@ -2,11 +2,11 @@
 // so an unknown id makes the matcher list all topics again. It also polls, for changes that nobody announces, such as a new ACL.
 import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
 import { messageWithCauses } from '../../base/error-causes.ts'
+import { describePermissions } from '../../formats/protocol/security/permissions.ts'
+import type { Connection } from '../../io/net/connection.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { MetadataOffset, TopicId } from '../../model/ids.ts'
 import { PERMISSION_QUERY_RESOURCES_MAX } from '../../model/limits.ts'
-import type { Connection } from '../../net/connection.ts'
-import { describePermissions } from '../../protocol/security/permissions.ts'
 import { metadataRequest } from '../cluster/any-broker.ts'
 import type { Call } from '../cluster/call.ts'
 import type { ClientContext } from '../cluster/client-context.ts'

@@ -1,12 +1,12 @@
 // Reads a dead-letter topic up to the end offsets that it had when the scan began, and tells which letters are pending.
 
 import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
+import { fetchPositions } from '../../formats/protocol/groups/positions.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { Offset, PartitionIndex } from '../../model/ids.ts'
 import { DEAD_LETTER_SOURCES_MAX } from '../../model/limits.ts'
 import { type DeadLetterInfo, parseDeadLetter } from '../../model/queues/dead-letter-format.ts'
 import { sourceProgressGroup, topicProgressGroup } from '../../model/queues/progress-groups.ts'
-import { fetchPositions } from '../../protocol/groups/positions.ts'
 import type { Admin } from '../admin/admin.ts'
 import { Call } from '../cluster/call.ts'
 import type { ClientContext } from '../cluster/client-context.ts'

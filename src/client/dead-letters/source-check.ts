@@ -1,5 +1,8 @@
 // Whoever may write to a dead-letter topic chooses the headers of its letters, and a replay follows them with its own permissions.
 // So the caller must name a letter's source, unless the topic's name or its ACLs vouch for it.
+
+import { checkReplay } from '../../formats/protocol/security/check-replay.ts'
+import { describePermissions } from '../../formats/protocol/security/permissions.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { checkGroupId } from '../../model/group-names.ts'
 import { ANONYMOUS_PRINCIPAL } from '../../model/login.ts'
@@ -9,8 +12,6 @@ import {
   sourcesInName,
 } from '../../model/queues/dead-letter-format.ts'
 import { checkTopicName } from '../../model/topic-name.ts'
-import { checkReplay } from '../../protocol/security/check-replay.ts'
-import { describePermissions } from '../../protocol/security/permissions.ts'
 import { Call } from '../cluster/call.ts'
 import { ANY_BROKER, fetchMetadata } from '../cluster/routes.ts'
 import type { Selection } from './dead-letter-options.ts'

@@ -1,12 +1,12 @@
 // Turns the records of one append into the item that every attempt sends.
 
 import { toByteString } from '../../base/byte-string.ts'
+import { BatchBuilder, type RecordInput, recordSizeBytes } from '../../formats/record/batch-builder.ts'
+import { HEADER_BYTES } from '../../formats/record/batch-format.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset, PartitionIndex } from '../../model/ids.ts'
 import { ID_HEADER, ID_MAX_BYTES, LOOKUP_KEY_MAX_BYTES } from '../../model/keys.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES } from '../../model/limits.ts'
-import { BatchBuilder, type RecordInput, recordSizeBytes } from '../../record/batch-builder.ts'
-import { HEADER_BYTES } from '../../record/batch-format.ts'
 import type { ClientEnvironment } from '../common/client-options.ts'
 import type { ProducerRecord } from '../common/records.ts'
 import { parseToken, type TokenPosition } from '../common/token.ts'

@@ -1,8 +1,8 @@
+import { describeErasure } from '../../formats/protocol/keys/erasure-apis.ts'
+import { partitionForKey } from '../../formats/record/key-partition.ts'
+import type { Connection } from '../../io/net/connection.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { NodeId, Offset, PartitionIndex } from '../../model/ids.ts'
-import type { Connection } from '../../net/connection.ts'
-import { describeErasure } from '../../protocol/keys/erasure-apis.ts'
-import { partitionForKey } from '../../record/key-partition.ts'
 import type { Call } from '../cluster/call.ts'
 import { fetchTopic, toLeader } from '../cluster/routes.ts'
 

@@ -1,7 +1,8 @@
 // The contract between the dispatcher, which queues and retries calls, and the two APIs that it sends them with.
+
+import type { Connection } from '../../io/net/connection.ts'
 import type { VltavaError } from '../../model/errors.ts'
 import type { PartitionIndex } from '../../model/ids.ts'
-import type { Connection } from '../../net/connection.ts'
 import type { BrokerView, TopicView } from '../cluster/cluster-view.ts'
 
 export interface CallLimits {

@@ -4,11 +4,11 @@
 // or a check of its token is in flight. That keeps the calls of a key in order.
 import { settledWithin } from '../../base/async/settled-within.ts'
 import { LinkedQueue } from '../../base/linked-queue.ts'
+import type { Connection } from '../../io/net/connection.ts'
 import type { ErrorName } from '../../model/error-codes.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
 import { KEYS_PER_REQUEST_MAX } from '../../model/keys.ts'
-import type { Connection } from '../../net/connection.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import {
   type BrokerView,

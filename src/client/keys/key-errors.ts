@@ -1,6 +1,6 @@
+import type { AnyApi } from '../../formats/protocol/api.ts'
+import type { Connection } from '../../io/net/connection.ts'
 import { VltavaError } from '../../model/errors.ts'
-import type { Connection } from '../../net/connection.ts'
-import type { AnyApi } from '../../protocol/api.ts'
 
 /** A copy with another message or `definite`, which keeps what a failed condition has found. */
 export function restated(error: VltavaError, detail: string, definite: boolean): VltavaError {

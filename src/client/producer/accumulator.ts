@@ -4,11 +4,11 @@
 // A partition has up to five batches in flight, or one request if the leader cannot verify their order (ADR 28). Records
 // accumulate in the last batch meanwhile, so batches grow with the load.
 import { assert } from '../../base/assert.ts'
+import { HEADER_BYTES } from '../../formats/record/batch-format.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch } from '../../model/ids.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES, BATCHES_IN_FLIGHT_MAX, TIMER_BATCH_BYTES } from '../../model/limits.ts'
 import { TIMERS_TOPIC } from '../../model/topic-name.ts'
-import { HEADER_BYTES } from '../../record/batch-format.ts'
 import type { ClientEnvironment } from '../common/client-options.ts'
 import { BufferPool } from './buffer-pool.ts'
 import { codecsToFit, fittingCodec } from './fitting-codec.ts'

@@ -1,9 +1,9 @@
 // Finds a compression codec with which a single large record stays within its topic's limit.
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
+import { BatchBuilder, type RecordInput } from '../../formats/record/batch-builder.ts'
+import { compressBatch } from '../../formats/record/batch-compression.ts'
+import type { CompressionType } from '../../formats/record/batch-format.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES } from '../../model/limits.ts'
-import { BatchBuilder, type RecordInput } from '../../record/batch-builder.ts'
-import { compressBatch } from '../../record/batch-compression.ts'
-import type { CompressionType } from '../../record/batch-format.ts'
 
 /** Most portable first. gzip's window is only 32 KiB, and zstd may be unavailable. */
 const FALLBACK_CODECS = ['gzip', 'zstd', 'lz4', 'snappy'] as const

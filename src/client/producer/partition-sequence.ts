@@ -1,9 +1,9 @@
 // Assigns producer epochs and sequence numbers to one partition's batches. To prevent duplicates, a batch that may have been
 // appended keeps its numbers. Only the first queued batch needs checking: a leader appends no later one without it (ADR 28).
 import { assert } from '../../base/assert.ts'
+import { sequenceAfter } from '../../formats/record/batch-sequence.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch } from '../../model/ids.ts'
-import { sequenceAfter } from '../../record/batch-sequence.ts'
 import type { ProducerBatch } from './producer-batch.ts'
 
 /** A producer id and epoch, used for one sequence starting at 0. */

@@ -1,7 +1,7 @@
+import type { RequestOf } from '../../formats/protocol/api.ts'
+import type { produce } from '../../formats/protocol/produce.ts'
 import type { LeaderEpoch, NodeId, TopicId } from '../../model/ids.ts'
 import { PARTITIONS_PER_REQUEST_MAX } from '../../model/limits.ts'
-import type { RequestOf } from '../../protocol/api.ts'
-import type { produce } from '../../protocol/produce.ts'
 import { brokerTimeoutMs } from '../cluster/retry.ts'
 import type { PartitionQueue, SendAttempt } from './topic-queue.ts'
 

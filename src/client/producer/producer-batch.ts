@@ -1,14 +1,18 @@
 import { assert } from '../../base/assert.ts'
 import { queueMicrotask } from '../../base/async/microtask.ts'
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
+import {
+  BatchBuilder,
+  type BatchBuilderOptions,
+  type RecordInput,
+} from '../../formats/record/batch-builder.ts'
+import { compressBatch, decompressRecords } from '../../formats/record/batch-compression.ts'
+import type { CompressionType } from '../../formats/record/batch-format.ts'
+import { withProducer } from '../../formats/record/batch-rewrite.ts'
+import { type ProducerHeaderFields, sequenceAfter } from '../../formats/record/batch-sequence.ts'
+import { RecordCursor } from '../../formats/record/record-cursor.ts'
 import type { VltavaError } from '../../model/errors.ts'
 import type { PartitionIndex } from '../../model/ids.ts'
-import { BatchBuilder, type BatchBuilderOptions, type RecordInput } from '../../record/batch-builder.ts'
-import { compressBatch, decompressRecords } from '../../record/batch-compression.ts'
-import type { CompressionType } from '../../record/batch-format.ts'
-import { withProducer } from '../../record/batch-rewrite.ts'
-import { type ProducerHeaderFields, sequenceAfter } from '../../record/batch-sequence.ts'
-import { RecordCursor } from '../../record/record-cursor.ts'
 import type { OnSettled, Receipt } from '../common/records.ts'
 import type { TopicPartition } from '../common/topic-partition.ts'
 import { DeliveryHistory } from './delivery-history.ts'

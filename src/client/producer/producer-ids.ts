@@ -1,9 +1,10 @@
 // Obtains the producer id and allocates its epochs. Each partition's run of sequence numbers gets its own epoch, so no two
 // batches ever have the same id, epoch and sequence number, even if the producer drops a topic and later uses it again.
+
+import { initProducerId } from '../../formats/protocol/produce.ts'
+import { PRODUCER_EPOCH_MAX } from '../../formats/record/batch-sequence.ts'
+import type { Connection } from '../../io/net/connection.ts'
 import { toVltavaError, type VltavaError } from '../../model/errors.ts'
-import type { Connection } from '../../net/connection.ts'
-import { initProducerId } from '../../protocol/produce.ts'
-import { PRODUCER_EPOCH_MAX } from '../../record/batch-sequence.ts'
 import type { BrokerView } from '../cluster/cluster-view.ts'
 import type { ClientEnvironment } from '../common/client-options.ts'
 import type { ProducerIdAndEpoch } from './partition-sequence.ts'

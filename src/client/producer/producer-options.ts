@@ -1,6 +1,6 @@
+import { COMPRESSION_TYPES } from '../../formats/record/batch-format.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES } from '../../model/limits.ts'
-import { COMPRESSION_TYPES } from '../../record/batch-format.ts'
 import {
   booleanOption,
   choiceOption,

@@ -1,9 +1,10 @@
 // Encodes records, chooses their partitions and appends them to the accumulator. Records of a topic without metadata wait in its
 // TopicQueue until the sender calls `applyMetadata`, after a metadata update or a deadline.
+
+import { recordSizeBytes } from '../../formats/record/batch-builder.ts'
+import { partitionForKey } from '../../formats/record/key-partition.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import { checkTopicName, TIMERS_TOPIC } from '../../model/topic-name.ts'
-import { recordSizeBytes } from '../../record/batch-builder.ts'
-import { partitionForKey } from '../../record/key-partition.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import { type TopicView, UNKNOWN_TOPIC_WAIT_MS, unknownTopicError } from '../cluster/cluster-view.ts'
 import type { MetadataCache } from '../cluster/metadata-cache.ts'

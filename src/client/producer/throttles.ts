@@ -1,7 +1,8 @@
 // Honors brokers' throttle times. Records stay in the producer's buffer meanwhile, which applies backpressure.
+
+import { produce } from '../../formats/protocol/produce.ts'
+import type { Connection } from '../../io/net/connection.ts'
 import type { ErrorName } from '../../model/error-codes.ts'
-import type { Connection } from '../../net/connection.ts'
-import { produce } from '../../protocol/produce.ts'
 import type { ClientEnvironment } from '../common/client-options.ts'
 import type { PartitionQueue } from './topic-queue.ts'
 

@@ -1,19 +1,23 @@
-// A connection that only sends small requests and receives metadata notifications. net/connection.ts also serves requests,
+// A connection that only sends small requests and receives metadata notifications. io/net/connection.ts also serves requests,
 // authenticates peers and measures transfers, which would take a sixth of the reader's size budget.
 import { deferred } from '../../base/async/deferred.ts'
 import type { Clock, Timer } from '../../base/clock.ts'
+import type { Wire } from '../../base/schema.ts'
+import type { AnyApi, RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
+import { metadataChanged } from '../../formats/protocol/cluster-metadata.ts'
+import {
+  decodeErrorMessage,
+  decodeRequestBody,
+  decodeResponseBody,
+} from '../../formats/protocol/wire/codec.ts'
+import { CONTROL_MESSAGE_API_KEY, pingSchema } from '../../formats/protocol/wire/control-messages.ts'
+import { decodeFrame, encodeFrame, FRAME_KIND } from '../../formats/protocol/wire/frame.ts'
+import { describeClose, NORMAL_CLOSE_CODE, PROTOCOL_VIOLATION_CLOSE_CODE } from '../../io/net/close-codes.ts'
+import type { ReceivedMessage, RequestChannel } from '../../io/net/connection.ts'
+import type { Channel, CloseReason } from '../../io/net/transport.ts'
 import { errorNameForCode } from '../../model/error-codes.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { HEADER_MAX_BYTES, KEEPALIVE_INTERVAL_MS } from '../../model/limits.ts'
-import { describeClose, NORMAL_CLOSE_CODE, PROTOCOL_VIOLATION_CLOSE_CODE } from '../../net/close-codes.ts'
-import type { ReceivedMessage, RequestChannel } from '../../net/connection.ts'
-import type { Channel, CloseReason } from '../../net/transport.ts'
-import type { AnyApi, RequestOf, ResponseOf } from '../../protocol/api.ts'
-import { metadataChanged } from '../../protocol/cluster-metadata.ts'
-import { decodeErrorMessage, decodeRequestBody, decodeResponseBody } from '../../protocol/wire/codec.ts'
-import { CONTROL_MESSAGE_API_KEY, pingSchema } from '../../protocol/wire/control-messages.ts'
-import { decodeFrame, encodeFrame, FRAME_KIND } from '../../protocol/wire/frame.ts'
-import type { Wire } from '../../schema/schema.ts'
 import type { MetadataChange } from '../cluster/cluster-view.ts'
 
 interface PendingRequest {

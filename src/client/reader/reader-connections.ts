@@ -1,7 +1,8 @@
 // The reader's connection pool: one connection per broker address. Its callers back off between attempts.
+
+import { hello } from '../../formats/protocol/hello.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
-import { hello } from '../../protocol/hello.ts'
 import { type BrokerAddress, withAddressHint } from '../cluster/address-hint.ts'
 import { CLIENT_SOFTWARE } from '../cluster/client-init.ts'
 import { ClientLogin } from '../cluster/client-login.ts'

@@ -1,9 +1,9 @@
 // Delivers the batches that reader-fetcher.ts has buffered to a RecordStream, in place of the full client's Consumer.
 import { deferred } from '../../base/async/deferred.ts'
+import { decompressRecords } from '../../formats/record/batch-compression.ts'
+import { compressionOf, isControl } from '../../formats/record/batch-format.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { Offset, PartitionIndex } from '../../model/ids.ts'
-import { decompressRecords } from '../../record/batch-compression.ts'
-import { compressionOf, isControl } from '../../record/batch-format.ts'
 import { closedError } from '../common/options.ts'
 import { BatchCursor } from '../consumer/batch-cursor.ts'
 import { ChangeNotifier } from '../consumer/change-notifier.ts'

@@ -3,12 +3,12 @@
 
 import { queueMicrotask } from '../../base/async/microtask.ts'
 import { messageWithCauses } from '../../base/error-causes.ts'
+import type { ResponseOf } from '../../formats/protocol/api.ts'
+import { fromWireError } from '../../formats/protocol/error-schema.ts'
+import { fetch } from '../../formats/protocol/fetch.ts'
+import { listOffsets } from '../../formats/protocol/list-offsets.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, NodeId, Offset, PartitionIndex, TopicId } from '../../model/ids.ts'
-import type { ResponseOf } from '../../protocol/api.ts'
-import { fromWireError } from '../../protocol/error-schema.ts'
-import { fetch } from '../../protocol/fetch.ts'
-import { listOffsets } from '../../protocol/list-offsets.ts'
 import { type BrokerView, leaderOf, noLeaderError, type TopicView } from '../cluster/cluster-view.ts'
 import { warnIfStateExpires } from '../cluster/expiring-state.ts'
 import {

@@ -1,8 +1,9 @@
 // Validates a consistency token against the cluster id, topic ids and leader epochs. A token may be newer than the metadata of
 // the client or of a broker, so it is rejected only on metadata as recent as the controller's.
+
+import { readMetadataLog } from '../../formats/protocol/metadata-log.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { ClusterId } from '../../model/ids.ts'
-import { readMetadataLog } from '../../protocol/metadata-log.ts'
 import type { Call } from '../cluster/call.ts'
 import { type TopicView, UNKNOWN_TOPIC_WAIT_MS } from '../cluster/cluster-view.ts'
 import { CONTROLLER, fetchTopic } from '../cluster/routes.ts'

@@ -1,9 +1,9 @@
 // A read_committed read ends at the last stable offset, so an open transaction hides acknowledged records of other producers too.
 // A read that must be complete first waits here.
 import type { Clock } from '../../base/clock.ts'
+import type { OpenTransactionReport } from '../../formats/protocol/fetch.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset, PartitionIndex } from '../../model/ids.ts'
-import type { OpenTransactionReport } from '../../protocol/fetch.ts'
 import { type BlockingTransaction, describeBlockingTransaction } from '../common/blocking-transaction.ts'
 import type { ClientEnvironment } from '../common/client-options.ts'
 import { integerOption } from '../common/options.ts'

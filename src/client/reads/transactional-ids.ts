@@ -1,6 +1,6 @@
+import type { RequestOf } from '../../formats/protocol/api.ts'
+import { identifyTransactions } from '../../formats/protocol/transactions/transaction-admin.ts'
 import { TRANSACTIONS_PER_RESPONSE_MAX } from '../../model/limits.ts'
-import type { RequestOf } from '../../protocol/api.ts'
-import { identifyTransactions } from '../../protocol/transactions/transaction-admin.ts'
 import type { Call } from '../cluster/call.ts'
 import { ANY_BROKER } from '../cluster/routes.ts'
 

@@ -1,7 +1,7 @@
 // Implements `client.read()`: a single read of one partition, without a consumer.
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
+import { decompressRecords } from '../../formats/record/batch-compression.ts'
 import type { NodeId, Offset } from '../../model/ids.ts'
-import { decompressRecords } from '../../record/batch-compression.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import { CallAbort } from '../common/abort.ts'
 import type { ConsumerRecord } from '../common/records.ts'

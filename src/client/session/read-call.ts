@@ -1,8 +1,8 @@
 // One `client.read()` call: resolves the partition, waits for the chosen replica, and falls back to the leader if it lags.
 
+import { partitionForKey } from '../../formats/record/key-partition.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { NodeId, PartitionIndex } from '../../model/ids.ts'
-import { partitionForKey } from '../../record/key-partition.ts'
 import { Call } from '../cluster/call.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import { type BrokerView, leaderOf, noLeaderError, type TopicView } from '../cluster/cluster-view.ts'

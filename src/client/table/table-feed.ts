@@ -1,9 +1,9 @@
 // Keeps a table equal to a scan of its topic. A pass reads the topic from the beginning, and then follows it. When a pass can no
 // longer be trusted, another one loads beside the published rows, and replaces them in one step (ADR 90).
 import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
+import { partitionForKey } from '../../formats/record/key-partition.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { Offset, PartitionIndex } from '../../model/ids.ts'
-import { partitionForKey } from '../../record/key-partition.ts'
 import { warnIfStateExpires } from '../cluster/expiring-state.ts'
 import { closedError } from '../common/options.ts'
 import type { ConsumerRecord } from '../common/records.ts'

@@ -1,8 +1,9 @@
 // The `tx` of an exactlyOnce handler. It only buffers, so a failed attempt leaves nothing to abort.
+
+import { recordSizeBytes } from '../../formats/record/batch-builder.ts'
+import type { CompressionType } from '../../formats/record/batch-format.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { TIMERS_TOPIC } from '../../model/topic-name.ts'
-import { recordSizeBytes } from '../../record/batch-builder.ts'
-import type { CompressionType } from '../../record/batch-format.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import { refuseAppendOptions } from '../common/append-only-options.ts'
 import { isNonNegativeInteger, requireObject } from '../common/options.ts'

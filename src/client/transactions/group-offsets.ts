@@ -1,12 +1,13 @@
 // Offsets that a transaction commits for a consumer group.
+
+import type { RequestOf } from '../../formats/protocol/api.ts'
+import { fromWireError } from '../../formats/protocol/error-schema.ts'
+import { commitPositions } from '../../formats/protocol/groups/positions.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { checkGroupId } from '../../model/group-names.ts'
 import type { TopicId } from '../../model/ids.ts'
 import { PARTITIONS_PER_REQUEST_MAX } from '../../model/limits.ts'
 import type { TransactionalProducerIdentity } from '../../model/transactions/transaction.ts'
-import type { RequestOf } from '../../protocol/api.ts'
-import { fromWireError } from '../../protocol/error-schema.ts'
-import { commitPositions } from '../../protocol/groups/positions.ts'
 import { type Attempt, Call } from '../cluster/call.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import { fetchTopic } from '../cluster/routes.ts'

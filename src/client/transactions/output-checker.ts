@@ -1,11 +1,12 @@
 // Checks a buffered record against its topic as a producer would. A record that only failed at the commit would take the output of
 // all other records in its transaction with it, and could not be retried or dead-lettered alone.
+
+import { type RecordInput, recordSizeBytes } from '../../formats/record/batch-builder.ts'
+import { type CompressionType, HEADER_BYTES } from '../../formats/record/batch-format.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES, TOPICS_PER_TRANSACTION_MAX } from '../../model/limits.ts'
 import { PUBLISHED_TIMER_HEADERS, TIMER_HEADERS } from '../../model/timers/timer-headers.ts'
 import { checkTopicName } from '../../model/topic-name.ts'
-import { type RecordInput, recordSizeBytes } from '../../record/batch-builder.ts'
-import { type CompressionType, HEADER_BYTES } from '../../record/batch-format.ts'
 import { Call } from '../cluster/call.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import type { TopicView } from '../cluster/cluster-view.ts'

@@ -1,5 +1,11 @@
 // One transactional id: its epoch, its requests to the coordinator, and the Producer that writes its batches. It serves one
 // transaction at a time. An epoch is used for one transaction only, so a delayed request cannot affect the next (TX-04).
+
+import {
+  endTransaction,
+  initTransactions,
+  SLOW_END_MS,
+} from '../../formats/protocol/transactions/transactions.ts'
 import type { ErrorName } from '../../model/error-codes.ts'
 import { toVltavaError, type VltavaError } from '../../model/errors.ts'
 import { AUTOMATIC_TRANSACTIONAL_ID_EXPIRATION_MS } from '../../model/limits.ts'
@@ -7,7 +13,6 @@ import type {
   ProducerIdAndEpoch,
   TransactionalProducerIdentity,
 } from '../../model/transactions/transaction.ts'
-import { endTransaction, initTransactions, SLOW_END_MS } from '../../protocol/transactions/transactions.ts'
 import { type Attempt, Call } from '../cluster/call.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import { Coordinator } from '../cluster/coordinator.ts'

@@ -10,7 +10,7 @@ import { Call } from '../cluster/call.ts'
 import { CallAbort } from '../common/abort.ts'
 import { type OptionsInput, type ResolvedOptions, resolveOptions } from '../common/options.ts'
 import { toMs } from '../common/unit-options.ts'
-import { describeThrown } from '../group/failure-reason.ts'
+import { describeThrown } from '../groups/failure-reason.ts'
 import { describeResultsTopic, type JobIdentity, jobKey } from './job-result-format.ts'
 import { RESULT_KEY_OPTIONS, RESULT_OPTIONS, requireJob } from './job-result-options.ts'
 import {

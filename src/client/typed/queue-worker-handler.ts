@@ -2,9 +2,9 @@
 
 import { isPromiseLike } from '../../base/async/maybe-async.ts'
 import type { Log } from '../../base/log.ts'
-import { describeThrown } from '../group/failure-reason.ts'
-import type { Delivery } from '../queue/delivery.ts'
-import type { QueueConsumerOptions } from '../queue/queue-context.ts'
+import { describeThrown } from '../groups/failure-reason.ts'
+import type { Delivery } from '../queues/delivery.ts'
+import type { QueueConsumerOptions } from '../queues/queue-context.ts'
 import type { ResultWriter } from './job-result-writer.ts'
 import type { ResolvedQueueWorkerOptions } from './queue-worker-options.ts'
 import {

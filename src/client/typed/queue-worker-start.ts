@@ -1,7 +1,7 @@
 // Assembles the queue worker of `topic.work()` and `client.work()`.
 import type { ClientContext } from '../cluster/client-context.ts'
-import type { LastAttemptGate } from '../queue/last-attempt-gate.ts'
-import { QueueConsumer } from '../queue/queue-consumer.ts'
+import type { LastAttemptGate } from '../queues/last-attempt-gate.ts'
+import { QueueConsumer } from '../queues/queue-consumer.ts'
 import { ResultWriter } from './job-result-writer.ts'
 import { prepareQueueTopics } from './queue-topics.ts'
 import { QueueWorker } from './queue-worker.ts'

@@ -2,7 +2,7 @@
 import { VltavaError } from '../../model/errors.ts'
 import { SHARE_PRIORITIES_MAX } from '../../model/limits.ts'
 import type { QueueStart } from '../../model/queues/queue-policy.ts'
-import type { QueueSubscription } from '../queue/queue-context.ts'
+import type { QueueSubscription } from '../queues/queue-context.ts'
 import type { FailureTopics } from './failure-topics.ts'
 
 export interface QueueSource {

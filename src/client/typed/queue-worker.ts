@@ -3,8 +3,8 @@ import { type AbortOptions, CallAbort, resolveSignal } from '../common/abort.ts'
 import { type OptionsInput, resolveOptions } from '../common/options.ts'
 import type { SharedAbortListeners } from '../common/shared-abort-listeners.ts'
 import { durationOption, toMs } from '../common/unit-options.ts'
-import type { QueueConsumer } from '../queue/queue-consumer.ts'
-import type { QueueWorkerHealth } from '../queue/queue-health.ts'
+import type { QueueConsumer } from '../queues/queue-consumer.ts'
+import type { QueueWorkerHealth } from '../queues/queue-health.ts'
 
 const CLOSE_OPTIONS = {
   /** How long to wait for running handlers. It can also cut short an earlier `close()`. At most `'1h'`. Default: `shutdownTimeout`. */

@@ -10,14 +10,14 @@ import { customOption, type OptionsInput, resolveOptions, showValue } from '../c
 import type { Receipt } from '../common/records.ts'
 import type { Consumer } from '../consumer/consumer.ts'
 import { CONSUMER_OPTIONS, type ConsumerOptions } from '../consumer/consumer-options.ts'
-import type { GroupConsumer } from '../group/group-consumer.ts'
-import type { ResolvedGroupOptions } from '../group/group-options.ts'
 import type { GroupWaits } from '../group-wait/group-waits.ts'
 import {
   type AwaitedRecord,
   resolveWaitArguments,
   type WaitForGroupOptions,
 } from '../group-wait/wait-arguments.ts'
+import type { GroupConsumer } from '../groups/group-consumer.ts'
+import type { ResolvedGroupOptions } from '../groups/group-options.ts'
 import type { AppendReceipt } from '../keys/append-api.ts'
 import type { ErasureStatus } from '../keys/erasure-status.ts'
 import { Producer } from '../producer/producer.ts'

@@ -6,7 +6,7 @@ import { VltavaError } from '../../model/errors.ts'
 import type { OpenTelemetryApi, Span, SpanAttributes, Tracer } from '../common/open-telemetry.ts'
 import { showValue } from '../common/options.ts'
 import type { ConsumerRecord, ProducerRecord, Receipt } from '../common/records.ts'
-import { RetryLater } from '../queue/retry-later.ts'
+import { RetryLater } from '../queues/retry-later.ts'
 import type { UnchangedResult } from './unchanged.ts'
 
 const SPAN_KIND_PRODUCER = 3

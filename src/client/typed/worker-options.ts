@@ -1,7 +1,8 @@
 // The options of `topic.consume()`, and their translation into those of a group consumer and its `run`.
+
+import { COMPRESSION_TYPES } from '../../formats/record/batch-format.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset, PartitionIndex } from '../../model/ids.ts'
-import { COMPRESSION_TYPES } from '../../record/batch-format.ts'
 import { isStartPosition, type StartPosition } from '../cluster/start-position.ts'
 import { SIGNAL_OPTION } from '../common/abort.ts'
 import { resolveWithDurations, type WithDurations } from '../common/duration-names.ts'
@@ -22,8 +23,8 @@ import {
   type GroupConsumerOptions,
   type ResolvedGroupOptions,
   resolveGroupOptions,
-} from '../group/group-options.ts'
-import { RETRY_OPTIONS, RUN_OPTIONS, type RunOptions } from '../group/run-options.ts'
+} from '../groups/group-options.ts'
+import { RETRY_OPTIONS, RUN_OPTIONS, type RunOptions } from '../groups/run-options.ts'
 import { TRANSACTION_OPTIONS, type TransactionOptions } from '../transactions/transaction-options.ts'
 import { type FailureTopics, resolveFailureTopics } from './failure-topics.ts'
 

@@ -1,9 +1,9 @@
 import { ASYNC_DISPOSE } from '../../base/async/dispose.ts'
 import { type AbortOptions, CallAbort, resolveSignal } from '../common/abort.ts'
 import type { SharedAbortListeners } from '../common/shared-abort-listeners.ts'
-import { GroupConsumer } from '../group/group-consumer.ts'
-import type { GroupConsumerHealth } from '../group/group-health.ts'
-import type { RecordHandler, RunOptions } from '../group/run-options.ts'
+import { GroupConsumer } from '../groups/group-consumer.ts'
+import type { GroupConsumerHealth } from '../groups/group-health.ts'
+import type { RecordHandler, RunOptions } from '../groups/run-options.ts'
 
 export interface WorkerParts {
   /** Creates the consumer, which calls `onClosed` once it has closed for any reason. */

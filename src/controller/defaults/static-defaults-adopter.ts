@@ -1,15 +1,15 @@
 // Collects the topic defaults that brokers report from their configurations, and writes those they agree on to the metadata.
 import type { Log } from '../../base/log.ts'
-import type { ClusterImage } from '../../metadata/cluster-image.ts'
+import type { ClusterImage } from '../../core/metadata/cluster-image.ts'
 import {
   decideStaticTopicDefaults,
   type StaticDefaultsReport,
-} from '../../metadata/decisions/decide-topic-defaults.ts'
-import type { Decision, DecisionContext } from '../../metadata/decisions/decision.ts'
+} from '../../core/metadata/decisions/decide-topic-defaults.ts'
+import type { Decision, DecisionContext } from '../../core/metadata/decisions/decision.ts'
+import type { RequestOf } from '../../formats/protocol/api.ts'
+import type { brokerHeartbeat } from '../../formats/protocol/broker-lifecycle.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { MetadataOffset, NodeId } from '../../model/ids.ts'
-import type { RequestOf } from '../../protocol/api.ts'
-import type { brokerHeartbeat } from '../../protocol/broker-lifecycle.ts'
 
 interface AdopterOptions {
   readonly controller: {

@@ -2,8 +2,9 @@
 
 import { groupBy } from '../../base/group-by.ts'
 import type { BrokerServices } from '../../broker/broker-flows.ts'
-import type { createAclsApi, deleteAclsApi, describeAclsApi } from '../../kafka-wire/apis/acls.ts'
-import type { RequestOf, ResponseOf } from '../../kafka-wire/codec/api.ts'
+import type { createAclsApi, deleteAclsApi, describeAclsApi } from '../../formats/kafka-wire/apis/acls.ts'
+import type { RequestOf, ResponseOf } from '../../formats/kafka-wire/codec/api.ts'
+import { createAcls, deleteAcls } from '../../formats/protocol/security/access-admin.ts'
 import { type AclQuery, aclMatcher } from '../../model/acl-filter.ts'
 import {
   ACL_OPERATIONS,
@@ -21,7 +22,6 @@ import {
   PRINCIPAL_MAX_CHARACTERS,
   TOPIC_NAME_MAX_CHARACTERS,
 } from '../../model/limits.ts'
-import { createAcls, deleteAcls } from '../../protocol/security/access-admin.ts'
 import {
   describeSecurityMetadata,
   type EntryResult,

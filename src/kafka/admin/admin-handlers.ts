@@ -1,14 +1,14 @@
 import { RateLimitedLog } from '../../base/rate-limited-log.ts'
 import type { BrokerServices } from '../../broker/broker-flows.ts'
-import { createAclsApi, deleteAclsApi, describeAclsApi } from '../../kafka-wire/apis/acls.ts'
+import { createAclsApi, deleteAclsApi, describeAclsApi } from '../../formats/kafka-wire/apis/acls.ts'
 import {
   alterConfigsApi,
   describeConfigsApi,
   incrementalAlterConfigsApi,
   listConfigResourcesApi,
-} from '../../kafka-wire/apis/configs.ts'
-import { describeClusterApi, describeTopicPartitionsApi } from '../../kafka-wire/apis/metadata.ts'
-import { describeQuorumApi } from '../../kafka-wire/apis/quorum.ts'
+} from '../../formats/kafka-wire/apis/configs.ts'
+import { describeClusterApi, describeTopicPartitionsApi } from '../../formats/kafka-wire/apis/metadata.ts'
+import { describeQuorumApi } from '../../formats/kafka-wire/apis/quorum.ts'
 import {
   alterPartitionReassignmentsApi,
   alterReplicaLogDirsApi,
@@ -16,20 +16,20 @@ import {
   describeProducersApi,
   electLeadersApi,
   listPartitionReassignmentsApi,
-} from '../../kafka-wire/apis/replicas.ts'
+} from '../../formats/kafka-wire/apis/replicas.ts'
 import {
   createPartitionsApi,
   createTopicsApi,
   deleteRecordsApi,
   deleteTopicsApi,
-} from '../../kafka-wire/apis/topics.ts'
+} from '../../formats/kafka-wire/apis/topics.ts'
 import {
   alterClientQuotasApi,
   alterUserScramCredentialsApi,
   describeClientQuotasApi,
   describeUserScramCredentialsApi,
-} from '../../kafka-wire/apis/users.ts'
-import type { KafkaApi, RequestOf } from '../../kafka-wire/codec/api.ts'
+} from '../../formats/kafka-wire/apis/users.ts'
+import type { KafkaApi, RequestOf } from '../../formats/kafka-wire/codec/api.ts'
 import { CONFIG_REFUSAL_LINES_MAX } from '../../model/limits.ts'
 import type { KafkaHandler, KafkaRouter } from '../serving/call.ts'
 import { handleCreateAcls, handleDeleteAcls, handleDescribeAcls } from './acls.ts'

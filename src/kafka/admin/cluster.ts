@@ -1,10 +1,13 @@
 import type { BrokerServices } from '../../broker/broker-flows.ts'
-import type { describeClusterApi, describeTopicPartitionsApi } from '../../kafka-wire/apis/metadata.ts'
-import type { describeQuorumApi } from '../../kafka-wire/apis/quorum.ts'
-import type { RequestOf, ResponseOf } from '../../kafka-wire/codec/api.ts'
+import type {
+  describeClusterApi,
+  describeTopicPartitionsApi,
+} from '../../formats/kafka-wire/apis/metadata.ts'
+import type { describeQuorumApi } from '../../formats/kafka-wire/apis/quorum.ts'
+import type { RequestOf, ResponseOf } from '../../formats/kafka-wire/codec/api.ts'
+import { describeQuorum } from '../../formats/protocol/quorum-admin.ts'
 import { KAFKA_PARTITIONS_PER_PAGE_MAX } from '../../model/limits.ts'
 import { isCoordinatorTopic } from '../../model/topic-name.ts'
-import { describeQuorum } from '../../protocol/quorum-admin.ts'
 import { kafkaBrokers } from '../serving/brokers.ts'
 import type { KafkaCall } from '../serving/call.ts'
 import { KAFKA_ERRORS } from '../serving/kafka-errors.ts'

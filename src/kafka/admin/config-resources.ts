@@ -1,7 +1,7 @@
 import type { BrokerServices } from '../../broker/broker-flows.ts'
-import type { listConfigResourcesApi } from '../../kafka-wire/apis/configs.ts'
-import type { RequestOf, ResponseOf } from '../../kafka-wire/codec/api.ts'
-import type { ClusterImage } from '../../metadata/cluster-image.ts'
+import type { ClusterImage } from '../../core/metadata/cluster-image.ts'
+import type { listConfigResourcesApi } from '../../formats/kafka-wire/apis/configs.ts'
+import type { RequestOf, ResponseOf } from '../../formats/kafka-wire/codec/api.ts'
 import { KAFKA_ERRORS } from '../serving/kafka-errors.ts'
 import { RESOURCE_TYPES } from './configs.ts'
 

@@ -1,18 +1,18 @@
 // The synonyms of a config in DescribeConfigs: every value that is set for it under any name, in order of precedence.
 
-import { topicSettingOf } from '../../metadata/settings/topic-configs.ts'
+import { topicSettingOf } from '../../core/metadata/settings/topic-configs.ts'
 import {
   defaultNamesOf,
   isTopicDefault,
   TOPIC_DEFAULTS,
-} from '../../metadata/settings/topic-default-settings.ts'
+} from '../../core/metadata/settings/topic-default-settings.ts'
 import {
   defaultValuesOf,
   effectiveDefault,
   type TopicDefaults,
-} from '../../metadata/settings/topic-defaults.ts'
-import type { ResponseOf } from '../../protocol/api.ts'
-import type { describeConfigs } from '../../protocol/configs.ts'
+} from '../../core/metadata/settings/topic-defaults.ts'
+import type { ResponseOf } from '../../formats/protocol/api.ts'
+import type { describeConfigs } from '../../formats/protocol/configs.ts'
 
 export type NativeConfig = Pick<
   ResponseOf<typeof describeConfigs>['configs'][number],

@@ -5,21 +5,21 @@ import { splitList } from '../../base/text-list.ts'
 import type { BrokerServices } from '../../broker/broker-flows.ts'
 import { checkDeadLetterConfig } from '../../broker/groups/dead-letter-config.ts'
 import { topicConfigEntries } from '../../broker/requests/describe-configs.ts'
+import { topicNamed } from '../../core/metadata/cluster-image.ts'
+import type { ConfigChange } from '../../core/metadata/decisions/decide-alter-configs.ts'
+import { GROUP_CONFIGS } from '../../core/metadata/settings/group-configs.ts'
+import { DYNAMIC_SETTING_NAMES } from '../../core/metadata/settings/node-settings.ts'
+import { TOPIC_SETTINGS } from '../../core/metadata/settings/topic-configs.ts'
+import { defaultsForTopic, topicDefaultsOf } from '../../core/metadata/settings/topic-defaults.ts'
 import type {
   alterConfigsApi,
   describeConfigsApi,
   incrementalAlterConfigsApi,
-} from '../../kafka-wire/apis/configs.ts'
-import type { RequestOf, ResponseOf } from '../../kafka-wire/codec/api.ts'
-import { topicNamed } from '../../metadata/cluster-image.ts'
-import type { ConfigChange } from '../../metadata/decisions/decide-alter-configs.ts'
-import { GROUP_CONFIGS } from '../../metadata/settings/group-configs.ts'
-import { DYNAMIC_SETTING_NAMES } from '../../metadata/settings/node-settings.ts'
-import { TOPIC_SETTINGS } from '../../metadata/settings/topic-configs.ts'
-import { defaultsForTopic, topicDefaultsOf } from '../../metadata/settings/topic-defaults.ts'
+} from '../../formats/kafka-wire/apis/configs.ts'
+import type { RequestOf, ResponseOf } from '../../formats/kafka-wire/codec/api.ts'
+import { alterConfigs } from '../../formats/protocol/configs.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { KEY_INDEX } from '../../model/keys.ts'
-import { alterConfigs } from '../../protocol/configs.ts'
 import type { KafkaCall } from '../serving/call.ts'
 import {
   CONFIG_SOURCE_CODES,

@@ -8,7 +8,7 @@ import {
   noSuchPartitionMessage,
   type PartitionImage,
   topicNamed,
-} from '../../metadata/cluster-image.ts'
+} from '../../core/metadata/cluster-image.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { TopicId } from '../../model/ids.ts'
 import {

@@ -1,8 +1,9 @@
 // Forwards the native requests for one Kafka request to the controller, within one shared timeout.
+
+import { SchemaError } from '../../base/schema.ts'
 import type { BrokerServices } from '../../broker/broker-flows.ts'
+import type { AnyApi, RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
 import { VltavaError } from '../../model/errors.ts'
-import type { AnyApi, RequestOf, ResponseOf } from '../../protocol/api.ts'
-import { SchemaError } from '../../schema/schema.ts'
 
 /** Below the 30 s request timeout of Java and kafkajs, so that they receive the error. */
 const TIMEOUT_DEFAULT_MS = 25_000

@@ -1,5 +1,5 @@
 import type { BrokerServices } from '../../broker/broker-flows.ts'
-import { nodeSettingOfGroupConfig } from '../../metadata/settings/group-configs.ts'
+import { nodeSettingOfGroupConfig } from '../../core/metadata/settings/group-configs.ts'
 import { CONFIG_SOURCE_CODES, type KafkaConfig, toKafkaConfigs } from './config-mapping.ts'
 
 /** A config that overrides a broker setting has that setting's values as its further synonyms. */

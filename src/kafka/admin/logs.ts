@@ -1,11 +1,11 @@
 import type { BrokerServices } from '../../broker/broker-flows.ts'
+import type { ProducerEntry } from '../../core/log/producer-table.ts'
 import type {
   alterReplicaLogDirsApi,
   describeLogDirsApi,
   describeProducersApi,
-} from '../../kafka-wire/apis/replicas.ts'
-import type { RequestOf, ResponseOf } from '../../kafka-wire/codec/api.ts'
-import type { ProducerEntry } from '../../log/producer-table.ts'
+} from '../../formats/kafka-wire/apis/replicas.ts'
+import type { RequestOf, ResponseOf } from '../../formats/kafka-wire/codec/api.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { partitionKey } from '../../model/ids.ts'
 import { KAFKA_DESCRIBED_PRODUCERS_MAX } from '../../model/limits.ts'

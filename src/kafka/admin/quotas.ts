@@ -1,7 +1,8 @@
 // Kafka encodes the default quota entity as a null name, and omits absent components (KIP-546).
 import type { BrokerServices } from '../../broker/broker-flows.ts'
-import type { alterClientQuotasApi, describeClientQuotasApi } from '../../kafka-wire/apis/users.ts'
-import type { RequestOf, ResponseOf } from '../../kafka-wire/codec/api.ts'
+import type { alterClientQuotasApi, describeClientQuotasApi } from '../../formats/kafka-wire/apis/users.ts'
+import type { RequestOf, ResponseOf } from '../../formats/kafka-wire/codec/api.ts'
+import { alterQuotas } from '../../formats/protocol/security/access-admin.ts'
 import { VltavaError } from '../../model/errors.ts'
 import {
   QUOTA_DEFAULT,
@@ -14,7 +15,6 @@ import {
   quotaMatcher,
   toQuotaValueList,
 } from '../../model/quotas.ts'
-import { alterQuotas } from '../../protocol/security/access-admin.ts'
 import { describeSecurityMetadata, processEntries, SUCCESS } from './entries.ts'
 import { controllerForwarder } from './forward.ts'
 

@@ -1,16 +1,16 @@
 import type { BrokerServices } from '../../broker/broker-flows.ts'
+import { nonObserverReplicas, type PartitionImage } from '../../core/metadata/cluster-image.ts'
+import { awaitsComparison } from '../../core/metadata/decisions/decide-log-comparison.ts'
 import type {
   alterPartitionReassignmentsApi,
   electLeadersApi,
   listPartitionReassignmentsApi,
-} from '../../kafka-wire/apis/replicas.ts'
-import type { RequestOf, ResponseOf } from '../../kafka-wire/codec/api.ts'
-import { nonObserverReplicas, type PartitionImage } from '../../metadata/cluster-image.ts'
-import { awaitsComparison } from '../../metadata/decisions/decide-log-comparison.ts'
+} from '../../formats/kafka-wire/apis/replicas.ts'
+import type { RequestOf, ResponseOf } from '../../formats/kafka-wire/codec/api.ts'
+import { electLeaders } from '../../formats/protocol/elect-leaders.ts'
+import { alterPartitionReassignments, listPartitionReassignments } from '../../formats/protocol/reassign.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { REPLICAS_MAX } from '../../model/limits.ts'
-import { electLeaders } from '../../protocol/elect-leaders.ts'
-import { alterPartitionReassignments, listPartitionReassignments } from '../../protocol/reassign.ts'
 import { KAFKA_ERRORS } from '../serving/kafka-errors.ts'
 import {
   type EntryResult,

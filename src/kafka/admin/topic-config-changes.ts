@@ -1,12 +1,18 @@
 // Passes the topic configs of a Kafka request to the controller, which may be of an older release during an upgrade.
-import type { ConfigChange } from '../../metadata/decisions/decide-alter-configs.ts'
-import { isIgnoredByOlderNodes, isUnknownToOlderNodes } from '../../metadata/settings/older-topic-configs.ts'
-import { CONFIG_VALUE_MAX_CHARACTERS, canonicalValue } from '../../metadata/settings/topic-config-values.ts'
+import type { ConfigChange } from '../../core/metadata/decisions/decide-alter-configs.ts'
+import {
+  isIgnoredByOlderNodes,
+  isUnknownToOlderNodes,
+} from '../../core/metadata/settings/older-topic-configs.ts'
+import {
+  CONFIG_VALUE_MAX_CHARACTERS,
+  canonicalValue,
+} from '../../core/metadata/settings/topic-config-values.ts'
 import {
   checkTopicConfigValue,
   isTopicSetting,
   topicSettingOf,
-} from '../../metadata/settings/topic-configs.ts'
+} from '../../core/metadata/settings/topic-configs.ts'
 import { VltavaError } from '../../model/errors.ts'
 
 /** The bounds of the native requests. A longer name or list is invalid, and stays so when it is cut. */

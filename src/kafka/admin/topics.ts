@@ -1,19 +1,19 @@
 import type { BrokerServices } from '../../broker/broker-flows.ts'
 import { topicConfigEntries } from '../../broker/requests/describe-configs.ts'
+import type { Assignments } from '../../core/metadata/placement/manual-placement.ts'
+import { checkTopicConfigs } from '../../core/metadata/settings/topic-configs.ts'
+import { topicDefaultsOf } from '../../core/metadata/settings/topic-defaults.ts'
 import type {
   createPartitionsApi,
   createTopicsApi,
   deleteRecordsApi,
   deleteTopicsApi,
-} from '../../kafka-wire/apis/topics.ts'
-import type { RequestOf, ResponseOf } from '../../kafka-wire/codec/api.ts'
-import { NO_UUID } from '../../kafka-wire/codec/types.ts'
-import type { Assignments } from '../../metadata/placement/manual-placement.ts'
-import { checkTopicConfigs } from '../../metadata/settings/topic-configs.ts'
-import { topicDefaultsOf } from '../../metadata/settings/topic-defaults.ts'
+} from '../../formats/kafka-wire/apis/topics.ts'
+import type { RequestOf, ResponseOf } from '../../formats/kafka-wire/codec/api.ts'
+import { NO_UUID } from '../../formats/kafka-wire/codec/types.ts'
+import { fromWireError } from '../../formats/protocol/error-schema.ts'
+import { changeTopic, deleteTopic } from '../../formats/protocol/topics.ts'
 import { VltavaError } from '../../model/errors.ts'
-import { fromWireError } from '../../protocol/error-schema.ts'
-import { changeTopic, deleteTopic } from '../../protocol/topics.ts'
 import { toKafkaConfigs } from './config-mapping.ts'
 import { groupRowsByTopic, processEntries, processPartitions, requirePartition } from './entries.ts'
 import { controllerForwarder, effectiveTimeout } from './forward.ts'

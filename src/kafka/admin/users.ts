@@ -4,8 +4,10 @@ import type { BrokerServices } from '../../broker/broker-flows.ts'
 import type {
   alterUserScramCredentialsApi,
   describeUserScramCredentialsApi,
-} from '../../kafka-wire/apis/users.ts'
-import type { RequestOf, ResponseOf } from '../../kafka-wire/codec/api.ts'
+} from '../../formats/kafka-wire/apis/users.ts'
+import type { RequestOf, ResponseOf } from '../../formats/kafka-wire/codec/api.ts'
+import { alterUser } from '../../formats/protocol/security/access-admin.ts'
+import { keysFromSaltedPassword, SCRAM_HASHES } from '../../io/net/scram-keys.ts'
 import { VltavaError } from '../../model/errors.ts'
 import {
   credentialValidationError,
@@ -15,8 +17,6 @@ import {
   type ScramMechanism,
   userNameValidationError,
 } from '../../model/users.ts'
-import { keysFromSaltedPassword, SCRAM_HASHES } from '../../net/scram-keys.ts'
-import { alterUser } from '../../protocol/security/access-admin.ts'
 import { KAFKA_ERRORS } from '../serving/kafka-errors.ts'
 import { describeSecurityMetadata, type EntryResult, processEntries, SUCCESS } from './entries.ts'
 import { controllerForwarder } from './forward.ts'

@@ -1,9 +1,9 @@
 import { messageWithCauses } from '../../base/error-causes.ts'
 import { RateLimitedLog } from '../../base/rate-limited-log.ts'
 import type { BrokerServices } from '../../broker/broker-flows.ts'
+import { createTopic } from '../../formats/protocol/topics.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { KAFKA_AUTO_CREATES_MAX } from '../../model/limits.ts'
-import { createTopic } from '../../protocol/topics.ts'
 import { KAFKA_ERRORS, toKafkaError } from '../serving/kafka-errors.ts'
 
 /** The longest that a Metadata request, and those queued behind it, wait for topic creation. */

@@ -1,10 +1,10 @@
 import type { BrokerServices } from '../../broker/broker-flows.ts'
 import type { FetchResult } from '../../broker/fetch/fetch-handler.ts'
 import type { FetchRequest } from '../../broker/fetch/fetch-strategy.ts'
-import { UNRESTRICTED } from '../../guard/acl/permissions.ts'
-import { fetchApi } from '../../kafka-wire/apis/fetch.ts'
+import { fetchApi } from '../../formats/kafka-wire/apis/fetch.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { FETCH_RESPONSE_MAX_BYTES, KAFKA_WAIT_MAX_MS } from '../../model/limits.ts'
+import { UNRESTRICTED } from '../../security/acl/permissions.ts'
 import type { KafkaClientConnection, KafkaRouter } from '../serving/call.ts'
 import { KAFKA_ERRORS } from '../serving/kafka-errors.ts'
 import {

@@ -1,8 +1,8 @@
 import type { BrokerServices } from '../../broker/broker-flows.ts'
-import { metadataApi } from '../../kafka-wire/apis/metadata.ts'
-import type { ResponseOf } from '../../kafka-wire/codec/api.ts'
-import { NO_UUID } from '../../kafka-wire/codec/types.ts'
-import type { TopicImage } from '../../metadata/cluster-image.ts'
+import type { TopicImage } from '../../core/metadata/cluster-image.ts'
+import { metadataApi } from '../../formats/kafka-wire/apis/metadata.ts'
+import type { ResponseOf } from '../../formats/kafka-wire/codec/api.ts'
+import { NO_UUID } from '../../formats/kafka-wire/codec/types.ts'
 import { VltavaError } from '../../model/errors.ts'
 import {
   isCoordinatorTopic,

@@ -1,8 +1,9 @@
 // A leader accepts any first sequence from an unknown producer. If it rejects the first batch (say, just before it becomes
 // leader), a second in-flight batch could be appended, and the first never could. Native producers flag such batches as
 // `pipelined`; for Kafka producers the flag is derived from the connection's earlier batches.
+
+import type { BatchSequence } from '../../formats/record/batch-sequence.ts'
 import { PARTITIONS_PER_REQUEST_MAX } from '../../model/limits.ts'
-import type { BatchSequence } from '../../record/batch-sequence.ts'
 
 /** Per partition, the connection's earliest batch that is not known to be appended. */
 export class PendingSequences {

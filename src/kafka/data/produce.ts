@@ -1,10 +1,7 @@
 import type { BrokerServices } from '../../broker/broker-flows.ts'
 import type { PartitionAppend } from '../../broker/requests/produce-flow.ts'
-import { PRODUCE_TOPIC_IDS_VERSION, produceApi } from '../../kafka-wire/apis/produce.ts'
-import type { ResponseOf } from '../../kafka-wire/codec/api.ts'
-import { VltavaError } from '../../model/errors.ts'
-import { KAFKA_WAIT_MAX_MS, TOPIC_NAME_MAX_CHARACTERS } from '../../model/limits.ts'
-import { checkTransactionalId } from '../../model/transactions/transaction.ts'
+import { PRODUCE_TOPIC_IDS_VERSION, produceApi } from '../../formats/kafka-wire/apis/produce.ts'
+import type { ResponseOf } from '../../formats/kafka-wire/codec/api.ts'
 import {
   baseTimestampOf,
   batchSizeOf,
@@ -16,9 +13,12 @@ import {
   MAGIC,
   MAGIC_POSITION,
   magicOf,
-} from '../../record/batch-format.ts'
-import { sequenceOf } from '../../record/batch-sequence.ts'
-import type { RecordError } from '../../record/record-rules.ts'
+} from '../../formats/record/batch-format.ts'
+import { sequenceOf } from '../../formats/record/batch-sequence.ts'
+import type { RecordError } from '../../formats/record/record-rules.ts'
+import { VltavaError } from '../../model/errors.ts'
+import { KAFKA_WAIT_MAX_MS, TOPIC_NAME_MAX_CHARACTERS } from '../../model/limits.ts'
+import { checkTransactionalId } from '../../model/transactions/transaction.ts'
 import type { KafkaCall, KafkaClientConnection, KafkaRouter } from '../serving/call.ts'
 import { KAFKA_ERRORS, type KafkaError, toKafkaError } from '../serving/kafka-errors.ts'
 import { findTopic } from '../serving/topics.ts'

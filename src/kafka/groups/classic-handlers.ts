@@ -3,14 +3,14 @@
 
 import { RateLimitedLog } from '../../base/rate-limited-log.ts'
 import type { BrokerServices } from '../../broker/broker-flows.ts'
-import type { JoinRequest, MemberGeneration } from '../../groups/classic-requests.ts'
+import type { JoinRequest, MemberGeneration } from '../../core/groups/classic-requests.ts'
 import type {
   heartbeatApi,
   joinGroupApi,
   leaveGroupApi,
   syncGroupApi,
-} from '../../kafka-wire/apis/classic-groups.ts'
-import type { RequestOf, ResponseOf } from '../../kafka-wire/codec/api.ts'
+} from '../../formats/kafka-wire/apis/classic-groups.ts'
+import type { RequestOf, ResponseOf } from '../../formats/kafka-wire/codec/api.ts'
 import type { ErrorName } from '../../model/error-codes.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { MEMBERS_PER_GROUP_MAX, PROTOCOLS_PER_MEMBER_MAX } from '../../model/limits.ts'

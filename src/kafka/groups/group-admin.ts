@@ -1,15 +1,19 @@
 // Kafka clients see native groups as consumer-protocol groups (KIP-848).
 import type { BrokerServices } from '../../broker/broker-flows.ts'
-import type { ClassicGroup } from '../../groups/classic-group.ts'
-import { CONSUMER_PROTOCOL_TYPE } from '../../groups/classic-members.ts'
-import type { TopicCatalog } from '../../groups/context.ts'
-import type { Group } from '../../groups/group.ts'
-import type { AssignedTopic } from '../../groups/group-view.ts'
-import { toAssignedTopics } from '../../groups/partition-sets.ts'
-import type { consumerGroupDescribeApi } from '../../kafka-wire/apis/consumer-groups.ts'
-import { encodeAssignment, encodeSubscription } from '../../kafka-wire/apis/consumer-protocol.ts'
-import type { deleteGroupsApi, describeGroupsApi, listGroupsApi } from '../../kafka-wire/apis/group-admin.ts'
-import type { ResponseOf } from '../../kafka-wire/codec/api.ts'
+import type { ClassicGroup } from '../../core/groups/classic-group.ts'
+import { CONSUMER_PROTOCOL_TYPE } from '../../core/groups/classic-members.ts'
+import type { TopicCatalog } from '../../core/groups/context.ts'
+import type { Group } from '../../core/groups/group.ts'
+import type { AssignedTopic } from '../../core/groups/group-view.ts'
+import { toAssignedTopics } from '../../core/groups/partition-sets.ts'
+import type { consumerGroupDescribeApi } from '../../formats/kafka-wire/apis/consumer-groups.ts'
+import { encodeAssignment, encodeSubscription } from '../../formats/kafka-wire/apis/consumer-protocol.ts'
+import type {
+  deleteGroupsApi,
+  describeGroupsApi,
+  listGroupsApi,
+} from '../../formats/kafka-wire/apis/group-admin.ts'
+import type { ResponseOf } from '../../formats/kafka-wire/codec/api.ts'
 import type { ErrorName } from '../../model/error-codes.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { KafkaCall } from '../serving/call.ts'

@@ -5,11 +5,22 @@ import {
   joinGroupApi,
   leaveGroupApi,
   syncGroupApi,
-} from '../../kafka-wire/apis/classic-groups.ts'
-import { consumerGroupDescribeApi, consumerGroupHeartbeatApi } from '../../kafka-wire/apis/consumer-groups.ts'
-import { deleteGroupsApi, describeGroupsApi, listGroupsApi } from '../../kafka-wire/apis/group-admin.ts'
-import { offsetCommitApi, offsetDeleteApi, offsetFetchApi } from '../../kafka-wire/apis/group-offsets.ts'
-import { txnOffsetCommitApi } from '../../kafka-wire/apis/transactions.ts'
+} from '../../formats/kafka-wire/apis/classic-groups.ts'
+import {
+  consumerGroupDescribeApi,
+  consumerGroupHeartbeatApi,
+} from '../../formats/kafka-wire/apis/consumer-groups.ts'
+import {
+  deleteGroupsApi,
+  describeGroupsApi,
+  listGroupsApi,
+} from '../../formats/kafka-wire/apis/group-admin.ts'
+import {
+  offsetCommitApi,
+  offsetDeleteApi,
+  offsetFetchApi,
+} from '../../formats/kafka-wire/apis/group-offsets.ts'
+import { txnOffsetCommitApi } from '../../formats/kafka-wire/apis/transactions.ts'
 import type { KafkaRouter } from '../serving/call.ts'
 import { ClassicGroupHandlers } from './classic-handlers.ts'
 import { ConsumerHeartbeats } from './consumer-heartbeats.ts'

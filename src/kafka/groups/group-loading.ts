@@ -1,5 +1,5 @@
 import type { BrokerServices } from '../../broker/broker-flows.ts'
-import type { KafkaApi } from '../../kafka-wire/codec/api.ts'
+import type { KafkaApi } from '../../formats/kafka-wire/codec/api.ts'
 import type { KafkaCall, KafkaHandler, KafkaRouter } from '../serving/call.ts'
 
 /** How long a request waits for its groups to load. That takes milliseconds, but librdkafka backs off up to 2 s on an error. */

@@ -1,17 +1,20 @@
 import type { BrokerServices } from '../../broker/broker-flows.ts'
-import type { CommittedOffsets } from '../../groups/committed-offsets.ts'
-import type { TopicCatalog } from '../../groups/context.ts'
-import type { CommitResults, OffsetToCommit } from '../../groups/group.ts'
-import type { PartitionSet } from '../../groups/partition-sets.ts'
+import type { CommittedOffsets } from '../../core/groups/committed-offsets.ts'
+import type { TopicCatalog } from '../../core/groups/context.ts'
+import type { CommitResults, OffsetToCommit } from '../../core/groups/group.ts'
+import type { PartitionSet } from '../../core/groups/partition-sets.ts'
+import type { ClusterImage } from '../../core/metadata/cluster-image.ts'
 import {
   OFFSET_TOPIC_IDS_VERSION,
   type offsetCommitApi,
   type offsetDeleteApi,
   type offsetFetchApi,
-} from '../../kafka-wire/apis/group-offsets.ts'
-import { TXN_OFFSET_TOPIC_IDS_VERSION, txnOffsetCommitApi } from '../../kafka-wire/apis/transactions.ts'
-import type { RequestOf, ResponseOf } from '../../kafka-wire/codec/api.ts'
-import type { ClusterImage } from '../../metadata/cluster-image.ts'
+} from '../../formats/kafka-wire/apis/group-offsets.ts'
+import {
+  TXN_OFFSET_TOPIC_IDS_VERSION,
+  txnOffsetCommitApi,
+} from '../../formats/kafka-wire/apis/transactions.ts'
+import type { RequestOf, ResponseOf } from '../../formats/kafka-wire/codec/api.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { OFFSET_METADATA_MAX_CHARACTERS, PARTITIONS_PER_REQUEST_MAX } from '../../model/limits.ts'
 import type { KafkaCall } from '../serving/call.ts'

@@ -1,4 +1,4 @@
-import type { ClusterImage } from '../../metadata/cluster-image.ts'
+import type { ClusterImage } from '../../core/metadata/cluster-image.ts'
 import type { TopicName } from '../../model/ids.ts'
 import { TOPIC_PATTERNS_CACHED_MAX } from '../../model/limits.ts'
 import { isCoordinatorTopic } from '../../model/topic-name.ts'

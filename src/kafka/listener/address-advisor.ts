@@ -3,10 +3,10 @@
 import type { Clock, Timer } from '../../base/clock.ts'
 import type { Log } from '../../base/log.ts'
 import { RateLimitedLog } from '../../base/rate-limited-log.ts'
+import { type HostPort, isLoopbackHost } from '../../io/net/server-address.ts'
 import type { NodeId } from '../../model/ids.ts'
 import { formatKafkaAddress } from '../../model/kafka-address.ts'
 import { KAFKA_OBSERVED_CLIENTS_MAX } from '../../model/limits.ts'
-import { type HostPort, isLoopbackHost } from '../../net/server-address.ts'
 import type { GivenAddresses } from '../serving/call.ts'
 
 /** How long a client behind a port mapping has to arrive at a loopback address. */

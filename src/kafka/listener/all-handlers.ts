@@ -1,5 +1,5 @@
 import type { BrokerServices } from '../../broker/broker-flows.ts'
-import { listOffsetsApi, offsetForLeaderEpochApi } from '../../kafka-wire/apis/log-offsets.ts'
+import { listOffsetsApi, offsetForLeaderEpochApi } from '../../formats/kafka-wire/apis/log-offsets.ts'
 import { addAdminHandlers } from '../admin/admin-handlers.ts'
 import { addFetchHandler } from '../data/fetch.ts'
 import { handleListOffsets, handleOffsetForLeaderEpoch } from '../data/log-offsets.ts'

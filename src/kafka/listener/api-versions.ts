@@ -1,5 +1,5 @@
 import type { BrokerServices } from '../../broker/broker-flows.ts'
-import { apiVersionsApi } from '../../kafka-wire/apis/metadata.ts'
+import { apiVersionsApi } from '../../formats/kafka-wire/apis/metadata.ts'
 import { KAFKA_ERRORS } from '../serving/kafka-errors.ts'
 import { type Dispatcher, versionRange } from './dispatch.ts'
 import { featureFields } from './features.ts'

@@ -1,8 +1,8 @@
 // A client only sees its connection close, so the log must give the cause and the fix.
 import { AssertionError } from '../../base/assert.ts'
+import { guessProtocol } from '../../io/net/protocol-guess.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { KAFKA_FRAME_MAX_BYTES, MESSAGE_UNAUTHENTICATED_MAX_BYTES } from '../../model/limits.ts'
-import { guessProtocol } from '../../net/protocol-guess.ts'
 
 export interface CloseReason {
   /** A fixed category string; logging is rate-limited per category. */

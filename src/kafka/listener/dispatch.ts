@@ -1,7 +1,7 @@
 import { assert } from '../../base/assert.ts'
-import { apiVersionsApi } from '../../kafka-wire/apis/metadata.ts'
-import type { KafkaApi } from '../../kafka-wire/codec/api.ts'
-import { decodeRequest, decodeRequestHeader, encodeResponse } from '../../kafka-wire/codec/frame.ts'
+import { apiVersionsApi } from '../../formats/kafka-wire/apis/metadata.ts'
+import type { KafkaApi } from '../../formats/kafka-wire/codec/api.ts'
+import { decodeRequest, decodeRequestHeader, encodeResponse } from '../../formats/kafka-wire/codec/frame.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { KafkaAuthorization } from '../policies/kafka-authorization.ts'
 import type {

@@ -1,6 +1,6 @@
 // The feature levels in ApiVersions (KIP-584). Clients change their behaviour by them, so only what is implemented is listed.
-import type { apiVersionsApi } from '../../kafka-wire/apis/metadata.ts'
-import type { ResponseOf } from '../../kafka-wire/codec/api.ts'
+import type { apiVersionsApi } from '../../formats/kafka-wire/apis/metadata.ts'
+import type { ResponseOf } from '../../formats/kafka-wire/codec/api.ts'
 import type { MetadataOffset } from '../../model/ids.ts'
 
 export const FEATURE_LEVELS: Readonly<Record<string, number>> = {

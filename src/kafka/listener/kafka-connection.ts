@@ -2,6 +2,9 @@
 // complete. Only produces overlap, since appends keep their order; a producer's in-flight requests thus share an fsync.
 
 import type { Clock, Timer } from '../../base/clock.ts'
+import type { FrameStream } from '../../io/net/frame-stream.ts'
+import { PendingResponse, type ResponseOutput } from '../../io/net/pending-response.ts'
+import type { TlsInfo } from '../../io/net/tls.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { KafkaAddress } from '../../model/kafka-address.ts'
 import {
@@ -13,9 +16,6 @@ import {
 } from '../../model/limits.ts'
 import type { ClientListener } from '../../model/listeners/advertised-listeners.ts'
 import { ANONYMOUS, type Login } from '../../model/login.ts'
-import type { FrameStream } from '../../net/frame-stream.ts'
-import { PendingResponse, type ResponseOutput } from '../../net/pending-response.ts'
-import type { TlsInfo } from '../../net/tls.ts'
 import type { KafkaClientConnection } from '../serving/call.ts'
 import {
   badFrameSizeReason,

@@ -1,14 +1,15 @@
 // Throttles Kafka clients as in KIP-219: the response is sent at once with a throttle time, and a request that arrives before
 // that time is over mutes the connection. Kafka has no quota error, so if no memory is left to delay a request, the connection is
 // closed and the client retries.
-import { type QuotaAccount, quotaUsage } from '../../guard/quotas/account.ts'
-import { DelayQueue } from '../../guard/quotas/delayed-requests.ts'
-import { maxDelayMs, type QuotaManager } from '../../guard/quotas/quota-manager.ts'
-import type { fetchApi } from '../../kafka-wire/apis/fetch.ts'
-import type { produceApi } from '../../kafka-wire/apis/produce.ts'
-import type { KafkaApi, RequestOf, ResponseOf } from '../../kafka-wire/codec/api.ts'
+
+import type { fetchApi } from '../../formats/kafka-wire/apis/fetch.ts'
+import type { produceApi } from '../../formats/kafka-wire/apis/produce.ts'
+import type { KafkaApi, RequestOf, ResponseOf } from '../../formats/kafka-wire/codec/api.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { THROTTLE_MAX_MS, THROTTLE_QUEUE_MIN_BYTES } from '../../model/limits.ts'
+import { type QuotaAccount, quotaUsage } from '../../security/quotas/account.ts'
+import { DelayQueue } from '../../security/quotas/delayed-requests.ts'
+import { maxDelayMs, type QuotaManager } from '../../security/quotas/quota-manager.ts'
 import { kafkaQuotaClass } from '../policies/kafka-authorization.ts'
 import type { IncomingCall, IncomingCallHandler, KafkaClientConnection } from '../serving/call.ts'
 

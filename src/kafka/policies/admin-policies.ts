@@ -1,12 +1,11 @@
-import { ACTIONS, type ConfigResource, type PermissionCheck } from '../../guard/acl/actions.ts'
 import {
   alterConfigsApi,
   describeConfigsApi,
   incrementalAlterConfigsApi,
   listConfigResourcesApi,
-} from '../../kafka-wire/apis/configs.ts'
-import { describeClusterApi } from '../../kafka-wire/apis/metadata.ts'
-import { describeQuorumApi } from '../../kafka-wire/apis/quorum.ts'
+} from '../../formats/kafka-wire/apis/configs.ts'
+import { describeClusterApi } from '../../formats/kafka-wire/apis/metadata.ts'
+import { describeQuorumApi } from '../../formats/kafka-wire/apis/quorum.ts'
 import {
   alterPartitionReassignmentsApi,
   alterReplicaLogDirsApi,
@@ -14,14 +13,15 @@ import {
   describeProducersApi,
   electLeadersApi,
   listPartitionReassignmentsApi,
-} from '../../kafka-wire/apis/replicas.ts'
+} from '../../formats/kafka-wire/apis/replicas.ts'
 import {
   createPartitionsApi,
   createTopicsApi,
   deleteRecordsApi,
   deleteTopicsApi,
-} from '../../kafka-wire/apis/topics.ts'
-import { NO_UUID } from '../../kafka-wire/codec/types.ts'
+} from '../../formats/kafka-wire/apis/topics.ts'
+import { NO_UUID } from '../../formats/kafka-wire/codec/types.ts'
+import { ACTIONS, type ConfigResource, type PermissionCheck } from '../../security/acl/actions.ts'
 import { type NamedResource, resourceOfType } from '../admin/configs.ts'
 import {
   authorizeRequest,

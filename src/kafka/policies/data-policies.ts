@@ -1,12 +1,16 @@
-import { ACTIONS } from '../../guard/acl/actions.ts'
-import { fetchApi } from '../../kafka-wire/apis/fetch.ts'
-import { listOffsetsApi, offsetForLeaderEpochApi } from '../../kafka-wire/apis/log-offsets.ts'
-import { describeTopicPartitionsApi, metadataApi } from '../../kafka-wire/apis/metadata.ts'
-import { initProducerIdApi, PRODUCE_TOPIC_IDS_VERSION, produceApi } from '../../kafka-wire/apis/produce.ts'
-import type { ResponseOf } from '../../kafka-wire/codec/api.ts'
+import { fetchApi } from '../../formats/kafka-wire/apis/fetch.ts'
+import { listOffsetsApi, offsetForLeaderEpochApi } from '../../formats/kafka-wire/apis/log-offsets.ts'
+import { describeTopicPartitionsApi, metadataApi } from '../../formats/kafka-wire/apis/metadata.ts'
+import {
+  initProducerIdApi,
+  PRODUCE_TOPIC_IDS_VERSION,
+  produceApi,
+} from '../../formats/kafka-wire/apis/produce.ts'
+import type { ResponseOf } from '../../formats/kafka-wire/codec/api.ts'
+import type { WireError } from '../../formats/protocol/error-schema.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { TopicId } from '../../model/ids.ts'
-import type { WireError } from '../../protocol/error-schema.ts'
+import { ACTIONS } from '../../security/acl/actions.ts'
 import { errorIfMissing, requestedName, wantsAllTopics } from '../data/metadata.ts'
 import { checkPartitionsCount } from '../data/request-bounds.ts'
 import { KAFKA_ERRORS } from '../serving/kafka-errors.ts'

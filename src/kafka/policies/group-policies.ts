@@ -1,22 +1,29 @@
-import { ACTIONS, type PermissionCheck } from '../../guard/acl/actions.ts'
-import type { Permissions } from '../../guard/acl/permissions.ts'
 import {
   findCoordinatorApi,
   heartbeatApi,
   joinGroupApi,
   leaveGroupApi,
   syncGroupApi,
-} from '../../kafka-wire/apis/classic-groups.ts'
-import { consumerGroupDescribeApi, consumerGroupHeartbeatApi } from '../../kafka-wire/apis/consumer-groups.ts'
-import { deleteGroupsApi, describeGroupsApi, listGroupsApi } from '../../kafka-wire/apis/group-admin.ts'
+} from '../../formats/kafka-wire/apis/classic-groups.ts'
+import {
+  consumerGroupDescribeApi,
+  consumerGroupHeartbeatApi,
+} from '../../formats/kafka-wire/apis/consumer-groups.ts'
+import {
+  deleteGroupsApi,
+  describeGroupsApi,
+  listGroupsApi,
+} from '../../formats/kafka-wire/apis/group-admin.ts'
 import {
   OFFSET_TOPIC_IDS_VERSION,
   offsetCommitApi,
   offsetDeleteApi,
   offsetFetchApi,
-} from '../../kafka-wire/apis/group-offsets.ts'
-import type { ResponseOf } from '../../kafka-wire/codec/api.ts'
-import type { WireError } from '../../protocol/error-schema.ts'
+} from '../../formats/kafka-wire/apis/group-offsets.ts'
+import type { ResponseOf } from '../../formats/kafka-wire/codec/api.ts'
+import type { WireError } from '../../formats/protocol/error-schema.ts'
+import { ACTIONS, type PermissionCheck } from '../../security/acl/actions.ts'
+import type { Permissions } from '../../security/acl/permissions.ts'
 import { GROUP_KEY_TYPE } from '../groups/find-coordinator.ts'
 import { offsetErrors } from '../groups/offsets.ts'
 import {

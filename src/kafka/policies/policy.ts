@@ -1,10 +1,10 @@
 // An authorization policy removes denied resources from a request, calls the handler, and adds their errors to the response.
 import type { BrokerServices } from '../../broker/broker-flows.ts'
-import type { Action, PermissionCheck, TopicRef } from '../../guard/acl/actions.ts'
-import type { Permissions } from '../../guard/acl/permissions.ts'
-import type { KafkaApi, RequestOf, ResponseOf } from '../../kafka-wire/codec/api.ts'
-import type { Field } from '../../kafka-wire/codec/types.ts'
-import type { WireError } from '../../protocol/error-schema.ts'
+import type { KafkaApi, RequestOf, ResponseOf } from '../../formats/kafka-wire/codec/api.ts'
+import type { Field } from '../../formats/kafka-wire/codec/types.ts'
+import type { WireError } from '../../formats/protocol/error-schema.ts'
+import type { Action, PermissionCheck, TopicRef } from '../../security/acl/actions.ts'
+import type { Permissions } from '../../security/acl/permissions.ts'
 import type { EntryResult } from '../admin/entries.ts'
 import type { KafkaError } from '../serving/kafka-errors.ts'
 

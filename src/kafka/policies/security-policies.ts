@@ -1,12 +1,13 @@
 // The responses to Kafka's ACL, SCRAM user and quota changes have no top-level error code, so each entry reports the denial.
-import { ACTIONS } from '../../guard/acl/actions.ts'
-import { createAclsApi, deleteAclsApi, describeAclsApi } from '../../kafka-wire/apis/acls.ts'
+
+import { createAclsApi, deleteAclsApi, describeAclsApi } from '../../formats/kafka-wire/apis/acls.ts'
 import {
   alterClientQuotasApi,
   alterUserScramCredentialsApi,
   describeClientQuotasApi,
   describeUserScramCredentialsApi,
-} from '../../kafka-wire/apis/users.ts'
+} from '../../formats/kafka-wire/apis/users.ts'
+import { ACTIONS } from '../../security/acl/actions.ts'
 import type { KafkaError } from '../serving/kafka-errors.ts'
 import { authorizeRequest, DENIAL_MESSAGES_MAX, type Policy } from './policy.ts'
 

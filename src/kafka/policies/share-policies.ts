@@ -1,14 +1,14 @@
-import { ACTIONS } from '../../guard/acl/actions.ts'
-import type { Permissions } from '../../guard/acl/permissions.ts'
-import { shareAcknowledgeApi, shareFetchApi } from '../../kafka-wire/apis/share-fetch.ts'
+import { shareAcknowledgeApi, shareFetchApi } from '../../formats/kafka-wire/apis/share-fetch.ts'
 import {
   alterShareGroupOffsetsApi,
   deleteShareGroupOffsetsApi,
   describeShareGroupOffsetsApi,
   shareGroupDescribeApi,
   shareGroupHeartbeatApi,
-} from '../../kafka-wire/apis/share-groups.ts'
-import type { ResponseOf } from '../../kafka-wire/codec/api.ts'
+} from '../../formats/kafka-wire/apis/share-groups.ts'
+import type { ResponseOf } from '../../formats/kafka-wire/codec/api.ts'
+import { ACTIONS } from '../../security/acl/actions.ts'
+import type { Permissions } from '../../security/acl/permissions.ts'
 import { type DescribedTopics, NO_START_OFFSET } from '../share/share-group-admin.ts'
 import { checkDescribable, splitAuthorizedGroups, withAuthorizedOperations } from './group-policies.ts'
 import { type Policy, type PolicyCall, policy, splitAuthorized, toErrorFields } from './policy.ts'

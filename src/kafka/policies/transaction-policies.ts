@@ -1,16 +1,16 @@
-import { ACTIONS } from '../../guard/acl/actions.ts'
 import {
   describeTransactionsApi,
   listTransactionsApi,
   writeTxnMarkersApi,
-} from '../../kafka-wire/apis/transaction-admin.ts'
+} from '../../formats/kafka-wire/apis/transaction-admin.ts'
 import {
   addOffsetsToTxnApi,
   addPartitionsToTxnApi,
   endTxnApi,
   TXN_OFFSET_TOPIC_IDS_VERSION,
   txnOffsetCommitApi,
-} from '../../kafka-wire/apis/transactions.ts'
+} from '../../formats/kafka-wire/apis/transactions.ts'
+import { ACTIONS } from '../../security/acl/actions.ts'
 import { KAFKA_ERRORS } from '../serving/kafka-errors.ts'
 import { addPartitionsResponse } from '../transactions/producer-requests.ts'
 import {

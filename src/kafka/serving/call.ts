@@ -1,13 +1,13 @@
 // Kafka request handlers translate to and from the broker's protocol-neutral handlers.
 
-import type { Permissions } from '../../guard/acl/permissions.ts'
-import type { KafkaApi, RequestOf, ResponseOf } from '../../kafka-wire/codec/api.ts'
+import type { KafkaApi, RequestOf, ResponseOf } from '../../formats/kafka-wire/codec/api.ts'
+import type { PendingResponse } from '../../io/net/pending-response.ts'
+import type { TlsInfo } from '../../io/net/tls.ts'
 import type { NodeId } from '../../model/ids.ts'
 import type { KafkaAddress } from '../../model/kafka-address.ts'
 import type { ClientListener } from '../../model/listeners/advertised-listeners.ts'
 import type { Login } from '../../model/login.ts'
-import type { PendingResponse } from '../../net/pending-response.ts'
-import type { TlsInfo } from '../../net/tls.ts'
+import type { Permissions } from '../../security/acl/permissions.ts'
 
 /** What a Metadata response has given a client. */
 export interface GivenAddresses {

@@ -1,8 +1,8 @@
 // Maps errors to Kafka's codes. Clients treat an unknown code as fatal, and Java throws on one that it does not expect from the
 // API. So each transient error must become a code that clients retry for that kind of request.
 import { toPartitionError } from '../../broker/common/partition-error.ts'
+import type { WireError } from '../../formats/protocol/error-schema.ts'
 import { ERRORS, type ErrorName, errorNameForCode } from '../../model/error-codes.ts'
-import type { WireError } from '../../protocol/error-schema.ts'
 
 /** Native error codes below this equal Kafka's. */
 const FIRST_VLTAVA_CODE = 1_000

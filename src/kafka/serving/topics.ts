@@ -1,4 +1,4 @@
-import type { ClusterImage, PartitionImage, TopicImage } from '../../metadata/cluster-image.ts'
+import type { ClusterImage, PartitionImage, TopicImage } from '../../core/metadata/cluster-image.ts'
 import type { LeaderEpoch, NodeId, PartitionIndex } from '../../model/ids.ts'
 import { KAFKA_ERRORS } from './kafka-errors.ts'
 

@@ -1,13 +1,13 @@
 // What the version of a transactional request implies: its protocol, and the error codes that its client knows.
-import { initProducerIdApi, produceApi } from '../../kafka-wire/apis/produce.ts'
+import { initProducerIdApi, produceApi } from '../../formats/kafka-wire/apis/produce.ts'
 import {
   addOffsetsToTxnApi,
   addPartitionsToTxnApi,
   endTxnApi,
   txnOffsetCommitApi,
-} from '../../kafka-wire/apis/transactions.ts'
-import type { KafkaApi } from '../../kafka-wire/codec/api.ts'
-import { UNREACHABLE_VERSION as NEVER } from '../../kafka-wire/codec/types.ts'
+} from '../../formats/kafka-wire/apis/transactions.ts'
+import type { KafkaApi } from '../../formats/kafka-wire/codec/api.ts'
+import { UNREACHABLE_VERSION as NEVER } from '../../formats/kafka-wire/codec/types.ts'
 import type { TransactionVersion } from '../../model/transactions/transaction.ts'
 import { KAFKA_ERRORS } from './kafka-errors.ts'
 

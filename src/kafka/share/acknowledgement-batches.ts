@@ -1,7 +1,7 @@
+import type { ShareAcknowledgement } from '../../core/queues/acknowledgements.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { SHARE_LOCKS_MAX } from '../../model/limits.ts'
 import { ACKNOWLEDGE_TYPES, type AcknowledgeType } from '../../model/queues/share-state.ts'
-import type { ShareAcknowledgement } from '../../share/acknowledgements.ts'
 
 /** The last of Kafka's types. */
 const RENEW_ID = ACKNOWLEDGE_TYPES.indexOf('renew')

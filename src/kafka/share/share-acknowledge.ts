@@ -1,6 +1,6 @@
 import type { BrokerServices } from '../../broker/broker-flows.ts'
-import type { shareAcknowledgeApi } from '../../kafka-wire/apis/share-fetch.ts'
-import type { ResponseOf } from '../../kafka-wire/codec/api.ts'
+import type { shareAcknowledgeApi } from '../../formats/kafka-wire/apis/share-fetch.ts'
+import type { ResponseOf } from '../../formats/kafka-wire/codec/api.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { KafkaCall } from '../serving/call.ts'
 import { toAcknowledgeError, toSessionError } from './share-errors.ts'

@@ -1,4 +1,4 @@
-import type { WireError } from '../../protocol/error-schema.ts'
+import type { WireError } from '../../formats/protocol/error-schema.ts'
 import { KAFKA_ERRORS, type KafkaError, toKafkaError } from '../serving/kafka-errors.ts'
 
 /** Java's share consumer throws IllegalStateException for a code that it does not expect in a fetched partition. */

@@ -6,14 +6,14 @@ import type {
   ShareFetchPartition,
   ShareFetchPartitionResult,
   ShareMember,
-} from '../../broker/share/share-sessions-api.ts'
-import { checkShareFetch } from '../../guard/acl/share-policies.ts'
-import type { shareFetchApi } from '../../kafka-wire/apis/share-fetch.ts'
-import type { RequestOf, ResponseOf } from '../../kafka-wire/codec/api.ts'
+} from '../../broker/queues/share-sessions-api.ts'
+import type { shareFetchApi } from '../../formats/kafka-wire/apis/share-fetch.ts'
+import type { RequestOf, ResponseOf } from '../../formats/kafka-wire/codec/api.ts'
+import type { WireError } from '../../formats/protocol/error-schema.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { type PartitionKey, partitionKey, type TopicId, type TopicPartition } from '../../model/ids.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES, SHARE_FETCH_WAIT_MAX_MS, SHARE_LOCKS_MAX } from '../../model/limits.ts'
-import type { WireError } from '../../protocol/error-schema.ts'
+import { checkShareFetch } from '../../security/acl/share-policies.ts'
 import { clamp } from '../data/request-bounds.ts'
 import type { KafkaCall } from '../serving/call.ts'
 import { KAFKA_ERRORS } from '../serving/kafka-errors.ts'

@@ -1,13 +1,13 @@
 // Describes share groups, and changes the start offsets of those without members.
 import type { BrokerServices } from '../../broker/broker-flows.ts'
+import type { TopicImage } from '../../core/metadata/cluster-image.ts'
 import type {
   alterShareGroupOffsetsApi,
   deleteShareGroupOffsetsApi,
   describeShareGroupOffsetsApi,
   shareGroupDescribeApi,
-} from '../../kafka-wire/apis/share-groups.ts'
-import type { RequestOf, ResponseOf } from '../../kafka-wire/codec/api.ts'
-import type { TopicImage } from '../../metadata/cluster-image.ts'
+} from '../../formats/kafka-wire/apis/share-groups.ts'
+import type { RequestOf, ResponseOf } from '../../formats/kafka-wire/codec/api.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { type PartitionKey, partitionKey, type TopicPartition } from '../../model/ids.ts'
 import { unfinishedCount } from '../../model/queues/share-state.ts'

@@ -1,12 +1,12 @@
 import type { BrokerServices } from '../../broker/broker-flows.ts'
-import { shareAcknowledgeApi, shareFetchApi } from '../../kafka-wire/apis/share-fetch.ts'
+import { shareAcknowledgeApi, shareFetchApi } from '../../formats/kafka-wire/apis/share-fetch.ts'
 import {
   alterShareGroupOffsetsApi,
   deleteShareGroupOffsetsApi,
   describeShareGroupOffsetsApi,
   shareGroupDescribeApi,
   shareGroupHeartbeatApi,
-} from '../../kafka-wire/apis/share-groups.ts'
+} from '../../formats/kafka-wire/apis/share-groups.ts'
 import { singleGroupId, whenGroupsLoaded } from '../groups/group-loading.ts'
 import type { KafkaRouter } from '../serving/call.ts'
 import { handleShareAcknowledge } from './share-acknowledge.ts'

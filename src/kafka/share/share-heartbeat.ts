@@ -1,6 +1,6 @@
 import type { BrokerServices } from '../../broker/broker-flows.ts'
-import type { shareGroupHeartbeatApi } from '../../kafka-wire/apis/share-groups.ts'
-import type { ResponseOf } from '../../kafka-wire/codec/api.ts'
+import type { shareGroupHeartbeatApi } from '../../formats/kafka-wire/apis/share-groups.ts'
+import type { ResponseOf } from '../../formats/kafka-wire/codec/api.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { TOPIC_NAME_MAX_CHARACTERS } from '../../model/limits.ts'
 import { toGroupError } from '../groups/group-errors.ts'

@@ -1,7 +1,7 @@
 // Kafka's share sessions (KIP-932). The broker's session holds a member's locks. Kafka's adds an epoch, and the list of partitions
 // that its requests change incrementally.
 import type { BrokerServices } from '../../broker/broker-flows.ts'
-import type { ShareMember, ShareSession } from '../../broker/share/share-sessions-api.ts'
+import type { ShareMember, ShareSession } from '../../broker/queues/share-sessions-api.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { type PartitionKey, partitionKey, type TopicPartition } from '../../model/ids.ts'
 import { FETCH_SESSION_PARTITIONS_MAX } from '../../model/limits.ts'

@@ -1,6 +1,9 @@
 import type { BrokerServices } from '../../broker/broker-flows.ts'
-import type { describeTransactionsApi, listTransactionsApi } from '../../kafka-wire/apis/transaction-admin.ts'
-import type { ResponseOf } from '../../kafka-wire/codec/api.ts'
+import type {
+  describeTransactionsApi,
+  listTransactionsApi,
+} from '../../formats/kafka-wire/apis/transaction-admin.ts'
+import type { ResponseOf } from '../../formats/kafka-wire/codec/api.ts'
 import { TRANSACTIONS_TOPIC } from '../../model/topic-name.ts'
 import { checkTransactionalId, type TransactionState } from '../../model/transactions/transaction.ts'
 import { groupRowsByTopic, processEntries } from '../admin/entries.ts'

@@ -1,9 +1,13 @@
 // The requests that a producer sends to its transaction coordinator.
 import type { RateLimitedLog } from '../../base/rate-limited-log.ts'
 import type { BrokerServices } from '../../broker/broker-flows.ts'
-import { initProducerIdApi } from '../../kafka-wire/apis/produce.ts'
-import { addOffsetsToTxnApi, addPartitionsToTxnApi, endTxnApi } from '../../kafka-wire/apis/transactions.ts'
-import type { KafkaApi, RequestOf, ResponseOf } from '../../kafka-wire/codec/api.ts'
+import { initProducerIdApi } from '../../formats/kafka-wire/apis/produce.ts'
+import {
+  addOffsetsToTxnApi,
+  addPartitionsToTxnApi,
+  endTxnApi,
+} from '../../formats/kafka-wire/apis/transactions.ts'
+import type { KafkaApi, RequestOf, ResponseOf } from '../../formats/kafka-wire/codec/api.ts'
 import type { ErrorName } from '../../model/error-codes.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { TopicPartition } from '../../model/ids.ts'

@@ -1,12 +1,16 @@
 import { RateLimitedLog } from '../../base/rate-limited-log.ts'
 import type { BrokerServices } from '../../broker/broker-flows.ts'
-import { initProducerIdApi } from '../../kafka-wire/apis/produce.ts'
+import { initProducerIdApi } from '../../formats/kafka-wire/apis/produce.ts'
 import {
   describeTransactionsApi,
   listTransactionsApi,
   writeTxnMarkersApi,
-} from '../../kafka-wire/apis/transaction-admin.ts'
-import { addOffsetsToTxnApi, addPartitionsToTxnApi, endTxnApi } from '../../kafka-wire/apis/transactions.ts'
+} from '../../formats/kafka-wire/apis/transaction-admin.ts'
+import {
+  addOffsetsToTxnApi,
+  addPartitionsToTxnApi,
+  endTxnApi,
+} from '../../formats/kafka-wire/apis/transactions.ts'
 import type { KafkaRouter } from '../serving/call.ts'
 import { describeTransactions, listTransactions } from './describe-transactions.ts'
 import { ProducerRequests } from './producer-requests.ts'

@@ -2,8 +2,8 @@
 // only. So it is refused while a coordinator has the transaction, and could still commit it in the other partitions.
 import type { RateLimitedLog } from '../../base/rate-limited-log.ts'
 import type { BrokerServices } from '../../broker/broker-flows.ts'
-import type { writeTxnMarkersApi } from '../../kafka-wire/apis/transaction-admin.ts'
-import type { RequestOf, ResponseOf } from '../../kafka-wire/codec/api.ts'
+import type { writeTxnMarkersApi } from '../../formats/kafka-wire/apis/transaction-admin.ts'
+import type { RequestOf, ResponseOf } from '../../formats/kafka-wire/codec/api.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { partitionKey } from '../../model/ids.ts'
 import { groupRowsByTopic, type NamedPartition, requirePartition } from '../admin/entries.ts'

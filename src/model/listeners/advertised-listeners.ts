@@ -1,5 +1,5 @@
 // Named listeners in the cluster metadata, and the rule that selects a broker's address for a client.
-import { type Infer, list, nullable, struct, text, withOmittedFallback } from '../../schema/schema.ts'
+import { type Infer, list, nullable, struct, text, withOmittedFallback } from '../../base/schema.ts'
 import { ADDRESS_MAX_CHARACTERS, LISTENER_NAME_MAX_CHARACTERS, LISTENERS_MAX } from '../limits.ts'
 
 const addressesSchema = list(

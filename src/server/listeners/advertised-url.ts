@@ -4,9 +4,9 @@ import {
   isWildcardHost,
   isWildcardUrl,
   parseServerUrl,
-} from '../../net/server-address.ts'
-import { toSecureUrl } from '../../net/tls-transport.ts'
-import type { Listener } from '../../net/transport.ts'
+} from '../../io/net/server-address.ts'
+import { toSecureUrl } from '../../io/net/tls-transport.ts'
+import type { Listener } from '../../io/net/transport.ts'
 import {
   interBrokerListener,
   type ListenerConfig,

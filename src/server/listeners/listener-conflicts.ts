@@ -1,6 +1,6 @@
 // Finds listener settings that are well-formed one by one, but contradict each other or another setting.
-import type { NodeSettingName } from '../../metadata/settings/node-settings.ts'
-import { hostInUrl, isWildcardHost, parseServerUrl } from '../../net/server-address.ts'
+import type { NodeSettingName } from '../../core/metadata/settings/node-settings.ts'
+import { hostInUrl, isWildcardHost, parseServerUrl } from '../../io/net/server-address.ts'
 import {
   describeListener,
   type ListenerConfig,

@@ -1,8 +1,8 @@
 // Resolves a node's settings into its listeners. `listener.port` and `kafka.listener.port` each give one listener without a name.
-import type { StaticSettings } from '../../metadata/settings/current-settings.ts'
+import type { StaticSettings } from '../../core/metadata/settings/current-settings.ts'
+import type { HostPort } from '../../io/net/server-address.ts'
 import type { NodeId } from '../../model/ids.ts'
 import type { ClientListener, ListenerProtocol } from '../../model/listeners/advertised-listeners.ts'
-import type { HostPort } from '../../net/server-address.ts'
 import {
   ADVERTISED_HOSTS,
   ADVERTISED_URLS,

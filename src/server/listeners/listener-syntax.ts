@@ -1,7 +1,7 @@
 // The syntax of the listener settings. Each reader returns canonical text, which the matching parser accepts again.
 import { splitList } from '../../base/text-list.ts'
+import { hostInUrl, isWildcardUrl, parseServerAddress, withoutBrackets } from '../../io/net/server-address.ts'
 import { ADDRESS_MAX_CHARACTERS, LISTENER_NAME_MAX_CHARACTERS, LISTENERS_MAX } from '../../model/limits.ts'
-import { hostInUrl, isWildcardUrl, parseServerAddress, withoutBrackets } from '../../net/server-address.ts'
 
 export const SECURITY_PROTOCOLS = ['PLAINTEXT', 'SSL', 'SASL_PLAINTEXT', 'SASL_SSL'] as const
 export type SecurityProtocol = (typeof SECURITY_PROTOCOLS)[number]

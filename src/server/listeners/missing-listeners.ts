@@ -1,6 +1,6 @@
 // Reports brokers that lack one of this broker's listeners, since the clients of that listener cannot use their partitions.
 import type { Log } from '../../base/log.ts'
-import type { ClusterImage } from '../../metadata/cluster-image.ts'
+import type { ClusterImage } from '../../core/metadata/cluster-image.ts'
 import type { NodeId } from '../../model/ids.ts'
 import { addressOnListener, type ClientListener } from '../../model/listeners/advertised-listeners.ts'
 import { describeListener, SETTINGS_BY_PROTOCOL } from './listener-plan.ts'

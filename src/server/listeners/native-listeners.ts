@@ -1,8 +1,8 @@
 import type { Log } from '../../base/log.ts'
+import type { Listener, ListenerFactory, ListenOptions } from '../../io/net/transport.ts'
+import { consoleOriginsOf } from '../../io/net/web-origin.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { addressOnListener, type BrokerAddresses } from '../../model/listeners/advertised-listeners.ts'
-import type { Listener, ListenerFactory, ListenOptions } from '../../net/transport.ts'
-import { consoleOriginsOf } from '../../net/web-origin.ts'
 import { type AdvertisedUrl, pathPrefixes, resolveAdvertisedUrl } from './advertised-url.ts'
 import { type ListenerConfig, type PlannedListener, planListeners } from './listener-plan.ts'
 

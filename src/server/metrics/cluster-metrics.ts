@@ -1,7 +1,7 @@
 // Cluster-wide metrics with kafka_exporter's names. Dashboards sum them over all targets, so only the unfenced broker with the
 // lowest id reports them. The active controller does not, because some setups scrape only brokers.
 import type { BrokerNode } from '../../broker/broker-node.ts'
-import { type ClusterImage, isBrokerUnfenced } from '../../metadata/cluster-image.ts'
+import { type ClusterImage, isBrokerUnfenced } from '../../core/metadata/cluster-image.ts'
 import { countWhere } from './hosted-partitions.ts'
 import type { MetricDefinition, Sample } from './metric-row.ts'
 

@@ -1,7 +1,7 @@
 // Only the active controller reports metrics derived from cluster metadata, because standbys may lag.
 import type { ControllerNode } from '../../controller/controller-node.ts'
-import { type ClusterImage, nonObserverReplicas } from '../../metadata/cluster-image.ts'
-import { partitionsOf } from '../../metadata/partition-change.ts'
+import { type ClusterImage, nonObserverReplicas } from '../../core/metadata/cluster-image.ts'
+import { partitionsOf } from '../../core/metadata/partition-change.ts'
 import { NON_VOTER_STATES } from '../../model/non-voter-states.ts'
 import { countWhere } from './hosted-partitions.ts'
 import type { MetricDefinition, ValueOf } from './metric-row.ts'

@@ -1,4 +1,4 @@
-import type { LogDirectory } from '../../storage/log-directory.ts'
+import type { LogDirectory } from '../../io/storage/log-directory.ts'
 import { brokerGauge } from './broker-metrics.ts'
 import type { MetricDefinition } from './metric-row.ts'
 

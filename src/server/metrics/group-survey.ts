@@ -1,7 +1,7 @@
 // Measures the lag of the groups that this broker coordinates.
 import type { BrokerNode } from '../../broker/broker-node.ts'
 import { buildGroupDescription, type GroupDescription } from '../../client/admin/group-description.ts'
-import type { GroupView } from '../../groups/group-view.ts'
+import type { GroupView } from '../../core/groups/group-view.ts'
 import { groupOffsets, topicsOfGroup } from '../../model/group-lag.ts'
 import type { TopicId } from '../../model/ids.ts'
 import { LAG_METRIC_PARTITIONS_MAX, LAG_SCAN_PARTITIONS_MAX } from '../../model/limits.ts'

@@ -8,10 +8,10 @@ import type { ConnectionPool } from '../../client/cluster/client-context.ts'
 import { closeClientContext, createClientContext } from '../../client/cluster/create-client-context.ts'
 import { LongPolls } from '../../client/cluster/long-polls.ts'
 import { resolveCreateClientOptions } from '../../client/common/client-options.ts'
+import type { AnyApi } from '../../formats/protocol/api.ts'
+import { describePermissions } from '../../formats/protocol/security/permissions.ts'
+import type { Connection } from '../../io/net/connection.ts'
 import { VltavaError } from '../../model/errors.ts'
-import type { Connection } from '../../net/connection.ts'
-import type { AnyApi } from '../../protocol/api.ts'
-import { describePermissions } from '../../protocol/security/permissions.ts'
 import { isClusterReporter } from './cluster-metrics.ts'
 
 /** Scrapes that follow each other this closely share a check. */

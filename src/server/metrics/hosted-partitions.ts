@@ -1,9 +1,13 @@
 import type { BrokerNode } from '../../broker/broker-node.ts'
 import type { LeaderRole } from '../../broker/partition/leader-role.ts'
 import type { Partition } from '../../broker/partition/partition.ts'
-import { nonObserverReplicas, type PartitionImage, type TopicImage } from '../../metadata/cluster-image.ts'
-import { minIsrOf } from '../../metadata/eligible-replicas.ts'
-import { addingReplicas } from '../../metadata/reassignment.ts'
+import {
+  nonObserverReplicas,
+  type PartitionImage,
+  type TopicImage,
+} from '../../core/metadata/cluster-image.ts'
+import { minIsrOf } from '../../core/metadata/eligible-replicas.ts'
+import { addingReplicas } from '../../core/metadata/reassignment.ts'
 
 export interface HostedPartition {
   readonly localReplica: Partition

@@ -1,4 +1,4 @@
-import type { JournalStats } from '../../storage/journal/journal.ts'
+import type { JournalStats } from '../../io/storage/journal/journal.ts'
 import { brokerCounter, brokerGauge } from './broker-metrics.ts'
 import type { MetricDefinition } from './metric-row.ts'
 

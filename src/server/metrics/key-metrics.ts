@@ -1,6 +1,6 @@
 import type { TopicCounters } from '../../broker/common/broker-counters.ts'
-import { blockCountOf, blockPosition } from '../../keys/run-format.ts'
-import type { KeyIndex } from '../../storage/keys/key-index.ts'
+import { blockCountOf, blockPosition } from '../../core/keys/run-format.ts'
+import type { KeyIndex } from '../../io/storage/keys/key-index.ts'
 import { brokerCounter } from './broker-metrics.ts'
 import type { MetricDefinition } from './metric-row.ts'
 

@@ -4,7 +4,7 @@
 import { createRequire } from 'node:module'
 import type { Counter, Gauge, Registry } from 'prom-client'
 import type { ClusterHealth } from '../../client/admin/health/health-report.ts'
-import type { HttpResponse } from '../../net/transport.ts'
+import type { HttpResponse } from '../../io/net/transport.ts'
 import { AUDIT_METRICS } from './audit-metrics.ts'
 import { BROKER_METRICS } from './broker-metrics.ts'
 import { CLUSTER_METRICS } from './cluster-metrics.ts'

@@ -1,7 +1,7 @@
 // Per-partition metrics with kafka_exporter's names. The leader reports them, so that each appears once per cluster.
 import type { LeaderRole } from '../../broker/partition/leader-role.ts'
 import { replicaLags, replicaLagsWithoutBytes } from '../../broker/partition/replica-lag.ts'
-import { nonObserverReplicas } from '../../metadata/cluster-image.ts'
+import { nonObserverReplicas } from '../../core/metadata/cluster-image.ts'
 import type { NodeId } from '../../model/ids.ts'
 import {
   hostedPartitions,

@@ -1,6 +1,6 @@
 // The coordinator of a share group reports its depth. Partition leaders count outcomes, and name the partitions that need attention.
 import type { BrokerNode } from '../../broker/broker-node.ts'
-import type { ShareCounts, SharePartitionStatus } from '../../broker/share/share-sessions-api.ts'
+import type { ShareCounts, SharePartitionStatus } from '../../broker/queues/share-sessions-api.ts'
 import { LAG_METRIC_PARTITIONS_MAX } from '../../model/limits.ts'
 import { unfinishedCount } from '../../model/queues/share-state.ts'
 import { brokerCounter, brokerGauge } from './broker-metrics.ts'

@@ -1,8 +1,8 @@
 // The metrics of the object store, tiered topics, backups and restores. Leaders report their partitions, so sum those over the
 // brokers. Every broker reports the same backups.
 import type { BrokerNode } from '../../broker/broker-node.ts'
-import { type BackupManifest, isIntact } from '../../model/tiering/backup-state.ts'
-import { STORE_OPERATIONS } from '../../remote/store/store-checks.ts'
+import { STORE_OPERATIONS } from '../../io/object-storage/store/store-checks.ts'
+import { type BackupManifest, isIntact } from '../../model/object-storage/backup-state.ts'
 import { brokerCounter, brokerGauge } from './broker-metrics.ts'
 import { countWhere, hostedPartitions } from './hosted-partitions.ts'
 import type { MetricDefinition } from './metric-row.ts'

@@ -6,14 +6,10 @@ import type { Process } from '../../base/process.ts'
 import type { BrokerNode } from '../../broker/broker-node.ts'
 import { groupsWithHiddenLag } from '../../broker/groups/hidden-lag.ts'
 import type { GroupDescription } from '../../client/admin/group-description.ts'
-import type { GroupView } from '../../groups/group-view.ts'
-import type { AuthorizingRouter } from '../../guard/acl/native-authorization.ts'
-import { type Permissions, UNRESTRICTED } from '../../guard/acl/permissions.ts'
-import { nonObserverReplicas, type TopicImage } from '../../metadata/cluster-image.ts'
-import { minIsrLookup } from '../../metadata/eligible-replicas.ts'
-import { isIncludedInLag, largestLag, sumOfLags } from '../../model/group-lag.ts'
-import { hostedReplicasMax } from '../../model/memory-budgets.ts'
-import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
+import type { GroupView } from '../../core/groups/group-view.ts'
+import { nonObserverReplicas, type TopicImage } from '../../core/metadata/cluster-image.ts'
+import { minIsrLookup } from '../../core/metadata/eligible-replicas.ts'
+import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
 import {
   PARTITION_CONDITIONS,
   STORE_PROBLEM_MAX_CHARACTERS,
@@ -21,9 +17,13 @@ import {
   surveyLags,
   surveyLogs,
   surveyTopics,
-} from '../../protocol/surveys/surveys.ts'
-import { surveyTraffic } from '../../protocol/surveys/traffic.ts'
-import type { LogDirectory } from '../../storage/log-directory.ts'
+} from '../../formats/protocol/surveys/surveys.ts'
+import { surveyTraffic } from '../../formats/protocol/surveys/traffic.ts'
+import type { LogDirectory } from '../../io/storage/log-directory.ts'
+import { isIncludedInLag, largestLag, sumOfLags } from '../../model/group-lag.ts'
+import { hostedReplicasMax } from '../../model/memory-budgets.ts'
+import type { AuthorizingRouter } from '../../security/acl/native-authorization.ts'
+import { type Permissions, UNRESTRICTED } from '../../security/acl/permissions.ts'
 import { measureGroupLag } from './group-survey.ts'
 import { countWhere, hostedPartitions, isUnderReplicated } from './hosted-partitions.ts'
 import { measureQueues, type QueueReport } from './queue-survey.ts'

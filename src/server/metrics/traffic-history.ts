@@ -1,8 +1,9 @@
 // The last hour of one broker's traffic, in total and for each topic, as counts in steps of equal length. No I/O and no timers.
+
+import { TRAFFIC_COUNTERS, type Traffic, type TrafficStep } from '../../formats/protocol/surveys/traffic.ts'
 import type { TopicId } from '../../model/ids.ts'
 import { TRAFFIC_HISTORY_STEP_MS, TRAFFIC_HISTORY_STEPS } from '../../model/limits.ts'
 import { MEMORY_BYTES_PER_ITEM, type MemoryUse } from '../../model/memory-budgets.ts'
-import { TRAFFIC_COUNTERS, type Traffic, type TrafficStep } from '../../protocol/surveys/traffic.ts'
 
 export const NO_TRAFFIC: Traffic = { recordsIn: 0, recordsOut: 0, bytesIn: 0, bytesOut: 0 }
 

@@ -1,12 +1,12 @@
 // Turns the findings of a node into a bounded response that shows a user only the names that ACLs allow. No I/O.
 import { groupBy } from '../../base/group-by.ts'
-import type { Permissions } from '../../guard/acl/permissions.ts'
-import { compareSeverities, type NodeFinding, PROBLEMS, severityOf } from '../../model/problems.ts'
 import {
   PROBLEM_TEXT_MAX_CHARACTERS,
   PROBLEMS_PER_RESPONSE_MAX,
   type ReportedProblem,
-} from '../../protocol/surveys/problems.ts'
+} from '../../formats/protocol/surveys/problems.ts'
+import { compareSeverities, type NodeFinding, PROBLEMS, severityOf } from '../../model/problems.ts'
+import type { Permissions } from '../../security/acl/permissions.ts'
 
 type Viewer = Pick<Permissions, 'may' | 'mayDescribe'>
 

@@ -3,11 +3,11 @@
 
 import { plural } from '../../base/number-text.ts'
 import type { SharePartitionProgress } from '../../broker/groups/share-progress.ts'
-import { losingQueueFinding } from '../../broker/share/retention-losses.ts'
+import { losingQueueFinding } from '../../broker/queues/retention-losses.ts'
 import { queueCommand, stuckQueueRemedy } from '../../client/admin/health/conditions.ts'
 import { describeConflict, describeHold } from '../../client/admin/queues/policy-text.ts'
 import { describePauseReason } from '../../client/admin/queues/queue-description.ts'
-import type { ShareGroupView, ShareTopicView } from '../../groups/share/share-views.ts'
+import type { ShareGroupView, ShareTopicView } from '../../core/groups/queues/share-views.ts'
 import type { NodeFinding } from '../../model/problems.ts'
 import type { SharePauseReason } from '../../model/queues/share-state.ts'
 

@@ -1,13 +1,13 @@
 // Finds the topics that would lose records, or refuse writes, after the loss of one broker although nobody asked for that (ADR 66).
 import { groupBy } from '../../base/group-by.ts'
-import type { ClusterImage, PartitionImage, TopicImage } from '../../metadata/cluster-image.ts'
+import type { ClusterImage, PartitionImage, TopicImage } from '../../core/metadata/cluster-image.ts'
 import {
   assuredReplicationFactor,
   expectedReplicationFactor,
   growsAutomatically,
   reachableReplicationFactor,
-} from '../../metadata/replication-factor.ts'
-import { topicConfigOf } from '../../metadata/settings/topic-configs.ts'
+} from '../../core/metadata/replication-factor.ts'
+import { topicConfigOf } from '../../core/metadata/settings/topic-configs.ts'
 import { FAULT_TOLERANT_COUNT } from '../../model/limits.ts'
 import type { NodeFinding } from '../../model/problems.ts'
 import type { InternalTopicFactors } from '../../model/topic-replication.ts'

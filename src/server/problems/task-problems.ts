@@ -1,9 +1,9 @@
 // Reports the background tasks that keep failing. No I/O.
 import { FAILURE_STREAK_GAP_MS, type TaskMonitor } from '../../base/async/task-monitor.ts'
 import { messageWithCauses } from '../../base/error-causes.ts'
+import { fileErrorCodeOf } from '../../io/storage/files/file-system.ts'
 import type { NodeId } from '../../model/ids.ts'
 import type { NodeFinding } from '../../model/problems.ts'
-import { fileErrorCodeOf } from '../../storage/files/file-system.ts'
 
 /** A failover makes tasks fail for a few seconds. */
 const FAILING_MIN_MS = 60_000

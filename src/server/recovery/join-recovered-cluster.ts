@@ -1,11 +1,11 @@
 // Lets a stopped node from before a forced recovery join the recovered cluster with its logs. Its old metadata is renamed first, so
 // after a crash it is either still refused or has nothing left of the old quorum.
-import { EMPTY_IMAGE } from '../../metadata/cluster-image.ts'
-import type { LocalLog } from '../../metadata/recovery/assess-survivor.ts'
+import { EMPTY_IMAGE } from '../../core/metadata/cluster-image.ts'
+import type { LocalLog } from '../../core/metadata/recovery/assess-survivor.ts'
+import { joinPath } from '../../io/storage/files/file-system.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { ClusterId, NodeId } from '../../model/ids.ts'
 import { generationOf } from '../../model/recovery.ts'
-import { joinPath } from '../../storage/files/file-system.ts'
 import { isRecoveryIdOf } from './recovery-id.ts'
 import {
   describeLogs,

@@ -6,8 +6,12 @@
 // 3. Replace the metadata.
 // 4. Mark the directory as `unsorted`.
 import { openStoredMetadata, type StoredMetadata } from '../../controller/stored-metadata.ts'
-import { type Assessment, assessSurvivor, isLedBySurvivor } from '../../metadata/recovery/assess-survivor.ts'
-import { recoverImage } from '../../metadata/recovery/recovered-image.ts'
+import {
+  type Assessment,
+  assessSurvivor,
+  isLedBySurvivor,
+} from '../../core/metadata/recovery/assess-survivor.ts'
+import { recoverImage } from '../../core/metadata/recovery/recovered-image.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { ClusterId, MetadataOffset, NodeId } from '../../model/ids.ts'
 import { generationOf } from '../../model/recovery.ts'

@@ -1,10 +1,10 @@
 // Security checks and warnings for the listeners on a non-loopback address (SEC-06).
 import type { Log } from '../../base/log.ts'
 import type { Process } from '../../base/process.ts'
-import type { MetadataCache } from '../../guard/common/metadata-cache.ts'
-import type { StaticSettings } from '../../metadata/settings/current-settings.ts'
+import type { StaticSettings } from '../../core/metadata/settings/current-settings.ts'
+import { isLoopbackHost } from '../../io/net/server-address.ts'
 import { VltavaError } from '../../model/errors.ts'
-import { isLoopbackHost } from '../../net/server-address.ts'
+import type { MetadataCache } from '../../security/common/metadata-cache.ts'
 import {
   describeListener,
   type ListenerConfig,

@@ -1,8 +1,8 @@
 // Redirects from the identity provider are not followed (SEC-27).
 import { decodeText } from '../../base/text-encoding.ts'
+import { httpGet } from '../../io/net/node/http-get.ts'
+import { isUntrustedCertificate } from '../../io/net/node/tls-problems.ts'
 import { JWKS_MAX_BYTES } from '../../model/limits.ts'
-import { httpGet } from '../../net/node/http-get.ts'
-import { isUntrustedCertificate } from '../../net/node/tls-problems.ts'
 import { readBoundedFile } from './bounded-file.ts'
 import { loadCaFile } from './tls-files.ts'
 

@@ -1,8 +1,8 @@
 // Verifies JWTs with keys from the configured JWKS URL only; a token's `jku`, `x5u` and `jwk` are ignored (SEC-27).
 
-import { authenticationFailed } from '../../access/sasl-messages.ts'
-import type { CheckJwt } from '../../guard/authentication/tokens.ts'
+import { authenticationFailed } from '../../core/security/sasl-messages.ts'
 import { VltavaError } from '../../model/errors.ts'
+import type { CheckJwt } from '../../security/authentication/tokens.ts'
 import { type Dependencies, type Jose, type JwksSource, ProviderKeys } from './provider-keys.ts'
 
 /** Excludes `none`, and HMAC, with which an attacker could use the public key as the secret. */

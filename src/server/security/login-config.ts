@@ -1,8 +1,8 @@
 import { decodeText } from '../../base/text-encoding.ts'
-import type { LoginMode } from '../../guard/authentication/authenticator.ts'
-import type { StaticSettings } from '../../metadata/settings/current-settings.ts'
+import type { StaticSettings } from '../../core/metadata/settings/current-settings.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import { JWKS_MAX_BYTES } from '../../model/limits.ts'
+import type { LoginMode } from '../../security/authentication/authenticator.ts'
 import { readBoundedFileSync } from './bounded-file.ts'
 import type { IdentityProvider } from './jwt-check.ts'
 

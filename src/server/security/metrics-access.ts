@@ -1,15 +1,16 @@
 // Access control for /metrics, whose labels reveal all topic and group names (SEC-25, SEC-37).
-import { authenticationFailed, buildOAuthBearerMessage } from '../../access/sasl-messages.ts'
+
 import { assert } from '../../base/assert.ts'
-import type { Authenticator, LoginAttempt } from '../../guard/authentication/authenticator.ts'
-import { certificateGrant, certificateRejectionReason } from '../../guard/authentication/grant.ts'
-import { remoteIp } from '../../guard/common/remote-ip.ts'
-import type { SecurityServices } from '../../guard/guard.ts'
-import type { StaticSettings } from '../../metadata/settings/current-settings.ts'
+import type { StaticSettings } from '../../core/metadata/settings/current-settings.ts'
+import { authenticationFailed, buildOAuthBearerMessage } from '../../core/security/sasl-messages.ts'
+import { fromWireError } from '../../formats/protocol/error-schema.ts'
+import type { HttpRequest, HttpResponse } from '../../io/net/transport.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Login } from '../../model/login.ts'
-import type { HttpRequest, HttpResponse } from '../../net/transport.ts'
-import { fromWireError } from '../../protocol/error-schema.ts'
+import type { Authenticator, LoginAttempt } from '../../security/authentication/authenticator.ts'
+import { certificateGrant, certificateRejectionReason } from '../../security/authentication/grant.ts'
+import { remoteIp } from '../../security/common/remote-ip.ts'
+import type { SecurityServices } from '../../security/guard.ts'
 
 const LOGIN_REQUIRED_MESSAGE =
   'The metrics need a login: a user and password (Basic, over TLS), a Bearer token or a certificate. metrics.access=anyone opens them.'

@@ -2,12 +2,12 @@
 
 import type { Clock, Timer } from '../../base/clock.ts'
 import type { Log } from '../../base/log.ts'
+import { type CertificateInfo, certificateInfo, issuerValidities } from '../../io/net/node/tls-credentials.ts'
+import type { ListenerTls, TlsCredentials } from '../../io/net/tls.ts'
+import { withCredentials, withForcedTls } from '../../io/net/tls-transport.ts'
+import type { Transport } from '../../io/net/transport.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { NodeFinding } from '../../model/problems.ts'
-import { type CertificateInfo, certificateInfo, issuerValidities } from '../../net/node/tls-credentials.ts'
-import type { ListenerTls, TlsCredentials } from '../../net/tls.ts'
-import { withCredentials, withForcedTls } from '../../net/tls-transport.ts'
-import type { Transport } from '../../net/transport.ts'
 import { TLS_FILE_SETTINGS, type TlsConfig } from './tls-config.ts'
 import { parseTlsFiles, readTlsFiles, type TlsFiles } from './tls-files.ts'
 

@@ -1,7 +1,7 @@
-import { TokenSigner } from '../../guard/authentication/token-signer.ts'
+import { createNodeCpu } from '../../io/platform/node/node-cpu.ts'
+import { createNodeMac } from '../../io/platform/node/node-crypto.ts'
 import { OPERATOR_PRINCIPAL } from '../../model/login.ts'
-import { createNodeCpu } from '../../platform/node/node-cpu.ts'
-import { createNodeMac } from '../../platform/node/node-crypto.ts'
+import { TokenSigner } from '../../security/authentication/token-signer.ts'
 
 /** Token lifetime, long enough to tolerate some clock skew. */
 const LIFETIME_S = 300

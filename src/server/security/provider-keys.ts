@@ -1,11 +1,11 @@
 // Caches an identity provider's public keys. As in Kafka, a failed refresh keeps the last good keys, so that a provider outage
 // does not block logins. A successful refresh replaces all keys, so a revoked key stops working.
 import type { JWTVerifyGetKey } from 'jose'
-import { authenticationFailed } from '../../access/sasl-messages.ts'
 import { settledWithin } from '../../base/async/settled-within.ts'
 import type { Clock } from '../../base/clock.ts'
 import type { Log } from '../../base/log.ts'
 import { RateLimitedLog } from '../../base/rate-limited-log.ts'
+import { authenticationFailed } from '../../core/security/sasl-messages.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { requestJwks } from './jwks-request.ts'
 

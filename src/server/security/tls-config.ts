@@ -1,6 +1,6 @@
-import type { StaticSettings } from '../../metadata/settings/current-settings.ts'
+import type { StaticSettings } from '../../core/metadata/settings/current-settings.ts'
+import type { ListenerTls } from '../../io/net/tls.ts'
 import { VltavaError } from '../../model/errors.ts'
-import type { ListenerTls } from '../../net/tls.ts'
 import { interBrokerListener } from '../listeners/listener-plan.ts'
 
 export const TLS_FILE_SETTINGS = {

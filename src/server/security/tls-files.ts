@@ -1,8 +1,8 @@
 import { readFile, stat } from 'node:fs/promises'
+import { type ParseCredentialsOptions, parseCredentials } from '../../io/net/node/tls-credentials.ts'
+import type { PemPart, TlsCredentials } from '../../io/net/tls.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { PEM_FILE_MAX_BYTES } from '../../model/limits.ts'
-import { type ParseCredentialsOptions, parseCredentials } from '../../net/node/tls-credentials.ts'
-import type { PemPart, TlsCredentials } from '../../net/tls.ts'
 import { TLS_FILE_SETTINGS } from './tls-config.ts'
 
 export interface TlsFiles extends Omit<ParseCredentialsOptions, 'nowMs'> {

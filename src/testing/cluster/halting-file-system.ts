@@ -5,7 +5,7 @@ import type {
   FileHandle,
   FileSystem,
   OpenMode,
-} from '../../storage/files/file-system.ts'
+} from '../../io/storage/files/file-system.ts'
 
 /** Wraps a real file system to simulate a killed process: once halted, it starts no operation and settles no promise. */
 export class HaltingFileSystem implements FileSystem {

@@ -1,8 +1,8 @@
 import type { Clock } from '../../base/clock.ts'
 import type { Log } from '../../base/log.ts'
-import type { FrameListenerFactory } from '../../net/frame-stream.ts'
-import { TcpListenerFactory } from '../../net/node/frame-listener.ts'
-import type { Listener } from '../../net/transport.ts'
+import type { FrameListenerFactory } from '../../io/net/frame-stream.ts'
+import { TcpListenerFactory } from '../../io/net/node/frame-listener.ts'
+import type { Listener } from '../../io/net/transport.ts'
 import { listenWithRetry } from './node-port.ts'
 
 /** A node's Kafka port. The port number survives restarts, so that clients can reconnect. */

@@ -1,10 +1,10 @@
 // The life cycle of an in-process node, shared by the test cluster and the simulation. A run, or incarnation, is one process
 // lifetime, from a start to the next kill, crash or shutdown.
 import type { Clock } from '../../base/clock.ts'
+import { createNodeCpu } from '../../io/platform/node/node-cpu.ts'
+import { createNodeMac } from '../../io/platform/node/node-crypto.ts'
+import { createSyncHashing } from '../../io/platform/node/node-hashing.ts'
 import type { NodeId } from '../../model/ids.ts'
-import { createNodeCpu } from '../../platform/node/node-cpu.ts'
-import { createNodeMac } from '../../platform/node/node-crypto.ts'
-import { createSyncHashing } from '../../platform/node/node-hashing.ts'
 import { readConfig } from '../../server/config.ts'
 import type { ConfigSource } from '../../server/config-sources.ts'
 import type { Environment } from '../../server/node-environment.ts'

@@ -1,6 +1,6 @@
 import type { Clock } from '../../base/clock.ts'
+import type { Channel, Listener, ListenerFactory, ListenOptions } from '../../io/net/transport.ts'
 import { toVltavaError } from '../../model/errors.ts'
-import type { Channel, Listener, ListenerFactory, ListenOptions } from '../../net/transport.ts'
 
 /** A dead node's port can be busy briefly, because the OS may assign it to an outgoing connection. */
 const REOPEN_TIMEOUT_MS = 5_000

@@ -1,10 +1,10 @@
-import { VltavaError } from '../../model/errors.ts'
-import type { FileSystem } from '../../storage/files/file-system.ts'
+import type { FileSystem } from '../../io/storage/files/file-system.ts'
 import {
   MemoryFileSystem,
   type MemoryFileSystemOptions,
   type PowerLoss,
-} from '../../storage/files/memory-file-system.ts'
+} from '../../io/storage/files/memory-file-system.ts'
+import { VltavaError } from '../../model/errors.ts'
 import { HaltingFileSystem } from './halting-file-system.ts'
 
 /** A node's disk. Its content survives restarts. */

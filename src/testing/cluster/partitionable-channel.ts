@@ -1,8 +1,8 @@
 import { assert } from '../../base/assert.ts'
 import type { Clock, Timer } from '../../base/clock.ts'
+import { ABNORMAL_CLOSE, CLOSE_CODES } from '../../io/net/close-codes.ts'
+import type { Channel, ChannelHandlers, CloseReason } from '../../io/net/transport.ts'
 import { KEEPALIVE_TIMEOUT_MS } from '../../model/limits.ts'
-import { ABNORMAL_CLOSE, CLOSE_CODES } from '../../net/close-codes.ts'
-import type { Channel, ChannelHandlers, CloseReason } from '../../net/transport.ts'
 
 const KEEPALIVE_TIMEOUT_CLOSE: CloseReason = {
   code: CLOSE_CODES.KEEPALIVE_TIMEOUT.code,

@@ -1,7 +1,6 @@
 // Adds network partitions to the real or in-memory network of a test cluster. A host is a node, or all clients together.
 import type { Clock } from '../../base/clock.ts'
-import { VltavaError } from '../../model/errors.ts'
-import { formatHostPort, parseServerUrl } from '../../net/server-address.ts'
+import { formatHostPort, parseServerUrl } from '../../io/net/server-address.ts'
 import type {
   Channel,
   ConnectOptions,
@@ -9,7 +8,8 @@ import type {
   ListenerFactory,
   ListenOptions,
   Transport,
-} from '../../net/transport.ts'
+} from '../../io/net/transport.ts'
+import { VltavaError } from '../../model/errors.ts'
 import { PartitionableChannel } from './partitionable-channel.ts'
 
 export interface PartitionableNetworkOptions {

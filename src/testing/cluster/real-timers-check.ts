@@ -1,5 +1,5 @@
+import { hasRealTimers } from '../../io/platform/node/real-timers.ts'
 import { VltavaError } from '../../model/errors.ts'
-import { hasRealTimers } from '../../platform/node/real-timers.ts'
 
 /** Throws if fake timers installed before the import hide the real ones, because the cluster would hang. */
 export function checkRealTimers(call: string): void {

@@ -1,5 +1,5 @@
 // The node settings that a test may set: all except those that the test cluster assigns itself.
-import type { NodeSettingName } from '../../metadata/settings/node-settings.ts'
+import type { NodeSettingName } from '../../core/metadata/settings/node-settings.ts'
 import { readConfig } from '../../server/config.ts'
 import { checkSettingNames, nodeSettingsOption } from '../../server/settings-option.ts'
 

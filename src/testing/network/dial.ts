@@ -1,6 +1,6 @@
 import type { Timer } from '../../base/clock.ts'
+import type { Channel, ConnectOptions } from '../../io/net/transport.ts'
 import { VltavaError } from '../../model/errors.ts'
-import type { Channel, ConnectOptions } from '../../net/transport.ts'
 import type { NetworkContext } from './network-context.ts'
 import type { NetworkLink } from './network-link.ts'
 import { type NetworkProcess, setProcessTimer } from './network-process.ts'

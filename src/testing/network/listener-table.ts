@@ -1,6 +1,6 @@
+import { formatHostPort, type HostPort } from '../../io/net/server-address.ts'
+import type { Listener, ListenOptions } from '../../io/net/transport.ts'
 import { VltavaError } from '../../model/errors.ts'
-import { formatHostPort, type HostPort } from '../../net/server-address.ts'
-import type { Listener, ListenOptions } from '../../net/transport.ts'
 import { type NetworkProcess, setProcessTimer } from './network-process.ts'
 import { SimulatedListener } from './simulated-listener.ts'
 

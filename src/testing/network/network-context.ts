@@ -1,5 +1,5 @@
 import type { Random } from '../../base/random.ts'
-import type { GeneratedCodecs } from '../../protocol/wire/generated-codecs.ts'
+import type { GeneratedCodecs } from '../../formats/protocol/wire/generated-codecs.ts'
 
 export interface NetworkContext {
   readonly random: Random

@@ -1,4 +1,4 @@
-import type { CloseReason } from '../../net/transport.ts'
+import type { CloseReason } from '../../io/net/transport.ts'
 import type { NetworkProcess } from './network-process.ts'
 
 /** A message or control frame that one end of a channel sends to the other. */

@@ -1,6 +1,6 @@
 import { type Deferred, deferred } from '../../base/async/deferred.ts'
-import { CLOSE_CODES } from '../../net/close-codes.ts'
-import type { HttpHandler, Listener, ListenOptions } from '../../net/transport.ts'
+import { CLOSE_CODES } from '../../io/net/close-codes.ts'
+import type { HttpHandler, Listener, ListenOptions } from '../../io/net/transport.ts'
 import { type NetworkProcess, setProcessTimer } from './network-process.ts'
 import type { SimulatedChannel } from './simulated-channel.ts'
 

@@ -2,10 +2,16 @@ import { assert } from '../../base/assert.ts'
 import type { Clock } from '../../base/clock.ts'
 import { crc32c as tableCrc32c } from '../../base/crc32c.ts'
 import type { Random } from '../../base/random.ts'
+import { GeneratedCodecs } from '../../formats/protocol/wire/generated-codecs.ts'
+import { formatHostPort, type HostPort, parseServerUrl } from '../../io/net/server-address.ts'
+import type {
+  Channel,
+  ConnectOptions,
+  HttpHandler,
+  ListenerFactory,
+  Transport,
+} from '../../io/net/transport.ts'
 import { VltavaError } from '../../model/errors.ts'
-import { formatHostPort, type HostPort, parseServerUrl } from '../../net/server-address.ts'
-import type { Channel, ConnectOptions, HttpHandler, ListenerFactory, Transport } from '../../net/transport.ts'
-import { GeneratedCodecs } from '../../protocol/wire/generated-codecs.ts'
 import { ChannelPair } from './channel-pair.ts'
 import { ConnectAttempt, type NetworkRoute } from './dial.ts'
 import { ListenerTable } from './listener-table.ts'

@@ -1,7 +1,7 @@
 // The final phase of a test (JEP-2): after all faults are healed, every consumer reads all partitions from the beginning.
 import type { Clock } from '../../base/clock.ts'
-import type { TopicPartitionKey } from '../../history/history.ts'
-import { LargestOffsets } from '../../history/history-offsets.ts'
+import type { TopicPartitionKey } from '../../core/history-checker/history.ts'
+import { LargestOffsets } from '../../core/history-checker/history-offsets.ts'
 import type { Offset } from '../../model/ids.ts'
 import type { RecordedConsumer } from './recorded-consumer.ts'
 import type { RecordedProcessOptions } from './recorded-process.ts'

@@ -1,7 +1,7 @@
 // A "process" in Jepsen's sense: a logical client that runs one operation at a time and records it in the history.
 import { AssertionError, assert } from '../../base/assert.ts'
-import type { HistoryOperation } from '../../history/history.ts'
-import type { Completion, HistoryRecorder } from '../../history/history-recorder.ts'
+import type { HistoryOperation } from '../../core/history-checker/history.ts'
+import type { Completion, HistoryRecorder } from '../../core/history-checker/history-recorder.ts'
 import { toVltavaError, type VltavaError } from '../../model/errors.ts'
 
 export interface RecordedProcessOptions {

@@ -2,8 +2,8 @@ import type { Client } from '../../client/client.ts'
 import type { Receipt } from '../../client/common/records.ts'
 import type { Producer } from '../../client/producer/producer.ts'
 import type { ProducerOptions } from '../../client/producer/producer-options.ts'
-import type { SendMicroOp, TopicPartitionKey } from '../../history/history.ts'
-import { parseTopicPartitionKey } from '../../history/history-key.ts'
+import type { SendMicroOp, TopicPartitionKey } from '../../core/history-checker/history.ts'
+import { parseTopicPartitionKey } from '../../core/history-checker/history-key.ts'
 import {
   errorOutcome,
   type OperationOutcome,

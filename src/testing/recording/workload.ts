@@ -1,6 +1,6 @@
 // The client loops of the simulation and `vltava chaos run`. Reordering their random calls changes what each seed does.
 import type { Random } from '../../base/random.ts'
-import type { TopicPartitionKey } from '../../history/history.ts'
+import type { TopicPartitionKey } from '../../core/history-checker/history.ts'
 import { randomChance, randomElement, randomIntBetween, shuffled } from '../process/random-choices.ts'
 import type { RecordedConsumer } from './recorded-consumer.ts'
 import type { RecordedProducer } from './recorded-producer.ts'

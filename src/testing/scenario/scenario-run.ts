@@ -1,7 +1,7 @@
 // Runs a scenario with one seed: starts the cluster, then the faults and the scenario, and reports the result.
 
+import { NondeterministicApiGuard, PoisonError } from '../../io/platform/node/nondeterministic-api-guard.ts'
 import { VltavaError } from '../../model/errors.ts'
-import { NondeterministicApiGuard, PoisonError } from '../../platform/node/nondeterministic-api-guard.ts'
 import { unhealthyReason } from '../simulation/cluster-health.ts'
 import { RandomStreams } from '../simulation/random-streams.ts'
 import { SimulationEnvironment } from '../simulation/simulation-environment.ts'

@@ -1,5 +1,5 @@
+import { NondeterministicApiGuard } from '../../io/platform/node/nondeterministic-api-guard.ts'
 import { VltavaError } from '../../model/errors.ts'
-import { NondeterministicApiGuard } from '../../platform/node/nondeterministic-api-guard.ts'
 import { checkRealTimers } from '../cluster/real-timers-check.ts'
 import { type Scenario, ScenarioRun, type SimulationReport } from './scenario-run.ts'
 import {

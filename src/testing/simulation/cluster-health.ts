@@ -1,4 +1,4 @@
-import type { ClusterImage } from '../../metadata/cluster-image.ts'
+import type { ClusterImage } from '../../core/metadata/cluster-image.ts'
 import type { NodeId } from '../../model/ids.ts'
 import type { SimulatedCluster } from './simulated-cluster.ts'
 

@@ -9,8 +9,8 @@ import {
   type MemoryFileSystemOptions,
   posixError,
   randomPowerLoss,
-} from '../../storage/files/memory-file-system.ts'
-import { JOURNAL_FILE } from '../../storage/journal/journal-format.ts'
+} from '../../io/storage/files/memory-file-system.ts'
+import { JOURNAL_FILE } from '../../io/storage/journal/journal-format.ts'
 import { randomChance, randomExponential } from '../process/random-choices.ts'
 
 export interface DiskFaults {

@@ -1,12 +1,12 @@
 // A node of a simulated cluster, across restarts: a real NodeServer on a simulated network, disk and clock.
 
+import type { MemoryBuckets } from '../../io/object-storage/store/memory-bucket.ts'
+import { MemoryObjectStore } from '../../io/object-storage/store/memory-store.ts'
+import type { FileRules } from '../../io/storage/files/memory-file-system.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
-import type { MemoryBuckets } from '../../remote/store/memory-bucket.ts'
-import { MemoryObjectStore } from '../../remote/store/memory-store.ts'
 import type { ConfigSource } from '../../server/config-sources.ts'
 import type { NodeServer } from '../../server/node-server.ts'
-import type { FileRules } from '../../storage/files/memory-file-system.ts'
 import { type NodeIncarnation, NodeLifecycle, nodeName, startServer } from '../cluster/node-lifecycle.ts'
 import type { SimulatedNetwork } from '../network/simulated-network.ts'
 import type { MemoryMachine, ProcessFailure } from '../process/memory-process.ts'

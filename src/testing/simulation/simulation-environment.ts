@@ -1,8 +1,9 @@
 // Wires up one simulation: virtual time, trace, network, cluster and fault injection. Shared by `simulate` and `npm run sim`.
+
+import { createNodeCpu } from '../../io/platform/node/node-cpu.ts'
+import { createNodeDigest } from '../../io/platform/node/node-crypto.ts'
+import { createMacrotaskRunner } from '../../io/platform/node/node-fence.ts'
 import type { NodeId } from '../../model/ids.ts'
-import { createNodeCpu } from '../../platform/node/node-cpu.ts'
-import { createNodeDigest } from '../../platform/node/node-crypto.ts'
-import { createMacrotaskRunner } from '../../platform/node/node-fence.ts'
 import { SimulatedNetwork } from '../network/simulated-network.ts'
 import { ClusterTime } from '../time/cluster-time.ts'
 import { type FaultHooks, type FaultInjectionConfig, Nemesis } from './nemesis.ts'

@@ -1,7 +1,7 @@
 // The event loop of a simulation: virtual time that jumps from one event to the next.
 import { assert } from '../../base/assert.ts'
 import type { Random } from '../../base/random.ts'
-import type { SequentialMacrotaskRunner } from '../../platform/node/node-fence.ts'
+import type { SequentialMacrotaskRunner } from '../../io/platform/node/node-fence.ts'
 import { EventQueue, type SimulatedEvent } from './event-queue.ts'
 
 const EVENTS_PER_EVENT_LOOP_TURN = 64

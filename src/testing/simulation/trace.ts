@@ -1,4 +1,4 @@
-import type { Digest } from '../../platform/node/node-crypto.ts'
+import type { Digest } from '../../io/platform/node/node-crypto.ts'
 
 /** An intermediate digest is kept every this many lines, to locate where two runs diverge (SIM-4). */
 const LINES_PER_DIGEST = 1_000

@@ -3,7 +3,7 @@
 import type { Activity, Subscription } from '../../base/time-skips.ts'
 import type { BrokerNode } from '../../broker/broker-node.ts'
 import type { LeaderRole } from '../../broker/partition/leader-role.ts'
-import type { ClusterImage, PartitionImage, TopicImage } from '../../metadata/cluster-image.ts'
+import type { ClusterImage, PartitionImage, TopicImage } from '../../core/metadata/cluster-image.ts'
 import { type NodeId, partitionKey } from '../../model/ids.ts'
 import { isInternalTopicName, TIMERS_TOPIC } from '../../model/topic-name.ts'
 

@@ -1,11 +1,11 @@
 import { describe, expect, it } from 'vitest'
 import { ControllerChannel, knownControllers } from '../../../src/broker/cluster/controller-channel.ts'
 import type { BrokerEnvironment } from '../../../src/broker/common/broker-environment.ts'
-import { EMPTY_IMAGE } from '../../../src/metadata/cluster-image.ts'
+import { EMPTY_IMAGE } from '../../../src/core/metadata/cluster-image.ts'
+import { describeQuorum } from '../../../src/formats/protocol/quorum-admin.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
-import { describeQuorum } from '../../../src/protocol/quorum-admin.ts'
 import { ManualClock } from '../../../src/testing/process/manual-clock.ts'
-import { id128, registered } from '../../metadata/cluster-fixture.ts'
+import { id128, registered } from '../../core/metadata/cluster-fixture.ts'
 
 const voter = (nodeId: number, url: string | null = null) => ({
   nodeId,

@@ -6,16 +6,16 @@ import type { ControllerChannel } from '../../../src/broker/cluster/controller-c
 import { type ImageChange, MetadataFollower } from '../../../src/broker/cluster/metadata-follower.ts'
 import type { BrokerEnvironment } from '../../../src/broker/common/broker-environment.ts'
 import { encodeSnapshot } from '../../../src/controller/metadata-snapshot.ts'
-import type { ClusterImage } from '../../../src/metadata/cluster-image.ts'
-import { metadataBatchSchema } from '../../../src/metadata/metadata-records.ts'
+import type { ClusterImage } from '../../../src/core/metadata/cluster-image.ts'
+import { metadataBatchSchema } from '../../../src/core/metadata/metadata-records.ts'
+import { fetchMetadata, fetchSnapshot } from '../../../src/formats/protocol/broker-lifecycle.ts'
+import { encodeWire } from '../../../src/formats/protocol/wire/codec.ts'
+import { createNodeCpu } from '../../../src/io/platform/node/node-cpu.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
-import { createNodeCpu } from '../../../src/platform/node/node-cpu.ts'
-import { fetchMetadata, fetchSnapshot } from '../../../src/protocol/broker-lifecycle.ts'
-import { encodeWire } from '../../../src/protocol/wire/codec.ts'
 import { ManualClock } from '../../../src/testing/process/manual-clock.ts'
 import { MemoryProcess } from '../../../src/testing/process/memory-process.ts'
-import { id128 } from '../../metadata/cluster-fixture.ts'
-import { obey, startingImage } from '../../metadata/random-cluster.ts'
+import { id128 } from '../../core/metadata/cluster-fixture.ts'
+import { obey, startingImage } from '../../core/metadata/random-cluster.ts'
 
 const cpu = createNodeCpu(null)
 const TERM = 3

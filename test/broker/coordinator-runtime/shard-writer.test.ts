@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { GROUP_COORDINATOR_TOPIC } from '../../../src/broker/cluster/coordinator-topic.ts'
 import { ShardWriter } from '../../../src/broker/coordinator-runtime/shard-writer.ts'
-import { forEachBatch, visitRecords } from '../../../src/record/batch-reader.ts'
+import { forEachBatch, visitRecords } from '../../../src/formats/record/batch-reader.ts'
 import { expectRefusal, WiredGroup } from '../groups/wired-group.ts'
 
 /** A writer of one-byte keys, on a partition to which no group writes. */

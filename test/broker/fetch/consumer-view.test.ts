@@ -1,12 +1,16 @@
 import { describe, expect, it } from 'vitest'
 import { toConsumerView } from '../../../src/broker/fetch/consumer-view.ts'
 import { RefCountedResponseBuffer, readFetchedBatches } from '../../../src/client/consumer/fetched-batches.ts'
-import { abortedInBatches } from '../../../src/log/aborted-batches.ts'
-import { producerIdOf, recordsCountOf, writeBaseOffsetAndEpoch } from '../../../src/record/batch-format.ts'
-import { emptyBatch } from '../../../src/record/empty-batch.ts'
-import { buildMarker } from '../../../src/record/transaction-marker.ts'
-import { batchOf, record } from '../../record/batches.ts'
-import { cpu } from '../../storage/fixtures.ts'
+import { abortedInBatches } from '../../../src/core/log/aborted-batches.ts'
+import {
+  producerIdOf,
+  recordsCountOf,
+  writeBaseOffsetAndEpoch,
+} from '../../../src/formats/record/batch-format.ts'
+import { emptyBatch } from '../../../src/formats/record/empty-batch.ts'
+import { buildMarker } from '../../../src/formats/record/transaction-marker.ts'
+import { batchOf, record } from '../../formats/record/batches.ts'
+import { cpu } from '../../io/storage/fixtures.ts'
 
 const data = (producerId: number, value: string, baseSequence = 0): Uint8Array =>
   batchOf([record(value)], { producerId, producerEpoch: 0, baseSequence, isTransactional: true })

@@ -10,8 +10,8 @@ import { ResponseMemoryBudget } from '../../../src/broker/fetch/response-memory-
 import { ParkedFetches, PendingAcks } from '../../../src/broker/partition/delayed-requests.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
 import { ManualClock } from '../../../src/testing/process/manual-clock.ts'
-import { settle } from '../../net/settle.ts'
-import { TOPIC_ID } from '../../storage/fixtures.ts'
+import { settle } from '../../io/net/settle.ts'
+import { TOPIC_ID } from '../../io/storage/fixtures.ts'
 
 /** The connection of a fetch, as far as a parked read cares. */
 class Reader {

@@ -1,16 +1,16 @@
 import { describe, expect, it } from 'vitest'
 import { BrokerCounters } from '../../../src/broker/common/broker-counters.ts'
 import { ConsumerFetch } from '../../../src/broker/fetch/consumer-fetch.ts'
-import { UNRESTRICTED } from '../../../src/guard/acl/permissions.ts'
-import { ERRORS } from '../../../src/model/error-codes.ts'
 import {
   baseOffsetOf,
   leaderEpochOf,
   nextOffsetOf,
   recordsCountOf,
-} from '../../../src/record/batch-format.ts'
-import { forEachBatch } from '../../../src/record/batch-reader.ts'
-import { type BatchSpec, batchOf, cpu, joined, TOPIC_ID } from '../../storage/fixtures.ts'
+} from '../../../src/formats/record/batch-format.ts'
+import { forEachBatch } from '../../../src/formats/record/batch-reader.ts'
+import { ERRORS } from '../../../src/model/error-codes.ts'
+import { UNRESTRICTED } from '../../../src/security/acl/permissions.ts'
+import { type BatchSpec, batchOf, cpu, joined, TOPIC_ID } from '../../io/storage/fixtures.ts'
 import { hostedPartition } from '../hosted-partition.ts'
 
 /** A leader in epoch 3, whose offsets 0 to 4 are of epoch 2 and have no key. */

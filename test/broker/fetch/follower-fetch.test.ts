@@ -4,12 +4,15 @@ import { BrokerCounters } from '../../../src/broker/common/broker-counters.ts'
 import { FollowerFetch } from '../../../src/broker/fetch/follower-fetch.ts'
 import { HIGH_WATERMARK_DELAY_MIN_MS } from '../../../src/broker/fetch/high-watermark-delay.ts'
 import { ReassignmentThrottle } from '../../../src/broker/following/reassignment-throttle.ts'
-import { type ClusterImage, EMPTY_IMAGE } from '../../../src/metadata/cluster-image.ts'
-import type { Connection } from '../../../src/net/connection.ts'
-import type { RequestOf } from '../../../src/protocol/api.ts'
-import { HIGH_WATERMARK_DELAY_MAX_MS, type replicaFetch } from '../../../src/protocol/replica-fetch.ts'
-import { settled } from '../../storage/append/gated-disk.ts'
-import { batchOf, TOPIC_ID } from '../../storage/fixtures.ts'
+import { type ClusterImage, EMPTY_IMAGE } from '../../../src/core/metadata/cluster-image.ts'
+import type { RequestOf } from '../../../src/formats/protocol/api.ts'
+import {
+  HIGH_WATERMARK_DELAY_MAX_MS,
+  type replicaFetch,
+} from '../../../src/formats/protocol/replica-fetch.ts'
+import type { Connection } from '../../../src/io/net/connection.ts'
+import { settled } from '../../io/storage/append/gated-disk.ts'
+import { batchOf, TOPIC_ID } from '../../io/storage/fixtures.ts'
 import { hostedPartition } from '../hosted-partition.ts'
 
 const TARGET = { topicId: TOPIC_ID, partition: 0 }

@@ -12,14 +12,14 @@ import {
   ResponseMemoryBudget,
 } from '../../../src/broker/fetch/response-memory-budget.ts'
 import { NO_SEND_PROGRESS_MAX_MS, RESPONSE_SEND_MAX_MS } from '../../../src/broker/fetch/slow-readers.ts'
-import { UNRESTRICTED } from '../../../src/guard/acl/permissions.ts'
-import { PendingResponse, type ResponseOutput, type SendQueue } from '../../../src/net/pending-response.ts'
-import type { RequestOf } from '../../../src/protocol/api.ts'
-import type { fetch } from '../../../src/protocol/fetch.ts'
+import type { RequestOf } from '../../../src/formats/protocol/api.ts'
+import type { fetch } from '../../../src/formats/protocol/fetch.ts'
+import { PendingResponse, type ResponseOutput, type SendQueue } from '../../../src/io/net/pending-response.ts'
+import { UNRESTRICTED } from '../../../src/security/acl/permissions.ts'
 import { ManualClock } from '../../../src/testing/process/manual-clock.ts'
 import { RecordingLog } from '../../../src/testing/process/recording-log.ts'
-import { settle } from '../../net/settle.ts'
-import { batchOf, TOPIC_ID } from '../../storage/fixtures.ts'
+import { settle } from '../../io/net/settle.ts'
+import { batchOf, TOPIC_ID } from '../../io/storage/fixtures.ts'
 import { hostedPartition } from '../hosted-partition.ts'
 
 const KIB = 1024

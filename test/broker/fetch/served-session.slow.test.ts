@@ -15,12 +15,15 @@ import {
 } from '../../../src/broker/fetch/partition-data.ts'
 import { ResponseMemoryBudget } from '../../../src/broker/fetch/response-memory-budget.ts'
 import { ParkedFetches } from '../../../src/broker/partition/delayed-requests.ts'
+import { wireError } from '../../../src/formats/protocol/error-schema.ts'
+import { needsNewFetchOffset } from '../../../src/formats/protocol/fetch-session.ts'
+import {
+  FetchSessionReader,
+  type SessionRequest,
+} from '../../../src/formats/protocol/fetch-session-reader.ts'
+import type { Connection } from '../../../src/io/net/connection.ts'
 import { partitionKey } from '../../../src/model/ids.ts'
 import { FETCH_SESSION_REQUESTS_MAX, FETCH_SESSIONS_PER_CONNECTION_MAX } from '../../../src/model/limits.ts'
-import type { Connection } from '../../../src/net/connection.ts'
-import { wireError } from '../../../src/protocol/error-schema.ts'
-import { needsNewFetchOffset } from '../../../src/protocol/fetch-session.ts'
-import { FetchSessionReader, type SessionRequest } from '../../../src/protocol/fetch-session-reader.ts'
 import { ManualClock } from '../../../src/testing/process/manual-clock.ts'
 
 const TOPIC = 'AAAAAAAAAAAAAAAAAAAAAA'

@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest'
 import { ThresholdWaiters } from '../../../src/base/async/threshold-waiters.ts'
 import { FailoverMetadataDelay } from '../../../src/broker/following/failover-metadata-delay.ts'
 import { ManualClock } from '../../../src/testing/process/manual-clock.ts'
-import { clusterOf, withFencing } from '../../metadata/cluster-fixture.ts'
+import { clusterOf, withFencing } from '../../core/metadata/cluster-fixture.ts'
 
 const BEFORE = clusterOf([1, 2, 3])
 const AFTER = withFencing(BEFORE, 2, { fenced: true })

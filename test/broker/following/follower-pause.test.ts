@@ -1,6 +1,6 @@
 // How long a follower waits before it asks again a leader that refused.
 import { describe, expect, it } from 'vitest'
-import { stamped } from '../../storage/fixtures.ts'
+import { stamped } from '../../io/storage/fixtures.ts'
 import { hostedPartition } from '../hosted-partition.ts'
 
 describe('a follower that is refused', () => {

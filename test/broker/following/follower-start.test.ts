@@ -2,12 +2,12 @@
 import { describe, expect, it } from 'vitest'
 import { deferred } from '../../../src/base/async/deferred.ts'
 import type { FollowerRole, LeaderBatches } from '../../../src/broker/partition/follower-role.ts'
-import { baseOffsetOf, nextOffsetOf } from '../../../src/record/batch-format.ts'
-import { emptyBatch } from '../../../src/record/empty-batch.ts'
-import type { FetchResponse } from '../../../src/replication/partition-follower.ts'
-import { posixError } from '../../../src/storage/files/memory-file-system.ts'
-import { settled } from '../../storage/append/gated-disk.ts'
-import { cpu, joined, stamped, type TestLogOptions } from '../../storage/fixtures.ts'
+import type { FetchResponse } from '../../../src/core/replication/partition-follower.ts'
+import { baseOffsetOf, nextOffsetOf } from '../../../src/formats/record/batch-format.ts'
+import { emptyBatch } from '../../../src/formats/record/empty-batch.ts'
+import { posixError } from '../../../src/io/storage/files/memory-file-system.ts'
+import { settled } from '../../io/storage/append/gated-disk.ts'
+import { cpu, joined, stamped, type TestLogOptions } from '../../io/storage/fixtures.ts'
 import { type HostedPartition, hostedPartition } from '../hosted-partition.ts'
 
 const BATCH = stamped({ text: 'a', records: 4, offset: 6, leaderEpoch: 3 })

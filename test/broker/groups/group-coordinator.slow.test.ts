@@ -1,15 +1,19 @@
 import { describe, expect, it } from 'vitest'
+import { alterConfigs } from '../../../src/formats/protocol/configs.ts'
+import { deleteRecords } from '../../../src/formats/protocol/delete-records.ts'
+import { deleteGroup, listGroups } from '../../../src/formats/protocol/groups/group-admin.ts'
+import {
+  findCoordinator,
+  groupHeartbeat,
+  leaveGroup,
+} from '../../../src/formats/protocol/groups/membership.ts'
+import { commitPositions, fetchPositions } from '../../../src/formats/protocol/groups/positions.ts'
+import { produce } from '../../../src/formats/protocol/produce.ts'
+import { BatchBuilder } from '../../../src/formats/record/batch-builder.ts'
+import { forEachBatch } from '../../../src/formats/record/batch-reader.ts'
+import { createNodeCpu } from '../../../src/io/platform/node/node-cpu.ts'
 import { OFFSETS_TOPIC } from '../../../src/model/group-names.ts'
 import { GROUPS_PER_PARTITION_MAX } from '../../../src/model/limits.ts'
-import { createNodeCpu } from '../../../src/platform/node/node-cpu.ts'
-import { alterConfigs } from '../../../src/protocol/configs.ts'
-import { deleteRecords } from '../../../src/protocol/delete-records.ts'
-import { deleteGroup, listGroups } from '../../../src/protocol/groups/group-admin.ts'
-import { findCoordinator, groupHeartbeat, leaveGroup } from '../../../src/protocol/groups/membership.ts'
-import { commitPositions, fetchPositions } from '../../../src/protocol/groups/positions.ts'
-import { produce } from '../../../src/protocol/produce.ts'
-import { BatchBuilder } from '../../../src/record/batch-builder.ts'
-import { forEachBatch } from '../../../src/record/batch-reader.ts'
 import { lines, VirtualTopic } from '../../scenarios/virtual-topic.ts'
 import { expectRefusal, groupId, Wire, WiredGroup } from './wired-group.ts'
 

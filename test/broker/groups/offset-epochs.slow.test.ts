@@ -1,7 +1,10 @@
 // Stored positions across elections. Node 1 coordinates, and the topic is on nodes 2 and 3.
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { text } from '../../../src/client/typed/text-codecs.ts'
-import { encodeAssignment, encodeSubscription } from '../../../src/kafka-wire/apis/consumer-protocol.ts'
+import {
+  encodeAssignment,
+  encodeSubscription,
+} from '../../../src/formats/kafka-wire/apis/consumer-protocol.ts'
 import { VirtualCluster } from '../../scenarios/virtual-cluster.ts'
 import { VirtualTopic } from '../../scenarios/virtual-topic.ts'
 

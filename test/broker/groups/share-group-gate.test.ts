@@ -1,10 +1,10 @@
 import { expect, it } from 'vitest'
 import { VersionGate, type VersionGateOptions } from '../../../src/broker/cluster/version-gate.ts'
 import { SHARE_GROUPS } from '../../../src/broker/groups/share-group-coordinator.ts'
-import { decideEnableShareGroups } from '../../../src/metadata/decisions/decide-coordinator-topic.ts'
-import { downgradeRecords } from '../../../src/metadata/readable-records.ts'
+import { decideEnableShareGroups } from '../../../src/core/metadata/decisions/decide-coordinator-topic.ts'
+import { downgradeRecords } from '../../../src/core/metadata/readable-records.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
-import { apply, clusterOf, contextOf } from '../../metadata/cluster-fixture.ts'
+import { apply, clusterOf, contextOf } from '../../core/metadata/cluster-fixture.ts'
 import { expectRefusal } from './wired-group.ts'
 
 it('an older node, then no controller, then neither -> the gate opens only at last, and once for the cluster', async () => {

@@ -1,21 +1,21 @@
 import { expect, it } from 'vitest'
-import { SHARE_SNAPSHOT_MAX_BYTES } from '../../../src/model/limits.ts'
-import { SHARE_GROUPS_METADATA_VERSION } from '../../../src/model/metadata-format-changes.ts'
-import { NO_QUEUE_OPTIONS } from '../../../src/model/queues/queue-config.ts'
-import { shareStateAt } from '../../../src/model/queues/share-state.ts'
-import type { AnyApi, RequestOf, ResponseOf } from '../../../src/protocol/api.ts'
-import { alterConfigs } from '../../../src/protocol/configs.ts'
-import { fromWireError } from '../../../src/protocol/error-schema.ts'
-import { deleteGroup, listGroups } from '../../../src/protocol/groups/group-admin.ts'
+import type { AnyApi, RequestOf, ResponseOf } from '../../../src/formats/protocol/api.ts'
+import { alterConfigs } from '../../../src/formats/protocol/configs.ts'
+import { fromWireError } from '../../../src/formats/protocol/error-schema.ts'
+import { deleteGroup, listGroups } from '../../../src/formats/protocol/groups/group-admin.ts'
 import {
   deleteQueue,
   describeQueue,
   listQueues,
   resetQueue,
-} from '../../../src/protocol/queues/queue-admin.ts'
-import { leaveQueue, queueHeartbeat } from '../../../src/protocol/queues/queue-membership.ts'
-import { shareFetch } from '../../../src/protocol/queues/share-fetch.ts'
-import { loadShareState, writeShareState } from '../../../src/protocol/queues/share-peer-apis.ts'
+} from '../../../src/formats/protocol/queues/queue-admin.ts'
+import { leaveQueue, queueHeartbeat } from '../../../src/formats/protocol/queues/queue-membership.ts'
+import { shareFetch } from '../../../src/formats/protocol/queues/share-fetch.ts'
+import { loadShareState, writeShareState } from '../../../src/formats/protocol/queues/share-peer-apis.ts'
+import { SHARE_SNAPSHOT_MAX_BYTES } from '../../../src/model/limits.ts'
+import { SHARE_GROUPS_METADATA_VERSION } from '../../../src/model/metadata-format-changes.ts'
+import { NO_QUEUE_OPTIONS } from '../../../src/model/queues/queue-config.ts'
+import { shareStateAt } from '../../../src/model/queues/share-state.ts'
 import { expectRefusal, groupId, Wire, WiredGroup } from './wired-group.ts'
 
 /** Also plays the leader of partition 1 of "orders". */

@@ -1,15 +1,19 @@
 // The group "billing" of a virtual cluster, spoken to request by request: no client retries or hides anything.
 import { expect, onTestFinished } from 'vitest'
 import type { Client } from '../../../src/client/client.ts'
+import type { AnyApi, RequestOf, ResponseOf } from '../../../src/formats/protocol/api.ts'
+import { describeGroup } from '../../../src/formats/protocol/groups/group-admin.ts'
+import {
+  findCoordinator,
+  groupChanged,
+  groupHeartbeat,
+} from '../../../src/formats/protocol/groups/membership.ts'
+import { commitPositions, fetchPositions } from '../../../src/formats/protocol/groups/positions.ts'
+import type { Connection } from '../../../src/io/net/connection.ts'
+import { openConnection } from '../../../src/io/net/open-connection.ts'
+import { Router } from '../../../src/io/net/router.ts'
 import { errorNameForCode } from '../../../src/model/error-codes.ts'
 import { OFFSETS_TOPIC } from '../../../src/model/group-names.ts'
-import type { Connection } from '../../../src/net/connection.ts'
-import { openConnection } from '../../../src/net/open-connection.ts'
-import { Router } from '../../../src/net/router.ts'
-import type { AnyApi, RequestOf, ResponseOf } from '../../../src/protocol/api.ts'
-import { describeGroup } from '../../../src/protocol/groups/group-admin.ts'
-import { findCoordinator, groupChanged, groupHeartbeat } from '../../../src/protocol/groups/membership.ts'
-import { commitPositions, fetchPositions } from '../../../src/protocol/groups/positions.ts'
 import { RecordingLog } from '../../../src/testing/process/recording-log.ts'
 import { SimulatedClock } from '../../../src/testing/simulation/simulated-clock.ts'
 import type { SimulatedNode } from '../../../src/testing/simulation/simulated-node.ts'

@@ -1,11 +1,11 @@
 // A transactional producer of the group "billing". It calls its coordinator directly, without retries.
 import type { BrokerNode } from '../../../src/broker/broker-node.ts'
+import { commitPositions } from '../../../src/formats/protocol/groups/positions.ts'
 import type {
   TransactionalProducerIdentity,
   TransactionMarker,
   TransactionVersion,
 } from '../../../src/model/transactions/transaction.ts'
-import { commitPositions } from '../../../src/protocol/groups/positions.ts'
 import { groupId, type WiredGroup } from './wired-group.ts'
 
 export class WiredTransaction {

@@ -1,9 +1,9 @@
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { type Topic, text } from '../../../src/index.ts'
-import type { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
+import type { MemoryFileSystem } from '../../../src/io/storage/files/memory-file-system.ts'
 import { type StartClusterOptions, startCluster } from '../../../src/testing/index.ts'
 import { toArray } from '../../client/typed/stage.ts'
-import { filesContaining } from '../../storage/file-search.ts'
+import { filesContaining } from '../../io/storage/file-search.ts'
 
 const valuesOf = async <Value>(topic: Topic<Value>, keys?: string[]) =>
   (await toArray(topic.records({ follow: false, keys }))).map(({ value }) => value)

@@ -2,7 +2,7 @@
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { handleAppend } from '../../../src/broker/keys/append-flow.ts'
 import { json } from '../../../src/client/typed/text-codecs.ts'
-import { BatchBuilder } from '../../../src/record/batch-builder.ts'
+import { BatchBuilder } from '../../../src/formats/record/batch-builder.ts'
 import { HEALTHY_DISK } from '../../../src/testing/simulation/simulated-disk.ts'
 import type { SimulatedNode } from '../../../src/testing/simulation/simulated-node.ts'
 import { VirtualCluster } from '../../scenarios/virtual-cluster.ts'

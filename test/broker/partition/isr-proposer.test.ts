@@ -7,12 +7,12 @@ import type { ControllerChannel } from '../../../src/broker/cluster/controller-c
 import { BrokerCounters } from '../../../src/broker/common/broker-counters.ts'
 import type { BrokerEnvironment } from '../../../src/broker/common/broker-environment.ts'
 import { IsrProposer, type ProposingLeader } from '../../../src/broker/partition/isr-proposer.ts'
+import type { IsrProposal, IsrResponse } from '../../../src/core/replication/isr.ts'
+import type { alterPartition } from '../../../src/formats/protocol/alter-partition.ts'
+import type { RequestOf, ResponseOf } from '../../../src/formats/protocol/api.ts'
+import { toWireError } from '../../../src/formats/protocol/error-schema.ts'
 import type { ErrorName } from '../../../src/model/error-codes.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
-import type { alterPartition } from '../../../src/protocol/alter-partition.ts'
-import type { RequestOf, ResponseOf } from '../../../src/protocol/api.ts'
-import { toWireError } from '../../../src/protocol/error-schema.ts'
-import type { IsrProposal, IsrResponse } from '../../../src/replication/isr.ts'
 import { ManualClock } from '../../../src/testing/process/manual-clock.ts'
 
 type Request = RequestOf<typeof alterPartition>

@@ -2,12 +2,12 @@
 import { describe, expect, it } from 'vitest'
 import { deferred } from '../../../src/base/async/deferred.ts'
 import type { PartitionHistory } from '../../../src/broker/object-storage/reads/partition-history.ts'
+import { MemoryFileSystem, posixError } from '../../../src/io/storage/files/memory-file-system.ts'
+import type { LocalStart } from '../../../src/io/storage/partition-log/log-truncation.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
-import { emptyRange, type RemoteLog, type RemoteRange } from '../../../src/model/tiering/remote-log.ts'
-import { MemoryFileSystem, posixError } from '../../../src/storage/files/memory-file-system.ts'
-import type { LocalStart } from '../../../src/storage/partition-log/log-truncation.ts'
-import { settled } from '../../storage/append/gated-disk.ts'
-import { baseOffsetsOf, batchOf, openTestLog, stamped } from '../../storage/fixtures.ts'
+import { emptyRange, type RemoteLog, type RemoteRange } from '../../../src/model/object-storage/remote-log.ts'
+import { settled } from '../../io/storage/append/gated-disk.ts'
+import { baseOffsetsOf, batchOf, openTestLog, stamped } from '../../io/storage/fixtures.ts'
 import { hostedPartition } from '../hosted-partition.ts'
 
 const ELECTED = { leader: 1, leaderEpoch: 4 }

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import type { ReadRequest, Replica } from '../../../src/broker/partition/replica-read.ts'
-import { baseOffsetOf } from '../../../src/record/batch-format.ts'
-import { forEachBatch } from '../../../src/record/batch-reader.ts'
+import { baseOffsetOf } from '../../../src/formats/record/batch-format.ts'
+import { forEachBatch } from '../../../src/formats/record/batch-reader.ts'
 import { hostedPartition } from '../hosted-partition.ts'
 
 const ALL: ReadRequest = { offset: 0, isolation: 'logEndOffset', maxBytes: 10_000, atLeastOneBatch: true }

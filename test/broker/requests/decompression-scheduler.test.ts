@@ -3,9 +3,9 @@ import { type Deferred, deferred } from '../../../src/base/async/deferred.ts'
 import { concatBytes } from '../../../src/base/bytes.ts'
 import { DecompressionScheduler } from '../../../src/broker/requests/decompression-scheduler.ts'
 import { DECOMPRESSION_QUEUE_MAX, DECOMPRESSION_QUEUE_MAX_BYTES } from '../../../src/model/limits.ts'
-import { sampleBatch } from '../../compression/samples.ts'
-import { batchOf, errorOf, record } from '../../record/batches.ts'
-import { settled } from '../../storage/append/gated-disk.ts'
+import { sampleBatch } from '../../formats/compression/samples.ts'
+import { batchOf, errorOf, record } from '../../formats/record/batches.ts'
+import { settled } from '../../io/storage/append/gated-disk.ts'
 
 const PLAIN = batchOf([record('plain')])
 const COMPRESSED = sampleBatch('lz4')

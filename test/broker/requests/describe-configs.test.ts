@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest'
 import { describeResourceConfigs } from '../../../src/broker/requests/describe-configs.ts'
-import { EMPTY_IMAGE } from '../../../src/metadata/cluster-image.ts'
-import { CurrentSettings } from '../../../src/metadata/settings/current-settings.ts'
-import { NODE_SETTINGS } from '../../../src/metadata/settings/node-settings.ts'
+import { EMPTY_IMAGE } from '../../../src/core/metadata/cluster-image.ts'
+import { CurrentSettings } from '../../../src/core/metadata/settings/current-settings.ts'
+import { NODE_SETTINGS } from '../../../src/core/metadata/settings/node-settings.ts'
 import { readConfig } from '../../../src/server/config.ts'
 
 const SECRET = 'a secret of the cluster that is long enough'

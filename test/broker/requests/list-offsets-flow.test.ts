@@ -1,10 +1,10 @@
 import { describe, expect, it, vi } from 'vitest'
 import { ListOffsetsHandler } from '../../../src/broker/requests/list-offsets-flow.ts'
+import type { RequestOf } from '../../../src/formats/protocol/api.ts'
+import { fromWireError } from '../../../src/formats/protocol/error-schema.ts'
+import type { listOffsets } from '../../../src/formats/protocol/list-offsets.ts'
 import type { Offset } from '../../../src/model/ids.ts'
-import type { RequestOf } from '../../../src/protocol/api.ts'
-import { fromWireError } from '../../../src/protocol/error-schema.ts'
-import type { listOffsets } from '../../../src/protocol/list-offsets.ts'
-import { batchOf, TOPIC_ID } from '../../storage/fixtures.ts'
+import { batchOf, TOPIC_ID } from '../../io/storage/fixtures.ts'
 import { hostedPartition } from '../hosted-partition.ts'
 
 type Spec = RequestOf<typeof listOffsets>['partitions'][number]['spec']

@@ -2,8 +2,8 @@ import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { cronTimes } from '../../../src/broker/timers/cron-times.ts'
 import { ScheduleCalculator } from '../../../src/broker/timers/schedule-calculator.ts'
+import { intervalTimes, planRun, planUpsert } from '../../../src/core/timers/schedule-runs.ts'
 import { ManualClock } from '../../../src/testing/process/manual-clock.ts'
-import { intervalTimes, planRun, planUpsert } from '../../../src/timers/schedule-runs.ts'
 
 /** All times are in UTC, without their year. */
 function runsOf(pattern: string, zone: string, start: string): string {

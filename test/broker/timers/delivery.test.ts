@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest'
+import { compressBatch } from '../../../src/formats/record/batch-compression.ts'
+import { partitionForKey } from '../../../src/formats/record/key-partition.ts'
 import { TIMERS_TOPIC } from '../../../src/model/topic-name.ts'
-import { compressBatch } from '../../../src/record/batch-compression.ts'
-import { partitionForKey } from '../../../src/record/key-partition.ts'
 import { TIMER_METRICS } from '../../../src/server/metrics/timer-metrics.ts'
-import { cancel, cpu, type TimerInput, timerBatch } from '../../timers/timer-batches.ts'
+import { cancel, cpu, type TimerInput, timerBatch } from '../../core/timers/timer-batches.ts'
 import { servicesOf, TimerStage } from './timer-stage.ts'
 
 const ALL = { partition: 0, topic: null, id: null, after: null, limit: 1_000 }

@@ -1,11 +1,11 @@
 import { describe, expect, it } from 'vitest'
+import { changeTopic } from '../../../src/formats/protocol/topics.ts'
+import { partitionForKey } from '../../../src/formats/record/key-partition.ts'
 import { TIMER_ROUND_MAX } from '../../../src/model/limits.ts'
 import { TIMERS_TOPIC, TRANSACTIONS_TOPIC } from '../../../src/model/topic-name.ts'
-import { changeTopic } from '../../../src/protocol/topics.ts'
-import { partitionForKey } from '../../../src/record/key-partition.ts'
 import type { SimulatedNode } from '../../../src/testing/simulation/simulated-node.ts'
+import { cancel, cpu } from '../../core/timers/timer-batches.ts'
 import { VirtualTopic } from '../../scenarios/virtual-topic.ts'
-import { cancel, cpu } from '../../timers/timer-batches.ts'
 import { servicesOf, TimerStage } from './timer-stage.ts'
 
 const HOUR_MS = 3_600_000

@@ -3,8 +3,8 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import type { CronInternals } from '../../../src/broker/timers/cron-times.ts'
 import { SCHEDULES_PER_BATCH_MAX } from '../../../src/model/timers/schedule.ts'
 import { TIMERS_TOPIC, TRANSACTIONS_TOPIC } from '../../../src/model/topic-name.ts'
+import { cancel, type TimerInput, timerBatch } from '../../core/timers/timer-batches.ts'
 import { VirtualTopic } from '../../scenarios/virtual-topic.ts'
-import { cancel, type TimerInput, timerBatch } from '../../timers/timer-batches.ts'
 import { TimerStage } from './timer-stage.ts'
 
 const DAY_MS = 86_400_000

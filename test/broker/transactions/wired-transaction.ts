@@ -2,17 +2,17 @@
 import { expect, onTestFinished } from 'vitest'
 import type { BrokerServices } from '../../../src/broker/broker-flows.ts'
 import type { ProduceOptions } from '../../../src/broker/requests/transactional-append.ts'
-import { UNRESTRICTED } from '../../../src/guard/acl/permissions.ts'
+import { BatchBuilder } from '../../../src/formats/record/batch-builder.ts'
+import { forEachBatch, visitRecords } from '../../../src/formats/record/batch-reader.ts'
+import { readMarker } from '../../../src/formats/record/transaction-marker.ts'
+import { createNodeCpu } from '../../../src/io/platform/node/node-cpu.ts'
 import { errorNameForCode } from '../../../src/model/error-codes.ts'
 import { TRANSACTIONS_TOPIC } from '../../../src/model/topic-name.ts'
 import type {
   TransactionalProducerIdentity,
   TransactionVersion,
 } from '../../../src/model/transactions/transaction.ts'
-import { createNodeCpu } from '../../../src/platform/node/node-cpu.ts'
-import { BatchBuilder } from '../../../src/record/batch-builder.ts'
-import { forEachBatch, visitRecords } from '../../../src/record/batch-reader.ts'
-import { readMarker } from '../../../src/record/transaction-marker.ts'
+import { UNRESTRICTED } from '../../../src/security/acl/permissions.ts'
 import type { SimulatedNode } from '../../../src/testing/simulation/simulated-node.ts'
 import { VirtualCluster } from '../../scenarios/virtual-cluster.ts'
 import { VirtualTopic } from '../../scenarios/virtual-topic.ts'

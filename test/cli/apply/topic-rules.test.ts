@@ -1,13 +1,13 @@
 import fc from 'fast-check'
 import { expect, it } from 'vitest'
 import { seededRandom } from '../../../src/base/random.ts'
-import type { ClusterImage } from '../../../src/metadata/cluster-image.ts'
-import { decideAlterBrokerConfigs } from '../../../src/metadata/decisions/decide-alter-broker-configs.ts'
-import { decideAlterTopicConfigs } from '../../../src/metadata/decisions/decide-alter-configs.ts'
-import { decideCreateTopic } from '../../../src/metadata/decisions/decide-create-topic.ts'
+import type { ClusterImage } from '../../../src/core/metadata/cluster-image.ts'
+import { decideAlterBrokerConfigs } from '../../../src/core/metadata/decisions/decide-alter-broker-configs.ts'
+import { decideAlterTopicConfigs } from '../../../src/core/metadata/decisions/decide-alter-configs.ts'
+import { decideCreateTopic } from '../../../src/core/metadata/decisions/decide-create-topic.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
 import { METADATA_VERSION } from '../../../src/model/metadata-format-changes.ts'
-import { apply, clusterOf, contextOf, decided, id128 } from '../../metadata/cluster-fixture.ts'
+import { apply, clusterOf, contextOf, decided, id128 } from '../../core/metadata/cluster-fixture.ts'
 import { actualTopic, planOf } from './states.ts'
 
 type Configs = Readonly<Record<string, string>>

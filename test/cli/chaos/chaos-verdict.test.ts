@@ -6,9 +6,9 @@ import {
   reportAsJson,
   reportAsText,
 } from '../../../src/cli/chaos/chaos-verdict.ts'
-import { checkHistory } from '../../../src/history/check-history.ts'
-import type { HistoryOperation, SeenRecord } from '../../../src/history/history.ts'
-import { HistoryRecorder } from '../../../src/history/history-recorder.ts'
+import { checkHistory } from '../../../src/core/history-checker/check-history.ts'
+import type { HistoryOperation, SeenRecord } from '../../../src/core/history-checker/history.ts'
+import { HistoryRecorder } from '../../../src/core/history-checker/history-recorder.ts'
 
 /** Two records were sent and acknowledged; a reader read to the end what is given here. */
 function checked(read: readonly SeenRecord[]): ChaosReport['check'] {

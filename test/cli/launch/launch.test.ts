@@ -16,7 +16,7 @@ import {
 import { localNode, writeClusterFile } from '../../../src/cli/local/cluster-file.ts'
 import { freePorts } from '../../../src/cli/local/free-ports.ts'
 import { LocalCluster } from '../../../src/cli/local/local-cluster.ts'
-import { readProcessIdentity } from '../../../src/platform/node/node-process.ts'
+import { readProcessIdentity } from '../../../src/io/platform/node/node-process.ts'
 import { makeDirectory, removeDirectory } from '../../end-to-end/command.ts'
 
 const LAUNCH_ID = 'a'.repeat(32)

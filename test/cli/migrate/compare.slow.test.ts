@@ -4,7 +4,7 @@ import { compareByKey } from '../../../src/cli/migrate/compare-by-key.ts'
 import { compareInOrder, type OrderedComparison } from '../../../src/cli/migrate/compare-in-order.ts'
 import type { RecordDigest } from '../../../src/cli/migrate/comparison.ts'
 import { digestBatch } from '../../../src/cli/migrate/record-digests.ts'
-import type { RecordView } from '../../../src/record/batch-reader.ts'
+import type { RecordView } from '../../../src/formats/record/batch-reader.ts'
 import {
   below,
   compacted,

@@ -10,7 +10,7 @@ import { text } from '../../../src/client/typed/text-codecs.ts'
 import { ISOLATION_LEVELS } from '../../../src/model/transactions/transaction.ts'
 import { ScriptedLog } from '../../broker/scripted-log.ts'
 import { holdTransaction } from '../../client/admin/held-transaction.ts'
-import { logOfWarnings } from '../../client/group/stage.ts'
+import { logOfWarnings } from '../../client/groups/stage.ts'
 import { Nodes } from '../../kafka/nodes.ts'
 import { capture } from '../capture.ts'
 

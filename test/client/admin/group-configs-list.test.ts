@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import { forEachConcurrently } from '../../../src/base/async/for-each-concurrently.ts'
-import { GROUP_CONFIGS_PAGE_MAX } from '../../../src/protocol/configs.ts'
-import { staged } from '../group/stage.ts'
+import { GROUP_CONFIGS_PAGE_MAX } from '../../../src/formats/protocol/configs.ts'
+import { staged } from '../groups/stage.ts'
 
 it(
   'groups.listConfigs: more groups than fit into a page -> all of them',

@@ -5,11 +5,11 @@ import {
   UNKNOWN_TOPIC_WAIT_MS,
   unknownTopicError,
 } from '../../../src/client/cluster/cluster-view.ts'
+import type { ResponseOf } from '../../../src/formats/protocol/api.ts'
+import type { clusterMetadata } from '../../../src/formats/protocol/cluster-metadata.ts'
+import { wireError } from '../../../src/formats/protocol/error-schema.ts'
 import type { ErrorName } from '../../../src/model/error-codes.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
-import type { ResponseOf } from '../../../src/protocol/api.ts'
-import type { clusterMetadata } from '../../../src/protocol/cluster-metadata.ts'
-import { wireError } from '../../../src/protocol/error-schema.ts'
 
 type Answer = ResponseOf<typeof clusterMetadata>
 

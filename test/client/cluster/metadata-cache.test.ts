@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest'
+import type { RequestOf } from '../../../src/formats/protocol/api.ts'
+import { clusterMetadata } from '../../../src/formats/protocol/cluster-metadata.ts'
+import { wireError } from '../../../src/formats/protocol/error-schema.ts'
+import { produce } from '../../../src/formats/protocol/produce.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
-import type { RequestOf } from '../../../src/protocol/api.ts'
-import { clusterMetadata } from '../../../src/protocol/cluster-metadata.ts'
-import { wireError } from '../../../src/protocol/error-schema.ts'
-import { produce } from '../../../src/protocol/produce.ts'
 import { expectCleanClose, type Harness, makeHarness, numbers, sendAll, watch } from '../harness.ts'
 
 function questions(harness: Harness): readonly (readonly string[] | null)[] {

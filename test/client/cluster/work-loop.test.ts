@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import type { BrokerView } from '../../../src/client/cluster/cluster-view.ts'
 import { WorkLoop } from '../../../src/client/cluster/work-loop.ts'
-import type { Connection } from '../../../src/net/connection.ts'
+import type { Connection } from '../../../src/io/net/connection.ts'
 import { TestClock } from '../test-clock.ts'
 
 const BROKER: BrokerView = {

@@ -7,9 +7,9 @@ import {
   withReadableRange,
 } from '../../../src/client/common/config-text.ts'
 import { withPlainNumbers } from '../../../src/client/common/config-units.ts'
-import { describeAllowedRange } from '../../../src/metadata/settings/allowed-range.ts'
-import { NODE_SETTINGS } from '../../../src/metadata/settings/node-settings.ts'
-import { TOPIC_SETTINGS } from '../../../src/metadata/settings/topic-configs.ts'
+import { describeAllowedRange } from '../../../src/core/metadata/settings/allowed-range.ts'
+import { NODE_SETTINGS } from '../../../src/core/metadata/settings/node-settings.ts'
+import { TOPIC_SETTINGS } from '../../../src/core/metadata/settings/topic-configs.ts'
 
 const INTEGERS = [...Object.entries(TOPIC_SETTINGS), ...Object.entries(NODE_SETTINGS)].flatMap(
   ([name, row]) =>

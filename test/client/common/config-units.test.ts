@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest'
 import { isQuantityUnit } from '../../../src/base/units.ts'
 import { configUnit, withPlainNumbers } from '../../../src/client/common/config-units.ts'
-import { NODE_SETTINGS } from '../../../src/metadata/settings/node-settings.ts'
-import { TOPIC_SETTINGS } from '../../../src/metadata/settings/topic-configs.ts'
-import { isTopicDefault, TOPIC_DEFAULTS } from '../../../src/metadata/settings/topic-default-settings.ts'
+import { NODE_SETTINGS } from '../../../src/core/metadata/settings/node-settings.ts'
+import { TOPIC_SETTINGS } from '../../../src/core/metadata/settings/topic-configs.ts'
+import { isTopicDefault, TOPIC_DEFAULTS } from '../../../src/core/metadata/settings/topic-default-settings.ts'
 
 describe('units in configs', () => {
   it('every topic config and node setting: its name gives the unit that its table has', () => {

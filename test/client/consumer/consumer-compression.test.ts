@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
-import { compressBatch } from '../../../src/record/batch-compression.ts'
-import { BAD_BATCHES, BATCH_VALUES, CODECS, sampleBatch } from '../../compression/samples.ts'
-import { batchOf, cpu, record } from '../../record/batches.ts'
+import { compressBatch } from '../../../src/formats/record/batch-compression.ts'
+import { BAD_BATCHES, BATCH_VALUES, CODECS, sampleBatch } from '../../formats/compression/samples.ts'
+import { batchOf, cpu, record } from '../../formats/record/batches.ts'
 import { expectCleanClose } from '../harness.ts'
 import { append, Reading, withTopic } from './reading.ts'
 

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest'
 import type { ConsumerProblem } from '../../../src/client/consumer/consumer-options.ts'
-import { wireError } from '../../../src/protocol/error-schema.ts'
-import { writeBaseOffsetAndEpoch } from '../../../src/record/batch-format.ts'
-import { NO_SESSION_ANSWER } from '../../protocol/no-session.ts'
+import { wireError } from '../../../src/formats/protocol/error-schema.ts'
+import { writeBaseOffsetAndEpoch } from '../../../src/formats/record/batch-format.ts'
+import { NO_SESSION_ANSWER } from '../../formats/protocol/no-session.ts'
 import { expectCleanClose, makeHarness, numbers, watch } from '../harness.ts'
 import { append, Reading, withTopic } from './reading.ts'
 

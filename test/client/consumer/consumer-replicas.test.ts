@@ -1,9 +1,9 @@
 // Consumers that read from other replicas than the leader: broker 1 leads, broker 2 follows.
 import { describe, expect, it } from 'vitest'
 import type { ConsumerOptions } from '../../../src/client/consumer/consumer-options.ts'
+import { wireError } from '../../../src/formats/protocol/error-schema.ts'
 import type { ErrorName } from '../../../src/model/error-codes.ts'
-import { wireError } from '../../../src/protocol/error-schema.ts'
-import { NO_SESSION_ANSWER } from '../../protocol/no-session.ts'
+import { NO_SESSION_ANSWER } from '../../formats/protocol/no-session.ts'
 import { expectCleanClose, makeHarness, numbers } from '../harness.ts'
 import { append, fetchBodies, Reading } from './reading.ts'
 

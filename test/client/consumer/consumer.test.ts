@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import type { ConsumerOptions } from '../../../src/client/consumer/consumer-options.ts'
-import { createNodeCpu } from '../../../src/platform/node/node-cpu.ts'
-import { NO_SESSION_ANSWER } from '../../protocol/no-session.ts'
+import { createNodeCpu } from '../../../src/io/platform/node/node-cpu.ts'
+import { NO_SESSION_ANSWER } from '../../formats/protocol/no-session.ts'
 import { expectCleanClose, numbers, watch } from '../harness.ts'
 import { append, fetchBodies, Reading, withTopic } from './reading.ts'
 

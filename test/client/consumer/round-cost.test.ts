@@ -1,6 +1,6 @@
 import { expect, it, vi } from 'vitest'
 import { PartitionState } from '../../../src/client/consumer/partition-state.ts'
-import { staged } from '../group/stage.ts'
+import { staged } from '../groups/stage.ts'
 
 const PARTITIONS = 12
 const ROUNDS = 4

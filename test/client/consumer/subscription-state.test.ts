@@ -4,10 +4,10 @@ import { concatBytes } from '../../../src/base/bytes.ts'
 import { RefCountedResponseBuffer, readFetchedBatches } from '../../../src/client/consumer/fetched-batches.ts'
 import type { PartitionState } from '../../../src/client/consumer/partition-state.ts'
 import { SubscriptionState } from '../../../src/client/consumer/subscription-state.ts'
+import { BatchBuilder } from '../../../src/formats/record/batch-builder.ts'
+import { emptyBatch } from '../../../src/formats/record/empty-batch.ts'
+import { createNodeCpu } from '../../../src/io/platform/node/node-cpu.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
-import { createNodeCpu } from '../../../src/platform/node/node-cpu.ts'
-import { BatchBuilder } from '../../../src/record/batch-builder.ts'
-import { emptyBatch } from '../../../src/record/empty-batch.ts'
 
 const cpu = createNodeCpu(null)
 

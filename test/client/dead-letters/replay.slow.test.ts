@@ -3,7 +3,7 @@ import type { Client, ProducerRecord } from '../../../src/index.ts'
 import { parseReplayedRecord } from '../../../src/model/queues/dead-letter-format.ts'
 import { topicProgressGroup } from '../../../src/model/queues/progress-groups.ts'
 import { type Simulation, simulate } from '../../../src/testing/index.ts'
-import { errorOf, logOfWarnings } from '../group/stage.ts'
+import { errorOf, logOfWarnings } from '../groups/stage.ts'
 import { BILLING, DLQ, letter, RETRY, recordsOf, sendAll, valuesOf } from './letters.ts'
 
 const SHARED = 'failed'

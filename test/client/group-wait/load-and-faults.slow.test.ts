@@ -1,9 +1,9 @@
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { deferred } from '../../../src/base/async/deferred.ts'
 import { WATCHES_MAX } from '../../../src/client/group-wait/group-waits.ts'
-import { Connection } from '../../../src/net/connection.ts'
+import { Connection } from '../../../src/io/net/connection.ts'
 import { simulate } from '../../../src/testing/index.ts'
-import { errorOf, never, staged } from '../group/stage.ts'
+import { errorOf, never, staged } from '../groups/stage.ts'
 import { Requests, textTopic } from '../transactions/stage.ts'
 import { AT_ONCE, countOf, failure, projector } from './stage.ts'
 

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { deferred } from '../../../src/base/async/deferred.ts'
 import { type Receipt, text } from '../../../src/index.ts'
-import { errorOf, never, staged, work } from '../group/stage.ts'
+import { errorOf, never, staged, work } from '../groups/stage.ts'
 import { Requests, textTopic, valuesOf, withTransactions } from '../transactions/stage.ts'
 import { AT_ONCE, countOf, failure, projector } from './stage.ts'
 

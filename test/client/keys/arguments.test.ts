@@ -1,9 +1,9 @@
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { bytes, type Client } from '../../../src/index.ts'
-import { Connection } from '../../../src/net/connection.ts'
+import { Connection } from '../../../src/io/net/connection.ts'
 import { startCluster } from '../../../src/testing/index.ts'
 import { failureOf } from '../../scenarios/reads/stage.ts'
-import { errorOf } from '../group/stage.ts'
+import { errorOf } from '../groups/stage.ts'
 import { INDEXED, increment, type Numbers, numbersOf, range, storedValues } from './stage.ts'
 
 let cluster: Awaited<ReturnType<typeof startCluster>>

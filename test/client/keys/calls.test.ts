@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
+import { append, getKeys } from '../../../src/formats/protocol/keys/key-apis.ts'
 import { bytes, PermanentError } from '../../../src/index.ts'
-import { append, getKeys } from '../../../src/protocol/keys/key-apis.ts'
-import { errorOf } from '../group/stage.ts'
+import { errorOf } from '../groups/stage.ts'
 import { toArray } from '../typed/stage.ts'
 import { connectionLost, increment, numbersOf, playKeys, range, storedValues, tap } from './stage.ts'
 

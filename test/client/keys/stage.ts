@@ -1,8 +1,8 @@
 // The indexed topic `t` on virtual time, and a tap on the requests of all clients.
 import { onTestFinished, vi } from 'vitest'
+import type { AnyApi, RequestOf, ResponseOf } from '../../../src/formats/protocol/api.ts'
 import { type Client, json, type Topic, VltavaError } from '../../../src/index.ts'
-import { Connection } from '../../../src/net/connection.ts'
-import type { AnyApi, RequestOf, ResponseOf } from '../../../src/protocol/api.ts'
+import { Connection } from '../../../src/io/net/connection.ts'
 import { play, type Stage, type StageOptions } from '../../scenarios/reads/stage.ts'
 import { toArray } from '../typed/stage.ts'
 

@@ -1,12 +1,12 @@
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { deferred } from '../../../src/base/async/deferred.ts'
 import { seededRandom } from '../../../src/base/random.ts'
+import { wireError } from '../../../src/formats/protocol/error-schema.ts'
+import { append, getKeys } from '../../../src/formats/protocol/keys/key-apis.ts'
 import { text, UNCHANGED } from '../../../src/index.ts'
-import { wireError } from '../../../src/protocol/error-schema.ts'
-import { append, getKeys } from '../../../src/protocol/keys/key-apis.ts'
 import { startCluster } from '../../../src/testing/index.ts'
 import { failureOf, forged } from '../../scenarios/reads/stage.ts'
-import { errorOf, never } from '../group/stage.ts'
+import { errorOf, never } from '../groups/stage.ts'
 import { toArray } from '../typed/stage.ts'
 import {
   connectionLost,

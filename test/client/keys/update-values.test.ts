@@ -14,7 +14,7 @@ import {
   type UpdateReceipt,
 } from '../../../src/index.ts'
 import { startCluster } from '../../../src/testing/index.ts'
-import { errorOf } from '../group/stage.ts'
+import { errorOf } from '../groups/stage.ts'
 import { increment, numbersOf, range } from './stage.ts'
 
 let cluster: Awaited<ReturnType<typeof startCluster>>

@@ -8,10 +8,10 @@ import {
   type PendingRecord,
   TopicQueue,
 } from '../../../src/client/producer/topic-queue.ts'
+import { recordSizeBytes } from '../../../src/formats/record/batch-builder.ts'
+import { readRecords } from '../../../src/formats/record/batch-reader.ts'
+import { createNodeCpu } from '../../../src/io/platform/node/node-cpu.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
-import { createNodeCpu } from '../../../src/platform/node/node-cpu.ts'
-import { recordSizeBytes } from '../../../src/record/batch-builder.ts'
-import { readRecords } from '../../../src/record/batch-reader.ts'
 
 const cpu = createNodeCpu(null)
 const LOST = new VltavaError('CONNECTION_LOST')

@@ -2,7 +2,7 @@ import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { seededRandom } from '../../../src/base/random.ts'
 import { StickyPartitioner } from '../../../src/client/producer/partitioner.ts'
-import { murmur2, partitionForKey } from '../../../src/record/key-partition.ts'
+import { murmur2, partitionForKey } from '../../../src/formats/record/key-partition.ts'
 
 const utf8 = (text: string): Uint8Array => new TextEncoder().encode(text)
 

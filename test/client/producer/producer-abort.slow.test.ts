@@ -2,7 +2,7 @@ import { getEventListeners } from 'node:events'
 import { describe, expect, it } from 'vitest'
 import { seededRandom } from '../../../src/base/random.ts'
 import type { Producer } from '../../../src/client/producer/producer.ts'
-import { clusterMetadata } from '../../../src/protocol/cluster-metadata.ts'
+import { clusterMetadata } from '../../../src/formats/protocol/cluster-metadata.ts'
 import { expectCleanClose, type Harness, makeHarness, numbers, watch } from '../harness.ts'
 
 const REASON = new Error('the user left')

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest'
 import type { Producer } from '../../../src/client/producer/producer.ts'
 import type { ProducerOptions } from '../../../src/client/producer/producer-options.ts'
+import { produce } from '../../../src/formats/protocol/produce.ts'
 import type { VltavaError } from '../../../src/model/errors.ts'
-import { produce } from '../../../src/protocol/produce.ts'
 import { never, producedError } from '../fake-cluster.ts'
 import { expectCleanClose, type Harness, makeHarness, numbers, sendAll, watch } from '../harness.ts'
 

@@ -1,8 +1,8 @@
 // A topic allows other records than it did when the producer looked it up.
 import { describe, expect, it } from 'vitest'
-import { produce } from '../../../src/protocol/produce.ts'
-import { recordsCountOf } from '../../../src/record/batch-format.ts'
-import { readRecords } from '../../../src/record/batch-reader.ts'
+import { produce } from '../../../src/formats/protocol/produce.ts'
+import { recordsCountOf } from '../../../src/formats/record/batch-format.ts'
+import { readRecords } from '../../../src/formats/record/batch-reader.ts'
 import { type FakeBroker, producedError } from '../fake-cluster.ts'
 import { expectCleanClose, makeHarness, numbers, watch } from '../harness.ts'
 

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import type { ProducerOptions } from '../../../src/client/producer/producer-options.ts'
-import type { RequestOf } from '../../../src/protocol/api.ts'
-import { produce } from '../../../src/protocol/produce.ts'
+import type { RequestOf } from '../../../src/formats/protocol/api.ts'
+import { produce } from '../../../src/formats/protocol/produce.ts'
 import { expectCleanClose, makeHarness, watch } from '../harness.ts'
 
 /** By default, partitions 0 to 3 are on broker 1, which responds only when told to, and has a request for partition 0. */

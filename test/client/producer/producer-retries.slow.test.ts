@@ -1,9 +1,9 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
+import { clusterMetadata } from '../../../src/formats/protocol/cluster-metadata.ts'
+import { produce } from '../../../src/formats/protocol/produce.ts'
 import type { ErrorName } from '../../../src/model/error-codes.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
-import { clusterMetadata } from '../../../src/protocol/cluster-metadata.ts'
-import { produce } from '../../../src/protocol/produce.ts'
 import { type FakeBroker, never, producedError } from '../fake-cluster.ts'
 import { expectCleanClose, makeHarness, numbers, sendAll, watch } from '../harness.ts'
 

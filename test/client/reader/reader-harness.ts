@@ -3,7 +3,7 @@ import { Reader, type ReaderRecordsOptions } from '../../../src/client/reader/re
 import type { ReaderInit } from '../../../src/client/reader/reader-context.ts'
 import type { RecordStream } from '../../../src/client/typed/record-stream.ts'
 import { text } from '../../../src/client/typed/text-codecs.ts'
-import { createWebCpu } from '../../../src/platform/web/web-cpu.ts'
+import { createWebCpu } from '../../../src/io/platform/web/web-cpu.ts'
 import { type ClientSettings, resolveClientSettings } from '../client-settings.ts'
 import type { FakeTopic } from '../fake-cluster.ts'
 import { type Harness, makeHarness, type Watched, watch } from '../harness.ts'

@@ -11,7 +11,7 @@ import {
 import type { Codec } from '../../../src/client/typed/codec.ts'
 import type { TopicCreateOptions } from '../../../src/client/typed/create-options.ts'
 import { text } from '../../../src/client/typed/text-codecs.ts'
-import { createWebCpu } from '../../../src/platform/web/web-cpu.ts'
+import { createWebCpu } from '../../../src/io/platform/web/web-cpu.ts'
 import { RecordingLog } from '../../../src/testing/index.ts'
 import { Site } from '../../broker/object-storage/restore/site.ts'
 import { resolveClientSettings } from '../client-settings.ts'

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { text } from '../../../src/client/typed/text-codecs.ts'
-import { topicNamed } from '../../../src/metadata/cluster-image.ts'
+import { topicNamed } from '../../../src/core/metadata/cluster-image.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
 import { toArray } from '../typed/stage.ts'
 import { contentsOf, failure, KINDS, startStage } from './stage.ts'

@@ -1,8 +1,8 @@
 import { describe, expect, it, onTestFinished } from 'vitest'
+import { partitionForKey } from '../../../src/formats/record/key-partition.ts'
 import { type Client, type Codec, text } from '../../../src/index.ts'
-import { partitionForKey } from '../../../src/record/key-partition.ts'
 import { startCluster } from '../../../src/testing/index.ts'
-import { errorOf, staged, textOf } from '../group/stage.ts'
+import { errorOf, staged, textOf } from '../groups/stage.ts'
 import { loseResponse, Requests, refund, textTopic, valuesOf } from '../transactions/stage.ts'
 import { toArray } from '../typed/stage.ts'
 

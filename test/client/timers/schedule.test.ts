@@ -3,7 +3,7 @@ import { VersionGate } from '../../../src/broker/cluster/version-gate.ts'
 import { toScheduleError } from '../../../src/client/typed/schedule-record.ts'
 import { text, VltavaError } from '../../../src/index.ts'
 import { startCluster } from '../../../src/testing/index.ts'
-import { staged } from '../group/stage.ts'
+import { staged } from '../groups/stage.ts'
 import { toArray } from '../typed/stage.ts'
 
 const settings = { 'transaction.state.log.num.partitions': 1, 'timer.topic.num.partitions': 2 }

@@ -11,7 +11,7 @@ import {
   type WorkerOptions,
 } from '../../../src/index.ts'
 import { simulate } from '../../../src/testing/index.ts'
-import { errorOf, never } from '../group/stage.ts'
+import { errorOf, never } from '../groups/stage.ts'
 import {
   loseRequest,
   loseResponse,

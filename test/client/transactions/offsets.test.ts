@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { errorOf, ORDERS_0, work } from '../group/stage.ts'
+import { errorOf, ORDERS_0, work } from '../groups/stage.ts'
 import { loseRequest, loseResponse, Requests, refund, valuesOf, withTransactions } from './stage.ts'
 
 it.each([

@@ -1,7 +1,7 @@
 // Output of an exactlyOnce worker that passes the checks of its send, and is refused at the commit.
 import { expect, it } from 'vitest'
 import type { ProducerRecord, VltavaError } from '../../../src/index.ts'
-import { errorOf } from '../group/stage.ts'
+import { errorOf } from '../groups/stage.ts'
 import { refund, textTopic, valuesOf, withTransactions } from './stage.ts'
 
 const VALUES = Array.from({ length: 30 }, (_, i) => String(i))

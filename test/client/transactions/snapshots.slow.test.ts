@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest'
 import type { Client, RecordsOptions } from '../../../src/index.ts'
 import { holdTransaction } from '../admin/held-transaction.ts'
-import { errorOf, logOfWarnings, type Stage } from '../group/stage.ts'
+import { errorOf, logOfWarnings, type Stage } from '../groups/stage.ts'
 import { toArray } from '../typed/stage.ts'
 import { refund, textTopic, valuesOf, withTransactions } from './stage.ts'
 

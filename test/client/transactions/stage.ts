@@ -7,8 +7,8 @@ import {
   text,
   VltavaError,
 } from '../../../src/index.ts'
-import { Connection } from '../../../src/net/connection.ts'
-import { staged } from '../group/stage.ts'
+import { Connection } from '../../../src/io/net/connection.ts'
+import { staged } from '../groups/stage.ts'
 import { toArray } from '../typed/stage.ts'
 
 export const withTransactions: typeof staged = (options, scenario) =>

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { type Client, type Codec, type Transaction, VltavaError } from '../../../src/index.ts'
-import { errorOf, never, ORDERS_0, textOf } from '../group/stage.ts'
+import { errorOf, never, ORDERS_0, textOf } from '../groups/stage.ts'
 import {
   loseRequest,
   loseResponse,

@@ -9,7 +9,7 @@ import {
   VltavaError,
   type WorkerRecord,
 } from '../../../src/index.ts'
-import { errorOf, type Stage, staged } from '../group/stage.ts'
+import { errorOf, type Stage, staged } from '../groups/stage.ts'
 import { toArray } from './stage.ts'
 
 const BILLING = { topic: 'orders', group: 'billing' } as const

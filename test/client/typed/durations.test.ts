@@ -3,7 +3,7 @@ import { resolveWithDurations } from '../../../src/client/common/duration-names.
 import { CONSUMER_OPTIONS } from '../../../src/client/consumer/consumer-options.ts'
 import { resolveReaderConsumerOptions } from '../../../src/client/reader/reader-options.ts'
 import { resolveWorkerOptions, type WorkerOptions } from '../../../src/client/typed/worker-options.ts'
-import { errorOf, staged } from '../group/stage.ts'
+import { errorOf, staged } from '../groups/stage.ts'
 import { ordersOf } from './stage.ts'
 
 describe('the durations of a typed topic', () => {

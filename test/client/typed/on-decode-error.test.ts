@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
 import { json, VltavaError } from '../../../src/index.ts'
-import { errorOf, staged } from '../group/stage.ts'
+import { errorOf, staged } from '../groups/stage.ts'
 import { ordersOf, withIds } from './stage.ts'
 
 const ASYNC_JSON = {

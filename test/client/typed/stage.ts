@@ -1,6 +1,6 @@
 import { z } from 'zod'
 import { json, type RecordStream, type TypedRecord } from '../../../src/index.ts'
-import type { Stage } from '../group/stage.ts'
+import type { Stage } from '../groups/stage.ts'
 
 export const Order = z.object({ id: z.number() })
 

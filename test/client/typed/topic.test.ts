@@ -2,7 +2,7 @@ import avro from 'avsc'
 import { describe, expect, it } from 'vitest'
 import { toCreateTopicOptions } from '../../../src/client/typed/create-options.ts'
 import { bytes, type Codec, json, text, type VltavaError } from '../../../src/index.ts'
-import { errorOf, staged } from '../group/stage.ts'
+import { errorOf, staged } from '../groups/stage.ts'
 import { Order, ordersOf, storedIds, toArray, withIds } from './stage.ts'
 
 describe('topic.create', () => {

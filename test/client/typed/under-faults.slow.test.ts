@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import { PermanentError } from '../../../src/index.ts'
 import { simulate } from '../../../src/testing/index.ts'
-import { errorOf } from '../group/stage.ts'
+import { errorOf } from '../groups/stage.ts'
 import { ordersOf } from './stage.ts'
 
 const BILLING = { topic: 'orders', group: 'billing' } as const

@@ -7,7 +7,7 @@ import { describe, expect, it } from 'vitest'
 import { z } from 'zod'
 import { recordFromJson } from '../../../src/cli/records/record-json.ts'
 import { bytes, type Codec, json, msgpack, text, type WorkerRecord } from '../../../src/index.ts'
-import { errorOf, logOfWarnings, staged } from '../group/stage.ts'
+import { errorOf, logOfWarnings, staged } from '../groups/stage.ts'
 import { toArray } from './stage.ts'
 
 const HALF = '🐎'.slice(0, 1)

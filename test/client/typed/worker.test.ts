@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { bytes, type FailedAttempt, PermanentError, type WorkerRecord } from '../../../src/index.ts'
 import { parseDeadLetter } from '../../../src/model/queues/dead-letter-format.ts'
-import { errorOf, logOfWarnings, type Stage, staged } from '../group/stage.ts'
+import { errorOf, logOfWarnings, type Stage, staged } from '../groups/stage.ts'
 import { ordersOf, toArray, withIds } from './stage.ts'
 
 const FROM_START = { from: 'beginning' } as const

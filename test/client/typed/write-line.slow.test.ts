@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest'
 import { seededRandom } from '../../../src/base/random.ts'
+import { append } from '../../../src/formats/protocol/keys/key-apis.ts'
 import { bytes, type Client, type ProducerOptions, type Topic } from '../../../src/index.ts'
-import { append } from '../../../src/protocol/keys/key-apis.ts'
-import { errorOf } from '../group/stage.ts'
+import { errorOf } from '../groups/stage.ts'
 import {
   connectionLost,
   increment,

@@ -2,7 +2,7 @@
 import { execFileSync } from 'node:child_process'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
-import { type Field, isInVersion, NO_UUID } from '../../../src/kafka-wire/codec/types.ts'
+import { type Field, isInVersion, NO_UUID } from '../../../src/formats/kafka-wire/codec/types.ts'
 import { packageFile } from '../../../src/server/package-files.ts'
 import {
   ALL_VERSIONS,
@@ -12,7 +12,7 @@ import {
   type Message,
   samplesOf,
   translated,
-} from '../../kafka-wire/codec/samples.ts'
+} from '../../formats/kafka-wire/codec/samples.ts'
 import { javaCommand, nodePackages, pythonPackages } from '../installs.ts'
 
 interface Comparison {

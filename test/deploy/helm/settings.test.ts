@@ -8,9 +8,9 @@ import {
   NODE_SETTINGS,
   type NodeSetting,
   type TextSetting,
-} from '../../../src/metadata/settings/node-settings.ts'
-import { allowedValues, type TopicSetting } from '../../../src/metadata/settings/topic-config-values.ts'
-import { isTopicDefault, TOPIC_DEFAULTS } from '../../../src/metadata/settings/topic-default-settings.ts'
+} from '../../../src/core/metadata/settings/node-settings.ts'
+import { allowedValues, type TopicSetting } from '../../../src/core/metadata/settings/topic-config-values.ts'
+import { isTopicDefault, TOPIC_DEFAULTS } from '../../../src/core/metadata/settings/topic-default-settings.ts'
 import { expectGeneratedPage } from '../../docs/documents.ts'
 import { readableRange, type Unit } from '../../docs/readable-values.ts'
 

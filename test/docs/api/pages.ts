@@ -72,7 +72,7 @@ export const PAGES: readonly Page[] = [
     title: 'Queue worker',
     purpose: 'Process records as jobs, each with its own lock, retries and acknowledgement.',
     intro: `[\`topic.work()\`](topic.md#topicwork) starts a queue worker, and takes [these options](#queueworkeroptions). For a walkthrough, see ${guide('Queues', 'queues')}.`,
-    sources: /^src\/client\/(?:typed\/queue-worker|typed\/job-|queue\/)/,
+    sources: /^src\/client\/(?:typed\/queue-worker|typed\/job-|queues\/)/,
     main: ['QueueWorker', 'QueueWorkerOptions'],
   },
   {
@@ -80,7 +80,7 @@ export const PAGES: readonly Page[] = [
     title: 'Dead letters',
     purpose: 'List the records that workers gave up on, and replay them.',
     intro: `\`client.deadLetters\` does from code what \`vltava dlq\` does from a shell. For a walkthrough, see ${guide('Dead letters', 'dead-letters')}.`,
-    sources: /^src\/(?:client\/(?:dead-letters\/|group\/dead-letter-)|model\/queues\/dead-letter-)/,
+    sources: /^src\/(?:client\/(?:dead-letters\/|groups\/dead-letter-)|model\/queues\/dead-letter-)/,
     main: ['DeadLetters'],
   },
   {
@@ -88,7 +88,7 @@ export const PAGES: readonly Page[] = [
     title: 'Producer',
     purpose: 'Send bytes or strings to any topic, with control over batching, acks and compression.',
     intro: `[\`client.producer()\`](client.md#clientproducer) creates a producer, and takes [these options](#produceroptions). It is part of ${guide('the low-level API', 'low-level-api')}.`,
-    sources: /^src\/(?:client\/(?:producer\/|common\/records)|record\/)/,
+    sources: /^src\/(?:client\/(?:producer\/|common\/records)|formats\/record\/)/,
     main: ['Producer', 'ProducerOptions'],
   },
   {
@@ -112,7 +112,7 @@ export const PAGES: readonly Page[] = [
     title: 'Group consumer',
     purpose: 'Read several topics in a consumer group, with control over commits and rebalances.',
     intro: `[\`client.consumer({ group, topics })\`](client.md#clientconsumer) creates a group consumer, and takes [these options](#groupconsumeroptions). It is part of ${guide('the low-level API', 'low-level-api')}.`,
-    sources: /^src\/client\/group\/(?!dead-letter-)/,
+    sources: /^src\/client\/groups\/(?!dead-letter-)/,
     main: ['GroupConsumer', 'GroupConsumerOptions'],
   },
   {
@@ -161,7 +161,7 @@ export const PAGES: readonly Page[] = [
     purpose: 'Create, verify and delete backups, restore from them, and take over the object store.',
     intro:
       '`client.admin.backups`, `restores` and `store` do from code what `vltava backup`, `vltava restore` and `vltava store` do from a shell.',
-    sources: /^src\/client\/admin\/backups\//,
+    sources: /^src\/client\/admin\/object-storage\//,
     main: ['BackupAdmin', 'RestoreAdmin', 'StoreAdmin'],
   },
   {
@@ -194,7 +194,7 @@ export const PAGES: readonly Page[] = [
     title: 'Errors',
     purpose: 'Tell errors apart, and know whether a retry can help.',
     intro: '[The table of error codes](../errors.md) says what each code means.',
-    sources: /^src\/(?:model\/error|client\/group\/permanent-error)/,
+    sources: /^src\/(?:model\/error|client\/groups\/permanent-error)/,
     main: ['VltavaError', 'PermanentError'],
   },
   {
@@ -227,7 +227,7 @@ export const PAGES: readonly Page[] = [
     title: 'Simulation',
     purpose: 'Run your own code under seeded faults on virtual time.',
     intro: `These are exports of \`vltava/testing\`. For a walkthrough, see ${guide('Testing', 'testing')}.`,
-    sources: /^src\/(?:testing\/scenario\/|platform\/node\/nondeterministic)/,
+    sources: /^src\/(?:testing\/scenario\/|io\/platform\/node\/nondeterministic)/,
     main: ['simulate', 'simulateMany', 'Simulation'],
   },
   {
@@ -236,7 +236,7 @@ export const PAGES: readonly Page[] = [
     purpose: 'Replace the clock, network, file system or log with one in memory.',
     intro:
       'These exports of `vltava/testing` are the parts that [test clusters](testing.md) and [simulations](simulation.md) are built from. Most tests do not need them.',
-    sources: /^src\/(?:testing\/process\/|net\/memory-|storage\/files\/memory-)/,
+    sources: /^src\/(?:testing\/process\/|io\/net\/memory-|io\/storage\/files\/memory-)/,
     main: ['ManualClock', 'RecordingLog'],
     isCompact: true,
   },
@@ -245,7 +245,7 @@ export const PAGES: readonly Page[] = [
     title: 'Server',
     purpose: 'Run a broker inside your own process.',
     intro: `These are the exports of \`vltava/server\`. For a walkthrough, see ${guide('Embedding', 'embedding')}.`,
-    sources: /^src\/(?:server\/|metadata\/settings\/)/,
+    sources: /^src\/(?:server\/|core\/metadata\/settings\/)/,
     main: ['startBroker', 'EmbeddedBroker', 'NodeServer', 'readConfig'],
   },
 ]

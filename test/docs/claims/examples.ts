@@ -63,13 +63,13 @@ function withStore(check: Check): Claim {
 const ADMIN: Readonly<Record<string, Claim>> = {
   'acl-admin': withLogin(prints(like(/'orders'[\s\S]*'billing'|'billing'[\s\S]*'orders'/))),
   admin: prints('0 1 0', '1 1 0', '2 1 0', '3 1 0', '4 1 0', '5 1 0'),
-  'backups/backup-admin': withStore(prints(like(/^\S+ \[\]$/))),
-  'backups/restore-admin': withStore(async ({ run, client }) => {
+  'object-storage/backup-admin': withStore(prints(like(/^\S+ \[\]$/))),
+  'object-storage/restore-admin': withStore(async ({ run, client }) => {
     await client.admin.backups.create()
     await run()
     expect(await stored(client, 'orders-restored')).toEqual(['a'])
   }),
-  'backups/store-admin': withStore(async ({ run, client }) => {
+  'object-storage/store-admin': withStore(async ({ run, client }) => {
     await client.admin.backups.create()
     const { lines } = await run({ append: 'console.log(plan.refusal, plan.missingPartitionCount)' })
     expect(lines).toEqual(['null 0'])
@@ -152,8 +152,8 @@ const CLIENT: Examples = {
     expect(sample.lines).toEqual(['0 declined', 'billing gets 1 records again'])
     await sample.until(() => calls === 2)
   }),
-  'group/group-consumer': given('orders', ['a'], given('orders.eu', ['b'], follows('orders.eu 0'))),
-  'group/permanent-error': given('payments', [], async ({ start, client, cluster }) => {
+  'groups/group-consumer': given('orders', ['a'], given('orders.eu', ['b'], follows('orders.eu 0'))),
+  'groups/permanent-error': given('payments', [], async ({ start, client, cluster }) => {
     await start().until(() => hasStarted(client, 'billing'))
     await fill(client, 'payments', ['{"cents":-1}', '{"cents":1}'])
     await cluster.whenIdle()
@@ -161,7 +161,7 @@ const CLIENT: Examples = {
   }),
   node: given('orders', [], async ({ run }) => expect((await run()).lines).toContainEqual(like(/'orders'/))),
   'producer/producer': stores('orders', 'two coffees', 'stored in partition 0 at offset 0'),
-  'queue/retry-later': queued('webhooks', ['a'], async ({ start, cluster }) => {
+  'queues/retry-later': queued('webhooks', ['a'], async ({ start, cluster }) => {
     const responses = [{ status: 429, headers: { 'retry-after': '3600' } }, { status: 429 }, { status: 200 }]
     const fetch = async (): Promise<Response> => new Response(null, responses.shift())
     await start({ globals: { fetch } }).until(() => responses.length < 3)

@@ -3,14 +3,14 @@ import { createHash, createHmac, pbkdf2Sync } from 'node:crypto'
 import kafkajs from 'kafkajs'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import type { BrokerServices } from '../../../src/broker/broker-flows.ts'
-import { describeSecurityMetadata } from '../../../src/kafka/admin/entries.ts'
-import { createAclsApi, deleteAclsApi, describeAclsApi } from '../../../src/kafka-wire/apis/acls.ts'
+import { createAclsApi, deleteAclsApi, describeAclsApi } from '../../../src/formats/kafka-wire/apis/acls.ts'
 import {
   alterClientQuotasApi,
   alterUserScramCredentialsApi,
   describeClientQuotasApi,
   describeUserScramCredentialsApi,
-} from '../../../src/kafka-wire/apis/users.ts'
+} from '../../../src/formats/kafka-wire/apis/users.ts'
+import { describeSecurityMetadata } from '../../../src/kafka/admin/entries.ts'
 import { ACL_OPERATIONS, ACL_RESOURCES } from '../../../src/model/acls.ts'
 import type { NodeServer } from '../../../src/server/node-server.ts'
 import { KafkaSocket } from '../kafka-socket.ts'

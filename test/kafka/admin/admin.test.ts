@@ -5,9 +5,12 @@ import {
   alterConfigsApi,
   describeConfigsApi,
   incrementalAlterConfigsApi,
-} from '../../../src/kafka-wire/apis/configs.ts'
-import { describeClusterApi, describeTopicPartitionsApi } from '../../../src/kafka-wire/apis/metadata.ts'
-import { describeQuorumApi } from '../../../src/kafka-wire/apis/quorum.ts'
+} from '../../../src/formats/kafka-wire/apis/configs.ts'
+import {
+  describeClusterApi,
+  describeTopicPartitionsApi,
+} from '../../../src/formats/kafka-wire/apis/metadata.ts'
+import { describeQuorumApi } from '../../../src/formats/kafka-wire/apis/quorum.ts'
 import {
   alterPartitionReassignmentsApi,
   alterReplicaLogDirsApi,
@@ -15,14 +18,14 @@ import {
   describeProducersApi,
   electLeadersApi,
   listPartitionReassignmentsApi,
-} from '../../../src/kafka-wire/apis/replicas.ts'
+} from '../../../src/formats/kafka-wire/apis/replicas.ts'
 import {
   createPartitionsApi,
   createTopicsApi,
   deleteRecordsApi,
   deleteTopicsApi,
-} from '../../../src/kafka-wire/apis/topics.ts'
-import { NO_UUID } from '../../../src/kafka-wire/codec/types.ts'
+} from '../../../src/formats/kafka-wire/apis/topics.ts'
+import { NO_UUID } from '../../../src/formats/kafka-wire/codec/types.ts'
 import { KAFKA_ADMIN_ENTRIES_MAX } from '../../../src/model/limits.ts'
 import { startCluster, type TestCluster } from '../../../src/testing/index.ts'
 import { KafkaSocket, type Received } from '../kafka-socket.ts'

@@ -1,19 +1,19 @@
 // What a tool that copies topics from Kafka meets.
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import type { Client } from '../../../src/client/client.ts'
-import { withOlderControllerFallback } from '../../../src/kafka/admin/topic-config-changes.ts'
+import type { ConfigChange } from '../../../src/core/metadata/decisions/decide-alter-configs.ts'
 import {
   alterConfigsApi,
   describeConfigsApi,
   incrementalAlterConfigsApi,
-} from '../../../src/kafka-wire/apis/configs.ts'
-import { metadataApi } from '../../../src/kafka-wire/apis/metadata.ts'
-import { createTopicsApi, deleteRecordsApi } from '../../../src/kafka-wire/apis/topics.ts'
-import type { ConfigChange } from '../../../src/metadata/decisions/decide-alter-configs.ts'
+} from '../../../src/formats/kafka-wire/apis/configs.ts'
+import { metadataApi } from '../../../src/formats/kafka-wire/apis/metadata.ts'
+import { createTopicsApi, deleteRecordsApi } from '../../../src/formats/kafka-wire/apis/topics.ts'
+import { partitionForKey } from '../../../src/formats/record/key-partition.ts'
+import { withOlderControllerFallback } from '../../../src/kafka/admin/topic-config-changes.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
-import { partitionForKey } from '../../../src/record/key-partition.ts'
 import { RecordingLog, type TestCluster } from '../../../src/testing/index.ts'
-import { batchOf, record } from '../../record/batches.ts'
+import { batchOf, record } from '../../formats/record/batches.ts'
 import { produce, startCalmCluster } from '../data/calls.ts'
 import { KafkaSocket } from '../kafka-socket.ts'
 

@@ -7,8 +7,8 @@ import {
   describeConfigsApi,
   incrementalAlterConfigsApi,
   listConfigResourcesApi,
-} from '../../../src/kafka-wire/apis/configs.ts'
-import { createTopicsApi } from '../../../src/kafka-wire/apis/topics.ts'
+} from '../../../src/formats/kafka-wire/apis/configs.ts'
+import { createTopicsApi } from '../../../src/formats/kafka-wire/apis/topics.ts'
 import { startCluster, type TestCluster } from '../../../src/testing/index.ts'
 import { KafkaSocket } from '../kafka-socket.ts'
 

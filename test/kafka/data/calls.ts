@@ -1,7 +1,7 @@
 // Requests about partition 0 of one topic, and a cluster to send them to.
-import { fetchApi } from '../../../src/kafka-wire/apis/fetch.ts'
-import { produceApi } from '../../../src/kafka-wire/apis/produce.ts'
-import { forEachBatch, visitRecords } from '../../../src/record/batch-reader.ts'
+import { fetchApi } from '../../../src/formats/kafka-wire/apis/fetch.ts'
+import { produceApi } from '../../../src/formats/kafka-wire/apis/produce.ts'
+import { forEachBatch, visitRecords } from '../../../src/formats/record/batch-reader.ts'
 import { type StartClusterOptions, startCluster } from '../../../src/testing/cluster/start-cluster.ts'
 import type { TestCluster } from '../../../src/testing/cluster/test-cluster.ts'
 import type { KafkaSocket, Received, Sent } from '../kafka-socket.ts'

@@ -3,7 +3,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import type { Client } from '../../../src/client/client.ts'
 import { KAFKA_ERRORS } from '../../../src/kafka/serving/kafka-errors.ts'
 import type { TestCluster } from '../../../src/testing/cluster/test-cluster.ts'
-import { batchOf } from '../../storage/fixtures.ts'
+import { batchOf } from '../../io/storage/fixtures.ts'
 import { KafkaSocket } from '../kafka-socket.ts'
 import { produce, startCalmCluster } from './calls.ts'
 

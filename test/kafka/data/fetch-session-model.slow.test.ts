@@ -1,10 +1,14 @@
 // A client that merges the responses of its session must know exactly what a fetch without a session would tell it.
 import fc from 'fast-check'
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest'
-import { fetchApi } from '../../../src/kafka-wire/apis/fetch.ts'
-import { produceApi } from '../../../src/kafka-wire/apis/produce.ts'
-import { createTopicsApi, deleteRecordsApi, deleteTopicsApi } from '../../../src/kafka-wire/apis/topics.ts'
-import { batchOf, record } from '../../record/batches.ts'
+import { fetchApi } from '../../../src/formats/kafka-wire/apis/fetch.ts'
+import { produceApi } from '../../../src/formats/kafka-wire/apis/produce.ts'
+import {
+  createTopicsApi,
+  deleteRecordsApi,
+  deleteTopicsApi,
+} from '../../../src/formats/kafka-wire/apis/topics.ts'
+import { batchOf, record } from '../../formats/record/batches.ts'
 import { KafkaSocket } from '../kafka-socket.ts'
 import { Nodes } from '../nodes.ts'
 import { FOR_EVER_MS } from './calls.ts'

@@ -5,7 +5,7 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'v
 import { seededRandom } from '../../../src/base/random.ts'
 import type { Client } from '../../../src/client/client.ts'
 import { createClient } from '../../../src/client/node.ts'
-import { listOffsetsApi } from '../../../src/kafka-wire/apis/log-offsets.ts'
+import { listOffsetsApi } from '../../../src/formats/kafka-wire/apis/log-offsets.ts'
 import { partitionKey } from '../../../src/model/ids.ts'
 import type { NodeServer } from '../../../src/server/node-server.ts'
 import { FIRST_TIMESTAMP_MS, producerIdFor, randomScript, ScriptedLog } from '../../broker/scripted-log.ts'

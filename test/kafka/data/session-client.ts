@@ -1,4 +1,4 @@
-import { fetchApi } from '../../../src/kafka-wire/apis/fetch.ts'
+import { fetchApi } from '../../../src/formats/kafka-wire/apis/fetch.ts'
 import type { KafkaSocket, Received, Sent } from '../kafka-socket.ts'
 
 export type Fetch = Sent<typeof fetchApi>

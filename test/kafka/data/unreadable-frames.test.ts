@@ -1,5 +1,5 @@
 import { expect, it, onTestFinished } from 'vitest'
-import { frameBatch, READABLE_FRAMES, UNREADABLE_FRAMES } from '../../compression/frames.ts'
+import { frameBatch, READABLE_FRAMES, UNREADABLE_FRAMES } from '../../formats/compression/frames.ts'
 import { KafkaSocket } from '../kafka-socket.ts'
 import { produce, startCalmCluster } from './calls.ts'
 

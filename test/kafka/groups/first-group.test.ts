@@ -1,8 +1,8 @@
 // The first FindCoordinator of a cluster creates __consumer_offsets, and names a broker that is still creating its log.
 import { expect, it } from 'vitest'
-import { consumerGroupDescribeApi } from '../../../src/kafka-wire/apis/consumer-groups.ts'
-import { deleteGroupsApi, describeGroupsApi } from '../../../src/kafka-wire/apis/group-admin.ts'
-import { offsetDeleteApi, offsetFetchApi } from '../../../src/kafka-wire/apis/group-offsets.ts'
+import { consumerGroupDescribeApi } from '../../../src/formats/kafka-wire/apis/consumer-groups.ts'
+import { deleteGroupsApi, describeGroupsApi } from '../../../src/formats/kafka-wire/apis/group-admin.ts'
+import { offsetDeleteApi, offsetFetchApi } from '../../../src/formats/kafka-wire/apis/group-offsets.ts'
 import { OFFSETS_TOPIC } from '../../../src/model/group-names.ts'
 import { HEALTHY_DISK } from '../../../src/testing/simulation/simulated-disk.ts'
 import { groupId, WiredGroup } from '../../broker/groups/wired-group.ts'

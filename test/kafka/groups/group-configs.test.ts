@@ -1,12 +1,12 @@
 import { expect, it } from 'vitest'
-import { addAdminHandlers } from '../../../src/kafka/admin/admin-handlers.ts'
+import { GROUP_CONFIGS } from '../../../src/core/metadata/settings/group-configs.ts'
 import {
   alterConfigsApi,
   describeConfigsApi,
   incrementalAlterConfigsApi,
-} from '../../../src/kafka-wire/apis/configs.ts'
-import { GROUP_CONFIGS } from '../../../src/metadata/settings/group-configs.ts'
-import { groupHeartbeat } from '../../../src/protocol/groups/membership.ts'
+} from '../../../src/formats/kafka-wire/apis/configs.ts'
+import { groupHeartbeat } from '../../../src/formats/protocol/groups/membership.ts'
+import { addAdminHandlers } from '../../../src/kafka/admin/admin-handlers.ts'
 import { groupId, WiredGroup } from '../../broker/groups/wired-group.ts'
 import { JOIN_848, KafkaGroup } from './kafka-group.ts'
 

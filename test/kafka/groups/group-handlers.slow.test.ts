@@ -6,21 +6,21 @@ import {
   joinGroupApi,
   leaveGroupApi,
   syncGroupApi,
-} from '../../../src/kafka-wire/apis/classic-groups.ts'
+} from '../../../src/formats/kafka-wire/apis/classic-groups.ts'
 import {
   consumerGroupDescribeApi,
   consumerGroupHeartbeatApi,
-} from '../../../src/kafka-wire/apis/consumer-groups.ts'
+} from '../../../src/formats/kafka-wire/apis/consumer-groups.ts'
 import {
   deleteGroupsApi,
   describeGroupsApi,
   listGroupsApi,
-} from '../../../src/kafka-wire/apis/group-admin.ts'
+} from '../../../src/formats/kafka-wire/apis/group-admin.ts'
 import {
   offsetCommitApi,
   offsetDeleteApi,
   offsetFetchApi,
-} from '../../../src/kafka-wire/apis/group-offsets.ts'
+} from '../../../src/formats/kafka-wire/apis/group-offsets.ts'
 import { MetricsEndpoint } from '../../../src/server/metrics/metrics-endpoint.ts'
 import { expectRefusal, groupId, WiredGroup } from '../../broker/groups/wired-group.ts'
 import { VirtualTopic } from '../../scenarios/virtual-topic.ts'

@@ -1,21 +1,28 @@
 // Kafka's requests to the group "billing" of a virtual cluster: through the codec and the handlers, without a socket.
 import { concatBytes } from '../../../src/base/bytes.ts'
-import { UNRESTRICTED } from '../../../src/guard/acl/permissions.ts'
-import { addGroupHandlers } from '../../../src/kafka/groups/group-handlers.ts'
-import type { KafkaClientConnection, KafkaHandler, KafkaRouter } from '../../../src/kafka/serving/call.ts'
-import { heartbeatApi, joinGroupApi, syncGroupApi } from '../../../src/kafka-wire/apis/classic-groups.ts'
-import { consumerGroupHeartbeatApi } from '../../../src/kafka-wire/apis/consumer-groups.ts'
-import { encodeAssignment, encodeSubscription } from '../../../src/kafka-wire/apis/consumer-protocol.ts'
-import { offsetCommitApi } from '../../../src/kafka-wire/apis/group-offsets.ts'
-import type { KafkaApi } from '../../../src/kafka-wire/codec/api.ts'
+import {
+  heartbeatApi,
+  joinGroupApi,
+  syncGroupApi,
+} from '../../../src/formats/kafka-wire/apis/classic-groups.ts'
+import { consumerGroupHeartbeatApi } from '../../../src/formats/kafka-wire/apis/consumer-groups.ts'
+import {
+  encodeAssignment,
+  encodeSubscription,
+} from '../../../src/formats/kafka-wire/apis/consumer-protocol.ts'
+import { offsetCommitApi } from '../../../src/formats/kafka-wire/apis/group-offsets.ts'
+import type { KafkaApi } from '../../../src/formats/kafka-wire/codec/api.ts'
 import {
   decodeRequest,
   decodeRequestHeader,
   decodeResponse,
   encodeRequest,
   encodeResponse,
-} from '../../../src/kafka-wire/codec/frame.ts'
+} from '../../../src/formats/kafka-wire/codec/frame.ts'
+import { addGroupHandlers } from '../../../src/kafka/groups/group-handlers.ts'
+import type { KafkaClientConnection, KafkaHandler, KafkaRouter } from '../../../src/kafka/serving/call.ts'
 import { ANONYMOUS } from '../../../src/model/login.ts'
+import { UNRESTRICTED } from '../../../src/security/acl/permissions.ts'
 import { groupId, type WiredGroup } from '../../broker/groups/wired-group.ts'
 import type { Received, Sent } from '../kafka-socket.ts'
 

@@ -1,9 +1,9 @@
 // A client that is pinned to a release of Kafka sends that release's versions without asking, and retries for ever if one is missing.
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { apiVersionsApi } from '../../../src/kafka-wire/apis/metadata.ts'
+import { apiVersionsApi } from '../../../src/formats/kafka-wire/apis/metadata.ts'
 import { expectGenerated } from '../../docs/documents.ts'
 import { table } from '../../docs/markdown.ts'
-import { KAFKA_APIS } from '../../kafka-wire/api-table.ts'
+import { KAFKA_APIS } from '../../formats/kafka-wire/api-table.ts'
 import { KafkaSocket, type Received } from '../kafka-socket.ts'
 import { Nodes } from '../nodes.ts'
 

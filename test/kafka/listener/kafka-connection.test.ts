@@ -1,6 +1,7 @@
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { describe, expect, it } from 'vitest'
 import { type Deferred, deferred } from '../../../src/base/async/deferred.ts'
+import type { FrameHandlers, FrameStream } from '../../../src/io/net/frame-stream.ts'
 import { KafkaConnection } from '../../../src/kafka/listener/kafka-connection.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
 import {
@@ -8,7 +9,6 @@ import {
   KAFKA_IN_FLIGHT_MAX_BYTES,
   REQUESTS_IN_FLIGHT_MAX,
 } from '../../../src/model/limits.ts'
-import type { FrameHandlers, FrameStream } from '../../../src/net/frame-stream.ts'
 import { ManualClock } from '../../../src/testing/process/manual-clock.ts'
 
 const PRODUCE = 0

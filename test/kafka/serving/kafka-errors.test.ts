@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest'
+import { wireError } from '../../../src/formats/protocol/error-schema.ts'
 import { toKafkaError } from '../../../src/kafka/serving/kafka-errors.ts'
 import { ERRORS, type ErrorName } from '../../../src/model/error-codes.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
-import { wireError } from '../../../src/protocol/error-schema.ts'
 
 describe("errors for Kafka's clients", () => {
   it.each([

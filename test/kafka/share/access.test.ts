@@ -1,14 +1,14 @@
-// What test/guard/acl/every-api.slow.test.ts cannot see with one request for each API: topics in sessions and in descriptions, and quotas.
+// What test/security/acl/every-api.slow.test.ts cannot see with one request for each API: topics in sessions and in descriptions, and quotas.
 import { afterAll, beforeAll, expect, it, vi } from 'vitest'
-import { produceApi } from '../../../src/kafka-wire/apis/produce.ts'
+import { produceApi } from '../../../src/formats/kafka-wire/apis/produce.ts'
 import {
   describeShareGroupOffsetsApi,
   shareGroupDescribeApi,
   shareGroupHeartbeatApi,
-} from '../../../src/kafka-wire/apis/share-groups.ts'
-import { NO_UUID } from '../../../src/kafka-wire/codec/types.ts'
-import { RuledCluster, ruleOf } from '../../guard/acl/ruled-cluster.ts'
-import { batchOf, record } from '../../record/batches.ts'
+} from '../../../src/formats/kafka-wire/apis/share-groups.ts'
+import { NO_UUID } from '../../../src/formats/kafka-wire/codec/types.ts'
+import { batchOf, record } from '../../formats/record/batches.ts'
+import { RuledCluster, ruleOf } from '../../security/acl/ruled-cluster.ts'
 import { produceOf } from '../data/calls.ts'
 import type { KafkaSocket } from '../kafka-socket.ts'
 import { ACCEPT, acquiredIn, NO_WAIT, WireMember } from './wire-member.ts'

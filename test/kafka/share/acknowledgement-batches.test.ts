@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest'
 import { toAcknowledgements } from '../../../src/kafka/share/acknowledgement-batches.ts'
 import { SHARE_LOCKS_MAX } from '../../../src/model/limits.ts'
 import { ACKNOWLEDGE_TYPES } from '../../../src/model/queues/share-state.ts'
-import { errorOf } from '../../record/batches.ts'
+import { errorOf } from '../../formats/record/batches.ts'
 import type { Batch } from './wire-member.ts'
 
 function convert(batches: readonly Batch[], isRenewAck = false): ReturnType<typeof toAcknowledgements> {

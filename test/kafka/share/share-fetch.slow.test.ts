@@ -1,7 +1,7 @@
 import { beforeAll, beforeEach, describe, expect, it } from 'vitest'
+import { recordsCountOf } from '../../../src/formats/record/batch-format.ts'
 import { ERROR_RESPONSE_DELAY_MS } from '../../../src/kafka/share/share-fetch.ts'
 import { FETCH_SESSION_PARTITIONS_MAX } from '../../../src/model/limits.ts'
-import { recordsCountOf } from '../../../src/record/batch-format.ts'
 import { VirtualQueue } from './virtual-queue.ts'
 import {
   ACCEPT,

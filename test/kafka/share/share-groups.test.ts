@@ -2,19 +2,19 @@ import { beforeAll, beforeEach, describe, expect, it } from 'vitest'
 import {
   consumerGroupDescribeApi,
   consumerGroupHeartbeatApi,
-} from '../../../src/kafka-wire/apis/consumer-groups.ts'
+} from '../../../src/formats/kafka-wire/apis/consumer-groups.ts'
 import {
   deleteGroupsApi,
   describeGroupsApi,
   listGroupsApi,
-} from '../../../src/kafka-wire/apis/group-admin.ts'
+} from '../../../src/formats/kafka-wire/apis/group-admin.ts'
 import {
   alterShareGroupOffsetsApi,
   deleteShareGroupOffsetsApi,
   describeShareGroupOffsetsApi,
   shareGroupDescribeApi,
   shareGroupHeartbeatApi,
-} from '../../../src/kafka-wire/apis/share-groups.ts'
+} from '../../../src/formats/kafka-wire/apis/share-groups.ts'
 import type { Sent } from '../kafka-socket.ts'
 import { VirtualQueue } from './virtual-queue.ts'
 import { ACCEPT, RELEASE } from './wire-member.ts'

@@ -1,9 +1,12 @@
 import { afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
-import { findCoordinatorApi } from '../../../src/kafka-wire/apis/classic-groups.ts'
-import { offsetFetchApi } from '../../../src/kafka-wire/apis/group-offsets.ts'
-import { initProducerIdApi, produceApi } from '../../../src/kafka-wire/apis/produce.ts'
-import { addPartitionsToTxnApi, txnOffsetCommitApi } from '../../../src/kafka-wire/apis/transactions.ts'
-import { batchOf, record } from '../../record/batches.ts'
+import { findCoordinatorApi } from '../../../src/formats/kafka-wire/apis/classic-groups.ts'
+import { offsetFetchApi } from '../../../src/formats/kafka-wire/apis/group-offsets.ts'
+import { initProducerIdApi, produceApi } from '../../../src/formats/kafka-wire/apis/produce.ts'
+import {
+  addPartitionsToTxnApi,
+  txnOffsetCommitApi,
+} from '../../../src/formats/kafka-wire/apis/transactions.ts'
+import { batchOf, record } from '../../formats/record/batches.ts'
 import { PARTITIONS, VirtualKafka } from './virtual-kafka.ts'
 import { addPartitionsFields, type Caller, type WireProducer } from './wire-producer.ts'
 

@@ -1,16 +1,16 @@
 // A transactional producer that sends exactly the requests that a test names, and retries none.
 import assert from 'node:assert/strict'
-import { initProducerIdApi, produceApi } from '../../../src/kafka-wire/apis/produce.ts'
+import { initProducerIdApi, produceApi } from '../../../src/formats/kafka-wire/apis/produce.ts'
 import {
   addOffsetsToTxnApi,
   addPartitionsToTxnApi,
   endTxnApi,
-} from '../../../src/kafka-wire/apis/transactions.ts'
+} from '../../../src/formats/kafka-wire/apis/transactions.ts'
 import type {
   TransactionalProducerIdentity,
   TransactionVersion,
 } from '../../../src/model/transactions/transaction.ts'
-import { batchOf, record, utf8 } from '../../record/batches.ts'
+import { batchOf, record, utf8 } from '../../formats/record/batches.ts'
 import type { KafkaSocket } from '../kafka-socket.ts'
 
 export type Caller = Pick<KafkaSocket, 'call'>

@@ -2,7 +2,7 @@
 import { afterEach, describe, expect, it } from 'vitest'
 import { seededRandom } from '../../../src/base/random.ts'
 import type { Client } from '../../../src/client/client.ts'
-import { type FileOperation, randomPowerLoss } from '../../../src/storage/files/memory-file-system.ts'
+import { type FileOperation, randomPowerLoss } from '../../../src/io/storage/files/memory-file-system.ts'
 import { startCluster } from '../../../src/testing/cluster/start-cluster.ts'
 import { TestCluster } from '../../../src/testing/cluster/test-cluster.ts'
 import { readAll, send, TOPIC, waitingOn } from '../text-topic.ts'

@@ -2,8 +2,8 @@
 // cuts it off. Whatever the others do meanwhile, nothing acknowledged is lost, and the replicas end equal.
 import { afterEach, describe, expect, it } from 'vitest'
 import type { Client } from '../../../src/client/client.ts'
+import { batchSizeOf } from '../../../src/formats/record/batch-format.ts'
 import type { NodeId } from '../../../src/model/ids.ts'
-import { batchSizeOf } from '../../../src/record/batch-format.ts'
 import { startCluster } from '../../../src/testing/cluster/start-cluster.ts'
 import type { TestCluster } from '../../../src/testing/cluster/test-cluster.ts'
 import { readAll, TOPIC, WITHOUT_JOURNAL, waitingOn } from '../text-topic.ts'

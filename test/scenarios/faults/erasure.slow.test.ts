@@ -1,10 +1,10 @@
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { text } from '../../../src/index.ts'
-import { KeyIndex } from '../../../src/storage/keys/key-index.ts'
+import { KeyIndex } from '../../../src/io/storage/keys/key-index.ts'
 import { DATA_DIR } from '../../../src/testing/simulation/simulated-cluster.ts'
 import { keySamples } from '../../broker/keys/key-samples.ts'
 import { toArray } from '../../client/typed/stage.ts'
-import { filesContaining } from '../../storage/file-search.ts'
+import { filesContaining } from '../../io/storage/file-search.ts'
 import { VirtualCluster } from '../virtual-cluster.ts'
 import { VirtualTopic } from '../virtual-topic.ts'
 

@@ -2,8 +2,8 @@
 // of them, so they may be cut off; but the replicas must end equal, and nothing acknowledged may go with them.
 import { afterEach, describe, expect, it } from 'vitest'
 import type { Client } from '../../../src/client/client.ts'
+import { baseOffsetOf, batchSizeOf, HEADER_BYTES } from '../../../src/formats/record/batch-format.ts'
 import type { NodeId, Offset } from '../../../src/model/ids.ts'
-import { baseOffsetOf, batchSizeOf, HEADER_BYTES } from '../../../src/record/batch-format.ts'
 import { startCluster } from '../../../src/testing/cluster/start-cluster.ts'
 import type { TestCluster } from '../../../src/testing/cluster/test-cluster.ts'
 import { TOPIC, WITHOUT_JOURNAL, waitingOn } from '../text-topic.ts'

@@ -1,7 +1,7 @@
 // A bit flips in the journal of a crashed broker, where its acknowledged records are. That broker must not lead with a short log.
 import { afterEach, describe, expect, it } from 'vitest'
-import type { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
-import { RING_POSITION } from '../../../src/storage/journal/journal-format.ts'
+import type { MemoryFileSystem } from '../../../src/io/storage/files/memory-file-system.ts'
+import { RING_POSITION } from '../../../src/io/storage/journal/journal-format.ts'
 import { startCluster } from '../../../src/testing/cluster/start-cluster.ts'
 import type { TestCluster } from '../../../src/testing/cluster/test-cluster.ts'
 import { readAll, send, TOPIC, waitingOn } from '../text-topic.ts'

@@ -4,7 +4,7 @@ import type { Client } from '../../../src/client/client.ts'
 import type { TopicId } from '../../../src/model/ids.ts'
 import { startCluster } from '../../../src/testing/cluster/start-cluster.ts'
 import type { TestCluster } from '../../../src/testing/cluster/test-cluster.ts'
-import { baseOffsetsOf } from '../../storage/fixtures.ts'
+import { baseOffsetsOf } from '../../io/storage/fixtures.ts'
 import { WITHOUT_JOURNAL, waitingOn } from '../text-topic.ts'
 
 const TOPIC = 't'

@@ -1,7 +1,7 @@
 // A broker returns on a snapshot that was taken while it ran, so its broker epoch is the current one. Node 1 is the controller.
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import type { SimulatedNode } from '../../../src/testing/simulation/simulated-node.ts'
-import { dumpedTexts } from '../../storage/dumped-texts.ts'
+import { dumpedTexts } from '../../io/storage/dumped-texts.ts'
 import { VirtualCluster } from '../virtual-cluster.ts'
 import { lines, VirtualTopic } from '../virtual-topic.ts'
 

@@ -2,8 +2,8 @@
 // number of requests must stay bounded.
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { text, type VltavaError } from '../../../src/client/node.ts'
-import { QuotaManager } from '../../../src/guard/quotas/quota-manager.ts'
-import { Router } from '../../../src/net/router.ts'
+import { Router } from '../../../src/io/net/router.ts'
+import { QuotaManager } from '../../../src/security/quotas/quota-manager.ts'
 import { VirtualCluster } from '../virtual-cluster.ts'
 
 async function start({ memoryMib = Infinity, settings = {} }: Pick<Limit, 'memoryMib' | 'settings'>) {

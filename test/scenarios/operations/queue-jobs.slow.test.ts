@@ -13,7 +13,7 @@ import {
   text,
   VltavaError,
 } from '../../../src/index.ts'
-import { Connection } from '../../../src/net/connection.ts'
+import { Connection } from '../../../src/io/net/connection.ts'
 import { holdTransaction } from '../../client/admin/held-transaction.ts'
 import { VirtualCluster } from '../virtual-cluster.ts'
 

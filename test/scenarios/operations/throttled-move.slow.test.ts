@@ -1,7 +1,7 @@
 // Replicas that move under a limit of bytes per second, on whole nodes. Time is virtual: the same in every run.
 import { describe, expect, it } from 'vitest'
 import type { Client } from '../../../src/client/client.ts'
-import type { PartitionImage } from '../../../src/metadata/cluster-image.ts'
+import type { PartitionImage } from '../../../src/core/metadata/cluster-image.ts'
 import type { SimulatedNode } from '../../../src/testing/simulation/simulated-node.ts'
 import { VirtualCluster } from '../virtual-cluster.ts'
 

@@ -1,7 +1,7 @@
 import { getEventListeners } from 'node:events'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
-import { Connection } from '../../../src/net/connection.ts'
-import { read } from '../../../src/protocol/fetch.ts'
+import { read } from '../../../src/formats/protocol/fetch.ts'
+import { Connection } from '../../../src/io/net/connection.ts'
 import { failureOf, forged, play, topic, valuesOf } from './stage.ts'
 
 /** Calls back whenever a read request has been sent. */

@@ -2,8 +2,10 @@
 import { silentLog } from '../../../src/base/log.ts'
 import { seededRandom } from '../../../src/base/random.ts'
 import type { Client } from '../../../src/client/client.ts'
-import type { ClusterImage } from '../../../src/metadata/cluster-image.ts'
-import { createNodeCpu } from '../../../src/platform/node/node-cpu.ts'
+import type { ClusterImage } from '../../../src/core/metadata/cluster-image.ts'
+import { createNodeCpu } from '../../../src/io/platform/node/node-cpu.ts'
+import { readSmallFile } from '../../../src/io/storage/files/file-io.ts'
+import type { FileSystem } from '../../../src/io/storage/files/file-system.ts'
 import { type JoinReport, joinRecoveredCluster } from '../../../src/server/recovery/join-recovered-cluster.ts'
 import {
   type RecoverOptions,
@@ -11,8 +13,6 @@ import {
   recoverDirectory,
 } from '../../../src/server/recovery/recover-directory.ts'
 import type { OfflineEnvironment } from '../../../src/server/recovery/stopped-directory.ts'
-import { readSmallFile } from '../../../src/storage/files/file-io.ts'
-import type { FileSystem } from '../../../src/storage/files/file-system.ts'
 import { MemoryProcess } from '../../../src/testing/process/memory-process.ts'
 import { SimulatedClock } from '../../../src/testing/simulation/simulated-clock.ts'
 import { DATA_DIR } from '../../../src/testing/simulation/simulated-cluster.ts'

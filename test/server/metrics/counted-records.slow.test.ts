@@ -1,11 +1,11 @@
 // The figures that predate queues and transactions must count jobs, and must not count markers.
 import { expect, it } from 'vitest'
 import { countRecords } from '../../../src/broker/fetch/partition-data.ts'
-import { buildMarker } from '../../../src/record/transaction-marker.ts'
+import { buildMarker } from '../../../src/formats/record/transaction-marker.ts'
 import { holdTransaction } from '../../client/admin/held-transaction.ts'
-import type { Stage } from '../../client/group/stage.ts'
+import type { Stage } from '../../client/groups/stage.ts'
 import { refund, textTopic, valuesOf, withTransactions } from '../../client/transactions/stage.ts'
-import { batchOf, cpu, record } from '../../record/batches.ts'
+import { batchOf, cpu, record } from '../../formats/record/batches.ts'
 
 async function commitThree({ client }: Stage): Promise<void> {
   for (const value of ['a', 'b', 'c']) await client.transaction((tx) => tx.send(refund(value)))

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
+import { surveyProblems } from '../../../src/formats/protocol/surveys/problems.ts'
 import type { NodeFinding } from '../../../src/model/problems.ts'
-import { surveyProblems } from '../../../src/protocol/surveys/problems.ts'
 import { reportProblems } from '../../../src/server/problems/problem-report.ts'
 
 const ANYTHING = { may: () => true, mayDescribe: () => true }

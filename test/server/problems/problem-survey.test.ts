@@ -1,6 +1,6 @@
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { MetricsEndpoint } from '../../../src/server/metrics/metrics-endpoint.ts'
-import { RuledCluster } from '../../guard/acl/ruled-cluster.ts'
+import { RuledCluster } from '../../security/acl/ruled-cluster.ts'
 
 it('a node that is only a controller runs out of disk space -> the check and the metrics of a broker report it', async () => {
   const cluster = new RuledCluster()

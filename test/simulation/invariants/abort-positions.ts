@@ -1,6 +1,10 @@
 // CHK-18: where a process goes on after a transaction that read records and was aborted.
-import type { HistoryEvent, TopicPartitionKey } from '../../../src/history/history.ts'
-import { eventIndex, indexHistory, type ObservedLog } from '../../../src/history/history-index.ts'
+import type { HistoryEvent, TopicPartitionKey } from '../../../src/core/history-checker/history.ts'
+import {
+  eventIndex,
+  indexHistory,
+  type ObservedLog,
+} from '../../../src/core/history-checker/history-index.ts'
 
 /**
  * `rewind`: at the first record of the aborted transaction, which is right: what it consumed was not consumed. `advance`:

@@ -3,8 +3,8 @@ import {
   classifyAnomaly,
   type EvidenceByCheck,
   formatHistoryValue,
-} from '../../../src/history/anomaly.ts'
-import type { HistoryValue, TopicPartitionKey } from '../../../src/history/history.ts'
+} from '../../../src/core/history-checker/anomaly.ts'
+import type { HistoryValue, TopicPartitionKey } from '../../../src/core/history-checker/history.ts'
 
 interface Promised {
   readonly value: HistoryValue

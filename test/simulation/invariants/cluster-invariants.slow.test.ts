@@ -1,5 +1,5 @@
 import { beforeEach, describe, expect, it } from 'vitest'
-import { committedIsr } from '../../../src/replication/isr.ts'
+import { committedIsr } from '../../../src/core/replication/isr.ts'
 import { ClusterInvariants } from './cluster-invariants.ts'
 import { batch, type FakeNode, SoundCluster, TOPIC_ID, violationOf } from './fixtures.ts'
 import { demand, InvariantViolation } from './violation.ts'

@@ -25,10 +25,10 @@
 // - TXN-12, TXN-15, ONE-OWNER, AT-LEAST-ONCE: the promises of a group (group-promises.ts)
 // - ATOMICITY, ABORTED-READ, EXACTLY-ONCE, HANGING, STABLE-OFFSET, TX-18, TX-20: the promises of transactions (../transactions/)
 // - NO-GAP, LOST-OBJECT, SAME-BYTES, IMMUTABLE, RETENTION, HISTORY, OBJ-17, UPLOAD, GARBAGE, BACKUP-CUT, BACKUP-RECORDS, RESTORE:
-//   the promises of tiered topics and backups (../tiering/)
+//   the promises of tiered topics and backups (../object-storage/)
 // - JEP-4: no process ends itself or logs an error without a reason
 // - LIVENESS: the recovery and the end of a run take no longer than they may
-import type { ClusterImage } from '../../../src/metadata/cluster-image.ts'
+import type { ClusterImage } from '../../../src/core/metadata/cluster-image.ts'
 import type { NodeId } from '../../../src/model/ids.ts'
 import type { RunningNodeView } from '../../../src/testing/simulation/simulated-cluster.ts'
 import { IsrInvariants } from './isr-invariants.ts'

@@ -1,4 +1,4 @@
-import type { MetadataRecord } from '../../../src/metadata/metadata-records.ts'
+import type { MetadataRecord } from '../../../src/core/metadata/metadata-records.ts'
 import type { NodeId } from '../../../src/model/ids.ts'
 
 export interface CommittedBroker {

@@ -1,15 +1,15 @@
 // Nodes as the invariants look at them, made by hand, with files of their own. A sound cluster is the start of every
 // test; what it changes is the smallest wrong thing.
-import { EpochHistory, type ReadonlyEpochHistory } from '../../../src/log/epoch-history.ts'
-import type { BrokerImage, ClusterImage, PartitionImage } from '../../../src/metadata/cluster-image.ts'
-import { metadataBatchSchema } from '../../../src/metadata/metadata-records.ts'
+import { EpochHistory, type ReadonlyEpochHistory } from '../../../src/core/log/epoch-history.ts'
+import type { BrokerImage, ClusterImage, PartitionImage } from '../../../src/core/metadata/cluster-image.ts'
+import { metadataBatchSchema } from '../../../src/core/metadata/metadata-records.ts'
+import { committedIsr, type IsrState } from '../../../src/core/replication/isr.ts'
+import { encodeWire } from '../../../src/formats/protocol/wire/codec.ts'
+import { MemoryFileSystem } from '../../../src/io/storage/files/memory-file-system.ts'
 import { partitionKey } from '../../../src/model/ids.ts'
-import { encodeWire } from '../../../src/protocol/wire/codec.ts'
-import { committedIsr, type IsrState } from '../../../src/replication/isr.ts'
-import { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
 import type { RunningNodeView } from '../../../src/testing/simulation/simulated-cluster.ts'
-import { id128 } from '../../metadata/cluster-fixture.ts'
-import { rawBatch, utf8 } from '../../record/batches.ts'
+import { id128 } from '../../core/metadata/cluster-fixture.ts'
+import { rawBatch, utf8 } from '../../formats/record/batches.ts'
 import { InvariantViolation } from './violation.ts'
 
 export const TOPIC_ID = 'dG9waWMtdG9waWMtdG9waQ'

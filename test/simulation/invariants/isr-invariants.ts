@@ -1,11 +1,15 @@
 // Invariants between the ISR that a leader counts and the replicas that have the records.
 import type { Partition } from '../../../src/broker/partition/partition.ts'
-import { type ClusterImage, isInIsrOrElr, nonObserverReplicas } from '../../../src/metadata/cluster-image.ts'
-import { minIsrOf } from '../../../src/metadata/eligible-replicas.ts'
-import { sameMembers } from '../../../src/metadata/partition-change.ts'
+import {
+  type ClusterImage,
+  isInIsrOrElr,
+  nonObserverReplicas,
+} from '../../../src/core/metadata/cluster-image.ts'
+import { minIsrOf } from '../../../src/core/metadata/eligible-replicas.ts'
+import { sameMembers } from '../../../src/core/metadata/partition-change.ts'
+import type { IsrState } from '../../../src/core/replication/isr.ts'
 import type { NodeId, Offset, PartitionKey } from '../../../src/model/ids.ts'
 import { partitionKey } from '../../../src/model/ids.ts'
-import type { IsrState } from '../../../src/replication/isr.ts'
 import type { RunningNodeView } from '../../../src/testing/simulation/simulated-cluster.ts'
 import { demand } from './violation.ts'
 

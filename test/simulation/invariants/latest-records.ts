@@ -1,10 +1,10 @@
 // Finds the latest record of each key in the files of one replica.
 import { toBase64Url } from '../../../src/base/bytes.ts'
+import { batchSizeOf, HEADER_BYTES, nextOffsetOf } from '../../../src/formats/record/batch-format.ts'
+import { readRecords } from '../../../src/formats/record/batch-reader.ts'
+import { createNodeCpu } from '../../../src/io/platform/node/node-cpu.ts'
+import type { MemoryFileSystem } from '../../../src/io/storage/files/memory-file-system.ts'
 import type { TopicPartition } from '../../../src/model/ids.ts'
-import { createNodeCpu } from '../../../src/platform/node/node-cpu.ts'
-import { batchSizeOf, HEADER_BYTES, nextOffsetOf } from '../../../src/record/batch-format.ts'
-import { readRecords } from '../../../src/record/batch-reader.ts'
-import type { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
 import { type BufferedTail, segmentBytes } from './replica-log.ts'
 
 /** A replica, and the range of offsets to read; `to` is exclusive. */

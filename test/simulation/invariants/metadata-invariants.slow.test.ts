@@ -1,5 +1,9 @@
 import { beforeEach, describe, expect, it } from 'vitest'
-import { type ClusterImage, EMPTY_IMAGE, type PartitionImage } from '../../../src/metadata/cluster-image.ts'
+import {
+  type ClusterImage,
+  EMPTY_IMAGE,
+  type PartitionImage,
+} from '../../../src/core/metadata/cluster-image.ts'
 import {
   brokerImage,
   clusterImage,

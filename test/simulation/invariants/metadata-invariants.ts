@@ -5,10 +5,10 @@ import type {
   ClusterImage,
   PartitionImage,
   TopicImage,
-} from '../../../src/metadata/cluster-image.ts'
-import { minIsrOf } from '../../../src/metadata/eligible-replicas.ts'
-import { metadataBatchSchema } from '../../../src/metadata/metadata-records.ts'
-import { decodeWire } from '../../../src/protocol/wire/codec.ts'
+} from '../../../src/core/metadata/cluster-image.ts'
+import { minIsrOf } from '../../../src/core/metadata/eligible-replicas.ts'
+import { metadataBatchSchema } from '../../../src/core/metadata/metadata-records.ts'
+import { decodeWire } from '../../../src/formats/protocol/wire/codec.ts'
 import type { RunningNodeView } from '../../../src/testing/simulation/simulated-cluster.ts'
 import { Placements } from './placements.ts'
 import { demand } from './violation.ts'

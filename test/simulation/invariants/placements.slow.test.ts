@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
-import type { MetadataRecord } from '../../../src/metadata/metadata-records.ts'
+import type { MetadataRecord } from '../../../src/core/metadata/metadata-records.ts'
 import type { NodeId } from '../../../src/model/ids.ts'
-import { CAUSE, id128, TOPIC } from '../../metadata/cluster-fixture.ts'
+import { CAUSE, id128, TOPIC } from '../../core/metadata/cluster-fixture.ts'
 import { violationOf } from './fixtures.ts'
 import { Placements } from './placements.ts'
 

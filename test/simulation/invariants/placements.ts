@@ -1,6 +1,6 @@
 // Checks the placement of replicas in the committed records: they go to brokers that may take them, new partitions use as many
 // racks as possible, and no broker is unregistered while it hosts replicas.
-import type { MetadataRecord, MetadataRecordOf } from '../../../src/metadata/metadata-records.ts'
+import type { MetadataRecord, MetadataRecordOf } from '../../../src/core/metadata/metadata-records.ts'
 import type { NodeId, TopicId } from '../../../src/model/ids.ts'
 import { type CommittedBroker, CommittedBrokers } from './committed-brokers.ts'
 import { demand } from './violation.ts'

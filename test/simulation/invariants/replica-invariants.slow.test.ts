@@ -1,6 +1,6 @@
 import { beforeEach, describe, expect, it } from 'vitest'
-import { EpochHistory } from '../../../src/log/epoch-history.ts'
-import { committedIsr, type IsrState } from '../../../src/replication/isr.ts'
+import { EpochHistory } from '../../../src/core/log/epoch-history.ts'
+import { committedIsr, type IsrState } from '../../../src/core/replication/isr.ts'
 import {
   batch,
   clusterImage,

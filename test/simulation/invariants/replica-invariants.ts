@@ -1,7 +1,11 @@
 // Invariants of every replica of a partition after every event.
 
 import type { Partition } from '../../../src/broker/partition/partition.ts'
-import { type ClusterImage, isInIsrOrElr, type PartitionImage } from '../../../src/metadata/cluster-image.ts'
+import {
+  type ClusterImage,
+  isInIsrOrElr,
+  type PartitionImage,
+} from '../../../src/core/metadata/cluster-image.ts'
 import type { RunningNodeView } from '../../../src/testing/simulation/simulated-cluster.ts'
 import { CommittedHistory } from './committed-history.ts'
 import { ReplicaLog, type StoredBatch } from './replica-log.ts'

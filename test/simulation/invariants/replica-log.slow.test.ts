@@ -1,5 +1,5 @@
 import { beforeEach, describe, expect, it } from 'vitest'
-import { crcOf } from '../../../src/record/batch-format.ts'
+import { crcOf } from '../../../src/formats/record/batch-format.ts'
 import { batch, ReplicaFiles, TOPIC_ID } from './fixtures.ts'
 import { ReplicaLog, type StoredBatch } from './replica-log.ts'
 

@@ -1,6 +1,6 @@
 // The record batches in the files of one replica. It reads the files itself, because the server's own view would prove nothing.
 // Only the bytes that wait in the write buffer come from the server; after a crash they must be in the files too.
-import type { TopicPartition } from '../../../src/model/ids.ts'
+
 import {
   baseOffsetOf,
   batchSizeOf,
@@ -8,12 +8,13 @@ import {
   HEADER_BYTES,
   leaderEpochOf,
   nextOffsetOf,
-} from '../../../src/record/batch-format.ts'
-import { isEmptyBatch } from '../../../src/record/empty-batch.ts'
-import type { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
-import type { PartitionLog } from '../../../src/storage/partition-log/partition-log.ts'
-import { baseOffsetOfLogFile } from '../../../src/storage/segment/segment-files.ts'
-import { swapRangeOf } from '../../../src/storage/segment/segment-swap.ts'
+} from '../../../src/formats/record/batch-format.ts'
+import { isEmptyBatch } from '../../../src/formats/record/empty-batch.ts'
+import type { MemoryFileSystem } from '../../../src/io/storage/files/memory-file-system.ts'
+import type { PartitionLog } from '../../../src/io/storage/partition-log/partition-log.ts'
+import { baseOffsetOfLogFile } from '../../../src/io/storage/segment/segment-files.ts'
+import { swapRangeOf } from '../../../src/io/storage/segment/segment-swap.ts'
+import type { TopicPartition } from '../../../src/model/ids.ts'
 
 export interface StoredBatch {
   readonly baseOffset: number

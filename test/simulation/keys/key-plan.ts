@@ -1,7 +1,7 @@
 // The plan of a seed with conditional appends and reads by key. It keeps the random cluster, faults and operators, and replaces the
 // topics and the load.
 import type { Random } from '../../../src/base/random.ts'
-import { KEY_INDEX_SETTINGS } from '../../../src/metadata/settings/key-index-settings.ts'
+import { KEY_INDEX_SETTINGS } from '../../../src/core/metadata/settings/key-index-settings.ts'
 import { KEY_INDEX, KEY_INDEX_COMPACTION_LAG_MIN_MS } from '../../../src/model/keys.ts'
 import { randomChance, randomElement, randomIntBetween } from '../../../src/testing/process/random-choices.ts'
 import type { SimulationPlan, TopicPlan } from '../run/simulation-plan.ts'

@@ -1,6 +1,6 @@
 // Each record carries its id in a header, which tombstones and dead letters have too.
 import type { ProducerHeader } from '../../../src/client/common/records.ts'
-import type { RecordView } from '../../../src/record/batch-reader.ts'
+import type { RecordView } from '../../../src/formats/record/batch-reader.ts'
 
 const decoder = new TextDecoder()
 

@@ -10,7 +10,7 @@ const DIFFERENT = /SIM-4\b/
  * would have it, so that in many runs the timeouts alone decide nothing and two runs with other ones are the same.
  */
 const ELECTION_RANDOM = {
-  file: 'src/raft/raft-state.ts',
+  file: 'src/core/raft/raft-state.ts',
   text: 'this.#random = options.random\n',
   replacement: `const below = (limit: number): number => Math.floor(Math.random() * limit)
     this.#random = { ...options.random, below }
@@ -86,7 +86,7 @@ export const CANARIES: readonly Mutant[] = [
     name: 'request numbers come from a counter that outlives a run',
     item: 'SIM-5',
     edit: {
-      file: 'src/net/request-table.ts',
+      file: 'src/io/net/request-table.ts',
       text: 'let id = this.#nextId\n',
       replacement: `const shared = RequestTable as unknown as { made?: number }
     shared.made = (shared.made ?? 0) + 1

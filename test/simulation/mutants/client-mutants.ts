@@ -30,7 +30,7 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
     name: 'an offset between the high watermark and the log end is out of range',
     item: 'REP-33',
     edit: {
-      file: 'src/replication/fetch-check.ts',
+      file: 'src/core/replication/fetch-check.ts',
       text: "return offset > log.highWatermark ? 'OFFSET_NOT_AVAILABLE' : null",
       replacement: "return offset > log.highWatermark ? 'OFFSET_OUT_OF_RANGE' : null",
     },
@@ -52,13 +52,13 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
     name: 'a client may speak as a broker without a proof',
     item: 'SEC-30, SEC-31',
     edit: {
-      file: 'src/net/router.ts',
+      file: 'src/io/net/router.ts',
       text: "return connection.handshakeStage === 'peer' && connection.identity !== null",
       replacement: "return connection.handshakeStage !== 'new'",
     },
     killer: {
       kind: 'tests',
-      files: ['test/net/router.test.ts'],
+      files: ['test/io/net/router.test.ts'],
       expected: /SEC-30/,
       reason: 'all simulated clients are honest',
     },
@@ -68,13 +68,13 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
     name: 'pages of any origin may connect',
     item: 'SEC-05',
     edit: {
-      file: 'src/net/node/upgrade-check.ts',
+      file: 'src/io/net/node/upgrade-check.ts',
       text: 'if (!isAllowedOrigin({ origin, host, allowedOrigins })) {',
       replacement: 'if (!isAllowedOrigin({ origin, host, allowedOrigins }) && host === "") {',
     },
     killer: {
       kind: 'tests',
-      files: ['test/net/node/ws-listener.test.ts'],
+      files: ['test/io/net/node/ws-listener.test.ts'],
       expected: /SEC-05/,
       reason: 'there is no browser in a simulation',
     },

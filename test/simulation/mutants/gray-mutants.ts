@@ -7,7 +7,7 @@ export const GRAY_MUTANTS: readonly Mutant[] = [
     name: 'a follower that is gone has as much time as a slow one',
     item: 'GRAY',
     edit: {
-      file: 'src/replication/isr-manager.ts',
+      file: 'src/core/replication/isr-manager.ts',
       text: 'return silentMs > this.#followerHealth.silenceUntilDownMs',
       replacement: 'return silentMs > Math.max(this.#lagTimeMaxMs, this.#followerHealth.silenceUntilDownMs)',
     },
@@ -18,7 +18,7 @@ export const GRAY_MUTANTS: readonly Mutant[] = [
     name: 'a leader that has lost its links goes on to lead',
     item: 'GRAY',
     edit: {
-      file: 'src/metadata/decisions/decide-hand-over.ts',
+      file: 'src/core/metadata/decisions/decide-hand-over.ts',
       text: 'if (!isFull && lost.length === 0) return null',
       replacement: 'if (!isFull) return null',
     },
@@ -29,7 +29,7 @@ export const GRAY_MUTANTS: readonly Mutant[] = [
     name: 'a leader whose disk is full goes on to lead',
     item: 'GRAY',
     edit: {
-      file: 'src/metadata/decisions/decide-hand-over.ts',
+      file: 'src/core/metadata/decisions/decide-hand-over.ts',
       text: 'const isFull = health.isDiskFull(leader)',
       replacement: 'const isFull = health.isDiskFull(leader) && health.allHealthy',
     },
@@ -40,7 +40,7 @@ export const GRAY_MUTANTS: readonly Mutant[] = [
     name: 'a follower whose disk is full has as much time as a slow one',
     item: 'GRAY',
     edit: {
-      file: 'src/replication/isr-manager.ts',
+      file: 'src/core/replication/isr-manager.ts',
       text: "if (this.#followerHealth.isDiskFull(replicaId)) return 'and its disk takes no records'",
       replacement: '',
     },
@@ -51,13 +51,13 @@ export const GRAY_MUTANTS: readonly Mutant[] = [
     name: 'leaderships go to replicas that reach no more others than the leader does',
     item: 'GRAY',
     edit: {
-      file: 'src/metadata/decisions/decide-hand-over.ts',
+      file: 'src/core/metadata/decisions/decide-hand-over.ts',
       text: 'successor.reachable.length < minIsr',
       replacement: 'successor.reachable.length < 1',
     },
     killer: {
       kind: 'tests',
-      files: ['test/metadata/decisions/decide-hand-over.test.ts'],
+      files: ['test/core/metadata/decisions/decide-hand-over.test.ts'],
       expected: /each leader stays/,
       reason:
         'the simulation cuts only what a partition can do without, so that there is always a better leader',

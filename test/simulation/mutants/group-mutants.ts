@@ -7,7 +7,7 @@ export const GROUP_MUTANTS: readonly Mutant[] = [
     name: 'the position of the last record is committed instead of the next',
     item: 'TXN-12',
     edit: {
-      file: 'src/client/group/owned-partition.ts',
+      file: 'src/client/groups/owned-partition.ts',
       text: 'this.commitTarget = processedPosition',
       replacement:
         'this.commitTarget = { ...processedPosition, offset: Math.max(this.committed?.offset ?? 0, processedPosition.offset - 1) }',
@@ -19,7 +19,7 @@ export const GROUP_MUTANTS: readonly Mutant[] = [
     name: 'records are committed when they are handed out, before they are processed',
     item: 'TXN-12',
     edit: {
-      file: 'src/client/group/owned-partition.ts',
+      file: 'src/client/groups/owned-partition.ts',
       text: 'this.#pendingOffsets[0] ?? this.state.position',
       replacement: 'this.state.position',
     },
@@ -41,7 +41,7 @@ export const GROUP_MUTANTS: readonly Mutant[] = [
     name: 'a removed member may still commit',
     item: 'TXN-15',
     edit: {
-      file: 'src/groups/group.ts',
+      file: 'src/core/groups/group.ts',
       text: 'const mayCommit = this.#mayCommitPredicate(request, ctx)',
       replacement:
         'const mayCommit = request.member === null ? this.#mayCommitPredicate(request, ctx) : () => true',
@@ -64,7 +64,7 @@ export const GROUP_MUTANTS: readonly Mutant[] = [
     name: 'a seek from a concurrent handler drops the unfinished records before its target',
     item: 'TXN-12',
     edit: {
-      file: 'src/client/group/assignment.ts',
+      file: 'src/client/groups/assignment.ts',
       text: "if (!this.#isConcurrent || owned.phase === 'assigning') {",
       replacement: "if (owned.phase !== 'released') {",
     },

@@ -1,5 +1,5 @@
 // A process that runs seeds, each with the mutant that its request names. seed-runner.ts bundles it with all mutants.
-import { NondeterministicApiGuard } from '../../../src/platform/node/nondeterministic-api-guard.ts'
+import { NondeterministicApiGuard } from '../../../src/io/platform/node/nondeterministic-api-guard.ts'
 import type { RunReport, RunRequest } from '../messages.ts'
 import { runKindOfSeed } from '../run-seed.ts'
 import { activateMutant } from './active-mutant.ts'

@@ -1,6 +1,6 @@
 /** One replacement of source text. */
 export interface SourceEdit {
-  /** Below the repository, such as `src/replication/isr.ts`. */
+  /** Below the repository, such as `src/core/replication/isr.ts`. */
   readonly file: string
   /** The replaced text; it occurs exactly once in the file, inside a function. */
   readonly text: string

@@ -7,7 +7,7 @@ export const PLACEMENT_MUTANTS: readonly Mutant[] = [
     name: 'new replicas are placed on cordoned brokers',
     item: 'REMOVAL',
     edit: {
-      file: 'src/metadata/cluster-image.ts',
+      file: 'src/core/metadata/cluster-image.ts',
       text: 'return !broker.cordoned',
       replacement: 'return !broker.cordoned || isBrokerActive(broker)',
     },
@@ -18,7 +18,7 @@ export const PLACEMENT_MUTANTS: readonly Mutant[] = [
     name: 'a move adds a cordoned broker',
     item: 'REMOVAL',
     edit: {
-      file: 'src/metadata/decisions/decide-reassign.ts',
+      file: 'src/core/metadata/decisions/decide-reassign.ts',
       text: 'if (broker.cordoned)',
       replacement: 'if (broker.cordoned && broker.fenced)',
     },
@@ -29,7 +29,7 @@ export const PLACEMENT_MUTANTS: readonly Mutant[] = [
     name: 'a cordoned broker that registers again gets new replicas',
     item: 'REMOVAL',
     edit: {
-      file: 'src/metadata/image-apply.ts',
+      file: 'src/core/metadata/image-apply.ts',
       text: 'previous?.cordoned === true && !isCordonedByRecovery(draft, previous)',
       replacement: 'previous?.cordoned === true && isCordonedByRecovery(draft, previous)',
     },
@@ -40,7 +40,7 @@ export const PLACEMENT_MUTANTS: readonly Mutant[] = [
     name: 'a broker is unregistered while it hosts replicas',
     item: 'REMOVAL',
     edit: {
-      file: 'src/metadata/decisions/decide-broker-removal.ts',
+      file: 'src/core/metadata/decisions/decide-broker-removal.ts',
       text: 'if (first === null) return null',
       replacement: 'if (first === null || replicas > 0) return null',
     },
@@ -51,7 +51,7 @@ export const PLACEMENT_MUTANTS: readonly Mutant[] = [
     name: 'replicas are placed as if no broker had a rack',
     item: 'RACKS',
     edit: {
-      file: 'src/metadata/placement/placement.ts',
+      file: 'src/core/metadata/placement/placement.ts',
       text: 'const hasRacks = sorted.every(({ rack }) => rack !== null)',
       replacement: 'const hasRacks = sorted.every(({ rack }) => rack === undefined)',
     },
@@ -62,7 +62,7 @@ export const PLACEMENT_MUTANTS: readonly Mutant[] = [
     name: 'partitions that are added are placed on cordoned brokers',
     item: 'REMOVAL',
     edit: {
-      file: 'src/metadata/placement/place-new-partitions.ts',
+      file: 'src/core/metadata/placement/place-new-partitions.ts',
       text: 'const all = [...image.brokers.values()].filter(mayTakeReplicas)',
       replacement:
         'const all = [...image.brokers.values()].filter((one) => firstPartitionReplicas !== null || mayTakeReplicas(one))',

@@ -7,7 +7,7 @@ export const PRODUCER_MUTANTS: readonly Mutant[] = [
     name: 'deduplication state is not replicated',
     item: 'TXN-03',
     edit: {
-      file: 'src/storage/partition-log/partition-log.ts',
+      file: 'src/io/storage/partition-log/partition-log.ts',
       text: 'this.#epochs.begin({ epoch: leaderEpoch, startOffset: this.logEndOffset })',
       replacement:
         'this.#epochs.begin({ epoch: leaderEpoch, startOffset: this.logEndOffset }); this.producers.state.restore({ entries: new Map(), evicted: [] })',
@@ -19,13 +19,13 @@ export const PRODUCER_MUTANTS: readonly Mutant[] = [
     name: 'a truncated batch still counts as stored',
     item: 'TXN-03',
     edit: {
-      file: 'src/storage/append/log-producers.ts',
+      file: 'src/io/storage/append/log-producers.ts',
       text: 'this.state.truncateTo(endOffset)',
       replacement: '',
     },
     killer: {
       kind: 'tests',
-      files: ['test/storage/append/log-producers.slow.test.ts'],
+      files: ['test/io/storage/append/log-producers.slow.test.ts'],
       expected: /truncated/,
       reason: 'a replica rarely leads between its truncation and the retry',
     },

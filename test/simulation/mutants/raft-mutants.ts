@@ -38,13 +38,13 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     name: 'entries of an earlier term are committed by counting',
     item: 'RAFT-03',
     edit: {
-      file: 'src/raft/step-leader.ts',
+      file: 'src/core/raft/step-leader.ts',
       text: 'if (index <= log.commitIndex || log.termAt(index) !== raft.term) return',
       replacement: 'if (index <= log.commitIndex) return',
     },
     killer: {
       kind: 'tests',
-      files: ['test/raft/step-leader.test.ts'],
+      files: ['test/core/raft/step-leader.test.ts'],
       expected: /RAFT-03/,
       reason: 'it takes leaders that fail one after the other in the middle of their first entries',
     },
@@ -54,7 +54,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     name: 'a follower cuts its log at each append, also without a conflict',
     item: 'RAFT-05',
     edit: {
-      file: 'src/raft/raft-log.ts',
+      file: 'src/core/raft/raft-log.ts',
       text: 'const firstNew = entries.findIndex((entry) => !this.hasEntry(entry))',
       replacement: 'const firstNew = entries.length === 0 ? -1 : 0',
     },
@@ -97,13 +97,13 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     name: 'a follower commits up to the end of its own log',
     item: 'RAFT-07',
     edit: {
-      file: 'src/raft/step-follower.ts',
+      file: 'src/core/raft/step-follower.ts',
       text: 'log.commitTo(Math.min(message.commitIndex, lastIndex))',
       replacement: 'log.commitTo(Math.min(message.commitIndex, log.last.index))',
     },
     killer: {
       kind: 'tests',
-      files: ['test/raft/step-follower.test.ts'],
+      files: ['test/core/raft/step-follower.test.ts'],
       expected: /RAFT-07/,
       reason:
         'an append holds up to 4,096 entries, so one that ends before a stale tail while more is committed needs a metadata log longer than a simulated one',
@@ -114,13 +114,13 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     name: 'a change of voters before an entry of the term is committed',
     item: 'RAFT-20',
     edit: {
-      file: 'src/raft/propose.ts',
+      file: 'src/core/raft/propose.ts',
       text: "if (log.commitIndex < leadership.termStartIndex) return 'term-not-committed'",
       replacement: "if (log.commitIndex < 0) return 'term-not-committed'",
     },
     killer: {
       kind: 'tests',
-      files: ['test/raft/scenarios.test.ts'],
+      files: ['test/core/raft/scenarios.test.ts'],
       expected: /voters-change-of-two-leaders/,
       reason:
         'two leaders in a row must change the voters before they commit anything; the simulation of the core alone meets that in one of some hundred runs',
@@ -131,13 +131,13 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     name: 'a write that ends in a later term still counts',
     item: 'RAFT-10',
     edit: {
-      file: 'src/raft/raft-node.ts',
+      file: 'src/core/raft/raft-node.ts',
       text: '    if (token.term < raft.term) return\n',
       replacement: '',
     },
     killer: {
       kind: 'tests',
-      files: ['test/raft/raft-node.test.ts', 'test/raft/step-leader.test.ts'],
+      files: ['test/core/raft/raft-node.test.ts', 'test/core/raft/step-leader.test.ts'],
       expected: /RAFT-10/,
       reason:
         'a stale completion counts for something only while the same entry is overwritten, put back and written again, within one write to the disk',
@@ -160,13 +160,13 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     name: 'a read without a round of the quorum',
     item: 'RAFT-31',
     edit: {
-      file: 'src/raft/step-leader.ts',
+      file: 'src/core/raft/step-leader.ts',
       text: 'majorityValue(acknowledged)',
       replacement: 'Math.max(...acknowledged)',
     },
     killer: {
       kind: 'tests',
-      files: ['test/raft/scenarios.test.ts'],
+      files: ['test/core/raft/scenarios.test.ts'],
       expected: /read-index/,
       reason:
         'only the description of the quorum is read in this way, and no client of the simulation asks for it',

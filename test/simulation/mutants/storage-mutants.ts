@@ -10,13 +10,13 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     name: 'recovery truncates where a checksum is wrong, whatever follows',
     item: 'STO-05, JEP-18',
     edit: {
-      file: 'src/storage/segment/segment-recovery.ts',
+      file: 'src/io/storage/segment/segment-recovery.ts',
       text: 'if (later === null) return',
       replacement: 'if (later === null || later.baseOffset >= 0) return',
     },
     killer: {
       kind: 'tests',
-      files: ['test/storage/segment/recovery.slow.test.ts'],
+      files: ['test/io/storage/segment/recovery.slow.test.ts'],
       expected: /damage, not a torn tail/,
       reason: 'whole clusters find it (INV-5, dead-flip), but rarely',
     },
@@ -26,7 +26,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     name: 'directories that are not known are deleted',
     item: 'STO-24',
     edit: {
-      file: 'src/storage/directory/topic-directories.ts',
+      file: 'src/io/storage/directory/topic-directories.ts',
       text: "log.warn('unknown-file-left-alone', { path: topicPath })",
       replacement: 'await removeTree(fileSystem, topicPath)',
     },
@@ -37,7 +37,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     name: 'an fsync that failed is tried again',
     item: 'STO-12',
     edit: {
-      file: 'src/storage/files/fsync-guarded-file-system.ts',
+      file: 'src/io/storage/files/fsync-guarded-file-system.ts',
       text: `        if (!isOutOfDescriptors(error)) guard.failure.markFailed(error)
         throw error
 `,
@@ -47,7 +47,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     },
     killer: {
       kind: 'tests',
-      files: ['test/storage/append/group-commit.test.ts'],
+      files: ['test/io/storage/append/group-commit.test.ts'],
       expected: /STO-12: the n-th fsync/,
       reason: 'whole clusters find it, but rarely',
     },
@@ -57,7 +57,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     name: 'a file that was replaced is not synced in its directory',
     item: 'STO-14',
     edit: {
-      file: 'src/storage/files/atomic-file.ts',
+      file: 'src/io/storage/files/atomic-file.ts',
       text: `      await this.#fileSystem.syncDirectory(directoryOf(this.path))
     } finally {
 `,
@@ -65,7 +65,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     },
     killer: {
       kind: 'tests',
-      files: ['test/storage/directory-sweep.slow.test.ts', 'test/storage/files/atomic-file.test.ts'],
+      files: ['test/io/storage/directory-sweep.slow.test.ts', 'test/io/storage/files/atomic-file.test.ts'],
       expected: /STO-1[45]/,
       reason: 'whole clusters find it, but rarely',
     },
@@ -75,7 +75,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     name: 'an fsync counts for what was written while it ran',
     item: 'STO-31',
     edit: {
-      file: 'src/storage/append/flusher.ts',
+      file: 'src/io/storage/append/flusher.ts',
       text: `          coveredOffset = this.#writtenOffset
         })
 `,
@@ -91,7 +91,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     name: 'the mark of a clean stop is written before the logs are flushed',
     item: 'STO-20',
     edit: {
-      file: 'src/storage/log-directory.ts',
+      file: 'src/io/storage/log-directory.ts',
       text: 'const flush = !failure.hasFailed\n',
       replacement: `const flush = !failure.hasFailed
       if (options.cleanBrokerEpoch !== null) await this.#files.writeCleanShutdown(options.cleanBrokerEpoch)
@@ -99,7 +99,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     },
     killer: {
       kind: 'tests',
-      files: ['test/storage/log-directory.test.ts'],
+      files: ['test/io/storage/log-directory.test.ts'],
       expected: /STO-20/,
       reason:
         'with flush.messages=1 all that counts is fsynced long before the stop, and simulated topics with more meet no crash',
@@ -122,7 +122,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     name: 'a broker believes its clock although the controllers show another time',
     item: 'STO-25',
     edit: {
-      file: 'src/log/wall-clock-validator.ts',
+      file: 'src/core/log/wall-clock-validator.ts',
       text: 'if (problem !== null) return problem',
       replacement: 'if (now.monotonicMs < 0) return problem',
     },
@@ -131,7 +131,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
 ]
 
 function journalTest(expected: RegExp, reason = 'whole clusters find it, but rarely'): TestKiller {
-  return { kind: 'tests', files: ['test/storage/journal/journal-recovery.test.ts'], expected, reason }
+  return { kind: 'tests', files: ['test/io/storage/journal/journal-recovery.test.ts'], expected, reason }
 }
 
 const HIDDEN_BY_REPLICATION = 'a follower truncates the revived records again'
@@ -142,7 +142,7 @@ export const JOURNAL_MUTANTS: readonly Mutant[] = [
     name: 'replay skips the first entry',
     item: 'ADR 40',
     edit: {
-      file: 'src/storage/directory/journal-replay.ts',
+      file: 'src/io/storage/directory/journal-replay.ts',
       text: "if (entry.kind === 'fence' || isVoid || directory === undefined) continue",
       replacement:
         "if (entry.kind === 'fence' || isVoid || directory === undefined || entries++ === 0) continue",
@@ -154,7 +154,7 @@ export const JOURNAL_MUTANTS: readonly Mutant[] = [
     name: 'a journal write counts as a flush',
     item: 'ADR 40',
     edit: {
-      file: 'src/storage/journal/journal-writer.ts',
+      file: 'src/io/storage/journal/journal-writer.ts',
       text: 'await file.writeSectors(sectors, sequence, isWriteThrough)',
       replacement: 'await file.writeSectors(sectors, sequence, false)',
     },
@@ -165,7 +165,7 @@ export const JOURNAL_MUTANTS: readonly Mutant[] = [
     name: 'a truncation does not fence the entries of its log',
     item: 'ADR 40',
     edit: {
-      file: 'src/storage/partition-log/log-truncation.ts',
+      file: 'src/io/storage/partition-log/log-truncation.ts',
       text: 'await writer.journalAppender.syncAndFence()',
       replacement: 'await writer.journalAppender.syncSegment()',
     },
@@ -176,7 +176,7 @@ export const JOURNAL_MUTANTS: readonly Mutant[] = [
     name: 'a deleted partition does not fence its entries',
     item: 'ADR 40',
     edit: {
-      file: 'src/storage/partition-log/partition-log.ts',
+      file: 'src/io/storage/partition-log/partition-log.ts',
       text: 'await this.#writer.journalAppender.fence().catch(() => {})',
       replacement: '',
     },
@@ -187,7 +187,7 @@ export const JOURNAL_MUTANTS: readonly Mutant[] = [
     name: 'a fence is written only once',
     item: 'ADR 40',
     edit: {
-      file: 'src/storage/journal/journal.ts',
+      file: 'src/io/storage/journal/journal.ts',
       text: 'copy < FENCE_SECTORS &&',
       replacement: 'copy < 1 &&',
     },
@@ -198,7 +198,7 @@ export const JOURNAL_MUTANTS: readonly Mutant[] = [
     name: 'replay takes sectors of an earlier generation',
     item: 'ADR 40',
     edit: {
-      file: 'src/storage/journal/journal-format.ts',
+      file: 'src/io/storage/journal/journal-format.ts',
       text: "if (getSequence(view, CRC_BYTES) !== sequence) return { state: 'stale' }",
       replacement: '',
     },
@@ -209,7 +209,7 @@ export const JOURNAL_MUTANTS: readonly Mutant[] = [
     name: 'a checkpoint frees entries without an fsync of their segments',
     item: 'ADR 40',
     edit: {
-      file: 'src/storage/journal/journal.ts',
+      file: 'src/io/storage/journal/journal.ts',
       text: '(log) => log.syncSegment()',
       replacement: '(log) => log.writeBack()',
     },
@@ -220,7 +220,7 @@ export const JOURNAL_MUTANTS: readonly Mutant[] = [
     name: 'corruption in the journal leaves the replicas electable',
     item: 'ADR 40',
     edit: {
-      file: 'src/storage/directory/journal-manager.ts',
+      file: 'src/io/storage/directory/journal-manager.ts',
       text: 'await this.#flagLogs([...logDirectories.values()], { endLost: true })',
       replacement: '',
     },
@@ -231,7 +231,7 @@ export const JOURNAL_MUTANTS: readonly Mutant[] = [
     name: 'a journaled record counts as flushed before the large batch ahead of it',
     item: 'ADR 40',
     edit: {
-      file: 'src/storage/append/flusher.ts',
+      file: 'src/io/storage/append/flusher.ts',
       text: 'Math.min(this.#journalSyncedOffset, this.#bypassedStartOffset)',
       replacement: 'this.#journalSyncedOffset',
     },
@@ -242,7 +242,7 @@ export const JOURNAL_MUTANTS: readonly Mutant[] = [
     name: 'replay writes after a large batch that was lost',
     item: 'ADR 40',
     edit: {
-      file: 'src/storage/directory/journal-replay.ts',
+      file: 'src/io/storage/directory/journal-replay.ts',
       text: 'this.isTorn = witness === 0',
       replacement: '',
     },
@@ -253,7 +253,7 @@ export const JOURNAL_MUTANTS: readonly Mutant[] = [
     name: 'replay writes into sealed segments',
     item: 'ADR 40',
     edit: {
-      file: 'src/storage/directory/journal-replay.ts',
+      file: 'src/io/storage/directory/journal-replay.ts',
       text: 'first.segmentBaseOffset === lastBaseOffset)',
       replacement: 'first.segmentBaseOffset <= lastBaseOffset)',
     },

@@ -1,6 +1,6 @@
 // Finds the records that still exist after a disaster. It reads the files and the bucket, because the cluster's own view would prove nothing.
-import { batchSizeOf, HEADER_BYTES } from '../../../src/record/batch-format.ts'
-import { readBatchHeader } from '../../../src/record/batch-reader.ts'
+import { batchSizeOf, HEADER_BYTES } from '../../../src/formats/record/batch-format.ts'
+import { readBatchHeader } from '../../../src/formats/record/batch-reader.ts'
 import type { RunningNodeView } from '../../../src/testing/simulation/simulated-cluster.ts'
 import { storedBatches } from '../invariants/latest-records.ts'
 import { type PartitionName, recordKey, type StoredRecord } from './ledger.ts'

@@ -1,11 +1,13 @@
 // Failures beyond what a cluster tolerates. What they destroy is excused, and whatever survives them must also survive the remedy.
 
-import type { ClusterImage } from '../../../src/metadata/cluster-image.ts'
+import type { ClusterImage } from '../../../src/core/metadata/cluster-image.ts'
+import { decodeManifest, type ManifestReference, rootOf } from '../../../src/core/object-storage/manifest.ts'
+import { partitionDirectory } from '../../../src/core/object-storage/object-names.ts'
+import { createNodeCpu } from '../../../src/io/platform/node/node-cpu.ts'
+import { JOURNAL_FILE } from '../../../src/io/storage/journal/journal-format.ts'
 import type { NodeId } from '../../../src/model/ids.ts'
-import { createNodeCpu } from '../../../src/platform/node/node-cpu.ts'
 import { joinRecoveredCluster } from '../../../src/server/recovery/join-recovered-cluster.ts'
 import { recoverDirectory } from '../../../src/server/recovery/recover-directory.ts'
-import { JOURNAL_FILE } from '../../../src/storage/journal/journal-format.ts'
 import { MemoryProcess } from '../../../src/testing/process/memory-process.ts'
 import {
   randomChance,
@@ -15,11 +17,9 @@ import {
 } from '../../../src/testing/process/random-choices.ts'
 import { DATA_DIR } from '../../../src/testing/simulation/simulated-cluster.ts'
 import { TraceLog } from '../../../src/testing/simulation/trace-log.ts'
-import { decodeManifest, type ManifestReference, rootOf } from '../../../src/tiering/manifest.ts'
-import { partitionDirectory } from '../../../src/tiering/object-names.ts'
 import { demand } from '../invariants/violation.ts'
+import { BUCKET } from '../object-storage/tiering-plan.ts'
 import { sleep } from '../run/operator.ts'
-import { BUCKET } from '../tiering/tiering-plan.ts'
 import type { Application } from './application.ts'
 import { AvailableCopies, recordsIn } from './available-copies.ts'
 import { recordKey, type StoredRecord } from './ledger.ts'

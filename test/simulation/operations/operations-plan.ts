@@ -2,8 +2,8 @@
 import type { Random } from '../../../src/base/random.ts'
 import type { FaultName } from '../../../src/testing/cluster/faults.ts'
 import { randomChance, randomElement, randomIntBetween } from '../../../src/testing/process/random-choices.ts'
+import { STORE_URL } from '../object-storage/tiering-plan.ts'
 import type { SimulationPlan } from '../run/simulation-plan.ts'
-import { STORE_URL } from '../tiering/tiering-plan.ts'
 
 /** Has the default replication factor. */
 export const ORDERS = 'orders'

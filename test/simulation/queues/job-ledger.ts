@@ -1,6 +1,7 @@
 // What the producers sent, what the handlers did, and what the logs got. It checks the rules LOST-JOB and ABORTED-READ.
+
+import type { RecordView } from '../../../src/formats/record/batch-reader.ts'
 import { parseDeadLetter } from '../../../src/model/queues/dead-letter-format.ts'
-import type { RecordView } from '../../../src/record/batch-reader.ts'
 import { demand } from '../invariants/violation.ts'
 import { outcomeOf, type PartitionModel } from '../modelled/partition-model.ts'
 import { recordId } from '../modelled/record-ids.ts'

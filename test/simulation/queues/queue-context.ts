@@ -1,5 +1,5 @@
 // What the clients of a run with queues share.
-import type { TopicPartitionKey } from '../../../src/history/history.ts'
+import type { TopicPartitionKey } from '../../../src/core/history-checker/history.ts'
 import type { SideLoadOptions } from '../run/side-load.ts'
 import type { QueuesPlan } from '../run/simulation-plan.ts'
 import type { DeliveryLedger } from './delivery-ledger.ts'

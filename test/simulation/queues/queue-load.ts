@@ -1,10 +1,10 @@
 // The clients of a run with queues and timers, and the order of its checks once the faults are over.
-import { CLOCK_JUMP_THRESHOLD_MS } from '../../../src/log/wall-clock-validator.ts'
+import { CLOCK_JUMP_THRESHOLD_MS } from '../../../src/core/log/wall-clock-validator.ts'
+import type { RecordView } from '../../../src/formats/record/batch-reader.ts'
 import { OFFSETS_TOPIC } from '../../../src/model/group-names.ts'
 import type { NodeId } from '../../../src/model/ids.ts'
 import { TIMER_HEADERS } from '../../../src/model/timers/timer-headers.ts'
 import { TIMERS_TOPIC, TRANSACTIONS_TOPIC } from '../../../src/model/topic-name.ts'
-import type { RecordView } from '../../../src/record/batch-reader.ts'
 import { randomElement, randomExponential } from '../../../src/testing/process/random-choices.ts'
 import type { RunningNodeView, SimulatedClient } from '../../../src/testing/simulation/simulated-cluster.ts'
 import { LogObserver } from '../modelled/log-observer.ts'

@@ -1,7 +1,7 @@
 // A worker of a queue. Its handler succeeds, fails, gives up, stalls and blocks its process.
 import type { Random } from '../../../src/base/random.ts'
-import { PermanentError } from '../../../src/client/group/permanent-error.ts'
-import { RetryLater } from '../../../src/client/queue/retry-later.ts'
+import { PermanentError } from '../../../src/client/groups/permanent-error.ts'
+import { RetryLater } from '../../../src/client/queues/retry-later.ts'
 import { text } from '../../../src/client/typed/text-codecs.ts'
 import {
   randomChance,

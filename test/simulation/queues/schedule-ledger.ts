@@ -1,7 +1,8 @@
 // Checks the history of each schedule in the timer topic against its runs in the target (JOB-06). The schedules never change their
 // pattern and skip no late run, so a due time may only be left by publishing it.
+
+import type { RecordView } from '../../../src/formats/record/batch-reader.ts'
 import { PUBLISHED_TIMER_HEADERS } from '../../../src/model/timers/timer-headers.ts'
-import type { RecordView } from '../../../src/record/batch-reader.ts'
 import { demand } from '../invariants/violation.ts'
 import { type ModelRecord, outcomeOf, type PartitionModel } from '../modelled/partition-model.ts'
 

@@ -1,8 +1,8 @@
 // Schedules that the producers write again and again, as services do at each start, and mostly around a due time.
 import type { Random } from '../../../src/base/random.ts'
 import { text } from '../../../src/client/node.ts'
+import type { RecordView } from '../../../src/formats/record/batch-reader.ts'
 import { TIMERS_TOPIC } from '../../../src/model/topic-name.ts'
-import type { RecordView } from '../../../src/record/batch-reader.ts'
 import {
   randomChance,
   randomElement,

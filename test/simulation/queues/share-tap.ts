@@ -1,11 +1,16 @@
 // Reads the share fetches and acknowledgements at the brokers' ends of their connections, and enters them into the ledger.
+
+import type { RequestOf } from '../../../src/formats/protocol/api.ts'
+import { fromWireError, type WireError } from '../../../src/formats/protocol/error-schema.ts'
+import {
+  closeShareSession,
+  shareAcknowledge,
+  shareFetch,
+} from '../../../src/formats/protocol/queues/share-fetch.ts'
+import { decodeRequestBody, decodeResponseBody } from '../../../src/formats/protocol/wire/codec.ts'
+import { decodeFrame, FRAME_KIND, type Frame } from '../../../src/formats/protocol/wire/frame.ts'
 import type { TopicPartition } from '../../../src/model/ids.ts'
 import { HEADER_MAX_BYTES } from '../../../src/model/limits.ts'
-import type { RequestOf } from '../../../src/protocol/api.ts'
-import { fromWireError, type WireError } from '../../../src/protocol/error-schema.ts'
-import { closeShareSession, shareAcknowledge, shareFetch } from '../../../src/protocol/queues/share-fetch.ts'
-import { decodeRequestBody, decodeResponseBody } from '../../../src/protocol/wire/codec.ts'
-import { decodeFrame, FRAME_KIND, type Frame } from '../../../src/protocol/wire/frame.ts'
 import type { ChannelTap } from '../../../src/testing/network/simulated-channel.ts'
 import type { SimulatedNode } from '../../../src/testing/simulation/simulated-node.ts'
 import type {

@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest'
 import { seededRandom } from '../../../src/base/random.ts'
-import type { ClusterImage } from '../../../src/metadata/cluster-image.ts'
-import { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
+import type { ClusterImage } from '../../../src/core/metadata/cluster-image.ts'
+import { MemoryFileSystem } from '../../../src/io/storage/files/memory-file-system.ts'
 import type { SimulatedNode } from '../../../src/testing/simulation/simulated-node.ts'
-import { cpu, stamped } from '../../storage/fixtures.ts'
+import { cpu, stamped } from '../../io/storage/fixtures.ts'
 import { BitFlips, type BitFlipsOptions } from './bit-flips.ts'
 
 const TOPIC_ID = 'AAAAAAAAAAAAAAAAAAAAAA'

@@ -2,15 +2,15 @@
 // must have the same records intact and keep them, or no replica could repair the damage.
 import type { ChecksumsAndCodecs } from '../../../src/base/cpu.ts'
 import type { Random } from '../../../src/base/random.ts'
-import type { ClusterImage, PartitionImage, TopicImage } from '../../../src/metadata/cluster-image.ts'
-import type { NodeId } from '../../../src/model/ids.ts'
+import type { ClusterImage, PartitionImage, TopicImage } from '../../../src/core/metadata/cluster-image.ts'
 import {
   ATTRIBUTES_POSITION,
   batchSizeOf,
   crcOf,
   HEADER_BYTES,
   nextOffsetOf,
-} from '../../../src/record/batch-format.ts'
+} from '../../../src/formats/record/batch-format.ts'
+import type { NodeId } from '../../../src/model/ids.ts'
 import { randomChance, randomElement } from '../../../src/testing/process/random-choices.ts'
 import { DATA_DIR, type SimulatedCluster } from '../../../src/testing/simulation/simulated-cluster.ts'
 import type { SimulatedDisk } from '../../../src/testing/simulation/simulated-disk.ts'

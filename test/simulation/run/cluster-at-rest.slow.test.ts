@@ -1,6 +1,6 @@
 import { beforeEach, describe, expect, it } from 'vitest'
 import type { SimulatedCluster } from '../../../src/testing/simulation/simulated-cluster.ts'
-import { batchOf, record, utf8 } from '../../record/batches.ts'
+import { batchOf, record, utf8 } from '../../formats/record/batches.ts'
 import {
   batch,
   clusterImage,

@@ -1,9 +1,9 @@
 // The state that a cluster must reach once all faults are over: all nodes are back, all replicas are equal, no topic is lost
 // (SIM-12, SIM-14).
 import type { Partition } from '../../../src/broker/partition/partition.ts'
-import type { ClusterImage } from '../../../src/metadata/cluster-image.ts'
-import { minIsrOf } from '../../../src/metadata/eligible-replicas.ts'
-import { flushMessagesOf, topicConfigOf } from '../../../src/metadata/settings/topic-configs.ts'
+import type { ClusterImage } from '../../../src/core/metadata/cluster-image.ts'
+import { minIsrOf } from '../../../src/core/metadata/eligible-replicas.ts'
+import { flushMessagesOf, topicConfigOf } from '../../../src/core/metadata/settings/topic-configs.ts'
 import type { NodeId } from '../../../src/model/ids.ts'
 import { activeControllerImage, unhealthyReason } from '../../../src/testing/simulation/cluster-health.ts'
 import { DATA_DIR, type SimulatedCluster } from '../../../src/testing/simulation/simulated-cluster.ts'

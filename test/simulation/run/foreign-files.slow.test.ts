@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
 import { seededRandom } from '../../../src/base/random.ts'
-import { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
+import { MemoryFileSystem } from '../../../src/io/storage/files/memory-file-system.ts'
 import type { SimulatedNode } from '../../../src/testing/simulation/simulated-node.ts'
 import { violationOf } from '../invariants/fixtures.ts'
 import { ForeignFiles } from './foreign-files.ts'

@@ -1,10 +1,10 @@
 // A failure that a partition can survive: lost links between some of its replicas, or one full disk. The controller reaches every
 // broker and all brokers are alive, so no fencing ends the failure.
 import type { Random } from '../../../src/base/random.ts'
-import type { TopicPartitionKey } from '../../../src/history/history.ts'
-import { topicPartitionKey } from '../../../src/history/history-key.ts'
-import type { ClusterImage, PartitionImage, TopicImage } from '../../../src/metadata/cluster-image.ts'
-import { minIsrOf } from '../../../src/metadata/eligible-replicas.ts'
+import type { TopicPartitionKey } from '../../../src/core/history-checker/history.ts'
+import { topicPartitionKey } from '../../../src/core/history-checker/history-key.ts'
+import type { ClusterImage, PartitionImage, TopicImage } from '../../../src/core/metadata/cluster-image.ts'
+import { minIsrOf } from '../../../src/core/metadata/eligible-replicas.ts'
 import type { NodeId } from '../../../src/model/ids.ts'
 import type { SimulatedNetwork } from '../../../src/testing/network/simulated-network.ts'
 import { randomElement, shuffled } from '../../../src/testing/process/random-choices.ts'

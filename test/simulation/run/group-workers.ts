@@ -2,8 +2,8 @@
 // coordinator.
 
 import type { Random } from '../../../src/base/random.ts'
-import type { GroupConsumer } from '../../../src/client/group/group-consumer.ts'
-import type { RecordHandler } from '../../../src/client/group/run-options.ts'
+import type { GroupConsumer } from '../../../src/client/groups/group-consumer.ts'
+import type { RecordHandler } from '../../../src/client/groups/run-options.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
 import {
   randomChance,

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { seededRandom } from '../../../src/base/random.ts'
-import type { ClusterImage, PartitionImage } from '../../../src/metadata/cluster-image.ts'
+import type { ClusterImage, PartitionImage } from '../../../src/core/metadata/cluster-image.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
 import { KeptCopies, type WantedMove } from './kept-copies.ts'
 import { type CopiesOperatorOptions, changeRoles, moveReplicas } from './operator.ts'

@@ -1,6 +1,6 @@
 // Knows which members of an ISR keep their copy, whatever becomes of moves and role changes in progress. These take copies away
 // while other copies have flipped bits or lost disks. If only a damaged copy remained, no replica could repair it.
-import type { ClusterImage, PartitionImage } from '../../../src/metadata/cluster-image.ts'
+import type { ClusterImage, PartitionImage } from '../../../src/core/metadata/cluster-image.ts'
 import type { NodeId, PartitionIndex, TopicName } from '../../../src/model/ids.ts'
 
 /** A move that an operator wants. */

@@ -2,7 +2,11 @@
 
 import type { Random } from '../../../src/base/random.ts'
 import { text } from '../../../src/client/typed/text-codecs.ts'
-import { type ClusterImage, isInIsrOrElr, type PartitionImage } from '../../../src/metadata/cluster-image.ts'
+import {
+  type ClusterImage,
+  isInIsrOrElr,
+  type PartitionImage,
+} from '../../../src/core/metadata/cluster-image.ts'
 import type { NodeId } from '../../../src/model/ids.ts'
 import type { SimulatedNetwork } from '../../../src/testing/network/simulated-network.ts'
 import { randomElement, shuffled } from '../../../src/testing/process/random-choices.ts'

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { checkTopicConfigs } from '../../../src/metadata/settings/topic-configs.ts'
+import { checkTopicConfigs } from '../../../src/core/metadata/settings/topic-configs.ts'
 import { PARTITIONS_PER_TOPIC_MAX } from '../../../src/model/limits.ts'
 import { readConfig } from '../../../src/server/config.ts'
 import { FAULT_NAMES, type FaultName } from '../../../src/testing/simulation/nemesis.ts'

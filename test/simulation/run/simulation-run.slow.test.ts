@@ -1,5 +1,5 @@
 import { afterEach, describe, expect, it, vi } from 'vitest'
-import { NondeterministicApiGuard } from '../../../src/platform/node/nondeterministic-api-guard.ts'
+import { NondeterministicApiGuard } from '../../../src/io/platform/node/nondeterministic-api-guard.ts'
 import { FAULT_NAMES } from '../../../src/testing/simulation/nemesis.ts'
 import { ClusterInvariants } from '../invariants/cluster-invariants.ts'
 import { InvariantViolation } from '../invariants/violation.ts'

@@ -1,11 +1,11 @@
 // Runs one seed: a cluster under load and faults, then the same cluster without faults, and the checks of the recorded history.
 
 import { UNREGISTERED_REASON } from '../../../src/broker/cluster/broker-lifecycle.ts'
-import { checkHistory } from '../../../src/history/check-history.ts'
-import type { TopicPartitionKey } from '../../../src/history/history.ts'
-import { parseTopicPartitionKey, topicPartitionKey } from '../../../src/history/history-key.ts'
+import { checkHistory } from '../../../src/core/history-checker/check-history.ts'
+import type { TopicPartitionKey } from '../../../src/core/history-checker/history.ts'
+import { parseTopicPartitionKey, topicPartitionKey } from '../../../src/core/history-checker/history-key.ts'
+import { createNodeCpu } from '../../../src/io/platform/node/node-cpu.ts'
 import type { NodeId, Offset } from '../../../src/model/ids.ts'
-import { createNodeCpu } from '../../../src/platform/node/node-cpu.ts'
 import type { SimulatedNetwork } from '../../../src/testing/network/simulated-network.ts'
 import { randomChance } from '../../../src/testing/process/random-choices.ts'
 import {
@@ -23,10 +23,10 @@ import type {
 } from '../../../src/testing/simulation/simulation-kernel.ts'
 import { ClusterInvariants } from '../invariants/cluster-invariants.ts'
 import { StaleLeaders } from '../invariants/stale-leaders.ts'
+import { storeSettings } from '../object-storage/tiering-plan.ts'
 import { planOfSeed } from '../plan-of-seed.ts'
 import { hasWaitingRetention } from '../queues/waiting-retention.ts'
 import { slowDown } from '../slow/slowness.ts'
-import { storeSettings } from '../tiering/tiering-plan.ts'
 import { accessSettings, loginOf } from './access.ts'
 import { BitFlips } from './bit-flips.ts'
 import { ClusterAtRest } from './cluster-at-rest.ts'

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import type { ClusterImage } from '../../../src/metadata/cluster-image.ts'
+import type { ClusterImage } from '../../../src/core/metadata/cluster-image.ts'
 import { SpareNodes, type SpareNodesOptions } from './spare-nodes.ts'
 
 interface Situation {

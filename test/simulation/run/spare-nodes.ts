@@ -1,7 +1,7 @@
 // Finds nodes and disks that a cluster can lose: all committed records stay, and the other nodes can go on.
 import type { Random } from '../../../src/base/random.ts'
-import { type ClusterImage, nonObserverReplicas } from '../../../src/metadata/cluster-image.ts'
-import { minIsrOf } from '../../../src/metadata/eligible-replicas.ts'
+import { type ClusterImage, nonObserverReplicas } from '../../../src/core/metadata/cluster-image.ts'
+import { minIsrOf } from '../../../src/core/metadata/eligible-replicas.ts'
 import type { BrokerEpoch, NodeId } from '../../../src/model/ids.ts'
 import type { SimulatedCluster } from '../../../src/testing/simulation/simulated-cluster.ts'
 import type { SimulatedNode } from '../../../src/testing/simulation/simulated-node.ts'

@@ -1,7 +1,7 @@
 // What the clients of a run with transactions share.
 import type { Random } from '../../../src/base/random.ts'
 import type { ProducerRecord } from '../../../src/client/common/records.ts'
-import type { TopicPartitionKey } from '../../../src/history/history.ts'
+import type { TopicPartitionKey } from '../../../src/core/history-checker/history.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
 import { randomChance } from '../../../src/testing/process/random-choices.ts'
 import type { RecordedProcessOptions } from '../../../src/testing/recording/recorded-process.ts'

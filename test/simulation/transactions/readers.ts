@@ -1,7 +1,7 @@
 // Consumers and point reads with read_committed, on leaders and followers. Each result is compared with the partition model.
 import type { Random } from '../../../src/base/random.ts'
 import type { ConsumerRecord, Receipt } from '../../../src/client/common/records.ts'
-import type { SendOrPollMicroOp } from '../../../src/history/history.ts'
+import type { SendOrPollMicroOp } from '../../../src/core/history-checker/history.ts'
 import { randomElement, randomExponential } from '../../../src/testing/process/random-choices.ts'
 import type { SimulatedClient } from '../../../src/testing/simulation/simulated-cluster.ts'
 import { demand } from '../invariants/violation.ts'

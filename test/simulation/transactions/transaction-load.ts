@@ -1,5 +1,5 @@
 // The clients of a run with transactions, and the order of its checks once the faults are over.
-import { checkHistory } from '../../../src/history/check-history.ts'
+import { checkHistory } from '../../../src/core/history-checker/check-history.ts'
 import { OFFSETS_TOPIC } from '../../../src/model/group-names.ts'
 import { TRANSACTIONS_TOPIC } from '../../../src/model/topic-name.ts'
 import type { RunningNodeView, SimulatedClient } from '../../../src/testing/simulation/simulated-cluster.ts'

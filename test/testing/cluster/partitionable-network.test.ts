@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest'
+import { CLOSE_CODES } from '../../../src/io/net/close-codes.ts'
+import { MemoryNetwork } from '../../../src/io/net/memory-transport.ts'
+import type { Channel, Listener } from '../../../src/io/net/transport.ts'
+import { createNodeClock } from '../../../src/io/platform/node/node-clock.ts'
 import { KEEPALIVE_TIMEOUT_MS } from '../../../src/model/limits.ts'
-import { CLOSE_CODES } from '../../../src/net/close-codes.ts'
-import { MemoryNetwork } from '../../../src/net/memory-transport.ts'
-import type { Channel, Listener } from '../../../src/net/transport.ts'
-import { createNodeClock } from '../../../src/platform/node/node-clock.ts'
 import {
   type KillableEndpoint,
   PartitionableNetwork,

@@ -1,6 +1,6 @@
 import type { Clock, Timer } from '../../../src/base/clock.ts'
 import { seededRandom } from '../../../src/base/random.ts'
-import type { Listener, ListenerFactory, Transport } from '../../../src/net/transport.ts'
+import type { Listener, ListenerFactory, Transport } from '../../../src/io/net/transport.ts'
 import {
   SimulatedNetwork,
   type SimulatedNetworkOptions,

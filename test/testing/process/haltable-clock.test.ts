@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { createNodeClock } from '../../../src/platform/node/node-clock.ts'
+import { createNodeClock } from '../../../src/io/platform/node/node-clock.ts'
 import { HaltableClock } from '../../../src/testing/process/haltable-clock.ts'
 import { ManualClock } from '../../../src/testing/process/manual-clock.ts'
 import { SimulatedClock } from '../../../src/testing/simulation/simulated-clock.ts'

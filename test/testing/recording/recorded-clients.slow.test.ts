@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
-import type { HistoryEvent } from '../../../src/history/history.ts'
-import { HistoryRecorder } from '../../../src/history/history-recorder.ts'
+import type { HistoryEvent } from '../../../src/core/history-checker/history.ts'
+import { HistoryRecorder } from '../../../src/core/history-checker/history-recorder.ts'
 import { drainPartitions, runFinalReads } from '../../../src/testing/recording/final-phase.ts'
 import { RecordedConsumer } from '../../../src/testing/recording/recorded-consumer.ts'
 import { RecordedProducer } from '../../../src/testing/recording/recorded-producer.ts'

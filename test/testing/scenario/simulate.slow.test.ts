@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest'
 import {
   NondeterministicApiGuard,
   PoisonError,
-} from '../../../src/platform/node/nondeterministic-api-guard.ts'
+} from '../../../src/io/platform/node/nondeterministic-api-guard.ts'
 import { simulate, simulateMany } from '../../../src/testing/scenario/simulate.ts'
 import type { SimulateManyOptions, SimulateOptions } from '../../../src/testing/scenario/simulate-options.ts'
 import type { Simulation } from '../../../src/testing/scenario/simulation.ts'

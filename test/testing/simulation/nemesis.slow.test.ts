@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { createNodeCpu } from '../../../src/platform/node/node-cpu.ts'
+import { createNodeCpu } from '../../../src/io/platform/node/node-cpu.ts'
 import { SimulatedNetwork } from '../../../src/testing/network/simulated-network.ts'
 import {
   FAULT_NAMES,

@@ -1,6 +1,6 @@
 import { beforeEach, describe, expect, it } from 'vitest'
 import { seededRandom } from '../../../src/base/random.ts'
-import type { FileHandle } from '../../../src/storage/files/file-system.ts'
+import type { FileHandle } from '../../../src/io/storage/files/file-system.ts'
 import { SimulatedClock } from '../../../src/testing/simulation/simulated-clock.ts'
 import {
   type DiskFaults,

@@ -11,14 +11,16 @@ export const PLANTED_IMPORTS: readonly Planted[] = [
   {
     rule: 'import-table',
     name: 'a core imports a directory of its row -> allowed',
-    files: importing('src/log/a.ts', '../record/b.ts', 'src/record/b.ts'),
+    files: importing('src/core/log/a.ts', '../../formats/record/b.ts', 'src/formats/record/b.ts'),
     findings: [],
   },
   {
     rule: 'import-table',
     name: 'a core imports a shell -> refused',
-    files: importing('src/replication/a.ts', '../broker/b.ts', 'src/broker/b.ts'),
-    findings: ['src/replication/a.ts:1 import-table: replication may import base, model, log; not broker'],
+    files: importing('src/core/replication/a.ts', '../../broker/b.ts', 'src/broker/b.ts'),
+    findings: [
+      'src/core/replication/a.ts:1 import-table: core/replication may import base, model, core/log; not broker',
+    ],
   },
   {
     rule: 'import-table',
@@ -29,8 +31,8 @@ export const PLANTED_IMPORTS: readonly Planted[] = [
   {
     rule: 'import-table',
     name: 'raft imports topics -> refused',
-    files: importing('src/raft/a.ts', '../model/b.ts', 'src/model/b.ts'),
-    findings: ['src/raft/a.ts:1 import-table: raft may import base, schema; not model'],
+    files: importing('src/core/raft/a.ts', '../../model/b.ts', 'src/model/b.ts'),
+    findings: ['src/core/raft/a.ts:1 import-table: core/raft may import base, base/schema; not model'],
   },
   {
     rule: 'import-table',
@@ -42,21 +44,21 @@ export const PLANTED_IMPORTS: readonly Planted[] = [
       'src/client/e.ts': "import { copy } from '../broker/a.ts'",
     },
     findings: [
-      'src/broker/a.ts:1 import-table: broker may import base/async, base, schema, model, protocol, record, log, raft, replication, metadata, groups, transactions, share, timers, keys, tiering, history, access, storage, net, platform, guard, remote; not controller',
-      'src/controller/c.ts:1 import-table: controller may import base/async, base, schema, model, protocol, record, log, raft, replication, metadata, groups, transactions, share, timers, keys, tiering, history, access, storage, net, platform, guard, remote; not client',
-      'src/client/e.ts:1 import-table: client may import base, base/async, schema, model, record, protocol, access, net, platform; not broker',
+      'src/broker/a.ts:1 import-table: broker may import base/async, base, base/schema, model, formats/protocol, formats/record, core/log, core/raft, core/replication, core/metadata, core/groups, core/transactions, core/queues, core/timers, core/keys, core/object-storage, core/history-checker, core/security, io/storage, io/net, io/platform, security, io/object-storage; not controller',
+      'src/controller/c.ts:1 import-table: controller may import base/async, base, base/schema, model, formats/protocol, formats/record, core/log, core/raft, core/replication, core/metadata, core/groups, core/transactions, core/queues, core/timers, core/keys, core/object-storage, core/history-checker, core/security, io/storage, io/net, io/platform, security, io/object-storage; not client',
+      'src/client/e.ts:1 import-table: client may import base, base/async, base/schema, model, formats/record, formats/protocol, core/security, io/net, io/platform; not broker',
     ],
   },
   {
     rule: 'import-table',
     name: 'a core or base itself imports base/async -> refused; an adapter does -> allowed',
     files: {
-      ...importing('src/storage/a.ts', '../base/async/b.ts', 'src/base/async/b.ts'),
-      'src/history/c.ts': "import { value } from '../base/async/b.ts'",
+      ...importing('src/io/storage/a.ts', '../../base/async/b.ts', 'src/base/async/b.ts'),
+      'src/core/history-checker/c.ts': "import { value } from '../../base/async/b.ts'",
       'src/base/d.ts': "import { value } from './async/b.ts'",
     },
     findings: [
-      'src/history/c.ts:1 import-table: history may import base, model; not base/async',
+      'src/core/history-checker/c.ts:1 import-table: core/history-checker may import base, model; not base/async',
       'src/base/d.ts:1 import-table: base may import nothing; not base/async',
     ],
   },
@@ -65,23 +67,24 @@ export const PLANTED_IMPORTS: readonly Planted[] = [
     name: 'every form of import -> seen',
     files: {
       'src/client/b.ts': 'export type T = number\nexport const value = 1',
-      'src/log/import.ts': "\nimport { value } from '../client/b.ts'",
-      'src/log/side-effect.ts': "import '../client/b.ts'",
-      'src/log/type.ts': "import type { T } from '../client/b.ts'",
-      'src/log/inline-type.ts': "import { type T } from '../client/b.ts'",
-      'src/log/import-type.ts': "export type Copy = import('../client/b.ts').T",
-      'src/log/typeof.ts': "export type Copy = typeof import('../client/b.ts')",
-      'src/log/export.ts': "export { value } from '../client/b.ts'",
-      'src/log/export-all.ts': "export * from '../client/b.ts'",
-      'src/log/export-type.ts': "export type { T } from '../client/b.ts'",
-      'src/log/dynamic.ts': "export const load = () => import('../client/b.ts')",
-      'src/log/template.ts': 'export const load = () => import(`../client/b.ts`)',
-      'src/log/equals.ts': "import b = require('../client/b.ts')",
-      'src/log/require.ts': "const b = require('../client/b.ts')",
-      'src/log/resolve.ts': "const b = require.resolve('../client/b.ts')",
-      'src/log/create-require.ts': "const load = createRequire(import.meta.url)\nload('../client/b.ts')",
-      'src/log/at-once.ts': "createRequire(import.meta.url)('../client/b.ts')",
-      'src/log/reference.ts': '/// <reference path="../client/b.ts" />',
+      'src/core/log/import.ts': "\nimport { value } from '../../client/b.ts'",
+      'src/core/log/side-effect.ts': "import '../../client/b.ts'",
+      'src/core/log/type.ts': "import type { T } from '../../client/b.ts'",
+      'src/core/log/inline-type.ts': "import { type T } from '../../client/b.ts'",
+      'src/core/log/import-type.ts': "export type Copy = import('../../client/b.ts').T",
+      'src/core/log/typeof.ts': "export type Copy = typeof import('../../client/b.ts')",
+      'src/core/log/export.ts': "export { value } from '../../client/b.ts'",
+      'src/core/log/export-all.ts': "export * from '../../client/b.ts'",
+      'src/core/log/export-type.ts': "export type { T } from '../../client/b.ts'",
+      'src/core/log/dynamic.ts': "export const load = () => import('../../client/b.ts')",
+      'src/core/log/template.ts': 'export const load = () => import(`../../client/b.ts`)',
+      'src/core/log/equals.ts': "import b = require('../../client/b.ts')",
+      'src/core/log/require.ts': "const b = require('../../client/b.ts')",
+      'src/core/log/resolve.ts': "const b = require.resolve('../../client/b.ts')",
+      'src/core/log/create-require.ts':
+        "const load = createRequire(import.meta.url)\nload('../../client/b.ts')",
+      'src/core/log/at-once.ts': "createRequire(import.meta.url)('../../client/b.ts')",
+      'src/core/log/reference.ts': '/// <reference path="../../client/b.ts" />',
     },
     findings: [
       ['import', 2],
@@ -103,23 +106,23 @@ export const PLANTED_IMPORTS: readonly Planted[] = [
       ['reference', 1],
     ].map(
       ([name, line]) =>
-        `src/log/${name}.ts:${line} import-table: log may import base, model, record; not client`,
+        `src/core/log/${name}.ts:${line} import-table: core/log may import base, model, formats/record; not client`,
     ),
   },
   {
     rule: 'import-table',
     name: 'an import of what is not there, or not in src -> refused',
     files: {
-      'src/log/a.ts': "import '../base/gone.ts'",
-      'src/log/b.ts': "import '../../test/helper.ts'",
-      'src/log/c.ts': "import '../base/d'",
+      'src/core/log/a.ts': "import '../../base/gone.ts'",
+      'src/core/log/b.ts': "import '../../../test/helper.ts'",
+      'src/core/log/c.ts': "import '../../base/d'",
       'src/base/d.ts': VALUE,
       'test/helper.ts': VALUE,
     },
     findings: [
-      "src/log/a.ts:1 import-table: '../base/gone.ts' is no TypeScript file of src",
-      "src/log/b.ts:1 import-table: '../../test/helper.ts' lies outside of src",
-      "src/log/c.ts:1 import-table: '../base/d' is no TypeScript file of src",
+      "src/core/log/a.ts:1 import-table: '../../base/gone.ts' is no TypeScript file of src",
+      "src/core/log/b.ts:1 import-table: '../../../test/helper.ts' lies outside of src",
+      "src/core/log/c.ts:1 import-table: '../../base/d' is no TypeScript file of src",
     ],
   },
   {
@@ -141,7 +144,7 @@ export const PLANTED_IMPORTS: readonly Planted[] = [
     },
     findings: [
       'src/cli/topics.ts:1 import-table: cli may not import testing here: only chaos runs and stories drive testing',
-      'src/server/c.ts:1 import-table: server may import base/async, base, schema, model, protocol, record, log, raft, replication, metadata, groups, transactions, share, timers, keys, tiering, history, access, storage, net, platform, guard, remote, broker, controller, client, kafka; not testing',
+      'src/server/c.ts:1 import-table: server may import base/async, base, base/schema, model, formats/protocol, formats/record, core/log, core/raft, core/replication, core/metadata, core/groups, core/transactions, core/queues, core/timers, core/keys, core/object-storage, core/history-checker, core/security, io/storage, io/net, io/platform, security, io/object-storage, broker, controller, client, kafka; not testing',
     ],
   },
   {
@@ -149,12 +152,12 @@ export const PLANTED_IMPORTS: readonly Planted[] = [
     name: 'the main entry re-exports records -> types only',
     files: {
       'src/index.ts':
-        "export type { T } from './record/b.ts'\nexport { value } from './record/b.ts'\nexport * from './client/c.ts'",
-      'src/record/b.ts': 'export type T = number\nexport const value = 1',
+        "export type { T } from './formats/record/b.ts'\nexport { value } from './formats/record/b.ts'\nexport * from './client/c.ts'",
+      'src/formats/record/b.ts': 'export type T = number\nexport const value = 1',
       'src/client/c.ts': 'export const other = 1',
     },
     findings: [
-      'src/index.ts:2 import-table: index may not import record here: the main entry re-exports the types of records, not their code',
+      'src/index.ts:2 import-table: index may not import formats/record here: the main entry re-exports the types of records, not their code',
     ],
   },
   {
@@ -179,7 +182,7 @@ export const PLANTED_IMPORTS: readonly Planted[] = [
     name: 'a new directory or a file beside the entry -> refused',
     files: {
       'src/index.ts': VALUE,
-      'src/net/node/a.ts': VALUE,
+      'src/io/net/node/a.ts': VALUE,
       'src/utils/b.ts': VALUE,
       'src/helpers.ts': VALUE,
     },
@@ -192,13 +195,13 @@ export const PLANTED_IMPORTS: readonly Planted[] = [
     rule: 'packages',
     name: 'each package where its row says -> allowed',
     files: {
-      'src/protocol/wire/msgpack.ts': "import { Packr } from 'msgpackr'",
-      'src/net/node/socket.ts': "import { WebSocket } from 'ws'\nimport { createServer } from 'node:http'",
+      'src/formats/protocol/wire/msgpack.ts': "import { Packr } from 'msgpackr'",
+      'src/io/net/node/socket.ts': "import { WebSocket } from 'ws'\nimport { createServer } from 'node:http'",
       'src/server/logger.ts': "import { pino } from 'pino'\nimport { parse } from 'yaml'",
       'src/cli/main.ts': "import { Command } from 'commander'\nimport { spawn } from 'node:child_process'",
-      'src/platform/node/crc.ts':
+      'src/io/platform/node/crc.ts':
         "import { createRequire } from 'node:module'\nconst require = createRequire(import.meta.url)\nrequire('@node-rs/crc32')",
-      'src/storage/files/node-file-system.ts': "import { open } from 'node:fs/promises'",
+      'src/io/storage/files/node-file-system.ts': "import { open } from 'node:fs/promises'",
       'src/client/node.ts': "import { hostname } from 'node:os'",
     },
     findings: [],
@@ -207,26 +210,26 @@ export const PLANTED_IMPORTS: readonly Planted[] = [
     rule: 'packages',
     name: 'SIM-1: files, sockets and threads outside of the adapters -> refused',
     files: {
-      'src/log/a.ts': "import { readFileSync } from 'node:fs'",
+      'src/core/log/a.ts': "import { readFileSync } from 'node:fs'",
       'src/broker/b.ts': "import { connect } from 'node:net'",
-      'src/storage/segment/segment.ts': "import { open } from 'node:fs/promises'",
-      'src/net/connection.ts': "import type { WebSocket } from 'ws'",
-      'src/record/c.ts': "import { gzip } from 'node:zlib'",
+      'src/io/storage/segment/segment.ts': "import { open } from 'node:fs/promises'",
+      'src/io/net/connection.ts': "import type { WebSocket } from 'ws'",
+      'src/formats/record/c.ts': "import { gzip } from 'node:zlib'",
       'src/testing/d.ts': "import { Worker } from 'node:worker_threads'",
       'src/client/common/options.ts': "import { env } from 'node:process'",
     },
     findings: [
-      ['src/log/a.ts', 'node:fs'],
+      ['src/core/log/a.ts', 'node:fs'],
       ['src/broker/b.ts', 'node:net'],
-      ['src/storage/segment/segment.ts', 'node:fs/promises'],
-      ['src/net/connection.ts', 'ws'],
-      ['src/record/c.ts', 'node:zlib'],
+      ['src/io/storage/segment/segment.ts', 'node:fs/promises'],
+      ['src/io/net/connection.ts', 'ws'],
+      ['src/formats/record/c.ts', 'node:zlib'],
       ['src/testing/d.ts', 'node:worker_threads'],
       ['src/client/common/options.ts', 'node:process'],
     ].map(([path, name]) => {
       const node =
-        'src/platform/node/, src/storage/files/node-busy-files.ts, src/storage/files/node-file-holds.ts, src/storage/files/node-flock-holds.ts, src/storage/files/node-file-system.ts, src/net/node/, src/remote/node/, src/server/, src/cli/, src/client/node.ts'
-      return `${path}:1 packages: '${name}' may be imported only by ${name === 'ws' ? 'src/net/node/' : node}`
+        'src/io/platform/node/, src/io/storage/files/node-busy-files.ts, src/io/storage/files/node-file-holds.ts, src/io/storage/files/node-flock-holds.ts, src/io/storage/files/node-file-system.ts, src/io/net/node/, src/io/object-storage/node/, src/server/, src/cli/, src/client/node.ts'
+      return `${path}:1 packages: '${name}' may be imported only by ${name === 'ws' ? 'src/io/net/node/' : node}`
     }),
   },
   {
@@ -240,7 +243,7 @@ export const PLANTED_IMPORTS: readonly Planted[] = [
       'src/server/e.ts': "import x from 'data:text/javascript,export default 1'",
       'src/server/f.ts': "import vm from 'node:vm'",
       'src/server/g.ts': "import '/opt/x.ts'",
-      'src/protocol/wire/msgpack.ts':
+      'src/formats/protocol/wire/msgpack.ts':
         "import { Packr } from 'msgpackr/pack'\nimport { x } from '@node-rs/other'",
     },
     findings: [
@@ -251,7 +254,7 @@ export const PLANTED_IMPORTS: readonly Planted[] = [
       "src/server/e.ts:1 packages: 'data:text/javascript,export default 1' may not be imported",
       "src/server/f.ts:1 packages: 'node:vm' may not be imported",
       "src/server/g.ts:1 packages: '/opt/x.ts' may not be imported",
-      "src/protocol/wire/msgpack.ts:2 packages: '@node-rs/other' may not be imported",
+      "src/formats/protocol/wire/msgpack.ts:2 packages: '@node-rs/other' may not be imported",
     ],
   },
   {
@@ -287,7 +290,7 @@ export const PLANTED_IMPORTS: readonly Planted[] = [
     rule: 'packages',
     name: 'members that are called require -> no load',
     files: {
-      'src/log/a.ts':
+      'src/core/log/a.ts':
         'export interface A { require(x: number): void }\nexport const b = (a: A) => a.require(1)',
     },
     findings: [],
@@ -296,31 +299,31 @@ export const PLANTED_IMPORTS: readonly Planted[] = [
     rule: 'real-adapters',
     name: 'SIM-1: a shell names a real clock or file system -> refused; the server does -> allowed',
     files: {
-      'src/platform/node/clock.ts': VALUE,
-      'src/storage/files/node-file-system.ts': VALUE,
-      'src/net/web/socket.ts': VALUE,
-      'src/broker/a.ts': "import { value } from '../platform/node/clock.ts'",
-      'src/storage/segment/segment.ts': "import { value } from '../files/node-file-system.ts'",
-      'src/client/producer/producer.ts': "import { value } from '../../net/web/socket.ts'",
-      'src/client/browser.ts': "import { value } from '../net/web/socket.ts'",
-      'src/server/environment.ts': "import { value } from '../platform/node/clock.ts'",
+      'src/io/platform/node/clock.ts': VALUE,
+      'src/io/storage/files/node-file-system.ts': VALUE,
+      'src/io/net/web/socket.ts': VALUE,
+      'src/broker/a.ts': "import { value } from '../io/platform/node/clock.ts'",
+      'src/io/storage/segment/segment.ts': "import { value } from '../files/node-file-system.ts'",
+      'src/client/producer/producer.ts': "import { value } from '../../io/net/web/socket.ts'",
+      'src/client/browser.ts': "import { value } from '../io/net/web/socket.ts'",
+      'src/server/environment.ts': "import { value } from '../io/platform/node/clock.ts'",
     },
     findings: [
-      'src/broker/a.ts:1 real-adapters: src/platform/node/clock.ts is a real adapter: inject its interface instead',
-      'src/storage/segment/segment.ts:1 real-adapters: src/storage/files/node-file-system.ts is a real adapter: inject its interface instead',
-      'src/client/producer/producer.ts:1 real-adapters: src/net/web/socket.ts is a real adapter: inject its interface instead',
+      'src/broker/a.ts:1 real-adapters: src/io/platform/node/clock.ts is a real adapter: inject its interface instead',
+      'src/io/storage/segment/segment.ts:1 real-adapters: src/io/storage/files/node-file-system.ts is a real adapter: inject its interface instead',
+      'src/client/producer/producer.ts:1 real-adapters: src/io/net/web/socket.ts is a real adapter: inject its interface instead',
     ],
   },
   {
     rule: 'import-cycles',
     name: 'files that import each other, a file that imports itself, a cycle of types -> refused; a diamond -> allowed',
     files: {
-      'src/log/a.ts': "\nimport { c } from './b.ts'",
-      'src/log/b.ts': "import { c } from './c.ts'",
-      'src/log/c.ts': "import { a } from './a.ts'\nexport const c = 1",
-      'src/log/self.ts': "import { x } from './self.ts'\nexport const x = 1",
-      'src/raft/d.ts': "import type { E } from './e.ts'\nexport type D = E",
-      'src/raft/e.ts': "import type { D } from './d.ts'\nexport type E = D",
+      'src/core/log/a.ts': "\nimport { c } from './b.ts'",
+      'src/core/log/b.ts': "import { c } from './c.ts'",
+      'src/core/log/c.ts': "import { a } from './a.ts'\nexport const c = 1",
+      'src/core/log/self.ts': "import { x } from './self.ts'\nexport const x = 1",
+      'src/core/raft/d.ts': "import type { E } from './e.ts'\nexport type D = E",
+      'src/core/raft/e.ts': "import type { D } from './d.ts'\nexport type E = D",
       'benchmarks/main.ts': "import { f } from './one.js'\nexport type O = 1",
       'benchmarks/one.ts': "import type { O } from './main.js'\nexport const f = 1",
       'src/base/top.ts': "import './left.ts'\nimport './right.ts'",
@@ -329,9 +332,9 @@ export const PLANTED_IMPORTS: readonly Planted[] = [
       'src/base/bottom.ts': VALUE,
     },
     findings: [
-      'src/log/a.ts:2 import-cycles: src/log/a.ts -> src/log/b.ts -> src/log/c.ts -> src/log/a.ts',
-      'src/log/self.ts:1 import-cycles: src/log/self.ts -> src/log/self.ts',
-      'src/raft/d.ts:1 import-cycles: src/raft/d.ts -> src/raft/e.ts -> src/raft/d.ts',
+      'src/core/log/a.ts:2 import-cycles: src/core/log/a.ts -> src/core/log/b.ts -> src/core/log/c.ts -> src/core/log/a.ts',
+      'src/core/log/self.ts:1 import-cycles: src/core/log/self.ts -> src/core/log/self.ts',
+      'src/core/raft/d.ts:1 import-cycles: src/core/raft/d.ts -> src/core/raft/e.ts -> src/core/raft/d.ts',
       'benchmarks/main.ts:1 import-cycles: benchmarks/main.ts -> benchmarks/one.ts -> benchmarks/main.ts',
     ],
   },

@@ -1,6 +1,6 @@
 import type { Planted } from './planted.ts'
 
-const BELOW = 'src/replication/core.ts'
+const BELOW = 'src/core/replication/core.ts'
 const ABOVE = 'src/broker/shell.ts'
 
 /** A line of code that a rule rejects, and the name used for it in the finding. */
@@ -122,16 +122,17 @@ export const PLANTED_IMPURITIES: readonly Planted[] = [
     rule: 'below-purity-line',
     name: 'every directory below the line -> checked; base/async and what lies above -> not',
     files: Object.fromEntries(
-      'base base/async schema model record protocol log raft replication metadata groups history storage broker'
+      'base base/async model formats/record formats/protocol core/log core/raft core/replication core/metadata core/groups core/history-checker io/storage broker'
         .split(' ')
         .map((directory) => [`src/${directory}/a.ts`, 'await x']),
     ),
-    findings: 'base schema model record protocol log raft replication metadata groups history'
-      .split(' ')
-      .map(
-        (directory) =>
-          `src/${directory}/a.ts:1 below-purity-line: await is not allowed below the purity line`,
-      ),
+    findings:
+      'base model formats/record formats/protocol core/log core/raft core/replication core/metadata core/groups core/history-checker'
+        .split(' ')
+        .map(
+          (directory) =>
+            `src/${directory}/a.ts:1 below-purity-line: await is not allowed below the purity line`,
+        ),
   },
   {
     rule: 'above-purity-line',
@@ -154,22 +155,22 @@ export const PLANTED_IMPURITIES: readonly Planted[] = [
     files: Object.fromEntries(
       [
         'base/async/a',
-        'storage/a',
-        'net/a',
+        'io/storage/a',
+        'io/net/a',
         'client/a',
         'broker/a',
         'controller/a',
         'server/a',
         'testing/a',
         'cli/a',
-        'platform/node/a',
-        'platform/web/a',
-        'net/node/a',
-        'net/web/a',
-        'storage/files/node-file-system',
+        'io/platform/node/a',
+        'io/platform/web/a',
+        'io/net/node/a',
+        'io/net/web/a',
+        'io/storage/files/node-file-system',
       ].map((name) => [`src/${name}.ts`, 'Math.random()']),
     ),
-    findings: 'base/async storage net client broker controller server testing cli'
+    findings: 'base/async io/storage io/net client broker controller server testing cli'
       .split(' ')
       .map(
         (directory) =>
@@ -225,16 +226,16 @@ export const PLANTED_IMPURITIES: readonly Planted[] = [
     name: 'SEC-59: eval and Function, in adapters too -> refused',
     files: {
       'src/cli/a.ts': "eval('1')\nconst indirect = eval",
-      'src/platform/node/b.ts': "new Function('return 1')",
-      'src/protocol/c.ts': "Function('return 1')",
-      'src/protocol/d.ts':
+      'src/io/platform/node/b.ts': "new Function('return 1')",
+      'src/formats/protocol/c.ts': "Function('return 1')",
+      'src/formats/protocol/d.ts':
         'export type Callback = Function\nexport const evaluate = (x: { eval(): void }) => x.eval()',
     },
     findings: [
       'src/cli/a.ts:1 code-from-text: eval makes code from text',
       'src/cli/a.ts:2 code-from-text: eval makes code from text',
-      'src/platform/node/b.ts:1 code-from-text: Function makes code from text',
-      'src/protocol/c.ts:1 code-from-text: Function makes code from text',
+      'src/io/platform/node/b.ts:1 code-from-text: Function makes code from text',
+      'src/formats/protocol/c.ts:1 code-from-text: Function makes code from text',
     ],
   },
 ]

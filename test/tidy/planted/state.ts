@@ -141,11 +141,11 @@ export const PLANTED_STATE: readonly Planted[] = [
     rule: 'module-state',
     name: 'a lasting object of a package -> allowed where its row says',
     files: {
-      'src/protocol/wire/msgpack.ts': 'const packr = new Packr({ useRecords: false })',
-      'src/protocol/wire/frame.ts': 'const packr = new Packr({ useRecords: false })',
+      'src/formats/protocol/wire/msgpack.ts': 'const packr = new Packr({ useRecords: false })',
+      'src/formats/protocol/wire/frame.ts': 'const packr = new Packr({ useRecords: false })',
     },
     findings: [
-      "src/protocol/wire/frame.ts:1 module-state: 'packr' is a lasting Packr: create it where it is used, or pass it in",
+      "src/formats/protocol/wire/frame.ts:1 module-state: 'packr' is a lasting Packr: create it where it is used, or pass it in",
     ],
   },
   {

@@ -5,21 +5,29 @@ import type { TaskRun } from '../../../base/async/task-monitor.ts'
 import { NEVER, type TaskLoop } from '../../../base/async/task-scope.ts'
 import { type Backoff, backoffDelayMs } from '../../../base/backoff.ts'
 import { RateLimitedLog } from '../../../base/rate-limited-log.ts'
-import { hasKnownBackup } from '../../../metadata/remote-storage-image.ts'
-import { ownershipOf } from '../../../metadata/tiering/decide-store-ownership.ts'
+import { ownershipOf } from '../../../core/metadata/object-storage/decide-store-ownership.ts'
+import { hasKnownBackup } from '../../../core/metadata/remote-storage-image.ts'
+import {
+  expiredBackups,
+  isBackupOverdue,
+  msUntilScheduledBackup,
+} from '../../../core/object-storage/backup-schedule.ts'
+import {
+  DELETION_MARK_NAME,
+  isPublished,
+  MANIFEST_NAME,
+} from '../../../io/object-storage/backups/backup-catalog.ts'
+import { MANIFEST_FILE } from '../../../io/object-storage/backups/backup-format.ts'
+import { isRefusal } from '../../../io/object-storage/store/store-checks.ts'
 import { VltavaError } from '../../../model/errors.ts'
-import type { NodeFinding } from '../../../model/problems.ts'
-import { describeAffected } from '../../../model/tiering/backup-damage.ts'
+import { describeAffected } from '../../../model/object-storage/backup-damage.ts'
 import {
   type BackupManifest,
   type BackupState,
   isUploading,
   newBackupToken,
-} from '../../../model/tiering/backup-state.ts'
-import { DELETION_MARK_NAME, isPublished, MANIFEST_NAME } from '../../../remote/backups/backup-catalog.ts'
-import { MANIFEST_FILE } from '../../../remote/backups/backup-format.ts'
-import { isRefusal } from '../../../remote/store/store-checks.ts'
-import { expiredBackups, isBackupOverdue, msUntilScheduledBackup } from '../../../tiering/backup-schedule.ts'
+} from '../../../model/object-storage/backup-state.ts'
+import type { NodeFinding } from '../../../model/problems.ts'
 import { isChoreBroker } from '../tiering/chore-broker.ts'
 import { type BackupContext, beginBackup, commitBackupChange, readyCatalog } from './backup-context.ts'
 import { BackupRun } from './backup-run.ts'

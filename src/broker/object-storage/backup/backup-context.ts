@@ -1,13 +1,16 @@
+import {
+  changeBackup,
+  MARKER_LEASE_MAX_MS,
+} from '../../../formats/protocol/object-storage/backup-peer-apis.ts'
+import type { RequestOptions } from '../../../io/net/connection.ts'
+import { BackupCatalog } from '../../../io/object-storage/backups/backup-catalog.ts'
+import type { ObjectStore } from '../../../io/object-storage/store/object-store.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import {
   BACKUP_PROBLEM_MAX_CHARACTERS,
   type BackupChange,
   backupIdOf,
-} from '../../../model/tiering/backup-state.ts'
-import type { RequestOptions } from '../../../net/connection.ts'
-import { changeBackup, MARKER_LEASE_MAX_MS } from '../../../protocol/tiering/backup-peer-apis.ts'
-import { BackupCatalog } from '../../../remote/backups/backup-catalog.ts'
-import type { ObjectStore } from '../../../remote/store/object-store.ts'
+} from '../../../model/object-storage/backup-state.ts'
 import type { BrokerContext } from '../../feature/broker-feature.ts'
 import type { DamageReporter } from '../damage/damage-reporter.ts'
 import type { ObjectStores } from '../reads/object-stores.ts'

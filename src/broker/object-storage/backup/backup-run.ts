@@ -6,17 +6,24 @@ import type { TaskRun } from '../../../base/async/task-monitor.ts'
 import type { TaskScope } from '../../../base/async/task-scope.ts'
 import type { Backoff } from '../../../base/backoff.ts'
 import { groupBy } from '../../../base/group-by.ts'
-import { partitionOf } from '../../../metadata/cluster-image.ts'
-import { topicConfigOf } from '../../../metadata/settings/topic-configs.ts'
+import { partitionOf } from '../../../core/metadata/cluster-image.ts'
+import { topicConfigOf } from '../../../core/metadata/settings/topic-configs.ts'
+import {
+  backUpPartition,
+  type UploadStep,
+} from '../../../formats/protocol/object-storage/backup-peer-apis.ts'
+import type { BackupRef } from '../../../io/object-storage/backups/backup-catalog.ts'
+import { CHECKPOINT_FILE, CONTENTS_FILE } from '../../../io/object-storage/backups/backup-format.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import { type MetadataOffset, type PartitionKey, partitionKey } from '../../../model/ids.ts'
-import { ALL_OFFSETS } from '../../../model/tiering/backup-damage.ts'
-import type { StablePrefix } from '../../../model/tiering/backup-partition.ts'
-import { type BackupProgress, type BackupState, newBackupToken } from '../../../model/tiering/backup-state.ts'
-import { emptyRange } from '../../../model/tiering/remote-log.ts'
-import { backUpPartition, type UploadStep } from '../../../protocol/tiering/backup-peer-apis.ts'
-import type { BackupRef } from '../../../remote/backups/backup-catalog.ts'
-import { CHECKPOINT_FILE, CONTENTS_FILE } from '../../../remote/backups/backup-format.ts'
+import { ALL_OFFSETS } from '../../../model/object-storage/backup-damage.ts'
+import type { StablePrefix } from '../../../model/object-storage/backup-partition.ts'
+import {
+  type BackupProgress,
+  type BackupState,
+  newBackupToken,
+} from '../../../model/object-storage/backup-state.ts'
+import { emptyRange } from '../../../model/object-storage/remote-log.ts'
 import { contentsOf, loadPrefixes, manifestOf, type UploadedPartition } from './backup-contents.ts'
 import {
   type BackupContext,

@@ -1,5 +1,25 @@
 // Verifies a backup in steps. The client keeps the cursor, so a verification survives the broker that began it.
 import { forEachConcurrently } from '../../../base/async/for-each-concurrently.ts'
+import { partitionDirectory } from '../../../core/object-storage/object-names.ts'
+import type { RequestOf } from '../../../formats/protocol/api.ts'
+import {
+  VERIFY_STEP_OBJECTS_MAX,
+  type VerifyCursor,
+  type VerifyStep,
+  type verifyBackup,
+} from '../../../formats/protocol/object-storage/backup-apis.ts'
+import { BackupCatalog } from '../../../io/object-storage/backups/backup-catalog.ts'
+import type { BackupContents } from '../../../io/object-storage/backups/backup-format.ts'
+import type { ReadContext } from '../../../io/object-storage/log/object-loads.ts'
+import { PartitionObjects } from '../../../io/object-storage/log/partition-objects.ts'
+import {
+  damageText,
+  findObjectDamage,
+  isDamage,
+  type Leaf,
+  leavesOf,
+} from '../../../io/object-storage/log/range-check.ts'
+import type { ObjectStore } from '../../../io/object-storage/store/object-store.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import {
   type AffectedPartition,
@@ -7,29 +27,9 @@ import {
   omittedCoordinators,
   summarizeAffected,
   wasUnavailable,
-} from '../../../model/tiering/backup-damage.ts'
-import type { BackupManifest } from '../../../model/tiering/backup-state.ts'
-import { describeRanges, type OffsetRange } from '../../../model/tiering/offset-ranges.ts'
-import type { RequestOf } from '../../../protocol/api.ts'
-import {
-  VERIFY_STEP_OBJECTS_MAX,
-  type VerifyCursor,
-  type VerifyStep,
-  type verifyBackup,
-} from '../../../protocol/tiering/backup-apis.ts'
-import { BackupCatalog } from '../../../remote/backups/backup-catalog.ts'
-import type { BackupContents } from '../../../remote/backups/backup-format.ts'
-import type { ReadContext } from '../../../remote/log/object-loads.ts'
-import { PartitionObjects } from '../../../remote/log/partition-objects.ts'
-import {
-  damageText,
-  findObjectDamage,
-  isDamage,
-  type Leaf,
-  leavesOf,
-} from '../../../remote/log/range-check.ts'
-import type { ObjectStore } from '../../../remote/store/object-store.ts'
-import { partitionDirectory } from '../../../tiering/object-names.ts'
+} from '../../../model/object-storage/backup-damage.ts'
+import type { BackupManifest } from '../../../model/object-storage/backup-state.ts'
+import { describeRanges, type OffsetRange } from '../../../model/object-storage/offset-ranges.ts'
 import { type BackupContext, problemText, readyStore } from './backup-context.ts'
 
 /** Keeps the reports of progress a few seconds apart. */

@@ -1,12 +1,6 @@
 // A broker's part in backups: it serves the requests of clients and of the broker that runs a backup, and may be that broker.
 
-import type { AuthorizingRouter } from '../../../guard/acl/native-authorization.ts'
-import { VltavaError } from '../../../model/errors.ts'
-import { partitionKey } from '../../../model/ids.ts'
-import type { NodeFinding } from '../../../model/problems.ts'
-import { describeOmissions } from '../../../model/tiering/backup-damage.ts'
-import { BACKUPS_MAX, type BackupState, tokenOfBackupId } from '../../../model/tiering/backup-state.ts'
-import type { RequestOf, ResponseOf } from '../../../protocol/api.ts'
+import type { RequestOf, ResponseOf } from '../../../formats/protocol/api.ts'
 import {
   createBackup,
   deleteBackup,
@@ -15,15 +9,21 @@ import {
   STORED_BACKUPS_MAX,
   type VerifyStep,
   verifyBackup,
-} from '../../../protocol/tiering/backup-apis.ts'
+} from '../../../formats/protocol/object-storage/backup-apis.ts'
 import {
   backUpPartition,
   cutPartitions,
   holdMarkers,
   releaseMarkers,
   type UploadStep,
-} from '../../../protocol/tiering/backup-peer-apis.ts'
-import { BackupCatalog } from '../../../remote/backups/backup-catalog.ts'
+} from '../../../formats/protocol/object-storage/backup-peer-apis.ts'
+import { BackupCatalog } from '../../../io/object-storage/backups/backup-catalog.ts'
+import { VltavaError } from '../../../model/errors.ts'
+import { partitionKey } from '../../../model/ids.ts'
+import { describeOmissions } from '../../../model/object-storage/backup-damage.ts'
+import { BACKUPS_MAX, type BackupState, tokenOfBackupId } from '../../../model/object-storage/backup-state.ts'
+import type { NodeFinding } from '../../../model/problems.ts'
+import type { AuthorizingRouter } from '../../../security/acl/native-authorization.ts'
 import { PolledCalls } from '../../feature/polled-calls.ts'
 import type { TransactionCoordinator } from '../../transactions/transaction-coordinator.ts'
 import { BackupChores } from './backup-chores.ts'

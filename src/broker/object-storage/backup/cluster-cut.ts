@@ -8,9 +8,17 @@
 // Partitions that have had no leader for a while take no part, and make the backup partial.
 
 import { groupBy } from '../../../base/group-by.ts'
-import { type ClusterImage, partitionOf, type TopicImage } from '../../../metadata/cluster-image.ts'
-import { notFinalizedError } from '../../../metadata/readable-records.ts'
-import { requireNoRestoreInProgress } from '../../../metadata/tiering/decide-backup.ts'
+import { type ClusterImage, partitionOf, type TopicImage } from '../../../core/metadata/cluster-image.ts'
+import { requireNoRestoreInProgress } from '../../../core/metadata/object-storage/decide-backup.ts'
+import { notFinalizedError } from '../../../core/metadata/readable-records.ts'
+import type { ResponseOf } from '../../../formats/protocol/api.ts'
+import {
+  cutPartitions,
+  holdMarkers,
+  MARKER_LEASE_MAX_MS,
+  MARKER_LONG_LEASE_MAX_MS,
+  releaseMarkers,
+} from '../../../formats/protocol/object-storage/backup-peer-apis.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import { OFFSETS_TOPIC } from '../../../model/group-names.ts'
 import {
@@ -22,17 +30,9 @@ import {
 } from '../../../model/ids.ts'
 import { PARTITIONS_PER_REQUEST_MAX } from '../../../model/limits.ts'
 import { LAST_AUTOMATIC_METADATA_VERSION } from '../../../model/metadata-format-changes.ts'
-import type { PartitionCut } from '../../../model/tiering/backup-partition.ts'
-import { newBackupToken } from '../../../model/tiering/backup-state.ts'
+import type { PartitionCut } from '../../../model/object-storage/backup-partition.ts'
+import { newBackupToken } from '../../../model/object-storage/backup-state.ts'
 import { TRANSACTIONS_TOPIC } from '../../../model/topic-name.ts'
-import type { ResponseOf } from '../../../protocol/api.ts'
-import {
-  cutPartitions,
-  holdMarkers,
-  MARKER_LEASE_MAX_MS,
-  MARKER_LONG_LEASE_MAX_MS,
-  releaseMarkers,
-} from '../../../protocol/tiering/backup-peer-apis.ts'
 import { type BackupContext, PEER_TIMEOUT } from './backup-context.ts'
 import type { Outages } from './outages.ts'
 

@@ -1,7 +1,11 @@
 // How one backup deals with damage. It waits for repairs, builds on nothing that is known to be damaged, and leaves out what cannot
 // be read, so that one partition never stops the others.
 
-import { type ClusterImage, partitionOf } from '../../../metadata/cluster-image.ts'
+import { type ClusterImage, partitionOf } from '../../../core/metadata/cluster-image.ts'
+import { partitionDirectory } from '../../../core/object-storage/object-names.ts'
+import { PartitionObjects } from '../../../io/object-storage/log/partition-objects.ts'
+import { isDamage, RangeCheck } from '../../../io/object-storage/log/range-check.ts'
+import { withReadsThrough } from '../../../io/object-storage/store/reads-through.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import {
   type MetadataOffset,
@@ -9,13 +13,9 @@ import {
   partitionKey,
   type TopicPartition,
 } from '../../../model/ids.ts'
-import { untrustedRanges } from '../../../model/tiering/log-damage.ts'
-import { overlaps } from '../../../model/tiering/offset-ranges.ts'
-import type { RemoteLog } from '../../../model/tiering/remote-log.ts'
-import { PartitionObjects } from '../../../remote/log/partition-objects.ts'
-import { isDamage, RangeCheck } from '../../../remote/log/range-check.ts'
-import { withReadsThrough } from '../../../remote/store/reads-through.ts'
-import { partitionDirectory } from '../../../tiering/object-names.ts'
+import { untrustedRanges } from '../../../model/object-storage/log-damage.ts'
+import { overlaps } from '../../../model/object-storage/offset-ranges.ts'
+import type { RemoteLog } from '../../../model/object-storage/remote-log.ts'
 import { type BackupContext, readyStore } from './backup-context.ts'
 import type { CutPartition } from './cluster-cut.ts'
 

@@ -1,26 +1,29 @@
 // A leader's part in a backup: it notes the cut, and uploads its log up to it. It keeps nothing between steps, so the next leader
 // can go on.
 
-import { partitionOf } from '../../../metadata/cluster-image.ts'
-import { VltavaError } from '../../../model/errors.ts'
-import type { LeaderEpoch, Offset, TopicPartition } from '../../../model/ids.ts'
-import type { PartitionCut } from '../../../model/tiering/backup-partition.ts'
-import { isUploading } from '../../../model/tiering/backup-state.ts'
-import { untrustedRanges } from '../../../model/tiering/log-damage.ts'
-import type { RemoteRange } from '../../../model/tiering/remote-log.ts'
-import type { RequestOf } from '../../../protocol/api.ts'
-import type { backUpPartition, UploadStep } from '../../../protocol/tiering/backup-peer-apis.ts'
-import { type ManifestContext, updateRange } from '../../../remote/log/manifest-writer.ts'
-import type { WrittenObject } from '../../../remote/log/object-writer.ts'
-import type { RemoteLogReader } from '../../../remote/log/remote-log-reader.ts'
-import { offsetAfter } from '../../../storage/partition-log/read-ahead.ts'
+import { partitionOf } from '../../../core/metadata/cluster-image.ts'
 import {
   avoidDamage,
   type BackupLogView,
   planBackupStep,
   rewriteSinceCut,
-} from '../../../tiering/backup-plan.ts'
-import { BackupTail } from '../../../tiering/backup-tail.ts'
+} from '../../../core/object-storage/backup-plan.ts'
+import { BackupTail } from '../../../core/object-storage/backup-tail.ts'
+import type { RequestOf } from '../../../formats/protocol/api.ts'
+import type {
+  backUpPartition,
+  UploadStep,
+} from '../../../formats/protocol/object-storage/backup-peer-apis.ts'
+import { type ManifestContext, updateRange } from '../../../io/object-storage/log/manifest-writer.ts'
+import type { WrittenObject } from '../../../io/object-storage/log/object-writer.ts'
+import type { RemoteLogReader } from '../../../io/object-storage/log/remote-log-reader.ts'
+import { offsetAfter } from '../../../io/storage/partition-log/read-ahead.ts'
+import { VltavaError } from '../../../model/errors.ts'
+import type { LeaderEpoch, Offset, TopicPartition } from '../../../model/ids.ts'
+import type { PartitionCut } from '../../../model/object-storage/backup-partition.ts'
+import { isUploading } from '../../../model/object-storage/backup-state.ts'
+import { untrustedRanges } from '../../../model/object-storage/log-damage.ts'
+import type { RemoteRange } from '../../../model/object-storage/remote-log.ts'
 import type { LeaderRole } from '../../partition/leader-role.ts'
 import { partitionObjectsOf } from '../reads/partition-objects-of.ts'
 import { type LogUploader, readForUpload } from '../tiering/log-uploader.ts'

@@ -1,25 +1,25 @@
 // One pass over the objects of all tiered partitions and backups. It goes partition by partition, because a partition and its
 // backups share most of their objects, which are then checked once.
-import { type ClusterImage, partitionOf } from '../../../metadata/cluster-image.ts'
+import { type ClusterImage, partitionOf } from '../../../core/metadata/cluster-image.ts'
+import { isReadInPass, readingRounds } from '../../../core/object-storage/check-schedule.ts'
+import { partitionDirectory } from '../../../core/object-storage/object-names.ts'
+import { BackupCatalog } from '../../../io/object-storage/backups/backup-catalog.ts'
+import type { BackupContents } from '../../../io/object-storage/backups/backup-format.ts'
+import { PartitionObjects } from '../../../io/object-storage/log/partition-objects.ts'
+import { damageText, isDamage, RangeCheck } from '../../../io/object-storage/log/range-check.ts'
+import type { ObjectStore } from '../../../io/object-storage/store/object-store.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import { type PartitionKey, partitionKey, type TopicPartition } from '../../../model/ids.ts'
 import {
   AFFECTED_PARTITIONS_MAX,
   type BackupFindings,
   mergeFindings,
-} from '../../../model/tiering/backup-damage.ts'
-import type { BackupState } from '../../../model/tiering/backup-state.ts'
-import { DAMAGE_PROBLEM_MAX_CHARACTERS } from '../../../model/tiering/log-damage.ts'
-import { overlaps, subtract } from '../../../model/tiering/offset-ranges.ts'
-import type { RemoteRange } from '../../../model/tiering/remote-log.ts'
-import type { DamageReport, StoreCheckPass } from '../../../model/tiering/store-check.ts'
-import { BackupCatalog } from '../../../remote/backups/backup-catalog.ts'
-import type { BackupContents } from '../../../remote/backups/backup-format.ts'
-import { PartitionObjects } from '../../../remote/log/partition-objects.ts'
-import { damageText, isDamage, RangeCheck } from '../../../remote/log/range-check.ts'
-import type { ObjectStore } from '../../../remote/store/object-store.ts'
-import { isReadInPass, readingRounds } from '../../../tiering/check-schedule.ts'
-import { partitionDirectory } from '../../../tiering/object-names.ts'
+} from '../../../model/object-storage/backup-damage.ts'
+import type { BackupState } from '../../../model/object-storage/backup-state.ts'
+import { DAMAGE_PROBLEM_MAX_CHARACTERS } from '../../../model/object-storage/log-damage.ts'
+import { overlaps, subtract } from '../../../model/object-storage/offset-ranges.ts'
+import type { RemoteRange } from '../../../model/object-storage/remote-log.ts'
+import type { DamageReport, StoreCheckPass } from '../../../model/object-storage/store-check.ts'
 import type { BackupContext } from '../backup/backup-context.ts'
 
 /** The ranges of backups that are in memory at once, about 30 MB. With more, the lists of partitions are read several times. */

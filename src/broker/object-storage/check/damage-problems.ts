@@ -1,12 +1,16 @@
 // The health problems of tiered history and of backups. They follow from the metadata, so every broker reports them.
 import { operand, shellQuote } from '../../../base/printable.ts'
-import { type ClusterImage, isBrokerActive, type PartitionImage } from '../../../metadata/cluster-image.ts'
+import {
+  type ClusterImage,
+  isBrokerActive,
+  type PartitionImage,
+} from '../../../core/metadata/cluster-image.ts'
 import { deleteRecordsCommand } from '../../../model/delete-records-command.ts'
+import { describeAffected } from '../../../model/object-storage/backup-damage.ts'
+import type { BackupState } from '../../../model/object-storage/backup-state.ts'
+import { describeRanges, subtract } from '../../../model/object-storage/offset-ranges.ts'
+import type { RemoteLog } from '../../../model/object-storage/remote-log.ts'
 import type { NodeFinding } from '../../../model/problems.ts'
-import { describeAffected } from '../../../model/tiering/backup-damage.ts'
-import type { BackupState } from '../../../model/tiering/backup-state.ts'
-import { describeRanges, subtract } from '../../../model/tiering/offset-ranges.ts'
-import type { RemoteLog } from '../../../model/tiering/remote-log.ts'
 
 const NO_REPAIR_ADVICE =
   'Resolve the problem with the object store first, because nothing is repaired until the cluster can write there. Replace no disk meanwhile.'

@@ -1,6 +1,8 @@
 // Confirms that the store has records before a replica deletes its own copy of them. It reads the objects in full, so it
 // also protects against damage that nobody has noticed or could record.
 import { RateLimitedLog } from '../../../base/rate-limited-log.ts'
+import { RangeCheck, type RangeDamage } from '../../../io/object-storage/log/range-check.ts'
+import type { PartitionLog } from '../../../io/storage/partition-log/partition-log.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import type { Offset } from '../../../model/ids.ts'
 import {
@@ -8,9 +10,7 @@ import {
   intersection,
   type OffsetRange,
   overlaps,
-} from '../../../model/tiering/offset-ranges.ts'
-import { RangeCheck, type RangeDamage } from '../../../remote/log/range-check.ts'
-import type { PartitionLog } from '../../../storage/partition-log/partition-log.ts'
+} from '../../../model/object-storage/offset-ranges.ts'
 import type { BrokerEnvironment } from '../../common/broker-environment.ts'
 import type { DamageReporter } from './damage-reporter.ts'
 

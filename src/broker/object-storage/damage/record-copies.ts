@@ -3,17 +3,14 @@
 // sources can be mixed, and a replica need not be in sync.
 
 import type { ChecksumsAndCodecs } from '../../../base/cpu.ts'
-import type { AbortedTransaction } from '../../../log/aborted-index.ts'
-import { EpochHistory } from '../../../log/epoch-history.ts'
-import { sharedEpochs } from '../../../log/remote-part.ts'
-import { TransactionScan } from '../../../log/transaction-state.ts'
-import { type ClusterImage, isBrokerActive, partitionOf } from '../../../metadata/cluster-image.ts'
-import { VltavaError } from '../../../model/errors.ts'
-import type { LeaderEpoch, NodeId, Offset, TopicPartition } from '../../../model/ids.ts'
-import type { OffsetRange } from '../../../model/tiering/offset-ranges.ts'
-import { UPLOAD_READ_BYTES } from '../../../model/tiering/upload-limits.ts'
-import { fromWireError } from '../../../protocol/error-schema.ts'
-import { replicaRead } from '../../../protocol/replica-read.ts'
+import type { AbortedTransaction } from '../../../core/log/aborted-index.ts'
+import { EpochHistory } from '../../../core/log/epoch-history.ts'
+import { sharedEpochs } from '../../../core/log/remote-part.ts'
+import { TransactionScan } from '../../../core/log/transaction-state.ts'
+import { type ClusterImage, isBrokerActive, partitionOf } from '../../../core/metadata/cluster-image.ts'
+import { mayBelongTo } from '../../../core/object-storage/provenance.ts'
+import { fromWireError } from '../../../formats/protocol/error-schema.ts'
+import { replicaRead } from '../../../formats/protocol/replica-read.ts'
 import {
   ATTRIBUTES_POSITION,
   baseOffsetOf,
@@ -24,13 +21,16 @@ import {
   MAGIC,
   magicOf,
   nextOffsetOf,
-} from '../../../record/batch-format.ts'
-import type { PartitionObjects } from '../../../remote/log/partition-objects.ts'
-import { asDamage, leavesOf } from '../../../remote/log/range-check.ts'
-import type { RemoteLogReader } from '../../../remote/log/remote-log-reader.ts'
-import { listDataObjects, UnindexedObjects } from '../../../remote/log/unindexed-objects.ts'
-import { offsetAfter } from '../../../storage/partition-log/read-ahead.ts'
-import { mayBelongTo } from '../../../tiering/provenance.ts'
+} from '../../../formats/record/batch-format.ts'
+import type { PartitionObjects } from '../../../io/object-storage/log/partition-objects.ts'
+import { asDamage, leavesOf } from '../../../io/object-storage/log/range-check.ts'
+import type { RemoteLogReader } from '../../../io/object-storage/log/remote-log-reader.ts'
+import { listDataObjects, UnindexedObjects } from '../../../io/object-storage/log/unindexed-objects.ts'
+import { offsetAfter } from '../../../io/storage/partition-log/read-ahead.ts'
+import { VltavaError } from '../../../model/errors.ts'
+import type { LeaderEpoch, NodeId, Offset, TopicPartition } from '../../../model/ids.ts'
+import type { OffsetRange } from '../../../model/object-storage/offset-ranges.ts'
+import { UPLOAD_READ_BYTES } from '../../../model/object-storage/upload-limits.ts'
 import type { BrokerContext } from '../../feature/broker-feature.ts'
 import type { Replica } from '../../partition/replica-read.ts'
 

@@ -1,20 +1,26 @@
 // A broker's part in the removal of replicas: it verifies a log that stays, or looks for last copies in one that goes. Damage that
 // either finds is recorded as usual, which starts its repair while all replicas are still there.
-import type { AuthorizingRouter } from '../../../guard/acl/native-authorization.ts'
-import { partitionOf } from '../../../metadata/cluster-image.ts'
-import { VltavaError } from '../../../model/errors.ts'
-import { partitionKey } from '../../../model/ids.ts'
-import { untrustedRanges } from '../../../model/tiering/log-damage.ts'
-import { intersection, type OffsetRange, subtract, unionOf } from '../../../model/tiering/offset-ranges.ts'
-import type { RequestOf } from '../../../protocol/api.ts'
+
+import { partitionOf } from '../../../core/metadata/cluster-image.ts'
+import type { RequestOf } from '../../../formats/protocol/api.ts'
 import {
   CONCURRENT_REMOVAL_CHECKS_MAX,
   findLastCopies,
   type KeptLog,
   verifyReplica,
-} from '../../../protocol/replica-removal.ts'
-import { storageError } from '../../../storage/files/storage-failure.ts'
-import type { PartitionLog } from '../../../storage/partition-log/partition-log.ts'
+} from '../../../formats/protocol/replica-removal.ts'
+import { storageError } from '../../../io/storage/files/storage-failure.ts'
+import type { PartitionLog } from '../../../io/storage/partition-log/partition-log.ts'
+import { VltavaError } from '../../../model/errors.ts'
+import { partitionKey } from '../../../model/ids.ts'
+import { untrustedRanges } from '../../../model/object-storage/log-damage.ts'
+import {
+  intersection,
+  type OffsetRange,
+  subtract,
+  unionOf,
+} from '../../../model/object-storage/offset-ranges.ts'
+import type { AuthorizingRouter } from '../../../security/acl/native-authorization.ts'
 import type { BrokerContext } from '../../feature/broker-feature.ts'
 import { PolledCalls } from '../../feature/polled-calls.ts'
 import type { LocalCopyGuard } from './local-copy-guard.ts'

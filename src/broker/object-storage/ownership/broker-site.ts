@@ -1,8 +1,8 @@
-import { isBrokerActive } from '../../../metadata/cluster-image.ts'
+import { isBrokerActive } from '../../../core/metadata/cluster-image.ts'
+import { describeBrokerSite } from '../../../formats/protocol/object-storage/store-ownership.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import type { NodeId } from '../../../model/ids.ts'
-import type { BrokerSite } from '../../../model/tiering/store-ownership.ts'
-import { describeBrokerSite } from '../../../protocol/tiering/store-ownership.ts'
+import type { BrokerSite } from '../../../model/object-storage/store-ownership.ts'
 import type { BrokerEnvironment } from '../../common/broker-environment.ts'
 import type { BrokerContext } from '../../feature/broker-feature.ts'
 

@@ -9,19 +9,19 @@ import {
   type ClaimConfirmation,
   type ClaimProposal,
   ownershipOf,
-} from '../../../metadata/tiering/decide-store-ownership.ts'
-import { VltavaError } from '../../../model/errors.ts'
-import type { ClaimKind, StoreOwnership } from '../../../model/tiering/store-ownership.ts'
-import { claimObjectStore } from '../../../protocol/tiering/store-ownership.ts'
-import { listObjects } from '../../../remote/store/list-objects.ts'
-import type { ObjectStore } from '../../../remote/store/object-store.ts'
+} from '../../../core/metadata/object-storage/decide-store-ownership.ts'
 import {
   type Claim,
   claimName,
   claimsDirectory,
   parseClaimName,
   rivalClaims,
-} from '../../../tiering/claims.ts'
+} from '../../../core/object-storage/claims.ts'
+import { claimObjectStore } from '../../../formats/protocol/object-storage/store-ownership.ts'
+import { listObjects } from '../../../io/object-storage/store/list-objects.ts'
+import type { ObjectStore } from '../../../io/object-storage/store/object-store.ts'
+import { VltavaError } from '../../../model/errors.ts'
+import type { ClaimKind, StoreOwnership } from '../../../model/object-storage/store-ownership.ts'
 import type { BrokerContext } from '../../feature/broker-feature.ts'
 
 const REQUEST_TIMEOUT_MS = 20_000

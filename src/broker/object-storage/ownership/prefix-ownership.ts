@@ -1,18 +1,22 @@
 // Knows whether this broker's cluster owns its prefix in the store, and admits every write and deletion accordingly (ADR 70).
 // The store probe drives it: `inspect` before it writes anything, `establish` before it reports the store as ready, and then `renew`.
 
-import { isBrokerActive } from '../../../metadata/cluster-image.ts'
-import { hasKnownBackup } from '../../../metadata/remote-storage-image.ts'
-import { isStorePinned } from '../../../metadata/tiering/decide-bind-store.ts'
-import { ownershipOf } from '../../../metadata/tiering/decide-store-ownership.ts'
+import { isBrokerActive } from '../../../core/metadata/cluster-image.ts'
+import { isStorePinned } from '../../../core/metadata/object-storage/decide-bind-store.ts'
+import { ownershipOf } from '../../../core/metadata/object-storage/decide-store-ownership.ts'
+import { hasKnownBackup } from '../../../core/metadata/remote-storage-image.ts'
+import { type ClaimPlan, matchSites, planClaim, type SiteMatch } from '../../../core/object-storage/claims.ts'
+import {
+  BackupCatalog,
+  DELETION_MARK_NAME,
+  isPublished,
+} from '../../../io/object-storage/backups/backup-catalog.ts'
+import type { ObjectStore } from '../../../io/object-storage/store/object-store.ts'
+import { unavailableError } from '../../../io/object-storage/store/store-checks.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import type { NodeId } from '../../../model/ids.ts'
+import { type BrokerSite, highestGeneration } from '../../../model/object-storage/store-ownership.ts'
 import type { NodeFinding } from '../../../model/problems.ts'
-import { type BrokerSite, highestGeneration } from '../../../model/tiering/store-ownership.ts'
-import { BackupCatalog, DELETION_MARK_NAME, isPublished } from '../../../remote/backups/backup-catalog.ts'
-import type { ObjectStore } from '../../../remote/store/object-store.ts'
-import { unavailableError } from '../../../remote/store/store-checks.ts'
-import { type ClaimPlan, matchSites, planClaim, type SiteMatch } from '../../../tiering/claims.ts'
 import type { StoreGate } from '../reads/object-stores.ts'
 import type { PeerSites } from './broker-site.ts'
 import { ClaimChain, type ClaimContext, type ClaimListing, type ClaimRequest } from './claim-chain.ts'

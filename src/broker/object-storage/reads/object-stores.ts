@@ -1,15 +1,19 @@
 import { type Bytes, equalBytes } from '../../../base/bytes.ts'
-import type { StoreSettings } from '../../../metadata/settings/remote-storage-settings.ts'
-import { VltavaError } from '../../../model/errors.ts'
-import type { ObjectStore, OpenObjectStore, StreamedBody } from '../../../remote/store/object-store.ts'
+import type { StoreSettings } from '../../../core/metadata/settings/remote-storage-settings.ts'
+import type {
+  ObjectStore,
+  OpenObjectStore,
+  StreamedBody,
+} from '../../../io/object-storage/store/object-store.ts'
 import {
   bodyBytes,
   closedError,
   isRefusal,
   type StoreOperation,
   zeroPerOperation,
-} from '../../../remote/store/store-checks.ts'
-import { parseStoreUrl } from '../../../remote/store/store-url.ts'
+} from '../../../io/object-storage/store/store-checks.ts'
+import { parseStoreUrl } from '../../../io/object-storage/store/store-url.ts'
+import { VltavaError } from '../../../model/errors.ts'
 
 /** Requests can name any URL, and each open store keeps idle sockets. Beyond this number, unused stores are closed. */
 const OPEN_STORES_MAX = 16

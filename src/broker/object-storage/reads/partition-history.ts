@@ -1,8 +1,8 @@
-import type { EpochEntry } from '../../../log/epoch-history.ts'
+import type { EpochEntry } from '../../../core/log/epoch-history.ts'
+import type { LocalStart } from '../../../io/storage/partition-log/log-truncation.ts'
+import type { PartitionLog } from '../../../io/storage/partition-log/partition-log.ts'
 import type { Offset } from '../../../model/ids.ts'
-import type { RemoteRange } from '../../../model/tiering/remote-log.ts'
-import type { LocalStart } from '../../../storage/partition-log/log-truncation.ts'
-import type { PartitionLog } from '../../../storage/partition-log/partition-log.ts'
+import type { RemoteRange } from '../../../model/object-storage/remote-log.ts'
 
 /** What a replica takes from the objects of its partition. Calls fail with REMOTE_STORAGE_UNAVAILABLE or REMOTE_OBJECT_DAMAGED. */
 export interface PartitionHistory {

@@ -1,9 +1,9 @@
 import { assert } from '../../../base/assert.ts'
-import { type ClusterImage, partitionOf } from '../../../metadata/cluster-image.ts'
+import { type ClusterImage, partitionOf } from '../../../core/metadata/cluster-image.ts'
+import { partitionDirectory } from '../../../core/object-storage/object-names.ts'
+import { PartitionObjects } from '../../../io/object-storage/log/partition-objects.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import type { PartitionIndex, TopicId } from '../../../model/ids.ts'
-import { PartitionObjects } from '../../../remote/log/partition-objects.ts'
-import { partitionDirectory } from '../../../tiering/object-names.ts'
 import type { ObjectStores } from './object-stores.ts'
 
 /** Where a partition's objects are according to this image. During a restore, the older ones are still in the backup. */

@@ -1,8 +1,9 @@
 // Released clients take an unknown error code as fatal. So the native protocol reports a failure of the object store under the code
 // of the same failure of a disk, which they retry. The message still names the store.
+
+import type { WireError } from '../../../formats/protocol/error-schema.ts'
 import { ERRORS, type ErrorName, errorNameForCode } from '../../../model/error-codes.ts'
 import { VltavaError } from '../../../model/errors.ts'
-import type { WireError } from '../../../protocol/error-schema.ts'
 
 const CODES_FOR_CONSUMERS: Readonly<Partial<Record<ErrorName, ErrorName>>> = {
   REMOTE_STORAGE_UNAVAILABLE: 'STORAGE_ERROR',

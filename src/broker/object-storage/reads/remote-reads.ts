@@ -7,7 +7,12 @@ import { settledWithin } from '../../../base/async/settled-within.ts'
 import type { TaskRun } from '../../../base/async/task-monitor.ts'
 import type { TaskScope } from '../../../base/async/task-scope.ts'
 import { RateLimitedLog } from '../../../base/rate-limited-log.ts'
-import type { AbortedTransaction } from '../../../log/aborted-index.ts'
+import type { AbortedTransaction } from '../../../core/log/aborted-index.ts'
+import { batchSizeOf, nextOffsetOf } from '../../../formats/record/batch-format.ts'
+import type { PartitionObjects } from '../../../io/object-storage/log/partition-objects.ts'
+import { isDamage } from '../../../io/object-storage/log/range-check.ts'
+import type { RemoteLogReader } from '../../../io/object-storage/log/remote-log-reader.ts'
+import type { TimestampAndOffset } from '../../../io/storage/append/timestamp-lookup.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import { type Offset, type PartitionKey, partitionKey, type TopicPartition } from '../../../model/ids.ts'
 import {
@@ -17,13 +22,8 @@ import {
   REMOTE_WAIT_MAX_MS,
   REMOTE_WAITING_MAX_BYTES,
   REMOTE_WAITS_MAX,
-} from '../../../model/tiering/read-limits.ts'
-import type { RemoteRange } from '../../../model/tiering/remote-log.ts'
-import { batchSizeOf, nextOffsetOf } from '../../../record/batch-format.ts'
-import type { PartitionObjects } from '../../../remote/log/partition-objects.ts'
-import { isDamage } from '../../../remote/log/range-check.ts'
-import type { RemoteLogReader } from '../../../remote/log/remote-log-reader.ts'
-import type { TimestampAndOffset } from '../../../storage/append/timestamp-lookup.ts'
+} from '../../../model/object-storage/read-limits.ts'
+import type { RemoteRange } from '../../../model/object-storage/remote-log.ts'
 import type { BrokerEnvironment } from '../../common/broker-environment.ts'
 import { LoadOutcomes } from './load-outcomes.ts'
 

@@ -2,9 +2,7 @@
 // only on the stored one, and not on where a download started.
 import { concatBytes } from '../../../base/bytes.ts'
 import type { ChecksumsAndCodecs } from '../../../base/cpu.ts'
-import { AbortedBatches } from '../../../log/aborted-batches.ts'
-import type { Offset } from '../../../model/ids.ts'
-import type { RemoteRange } from '../../../model/tiering/remote-log.ts'
+import { AbortedBatches } from '../../../core/log/aborted-batches.ts'
 import {
   baseOffsetOf,
   batchSizeOf,
@@ -13,12 +11,14 @@ import {
   maxTimestampOf,
   nextOffsetOf,
   producerIdOf,
-} from '../../../record/batch-format.ts'
-import { withProducer } from '../../../record/batch-rewrite.ts'
-import { emptyBatch } from '../../../record/empty-batch.ts'
-import { neutralMarker } from '../../../record/transaction-marker.ts'
-import type { PartitionObjects } from '../../../remote/log/partition-objects.ts'
-import type { RemoteLogReader } from '../../../remote/log/remote-log-reader.ts'
+} from '../../../formats/record/batch-format.ts'
+import { withProducer } from '../../../formats/record/batch-rewrite.ts'
+import { emptyBatch } from '../../../formats/record/empty-batch.ts'
+import { neutralMarker } from '../../../formats/record/transaction-marker.ts'
+import type { PartitionObjects } from '../../../io/object-storage/log/partition-objects.ts'
+import type { RemoteLogReader } from '../../../io/object-storage/log/remote-log-reader.ts'
+import type { Offset } from '../../../model/ids.ts'
+import type { RemoteRange } from '../../../model/object-storage/remote-log.ts'
 
 const NO_PRODUCER = { producerId: -1, producerEpoch: -1, baseSequence: -1, isTransactional: false } as const
 

@@ -1,5 +1,6 @@
 // What a restore must say about a partial or damaged backup.
-import type { ClusterImage } from '../../../metadata/cluster-image.ts'
+import type { ClusterImage } from '../../../core/metadata/cluster-image.ts'
+import type { BackupContents } from '../../../io/object-storage/backups/backup-format.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import {
   type AffectedPartitions,
@@ -7,9 +8,8 @@ import {
   describeBackupDamage,
   omittedCoordinators,
   summarizeAffected,
-} from '../../../model/tiering/backup-damage.ts'
-import { RESTORE_MESSAGE_MAX_CHARACTERS } from '../../../model/tiering/restore-state.ts'
-import type { BackupContents } from '../../../remote/backups/backup-format.ts'
+} from '../../../model/object-storage/backup-damage.ts'
+import { RESTORE_MESSAGE_MAX_CHARACTERS } from '../../../model/object-storage/restore-state.ts'
 import { type PlanOptions, selectedTopics } from './restore-plan.ts'
 
 interface GapOptions extends PlanOptions {

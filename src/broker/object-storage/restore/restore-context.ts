@@ -1,16 +1,16 @@
-import { type ClusterImage, isBrokerActive } from '../../../metadata/cluster-image.ts'
-import type { NodeId } from '../../../model/ids.ts'
-import type { InPlaceChange, RestoreChange } from '../../../model/tiering/restore-change.ts'
-import type { RestoreState } from '../../../model/tiering/restore-state.ts'
-import type { ResponseOf } from '../../../protocol/api.ts'
+import { type ClusterImage, isBrokerActive } from '../../../core/metadata/cluster-image.ts'
+import type { ResponseOf } from '../../../formats/protocol/api.ts'
 import {
   changeInPlaceHistory,
   changeRestore,
   type reportRestores,
-} from '../../../protocol/tiering/restore-apis.ts'
-import { BackupCatalog } from '../../../remote/backups/backup-catalog.ts'
-import type { RemoteLogReader } from '../../../remote/log/remote-log-reader.ts'
-import { isRefusal } from '../../../remote/store/store-checks.ts'
+} from '../../../formats/protocol/object-storage/restore-apis.ts'
+import { BackupCatalog } from '../../../io/object-storage/backups/backup-catalog.ts'
+import type { RemoteLogReader } from '../../../io/object-storage/log/remote-log-reader.ts'
+import { isRefusal } from '../../../io/object-storage/store/store-checks.ts'
+import type { NodeId } from '../../../model/ids.ts'
+import type { InPlaceChange, RestoreChange } from '../../../model/object-storage/restore-change.ts'
+import type { RestoreState } from '../../../model/object-storage/restore-state.ts'
 import type { BrokerContext } from '../../feature/broker-feature.ts'
 import type { GroupCoordinator } from '../../groups/group-coordinator.ts'
 import type { ObjectStores } from '../reads/object-stores.ts'

@@ -1,11 +1,11 @@
 // Compares what a restore downloads with the free space that the brokers report.
 import { byteSize } from '../../../base/number-text.ts'
-import { type ClusterImage, mayTakeReplicas } from '../../../metadata/cluster-image.ts'
-import { mustDownload } from '../../../metadata/tiering/restore-step.ts'
+import { type ClusterImage, mayTakeReplicas } from '../../../core/metadata/cluster-image.ts'
+import { mustDownload } from '../../../core/metadata/object-storage/restore-step.ts'
+import { reportRestores } from '../../../formats/protocol/object-storage/restore-apis.ts'
 import { VltavaError } from '../../../model/errors.ts'
-import type { DiskBudget, RestoreStep } from '../../../model/tiering/restore-change.ts'
-import type { RestoreState } from '../../../model/tiering/restore-state.ts'
-import { reportRestores } from '../../../protocol/tiering/restore-apis.ts'
+import type { DiskBudget, RestoreStep } from '../../../model/object-storage/restore-change.ts'
+import type { RestoreState } from '../../../model/object-storage/restore-state.ts'
 import { activeBrokerIds, type RestoreContext } from './restore-context.ts'
 
 const REPORT_TIMEOUT_MS = 5_000

@@ -1,18 +1,11 @@
 // A broker's entry point for restores: the request handlers, and the runner that does the work.
 import { settledWithin } from '../../../base/async/settled-within.ts'
 import { groupBy } from '../../../base/group-by.ts'
-import type { AuthorizingRouter } from '../../../guard/acl/native-authorization.ts'
-import { type ClusterImage, isBrokerActive } from '../../../metadata/cluster-image.ts'
-import { minIsrOf } from '../../../metadata/eligible-replicas.ts'
-import { awaitedReplicas, restoringPartitions } from '../../../metadata/tiering/decide-restore.ts'
-import { type InPlaceTopic, inPlaceTopics } from '../../../metadata/tiering/in-place-history.ts'
-import type { NodeFinding } from '../../../model/problems.ts'
-import {
-  isRestoreRunning,
-  RESTORE_MESSAGE_MAX_CHARACTERS,
-  type RestoreState,
-} from '../../../model/tiering/restore-state.ts'
-import type { ResponseOf } from '../../../protocol/api.ts'
+import { type ClusterImage, isBrokerActive } from '../../../core/metadata/cluster-image.ts'
+import { minIsrOf } from '../../../core/metadata/eligible-replicas.ts'
+import { awaitedReplicas, restoringPartitions } from '../../../core/metadata/object-storage/decide-restore.ts'
+import { type InPlaceTopic, inPlaceTopics } from '../../../core/metadata/object-storage/in-place-history.ts'
+import type { ResponseOf } from '../../../formats/protocol/api.ts'
 import {
   cancelRestore,
   checkRestoreSource,
@@ -24,7 +17,14 @@ import {
   reportRestores,
   restoreGroupProgress,
   startRestore,
-} from '../../../protocol/tiering/restore-apis.ts'
+} from '../../../formats/protocol/object-storage/restore-apis.ts'
+import {
+  isRestoreRunning,
+  RESTORE_MESSAGE_MAX_CHARACTERS,
+  type RestoreState,
+} from '../../../model/object-storage/restore-state.ts'
+import type { NodeFinding } from '../../../model/problems.ts'
+import type { AuthorizingRouter } from '../../../security/acl/native-authorization.ts'
 import { PolledCalls } from '../../feature/polled-calls.ts'
 import { HistoryDownloader } from './history-downloader.ts'
 import {

@@ -1,21 +1,21 @@
 // Divides a backup into the steps of a restore, without I/O. The result depends only on the backup and on the restore's options, so
 // any broker can go on with the next step.
-import { nonObserverReplicas, type TopicImage } from '../../../metadata/cluster-image.ts'
-import { toConfigList, toConfigMap } from '../../../metadata/settings/topic-configs.ts'
+import { nonObserverReplicas, type TopicImage } from '../../../core/metadata/cluster-image.ts'
+import { toConfigList, toConfigMap } from '../../../core/metadata/settings/topic-configs.ts'
+import { partitionDirectory } from '../../../core/object-storage/object-names.ts'
+import type { BackupContents } from '../../../io/object-storage/backups/backup-format.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import { OFFSETS_TOPIC } from '../../../model/group-names.ts'
 import { type PartitionKey, partitionKey } from '../../../model/ids.ts'
-import { toQuotaValueList } from '../../../model/quotas.ts'
-import type { RemoteRange } from '../../../model/tiering/remote-log.ts'
+import type { RemoteRange } from '../../../model/object-storage/remote-log.ts'
 import {
   RESTORE_STEP_ENTRIES_MAX,
   type RestoredTopicPart,
   type RestoreStep,
-} from '../../../model/tiering/restore-change.ts'
-import type { RestoreState } from '../../../model/tiering/restore-state.ts'
+} from '../../../model/object-storage/restore-change.ts'
+import type { RestoreState } from '../../../model/object-storage/restore-state.ts'
+import { toQuotaValueList } from '../../../model/quotas.ts'
 import { isCoordinatorTopic, TIMERS_TOPIC } from '../../../model/topic-name.ts'
-import type { BackupContents } from '../../../remote/backups/backup-format.ts'
-import { partitionDirectory } from '../../../tiering/object-names.ts'
 
 /** A metadata batch has at most 1 MiB, and also holds the restore's state. */
 const STEP_MAX_BYTES = 800 * 1024

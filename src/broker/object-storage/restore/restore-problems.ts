@@ -1,7 +1,7 @@
 // The problems of restores, and of the records that they left in the object store.
 import { byteSize } from '../../../base/number-text.ts'
 import { operand } from '../../../base/printable.ts'
-import type { InPlaceTopic } from '../../../metadata/tiering/in-place-history.ts'
+import type { InPlaceTopic } from '../../../core/metadata/object-storage/in-place-history.ts'
 import type { NodeId } from '../../../model/ids.ts'
 import type { NodeFinding } from '../../../model/problems.ts'
 import type { LocalDownload } from './history-downloader.ts'

@@ -4,19 +4,19 @@ import type { TaskRun } from '../../../base/async/task-monitor.ts'
 import { NEVER, type TaskLoop } from '../../../base/async/task-scope.ts'
 import { type Backoff, backoffDelayMs } from '../../../base/backoff.ts'
 import { RateLimitedLog } from '../../../base/rate-limited-log.ts'
-import type { ClusterImage } from '../../../metadata/cluster-image.ts'
+import type { ClusterImage } from '../../../core/metadata/cluster-image.ts'
 import {
   awaitedReplicas,
   needsBackup,
   type RestoringPartition,
   restoringPartitions,
-} from '../../../metadata/tiering/decide-restore.ts'
+} from '../../../core/metadata/object-storage/decide-restore.ts'
+import type { BackupContents } from '../../../io/object-storage/backups/backup-format.ts'
+import { copyRange } from '../../../io/object-storage/log/range-files.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import { partitionKey } from '../../../model/ids.ts'
-import { RESTORE_STEP_ENTRIES_MAX } from '../../../model/tiering/restore-change.ts'
-import { isRestoreRunning, type RestoreState } from '../../../model/tiering/restore-state.ts'
-import type { BackupContents } from '../../../remote/backups/backup-format.ts'
-import { copyRange } from '../../../remote/log/range-files.ts'
+import { RESTORE_STEP_ENTRIES_MAX } from '../../../model/object-storage/restore-change.ts'
+import { isRestoreRunning, type RestoreState } from '../../../model/object-storage/restore-state.ts'
 import type { Partition } from '../../partition/partition.ts'
 import { partitionObjectsOf } from '../reads/partition-objects-of.ts'
 import { isChoreBroker } from '../tiering/chore-broker.ts'

@@ -1,13 +1,14 @@
 // Checks everything that could refuse a restore, pins the backup, and only then commits the restore.
 import type { Random } from '../../../base/random.ts'
-import type { Permissions } from '../../../guard/acl/permissions.ts'
-import type { ClusterImage } from '../../../metadata/cluster-image.ts'
-import { newTopicId } from '../../../metadata/decisions/decide-create-topic.ts'
+import type { ClusterImage } from '../../../core/metadata/cluster-image.ts'
+import { newTopicId } from '../../../core/metadata/decisions/decide-create-topic.ts'
+import { checkRestoreTarget, nameList } from '../../../core/metadata/object-storage/decide-restore.ts'
+import { checkTopicIsNew, originalConfigs } from '../../../core/metadata/object-storage/restore-step.ts'
 import {
   finalizedVersion,
   metadataVersionNeeded,
   notFinalizedError,
-} from '../../../metadata/readable-records.ts'
+} from '../../../core/metadata/readable-records.ts'
 import {
   type ConfigEntry,
   checkTopicConfigs,
@@ -15,26 +16,28 @@ import {
   toConfigList,
   toConfigMap,
   topicConfigOf,
-} from '../../../metadata/settings/topic-configs.ts'
-import { isSameConfigs } from '../../../metadata/settings/topic-defaults.ts'
-import { checkTopicChange } from '../../../metadata/settings/topic-rules.ts'
-import { checkRestoreTarget, nameList } from '../../../metadata/tiering/decide-restore.ts'
-import { checkTopicIsNew, originalConfigs } from '../../../metadata/tiering/restore-step.ts'
+} from '../../../core/metadata/settings/topic-configs.ts'
+import { isSameConfigs } from '../../../core/metadata/settings/topic-defaults.ts'
+import { checkTopicChange } from '../../../core/metadata/settings/topic-rules.ts'
+import type { RequestOf } from '../../../formats/protocol/api.ts'
+import {
+  checkRestoreSource,
+  type startRestore,
+} from '../../../formats/protocol/object-storage/restore-apis.ts'
+import type { BackupCatalog } from '../../../io/object-storage/backups/backup-catalog.ts'
+import type { BackupContents } from '../../../io/object-storage/backups/backup-format.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import { hasKeyIndex, KEY_INDEX } from '../../../model/keys.ts'
-import type { BackupManifest } from '../../../model/tiering/backup-state.ts'
-import type { RestoreChange, RestoredTopicPart } from '../../../model/tiering/restore-change.ts'
+import type { BackupManifest } from '../../../model/object-storage/backup-state.ts'
+import type { RestoreChange, RestoredTopicPart } from '../../../model/object-storage/restore-change.ts'
 import {
   isRestoreRunning,
   PRODUCER_ID_BASE_MAX,
   RESTORE_MESSAGE_MAX_CHARACTERS,
   type RestoreState,
-} from '../../../model/tiering/restore-state.ts'
+} from '../../../model/object-storage/restore-state.ts'
 import { checkTopicName, isCoordinatorTopic } from '../../../model/topic-name.ts'
-import type { RequestOf } from '../../../protocol/api.ts'
-import { checkRestoreSource, type startRestore } from '../../../protocol/tiering/restore-apis.ts'
-import type { BackupCatalog } from '../../../remote/backups/backup-catalog.ts'
-import type { BackupContents } from '../../../remote/backups/backup-format.ts'
+import type { Permissions } from '../../../security/acl/permissions.ts'
 import { INDEXED_TOPICS, jobControl, VersionGate } from '../../cluster/version-gate.ts'
 import { gapWarnings } from './backup-gaps.ts'
 import {

@@ -1,33 +1,33 @@
 // Brings back the progress of one topic's groups and queues: it replays the backup's `__consumer_offsets`, and sends each group's part
 // to its coordinator. The topic is created only afterwards, so a broker that takes over simply does it all again.
 import { forEachConcurrently } from '../../../base/async/for-each-concurrently.ts'
-import type { GroupRecord } from '../../../groups/group-records.ts'
-import { decodeRecord, encodeRecord } from '../../../groups/record-format.ts'
-import { progressRecords } from '../../../groups/restored-progress.ts'
-import { throwIfDenied } from '../../../guard/acl/native-policy.ts'
-import { type Permissions, UNRESTRICTED } from '../../../guard/acl/permissions.ts'
-import { queueConfigOf } from '../../../metadata/settings/share-group-configs.ts'
-import { nameList } from '../../../metadata/tiering/decide-restore.ts'
+import type { GroupRecord } from '../../../core/groups/group-records.ts'
+import { decodeRecord, encodeRecord } from '../../../core/groups/record-format.ts'
+import { progressRecords } from '../../../core/groups/restored-progress.ts'
+import { nameList } from '../../../core/metadata/object-storage/decide-restore.ts'
+import { queueConfigOf } from '../../../core/metadata/settings/share-group-configs.ts'
+import { partitionDirectory } from '../../../core/object-storage/object-names.ts'
+import type { RequestOf } from '../../../formats/protocol/api.ts'
+import {
+  PROGRESS_RECORDS_PER_REQUEST_MAX,
+  restoreGroupProgress,
+} from '../../../formats/protocol/object-storage/restore-apis.ts'
+import { forEachBatch } from '../../../formats/record/batch-reader.ts'
+import type { BackupContents } from '../../../io/object-storage/backups/backup-format.ts'
+import { PartitionObjects } from '../../../io/object-storage/log/partition-objects.ts'
 import type { ErrorName } from '../../../model/error-codes.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import { OFFSETS_TOPIC } from '../../../model/group-names.ts'
-import { deadLetterTopicOf } from '../../../model/queues/queue-config.ts'
-import type { BackupPartition } from '../../../model/tiering/backup-partition.ts'
+import type { BackupPartition } from '../../../model/object-storage/backup-partition.ts'
 import {
   RESTORE_GROUP_NAMES_MAX,
   RESTORE_MESSAGE_MAX_CHARACTERS,
   type RestoredGroups,
   type RestoreState,
-} from '../../../model/tiering/restore-state.ts'
-import type { RequestOf } from '../../../protocol/api.ts'
-import {
-  PROGRESS_RECORDS_PER_REQUEST_MAX,
-  restoreGroupProgress,
-} from '../../../protocol/tiering/restore-apis.ts'
-import { forEachBatch } from '../../../record/batch-reader.ts'
-import type { BackupContents } from '../../../remote/backups/backup-format.ts'
-import { PartitionObjects } from '../../../remote/log/partition-objects.ts'
-import { partitionDirectory } from '../../../tiering/object-names.ts'
+} from '../../../model/object-storage/restore-state.ts'
+import { deadLetterTopicOf } from '../../../model/queues/queue-config.ts'
+import { throwIfDenied } from '../../../security/acl/native-policy.ts'
+import { type Permissions, UNRESTRICTED } from '../../../security/acl/permissions.ts'
 import { GROUP_COORDINATOR_TOPIC } from '../../cluster/coordinator-topic.ts'
 import { GroupReplay } from '../../groups/group-replay.ts'
 import { restoredBatches } from '../reads/restored-batches.ts'

@@ -1,12 +1,12 @@
-import type { AuthorizingRouter } from '../../../guard/acl/native-authorization.ts'
-import { ownershipOf } from '../../../metadata/tiering/decide-store-ownership.ts'
-import { VltavaError } from '../../../model/errors.ts'
+import { ownershipOf } from '../../../core/metadata/object-storage/decide-store-ownership.ts'
 import {
   planStoreTakeover,
   type StoreTakeoverReport,
   takeOverStore,
-} from '../../../protocol/tiering/store-ownership.ts'
-import type { ObjectStore } from '../../../remote/store/object-store.ts'
+} from '../../../formats/protocol/object-storage/store-ownership.ts'
+import type { ObjectStore } from '../../../io/object-storage/store/object-store.ts'
+import { VltavaError } from '../../../model/errors.ts'
+import type { AuthorizingRouter } from '../../../security/acl/native-authorization.ts'
 import type { BrokerContext } from '../../feature/broker-feature.ts'
 import { PolledCalls } from '../../feature/polled-calls.ts'
 import type { PrefixOwnership } from '../ownership/prefix-ownership.ts'

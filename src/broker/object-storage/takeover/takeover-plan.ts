@@ -1,21 +1,28 @@
 // Compares the metadata with the store, to show what a takeover means. It only reads.
 import { forEachConcurrently } from '../../../base/async/for-each-concurrently.ts'
 import type { ChecksumsAndCodecs } from '../../../base/cpu.ts'
-import type { ClusterImage } from '../../../metadata/cluster-image.ts'
-import { hasKnownBackup } from '../../../metadata/remote-storage-image.ts'
+import type { ClusterImage } from '../../../core/metadata/cluster-image.ts'
+import { hasKnownBackup } from '../../../core/metadata/remote-storage-image.ts'
+import { type ManifestReference, rootOf } from '../../../core/object-storage/manifest.ts'
+import {
+  logsDirectory,
+  parseObjectName,
+  partitionDirectory,
+} from '../../../core/object-storage/object-names.ts'
+import {
+  type StoreTakeoverReport,
+  TAKEOVER_ROWS_MAX,
+} from '../../../formats/protocol/object-storage/store-ownership.ts'
+import { BackupCatalog, isPublished } from '../../../io/object-storage/backups/backup-catalog.ts'
+import { loadManifest } from '../../../io/object-storage/log/object-loads.ts'
+import { PartitionObjects } from '../../../io/object-storage/log/partition-objects.ts'
+import { listInBatches, listObjects } from '../../../io/object-storage/store/list-objects.ts'
+import type { ObjectStore } from '../../../io/object-storage/store/object-store.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import type { Offset } from '../../../model/ids.ts'
-import { BACKUPS_MAX } from '../../../model/tiering/backup-state.ts'
-import { COLLECTOR_BATCH_KEYS, COLLECTOR_CONCURRENCY } from '../../../model/tiering/object-limits.ts'
-import type { RemoteRange } from '../../../model/tiering/remote-log.ts'
-import { type StoreTakeoverReport, TAKEOVER_ROWS_MAX } from '../../../protocol/tiering/store-ownership.ts'
-import { BackupCatalog, isPublished } from '../../../remote/backups/backup-catalog.ts'
-import { loadManifest } from '../../../remote/log/object-loads.ts'
-import { PartitionObjects } from '../../../remote/log/partition-objects.ts'
-import { listInBatches, listObjects } from '../../../remote/store/list-objects.ts'
-import type { ObjectStore } from '../../../remote/store/object-store.ts'
-import { type ManifestReference, rootOf } from '../../../tiering/manifest.ts'
-import { logsDirectory, parseObjectName, partitionDirectory } from '../../../tiering/object-names.ts'
+import { BACKUPS_MAX } from '../../../model/object-storage/backup-state.ts'
+import { COLLECTOR_BATCH_KEYS, COLLECTOR_CONCURRENCY } from '../../../model/object-storage/object-limits.ts'
+import type { RemoteRange } from '../../../model/object-storage/remote-log.ts'
 import { findUnknownObjects } from '../tiering/garbage-search.ts'
 
 interface Comparison {

@@ -1,4 +1,4 @@
-import { type ClusterImage, isBrokerActive } from '../../../metadata/cluster-image.ts'
+import { type ClusterImage, isBrokerActive } from '../../../core/metadata/cluster-image.ts'
 import type { NodeId } from '../../../model/ids.ts'
 
 /** Cluster-wide tasks run on the active broker with the lowest id. With stale metadata, two brokers can believe to be it. */

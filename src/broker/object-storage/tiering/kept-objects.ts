@@ -1,9 +1,9 @@
 // The objects that the collector spares after a takeover or a recovery. The metadata does not name them, but they may be the only
 // copy of what another history of the cluster has uploaded. Their list is in the store, so that the metadata stays small.
 import type { ChecksumsAndCodecs } from '../../../base/cpu.ts'
+import type { ObjectStore } from '../../../io/object-storage/store/object-store.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import type { ClusterId } from '../../../model/ids.ts'
-import type { ObjectStore } from '../../../remote/store/object-store.ts'
 
 /** Their list has about 25 MB. A data object and its index count once. */
 const KEPT_OBJECTS_MAX = 1_000_000

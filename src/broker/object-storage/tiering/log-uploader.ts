@@ -1,17 +1,17 @@
 // Copies a range of a replica's log into one object, for tiering and for backups. All uploads of a broker share one rate limit.
-import type { AbortedTransaction } from '../../../log/aborted-index.ts'
-import { VltavaError } from '../../../model/errors.ts'
-import type { Offset } from '../../../model/ids.ts'
-import { UPLOAD_READ_BYTES } from '../../../model/tiering/upload-limits.ts'
+import type { AbortedTransaction } from '../../../core/log/aborted-index.ts'
+import { UploadPacer } from '../../../core/object-storage/upload-pacer.ts'
 import {
   type ObjectSource,
   type UploadPass,
   type WriteContext,
   type WrittenObject,
   writeObject,
-} from '../../../remote/log/object-writer.ts'
-import type { ReadBuffers } from '../../../storage/segment/read-buffers.ts'
-import { UploadPacer } from '../../../tiering/upload-pacer.ts'
+} from '../../../io/object-storage/log/object-writer.ts'
+import type { ReadBuffers } from '../../../io/storage/segment/read-buffers.ts'
+import { VltavaError } from '../../../model/errors.ts'
+import type { Offset } from '../../../model/ids.ts'
+import { UPLOAD_READ_BYTES } from '../../../model/object-storage/upload-limits.ts'
 import type { BrokerContext } from '../../feature/broker-feature.ts'
 import type { Replica } from '../../partition/replica-read.ts'
 

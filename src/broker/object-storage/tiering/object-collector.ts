@@ -4,19 +4,19 @@
 // 1. List the keys.
 // 2. Get metadata that is newer than the listing, with no backup running. Every listed object then belongs to a topic that this
 //    metadata has seen, and every backup that wrote or reused one has ended.
-// 3. Find the garbage (tiering/garbage.ts), and leave out what was unknown at a takeover or a recovery (kept-objects.ts).
+// 3. Find the garbage (core/object-storage/garbage.ts), and leave out what was unknown at a takeover or a recovery (kept-objects.ts).
 // 4. Wait for readers that began with older metadata (OBJ-12), and delete.
 import { forEachConcurrently } from '../../../base/async/for-each-concurrently.ts'
 import type { TaskRun } from '../../../base/async/task-monitor.ts'
-import type { ClusterImage } from '../../../metadata/cluster-image.ts'
-import { ownershipOf } from '../../../metadata/tiering/decide-store-ownership.ts'
+import type { ClusterImage } from '../../../core/metadata/cluster-image.ts'
+import { ownershipOf } from '../../../core/metadata/object-storage/decide-store-ownership.ts'
+import { logsDirectory } from '../../../core/object-storage/object-names.ts'
+import { listInBatches } from '../../../io/object-storage/store/list-objects.ts'
+import type { ObjectStore } from '../../../io/object-storage/store/object-store.ts'
+import { isRefusal } from '../../../io/object-storage/store/store-checks.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import type { ClusterId } from '../../../model/ids.ts'
-import { COLLECTOR_BATCH_KEYS, COLLECTOR_CONCURRENCY } from '../../../model/tiering/object-limits.ts'
-import { listInBatches } from '../../../remote/store/list-objects.ts'
-import type { ObjectStore } from '../../../remote/store/object-store.ts'
-import { isRefusal } from '../../../remote/store/store-checks.ts'
-import { logsDirectory } from '../../../tiering/object-names.ts'
+import { COLLECTOR_BATCH_KEYS, COLLECTOR_CONCURRENCY } from '../../../model/object-storage/object-limits.ts'
 import type { BrokerEnvironment, BrokerSettings } from '../../common/broker-environment.ts'
 import type { BrokerContext } from '../../feature/broker-feature.ts'
 import { isChoreBroker } from './chore-broker.ts'

@@ -1,7 +1,7 @@
-import type { RemoteLogCommit } from '../../../model/tiering/remote-log-commit.ts'
-import { REMOTE_LOG_COMMITS_MAX } from '../../../model/tiering/upload-limits.ts'
-import type { ResponseOf } from '../../../protocol/api.ts'
-import { commitRemoteLog } from '../../../protocol/tiering/commit-remote-log.ts'
+import type { ResponseOf } from '../../../formats/protocol/api.ts'
+import { commitRemoteLog } from '../../../formats/protocol/object-storage/commit-remote-log.ts'
+import type { RemoteLogCommit } from '../../../model/object-storage/remote-log-commit.ts'
+import { REMOTE_LOG_COMMITS_MAX } from '../../../model/object-storage/upload-limits.ts'
 import { PeerRequestBatcher } from '../../cluster/peer-request-batcher.ts'
 import type { BrokerContext } from '../../feature/broker-feature.ts'
 

@@ -4,13 +4,18 @@
 // A data object with an intact index gets the same bytes under the same key, which also heals the backups that share it. Anything
 // else is replaced by new objects under a new root.
 import { type Backoff, backoffDelayMs } from '../../../base/backoff.ts'
-import { partitionOf } from '../../../metadata/cluster-image.ts'
-import { ownershipOf } from '../../../metadata/tiering/decide-store-ownership.ts'
+import { partitionOf } from '../../../core/metadata/cluster-image.ts'
+import { ownershipOf } from '../../../core/metadata/object-storage/decide-store-ownership.ts'
+import { putBackObject } from '../../../io/object-storage/log/object-writer.ts'
+import {
+  damageText,
+  findObjectDamage,
+  type Leaf,
+  leavesOf,
+} from '../../../io/object-storage/log/range-check.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import type { Offset } from '../../../model/ids.ts'
-import { type OffsetRange, unionOf } from '../../../model/tiering/offset-ranges.ts'
-import { putBackObject } from '../../../remote/log/object-writer.ts'
-import { damageText, findObjectDamage, type Leaf, leavesOf } from '../../../remote/log/range-check.ts'
+import { type OffsetRange, unionOf } from '../../../model/object-storage/offset-ranges.ts'
 import { activeReplicas, type ElectedLeader, RecordCopies } from '../damage/record-copies.ts'
 import { KeptObjects } from './kept-objects.ts'
 import type { RemoteLogServices, RemoteLogWriter, Replacement } from './remote-log-writer.ts'

@@ -1,25 +1,29 @@
 // Changes the remote log of one partition during one leadership. Every change writes its objects, then its manifest, and then asks
 // the controller to replace the version that it started from. So a crash at any step leaves only garbage (OBJ-03), and of two
 // concurrent changes one fails.
-import type { AbortedTransaction } from '../../../log/aborted-index.ts'
+import type { AbortedTransaction } from '../../../core/log/aborted-index.ts'
+import { partitionDirectory } from '../../../core/object-storage/object-names.ts'
+import { uploadTimeOf } from '../../../core/object-storage/remote-retention.ts'
+import { fromWireError } from '../../../formats/protocol/error-schema.ts'
+import {
+  type ManifestContext,
+  replaceObjects,
+  updateRange,
+} from '../../../io/object-storage/log/manifest-writer.ts'
+import type { WrittenObject } from '../../../io/object-storage/log/object-writer.ts'
+import type { PartitionObjects } from '../../../io/object-storage/log/partition-objects.ts'
+import { ProducerTracker } from '../../../io/object-storage/log/producer-tracker.ts'
+import { isDamage } from '../../../io/object-storage/log/range-check.ts'
+import type { RemoteLogReader } from '../../../io/object-storage/log/remote-log-reader.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import type { Offset } from '../../../model/ids.ts'
-import type { OffsetRange } from '../../../model/tiering/offset-ranges.ts'
+import type { OffsetRange } from '../../../model/object-storage/offset-ranges.ts'
 import {
   emptyRange,
   type RemoteLog,
   type RemoteRange,
   WRITER_ID_DIGITS,
-} from '../../../model/tiering/remote-log.ts'
-import { fromWireError } from '../../../protocol/error-schema.ts'
-import { type ManifestContext, replaceObjects, updateRange } from '../../../remote/log/manifest-writer.ts'
-import type { WrittenObject } from '../../../remote/log/object-writer.ts'
-import type { PartitionObjects } from '../../../remote/log/partition-objects.ts'
-import { ProducerTracker } from '../../../remote/log/producer-tracker.ts'
-import { isDamage } from '../../../remote/log/range-check.ts'
-import type { RemoteLogReader } from '../../../remote/log/remote-log-reader.ts'
-import { partitionDirectory } from '../../../tiering/object-names.ts'
-import { uploadTimeOf } from '../../../tiering/remote-retention.ts'
+} from '../../../model/object-storage/remote-log.ts'
 import type { BrokerContext } from '../../feature/broker-feature.ts'
 import type { Partition } from '../../partition/partition.ts'
 import type { DamageReporter } from '../damage/damage-reporter.ts'

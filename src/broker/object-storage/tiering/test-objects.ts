@@ -2,9 +2,9 @@
 // reason not to use it, but its test objects must not pile up.
 import { equalBytes, toBase64Url } from '../../../base/bytes.ts'
 import type { Random } from '../../../base/random.ts'
-import { listObjects } from '../../../remote/store/list-objects.ts'
-import type { ObjectStore } from '../../../remote/store/object-store.ts'
-import { isRefusal, unavailableError } from '../../../remote/store/store-checks.ts'
+import { listObjects } from '../../../io/object-storage/store/list-objects.ts'
+import type { ObjectStore } from '../../../io/object-storage/store/object-store.ts'
+import { isRefusal, unavailableError } from '../../../io/object-storage/store/store-checks.ts'
 
 const OBJECT_BYTES = 16
 /** With this many that cannot be deleted, a broker uses one of them again. */

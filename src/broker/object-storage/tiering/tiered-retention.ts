@@ -7,13 +7,13 @@ import {
   type RetentionClockReading,
   type RetentionLimits,
   type SegmentRetentionInfo,
-} from '../../../log/retention-plan.ts'
+} from '../../../core/log/retention-plan.ts'
+import type { ManifestEntry } from '../../../core/object-storage/manifest.ts'
+import { type KnownObjects, objectRetentionCause } from '../../../core/object-storage/remote-retention.ts'
+import type { PartitionLog } from '../../../io/storage/partition-log/partition-log.ts'
 import type { Offset } from '../../../model/ids.ts'
-import type { RemoteRange } from '../../../model/tiering/remote-log.ts'
-import { RETENTION_OBJECTS_MAX } from '../../../model/tiering/upload-limits.ts'
-import type { PartitionLog } from '../../../storage/partition-log/partition-log.ts'
-import type { ManifestEntry } from '../../../tiering/manifest.ts'
-import { type KnownObjects, objectRetentionCause } from '../../../tiering/remote-retention.ts'
+import type { RemoteRange } from '../../../model/object-storage/remote-log.ts'
+import { RETENTION_OBJECTS_MAX } from '../../../model/object-storage/upload-limits.ts'
 import type { LeaderRole } from '../../partition/leader-role.ts'
 import type { Partition } from '../../partition/partition.ts'
 

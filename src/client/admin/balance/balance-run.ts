@@ -1,7 +1,8 @@
 // Carries out one balance. It stores nothing: after an interruption, the next run waits for the moves in progress and plans anew.
+
+import { electLeaders } from '../../../formats/protocol/elect-leaders.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import type { NodeId } from '../../../model/ids.ts'
-import { electLeaders } from '../../../protocol/elect-leaders.ts'
 import type { Call } from '../../cluster/call.ts'
 import type { PartitionView } from '../../cluster/cluster-view.ts'
 import { CONTROLLER, fetchMetadata } from '../../cluster/routes.ts'

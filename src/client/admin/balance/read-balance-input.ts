@@ -1,8 +1,9 @@
 // Reads what the planner needs: the replicas of all partitions, their sizes, and how much each broker can take.
+
+import type { Api, ResponseOf } from '../../../formats/protocol/api.ts'
+import { surveyBroker, surveyLogs } from '../../../formats/protocol/surveys/surveys.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import { REPLICAS_PER_BROKER_MAX } from '../../../model/limits.ts'
-import type { Api, ResponseOf } from '../../../protocol/api.ts'
-import { surveyBroker, surveyLogs } from '../../../protocol/surveys/surveys.ts'
 import type { Call } from '../../cluster/call.ts'
 import type { BrokerView } from '../../cluster/cluster-view.ts'
 import { fetchMetadata } from '../../cluster/routes.ts'

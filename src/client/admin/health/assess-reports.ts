@@ -1,6 +1,7 @@
 // The problems that the brokers report themselves. No I/O.
+
+import { fromReportedProblem } from '../../../formats/protocol/surveys/problems.ts'
 import type { Finding } from '../../../model/problems.ts'
-import { fromReportedProblem } from '../../../protocol/surveys/problems.ts'
 import type { ObservedCluster } from './observation.ts'
 
 export function* reportedProblems({ brokers }: ObservedCluster): Iterable<Finding> {

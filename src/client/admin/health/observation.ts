@@ -1,9 +1,9 @@
 // What one health check saw: the input of `assessHealth`.
 
+import type { ReportedProblem } from '../../../formats/protocol/surveys/problems.ts'
 import type { VltavaError } from '../../../model/errors.ts'
 import type { ClusterId, NodeId } from '../../../model/ids.ts'
 import type { OfflineCause } from '../../../model/offline-cause.ts'
-import type { ReportedProblem } from '../../../protocol/surveys/problems.ts'
 import type { BrokerView } from '../../cluster/cluster-view.ts'
 import type { BlockingTransaction } from '../../common/blocking-transaction.ts'
 import type { TopicPartition } from '../../common/topic-partition.ts'

@@ -4,13 +4,14 @@
 //    metadata only after its current process has registered.
 // 2. The active controller, confirmed by a majority, reports the committed metadata offset. That includes those registrations.
 // 3. Fencing and ISRs are read from a broker that has applied that offset.
+
+import { clusterMetadata } from '../../../formats/protocol/cluster-metadata.ts'
+import { describeQuorum } from '../../../formats/protocol/quorum-admin.ts'
+import { describePermissions } from '../../../formats/protocol/security/permissions.ts'
+import { PROBLEM_SURVEY_WAIT_MAX_MS, surveyProblems } from '../../../formats/protocol/surveys/problems.ts'
+import { surveyBroker } from '../../../formats/protocol/surveys/surveys.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import type { MetadataOffset, NodeId } from '../../../model/ids.ts'
-import { clusterMetadata } from '../../../protocol/cluster-metadata.ts'
-import { describeQuorum } from '../../../protocol/quorum-admin.ts'
-import { describePermissions } from '../../../protocol/security/permissions.ts'
-import { PROBLEM_SURVEY_WAIT_MAX_MS, surveyProblems } from '../../../protocol/surveys/problems.ts'
-import { surveyBroker } from '../../../protocol/surveys/surveys.ts'
 import type { Call } from '../../cluster/call.ts'
 import type { BrokerView, MetadataResponse } from '../../cluster/cluster-view.ts'
 import { fetchMetadata } from '../../cluster/routes.ts'

@@ -1,8 +1,9 @@
 // The consumer groups' part of a health check.
+
+import { surveyLags } from '../../../formats/protocol/surveys/surveys.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import { isProgressGroup } from '../../../model/group-names.ts'
 import { PERMISSION_QUERY_RESOURCES_MAX } from '../../../model/limits.ts'
-import { surveyLags } from '../../../protocol/surveys/surveys.ts'
 import type { Call } from '../../cluster/call.ts'
 import type { BrokerView } from '../../cluster/cluster-view.ts'
 import { findTransactionalIds } from '../../reads/transactional-ids.ts'

@@ -1,9 +1,10 @@
 // The partitions' part of a health check.
+
+import { clusterMetadata } from '../../../formats/protocol/cluster-metadata.ts'
+import { surveyTopics } from '../../../formats/protocol/surveys/surveys.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import { TOPICS_PER_REQUEST_MAX } from '../../../model/limits.ts'
 import { isAliveAmong, offlineCause } from '../../../model/offline-cause.ts'
-import { clusterMetadata } from '../../../protocol/cluster-metadata.ts'
-import { surveyTopics } from '../../../protocol/surveys/surveys.ts'
 import type { Call } from '../../cluster/call.ts'
 import type { BrokerView, MetadataResponse } from '../../cluster/cluster-view.ts'
 import { queryBroker } from '../admin-call.ts'

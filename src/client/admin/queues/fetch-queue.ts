@@ -1,6 +1,6 @@
+import { describeQueue } from '../../../formats/protocol/queues/queue-admin.ts'
 import { toVltavaError, VltavaError } from '../../../model/errors.ts'
 import type { NodeId } from '../../../model/ids.ts'
-import { describeQueue } from '../../../protocol/queues/queue-admin.ts'
 import type { Call } from '../../cluster/call.ts'
 import { Coordinator } from '../../cluster/coordinator.ts'
 import type { DescribeQueueResponse } from './queue-description.ts'

@@ -1,11 +1,16 @@
 // Looks up, lists and retries jobs at the leaders of their partitions. A leader that does not respond fails the call, because the
 // stored state alone would show its active jobs as waiting.
+
+import type { ResponseOf } from '../../../formats/protocol/api.ts'
+import {
+  describeQueueJob,
+  listQueueJobs,
+  retryQueueJobs,
+} from '../../../formats/protocol/queues/queue-jobs.ts'
 import { toVltavaError, VltavaError } from '../../../model/errors.ts'
 import type { Offset, PartitionIndex, TopicId } from '../../../model/ids.ts'
 import { JOB_PAGE_MAX } from '../../../model/limits.ts'
 import type { ListedJobState } from '../../../model/queues/job-states.ts'
-import type { ResponseOf } from '../../../protocol/api.ts'
-import { describeQueueJob, listQueueJobs, retryQueueJobs } from '../../../protocol/queues/queue-jobs.ts'
 import type { Attempt, Call } from '../../cluster/call.ts'
 import { fetchTopic, toLeader } from '../../cluster/routes.ts'
 import { requirePartitionExists } from '../../cluster/start-position.ts'

@@ -1,5 +1,5 @@
+import { deleteQueue, listQueues, resetQueue } from '../../../formats/protocol/queues/queue-admin.ts'
 import { toVltavaError, VltavaError } from '../../../model/errors.ts'
-import { deleteQueue, listQueues, resetQueue } from '../../../protocol/queues/queue-admin.ts'
 import type { Call } from '../../cluster/call.ts'
 import type { ClientContext } from '../../cluster/client-context.ts'
 import { Coordinator } from '../../cluster/coordinator.ts'

@@ -1,11 +1,12 @@
 // Turns a describe-queue response into the figures that operators read; no I/O.
+
+import type { ResponseOf } from '../../../formats/protocol/api.ts'
+import type { describeQueue } from '../../../formats/protocol/queues/queue-admin.ts'
 import { sumOfLags } from '../../../model/group-lag.ts'
 import type { NodeId, Offset, PartitionIndex } from '../../../model/ids.ts'
 import { retryTopicName } from '../../../model/queues/dead-letter-format.ts'
 import type { QueuePolicy, QueuePolicyConflict } from '../../../model/queues/queue-policy.ts'
 import { type ShareHold, type SharePauseReason, unfinishedCount } from '../../../model/queues/share-state.ts'
-import type { ResponseOf } from '../../../protocol/api.ts'
-import type { describeQueue } from '../../../protocol/queues/queue-admin.ts'
 
 /** How many records of a queue are in each state. */
 export interface QueueCounts {

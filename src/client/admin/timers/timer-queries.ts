@@ -1,10 +1,11 @@
 // Reads pending timers from the leaders of the timer topic's partitions, and merges their responses.
+
+import type { Api, RequestOf } from '../../../formats/protocol/api.ts'
+import { fromWireError } from '../../../formats/protocol/error-schema.ts'
+import { countTimers, listTimers } from '../../../formats/protocol/timers/timers.ts'
+import { partitionForKey } from '../../../formats/record/key-partition.ts'
 import type { PartitionIndex } from '../../../model/ids.ts'
 import { TIMERS_TOPIC } from '../../../model/topic-name.ts'
-import type { Api, RequestOf } from '../../../protocol/api.ts'
-import { fromWireError } from '../../../protocol/error-schema.ts'
-import { countTimers, listTimers } from '../../../protocol/timers/timers.ts'
-import { partitionForKey } from '../../../record/key-partition.ts'
 import type { Call } from '../../cluster/call.ts'
 import { COORDINATOR_TIMEOUT_MS } from '../../cluster/coordinator.ts'
 import { toLeader } from '../../cluster/routes.ts'

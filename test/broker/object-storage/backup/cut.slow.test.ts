@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest'
 import { deferred } from '../../../../src/base/async/deferred.ts'
+import { createPartitions } from '../../../../src/formats/protocol/topics.ts'
 import { OFFSETS_TOPIC } from '../../../../src/model/group-names.ts'
 import { TRANSACTIONS_TOPIC } from '../../../../src/model/topic-name.ts'
-import { createPartitions } from '../../../../src/protocol/topics.ts'
 import { lines, VirtualTopic } from '../../../scenarios/virtual-topic.ts'
 import { BackupStage } from './backup-stage.ts'
 

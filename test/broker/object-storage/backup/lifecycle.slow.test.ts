@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest'
-import { BackupCatalog } from '../../../../src/remote/backups/backup-catalog.ts'
-import { encodeBackupFile, MANIFEST_FILE } from '../../../../src/remote/backups/backup-format.ts'
+import { BackupCatalog } from '../../../../src/io/object-storage/backups/backup-catalog.ts'
+import { encodeBackupFile, MANIFEST_FILE } from '../../../../src/io/object-storage/backups/backup-format.ts'
+import { cpu } from '../../../io/storage/fixtures.ts'
 import { lines } from '../../../scenarios/virtual-topic.ts'
-import { cpu } from '../../../storage/fixtures.ts'
 import { BackupStage, STORE_URL } from './backup-stage.ts'
 
 async function startWithRecords(settings = {}, values = lines('record', 45)): Promise<BackupStage> {

@@ -10,23 +10,23 @@ import {
 } from '../../../../src/broker/object-storage/reads/remote-reads.ts'
 import { type Replica, readReplica } from '../../../../src/broker/partition/replica-read.ts'
 import { findTimestamp } from '../../../../src/broker/partition/timestamp-search.ts'
+import { baseOffsetOf } from '../../../../src/formats/record/batch-format.ts'
+import { updateRange } from '../../../../src/io/object-storage/log/manifest-writer.ts'
+import { writeObject } from '../../../../src/io/object-storage/log/object-writer.ts'
+import { PartitionObjects } from '../../../../src/io/object-storage/log/partition-objects.ts'
+import { RemoteLogReader } from '../../../../src/io/object-storage/log/remote-log-reader.ts'
+import { MemoryObjectStore } from '../../../../src/io/object-storage/store/memory-store.ts'
+import type { PartitionLog } from '../../../../src/io/storage/partition-log/partition-log.ts'
 import { VltavaError } from '../../../../src/model/errors.ts'
 import { type PartitionKey, partitionKey } from '../../../../src/model/ids.ts'
 import {
   REMOTE_LOADING_POSITIONS_MAX,
   REMOTE_WAITING_MAX_BYTES,
-} from '../../../../src/model/tiering/read-limits.ts'
-import { emptyRange } from '../../../../src/model/tiering/remote-log.ts'
-import { baseOffsetOf } from '../../../../src/record/batch-format.ts'
-import { updateRange } from '../../../../src/remote/log/manifest-writer.ts'
-import { writeObject } from '../../../../src/remote/log/object-writer.ts'
-import { PartitionObjects } from '../../../../src/remote/log/partition-objects.ts'
-import { RemoteLogReader } from '../../../../src/remote/log/remote-log-reader.ts'
-import { MemoryObjectStore } from '../../../../src/remote/store/memory-store.ts'
-import type { PartitionLog } from '../../../../src/storage/partition-log/partition-log.ts'
+} from '../../../../src/model/object-storage/read-limits.ts'
+import { emptyRange } from '../../../../src/model/object-storage/remote-log.ts'
 import { ManualClock } from '../../../../src/testing/process/manual-clock.ts'
 import { MemoryProcess } from '../../../../src/testing/process/memory-process.ts'
-import { batchOf, cpu, record } from '../../../record/batches.ts'
+import { batchOf, cpu, record } from '../../../formats/record/batches.ts'
 
 const END = 20
 const BATCHES = Array.from({ length: END }, (_, offset) => {

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { topicNamed } from '../../../../src/metadata/cluster-image.ts'
+import { topicNamed } from '../../../../src/core/metadata/cluster-image.ts'
 import { NEW, OLD, Site, TIERED, writeTransactions } from './site.ts'
 
 const error = (code: string, message: string | RegExp) => ({ code, message: expect.stringMatching(message) })

@@ -1,10 +1,13 @@
 import { describe, expect, it } from 'vitest'
-import { UNRESTRICTED } from '../../../../src/guard/acl/permissions.ts'
-import { encodeAssignment, encodeSubscription } from '../../../../src/kafka-wire/apis/consumer-protocol.ts'
-import { topicNamed } from '../../../../src/metadata/cluster-image.ts'
+import { topicNamed } from '../../../../src/core/metadata/cluster-image.ts'
+import {
+  encodeAssignment,
+  encodeSubscription,
+} from '../../../../src/formats/kafka-wire/apis/consumer-protocol.ts'
 import { VltavaError } from '../../../../src/model/errors.ts'
 import { JOB_CONTROLS_METADATA_VERSION } from '../../../../src/model/metadata-format-changes.ts'
-import { PROFILE } from '../../../groups/test-group.ts'
+import { UNRESTRICTED } from '../../../../src/security/acl/permissions.ts'
+import { PROFILE } from '../../../core/groups/test-group.ts'
 import { NEW, OLD, Site } from './site.ts'
 
 const CONNECTION = { onClose: () => () => {} }

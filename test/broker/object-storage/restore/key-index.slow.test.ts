@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { topicNamed } from '../../../../src/metadata/cluster-image.ts'
+import { topicNamed } from '../../../../src/core/metadata/cluster-image.ts'
 import { KEY_INDEX_METADATA_VERSION } from '../../../../src/model/metadata-format-changes.ts'
 import { NEW, OLD, Site, writeTransactions } from './site.ts'
 

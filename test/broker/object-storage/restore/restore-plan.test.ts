@@ -3,18 +3,21 @@
 import { describe, expect, it } from 'vitest'
 import { seededRandom } from '../../../../src/base/random.ts'
 import { planRestore } from '../../../../src/broker/object-storage/restore/restore-plan.ts'
-import type { ClusterImage } from '../../../../src/metadata/cluster-image.ts'
-import { decideOffsetsTopic } from '../../../../src/metadata/decisions/decide-coordinator-topic.ts'
-import { decideCreateTopic } from '../../../../src/metadata/decisions/decide-create-topic.ts'
-import { type MetadataRecord, metadataBatchSchema } from '../../../../src/metadata/metadata-records.ts'
-import { decideRestoreChange } from '../../../../src/metadata/tiering/decide-restore.ts'
-import { inPlaceTopics } from '../../../../src/metadata/tiering/in-place-history.ts'
+import type { ClusterImage } from '../../../../src/core/metadata/cluster-image.ts'
+import { decideOffsetsTopic } from '../../../../src/core/metadata/decisions/decide-coordinator-topic.ts'
+import { decideCreateTopic } from '../../../../src/core/metadata/decisions/decide-create-topic.ts'
+import { type MetadataRecord, metadataBatchSchema } from '../../../../src/core/metadata/metadata-records.ts'
+import { decideRestoreChange } from '../../../../src/core/metadata/object-storage/decide-restore.ts'
+import { inPlaceTopics } from '../../../../src/core/metadata/object-storage/in-place-history.ts'
+import { RAFT_DEFAULTS } from '../../../../src/core/raft/config.ts'
+import { decodeWire, encodeWire } from '../../../../src/formats/protocol/wire/codec.ts'
 import { EXTENDED_RESTORES_METADATA_VERSION } from '../../../../src/model/metadata-format-changes.ts'
-import { emptyRange } from '../../../../src/model/tiering/remote-log.ts'
-import { type RestoreChange, restoreChangeSchema } from '../../../../src/model/tiering/restore-change.ts'
-import { RESTORES_MAX, type RestoreState } from '../../../../src/model/tiering/restore-state.ts'
-import { decodeWire, encodeWire } from '../../../../src/protocol/wire/codec.ts'
-import { RAFT_DEFAULTS } from '../../../../src/raft/config.ts'
+import { emptyRange } from '../../../../src/model/object-storage/remote-log.ts'
+import {
+  type RestoreChange,
+  restoreChangeSchema,
+} from '../../../../src/model/object-storage/restore-change.ts'
+import { RESTORES_MAX, type RestoreState } from '../../../../src/model/object-storage/restore-state.ts'
 import {
   apply,
   CAUSE,
@@ -24,7 +27,7 @@ import {
   id128,
   TOPIC,
   withTopic,
-} from '../../../metadata/cluster-fixture.ts'
+} from '../../../core/metadata/cluster-fixture.ts'
 
 const RESTORE: RestoreState = {
   restoreId: 'r'.repeat(32),

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
-import { topicNamed } from '../../../../src/metadata/cluster-image.ts'
-import { restoringPartitions } from '../../../../src/metadata/tiering/decide-restore.ts'
+import { topicNamed } from '../../../../src/core/metadata/cluster-image.ts'
+import { restoringPartitions } from '../../../../src/core/metadata/object-storage/decide-restore.ts'
 import { JOB_CONTROLS_METADATA_VERSION } from '../../../../src/model/metadata-format-changes.ts'
 import { toArray } from '../../../client/typed/stage.ts'
 import { NEW, OLD, Site, TIERED, writeTransactions } from './site.ts'

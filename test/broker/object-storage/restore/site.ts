@@ -4,11 +4,11 @@ import type { Admin } from '../../../../src/client/admin/admin.ts'
 import type {
   RestoreDescription,
   StartRestoreOptions,
-} from '../../../../src/client/admin/backups/restore-types.ts'
+} from '../../../../src/client/admin/object-storage/restore-types.ts'
 import type { Client } from '../../../../src/client/client.ts'
 import { text } from '../../../../src/client/typed/text-codecs.ts'
-import type { ClusterImage } from '../../../../src/metadata/cluster-image.ts'
-import { type MemoryBucket, MemoryBuckets } from '../../../../src/remote/store/memory-bucket.ts'
+import type { ClusterImage } from '../../../../src/core/metadata/cluster-image.ts'
+import { type MemoryBucket, MemoryBuckets } from '../../../../src/io/object-storage/store/memory-bucket.ts'
 import { VirtualCluster } from '../../../scenarios/virtual-cluster.ts'
 
 export const OLD = 'memory://old'

@@ -5,21 +5,21 @@ import {
   type ClusterImage,
   EMPTY_IMAGE,
   type PartitionImage,
-} from '../../../../src/metadata/cluster-image.ts'
+} from '../../../../src/core/metadata/cluster-image.ts'
+import { rootOf } from '../../../../src/core/object-storage/manifest.ts'
+import { indexNameOf } from '../../../../src/core/object-storage/object-names.ts'
+import { BackupCatalog } from '../../../../src/io/object-storage/backups/backup-catalog.ts'
+import { CONTENTS_FILE } from '../../../../src/io/object-storage/backups/backup-format.ts'
+import { loadManifest, walkManifests } from '../../../../src/io/object-storage/log/object-loads.ts'
 import { VltavaError } from '../../../../src/model/errors.ts'
-import type { BackupState } from '../../../../src/model/tiering/backup-state.ts'
-import type { RemoteRange } from '../../../../src/model/tiering/remote-log.ts'
-import { NO_OWNERSHIP } from '../../../../src/model/tiering/store-ownership.ts'
-import { BackupCatalog } from '../../../../src/remote/backups/backup-catalog.ts'
-import { CONTENTS_FILE } from '../../../../src/remote/backups/backup-format.ts'
-import { loadManifest, walkManifests } from '../../../../src/remote/log/object-loads.ts'
+import type { BackupState } from '../../../../src/model/object-storage/backup-state.ts'
+import type { RemoteRange } from '../../../../src/model/object-storage/remote-log.ts'
+import { NO_OWNERSHIP } from '../../../../src/model/object-storage/store-ownership.ts'
 import { MemoryProcess } from '../../../../src/testing/process/memory-process.ts'
 import { RecordingLog } from '../../../../src/testing/process/recording-log.ts'
-import { rootOf } from '../../../../src/tiering/manifest.ts'
-import { indexNameOf } from '../../../../src/tiering/object-names.ts'
-import { clusterOf, id128, partition, TOPIC, withTopic } from '../../../metadata/cluster-fixture.ts'
-import { cpu } from '../../../record/batches.ts'
-import { CLUSTER, DIRECTORY, StoredLog, toArray } from '../../../remote/log/stored-log.ts'
+import { clusterOf, id128, partition, TOPIC, withTopic } from '../../../core/metadata/cluster-fixture.ts'
+import { cpu } from '../../../formats/record/batches.ts'
+import { CLUSTER, DIRECTORY, StoredLog, toArray } from '../../../io/object-storage/log/stored-log.ts'
 
 const INTERVAL_MS = 10_000
 const DELAY_MS = 2_000

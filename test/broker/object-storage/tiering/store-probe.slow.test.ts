@@ -1,7 +1,7 @@
 import { expect, onTestFinished, test } from 'vitest'
 import { text } from '../../../../src/client/node.ts'
-import { MemoryBuckets } from '../../../../src/remote/store/memory-bucket.ts'
-import { STORE_OPERATIONS } from '../../../../src/remote/store/store-checks.ts'
+import { MemoryBuckets } from '../../../../src/io/object-storage/store/memory-bucket.ts'
+import { STORE_OPERATIONS } from '../../../../src/io/object-storage/store/store-checks.ts'
 import { VirtualCluster } from '../../../scenarios/virtual-cluster.ts'
 
 const STORE = 'memory://store'

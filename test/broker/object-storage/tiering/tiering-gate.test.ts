@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { requireStoreForTiering } from '../../../../src/broker/requests/tiering-gate.ts'
 import { VltavaError } from '../../../../src/model/errors.ts'
-import { clusterOf } from '../../../metadata/cluster-fixture.ts'
+import { clusterOf } from '../../../core/metadata/cluster-fixture.ts'
 
 describe('turning tiering on in a cluster with a store', () => {
   it.each([

@@ -52,7 +52,7 @@ export const KEY_MUTANTS: readonly Mutant[] = [
     name: "a key's history lacks the oldest run file",
     item: 'KEY-09',
     edit: {
-      file: 'src/storage/keys/key-index.ts',
+      file: 'src/io/storage/keys/key-index.ts',
       text: 'for (const run of this.#runs)',
       replacement: 'for (const run of this.#runs.slice(1))',
     },
@@ -85,7 +85,7 @@ export const KEY_MUTANTS: readonly Mutant[] = [
     name: "an erasure also removes the key's later records",
     item: 'HTTP-14',
     edit: {
-      file: 'src/storage/upkeep/batch-filters.ts',
+      file: 'src/io/storage/upkeep/batch-filters.ts',
       text: 'keys.latestOffset(keySlice(record)) <= record.offset',
       replacement: '[-1, record.offset].includes(keys.latestOffset(keySlice(record)))',
     },
@@ -107,7 +107,7 @@ export const KEY_MUTANTS: readonly Mutant[] = [
     name: 'an erasure leaves the last segment as it is',
     item: 'HTTP-14',
     edit: {
-      file: 'src/storage/upkeep/log-compaction.ts',
+      file: 'src/io/storage/upkeep/log-compaction.ts',
       text: 'this.#groupForErasure(this.#segmentsInUse)',
       replacement: 'this.#groupForErasure(this.#segmentsInUse.slice(0, -1))',
     },

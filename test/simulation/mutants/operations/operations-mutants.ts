@@ -51,7 +51,7 @@ export const OPERATIONS_MUTANTS: readonly Mutant[] = [
     name: 'an unclean election takes the first replica',
     item: 'REMEDY',
     edit: {
-      file: 'src/metadata/decisions/decide-unclean-election.ts',
+      file: 'src/core/metadata/decisions/decide-unclean-election.ts',
       text: 'mostRecentLog(logs.filter(isReported)) ?? candidates[0]!',
       replacement: 'candidates[0]!',
     },
@@ -84,7 +84,7 @@ export const OPERATIONS_MUTANTS: readonly Mutant[] = [
     name: 'a follower truncates committed records without a decision',
     item: 'KEPT',
     edit: {
-      file: 'src/replication/partition-follower.ts',
+      file: 'src/core/replication/partition-follower.ts',
       text: "if (this.#isProtected(offset)) return { kind: 'conflict', offset }",
       replacement: '',
     },

@@ -7,7 +7,7 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
     name: 'the stored state leaves out the records that members hold',
     item: 'Q-11',
     edit: {
-      file: 'src/share/snapshot-format.ts',
+      file: 'src/core/queues/snapshot-format.ts',
       text: "appendMerged(ranges, range.state === 'acquired' ? returned(range) : range)",
       replacement: "if (range.state !== 'acquired') appendMerged(ranges, range)",
     },
@@ -18,7 +18,7 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
     name: 'a dead letter lacks the key and value of its record',
     item: 'LOST-JOB',
     edit: {
-      file: 'src/broker/share/dead-letter-writer.ts',
+      file: 'src/broker/queues/dead-letter-writer.ts',
       text: 'copiesRecord: core.policy.copiesRecord',
       replacement: 'copiesRecord: false',
     },
@@ -29,7 +29,7 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
     name: 'a queue delivers the records of aborted transactions',
     item: 'Q-14',
     edit: {
-      file: 'src/share/read-batch.ts',
+      file: 'src/core/queues/read-batch.ts',
       text: 'new AbortedBatches(read.aborted)',
       replacement: 'new AbortedBatches([])',
     },
@@ -40,7 +40,7 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
     name: 'an acknowledgement is confirmed before it is stored',
     item: 'Q-01',
     edit: {
-      file: 'src/broker/share/share-partition-host.ts',
+      file: 'src/broker/queues/share-partition-host.ts',
       text: 'const storeError = await (isDelayed ? stateWriter.whenStoredLater() : stateWriter.whenStored())',
       replacement: 'const storeError = null as VltavaError | null',
     },
@@ -51,7 +51,7 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
     name: 'the end of one session releases the records of all members',
     item: 'ONE-HOLDER',
     edit: {
-      file: 'src/share/share-partition.ts',
+      file: 'src/core/queues/share-partition.ts',
       text: 'if (range.lock?.memberId !== memberId) return range',
       replacement: 'if (range.lock === null) return range',
     },
@@ -62,7 +62,7 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
     name: 'a new leader forgets the backoffs',
     item: 'EARLY',
     edit: {
-      file: 'src/share/snapshot-format.ts',
+      file: 'src/core/queues/snapshot-format.ts',
       text: 'reader.integer() - elapsedMs',
       replacement: 'Math.min(0, reader.integer())',
     },
@@ -106,7 +106,7 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
     name: 'retention waits only for the queues that the leader has loaded',
     item: 'JOB-01',
     edit: {
-      file: 'src/broker/share/queue-retention.ts',
+      file: 'src/broker/queues/queue-retention.ts',
       text: 'Math.min(expiredBelow, slowest?.finishedBelow ?? 0)',
       replacement: 'Math.min(expiredBelow, this.#slowestLoadedQueue(role)?.finishedBelow ?? expiredBelow)',
     },
@@ -117,7 +117,7 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
     name: 'a new leader ignores the keys of jobs in backoff',
     item: 'JOB-16',
     edit: {
-      file: 'src/share/key-order.ts',
+      file: 'src/core/queues/key-order.ts',
       text: 'if (keyHash !== NO_KEY)',
       replacement: 'if (keyHash !== NO_KEY && isAvailable)',
     },
@@ -128,7 +128,7 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
     name: 'a new coordinator forgets the permits that are in use',
     item: 'JOB-21',
     edit: {
-      file: 'src/groups/share/permit-pool.ts',
+      file: 'src/core/groups/queues/permit-pool.ts',
       text: 'if (permits === undefined) continue',
       replacement: 'if (permits === undefined || nowMs >= 0) continue',
     },
@@ -139,7 +139,7 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
     name: 'used permits return to the rate limit',
     item: 'JOB-21',
     edit: {
-      file: 'src/groups/share/permit-pool.ts',
+      file: 'src/core/groups/queues/permit-pool.ts',
       text: 'before.unusedCount - unusedCount - usedCount',
       replacement: 'before.unusedCount - unusedCount - Math.min(usedCount, 1)',
     },

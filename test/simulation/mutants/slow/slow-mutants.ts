@@ -7,7 +7,7 @@ export const SLOW_MUTANTS: readonly Mutant[] = [
     name: 'a share fetch does not wait for a slow lease',
     item: 'PROGRESS',
     edit: {
-      file: 'src/broker/share/share-fetch.ts',
+      file: 'src/broker/queues/share-fetch.ts',
       text: 'request.maxWaitMs + request.extraWaitMs',
       replacement: 'request.maxWaitMs',
     },

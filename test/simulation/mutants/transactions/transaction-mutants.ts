@@ -29,7 +29,7 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
     name: 'the output of a record commits before earlier records are finished',
     item: 'EXACTLY-ONCE',
     edit: {
-      file: 'src/client/group/output-queue.ts',
+      file: 'src/client/groups/output-queue.ts',
       text: 'owned.setOutput(pending, records.length === 0 ? null : { bytes, enqueue })',
       replacement: 'enqueue()',
     },
@@ -51,7 +51,7 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
     name: 'compaction removes markers and tombstones without regard to other replicas',
     item: 'TX-20',
     edit: {
-      file: 'src/log/compaction-record-filter.ts',
+      file: 'src/core/log/compaction-record-filter.ts',
       text: 'if (offset < removableBelow) return false',
       replacement: 'if (offset < keyMapEndOffset) return false',
     },
@@ -62,7 +62,7 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
     name: 'a transaction stays closed when its marker is truncated',
     item: 'TX-22',
     edit: {
-      file: 'src/log/transaction-state.ts',
+      file: 'src/core/log/transaction-state.ts',
       text: '[...cut, ...this.#written.open.values()]',
       replacement: '[...this.#written.open.values()]',
     },
@@ -73,7 +73,7 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
     name: 'a worker commits its output with the offset before its position',
     item: 'EXACTLY-ONCE',
     edit: {
-      file: 'src/client/group/transactional-offsets.ts',
+      file: 'src/client/groups/transactional-offsets.ts',
       text: '...position, rewind:',
       replacement: '...position, offset: Math.max(0, position.offset - 1), rewind:',
     },
@@ -84,7 +84,7 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
     name: 'a new owner does not wait for the pending offsets of its partitions',
     item: 'TXN-11',
     edit: {
-      file: 'src/client/group/rebalancer.ts',
+      file: 'src/client/groups/rebalancer.ts',
       text: 'resolve(partitions, true)',
       replacement: 'resolve(partitions, false)',
     },
@@ -100,7 +100,7 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
     name: 'offsets in a transaction do not name their member',
     item: 'TXN-11',
     edit: {
-      file: 'src/client/group/transactional-offsets.ts',
+      file: 'src/client/groups/transactional-offsets.ts',
       text: 'member: { memberId, memberEpoch }',
       replacement: 'member: null',
     },

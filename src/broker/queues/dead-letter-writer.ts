@@ -1,0 +1,173 @@
+// Writes the dead letters of one share partition, with the broker's own rights (KIP-1191). The order is: store the records as
+// archiving, write their letters, store them as finished. So a failover can repeat a letter, but not lose one. Unlike Kafka, the
+// writer never gives up (Q-21).
+
+import { AdaptiveTimeout } from '../../base/async/adaptive-timeout.ts'
+import { NEVER, type TaskLoop, type TaskScope } from '../../base/async/task-scope.ts'
+import type { Backoff } from '../../base/backoff.ts'
+import type { RateLimitedLog } from '../../base/rate-limited-log.ts'
+import type { TopicImage } from '../../core/metadata/cluster-image.ts'
+import { queueDeadLettersRefusal } from '../../core/metadata/settings/key-index-rules.ts'
+import { topicConfigOf } from '../../core/metadata/settings/topic-configs.ts'
+import { DeadLetterBatch } from '../../core/queues/dead-letter-batch.ts'
+import type { OffsetRange } from '../../core/queues/read-batch.ts'
+import type { RecordRange } from '../../core/queues/record-ranges.ts'
+import type { SharePartition } from '../../core/queues/share-partition.ts'
+import { DETAIL_MAX_CHARACTERS } from '../../formats/protocol/error-schema.ts'
+import { type RecordView, readRecords } from '../../formats/record/batch-reader.ts'
+import { VltavaError } from '../../model/errors.ts'
+import type { Offset } from '../../model/ids.ts'
+import { isInternalTopicName } from '../../model/topic-name.ts'
+import type { BrokerContext } from '../feature/broker-feature.ts'
+import type { LeaderRole } from '../partition/leader-role.ts'
+import { announceJobOutcomes } from './dead-letter-space.ts'
+import type { ShareLogReader } from './share-log-reader.ts'
+import type { SharePartitionId } from './share-state-client.ts'
+import type { ShareStateWriter } from './share-state-writer.ts'
+
+/** At least. Each write that times out may leave another copy of its letters. */
+const PRODUCE_TIMEOUT_MS = 10_000
+const BACKOFF: Backoff = { baseMs: 100, maxMs: 2_000 }
+const READ_POLL_MS = 100
+/** Records are decoded this many at a time, since a range can be longer than a batch of letters. */
+const RECORDS_PER_READ_MAX = 256
+
+export interface DeadLetterWriterOptions extends BrokerContext {
+  readonly warnings: RateLimitedLog
+  readonly id: SharePartitionId
+  readonly role: LeaderRole
+  readonly core: SharePartition
+  readonly reader: ShareLogReader
+  readonly stateWriter: ShareStateWriter
+  readonly onWritten: () => void
+}
+
+export class DeadLetterWriter {
+  /** Why the last attempt failed; null if it succeeded. */
+  lastError: string | null = null
+  readonly #options: DeadLetterWriterOptions
+  readonly #tasks: TaskScope
+  readonly #loop: TaskLoop
+  readonly #timeout: AdaptiveTimeout
+
+  constructor(options: DeadLetterWriterOptions) {
+    const { core, id, warnings } = options
+    this.#options = options
+    this.#timeout = new AdaptiveTimeout(options.environment.clock)
+    // A scope of its own, because waking the partition's would end the wait for the lease of the previous leader.
+    this.#tasks = options.tasks.child()
+    const onFailure = (error: VltavaError): void => {
+      this.lastError = error.message.slice(0, DETAIL_MAX_CHARACTERS)
+      warnings.warn('dead-letters-not-written', { ...id, error })
+    }
+    const task = { name: 'dead-letter-write', onError: { retry: VltavaError, backoff: BACKOFF, onFailure } }
+    this.#loop = this.#tasks.whenWoken(task, async () => {
+      if (core.hasDeadLetters) await this.#writeBatch()
+      this.lastError = null
+      return NEVER
+    })
+  }
+
+  /** Call after every change of the share partition, including `onWritten`, and after every read. */
+  wake(): void {
+    if (!this.#options.core.hasDeadLetters) return
+    this.#tasks.wake()
+    this.#loop.wake()
+  }
+
+  async #writeBatch(): Promise<void> {
+    const { environment, core, id, role, stateWriter, onWritten } = this.#options
+    const pending = core.pendingDeadLetters()
+    // After a failure there may be nothing new to store. A write is still needed to learn of a new dead-letter topic, or a reset.
+    const stateError = await (this.lastError === null ? stateWriter.whenStored() : stateWriter.confirm())
+    if (stateError !== null) throw stateError
+    const target = this.#requireTopic()
+    const batch = new DeadLetterBatch({
+      ...id,
+      cpu: environment.cpu,
+      topic: role.limits.topicName ?? '',
+      copiesRecord: core.policy.copiesRecord,
+      maxBytes: topicConfigOf(target.configs).maxMessageBytes,
+      wallMs: Math.max(0, Math.floor(environment.clock.wallMs())),
+    })
+    const written: OffsetRange[] = []
+    for (const range of pending) {
+      const lastOffset = await this.#addLetters(batch, range)
+      if (lastOffset >= range.firstOffset) written.push({ firstOffset: range.firstOffset, lastOffset })
+      if (lastOffset < range.lastOffset) break
+    }
+    await this.#produce(target, batch.build())
+    for (const { firstOffset, lastOffset } of written) core.onDeadLettersWritten(firstOffset, lastOffset)
+    onWritten()
+  }
+
+  /** Resolves to the last offset that fit into the batch. */
+  async #addLetters(batch: DeadLetterBatch, range: RecordRange): Promise<Offset> {
+    let offset = range.firstOffset
+    while (offset <= range.lastOffset)
+      for (const record of await this.#read(
+        offset,
+        Math.min(range.lastOffset - offset + 1, RECORDS_PER_READ_MAX),
+      )) {
+        if (!batch.tryAdd(offset, range, record)) return offset - 1
+        offset++
+      }
+    return range.lastOffset
+  }
+
+  /** Resolves to at least one of the consecutive records from the offset on; null stands for one that the log has lost. */
+  async #read(offset: Offset, maxRecords: number): Promise<readonly (RecordView | null)[]> {
+    const { environment, role, reader, core } = this.#options
+    while (!this.#tasks.isStopped) {
+      if (offset < role.log.logStartOffset) return [null]
+      const batch = reader.batchAt(offset, core.policy.isolation)
+      if (batch === null) {
+        await this.#tasks.sleep(READ_POLL_MS)
+        continue
+      }
+      const { lastOffset, hasRecords } = batch.runAt(offset, maxRecords)
+      return hasRecords ? readRecords(batch.cut([{ firstOffset: offset, lastOffset }]), environment) : [null]
+    }
+    throw new VltavaError('NOT_LEADER_OR_FOLLOWER')
+  }
+
+  #requireTopic(): TopicImage {
+    const { newestImage, core, id } = this.#options
+    const name = core.policy.deadLetterTopic
+    if (name === null)
+      throw new VltavaError(
+        'INVALID_CONFIG',
+        `Records of group ${id.groupId} wait for a dead letter, but it has no dead-letter topic any more. Set one, or reset the queue.`,
+      )
+    const { topics, topicIds } = newestImage()
+    const topic = topics.get(topicIds.get(name) ?? '')
+    if (topic === undefined)
+      throw new VltavaError(
+        'UNKNOWN_TOPIC_OR_PARTITION',
+        `The dead-letter topic ${name} does not exist. Create it.`,
+      )
+    if (topic.topicId === id.topicId || isInternalTopicName(name))
+      throw new VltavaError(
+        'INVALID_TOPIC',
+        `Topic ${name} is internal or the queue's own, and cannot take its dead letters. Choose another.`,
+      )
+    const refusal = queueDeadLettersRefusal(topic)
+    if (refusal !== null) throw new VltavaError('INVALID_CONFIG', refusal)
+    return topic
+  }
+
+  async #produce({ topicId, name, partitions }: TopicImage, batch: Uint8Array): Promise<void> {
+    const { peers, id, role } = this.#options
+    if (this.#tasks.isStopped) throw new VltavaError('NOT_LEADER_OR_FOLLOWER')
+    const partition = id.partition % partitions.length
+    if (role.log.settings.retentionWaitsForQueues) announceJobOutcomes(this.#options, { topicId, partition })
+    const [error] = await this.#timeout.run(PRODUCE_TIMEOUT_MS, (timeoutMs) =>
+      peers.produce([{ topicId, partition, batch }], { timeoutMs, transactionalId: null }),
+    )
+    if (error)
+      throw new VltavaError(
+        error.code,
+        `Partition ${partition} of the dead-letter topic ${name}: ${error.message}`,
+      )
+  }
+}

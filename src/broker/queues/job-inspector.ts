@@ -1,0 +1,131 @@
+// Lists and describes the jobs of a share partition that this broker leads, whether or not a worker runs.
+
+import { type JobSpan, jobAt, jobSpans, outlivesRecord } from '../../core/queues/job-spans.ts'
+import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
+import type { describeQueueJob, listQueueJobs } from '../../formats/protocol/queues/queue-jobs.ts'
+import { VltavaError } from '../../model/errors.ts'
+import type { Offset } from '../../model/ids.ts'
+import { toConsumerError } from '../object-storage/reads/read-errors.ts'
+import { HIDDEN_READ_MAX_BYTES, ScanQueue } from '../partition/hidden-offsets.ts'
+import type { LeaderRole } from '../partition/leader-role.ts'
+import { type JobRecord, type JobScan, type ScannedJobs, scanJobRecords } from './job-records.ts'
+import { type JobsContext, viewSharePartition } from './share-partition-view.ts'
+
+/** Each holds a decoded state of up to a few megabytes. Clients retry the others. */
+const REQUESTS_IN_FLIGHT_MAX = 32
+
+type Job = ResponseOf<typeof describeQueueJob>
+type JobPage = ResponseOf<typeof listQueueJobs>
+
+const NO_DETAILS = { attempt: null, dueMs: null, memberId: null, timestampMs: null, preview: null } as const
+
+export class JobInspector {
+  readonly #context: JobsContext
+  readonly #scans = new ScanQueue()
+  #requestCount = 0
+
+  constructor(context: JobsContext) {
+    this.#context = context
+  }
+
+  list(request: RequestOf<typeof listQueueJobs>, showsContent: boolean): Promise<JobPage> {
+    return this.#admit(() => this.#list(request, showsContent))
+  }
+
+  describe(request: RequestOf<typeof describeQueueJob>, showsContent: boolean): Promise<Job> {
+    return this.#admit(() => this.#describe(request, showsContent))
+  }
+
+  async #admit<Result>(serve: () => Promise<Result>): Promise<Result> {
+    if (this.#requestCount >= REQUESTS_IN_FLIGHT_MAX)
+      throw new VltavaError(
+        'SERVER_BUSY',
+        'This broker is looking up too many jobs at once. Try again later.',
+      )
+    this.#requestCount++
+    try {
+      return await serve()
+    } catch (thrown) {
+      throw toConsumerError(thrown)
+    } finally {
+      this.#requestCount--
+    }
+  }
+
+  async #list(request: RequestOf<typeof listQueueJobs>, showsContent: boolean): Promise<JobPage> {
+    const { state, fromOffset, limit } = request
+    const view = await viewSharePartition(this.#context, request)
+    const { role, readableEndOffset } = view
+    const heldBackOffset = role.bounds[view.isolation] < role.highWatermark ? readableEndOffset : null
+    const ranges = [...jobSpans(view.current, view, fromOffset)].filter((span) => span.state === state)
+    const isolation = outlivesRecord(state) ? 'highWatermark' : view.isolation
+    const { records, nextOffset } = await this.#scan(role, { ranges, limit, isolation, showsContent })
+    const jobs: Job[] = []
+    let index = 0
+    for (const offset of outlivesRecord(state) ? offsetsOf(ranges) : records.keys()) {
+      if (jobs.length === limit || offset >= nextOffset) return { jobs, nextOffset: offset, heldBackOffset }
+      while (ranges[index]!.lastOffset < offset) index++
+      jobs.push(this.#toJob(offset, ranges[index]!, records.get(offset)))
+    }
+    return { jobs, nextOffset: Number.isFinite(nextOffset) ? nextOffset : null, heldBackOffset }
+  }
+
+  async #describe(request: RequestOf<typeof describeQueueJob>, showsContent: boolean): Promise<Job> {
+    const { offset, partition } = request
+    const view = await viewSharePartition(this.#context, request)
+    const { role, loaded } = view
+    if (offset >= role.log.logEndOffset)
+      throw new VltavaError(
+        'OFFSET_OUT_OF_RANGE',
+        `Partition ${partition} has no offset ${offset}: its next offset is ${role.log.logEndOffset}. Check the partition, and whether the topic was recreated.`,
+      )
+    const found = jobAt(view.current, view, offset)
+    if (found === 'deleted' || found === 'uncommitted') return { ...NO_DETAILS, offset, state: found }
+    // Until it is stored, a failover would deliver a finished job again.
+    if (found === 'finished' && jobAt(view.stored, view, offset) !== 'finished') {
+      const error = await loaded?.stateWriter.confirm()
+      if (error) throw new VltavaError('COORDINATOR_NOT_AVAILABLE', error.message)
+    }
+    const isDelivered = found !== 'finished' && outlivesRecord(found.state)
+    const isolation = isDelivered ? 'highWatermark' : view.isolation
+    const ranges = [{ firstOffset: offset, lastOffset: offset }]
+    const record = (await this.#scan(role, { ranges, limit: 1, isolation, showsContent })).records.get(offset)
+    if (record === undefined && !isDelivered)
+      return { ...NO_DETAILS, offset, state: offset < role.log.logStartOffset ? 'deleted' : 'no-record' }
+    return found === 'finished'
+      ? { ...NO_DETAILS, ...record, offset, state: found }
+      : this.#toJob(offset, found, record)
+  }
+
+  #toJob(offset: Offset, { state, attempt, memberId, dueMs }: JobSpan, record: JobRecord | undefined): Job {
+    const { clock } = this.#context.environment
+    const dueWallMs = dueMs === null ? null : Math.round(clock.wallMs() + dueMs - clock.monotonicMs())
+    return { ...NO_DETAILS, ...record, offset, state, attempt, memberId, dueMs: dueWallMs }
+  }
+
+  #scan(role: LeaderRole, scan: JobScan): Promise<ScannedJobs> {
+    const { cpu, clock } = this.#context.environment
+    const { remoteReads } = role
+    return this.#scans
+      .run(async () => {
+        // A scan of cached batches never yields, so several in a row would stall the event loop.
+        await new Promise<void>((resolve) => clock.afterPendingIo(resolve))
+        return await scanJobRecords(role, cpu, scan)
+      })
+      .catch((thrown: unknown) => {
+        if (remoteReads === undefined || thrown !== remoteReads.wouldWait) throw thrown
+        return remoteReads.withMemory(HIDDEN_READ_MAX_BYTES, () =>
+          scanJobRecords(role, cpu, { ...scan, waitsForStore: true }),
+        )
+      })
+      .catch((thrown: unknown) => {
+        if (!(thrown instanceof VltavaError) || thrown.code !== 'OFFSET_OUT_OF_RANGE') throw thrown
+        throw new VltavaError('OFFSET_NOT_AVAILABLE', 'Records were deleted during the read; try again.')
+      })
+  }
+}
+
+function* offsetsOf(spans: readonly JobSpan[]): Iterable<Offset> {
+  for (const { firstOffset, lastOffset } of spans)
+    for (let offset = firstOffset; offset <= lastOffset; offset++) yield offset
+}

@@ -1,0 +1,175 @@
+// One member of one share group at this broker: its parked fetches, and the share partitions in which it may hold locks.
+import type { Clock } from '../../base/clock.ts'
+import type { ShareAcknowledgement } from '../../core/queues/acknowledgements.ts'
+import type { PendingResponse } from '../../io/net/pending-response.ts'
+import { toVltavaError, VltavaError } from '../../model/errors.ts'
+import { PartitionMap, type TopicPartition } from '../../model/ids.ts'
+import { SHARE_FETCHES_PER_SESSION_MAX } from '../../model/limits.ts'
+import { MEMORY_BYTES_PER_ITEM } from '../../model/memory-budgets.ts'
+import { toPartitionError } from '../common/partition-error.ts'
+import type { FetchConnection, ResponseMemoryBudget } from '../fetch/response-memory-budget.ts'
+import { MemberDemand } from './fair-share.ts'
+import { type FetchTarget, failedPartition, ShareFetch } from './share-fetch.ts'
+import { noLocksError, type ShareContext, type SharePartitionHost } from './share-partition-host.ts'
+import type {
+  ShareFetchPartitionResult,
+  ShareFetchRequest,
+  ShareFetchResult,
+  ShareMember,
+  ShareSession,
+} from './share-sessions-api.ts'
+
+export interface MemberSessionOptions extends ShareMember, Pick<ShareContext, 'memory'> {
+  readonly clock: Clock
+  readonly budget: ResponseMemoryBudget
+  readonly connection: FetchConnection
+  /** Loads the share partition if needed. Throws unless this broker leads the partition, and has the memory. */
+  readonly hostOf: (partition: TopicPartition) => SharePartitionHost
+  readonly requireLeader: (partition: TopicPartition) => void
+  readonly newLockId: () => number
+  readonly onFetched: (request: ShareFetchRequest, result: ShareFetchResult) => void
+  readonly onClosed: () => void
+}
+
+type Attachment = Pick<FetchTarget, 'host' | 'sessionWrite'>
+
+export class MemberSession implements ShareSession {
+  readonly connection: FetchConnection
+  readonly #options: MemberSessionOptions
+  readonly #attachments = new PartitionMap<Attachment>()
+  readonly #hosts = new Set<SharePartitionHost>()
+  readonly #fetches = new Set<ShareFetch>()
+  readonly #demand = new MemberDemand()
+  #removeCloseListener: () => void = () => {}
+  #fetchCount = 0
+  #isClosed = false
+
+  constructor(options: MemberSessionOptions) {
+    this.#options = options
+    this.connection = options.connection
+  }
+
+  get isClosed(): boolean {
+    return this.#isClosed
+  }
+
+  /** Takes over the locks of the member's earlier session, if there is one. */
+  start(earlier: MemberSession | undefined): void {
+    if (earlier !== undefined) {
+      for (const host of earlier.#hosts) if (host.endError === null) this.#attach(host)
+      earlier.#end(null)
+    }
+    this.#removeCloseListener = this.connection.onClose(() => this.close('release'))
+  }
+
+  fetch(request: ShareFetchRequest, response: PendingResponse | null): Promise<ShareFetchResult> {
+    if (this.#isClosed) return Promise.resolve({ partitions: [], hasMore: false })
+    // The oldest fetch makes room. It has no records, or it would not be parked.
+    for (const oldest of this.#fetches)
+      if (this.#fetches.size >= SHARE_FETCHES_PER_SESSION_MAX) oldest.complete()
+    const targets: FetchTarget[] = []
+    const failed: ShareFetchPartitionResult[] = []
+    const { partitions } = request
+    // Each fetch begins with another partition, so that one with a backlog does not starve the others.
+    const first = this.#fetchCount++
+    for (let i = 0; i < partitions.length; i++) {
+      const partition = partitions[(first + i) % partitions.length]!
+      try {
+        const { host, sessionWrite } = this.#attachmentFor(partition)
+        targets.push({ request: partition, host, sessionWrite, fetchWrite: host.onFetch(request.priority) })
+      } catch (thrown) {
+        failed.push(failedPartition(partition, toPartitionError(thrown)))
+      }
+    }
+    const { clock, budget, connection, memberId, newLockId } = this.#options
+    return new Promise((resolve) => {
+      const onComplete = (result: ShareFetchResult, deliveryWrites: readonly Promise<void>[]): void => {
+        this.#fetches.delete(fetch)
+        const finish = (): ShareFetchResult => {
+          this.#options.onFetched(request, result)
+          return result
+        }
+        resolve(deliveryWrites.length === 0 ? finish() : Promise.all(deliveryWrites).then(finish))
+      }
+      const fetch = new ShareFetch({
+        clock,
+        budget,
+        connection,
+        response,
+        memberId,
+        demand: this.#demand,
+        request,
+        targets,
+        failed,
+        newLockId,
+        onComplete,
+      })
+      this.#fetches.add(fetch)
+      fetch.start()
+    })
+  }
+
+  acknowledge(
+    partition: TopicPartition,
+    acknowledgements: readonly ShareAcknowledgement[],
+    mayWait = false,
+  ): Promise<VltavaError | null> {
+    const { memberId, requireLeader } = this.#options
+    const host = this.#attachments.get(partition.topicId, partition.partition)?.host
+    if (host !== undefined && !this.#isClosed) return host.acknowledge(memberId, acknowledgements, mayWait)
+    try {
+      requireLeader(partition)
+      return Promise.resolve(noLocksError())
+    } catch (thrown) {
+      return Promise.resolve(toVltavaError(thrown))
+    }
+  }
+
+  lockDurationMs({ topicId, partition }: TopicPartition): number | null {
+    return this.#attachments.get(topicId, partition)?.host.policy?.lockDurationMs ?? null
+  }
+
+  close(how: 'release' | 'return'): void {
+    if (this.#isClosed) return
+    this.#end(how)
+    this.#options.onClosed()
+  }
+
+  /** null leaves the locks to the member's next session. */
+  #end(how: 'release' | 'return' | null): void {
+    this.#isClosed = true
+    this.#removeCloseListener()
+    for (const fetch of this.#fetches) fetch.complete()
+    for (const host of this.#hosts) this.#detach(host, how)
+  }
+
+  #attachmentFor(partition: TopicPartition): Attachment {
+    const known = this.#attachments.get(partition.topicId, partition.partition)
+    if (known?.host.endError === null) return known
+    if (known !== undefined) this.#detach(known.host, null)
+    const { memory, hostOf } = this.#options
+    if (memory.usedBytes >= memory.limitBytes)
+      throw new VltavaError(
+        'SHARE_SESSION_LIMIT_REACHED',
+        `The share partitions of this broker use up their memory budget of ${memory.limitBytes} bytes. Stop other workers, or give the brokers more memory.`,
+      )
+    return this.#attach(hostOf(partition))
+  }
+
+  #attach(host: SharePartitionHost): Attachment {
+    const attachment = { host, sessionWrite: host.attachSession() }
+    this.#attachments.set(host.id, attachment)
+    this.#hosts.add(host)
+    host.turns.members.add(this.#demand)
+    this.#options.memory.usedBytes += MEMORY_BYTES_PER_ITEM.sessionPartition
+    return attachment
+  }
+
+  #detach(host: SharePartitionHost, how: 'release' | 'return' | null): void {
+    this.#attachments.delete(host.id)
+    this.#hosts.delete(host)
+    host.turns.members.delete(this.#demand)
+    this.#options.memory.usedBytes -= MEMORY_BYTES_PER_ITEM.sessionPartition
+    host.detachSession(this.#options.memberId, how)
+  }
+}

@@ -1,0 +1,172 @@
+// Applies the pause, the order and the limits of a queue to one share partition. They all depend on the coordinator's responses, so
+// this decides when the partition needs a write although its state has not changed.
+import { WakeTimer } from '../../base/async/wake-timer.ts'
+import type { ConfigMap } from '../../core/metadata/settings/topic-configs.ts'
+import { HeldPermits, type PermitDemand } from '../../core/queues/held-permits.ts'
+import type { SharePartition } from '../../core/queues/share-partition.ts'
+import { VltavaError } from '../../model/errors.ts'
+import type { Offset } from '../../model/ids.ts'
+import {
+  hasLimits,
+  PERMIT_REPORT_TIMEOUT_MS,
+  type PermitGrant,
+  type PermitReport,
+} from '../../model/queues/permits.ts'
+import { QUEUE_PAUSED_CONFIG } from '../../model/queues/queue-config.ts'
+import type { ShareHold } from '../../model/queues/share-state.ts'
+import type { BrokerContext } from '../feature/broker-feature.ts'
+import type { ShareStateWriter } from './share-state-writer.ts'
+
+/** While this broker's metadata and the coordinator's disagree about a pause. */
+const PAUSE_POLL_MS = 250
+const NEVER = Number.POSITIVE_INFINITY
+
+export interface QueueControlsOptions extends Pick<BrokerContext, 'environment' | 'image'> {
+  readonly groupId: string
+  readonly core: SharePartition
+  readonly stateWriter: Pick<ShareStateWriter, 'isIdle' | 'requestWrite'>
+  /** Whether an earlier leader may still deliver, until `onPredecessorStopped`. */
+  readonly hasPredecessor: boolean
+  readonly readableEndOffset: () => Offset
+  readonly hasSessions: () => boolean
+  readonly onExpired: (error: VltavaError) => void
+}
+
+export class QueueControls {
+  readonly #options: QueueControlsOptions
+  readonly #timer: WakeTimer
+  #permits: HeldPermits | null = null
+  #configs: ConfigMap | undefined
+  #hasPredecessor: boolean
+  #confirmedAtMs = 0
+  #priority: number | undefined
+  #isStopped = false
+
+  constructor(options: QueueControlsOptions) {
+    const { environment, image, groupId, hasPredecessor } = options
+    this.#options = options
+    this.#timer = new WakeTimer(environment.clock, () => this.update())
+    this.#configs = image().groupConfigs.get(groupId)
+    this.#hasPredecessor = hasPredecessor
+    this.#followPolicy()
+  }
+
+  /** Whether other records wait until an accept is stored, or a crash before then would cost the finished job an attempt. */
+  get needsPromptWrites(): boolean {
+    const { policy, persistsDeliveries } = this.#options.core
+    const { ordersByKey, concurrencyLimit } = policy
+    return persistsDeliveries || ordersByKey === true || concurrencyLimit !== undefined
+  }
+
+  /** When the rate limit is expected to allow the next delivery; null if no record waits for it. */
+  get rateDueMs(): number | null {
+    return this.#permits?.count === 0 ? this.#permits.rateDueMs : null
+  }
+
+  get hold(): ShareHold | undefined {
+    const { core, readableEndOffset } = this.#options
+    if (core.policy.isPaused) return { reason: 'paused' }
+    if (this.#permits?.count !== 0 || !this.#permits.isWanted || this.#demand.readyCount === 0)
+      return core.keyOrderHold(readableEndOffset()) ?? undefined
+    const isRate = this.rateDueMs !== null || core.policy.concurrencyLimit === undefined
+    return { reason: isRate ? 'rate-limit' : 'concurrency-limit' }
+  }
+
+  /** Call after every change of the share partition. */
+  update(): void {
+    const { core, stateWriter, onExpired } = this.#options
+    const permits = this.#permits
+    const isPauseOutdated =
+      (this.#configs?.get(QUEUE_PAUSED_CONFIG) === 'true') !== (core.policy.isPaused ?? false)
+    if (this.#isStopped || (permits === null && !isPauseOutdated)) return
+    const nowMs = this.#nowMs
+    const expiresAtMs = permits?.expiresAtMs(this.#lockCount) ?? NEVER
+    if (nowMs >= expiresAtMs) {
+      const detail = `The leader has had no response from the queue's coordinator for ${PERMIT_REPORT_TIMEOUT_MS} ms, and ends all locks to keep the queue's limits. Check "vltava cluster health".`
+      onExpired(new VltavaError('NOT_LEADER_OR_FOLLOWER', detail))
+      return
+    }
+    this.#timer.arm(expiresAtMs)
+    if (!stateWriter.isIdle) return
+    const writeAtMs = Math.min(
+      isPauseOutdated ? this.#confirmedAtMs + PAUSE_POLL_MS : NEVER,
+      permits?.nextReportMs(this.#demand) ?? NEVER,
+    )
+    if (writeAtMs <= nowMs) stateWriter.requestWrite()
+    else this.#timer.arm(writeAtMs)
+  }
+
+  /** Returns what the write reports about permits. */
+  onWriteStarted(): PermitReport | undefined {
+    this.#options.core.order?.onWriteStarted()
+    const report = this.#isStopped ? undefined : this.#permits?.report(this.#demand, this.#nowMs)
+    this.#followPolicy()
+    return report && { ...report, priority: this.#priority }
+  }
+
+  /** Call once the core has the policy of the response. */
+  onWriteConfirmed(grant: PermitGrant | undefined): void {
+    this.#confirmedAtMs = this.#nowMs
+    this.#options.core.order?.onWriteConfirmed()
+    if (grant !== undefined) this.#permits?.onGrant(grant, this.#confirmedAtMs)
+    this.#followPolicy()
+  }
+
+  onAcquired(): void {
+    const permits = this.#permits
+    const { permitCount } = this.#options.core
+    if (permits !== null && permitCount < permits.count) permits.use(permits.count - permitCount)
+  }
+
+  onFetch(priority: number | undefined): void {
+    this.#priority = priority
+    if (this.#permits?.onFetch(this.#nowMs)) this.update()
+  }
+
+  onPermitsOffered(): void {
+    if (this.#permits !== null) this.#options.stateWriter.requestWrite()
+  }
+
+  onPredecessorStopped(): void {
+    this.#hasPredecessor = false
+    this.#followPolicy()
+  }
+
+  onImage(): void {
+    const { image, groupId, stateWriter } = this.#options
+    const configs = image().groupConfigs.get(groupId)
+    if (configs === this.#configs) return
+    this.#configs = configs
+    stateWriter.requestWrite()
+  }
+
+  stop(): void {
+    this.#isStopped = true
+    this.#timer.cancel()
+  }
+
+  get #nowMs(): number {
+    return this.#options.environment.clock.monotonicMs()
+  }
+
+  get #lockCount(): number {
+    const { core } = this.#options
+    return core.policy.concurrencyLimit === undefined ? 0 : core.summary.acquiredCount
+  }
+
+  get #demand(): PermitDemand {
+    const { core, readableEndOffset, hasSessions } = this.#options
+    const readyCount = hasSessions() ? core.readyCount(readableEndOffset()) : 0
+    return { lockCount: this.#lockCount, readyCount, hasLastAttempts: core.hasLastAttempts }
+  }
+
+  /** An earlier leader may still use its permits, or deliver an older record of a key. So such a queue waits for its lease to end. */
+  #followPolicy(): void {
+    const { core, environment } = this.#options
+    const isLimited = hasLimits(core.policy)
+    if (!isLimited) this.#permits = null
+    else if (!this.#hasPredecessor) this.#permits ??= new HeldPermits(environment.random, this.#nowMs)
+    const mustWait = this.#hasPredecessor && (isLimited || core.order !== null)
+    core.permitCount = mustWait ? 0 : (this.#permits?.count ?? Number.POSITIVE_INFINITY)
+  }
+}

@@ -1,0 +1,89 @@
+// Asks every group coordinator how far its queues have finished some logs. Any of them may have a queue of any topic, so the
+// poll fails unless all respond.
+import { groupBy } from '../../base/group-by.ts'
+import type { ClusterImage } from '../../core/metadata/cluster-image.ts'
+import { type QueueProgress, slowerQueue } from '../../core/queues/queue-progress.ts'
+import type { RequestOf } from '../../formats/protocol/api.ts'
+import {
+  findSlowestQueues,
+  SLOWEST_QUEUE_EPOCHS_MAX,
+  SLOWEST_QUEUE_LOGS_MAX,
+} from '../../formats/protocol/queues/queue-retention-apis.ts'
+import { VltavaError } from '../../model/errors.ts'
+import { OFFSETS_TOPIC } from '../../model/group-names.ts'
+import type { NodeId } from '../../model/ids.ts'
+import { findCoordinatorTopic, GROUP_COORDINATOR_TOPIC } from '../cluster/coordinator-topic.ts'
+import type { BrokerContext } from '../feature/broker-feature.ts'
+import type { LeaderRole } from '../partition/leader-role.ts'
+
+/** The response waits for the coordinator's writes in flight. */
+const REQUEST_OPTIONS = { timeoutMs: 5_000, isAdaptive: true } as const
+
+type Request = RequestOf<typeof findSlowestQueues>
+type RequestedLog = Request['logs'][number]
+
+/** Resolves to the slowest queue of each log, or null where the topic has none. @throws VltavaError */
+export async function pollSlowestQueues(
+  { peers, freshImage }: Pick<BrokerContext, 'peers' | 'freshImage'>,
+  roles: readonly LeaderRole[],
+): Promise<(QueueProgress | null)[]> {
+  // Stale metadata could name a deposed coordinator, which knows nothing of a newer queue or reset.
+  const coordinators = coordinatorsOf(await freshImage())
+  const slowest: (QueueProgress | null)[] = []
+  for (const logs of requestChunks(roles)) {
+    const responses = await Promise.all(
+      Array.from(coordinators, ([brokerId, shards]) =>
+        peers.toBroker(brokerId, findSlowestQueues, { shards, logs }, REQUEST_OPTIONS),
+      ),
+    )
+    for (const i of logs.keys())
+      slowest.push(responses.map(({ body }) => body.queues[i]!).reduce(slowerQueue, null))
+  }
+  return slowest
+}
+
+function coordinatorsOf(image: ClusterImage): ReadonlyMap<NodeId, Request['shards']> {
+  // A restore creates the partitions of the coordinators in several steps.
+  if ([...image.restores.values()].some(({ topic, status }) => topic === null && status === 'creating'))
+    throw new VltavaError('COORDINATOR_NOT_AVAILABLE', 'A restore has yet to bring back the queues.')
+  const partitions = findCoordinatorTopic(image, GROUP_COORDINATOR_TOPIC)?.partitions ?? []
+  return groupBy(partitions, ({ partition, leader }) => {
+    if (leader !== null) return leader
+    throw new VltavaError(
+      'COORDINATOR_NOT_AVAILABLE',
+      `Partition ${partition} of ${OFFSETS_TOPIC} has no leader.`,
+    )
+  })
+}
+
+function* requestChunks(roles: readonly LeaderRole[]): Iterable<RequestedLog[]> {
+  let chunk: RequestedLog[] = []
+  let epochCount = 0
+  for (const role of roles) {
+    const log = describeLog(role)
+    if (
+      chunk.length === SLOWEST_QUEUE_LOGS_MAX ||
+      epochCount + log.epochs.length > SLOWEST_QUEUE_EPOCHS_MAX
+    ) {
+      yield chunk
+      chunk = []
+      epochCount = 0
+    }
+    chunk.push(log)
+    epochCount += log.epochs.length
+  }
+  yield chunk
+}
+
+/** Of a log with too many epochs, it describes the oldest part, which is what retention deletes first. */
+function describeLog({ topicId, partition, limits, log }: LeaderRole): RequestedLog {
+  const { entries } = log.epochs
+  return {
+    topic: limits.topicName!,
+    topicId,
+    partition,
+    logStartOffset: log.logStartOffset,
+    logEndOffset: entries[SLOWEST_QUEUE_EPOCHS_MAX]?.startOffset ?? log.logEndOffset,
+    epochs: entries.slice(0, SLOWEST_QUEUE_EPOCHS_MAX),
+  }
+}

@@ -1,0 +1,110 @@
+// Stops the retention of a topic with `retention.wait.for.queues` at its first unfinished job, and remembers what it has held
+// back (ADR 84). Nothing is stored: a new leader polls again.
+
+import { type QueueProgress, slowerQueue } from '../../core/queues/queue-progress.ts'
+import { VltavaError } from '../../model/errors.ts'
+import type { Offset } from '../../model/ids.ts'
+import type { BrokerContext } from '../feature/broker-feature.ts'
+import type { LeaderRole } from '../partition/leader-role.ts'
+import type { QueueRetentionLimit } from '../upkeep/retention-check.ts'
+import { pollSlowestQueues } from './queue-progress-poll.ts'
+import type { HoldCause, RetentionHold } from './retention-holds.ts'
+import type { ShareManager } from './share-manager.ts'
+
+/** A reset or a new queue moves the limit back, so a deletion that had to wait, as for the object store, polls again. */
+const POLL_VALID_MS = 1_000
+
+interface Poll {
+  /** null if the topic has no queue, or the poll has failed. */
+  readonly slowest: QueueProgress | null
+  readonly error: string | null
+  readonly atMs: number
+}
+
+interface PartitionHold {
+  readonly cause: HoldCause
+  readonly expiredBelow: Offset
+  /** The configs under which the records have expired. */
+  readonly settings: LeaderRole['log']['settings']
+}
+
+export class QueueRetention implements QueueRetentionLimit {
+  readonly #context: BrokerContext
+  readonly #shares: Pick<ShareManager, 'loadedPartitions'>
+  readonly #polls = new WeakMap<LeaderRole, Poll>()
+  readonly #holds = new WeakMap<LeaderRole, PartitionHold>()
+  /** The last poll, if it has failed. */
+  #failedPoll: Poll | null = null
+
+  constructor(context: BrokerContext, shares: Pick<ShareManager, 'loadedPartitions'>) {
+    this.#context = context
+    this.#shares = shares
+  }
+
+  /** As of the last retention check, summed over the partitions that this broker leads. */
+  get holds(): readonly RetentionHold[] {
+    const sums = new Map<string, RetentionHold>()
+    for (const { leader, log } of this.#context.registry.hostedPartitions) {
+      const hold = leader && this.#holds.get(leader)
+      if (!hold || hold.settings !== log.settings || hold.expiredBelow <= log.logStartOffset) continue
+      const { cause } = hold
+      const topic = leader.limits.topicName!
+      const key = `${topic}/${cause.reason}/${cause.groupId}`
+      const recordCount = (sums.get(key)?.recordCount ?? 0) + hold.expiredBelow - log.logStartOffset
+      sums.set(key, { ...cause, topic, recordCount })
+    }
+    return [...sums.values()]
+  }
+
+  async poll(roles: readonly LeaderRole[]): Promise<void> {
+    let found: readonly (QueueProgress | null)[] = []
+    let error: string | null = null
+    try {
+      found = await pollSlowestQueues(this.#context, roles)
+    } catch (thrown) {
+      if (!(thrown instanceof VltavaError)) throw thrown
+      error = thrown.message
+    }
+    const atMs = this.#context.environment.clock.monotonicMs()
+    this.#failedPoll = error === null ? null : { slowest: null, error, atMs }
+    for (const [i, role] of roles.entries()) this.#polls.set(role, { slowest: found[i] ?? null, error, atMs })
+  }
+
+  async deletableBelow(role: LeaderRole, expiredBelow: Offset): Promise<Offset> {
+    const { log } = role
+    const { settings } = log
+    if (this.#needsPoll(role)) {
+      // A coordinator that hangs must cost one timeout for each check, and not for each partition.
+      if (this.#failedPoll === null) await this.poll([role])
+      else this.#polls.set(role, this.#failedPoll)
+    }
+    const { slowest: stored, error } = this.#polls.get(role)!
+    const slowest = stored && slowerQueue(stored, this.#slowestLoadedQueue(role))
+    const offset = Math.min(expiredBelow, slowest?.finishedBelow ?? 0)
+    if (offset === expiredBelow) this.#holds.delete(role)
+    else this.#holds.set(role, { cause: holdCause(slowest, error), expiredBelow, settings })
+    return offset
+  }
+
+  /** An old poll is good enough for deleting nothing. */
+  #needsPoll(role: LeaderRole): boolean {
+    const poll = this.#polls.get(role)
+    if (poll === undefined) return true
+    const allowsDeletion = (poll.slowest?.finishedBelow ?? 0) > role.log.logStartOffset
+    return allowsDeletion && this.#context.environment.clock.monotonicMs() - poll.atMs > POLL_VALID_MS
+  }
+
+  /** Covers a queue that was created or reset during the poll, and whose workers have begun. */
+  #slowestLoadedQueue(role: LeaderRole): QueueProgress | null {
+    let slowest: QueueProgress | null = null
+    for (const { groupId, topicId, partition, status } of this.#shares.loadedPartitions())
+      if (partition === role.partition && topicId === role.topicId)
+        slowest = slowerQueue(slowest, { groupId, finishedBelow: status.startOffset })
+    return slowest
+  }
+}
+
+function holdCause(slowest: QueueProgress | null, error: string | null): HoldCause {
+  if (slowest !== null) return { reason: 'unfinished', groupId: slowest.groupId }
+  return error === null ? { reason: 'no-queue', groupId: null } : { reason: 'unknown', groupId: null, error }
+}

@@ -1,0 +1,46 @@
+import { expectDeadLetters, findSlowestQueues } from '../../formats/protocol/queues/queue-retention-apis.ts'
+import { offerPermits } from '../../formats/protocol/queues/share-peer-apis.ts'
+import type { BrokerContext, BrokerFeature } from '../feature/broker-feature.ts'
+import type { GroupCoordinator } from '../groups/group-coordinator.ts'
+import { addQueueHandlers } from '../groups/native-queues.ts'
+import { readSlowestQueues } from '../groups/slowest-queues.ts'
+import { onJobOutcomesAnnounced } from './dead-letter-space.ts'
+import { addJobHandlers, addShareHandlers } from './native-shares.ts'
+import { QueueRetention } from './queue-retention.ts'
+import { holdFinding } from './retention-holds.ts'
+import { ShareManager, type ShareManagerOptions } from './share-manager.ts'
+
+export function queuesFeature(
+  context: BrokerContext,
+  parts: Pick<ShareManagerOptions, 'budget' | 'listOffsets' | 'counters'> & {
+    readonly groups: GroupCoordinator
+  },
+): BrokerFeature & { readonly shares: ShareManager; readonly retention: QueueRetention } {
+  const shares = new ShareManager({ ...context, ...parts })
+  const retention = new QueueRetention(context, shares)
+  return {
+    shares,
+    retention,
+    addHandlers(router) {
+      addQueueHandlers(router, parts.groups, context.tasks)
+      addJobHandlers(router, { ...context, listOffsets: parts.listOffsets, shares })
+      addShareHandlers(router, shares)
+      router.handle(offerPermits, ({ body }) => {
+        shares.onPermitsOffered(body)
+        return null
+      })
+      router.handle(findSlowestQueues, async ({ body }) => ({
+        body: { queues: await readSlowestQueues(parts.groups, body, context.environment) },
+      }))
+      router.handle(expectDeadLetters, ({ body }) => {
+        onJobOutcomesAnnounced(context, body)
+        return null
+      })
+    },
+    onImage: () => shares.onImage(),
+    beforeShutdown: () => shares.storeBeforeShutdown(),
+    stop: () => shares.stop(),
+    memory: () => ({ share_partitions: shares.memory, share_reads: shares.readMemory }),
+    problems: () => [...shares.losses.problems(), ...retention.holds.map(holdFinding)],
+  }
+}

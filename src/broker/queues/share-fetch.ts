@@ -1,0 +1,313 @@
+// One share fetch, in either protocol. It completes with the first records that it can acquire, or with the first error.
+import type { Clock, Timer } from '../../base/clock.ts'
+import { lengthOf } from '../../core/queues/record-ranges.ts'
+import { toWireError, type WireError, wireError } from '../../formats/protocol/error-schema.ts'
+import type { PendingResponse } from '../../io/net/pending-response.ts'
+import { VltavaError } from '../../model/errors.ts'
+import { SHARE_FETCH_WAIT_MAX_MS } from '../../model/limits.ts'
+import { toPartitionError } from '../common/partition-error.ts'
+import type { FetchConnection, ResponseMemoryBudget } from '../fetch/response-memory-budget.ts'
+import { type ResponseMemoryReservation, retainedBytes } from '../fetch/response-memory-reservation.ts'
+import { isStoreUnavailable, toConsumerError } from '../object-storage/reads/read-errors.ts'
+import { fairShare, type MemberDemand } from './fair-share.ts'
+import type { ParkedShareFetch } from './fetch-turns.ts'
+import type { FetchWait, SharePartitionHost } from './share-partition-host.ts'
+import type {
+  PartitionBlockage,
+  ShareFetchPartition,
+  ShareFetchPartitionResult,
+  ShareFetchRequest,
+  ShareFetchResult,
+} from './share-sessions-api.ts'
+
+/** However short its `maxWaitMs`, a fetch waits this long for a load, a lease or a read. An empty response would only bring it back. */
+const PREPARATION_WAIT_MS = 1_000
+
+export interface FetchTarget {
+  readonly request: ShareFetchPartition
+  readonly host: SharePartitionHost
+  /** From the host's `attachSession`. */
+  readonly sessionWrite: number
+  /** From the host's `onFetch`. */
+  readonly fetchWrite: number
+}
+
+export interface ShareFetchOptions {
+  readonly clock: Clock
+  readonly budget: ResponseMemoryBudget
+  readonly connection: FetchConnection
+  readonly response: PendingResponse | null
+  readonly memberId: string
+  readonly demand: MemberDemand
+  readonly request: ShareFetchRequest
+  readonly targets: readonly FetchTarget[]
+  /** The partitions that have no host. */
+  readonly failed: ShareFetchPartitionResult[]
+  readonly newLockId: () => number
+  /** `deliveryWrites` must resolve before the result is used. */
+  readonly onComplete: (result: ShareFetchResult, deliveryWrites: readonly Promise<void>[]) => void
+}
+
+export class ShareFetch implements ParkedShareFetch {
+  readonly isWatching: boolean
+  readonly yieldsToNotified: boolean
+  isExpired: boolean
+  readonly #options: ShareFetchOptions
+  readonly #results: ShareFetchPartitionResult[]
+  readonly #failedTargets = new Set<FetchTarget>()
+  /** The response waits for them. Each replaces its result if it fails. */
+  readonly #deliveryWrites: Promise<void>[] = []
+  readonly #arrivedAtMs: number
+  #timer: Timer | null = null
+  #endMemoryWait: (() => void) | null = null
+  #isParked = false
+  #isDone = false
+  /** Releasing memory resumes other fetches synchronously, and they can lead back to this one. */
+  #isAcquiring = false
+
+  constructor(options: ShareFetchOptions) {
+    const { clock, request, failed } = options
+    this.#options = options
+    this.#results = failed
+    this.#arrivedAtMs = clock.monotonicMs()
+    this.isExpired = request.maxWaitMs <= 0
+    this.isWatching = request.maxRecords <= 0
+    // A native worker with spare slots watches with a fetch for one record.
+    this.yieldsToNotified = this.isWatching || (request.mode === 'cut' && request.maxRecords === 1)
+  }
+
+  start(): void {
+    const { request, targets } = this.#options
+    // A client that is over its quota gets no bytes.
+    if (request.maxBytes <= 0) this.complete()
+    if (this.tryComplete()) return
+    for (const { host } of targets) host.turns.add(this)
+    this.#isParked = true
+    this.#options.demand.onParked()
+    this.#explain()
+    this.#armTimer(
+      this.isExpired ? PREPARATION_WAIT_MS : Math.min(request.maxWaitMs, SHARE_FETCH_WAIT_MAX_MS),
+    )
+  }
+
+  tryComplete(): boolean {
+    if (this.#isDone || this.#isAcquiring) return this.#isDone
+    const { targets } = this.#options
+    const ready: FetchTarget[] = []
+    let isPreparing = false
+    for (const target of targets) {
+      const { host, request, sessionWrite, fetchWrite } = target
+      if (host.endError !== null) this.#fail(target, toWireError(host.endError))
+      else if (!host.isConfirmed(sessionWrite)) isPreparing = true
+      else if (this.#hasRecords(host)) {
+        const denial = request.authorize()
+        if (denial !== null) this.#fail(target, denial)
+        // A watching fetch checks the lease too, so that it is renewed by the time that its member acquires.
+        else if (host.checkLease(fetchWrite) || this.isWatching) ready.push(target)
+        else isPreparing = true
+      }
+    }
+    if (!this.isWatching && ready.length > 0) {
+      this.#acquire(ready)
+      isPreparing ||= this.#results.length === 0 && ready.some(({ host }) => this.#hasRecords(host))
+    }
+    // A watching fetch without a wait asks whether all of its partitions are usable, so it waits for each of them.
+    const hasResult = this.#results.length > 0 || (this.isWatching && !this.isExpired && ready.length > 0)
+    if (hasResult || this.#announcesLastAttempt() || (this.isExpired && !isPreparing)) this.complete()
+    return this.#isDone
+  }
+
+  /** Responds with what there is. */
+  complete(): void {
+    if (this.#isDone) return
+    const { clock, demand, targets, request, onComplete } = this.#options
+    if (this.isWatching && request.maxWaitMs <= 0) this.#failUnconfirmed()
+    this.#isDone = true
+    const blockage = this.#explain()
+    this.#timer?.cancel()
+    this.#endMemoryWait?.()
+    for (const { host } of targets) host.turns.remove(this)
+    if (this.#isParked) demand.onUnparked(clock.monotonicMs())
+    onComplete(
+      {
+        partitions: this.#results,
+        blockage,
+        hasLastAttempts: targets.some(offersLastAttempt),
+        hasMore: targets.some(({ host }) => this.#hasRecords(host)),
+      },
+      this.#deliveryWrites,
+    )
+  }
+
+  /** Lets each partition record why it holds back records, and returns the blockage that has lasted longest. */
+  #explain(): PartitionBlockage | undefined {
+    const wantsRecords = !this.isWatching && this.#results.every(({ error }) => error !== null)
+    let longest: PartitionBlockage | undefined
+    for (const target of this.#options.targets) {
+      target.host.explain(() => this.#waitAt(target, wantsRecords))
+      const { blockage } = target.host
+      if (blockage !== null && blockage.forMs > (longest?.forMs ?? 0) && target.request.authorize() === null)
+        longest = blockage
+    }
+    return longest
+  }
+
+  #waitAt({ host, sessionWrite, fetchWrite }: FetchTarget, wantsRecords: boolean): FetchWait | null {
+    const { memberId, request } = this.#options
+    if (!host.isConfirmed(sessionWrite)) return 'coordinator'
+    if (host.isLoadingFor(memberId)) return 'read'
+    // A quota holds up one client, and not the partition.
+    if (!wantsRecords || request.maxBytes <= 0 || !this.#hasRecords(host)) return null
+    if (!host.checkLease(fetchWrite)) return 'coordinator'
+    return this.#endMemoryWait === null ? 'read' : 'memory'
+  }
+
+  #hasRecords(host: SharePartitionHost): boolean {
+    return host.hasRecordsFor(this.#options.memberId, this.#options.request.abandoned)
+  }
+
+  /** A parked fetch ends for a last attempt that it may not acquire, so that its member can make way for it. */
+  #announcesLastAttempt(): boolean {
+    const { request, targets } = this.#options
+    return !this.isExpired && request.abandoned === 'no-last-attempts' && targets.some(offersLastAttempt)
+  }
+
+  #acquire(ready: readonly FetchTarget[]): void {
+    const { budget, connection, request, response } = this.#options
+    if (this.#endMemoryWait !== null) return
+    const reservation = budget.reserve(connection, 'backlog', request.maxBytes)
+    if (reservation.maxBytes === 0) {
+      this.#endMemoryWait = budget.wait(connection, { priority: 'backlog', timeoutMs: 0 }, () => {
+        this.#endMemoryWait = null
+        this.tryComplete()
+      })
+      return
+    }
+    this.#isAcquiring = true
+    try {
+      this.#acquireWithin(reservation, ready)
+    } finally {
+      reservation.releaseWhenSent(response)
+      this.#isAcquiring = false
+    }
+  }
+
+  #acquireWithin(reservation: ResponseMemoryReservation, ready: readonly FetchTarget[]): void {
+    const { clock, memberId, request, newLockId } = this.#options
+    const { mode } = request
+    const nowMs = clock.monotonicMs()
+    const maxBytes = Math.min(request.maxBytes, reservation.maxBytes)
+    const share = this.#share(ready, nowMs)
+    let maxRecords = share
+    let sizeBytes = 0
+    let heldBytes = 0
+    for (const target of ready) {
+      if (maxRecords <= 0 || sizeBytes >= maxBytes) break
+      const { host } = target
+      const lockId = newLockId()
+      try {
+        const { acquired, batches } = host.acquire(
+          { memberId, lockId, maxRecords, nowMs, abandoned: request.abandoned },
+          { mode, maxBytes: maxBytes - sizeBytes, mayExceed: sizeBytes === 0 },
+        )
+        if (acquired.length === 0) continue
+        for (const range of acquired) maxRecords -= lengthOf(range)
+        for (const { length } of batches) sizeBytes += length
+        heldBytes += retainedBytes(batches, 'cache')
+        const { lockDurationMs, deliveryCountLimit, deadLetterTopic } = host.policy!
+        const { topicId, partition } = host.id
+        const policy = { lockDurationMs, deliveryCountLimit, hasDeadLetterTopic: deadLetterTopic !== null }
+        this.#results.push({ topicId, partition, error: null, lockId, ...policy, acquired, batches })
+        this.#persistLastResult(target, lockId)
+      } catch (error) {
+        if (!(error instanceof VltavaError)) throw error
+        // Kafka's clients retry without a pause, so an outage of the store is reported only after the wait (OBJ-15).
+        if (this.isExpired || !isStoreUnavailable(error))
+          this.#fail(target, toPartitionError(toConsumerError(error)))
+      }
+    }
+    this.#options.demand.onAcquired(share - maxRecords, nowMs)
+    reservation.resize(heldBytes)
+  }
+
+  #persistLastResult({ host, request }: FetchTarget, lockId: number): void {
+    const index = this.#results.length - 1
+    const write = host.persistDelivery(lockId)?.then((error) => {
+      if (error !== null) this.#results[index] = failedPartition(request, toWireError(error))
+    })
+    if (write !== undefined) this.#deliveryWrites.push(write)
+  }
+
+  #share(ready: readonly FetchTarget[], nowMs: number): number {
+    const { demand, request } = this.#options
+    const { maxRecords, mode } = request
+    const { members } = ready[0]!.host.turns
+    // Kafka's consumers are sent whole batches, so each smaller share would be another copy.
+    if (mode !== 'cut' || maxRecords === 1 || members.size === 1) return maxRecords
+    let waitingCount = 0
+    for (const { host } of ready) waitingCount += host.burstCount
+    if (waitingCount <= 1 || waitingCount >= maxRecords * members.size) return maxRecords
+    return Math.min(maxRecords, fairShare(demand, members, waitingCount, nowMs))
+  }
+
+  #armTimer(delayMs: number): void {
+    this.#timer = this.#options.clock.setTimer(delayMs, () => this.#onTimeout())
+  }
+
+  #onTimeout(): void {
+    const { clock, request } = this.#options
+    this.isExpired = true
+    if (this.tryComplete()) return
+    // A write that is slower than the lease serves only the fetches that arrived before it, so the next fetch would start over.
+    const extendedMs = this.#expectsRecords() ? request.maxWaitMs + request.extraWaitMs : 0
+    const leftMs = this.#arrivedAtMs + Math.max(PREPARATION_WAIT_MS, extendedMs) - clock.monotonicMs()
+    if (leftMs >= 1) {
+      this.#explain()
+      this.#armTimer(Math.min(leftMs, PREPARATION_WAIT_MS))
+      return
+    }
+    this.#failUnconfirmed()
+    this.complete()
+  }
+
+  #expectsRecords(): boolean {
+    const { targets } = this.#options
+    return (
+      !this.isWatching &&
+      targets.some(
+        ({ host, sessionWrite }) =>
+          host.isConfirmed(sessionWrite) && host.stateError === null && this.#hasRecords(host),
+      )
+    )
+  }
+
+  #failUnconfirmed(): void {
+    const { targets } = this.#options
+    for (const target of targets) {
+      const { host, sessionWrite } = target
+      const isBlocked =
+        !host.isConfirmed(sessionWrite) || (host.stateError !== null && this.#hasRecords(host))
+      const detail = `The coordinator has not confirmed the state of the group. ${host.stateError?.message ?? 'Try again.'}`
+      if (isBlocked) this.#fail(target, wireError('COORDINATOR_NOT_AVAILABLE', detail))
+    }
+  }
+
+  #fail(target: FetchTarget, error: WireError): void {
+    if (this.#failedTargets.has(target)) return
+    this.#failedTargets.add(target)
+    this.#results.push(failedPartition(target.request, error))
+  }
+}
+
+/** A client pauses all of its workers for one, which must not happen in vain throughout an outage of the coordinator. */
+function offersLastAttempt({ host, sessionWrite }: FetchTarget): boolean {
+  return host.hasLastAttempts && host.stateError === null && host.isConfirmed(sessionWrite)
+}
+
+export function failedPartition(
+  { topicId, partition }: ShareFetchPartition,
+  error: WireError,
+): ShareFetchPartitionResult {
+  const policy = { lockDurationMs: 0, deliveryCountLimit: 0, hasDeadLetterTopic: false }
+  return { topicId, partition, error, lockId: 0, ...policy, acquired: [], batches: [] }
+}

@@ -1,0 +1,200 @@
+// Reads a log for one share partition, and keeps the last reads. Members take a few records each, so without them a large batch
+// would be read and decompressed again for every fetch. Acquiring is synchronous; a read from a file only fills this cache.
+
+import { type ReadBatch, toReadBatches } from '../../core/queues/read-batch.ts'
+import { VltavaError } from '../../model/errors.ts'
+import type { Offset } from '../../model/ids.ts'
+import type { IsolationLevel } from '../../model/transactions/transaction.ts'
+import type { BrokerContext } from '../feature/broker-feature.ts'
+import { retainedBytes } from '../fetch/response-memory-reservation.ts'
+import type { LeaderRole } from '../partition/leader-role.ts'
+import { consumerBound, type ReadResult } from '../partition/replica-read.ts'
+
+const READ_MAX_BYTES = 256 * 1024
+/** One for new records, and the others for redeliveries and dead letters. */
+const READS_PER_PARTITION_MAX = 3
+/** An older read is repeated, because compaction may have removed its records. */
+const READ_MAX_AGE_MS = 2_000
+/** Each may return a batch of the largest size, which no budget covers until it has arrived. */
+const FILE_READS_IN_FLIGHT_MAX = 8
+const HEAP_BYTES_PER_BATCH = 256
+
+interface CachedRead {
+  readonly batches: readonly ReadBatch[]
+  readonly isolation: IsolationLevel
+  readonly readAtMs: number
+  readonly owner: Set<CachedRead>
+  sizeBytes: number
+}
+
+/** The memory and the file reads of all share partitions of a broker. */
+export class ShareReadBudget {
+  readonly limitBytes: number
+  usedBytes = 0
+  /** Oldest first. */
+  readonly #reads = new Set<CachedRead>()
+  readonly #waitingReaders = new Set<() => void>()
+  #fileReadCount = 0
+
+  constructor(limitBytes: number) {
+    this.limitBytes = limitBytes
+  }
+
+  /** Evicts other reads to make room. This one stays even if it is too large, so that its reader makes progress. */
+  grow(read: CachedRead, sizeBytes: number): void {
+    if (!read.owner.has(read)) return
+    this.#reads.add(read)
+    read.sizeBytes += sizeBytes
+    this.usedBytes += sizeBytes
+    for (const other of this.#reads) {
+      if (this.usedBytes <= this.limitBytes) return
+      if (other !== read) this.evict(other)
+    }
+  }
+
+  evict(read: CachedRead): void {
+    read.owner.delete(read)
+    if (this.#reads.delete(read)) this.usedBytes -= read.sizeBytes
+  }
+
+  /** If it returns false, `retry` is called once another read has ended. */
+  mayRead(retry: () => void): boolean {
+    if (this.#fileReadCount < FILE_READS_IN_FLIGHT_MAX) return true
+    this.#waitingReaders.add(retry)
+    return false
+  }
+
+  onFileReadStarted(): void {
+    this.#fileReadCount++
+  }
+
+  onFileReadEnded(): void {
+    this.#fileReadCount--
+    const waiting = [...this.#waitingReaders]
+    this.#waitingReaders.clear()
+    for (const retry of waiting) retry()
+  }
+}
+
+export interface ShareLogReaderOptions extends Pick<BrokerContext, 'environment' | 'tasks'> {
+  readonly role: LeaderRole
+  readonly budget: ShareReadBudget
+  /** Called when `batchAt` may have a new result. */
+  readonly onRead: () => void
+}
+
+export class ShareLogReader {
+  readonly #options: ShareLogReaderOptions
+  /** The least recently used first. */
+  readonly #reads = new Set<CachedRead>()
+  #isReading = false
+  #isClosed = false
+  #failure: { readonly offset: Offset; readonly error: VltavaError } | null = null
+
+  constructor(options: ShareLogReaderOptions) {
+    this.#options = options
+  }
+
+  /**
+   * The batch that holds the offset. null if the offset is not readable yet, or if it has to be read first; `onRead` follows then.
+   * @throws VltavaError once after the read of this offset has failed
+   */
+  batchAt(offset: Offset, isolation: IsolationLevel): ReadBatch | null {
+    const { role, budget, onRead } = this.#options
+    const cached = this.#find(offset, isolation)
+    if (cached !== null || this.#isReading || this.#isClosed) return cached
+    const failure = this.#failure
+    this.#failure = null
+    if (failure?.offset === offset) throw failure.error
+    const bound = consumerBound(isolation)
+    if (offset >= role.bounds[bound] || !budget.mayRead(onRead)) return null
+    try {
+      const read = role.read({ offset, isolation: bound, maxBytes: READ_MAX_BYTES, atLeastOneBatch: true })
+      if (read instanceof Promise) this.#awaitFileRead(read, offset, isolation)
+      else this.#keep(read, isolation)
+    } catch (error) {
+      if (!isReadableLater(error)) throw error
+    }
+    return this.#find(offset, isolation)
+  }
+
+  close(): void {
+    this.#isClosed = true
+    for (const read of this.#reads) this.#options.budget.evict(read)
+  }
+
+  #find(offset: Offset, isolation: IsolationLevel): ReadBatch | null {
+    const { environment, budget } = this.#options
+    const oldestMs = environment.clock.monotonicMs() - READ_MAX_AGE_MS
+    for (const read of this.#reads) {
+      const batch = read.isolation === isolation ? findBatch(read.batches, offset) : null
+      if (read.readAtMs < oldestMs) budget.evict(read)
+      else if (batch !== null) {
+        this.#reads.delete(read)
+        this.#reads.add(read)
+        return batch
+      }
+    }
+    return null
+  }
+
+  #awaitFileRead(read: Promise<ReadResult>, offset: Offset, isolation: IsolationLevel): void {
+    const { tasks, budget, onRead } = this.#options
+    tasks.spawn({ name: 'queue-read', onError: 'fatal' }, async (run) => {
+      this.#isReading = true
+      budget.onFileReadStarted()
+      try {
+        const result = await read
+        if (result.batches.length === 0)
+          throw new VltavaError('STORAGE_ERROR', `The log has no batch at offset ${offset}.`)
+        this.#keep(result, isolation)
+      } catch (error) {
+        if (!(error instanceof VltavaError)) throw error
+        if (isReadableLater(error)) run.skip()
+        else {
+          this.#failure = { offset, error }
+          run.recordFailure(error)
+        }
+      }
+      this.#isReading = false
+      onRead()
+      budget.onFileReadEnded()
+    })
+  }
+
+  #keep(result: ReadResult, isolation: IsolationLevel): void {
+    const { environment, budget } = this.#options
+    if (this.#isClosed) return
+    const read: CachedRead = {
+      batches: toReadBatches(result, { cpu: environment.cpu, onOpened: (bytes) => budget.grow(read, bytes) }),
+      isolation,
+      readAtMs: environment.clock.monotonicMs(),
+      owner: this.#reads,
+      sizeBytes: 0,
+    }
+    for (const oldest of this.#reads) if (this.#reads.size >= READS_PER_PARTITION_MAX) budget.evict(oldest)
+    this.#reads.add(read)
+    // Even views of the tail cache count with their whole buffers, since they may outlive their entries there.
+    budget.grow(read, retainedBytes(result.batches, 'file') + HEAP_BYTES_PER_BATCH * read.batches.length)
+  }
+}
+
+/**
+ * Records become unreadable before the log start has moved past them. Once it has, the next read begins after them.
+ * Records in the object store are unavailable until they are loaded. Both events wake the share partition.
+ */
+function isReadableLater(error: unknown): boolean {
+  return error instanceof VltavaError && ['OFFSET_OUT_OF_RANGE', 'OFFSET_NOT_AVAILABLE'].includes(error.code)
+}
+
+function findBatch(batches: readonly ReadBatch[], offset: Offset): ReadBatch | null {
+  let low = 0
+  let high = batches.length
+  while (low < high) {
+    const middle = (low + high) >>> 1
+    if (batches[middle]!.lastOffset < offset) low = middle + 1
+    else high = middle
+  }
+  const batch = batches[low]
+  return batch !== undefined && batch.baseOffset <= offset ? batch : null
+}

@@ -1,0 +1,230 @@
+// The share partitions that this broker leads, and the sessions of their members
+// (docs/adr/0060-a-leader-hands-out-records-and-the-coordinator-stores-them.md).
+
+import { settledWithin } from '../../base/async/settled-within.ts'
+import { RateLimitedLog } from '../../base/rate-limited-log.ts'
+import { lengthOf } from '../../core/queues/record-ranges.ts'
+import { VltavaError } from '../../model/errors.ts'
+import { checkGroupId } from '../../model/group-names.ts'
+import { partitionKey, type TopicPartition } from '../../model/ids.ts'
+import { budgetBytes, type MemoryUse } from '../../model/memory-budgets.ts'
+import type { BrokerCounters, TopicCounters } from '../common/broker-counters.ts'
+import type { BrokerContext } from '../feature/broker-feature.ts'
+import { totalBytes } from '../fetch/partition-data.ts'
+import type { FetchConnection, ResponseMemoryBudget } from '../fetch/response-memory-budget.ts'
+import { memberKey } from '../groups/member-connection-tracker.ts'
+import { MemberSession } from './member-session.ts'
+import { RetentionLosses } from './retention-losses.ts'
+import { ShareReadBudget } from './share-log-reader.ts'
+import { type ShareContext, SharePartitionHost } from './share-partition-host.ts'
+import type {
+  LoadedSharePartition,
+  PartitionBlockage,
+  ShareCounts,
+  ShareFetchRequest,
+  ShareFetchResult,
+  ShareMember,
+  ShareSessions,
+} from './share-sessions-api.ts'
+import { type SharePartitionId, ShareStateClient } from './share-state-client.ts'
+import { SharedWrites } from './shared-writes.ts'
+
+/** How long a shutdown waits for delayed writes. Without them, the next leaders would repeat finished jobs. */
+const SHUTDOWN_WAIT_MS = 500
+
+export interface ShareManagerOptions extends BrokerContext {
+  readonly listOffsets: ShareContext['listOffsets']
+  readonly budget: ResponseMemoryBudget
+  readonly counters: BrokerCounters
+}
+
+export class ShareManager implements ShareSessions {
+  readonly counts: ShareCounts = {
+    delivered: 0,
+    accepted: 0,
+    released: 0,
+    rejected: 0,
+    locksLost: 0,
+    deadLetters: 0,
+    discarded: 0,
+    lostToRetention: 0,
+    stateWrites: 0,
+    stateBytes: 0,
+  }
+  readonly losses: RetentionLosses
+  readonly #options: ShareManagerOptions
+  readonly #context: ShareContext
+  readonly #sessions = new Map<string, MemberSession>()
+  readonly #hosts = new Map<string, SharePartitionHost>()
+  /** By group, while it has a loaded partition. */
+  readonly #sharedWrites = new Map<string, SharedWrites>()
+  #lockCount = 0
+  #isShuttingDown = false
+
+  constructor(options: ShareManagerOptions) {
+    const { environment, peers, settings } = options
+    const { memoryMaxBytes } = environment.process
+    this.#options = options
+    this.losses = new RetentionLosses(environment.clock)
+    this.#context = {
+      ...options,
+      warnings: new RateLimitedLog(environment),
+      stateClient: new ShareStateClient(peers, settings.groups.commitTimeoutMs),
+      sharedWritesOf: (groupId) => this.#sharedWritesOf(groupId),
+      readBudget: new ShareReadBudget(budgetBytes('share_reads', memoryMaxBytes)),
+      counts: this.counts,
+      losses: this.losses,
+      persistsDeliveries: () => settings.persistsDeliveries && !this.#isShuttingDown,
+      memory: { usedBytes: 0, limitBytes: budgetBytes('share_partitions', memoryMaxBytes) },
+    }
+  }
+
+  get sessionCount(): number {
+    return this.#sessions.size
+  }
+
+  get memory(): MemoryUse {
+    return this.#context.memory
+  }
+
+  get readMemory(): MemoryUse {
+    return this.#context.readBudget
+  }
+
+  open({ groupId, memberId }: ShareMember, connection: FetchConnection): MemberSession {
+    const { environment, budget, settings, registry } = this.#options
+    const key = memberKey(groupId, memberId)
+    const earlier = this.#sessions.get(key)
+    if (earlier?.connection === connection) return earlier
+    checkGroupId(groupId)
+    if (earlier === undefined && this.#sessions.size >= settings.groups.shareSessionsMax)
+      throw new VltavaError(
+        'SHARE_SESSION_LIMIT_REACHED',
+        `This broker has ${this.#sessions.size} share sessions. Stop other workers, or raise group.share.max.share.sessions.`,
+      )
+    const session = new MemberSession({
+      groupId,
+      memberId,
+      connection,
+      budget,
+      clock: environment.clock,
+      memory: this.#context.memory,
+      hostOf: (partition) => this.#hostOf(groupId, partition),
+      requireLeader: ({ topicId, partition }) =>
+        void registry.require(partitionKey(topicId, partition)).requireLeader(),
+      newLockId: () => ++this.#lockCount,
+      onFetched: (request, result) => this.#countTraffic(request, result),
+      onClosed: () => this.#sessions.delete(key),
+    })
+    this.#sessions.set(key, session)
+    session.start(earlier)
+    return session
+  }
+
+  find({ groupId, memberId }: ShareMember): MemberSession | undefined {
+    return this.#sessions.get(memberKey(groupId, memberId))
+  }
+
+  findHost({ groupId, topicId, partition }: SharePartitionId): SharePartitionHost | undefined {
+    return this.#hosts.get(memberKey(groupId, partitionKey(topicId, partition)))
+  }
+
+  *loadedPartitions(): Iterable<LoadedSharePartition> {
+    for (const host of this.#hosts.values()) {
+      const described = host.describe()
+      if (described !== null) yield { ...host.id, ...described }
+    }
+  }
+
+  blockagesOf(groupId: string): PartitionBlockage[] {
+    return [...this.#hosts.values()].flatMap((host) =>
+      host.id.groupId === groupId ? (host.blockage ?? []) : [],
+    )
+  }
+
+  /** Does nothing unless this broker leads the partition. Without sessions, it is unloaded once its dead letters are written. */
+  load({ groupId, topicId, partition }: SharePartitionId): void {
+    const leader = this.#options.registry.find(partitionKey(topicId, partition))?.leader ?? null
+    if (leader !== null && !this.#options.tasks.isStopped) this.#hostOf(groupId, { topicId, partition })
+  }
+
+  startDelayedWrites(groupId: string): void {
+    this.#sharedWrites.get(groupId)?.startDelayed()
+  }
+
+  onPermitsOffered(id: SharePartitionId): void {
+    this.findHost(id)?.controls?.onPermitsOffered()
+  }
+
+  onImage(): void {
+    for (const host of this.#hosts.values()) host.controls?.onImage()
+  }
+
+  async storeBeforeShutdown(): Promise<void> {
+    this.#isShuttingDown = true
+    const uncounted = [...this.#hosts.values()].flatMap((host) => host.stopPersistingDeliveries() ?? [])
+    const stored = [...this.#sharedWrites.values()].flatMap((writes) => writes.endDelays())
+    if (stored.length > 0) await settledWithin(this.#options.environment.clock, stored, SHUTDOWN_WAIT_MS)
+    if (uncounted.length > 0)
+      await settledWithin(
+        this.#options.environment.clock,
+        uncounted,
+        this.#options.settings.groups.commitTimeoutMs,
+      )
+  }
+
+  stop(): void {
+    for (const host of this.#hosts.values()) host.end(stoppingError())
+  }
+
+  #countTraffic(request: ShareFetchRequest, result: ShareFetchResult): void {
+    for (const partition of request.partitions) {
+      const counters = this.#countersOf(partition)
+      if (counters !== null) counters.fetchRequests++
+    }
+    for (const partition of result.partitions) {
+      const counters = this.#countersOf(partition)
+      if (counters === null) continue
+      // A batch may also hold the records of other members.
+      for (const range of partition.acquired) counters.messagesOut += lengthOf(range)
+      counters.bytesOut += totalBytes(partition.batches)
+      if (partition.error !== null) counters.failedFetchRequests++
+    }
+  }
+
+  /** Requests for partitions that are not hosted here must not create counters. */
+  #countersOf({ topicId, partition }: TopicPartition): TopicCounters | null {
+    const { registry, counters } = this.#options
+    return registry.find(partitionKey(topicId, partition)) === null ? null : counters.topic(topicId)
+  }
+
+  #sharedWritesOf(groupId: string): SharedWrites {
+    const writes =
+      this.#sharedWrites.get(groupId) ??
+      new SharedWrites(this.#options.environment.clock, () => this.#sharedWrites.delete(groupId))
+    this.#sharedWrites.set(groupId, writes)
+    return writes
+  }
+
+  #hostOf(groupId: string, { topicId, partition }: TopicPartition): SharePartitionHost {
+    if (this.#options.tasks.isStopped) throw stoppingError()
+    const hosted = this.#options.registry.require(partitionKey(topicId, partition))
+    const role = hosted.requireLeader()
+    const key = memberKey(groupId, hosted.key)
+    const known = this.#hosts.get(key)
+    if (known !== undefined) return known
+    const host = new SharePartitionHost(this.#context, {
+      id: { groupId, topicId, partition },
+      role,
+      hosted,
+      highWatermarkWaiters: hosted.highWatermarkWaiters,
+      onEnded: () => this.#hosts.delete(key),
+    })
+    this.#hosts.set(key, host)
+    return host
+  }
+}
+
+function stoppingError(): VltavaError {
+  return new VltavaError('NOT_LEADER_OR_FOLLOWER', 'The broker is stopping.')
+}

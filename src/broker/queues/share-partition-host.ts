@@ -1,0 +1,624 @@
+// A share partition at its leader, from its load until the leadership ends, it is fenced, or nobody has used it for a while. It passes
+// each event to the pure `SharePartition`, and then stores the changes, writes dead letters and wakes fetches.
+
+import { CoalescedTask } from '../../base/async/coalesced-task.ts'
+import type { TaskScope } from '../../base/async/task-scope.ts'
+import { WakeTimer } from '../../base/async/wake-timer.ts'
+import type { RateLimitedLog } from '../../base/rate-limited-log.ts'
+import { type Activity, timeSkipsOf } from '../../base/time-skips.ts'
+import type { ShareAcknowledgement } from '../../core/queues/acknowledgements.ts'
+import { withinLog } from '../../core/queues/log-divergence.ts'
+import { ResponseBatches, type ResponseBatchesOptions } from '../../core/queues/response-batches.ts'
+import {
+  type AcquiredRecords,
+  type AcquireRequest,
+  SharePartition,
+} from '../../core/queues/share-partition.ts'
+import {
+  decodeShareState,
+  encodeShareState,
+  type SnapshotContext,
+} from '../../core/queues/snapshot-format.ts'
+import { VltavaError } from '../../model/errors.ts'
+import type { Offset } from '../../model/ids.ts'
+import { SHARE_ORDERED_RECORDS_MAX } from '../../model/limits.ts'
+import { MEMORY_BYTES_PER_ITEM } from '../../model/memory-budgets.ts'
+import type { QueuePolicy } from '../../model/queues/queue-policy.ts'
+import { type AbandonedFilter, type ShareState, shareStateAt } from '../../model/queues/share-state.ts'
+import type { BrokerContext } from '../feature/broker-feature.ts'
+import { toConsumerError } from '../object-storage/reads/read-errors.ts'
+import type { ParkedFetches, PartitionWatcher } from '../partition/delayed-requests.ts'
+import type { LeaderRole } from '../partition/leader-role.ts'
+import type { Partition } from '../partition/partition.ts'
+import { blockingTransaction, consumerBound } from '../partition/replica-read.ts'
+import type { ListOffsetsHandler } from '../requests/list-offsets-flow.ts'
+import { BlockageTracker } from './blockage-tracker.ts'
+import { DeadLetterWriter } from './dead-letter-writer.ts'
+import { FetchTurns } from './fetch-turns.ts'
+import { QueueControls } from './queue-controls.ts'
+import type { RetentionLosses } from './retention-losses.ts'
+import { ShareLogReader, type ShareReadBudget } from './share-log-reader.ts'
+import type { LoadedSharePartition, PartitionBlockage, ShareCounts } from './share-sessions-api.ts'
+import type { ConfirmedWrite, SharePartitionId, ShareStateClient } from './share-state-client.ts'
+import { PREDECESSOR_LEASE_MS, ShareStateWriter } from './share-state-writer.ts'
+import type { SharedWrites } from './shared-writes.ts'
+import { findStartOffset } from './start-offset.ts'
+
+const LOAD_RETRY_MS = 100
+/** Longer than a predecessor's lease, which a reload in the same leader epoch would not wait for. */
+const UNLOAD_AFTER_MS = 2_000
+/** While the broker's share partitions exceed their memory budget, each pauses at this many ranges. */
+const RANGES_MAX_UNDER_PRESSURE = 100
+/** Keys may fill half of that budget, so that workers can still join. Each partition may always keep this many. */
+const LOOKAHEAD_MIN = 100
+
+/** What all share partitions of a broker have in common. */
+export interface ShareContext extends BrokerContext {
+  readonly warnings: RateLimitedLog
+  readonly stateClient: ShareStateClient
+  readonly sharedWritesOf: (groupId: string) => SharedWrites
+  readonly readBudget: ShareReadBudget
+  readonly listOffsets: Pick<ListOffsetsHandler, 'findOffset'>
+  readonly counts: ShareCounts
+  readonly losses: RetentionLosses
+  /** `group.share.persist.deliveries`, until the broker begins to shut down. */
+  readonly persistsDeliveries: () => boolean
+  readonly memory: { usedBytes: number; readonly limitBytes: number }
+}
+
+export interface SharePartitionHostOptions {
+  readonly id: SharePartitionId
+  readonly role: LeaderRole
+  readonly hosted: Pick<Partition, 'isCutOff' | 'hasSteppedAside'>
+  readonly highWatermarkWaiters: ParkedFetches
+  readonly onEnded: () => void
+}
+
+export type FetchWait = 'coordinator' | 'memory' | 'read'
+
+interface Loaded {
+  readonly stateEpoch: number
+  readonly core: SharePartition
+  readonly stateWriter: ShareStateWriter
+  readonly deadLetters: DeadLetterWriter
+  readonly controls: QueueControls
+  /** Resolves when no earlier leader can deliver records any more; to false if the host ends first. */
+  readonly predecessorStopped: Promise<boolean>
+}
+
+export class SharePartitionHost implements PartitionWatcher {
+  readonly id: SharePartitionId
+  readonly turns: FetchTurns
+  /** Why the host has ended; null while it serves. */
+  endError: VltavaError | null = null
+  readonly #context: ShareContext
+  readonly #options: SharePartitionHostOptions
+  readonly #reader: ShareLogReader
+  readonly #tasks: TaskScope
+  readonly #blockage: BlockageTracker
+  readonly #dueTimer: WakeTimer
+  readonly #unloadTimer: WakeTimer
+  readonly #afterChange = new CoalescedTask(() => this.#applyEffects())
+  #loaded: Loaded | null = null
+  #loadError: VltavaError | null = null
+  /** Why the last acquisition failed, until one makes progress. */
+  #readError: VltavaError | null = null
+  #sessionCount = 0
+  #memoryBytes = 0
+  /** When the partition was loaded, or a member last took or finished a record. */
+  #activeAtMs = 0
+
+  constructor(context: ShareContext, options: SharePartitionHostOptions) {
+    const { environment, readBudget: budget } = context
+    const { clock } = environment
+    this.#tasks = context.tasks.child()
+    this.id = options.id
+    this.#blockage = new BlockageTracker(clock)
+    this.#context = context
+    this.#options = options
+    this.#reader = new ShareLogReader({
+      environment,
+      tasks: this.#tasks,
+      role: options.role,
+      budget,
+      onRead: () => this.onChange(),
+    })
+    this.turns = new FetchTurns(
+      clock,
+      () => this.#loaded?.core.deliverableCount(this.#readableEndOffset) ?? 0,
+    )
+    // Process pending I/O first: after an event loop stall, renewals are still unread.
+    this.#dueTimer = new WakeTimer(clock, () => clock.afterPendingIo(() => this.#onDue()))
+    this.#unloadTimer = new WakeTimer(clock, () => this.#unloadIfUnused())
+    this.#setMemoryBytes(MEMORY_BYTES_PER_ITEM.sharePartition)
+    this.#armUnloadTimer()
+    options.highWatermarkWaiters.watch(this)
+    this.#tasks.listenToSkips({
+      activity: () => this.#activity(),
+      dueInMs: () =>
+        Math.min(this.#firstBackoffEndMs(), this.controls?.rateDueMs ?? Number.POSITIVE_INFINITY) -
+        clock.monotonicMs(),
+      onSkip: (skippedMs) => {
+        this.#loaded?.core.skipBackoffs(skippedMs, clock.monotonicMs())
+        this.controls?.onPermitsOffered()
+        this.onChange()
+      },
+    })
+    const onFailure = (error: VltavaError): void => this.#onLoadFailed(error)
+    this.#tasks.spawn(
+      { name: 'queue-state-load', onError: { retry: VltavaError, backoff: LOAD_RETRY_MS, onFailure } },
+      () => this.#load(),
+    )
+  }
+
+  /** null until the state is loaded. */
+  get policy(): QueuePolicy | null {
+    return this.#loaded?.core.policy ?? null
+  }
+
+  /** null until the state is loaded. */
+  get controls(): QueueControls | null {
+    return this.#loaded?.controls ?? null
+  }
+
+  /** For operators' requests; null until the state is loaded, and after the end. Call `onChange` after changing the core. */
+  get loaded(): Pick<Loaded, 'stateEpoch' | 'core' | 'stateWriter'> | null {
+    return this.endError === null ? this.#loaded : null
+  }
+
+  /** Why the state cannot be loaded or stored at the moment. */
+  get stateError(): VltavaError | null {
+    return this.#loaded === null ? this.#loadError : this.#loaded.stateWriter.lastError
+  }
+
+  /** The records to divide among idle members. Infinity if they would use up the locks, because a backlog is not divided. */
+  get burstCount(): number {
+    const { core } = this.#loaded!
+    const count = core.deliverableCount(this.#readableEndOffset)
+    return count + core.summary.acquiredCount < core.policy.locksMax ? count : Number.POSITIVE_INFINITY
+  }
+
+  get hasLastAttempts(): boolean {
+    return this.endError === null && this.#loaded?.core.hasLastAttempts === true
+  }
+
+  get blockage(): PartitionBlockage | null {
+    const { current } = this.#blockage
+    return current && { topicId: this.id.topicId, partition: this.id.partition, ...current }
+  }
+
+  /**
+   * Records why a fetch gets none of the waiting records.
+   * @param waitsFor what the fetch itself is waiting for, if anything
+   */
+  explain(waitsFor: () => FetchWait | null): void {
+    if (this.endError !== null) return
+    const core = this.#loaded?.core
+    const hasBacklog =
+      core === undefined || (!core.policy.isPaused && core.hasBacklog(this.#options.role.highWatermark))
+    const cause = hasBacklog ? this.#findCause(waitsFor()) : null
+    if (cause !== null) this.#blockage.record(cause)
+    else if (!hasBacklog) this.#blockage.clear()
+  }
+
+  describe(): Pick<LoadedSharePartition, 'stateEpoch' | 'status' | 'idleMs'> | null {
+    if (this.#loaded === null) return null
+    const { stateEpoch, core, deadLetters, controls } = this.#loaded
+    const status = {
+      ...core.summary,
+      pauseReason: core.pauseReason,
+      deadLetterError: deadLetters.lastError,
+      isPaused: core.policy.isPaused ?? false,
+      hold: controls.hold,
+    }
+    const idleMs = Math.floor(this.#context.environment.clock.monotonicMs() - this.#activeAtMs)
+    return { stateEpoch, status, idleMs }
+  }
+
+  /**
+   * The group may have been reset since the last write, so a new session waits for another (Q-24). The first one also stores the
+   * start offset, so that no later leader chooses a different one (Q-20).
+   * @returns the number of that write, for `isConfirmed`
+   */
+  attachSession(): number {
+    this.#sessionCount++
+    this.#unloadTimer.cancel()
+    this.#loaded?.stateWriter.requestWrite()
+    return this.#nextWrite
+  }
+
+  /** Returns the number of the first write that begins after the fetch has arrived, for `checkLease`. */
+  onFetch(priority?: number): number {
+    this.#loaded?.stateWriter.confirmIfOutdated()
+    this.controls?.onFetch(priority)
+    return this.#nextWrite
+  }
+
+  isConfirmed(write: number): boolean {
+    return this.#loaded?.stateWriter.isConfirmed(write) ?? false
+  }
+
+  /** With null, the member keeps its locks. */
+  detachSession(memberId: string, how: 'release' | 'return' | null): void {
+    this.#sessionCount--
+    if (this.endError !== null) return
+    if (how !== null) this.#loaded?.core.releaseMember(memberId, how)
+    this.#armUnloadTimer()
+    this.onChange()
+  }
+
+  /** Whether the log has an offset that the member could acquire. One that is being loaded from the store counts afterwards. */
+  hasRecordsFor(memberId: string, filter?: AbandonedFilter): boolean {
+    const core = this.#loaded?.core
+    if (core === undefined || this.endError !== null) return false
+    const { log, remoteReads, highWatermark } = this.#options.role
+    this.#followLogStart(core)
+    if (!core.hasBacklog(highWatermark)) return false
+    const offset = core.nextOffsetFor(memberId, filter) ?? Number.POSITIVE_INFINITY
+    return offset < this.#readableEndOffset && remoteReads?.isLoading(log, offset) !== true
+  }
+
+  /** Whether the member's next record is being loaded from the store. */
+  isLoadingFor(memberId: string): boolean {
+    const { log, remoteReads } = this.#options.role
+    if (!remoteReads) return false
+    const offset = this.#loaded?.core.nextOffsetFor(memberId) ?? null
+    return offset !== null && remoteReads.isLoading(log, offset)
+  }
+
+  checkLease(fetchWrite: number): boolean {
+    return this.#loaded?.stateWriter.checkLease(fetchWrite) ?? false
+  }
+
+  /**
+   * Call only after `hasRecordsFor` and `checkLease`.
+   * @throws VltavaError if the first record cannot be read
+   */
+  acquire(
+    request: AcquireRequest,
+    limits: Omit<ResponseBatchesOptions, 'batchAt'>,
+  ): { readonly acquired: readonly AcquiredRecords[]; readonly batches: readonly Uint8Array[] } {
+    const { core, controls } = this.#loaded!
+    const batches = new ResponseBatches({
+      ...limits,
+      batchAt: (offset) => this.#reader.batchAt(offset, core.policy.isolation),
+    })
+    const { revision, permitCount } = core
+    // Records that are locked already must reach their member, so an error behind them waits for the next fetch.
+    const guarded = <T>(read: () => T): T | null => {
+      try {
+        return read()
+      } catch (error) {
+        if (batches.sizeBytes > 0 && error instanceof VltavaError) return null
+        if (error instanceof VltavaError) this.#readError = error
+        throw error
+      }
+    }
+    const keyCount = core.order?.size
+    if (keyCount !== undefined) this.#accountMemory(core)
+    const acquired = core.acquire(request, {
+      take: (offset, count) => guarded(() => batches.take(offset, count)),
+      keysAt: (offset, maxRecords) => guarded(() => batches.keysAt(offset, maxRecords)),
+    })
+    controls.onAcquired()
+    if (keyCount !== undefined) this.#accountMemory(core)
+    const isChanged =
+      core.revision !== revision || core.order?.size !== keyCount || core.permitCount !== permitCount
+    this.#dueTimer.arm(core.nextDueMs)
+    this.turns.onAcquired(acquired.length)
+    if (acquired.length > 0) this.#activeAtMs = request.nowMs
+    if (acquired.length > 0 || isChanged) {
+      this.#blockage.clear()
+      this.#readError = null
+    }
+    if (isChanged) this.onChange()
+    return { acquired, batches: batches.build() }
+  }
+
+  /**
+   * Call right after `acquire`. Returns null if the records may go out at once. Otherwise it resolves once their delivery is stored,
+   * or to the reason why they must not go out.
+   */
+  persistDelivery(lockId: number): Promise<VltavaError | null> | null {
+    const { core, stateWriter } = this.#loaded!
+    if (!core.persistsDeliveries) return null
+    return stateWriter.whenStored().then((error) => {
+      if (this.endError !== null) return this.endError
+      const isHeld = core.settleDelivery(
+        lockId,
+        error === null,
+        this.#context.environment.clock.monotonicMs(),
+      )
+      this.onChange()
+      if (error === null) return isHeld ? null : noLocksError()
+      const detail = `The coordinator has not stored the delivery. ${this.stateError?.message ?? 'Try again.'}`
+      return new VltavaError('COORDINATOR_NOT_AVAILABLE', detail)
+    })
+  }
+
+  /** A planned stop must cost the workers in other processes no attempt. Returns the write that ensures it, if one is needed. */
+  stopPersistingDeliveries(): Promise<unknown> | null {
+    if (this.#loaded?.core.persistsDeliveries !== true) return null
+    this.#loaded.core.stopPersistingDeliveries()
+    return this.#loaded.stateWriter.whenStored()
+  }
+
+  async acknowledge(
+    memberId: string,
+    acknowledgements: readonly ShareAcknowledgement[],
+    mayWait: boolean,
+  ): Promise<VltavaError | null> {
+    this.#endUnlessLeading()
+    if (this.endError !== null || this.#loaded === null) return this.endError ?? noLocksError()
+    const isRenewal = acknowledgements.every(({ type }) => type === 'renew')
+    // The coordinator fences every other acknowledgement. This error leaves the lock to the worker until it expires.
+    if (isRenewal && this.#options.hosted.isCutOff)
+      return new VltavaError(
+        'REQUEST_TIMED_OUT',
+        'This broker could not confirm that it still leads; try again.',
+      )
+    const { core, stateWriter, controls, predecessorStopped } = this.#loaded
+    const nowMs = this.#context.environment.clock.monotonicMs()
+    const isDelayed =
+      mayWait && !controls.needsPromptWrites && acknowledgements.every(({ type }) => type === 'accept')
+    if (isDelayed) stateWriter.storeChanges()
+    const error = core.acknowledge(memberId, acknowledgements, nowMs)
+    if (error !== null || isRenewal) return error
+    this.#activeAtMs = nowMs
+    this.onChange()
+    const storeError = await (isDelayed ? stateWriter.whenStoredLater() : stateWriter.whenStored())
+    return storeError ?? ((await predecessorStopped) ? null : this.endError)
+  }
+
+  onChange(): void {
+    this.#afterChange.schedule()
+  }
+
+  onLogStartMoved(): void {
+    this.onChange()
+  }
+
+  end(error: VltavaError): void {
+    if (this.endError !== null) return
+    this.endError = error
+    this.#options.highWatermarkWaiters.unwatch(this)
+    this.#tasks.cancel()
+    this.#dueTimer.cancel()
+    this.#unloadTimer.cancel()
+    this.#reader.close()
+    this.controls?.stop()
+    this.#loaded?.stateWriter.stop(error)
+    this.#setMemoryBytes(0)
+    this.#options.onEnded()
+    this.turns.end()
+  }
+
+  get #nextWrite(): number {
+    return this.#loaded?.stateWriter.nextSequence ?? 1
+  }
+
+  get #readableEndOffset(): Offset {
+    return this.#options.role.bounds[consumerBound(this.policy?.isolation)]
+  }
+
+  get #snapshotContext(): SnapshotContext {
+    const { cpu, clock } = this.#context.environment
+    return { cpu, nowMs: clock.monotonicMs(), wallMs: clock.wallMs() }
+  }
+
+  #firstBackoffEndMs(): number {
+    const backoffs = this.#loaded?.core.state.ranges.filter(({ state }) => state === 'backoff') ?? []
+    return Math.min(...backoffs.map(({ dueMs }) => dueMs))
+  }
+
+  #activity(): Activity | null {
+    const { groupId, topicId, partition } = this.id
+    if (this.#loaded === null || !this.#loaded.stateWriter.isIdle)
+      return { what: `queue ${groupId} waits for its coordinator` }
+    const { core, controls } = this.#loaded
+    if (core.hasDeadLetters) return { what: `queue ${groupId} has dead letters to write` }
+    const waitingCount =
+      this.#sessionCount > 0 && controls.rateDueMs === null ? core.readyCount(this.#readableEndOffset) : 0
+    if (core.summary.acquiredCount + waitingCount === 0) return null
+    return {
+      what: `queue ${groupId} has unfinished jobs`,
+      progress: `${topicId} ${partition} ${this.#activeAtMs} ${waitingCount}`,
+    }
+  }
+
+  #findCause(waitsFor: FetchWait | null): string | null {
+    const core = this.#loaded?.core
+    if (core === undefined || waitsFor === 'coordinator' || this.stateError !== null)
+      return `The coordinator has not confirmed the state of the queue. ${this.stateError?.message ?? 'Check the disks and links of the brokers that hold __consumer_offsets.'}`
+    if (waitsFor === 'memory')
+      return 'The leader has no memory for more responses. Look for slow consumers, or give it more memory.'
+    if (waitsFor === 'read')
+      return `The leader has not been able to read them. ${this.#readError?.message ?? 'Check its disk, and the object store of a tiered topic.'}`
+    const { pauseReason } = core
+    if (pauseReason !== null)
+      return `The partition is paused at its limit "${pauseReason}". "vltava queue describe" explains the limit.`
+    const { log, bounds } = this.#options.role
+    const endOffset = this.#readableEndOffset
+    if (endOffset === bounds.highWatermark || core.hasBacklog(endOffset)) return null
+    const open = blockingTransaction(log, bounds, this.#context.environment.clock.wallMs())
+    const owner = open === undefined ? '' : ` of producer ${open.producerId}`
+    return `An open transaction${owner} holds back the records from offset ${endOffset} on. Find it with "vltava transaction list".`
+  }
+
+  async #load(): Promise<void> {
+    const { role } = this.#options
+    const { stateEpoch, state, start, policy } = await this.#context.stateClient.load(
+      this.id,
+      role.leaderEpoch,
+    )
+    const initial =
+      state ?? shareStateAt(await findStartOffset(this.#context.listOffsets, this.#options, start, policy))
+    if (this.endError === null) this.#install(stateEpoch, initial, policy)
+  }
+
+  #onLoadFailed(error: VltavaError): void {
+    this.#loadError = error
+    if (error.code === 'FENCED_LEADER_EPOCH') this.#endLeadership()
+    else if (!error.retriable) this.end(toConsumerError(error))
+  }
+
+  #install(stateEpoch: number, stored: ShareState, policy: QueuePolicy): void {
+    const { environment, stateClient, counts } = this.#context
+    const { id, role } = this.#options
+    const { leaderEpoch, log } = role
+    const snapshot = decodeShareState(stored, this.#snapshotContext)
+    const { logStartOffset, logEndOffset } = log
+    const state = withinLog(snapshot, { logStartOffset, logEndOffset, epochs: log.epochs.entries })
+    if (state.endOffset < snapshot.endOffset)
+      environment.log.warn('share-state-ahead-of-log', {
+        ...id,
+        from: snapshot.endOffset,
+        to: state.endOffset,
+      })
+    const core = new SharePartition(state, policy, counts, environment.random)
+    core.hasExactBackoffs = timeSkipsOf(environment.clock) !== undefined
+    if (this.#context.persistsDeliveries()) core.startPersistingDeliveries()
+    const stateWriter: ShareStateWriter = new ShareStateWriter({
+      environment,
+      tasks: this.#tasks,
+      sharedWrites: this.#context.sharedWritesOf(id.groupId),
+      revision: () => core.revision,
+      snapshot: () =>
+        encodeShareState(
+          { ...core.stateToStore, leaderEpoch, epochs: log.epochs.entries },
+          this.#snapshotContext,
+        ),
+      send: (sequence, state, mayWait) => {
+        counts.stateWrites++
+        counts.stateBytes += state?.snapshot.length ?? 0
+        return stateClient.write({
+          groupId: id.groupId,
+          topicId: id.topicId,
+          partition: id.partition,
+          stateEpoch,
+          sequence,
+          state,
+          mayWait,
+          permits: controls.onWriteStarted(),
+        })
+      },
+      onConfirmed: (response) => this.#onStateConfirmed(response),
+      onFenced: ({ message }) => this.end(new VltavaError('NOT_LEADER_OR_FOLLOWER', message)),
+    })
+    const parts = { id, role, core, stateWriter, reader: this.#reader, onWritten: () => this.onChange() }
+    const hadOtherLeader = snapshot.leaderEpoch >= 0 && snapshot.leaderEpoch !== leaderEpoch
+    const controls = new QueueControls({
+      ...this.#context,
+      ...parts,
+      groupId: id.groupId,
+      hasPredecessor: hadOtherLeader,
+      readableEndOffset: () => this.#readableEndOffset,
+      hasSessions: () => this.#sessionCount > 0,
+      onExpired: (error) => this.end(error),
+    })
+    this.#activeAtMs = environment.clock.monotonicMs()
+    this.#loaded = {
+      stateEpoch,
+      core,
+      stateWriter,
+      controls,
+      deadLetters: new DeadLetterWriter({ ...this.#context, ...parts, tasks: this.#tasks }),
+      predecessorStopped: hadOtherLeader ? this.#waitForPredecessor() : Promise.resolve(true),
+    }
+    this.#armUnloadTimer()
+    this.onChange()
+  }
+
+  async #waitForPredecessor(): Promise<boolean> {
+    await this.#tasks.sleep(PREDECESSOR_LEASE_MS)
+    this.controls?.onPredecessorStopped()
+    this.onChange()
+    return !this.#tasks.isStopped
+  }
+
+  #onStateConfirmed({ policy, grant }: ConfirmedWrite): void {
+    const { core, controls } = this.#loaded!
+    const { usedBytes, limitBytes } = this.#context.memory
+    core.policy =
+      usedBytes > limitBytes
+        ? { ...policy, rangesMax: Math.min(policy.rangesMax, RANGES_MAX_UNDER_PRESSURE) }
+        : policy
+    controls.onWriteConfirmed(grant)
+    this.onChange()
+  }
+
+  #onDue(): void {
+    if (this.endError !== null) return
+    this.#loaded?.core.onTime(this.#context.environment.clock.monotonicMs())
+    this.onChange()
+  }
+
+  #applyEffects(): void {
+    this.#endUnlessLeading()
+    if (this.endError !== null || this.#loaded === null) return
+    const { core, stateWriter, deadLetters, controls } = this.#loaded
+    this.#followLogStart(core)
+    stateWriter.storeChanges()
+    deadLetters.wake()
+    this.#dueTimer.arm(core.nextDueMs)
+    this.#accountMemory(core)
+    controls.update()
+    this.turns.serve()
+  }
+
+  #accountMemory(core: SharePartition): void {
+    const { sharePartition, shareRange, orderedRecord } = MEMORY_BYTES_PER_ITEM
+    const keyCount = core.order?.size ?? 0
+    this.#setMemoryBytes(
+      sharePartition +
+        shareRange * core.state.ranges.length +
+        2 * core.reasonCharacters +
+        orderedRecord * keyCount,
+    )
+    const { usedBytes, limitBytes } = this.#context.memory
+    const affordableCount = keyCount + Math.floor((limitBytes / 2 - usedBytes) / orderedRecord)
+    core.lookaheadMax = Math.max(LOOKAHEAD_MIN, Math.min(affordableCount, SHARE_ORDERED_RECORDS_MAX))
+  }
+
+  #followLogStart(core: SharePartition): void {
+    const { counts, losses, image } = this.#context
+    const { lostToRetention } = counts
+    core.onLogStart(this.#options.role.log.logStartOffset)
+    if (counts.lostToRetention === lostToRetention) return
+    const topic = image().topics.get(this.id.topicId)
+    if (topic !== undefined) losses.record(this.id.groupId, topic.name)
+  }
+
+  #armUnloadTimer(): void {
+    this.#unloadTimer.cancel()
+    if (this.#sessionCount === 0)
+      this.#unloadTimer.arm(this.#context.environment.clock.monotonicMs() + UNLOAD_AFTER_MS)
+  }
+
+  #unloadIfUnused(): void {
+    if (this.#loaded?.stateWriter.isIdle === false || this.#loaded?.core.hasDeadLetters)
+      this.#armUnloadTimer()
+    else this.end(noLocksError())
+  }
+
+  #endUnlessLeading(): void {
+    if (this.#options.role.hasEnded || this.#options.hosted.hasSteppedAside) this.#endLeadership()
+  }
+
+  #endLeadership(): void {
+    const detail =
+      'This broker has stopped leading the partition, which ends all locks. The new leader delivers unfinished records again.'
+    this.end(new VltavaError('NOT_LEADER_OR_FOLLOWER', detail))
+  }
+
+  #setMemoryBytes(bytes: number): void {
+    this.#context.memory.usedBytes += bytes - this.#memoryBytes
+    this.#memoryBytes = bytes
+  }
+}
+
+export function noLocksError(): VltavaError {
+  const detail =
+    'The member holds no records of this partition. Its locks ended with an earlier connection or leader, and the records are delivered again.'
+  return new VltavaError('INVALID_RECORD_STATE', detail)
+}

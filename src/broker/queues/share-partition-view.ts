@@ -1,0 +1,80 @@
+// The state of a share partition at its leader, without loading it. A load would write to the coordinator, and fix the start offset
+// of a queue that has none yet.
+
+import type { ReadableOffsets } from '../../core/queues/job-spans.ts'
+import { withinLog } from '../../core/queues/log-divergence.ts'
+import type { SharePartitionState } from '../../core/queues/share-partition.ts'
+import { decodeShareState } from '../../core/queues/snapshot-format.ts'
+import type { ResponseOf } from '../../formats/protocol/api.ts'
+import { readShareState } from '../../formats/protocol/queues/share-peer-apis.ts'
+import { VltavaError } from '../../model/errors.ts'
+import { checkGroupId, OFFSETS_TOPIC } from '../../model/group-names.ts'
+import { partitionKey } from '../../model/ids.ts'
+import { shareStateAt } from '../../model/queues/share-state.ts'
+import { GROUP_COORDINATOR_TOPIC } from '../cluster/coordinator-topic.ts'
+import type { BrokerContext } from '../feature/broker-feature.ts'
+import type { LeaderRole } from '../partition/leader-role.ts'
+import { type ConsumerBound, consumerBound } from '../partition/replica-read.ts'
+import type { ShareManager } from './share-manager.ts'
+import type { ShareContext, SharePartitionHost } from './share-partition-host.ts'
+import type { SharePartitionId } from './share-state-client.ts'
+import { findStartOffset } from './start-offset.ts'
+
+export interface JobsContext extends BrokerContext, Pick<ShareContext, 'listOffsets'> {
+  readonly shares: Pick<ShareManager, 'findHost' | 'load'>
+}
+
+export interface SharePartitionView extends ReadableOffsets {
+  readonly role: LeaderRole
+  readonly isolation: ConsumerBound
+  readonly stored: SharePartitionState
+  /** The state in memory, which has the locks and runs ahead of the stored one; else the stored one. */
+  readonly current: SharePartitionState
+  readonly loaded: SharePartitionHost['loaded']
+}
+
+export async function viewSharePartition(
+  context: JobsContext,
+  id: SharePartitionId,
+): Promise<SharePartitionView> {
+  const { registry, listOffsets, shares, environment } = context
+  const role = registry.require(partitionKey(id.topicId, id.partition)).requireLeader()
+  const { log, leaderEpoch } = role
+  const response = await readStoredState(context, id)
+  const { start, policy, stateEpoch } = response
+  const state =
+    response.state ?? shareStateAt(await findStartOffset(listOffsets, { id, role }, start, policy))
+  // This fails until a new leader knows its high watermark. Before that, committed jobs would be missing.
+  await listOffsets.findOffset({ ...id, currentLeaderEpoch: leaderEpoch }, { type: 'latest' })
+  if (role.hasEnded || response.leaderEpoch > leaderEpoch) throw new VltavaError('NOT_LEADER_OR_FOLLOWER')
+  const { cpu, clock } = environment
+  const { logStartOffset, logEndOffset } = log
+  const snapshot = decodeShareState(state, { cpu, nowMs: clock.monotonicMs(), wallMs: clock.wallMs() })
+  const stored = withinLog(snapshot, { logStartOffset, logEndOffset, epochs: log.epochs.entries })
+  const inMemory = shares.findHost(id)?.loaded ?? null
+  // A host learns of a reset or a deletion only with its next write.
+  const loaded =
+    inMemory !== null && stateEpoch !== null && inMemory.stateEpoch >= stateEpoch ? inMemory : null
+  const { endOffset, ranges } = loaded?.core.state ?? stored
+  const current = { endOffset, ranges: [...ranges] }
+  const isolation = consumerBound(policy.isolation)
+  return {
+    role,
+    isolation,
+    stored,
+    current,
+    loaded,
+    logStartOffset,
+    readableEndOffset: role.bounds[isolation],
+  }
+}
+
+async function readStoredState(
+  { peers, settings, image }: JobsContext,
+  id: SharePartitionId,
+): Promise<ResponseOf<typeof readShareState>> {
+  const group = { topic: GROUP_COORDINATOR_TOPIC, key: checkGroupId(id.groupId) }
+  if (!image().topicIds.has(OFFSETS_TOPIC)) throw new VltavaError('GROUP_ID_NOT_FOUND')
+  const timeout = { timeoutMs: settings.groups.commitTimeoutMs, isAdaptive: true }
+  return (await peers.toCoordinator(group, readShareState, id, timeout)).body
+}

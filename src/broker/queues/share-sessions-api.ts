@@ -1,0 +1,118 @@
+// What both protocols use of the share partitions that a broker leads.
+
+import type { ShareAcknowledgement } from '../../core/queues/acknowledgements.ts'
+import type { AcquireMode } from '../../core/queues/response-batches.ts'
+import type { AcquiredRecords, RecordCounts } from '../../core/queues/share-partition.ts'
+import type { WireError } from '../../formats/protocol/error-schema.ts'
+import type { PendingResponse } from '../../io/net/pending-response.ts'
+import type { VltavaError } from '../../model/errors.ts'
+import type { TopicPartition } from '../../model/ids.ts'
+import type {
+  AbandonedFilter,
+  ShareBlockage,
+  ShareHold,
+  SharePauseReason,
+  ShareSummary,
+} from '../../model/queues/share-state.ts'
+import type { FetchConnection } from '../fetch/response-memory-budget.ts'
+
+export interface ShareFetchPartition extends TopicPartition {
+  /** Checked before records are acquired, because an ACL may be removed while the fetch is parked. */
+  readonly authorize: () => WireError | null
+}
+
+export interface ShareFetchRequest {
+  readonly partitions: readonly ShareFetchPartition[]
+  readonly maxRecords: number
+  readonly maxBytes: number
+  readonly maxWaitMs: number
+  /** How much longer to wait for records that only lack a lease or a read. Records acquired after the client's timeout lose an attempt. */
+  readonly extraWaitMs: number
+  /** Under a limit of the group, the partitions with the lowest get permits first. Default 0. */
+  readonly priority?: number | undefined
+  readonly mode: AcquireMode
+  /** Default: all. */
+  readonly abandoned?: AbandonedFilter | undefined
+}
+
+export interface ShareFetchPartitionResult extends TopicPartition {
+  readonly error: WireError | null
+  readonly lockId: number
+  readonly lockDurationMs: number
+  readonly deliveryCountLimit: number
+  readonly hasDeadLetterTopic: boolean
+  readonly acquired: readonly AcquiredRecords[]
+  readonly batches: readonly Uint8Array[]
+}
+
+export interface PartitionBlockage extends TopicPartition, ShareBlockage {}
+
+export interface ShareFetchResult {
+  /** Only the partitions with records or an error. */
+  readonly partitions: readonly ShareFetchPartitionResult[]
+  readonly hasMore: boolean
+  readonly hasLastAttempts?: boolean
+  /** The one that has lasted longest. */
+  readonly blockage?: PartitionBlockage | undefined
+}
+
+/** One member of one group at this broker. */
+export interface ShareSession {
+  readonly isClosed: boolean
+  /** Resolves with no partitions at the timeout, or when the session closes. */
+  fetch(request: ShareFetchRequest, response: PendingResponse | null): Promise<ShareFetchResult>
+  /**
+   * Applies all of the acknowledgements now, or none. They must ascend without overlap. Resolves once they are stored, and never
+   * rejects.
+   * @param mayWait whether accepts may wait for a write that they can share
+   * @returns null, or INVALID_RECORD_STATE, INVALID_REQUEST, NOT_LEADER_OR_FOLLOWER, UNKNOWN_TOPIC_ID, BROKER_FENCED, REQUEST_TIMED_OUT
+   */
+  acknowledge(
+    partition: TopicPartition,
+    acknowledgements: readonly ShareAcknowledgement[],
+    mayWait?: boolean,
+  ): Promise<VltavaError | null>
+  /** The lock duration in the partition; null if the session has not fetched from it. */
+  lockDurationMs(partition: TopicPartition): number | null
+  /** Releases the records that the member still holds. `return` does not count their delivery. */
+  close(how: 'release' | 'return'): void
+}
+
+export interface ShareMember {
+  readonly groupId: string
+  readonly memberId: string
+}
+
+export interface SharePartitionStatus extends ShareSummary {
+  readonly pauseReason: SharePauseReason | null
+  readonly deadLetterError: string | null
+  readonly isPaused?: boolean | undefined
+  readonly hold?: ShareHold | undefined
+}
+
+/** Since the broker started. */
+export interface ShareCounts extends RecordCounts {
+  stateWrites: number
+  stateBytes: number
+}
+
+export interface LoadedSharePartition extends TopicPartition {
+  readonly groupId: string
+  readonly stateEpoch: number
+  readonly status: SharePartitionStatus
+  /** The time since it was loaded, or a member last took or finished a record. */
+  readonly idleMs: number
+}
+
+export interface ShareSessions {
+  readonly counts: Readonly<ShareCounts>
+  readonly sessionCount: number
+  /**
+   * The member's session on this connection, which ends when the connection closes. A session of the member on another connection
+   * is replaced, and its locks pass to the new one.
+   * @throws VltavaError INVALID_GROUP_ID, SHARE_SESSION_LIMIT_REACHED
+   */
+  open(member: ShareMember, connection: FetchConnection): ShareSession
+  find(member: ShareMember): ShareSession | undefined
+  loadedPartitions(): Iterable<LoadedSharePartition>
+}

@@ -1,0 +1,306 @@
+import { operand } from '../../../base/printable.ts'
+import type { RequestOf } from '../../../formats/protocol/api.ts'
+import {
+  cancelRestore,
+  downloadHistory,
+  listRestores,
+  type RestoreReport,
+  startRestore,
+} from '../../../formats/protocol/object-storage/restore-apis.ts'
+import type { ErrorName } from '../../../model/error-codes.ts'
+import { toVltavaError, VltavaError } from '../../../model/errors.ts'
+import type { MetadataOffset } from '../../../model/ids.ts'
+import { TOPIC_NAME_MAX_CHARACTERS } from '../../../model/limits.ts'
+import { newBackupToken } from '../../../model/object-storage/backup-state.ts'
+import { type Call, indefinite } from '../../cluster/call.ts'
+import type { ClientContext } from '../../cluster/client-context.ts'
+import { ANY_BROKER } from '../../cluster/routes.ts'
+import { resolveOptions, showValue } from '../../common/options.ts'
+import { startCall } from '../admin-call.ts'
+import type { TimeoutOptions } from '../admin-options.ts'
+import { awaitPropagation } from '../propagation.ts'
+import {
+  type InPlaceHistory,
+  type RestoreDescription,
+  START_RESTORE_OPTIONS,
+  type StartRestoreOptions,
+  WAIT_FOR_DOWNLOAD_OPTIONS,
+  WAIT_FOR_RESTORE_OPTIONS,
+  type WaitForDownloadOptions,
+  type WaitForRestoreOptions,
+} from './restore-types.ts'
+
+const POLL_MIN_MS = 50
+const POLL_MAX_MS = 1_000
+/** A wrong URL or key looks like an outage, and should not take the whole timeout to be reported. */
+const STORE_RETRY_MS = 5_000
+/** These end the start itself. Any other error may concern only one poll, while the start goes on. */
+const START_REFUSALS: readonly ErrorName[] = [
+  'RESTORE_REFUSED',
+  'TOPIC_ALREADY_EXISTS',
+  'BACKUP_NOT_FOUND',
+  'INVALID_CONFIG',
+  'GROUP_AUTHORIZATION_FAILED',
+  'TOPIC_AUTHORIZATION_FAILED',
+]
+
+/**
+ * Restores a whole cluster or one topic from a backup: `client.admin.restores`. Every call needs `alter` on the cluster.
+ * @example
+ * ```ts
+ * import { createClient } from 'vltava/client'
+ *
+ * await using client = createClient({ bootstrap: '127.0.0.1:7101' })
+ * const restoreId = await client.admin.restores.start({ topic: 'orders', as: 'orders-restored' })
+ * await client.admin.restores.wait(restoreId, { until: 'usable' })
+ * ```
+ */
+export class RestoreAdmin {
+  readonly #context: ClientContext
+
+  constructor(context: ClientContext) {
+    this.#context = context
+  }
+
+  /**
+   * Starts a restore, which goes on without the client, and resolves to its id. If the same restore is running, it resolves to the
+   * id of that one.
+   * @throws VltavaError RESTORE_REFUSED, also if a store keeps failing; TOPIC_ALREADY_EXISTS; BACKUP_NOT_FOUND; INVALID_CONFIG
+   */
+  async start(options: StartRestoreOptions = {}): Promise<string> {
+    const { from, backupId, topic, as, configs, download, groups, pin, ...rest } = resolveOptions(
+      START_RESTORE_OPTIONS,
+      options,
+      'restores.start',
+    )
+    if (as !== null && topic === null)
+      throw new VltavaError(
+        'INVALID_ARGUMENT',
+        'restores.start: `as` renames one topic, so it needs `topic`.',
+      )
+    if (groups === false && topic === null)
+      throw new VltavaError(
+        'INVALID_ARGUMENT',
+        'restores.start: a whole cluster always gets its groups back, so `groups: false` needs `topic`.',
+      )
+    const request = {
+      restoreId: newBackupToken(this.#context.environment.random),
+      url: from,
+      backupId,
+      topic: topic === null ? null : { originalName: topic, name: as ?? topic },
+      configs: Object.entries(configs).map(([name, value]) => ({ name, value })),
+      download: download === true,
+      pin,
+      ...(download === false && { inPlace: true }),
+      ...(groups !== null && topic !== null && { groups }),
+    }
+    return await startCall(this.#context, rest, 'restores.start').run((call) => requestRestore(call, request))
+  }
+
+  /**
+   * Waits until a restore is complete, or until its topics are usable. `timeoutMs` applies to each request.
+   * @throws VltavaError RESTORE_REFUSED if it ends incomplete; REQUEST_TIMED_OUT after `stallTimeoutMs`; RESOURCE_NOT_FOUND
+   */
+  async wait(restoreId: string, options: WaitForRestoreOptions = {}): Promise<RestoreDescription> {
+    requireRestoreId(restoreId, 'restores.wait')
+    const { until, stallTimeoutMs, onProgress, ...rest } = resolveOptions(
+      WAIT_FOR_RESTORE_OPTIONS,
+      options,
+      'restores.wait',
+    )
+    const { clock } = this.#context.environment
+    let mostDone = -1
+    let healthyAtMs = 0
+    for (let pauseMs = POLL_MIN_MS; ; pauseMs = Math.min(2 * pauseMs, POLL_MAX_MS)) {
+      const call = startCall(this.#context, rest, 'restores.wait')
+      const { restores, metadataOffset } = await fetchRestores(call)
+      const restore = restores.find((each) => each.restoreId === restoreId)
+      if (restore === undefined)
+        throw new VltavaError('RESOURCE_NOT_FOUND', `There is no restore ${restoreId}.`)
+      onProgress?.(restore)
+      const { status, problem, finishedBytes, finishedPartitionCount, partitionCount } = restore
+      if (status === 'complete' || (status === 'copying' && until === 'usable')) {
+        await awaitPropagation(call, metadataOffset)
+        return restore
+      }
+      if (status === 'incomplete')
+        throw new VltavaError(
+          'RESTORE_REFUSED',
+          `Restore ${restoreId} ended after ${finishedPartitionCount} of ${partitionCount} partitions: it was cancelled, or a topic was deleted.`,
+        )
+      if (problem === null || finishedBytes > mostDone) healthyAtMs = clock.monotonicMs()
+      else if (clock.monotonicMs() - healthyAtMs >= stallTimeoutMs)
+        throw new VltavaError(
+          'REQUEST_TIMED_OUT',
+          `Restore ${restoreId} is stalled, and the brokers keep trying. ${problem}`,
+        )
+      mostDone = Math.max(mostDone, finishedBytes)
+      await call.pause(pauseMs)
+    }
+  }
+
+  /** Lists the running and the latest restores, at most 50, oldest first. */
+  async list(options: TimeoutOptions = {}): Promise<readonly RestoreDescription[]> {
+    return (await fetchRestores(startCall(this.#context, options, 'restores.list'))).restores
+  }
+
+  /**
+   * Ends a restore that cannot finish. Delete the topics that still need the backup first. Unfinished partitions of internal topics
+   * start empty, without their committed offsets, queue state and timers. If `isPinned` is true, the backup's store did not
+   * confirm the removal of the pin: repeat the call.
+   * @throws VltavaError RESTORE_REFUSED while a topic needs the backup; RESOURCE_NOT_FOUND
+   */
+  async cancel(restoreId: string, options: TimeoutOptions = {}): Promise<{ readonly isPinned: boolean }> {
+    requireRestoreId(restoreId, 'restores.cancel')
+    return await startCall(this.#context, options, 'restores.cancel').run((call) =>
+      call.send(cancelRestore, { restoreId }, ANY_BROKER),
+    )
+  }
+
+  /** Lists the topics that are not tiered, and whose restored records are only in the object store; at most 1,000. */
+  async listInPlace(options: TimeoutOptions = {}): Promise<readonly InPlaceHistory[]> {
+    return await fetchInPlace(startCall(this.#context, options, 'restores.listInPlace'), {})
+  }
+
+  /**
+   * Starts to download such a topic's restored records to all of its replicas. The topic stays available, and the download goes on
+   * without the client. It does nothing if the replicas have the records.
+   * @throws VltavaError UNKNOWN_TOPIC_OR_PARTITION; INVALID_CONFIG for a tiered topic; UNSUPPORTED_VERSION
+   */
+  async download(topic: string, options: TimeoutOptions = {}): Promise<void> {
+    await this.#choose({ topic, download: true }, options, 'restores.download')
+  }
+
+  /** Stops the download of a topic, or accepts that its restored records stay in the object store. Health then only notes them. */
+  async keepInPlace(topic: string, options: TimeoutOptions = {}): Promise<void> {
+    await this.#choose({ topic, download: false }, options, 'restores.keepInPlace')
+  }
+
+  /**
+   * Waits until a topic no longer reads restored records in place. `timeoutMs` applies to each request.
+   * @throws VltavaError RESTORE_REFUSED if its download is not running; REQUEST_TIMED_OUT after `stallTimeoutMs`
+   */
+  async waitForDownload(topic: string, options: WaitForDownloadOptions = {}): Promise<void> {
+    const method = 'restores.waitForDownload'
+    requireTopicName(topic, method)
+    const { stallTimeoutMs, onProgress, ...rest } = resolveOptions(WAIT_FOR_DOWNLOAD_OPTIONS, options, method)
+    const { clock } = this.#context.environment
+    let leastBytes = Number.POSITIVE_INFINITY
+    let healthyAtMs = 0
+    for (let pauseMs = POLL_MIN_MS; ; pauseMs = Math.min(2 * pauseMs, POLL_MAX_MS)) {
+      const call = startCall(this.#context, rest, method)
+      const [history] = await fetchInPlace(call, { topic })
+      if (history === undefined) return
+      const { state, problem, remainingBytes } = history
+      if (state !== 'downloading')
+        throw new VltavaError(
+          'RESTORE_REFUSED',
+          `Topic ${topic} is not being downloaded. Start that with: vltava topic download ${operand(topic)}`,
+        )
+      onProgress?.(history)
+      if (problem === null || remainingBytes < leastBytes) healthyAtMs = clock.monotonicMs()
+      else if (clock.monotonicMs() - healthyAtMs >= stallTimeoutMs)
+        throw new VltavaError(
+          'REQUEST_TIMED_OUT',
+          `The download of ${topic} is stalled, and the brokers keep trying. ${problem}`,
+        )
+      leastBytes = Math.min(leastBytes, remainingBytes)
+      await call.pause(pauseMs)
+    }
+  }
+
+  async #choose(
+    request: RequestOf<typeof downloadHistory>,
+    options: TimeoutOptions,
+    method: string,
+  ): Promise<void> {
+    requireTopicName(request.topic, method)
+    await startCall(this.#context, options, method).run((call) =>
+      call.send(downloadHistory, request, ANY_BROKER),
+    )
+  }
+}
+
+function requestRestore(call: Call, request: RequestOf<typeof startRestore>): Promise<string> {
+  let storeWait: Call | undefined
+  // The polls stay with one broker, which has the checks in progress, and waits before it responds without a result.
+  return call.exchange(ANY_BROKER, async ({ send }) => {
+    for (let polls = 0; !call.isExpired; polls++) {
+      try {
+        const { result } = await send(startRestore, request)
+        if (result !== null) return result
+      } catch (thrown) {
+        const error = toVltavaError(thrown)
+        if (error.code !== 'REMOTE_STORAGE_UNAVAILABLE')
+          throw polls > 0 && !START_REFUSALS.includes(error.code) ? indefinite(error) : error
+        storeWait ??= call.renewed(STORE_RETRY_MS)
+        throw storeWait.isExpired
+          ? new VltavaError('RESTORE_REFUSED', error.message, { cause: error })
+          : error
+      }
+    }
+    throw new VltavaError(
+      'REQUEST_TIMED_OUT',
+      'The broker is still waiting for the store or the controller. The restore may yet start; repeat the call to find it.',
+    )
+  })
+}
+
+async function fetchInPlace(
+  call: Call,
+  request: RequestOf<typeof listRestores>,
+): Promise<readonly InPlaceHistory[]> {
+  const { inPlace } = await call.send(listRestores, request, ANY_BROKER)
+  if (inPlace !== undefined) return inPlace
+  throw new VltavaError(
+    'UNSUPPORTED_VERSION',
+    'The broker runs a release that does not list the topics that are read in place. Upgrade all nodes first.',
+  )
+}
+
+async function fetchRestores(
+  call: Call,
+): Promise<{ restores: RestoreDescription[]; metadataOffset: MetadataOffset }> {
+  const { restores, metadataOffset } = await call.send(listRestores, {}, ANY_BROKER)
+  call.view.observeMetadataOffset(metadataOffset)
+  return { restores: restores.map(describeRestore), metadataOffset }
+}
+
+function describeRestore({
+  restore,
+  downloadingPartitionCount,
+  finishedBytes,
+  problem,
+}: RestoreReport): RestoreDescription {
+  return {
+    restoreId: restore.restoreId,
+    status: restore.status === 'copying' && downloadingPartitionCount > 0 ? 'downloading' : restore.status,
+    from: restore.url,
+    backupId: restore.backupId,
+    clusterId: restore.clusterId,
+    cutAtMs: restore.cutAtMs,
+    startedAtMs: restore.startedAtMs,
+    topic: restore.topic?.originalName ?? null,
+    as: restore.topic?.name ?? null,
+    partitionCount: restore.partitionCount,
+    finishedPartitionCount: restore.finishedPartitionCount,
+    sizeBytes: restore.sizeBytes,
+    finishedBytes,
+    groups: restore.stepCount > 0 ? (restore.groups ?? null) : null,
+    warnings: restore.warnings,
+    problem,
+  }
+}
+
+function requireRestoreId(restoreId: string, call: string): void {
+  if (typeof restoreId !== 'string' || !/^[\w-]{1,32}$/.test(restoreId))
+    throw new VltavaError(
+      'INVALID_ARGUMENT',
+      `${call}: needs the id of a restore, got ${showValue(restoreId)}.`,
+    )
+}
+
+function requireTopicName(topic: string, call: string): void {
+  if (typeof topic !== 'string' || topic === '' || topic.length > TOPIC_NAME_MAX_CHARACTERS)
+    throw new VltavaError('INVALID_ARGUMENT', `${call}: needs the name of a topic, got ${showValue(topic)}.`)
+}

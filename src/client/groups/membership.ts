@@ -1,0 +1,132 @@
+// A consumer's group membership: what its heartbeats say, and what follows from their responses.
+
+import { messageWithCauses } from '../../base/error-causes.ts'
+import type { ResponseOf } from '../../formats/protocol/api.ts'
+import type { AwaitedOffsets } from '../../formats/protocol/groups/await-offsets.ts'
+import { groupHeartbeat, leaveGroup } from '../../formats/protocol/groups/membership.ts'
+import type { Connection } from '../../io/net/connection.ts'
+import type { VltavaError } from '../../model/errors.ts'
+import { COORDINATOR_TIMEOUT_MS, type Coordinator } from '../cluster/coordinator.ts'
+import { HeartbeatLoop } from '../cluster/heartbeat-loop.ts'
+import { type GroupContext, nextRetryState, type RetryState } from './group-context.ts'
+import { type AssignedPartition, groupByTopic } from './owned-partition.ts'
+
+export interface MembershipListener {
+  subscribedTopics(): readonly string[]
+  /** The partitions that the consumer reads, is about to read, or has not released yet. */
+  ownedPartitions(): Iterable<AssignedPartition>
+  onAssignment(partitions: readonly AssignedPartition[], missingTopics: readonly string[]): void
+  /** Called when the group has removed the member. After this call, `ownedPartitions` must return nothing. */
+  onMembershipLost(): void
+  /** Replaces the offsets that clients wait for this member to commit. */
+  onOffsetsAwaited(offsets: AwaitedOffsets): void
+  readonly rebalanceTimeoutMs: number
+}
+
+export function isFenced({ code }: VltavaError): boolean {
+  return code === 'UNKNOWN_MEMBER_ID' || code === 'FENCED_MEMBER_EPOCH'
+}
+
+export class Membership {
+  readonly groupId: string
+  readonly memberId: string
+  readonly coordinator: Coordinator
+  readonly #context: GroupContext
+  readonly #listener: MembershipListener
+  readonly #heartbeats: HeartbeatLoop<ResponseOf<typeof groupHeartbeat>>
+  #memberEpoch = 0
+  #retryState: RetryState | null = null
+  #timeoutMs = COORDINATOR_TIMEOUT_MS
+  /** A slow network or disk extends the heartbeat timeout only up to this limit, so that the next heartbeat is sent in time. */
+  #heartbeatTimeoutCapMs = Number.POSITIVE_INFINITY
+
+  constructor(context: GroupContext, groupId: string, listener: MembershipListener) {
+    const willReturn = context.options.instanceId !== null
+    this.#heartbeats = new HeartbeatLoop(context.client, groupId, {
+      timeoutMs: () => this.#timeoutMs,
+      hasJoined: () => this.#memberEpoch !== 0,
+      heartbeat: (connection, timeoutMs) => this.#heartbeat(connection, timeoutMs),
+      leave: ({ send }) => send(leaveGroup, { groupId, memberId: this.memberId, willReturn }),
+      onResponse: (response) => this.#handleResponse(response),
+      onFailure: (error) => this.#handleFailure(error),
+      onOffsetsAwaited: (offsets) => listener.onOffsetsAwaited(offsets),
+    })
+    this.groupId = groupId
+    this.memberId = this.#heartbeats.memberId
+    this.coordinator = this.#heartbeats.coordinator
+    this.#context = context
+    this.#listener = listener
+  }
+
+  get memberEpoch(): number {
+    return this.#memberEpoch
+  }
+
+  get retryState(): RetryState | null {
+    return this.#retryState
+  }
+
+  start(): void {
+    this.#heartbeats.start(this.#context.fail)
+  }
+
+  heartbeatNow(): void {
+    this.#heartbeats.heartbeatNow()
+  }
+
+  /** Stops the heartbeats and leaves the group. Never rejects. */
+  async leave(): Promise<void> {
+    await this.#heartbeats.leave()
+    this.#memberEpoch = 0
+  }
+
+  async #heartbeat(connection: Connection, timeoutMs: number): Promise<ResponseOf<typeof groupHeartbeat>> {
+    const { client, options } = this.#context
+    const { instanceId, assignor } = options
+    const request = {
+      groupId: this.groupId,
+      memberId: this.memberId,
+      memberEpoch: this.#memberEpoch,
+      instanceId,
+      clientId: client.settings.clientId,
+      rack: client.settings.rack,
+      topics: this.#listener.subscribedTopics(),
+      assignor,
+      rebalanceTimeoutMs: this.#listener.rebalanceTimeoutMs,
+      owned: groupByTopic(this.#listener.ownedPartitions()),
+    }
+    // The coordinator repeats the offsets that are still awaited after each heartbeat.
+    this.#listener.onOffsetsAwaited([])
+    const limitMs = this.#heartbeatTimeoutCapMs
+    const times = { timeoutMs: Math.min(timeoutMs, limitMs), limitMs }
+    return (await connection.request(groupHeartbeat, request, times)).body
+  }
+
+  #handleResponse(response: ResponseOf<typeof groupHeartbeat>): void {
+    this.#retryState = null
+    this.#memberEpoch = response.memberEpoch
+    // If the coordinator hangs, time out early enough to reach the next coordinator before the session expires.
+    this.#timeoutMs = Math.min(COORDINATOR_TIMEOUT_MS, Math.ceil(response.sessionTimeoutMs / 3))
+    this.#heartbeatTimeoutCapMs = Math.ceil(response.sessionTimeoutMs / 2)
+    const partitions = response.assignment.flatMap(({ topic, topicId, partitions: indexes }) =>
+      indexes.map((partition) => ({ topic, topicId, partition })),
+    )
+    this.#listener.onAssignment(partitions, response.missingTopics)
+  }
+
+  /** Returns the number of consecutive failures. Rethrows the error if neither retrying nor rejoining the group can fix it. */
+  #handleFailure(error: VltavaError): number {
+    const { clock, log } = this.#context
+    this.#retryState = nextRetryState(this.#retryState, error, clock.monotonicMs())
+    const { failures } = this.#retryState
+    log.debug('heartbeat-failed', { group: this.groupId, failures, code: error.code })
+    if (!error.retriable) {
+      log.warn('membership-lost', { group: this.groupId, code: error.code, detail: messageWithCauses(error) })
+      this.#memberEpoch = 0
+      this.#listener.onMembershipLost()
+      if (!isFenced(error)) throw error
+    }
+    this.#context.changeNotifier.notify()
+    return failures
+  }
+}

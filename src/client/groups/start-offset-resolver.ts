@@ -1,0 +1,211 @@
+// Finds where newly assigned partitions start: fetches the committed offsets, and commits initial ones for a topic that has none.
+// That commit precedes the first read, because a successor that looked up "the end" again would skip the records in between.
+//
+// For topics that match a pattern, `from` applies only while the group has no committed offsets at all. A match that lacks them
+// afterwards is newer than the group, even if this member has just started, so it is read from its beginning.
+import { queueMicrotask } from '../../base/async/microtask.ts'
+import type { ResponseOf } from '../../formats/protocol/api.ts'
+import { fromWireError } from '../../formats/protocol/error-schema.ts'
+import { commitPositions, fetchPositions } from '../../formats/protocol/groups/positions.ts'
+import type { ErrorName } from '../../model/error-codes.ts'
+import { type EpochPosition, toVltavaError, VltavaError } from '../../model/errors.ts'
+import type { Offset, PartitionKey, TopicId } from '../../model/ids.ts'
+import { Call } from '../cluster/call.ts'
+import { COORDINATOR_TIMEOUT_MS } from '../cluster/coordinator.ts'
+import { queryOffsets } from '../cluster/partition-offsets.ts'
+import { fetchTopic, type TopicSnapshot } from '../cluster/routes.ts'
+import { resolveStartOffset, toOffsetSpec } from '../cluster/start-position.ts'
+import type { GroupContext } from './group-context.ts'
+import type { Membership } from './membership.ts'
+import {
+  type AssignedPartition,
+  groupByTopic,
+  partitionKeyOf,
+  type TopicPosition,
+} from './owned-partition.ts'
+import type { TopicWatcher } from './topic-watcher.ts'
+
+const STARTS_AT_END_WARNING =
+  'The group is new or its committed offsets have expired, so it skips the records before this offset. ' +
+  "To read them, reset the group; to avoid this, set from: 'beginning'."
+
+/** Errors about a matched topic that has just left the subscription, or that the coordinator does not know as part of it yet. */
+const TOPIC_NOT_SUBSCRIBED_ERRORS: ReadonlySet<ErrorName> = new Set<ErrorName>([
+  'UNKNOWN_TOPIC_OR_PARTITION',
+  'UNKNOWN_TOPIC_ID',
+  'TOPIC_AUTHORIZATION_FAILED',
+  'STALE_MEMBER_EPOCH',
+])
+
+interface PartitionStart extends AssignedPartition {
+  readonly offset: Offset
+  /** How many offsets the group skips by starting at the log end; 0 for any other start position. */
+  readonly skippedOffsetsCount: number
+}
+
+export class StartOffsetResolver {
+  readonly #context: GroupContext
+  readonly #membership: Membership
+  readonly #topicWatcher: TopicWatcher
+  /**
+   * Partitions whose initial commit skips records, kept until the warning is logged. They outlive an attempt, because the commit
+   * may succeed although its response is lost.
+   */
+  readonly #pendingSkipWarnings = new Map<PartitionKey, PartitionStart>()
+  /** Whether the coordinator would move an initial commit past the replays that an earlier group of this name finished. */
+  #hasRetryProgress = false
+
+  constructor(context: GroupContext, membership: Membership, topicWatcher: TopicWatcher) {
+    this.#context = context
+    this.#membership = membership
+    this.#topicWatcher = topicWatcher
+  }
+
+  /**
+   * Makes one attempt to find the start offsets. A partition that is missing from the result starts at its beginning.
+   * @param requireStable must be set to read from the offsets: the previous owner's open transaction may still move them (KIP-447)
+   */
+  async resolve(
+    partitions: readonly AssignedPartition[],
+    requireStable: boolean,
+  ): Promise<ReadonlyMap<PartitionKey, EpochPosition>> {
+    const committed = await this.#fetchCommittedOffsets(partitions, requireStable)
+    const { from, topicsFromBeginning: retryTopics } = this.#context.options
+    if (from === 'beginning' && !(this.#hasRetryProgress && retryTopics.length > 0)) return committed
+    const unstarted = new Map(partitions.map(({ topicId, topic }) => [topicId, topic]))
+    for (const one of partitions) if (committed.has(partitionKeyOf(one))) unstarted.delete(one.topicId)
+    // The matches go first, because a named topic's initial commit would make the group look as if it had started before.
+    if (unstarted.size > 0 && this.#topicWatcher.matches.size > 0) await this.#commitInitialOffsetsOfMatches()
+    const named = [...unstarted].filter(([, topic]) => this.#topicWatcher.isNamed(topic))
+    await Promise.all(named.map(([topicId, topic]) => this.#commitInitialOffsets(topic, topicId)))
+    if (this.#pendingSkipWarnings.size > 0) await this.#warnOfSkippedRecords()
+    return unstarted.size === 0 ? committed : await this.#fetchCommittedOffsets(partitions, requireStable)
+  }
+
+  /** Warns that the group skips records by starting at the log end, which matters if its committed offsets have expired. */
+  async #warnOfSkippedRecords(): Promise<void> {
+    const { options, log } = this.#context
+    const { group, onStartedAtEnd } = options
+    const sent = [...this.#pendingSkipWarnings.values()]
+    const committed = await this.#fetchCommittedOffsets(sent)
+    const positions: TopicPosition[] = []
+    for (const start of sent) {
+      const { topic, partition, offset, skippedOffsetsCount: skipped } = start
+      // The coordinator ignores the initial commit for a re-created topic that the group consumed before.
+      const isCommitted = (committed.get(partitionKeyOf(start))?.offset ?? 0) > 0
+      if (!this.#pendingSkipWarnings.delete(partitionKeyOf(start)) || !isCommitted) continue
+      log.warn('group-starts-at-end', {
+        group,
+        topic,
+        partition,
+        offset,
+        skipped,
+        detail: STARTS_AT_END_WARNING,
+      })
+      positions.push({ topic, partition, offset, leaderEpoch: -1 })
+    }
+    // Defer the user's callback, so that it cannot throw into the rebalance.
+    if (onStartedAtEnd !== null && positions.length > 0) queueMicrotask(() => onStartedAtEnd(positions))
+  }
+
+  /** @param partitions null for all of the group's offsets. */
+  async #fetchCommittedOffsets(
+    partitions: readonly AssignedPartition[] | null,
+    requireStable = false,
+  ): Promise<ReadonlyMap<PartitionKey, EpochPosition>> {
+    const { groupId } = this.#membership
+    const request = { groupId, topics: partitions && groupByTopic(partitions), requireStable }
+    const { body } = await this.#membership.coordinator.sendOnce((connection, timeoutMs) =>
+      connection.request(fetchPositions, request, { timeoutMs }),
+    )
+    this.#hasRetryProgress ||= body.hasRetryProgress
+    return new Map(
+      body.positions.map((one) => [
+        partitionKeyOf(one),
+        { offset: one.offset, leaderEpoch: one.leaderEpoch },
+      ]),
+    )
+  }
+
+  /** The coordinator accepts the first member's initial commit, for all partitions at once, and ignores later ones. */
+  async #commitInitialOffsets(topic: string, topicId: TopicId): Promise<void> {
+    const snapshot = await fetchTopic(new Call(this.#context.client, COORDINATOR_TIMEOUT_MS), topic)
+    if (snapshot.topic.topicId !== topicId)
+      throw new VltavaError('UNKNOWN_TOPIC_ID', `Topic "${topic}" was deleted and created again.`)
+    const starts = await this.#lookUpStartOffsets(snapshot)
+    const atEnd = starts.filter(({ skippedOffsetsCount }) => skippedOffsetsCount > 0)
+    // Check all partitions first: this member may own only ones added later, while the group has offsets for the others.
+    if (atEnd.length > 0 && (await this.#fetchCommittedOffsets(starts)).size > 0) return
+    const { body } = await this.#sendInitialCommit(starts)
+    for (const { error } of body.positions) if (error !== null) throw fromWireError(error)
+  }
+
+  /** If the group is new, commits all matches in one request, so that no other member sees only some of them as started. */
+  async #commitInitialOffsetsOfMatches(): Promise<void> {
+    if ((await this.#fetchCommittedOffsets(null)).size > 0) return
+    const lookups = [...this.#topicWatcher.matches.keys()].map((topic) => this.#lookUpMatchedTopic(topic))
+    const starts = (await Promise.all(lookups)).flat()
+    if (starts.length === 0) return
+    const { body } = await this.#sendInitialCommit(starts)
+    for (const { error } of body.positions)
+      if (error !== null && !TOPIC_NOT_SUBSCRIBED_ERRORS.has(fromWireError(error).code))
+        throw fromWireError(error)
+  }
+
+  async #lookUpMatchedTopic(topic: string): Promise<readonly PartitionStart[]> {
+    try {
+      return await this.#lookUpStartOffsets(
+        await fetchTopic(new Call(this.#context.client, COORDINATOR_TIMEOUT_MS), topic),
+      )
+    } catch (thrown) {
+      const error = toVltavaError(thrown)
+      if (error.retriable || !TOPIC_NOT_SUBSCRIBED_ERRORS.has(error.code)) throw error
+      return []
+    }
+  }
+
+  #sendInitialCommit(
+    starts: readonly PartitionStart[],
+  ): Promise<{ readonly body: ResponseOf<typeof commitPositions> }> {
+    for (const start of starts)
+      if (start.skippedOffsetsCount > 0) this.#pendingSkipWarnings.set(partitionKeyOf(start), start)
+    const positions = starts.map(({ topicId, offset, partition }) => ({
+      topicId,
+      partition,
+      offset,
+      leaderEpoch: -1,
+      rewind: false,
+    }))
+    const { groupId, memberId, memberEpoch } = this.#membership
+    const request = {
+      groupId,
+      member: { memberId, memberEpoch },
+      initial: true,
+      positions,
+      transaction: null,
+    }
+    return this.#membership.coordinator.sendOnce((connection, timeoutMs) =>
+      connection.request(commitPositions, request, { timeoutMs }),
+    )
+  }
+
+  async #lookUpStartOffsets(snapshot: TopicSnapshot): Promise<readonly PartitionStart[]> {
+    const { client } = this.#context
+    const { name: topic, topicId, partitions } = snapshot.topic
+    const starts = partitions.map(({ partition }) =>
+      this.#topicWatcher.startPosition({ topic, topicId, partition }),
+    )
+    const queries = new Map(
+      starts.map((start, partition) => [partition, toOffsetSpec(start) ?? { type: 'latest' as const }]),
+    )
+    const results = await queryOffsets(new Call(client), snapshot, queries, this.#context.options.isolation)
+    return starts.map((start, partition) => {
+      const result = results.get(partition)!
+      if (result instanceof VltavaError) throw result
+      const offset = resolveStartOffset(start, result)
+      const skippedOffsetsCount =
+        offset < result.highWatermark ? 0 : result.highWatermark - result.logStartOffset
+      return { topic, topicId, partition, offset, skippedOffsetsCount }
+    })
+  }
+}

@@ -1,0 +1,135 @@
+// One delivery of a record to this consumer, and the lock that it shares with the other records of its fetch.
+import { QueueNode } from '../../base/linked-queue.ts'
+import type { RequestOf } from '../../formats/protocol/api.ts'
+import type { shareAcknowledge } from '../../formats/protocol/queues/share-fetch.ts'
+import type { VltavaError } from '../../model/errors.ts'
+import type { LeaderEpoch, Offset } from '../../model/ids.ts'
+import type { ConsumerRecord } from '../common/records.ts'
+import type { HandlerContext } from '../groups/run-options.ts'
+import type { Attempt } from './queue-context.ts'
+import type { QueuePartition } from './queue-partitions.ts'
+
+/** What the consumer tells the broker about a record. `error` and `cause` become headers of its dead letter. */
+export interface Verdict {
+  readonly type: 'accept' | 'release' | 'reject' | 'return'
+  readonly error: string | null
+  readonly cause: string | null
+  /** Makes a release wait this long, and cost no attempt. */
+  readonly delayMs?: number
+}
+
+export const ACCEPT: Verdict = { type: 'accept', error: null, cause: null }
+export const RETURN: Verdict = { type: 'return', error: null, cause: null }
+
+/** The records that one fetch acquired in one partition. They are renewed together, so that a record needs no timer. */
+export interface RecordLock {
+  readonly partition: QueuePartition
+  readonly lockId: number
+  readonly durationMs: number
+  readonly deliveryCountLimit: number
+  readonly hasDeadLetterTopic: boolean
+  /** Whether the leader honors the `delayMs` of a release. */
+  readonly supportsDelays: boolean
+  /** Queues the delivery's acknowledgement at the broker that holds the lock. */
+  readonly acknowledge: (delivery: Delivery) => void
+  /** Ascending by offset. */
+  readonly deliveries: Delivery[]
+  /** The deliveries whose acknowledgement is not sent yet. */
+  heldCount: number
+  /** The deliveries with a verdict that the broker has not responded to. */
+  unconfirmedCount: number
+  /** The newest leader epoch that the lock was granted or checked in. */
+  leaderEpoch: LeaderEpoch
+  /** Whether it may have expired, as before it arrived. No handler starts until a renewal has settled that. */
+  isInDoubt: boolean
+  expiresAtMs: number
+  renewAtMs: number
+  /** How late the consumer was for a renewal, since the last successful one. */
+  lateMs: number
+  /** Why the last renewal failed; null if it succeeded. */
+  renewalError: VltavaError | null
+}
+
+export class Delivery implements Attempt, HandlerContext {
+  readonly record: ConsumerRecord
+  readonly attempt: number
+  readonly lock: RecordLock
+  /** The delivery's place among the waiting or the running ones. */
+  readonly node: QueueNode<Delivery> = new QueueNode<Delivery>(this)
+  /** `open`: the handler's outcome counts. `decided`: the verdict waits to be sent. `ended`: it is sent, or the lock is lost. */
+  status: 'open' | 'decided' | 'ended' = 'open'
+  verdict: Verdict = RETURN
+  /** Whether its previous delivery may have crashed a worker. */
+  mayBeAbandoned = false
+  decoded: Attempt['decoded']
+  /** null until the handler is called. */
+  startedAtMs: number | null = null
+  /** Created on first use, because it costs more than the rest of a delivery. */
+  #controller: AbortController | null = null
+
+  constructor(record: ConsumerRecord, attempt: number, lock: RecordLock) {
+    this.record = record
+    this.attempt = attempt
+    this.lock = lock
+  }
+
+  get signal(): AbortSignal {
+    this.#controller ??= new AbortController()
+    return this.#controller.signal
+  }
+
+  abort(reason: VltavaError): void {
+    this.#controller ??= new AbortController()
+    this.#controller.abort(reason)
+  }
+
+  /** Only the first verdict counts, and none after the lock is lost. */
+  decide(verdict: Verdict): void {
+    if (this.status !== 'open') return
+    this.status = 'decided'
+    this.verdict = verdict
+    this.lock.acknowledge(this)
+  }
+}
+
+/** Deliveries of one lock at consecutive offsets, which one entry of a request acknowledges or renews. */
+export interface DeliveryRange {
+  readonly lock: RecordLock
+  readonly firstOffset: Offset
+  lastOffset: Offset
+  readonly deliveries: Delivery[]
+}
+
+/** @param deliveries ascending within each lock. */
+export function toRanges(
+  deliveries: readonly Delivery[],
+  canShareRange: (a: Delivery, b: Delivery) => boolean,
+): DeliveryRange[] {
+  const ranges: DeliveryRange[] = []
+  for (const delivery of deliveries) {
+    const range = ranges.at(-1)
+    const { lock } = delivery
+    const { offset } = delivery.record
+    if (
+      range?.lock === lock &&
+      range.lastOffset + 1 === offset &&
+      canShareRange(range.deliveries[0]!, delivery)
+    ) {
+      range.lastOffset = offset
+      range.deliveries.push(delivery)
+    } else {
+      ranges.push({ lock, firstOffset: offset, lastOffset: offset, deliveries: [delivery] })
+    }
+  }
+  return ranges
+}
+
+export type WireAcknowledgement = RequestOf<typeof shareAcknowledge>['acknowledgements'][number]
+
+export function toWireAcknowledgement(
+  { lock, firstOffset, lastOffset }: DeliveryRange,
+  { type, error, cause, delayMs }: Pick<WireAcknowledgement, 'type' | 'error' | 'cause' | 'delayMs'>,
+): WireAcknowledgement {
+  const { topicId, partition } = lock.partition
+  return { topicId, partition, lockId: lock.lockId, firstOffset, lastOffset, type, error, cause, delayMs }
+}

@@ -1,0 +1,334 @@
+// Calls the handler for each delivery, at most `concurrency` at once, and turns its outcome into a verdict.
+
+import type { Timer } from '../../base/clock.ts'
+import { LinkedQueue } from '../../base/linked-queue.ts'
+import { isError } from '../../base/type-checks.ts'
+import { VltavaError } from '../../model/errors.ts'
+import { costsNoAttempt } from '../groups/codec-outage.ts'
+import { describeThrown, failureReason } from '../groups/failure-reason.ts'
+import type { RetryState } from '../groups/group-context.ts'
+import { isRetried } from '../groups/handler-invoker.ts'
+import { isPermanentFailure } from '../groups/permanent-error.ts'
+import { ACCEPT, type Delivery, RETURN } from './delivery.ts'
+import { PostponedDeliveries } from './postponed-deliveries.ts'
+import type { FailureAction, QueueContext } from './queue-context.ts'
+import { RetryLater, releaseDelayMs } from './retry-later.ts'
+
+/** After calling handlers for this long, the pool lets the event loop run, so that acknowledgements and renewals get through. */
+const START_SLICE_MS = 20
+/** Handlers start together if as many have started and ended within this time. Only for such quick ones does a microtask matter. */
+const QUICK_BATCH_MS = 100
+
+export class HandlerPool {
+  readonly #context: QueueContext
+  readonly #waiting = new LinkedQueue<Delivery>()
+  /** In the order of their start. A delivery whose lock is lost keeps its slot until its handler ends. */
+  readonly #running = new LinkedQueue<Delivery>()
+  readonly #postponed: PostponedDeliveries
+  #waitingCount = 0
+  #runningCount = 0
+  #startedCount = 0
+  /** The waiting and running deliveries with `mayBeAbandoned`. */
+  #abandonedCount = 0
+  #isPaused = false
+  #isYielding = false
+  /** Whether a microtask is about to start the next handler. */
+  #isStarting = false
+  /** Set until the microtask after a batch of starts. The handlers that end meanwhile have never awaited, so their time is known. */
+  #hasJustStarted = false
+  #slice = { startMs: 0, startedBefore: 0, isQuick: false }
+  #afterIo: Timer | null = null
+
+  constructor(context: QueueContext) {
+    this.#context = context
+    this.#postponed = new PostponedDeliveries(context)
+  }
+
+  get codecOutage(): RetryState | null {
+    return this.#postponed.outage
+  }
+
+  get runningCount(): number {
+    return this.#runningCount
+  }
+
+  get oldestStartedAtMs(): number | null {
+    return this.#running.first?.value.startedAtMs ?? null
+  }
+
+  get startedCount(): number {
+    return this.#startedCount
+  }
+
+  get waitingCount(): number {
+    return this.#waitingCount
+  }
+
+  get isIdle(): boolean {
+    return this.#runningCount + this.#waitingCount === 0
+  }
+
+  get hasAbandoned(): boolean {
+    return this.#abandonedCount > 0
+  }
+
+  /** The pool wakes the loop when this ends. */
+  get isStarting(): boolean {
+    return this.#isStarting
+  }
+
+  get isPaused(): boolean {
+    return this.#isPaused
+  }
+
+  get hasReachedLimit(): boolean {
+    return this.#startedCount >= this.#context.options.limit && this.#runningCount === 0
+  }
+
+  /** How many more deliveries could start now. */
+  get freeSlots(): number {
+    const { concurrency, limit } = this.#context.options
+    if (this.#isPaused) return 0
+    const usedSlots = this.#runningCount + this.#postponed.usedSlots
+    return Math.min(concurrency - usedSlots, limit - this.#startedCount) - this.#waitingCount
+  }
+
+  /** Takes as many admitted deliveries as it has free slots, and returns the others to the broker. */
+  offer(deliveries: readonly Delivery[], admits: (delivery: Delivery) => boolean): void {
+    let { freeSlots } = this
+    for (const delivery of deliveries) {
+      if (admits(delivery) && freeSlots-- > 0) {
+        this.#waiting.add(delivery.node)
+        this.#waitingCount++
+        if (delivery.mayBeAbandoned) this.#abandonedCount++
+      } else {
+        delivery.decide(RETURN)
+      }
+    }
+  }
+
+  /** Starts no more handlers, and returns the deliveries that wait for one. */
+  pause(): void {
+    this.#isPaused = true
+    this.#postponed.returnAll()
+    for (let next = this.#waiting.shift(); next !== null; next = this.#waiting.shift()) {
+      next.decide(RETURN)
+      if (next.mayBeAbandoned) this.#abandonedCount--
+    }
+    this.#waitingCount = 0
+  }
+
+  resume(): void {
+    this.#isPaused = false
+  }
+
+  /** Starts the waiting deliveries, and fails those that have run for too long. */
+  run(startMs: number): void {
+    const { options, wakeAt } = this.#context
+    this.#postponed.run(startMs, this.#isDecoding)
+    if (!this.#isStarting && this.#waitingCount > 0) {
+      const endedCount = this.#startedCount - this.#slice.startedBefore - this.#runningCount
+      const isQuick = endedCount >= this.#waitingCount && startMs - this.#slice.startMs < QUICK_BATCH_MS
+      this.#slice = { startMs, startedBefore: this.#startedCount, isQuick }
+      this.#startWaiting(startMs)
+      if (isQuick && this.#startedCount > this.#slice.startedBefore + 1) {
+        this.#hasJustStarted = true
+        Promise.resolve().then(() => {
+          this.#hasJustStarted = false
+        }, this.#context.fail)
+      }
+    }
+    for (let oldest = this.#running.first; oldest !== null; oldest = this.#running.first) {
+      const deadlineMs = oldest.value.startedAtMs! + options.handlerTimeoutMs
+      if (deadlineMs > startMs) {
+        wakeAt(deadlineMs)
+        break
+      }
+      this.#timeOut(oldest.value)
+    }
+  }
+
+  /** Stops waiting for the running handlers, and returns their records uncounted: they did not fail. */
+  abandonRunning(): void {
+    const { log, options } = this.#context
+    const detail = 'The worker closed before the handler finished. The record is delivered again.'
+    const error = new VltavaError('CLOSED', detail)
+    let records = 0
+    for (let oldest = this.#running.first; oldest !== null; oldest = this.#running.first) {
+      const delivery = oldest.value
+      this.#freeSlot(delivery)
+      if (delivery.status !== 'open') continue
+      records++
+      delivery.decide(RETURN)
+      delivery.abort(error)
+    }
+    if (records > 0) log.warn('handlers-abandoned', { group: options.group, records, detail })
+  }
+
+  close(): void {
+    this.#afterIo?.cancel()
+  }
+
+  /**
+   * Asynchronous handlers start one microtask apart. If they started together and computed after an `await` that needs no I/O, they
+   * would all run before the pool could notice the time or the end of the first.
+   */
+  #startWaiting(startMs: number): void {
+    const { clock } = this.#context
+    for (let nowMs = startMs; !this.#isYielding && this.#waitingCount > 0; nowMs = clock.monotonicMs()) {
+      if (nowMs - this.#slice.startMs >= START_SLICE_MS) {
+        this.#isYielding = true
+        this.#wakeAfterIo()
+        return
+      }
+      const delivery = this.#waiting.first!.value
+      if (delivery.lock.isInDoubt && delivery.status === 'open') return
+      this.#waiting.delete(delivery.node)
+      this.#waitingCount--
+      if (delivery.status === 'open') this.#start(delivery, nowMs)
+      else if (delivery.mayBeAbandoned) this.#abandonedCount--
+      if (!this.#slice.isQuick && delivery.node.isQueued && this.#waitingCount > 0) {
+        this.#isStarting = true
+        // Cheaper than Node's queueMicrotask, which creates an AsyncResource.
+        Promise.resolve().then(this.#startNext, this.#context.fail)
+        return
+      }
+    }
+  }
+
+  readonly #startNext = (): void => {
+    this.#isStarting = false
+    this.#startWaiting(this.#context.clock.monotonicMs())
+    this.#wakeLoop()
+  }
+
+  #start(delivery: Delivery, nowMs: number): void {
+    const { options, renewDueLocks } = this.#context
+    const { handler } = options
+    delivery.startedAtMs = nowMs
+    this.#running.add(delivery.node)
+    this.#runningCount++
+    this.#startedCount++
+    try {
+      const result = handler(delivery.record, delivery)
+      if (result === undefined) this.#accept(delivery)
+      else
+        Promise.resolve(result).then(
+          () => {
+            this.#accept(delivery)
+            if (!this.#hasJustStarted) renewDueLocks()
+          },
+          (thrown: unknown) => {
+            this.#fail(delivery, thrown)
+            renewDueLocks()
+          },
+        )
+    } catch (thrown) {
+      this.#fail(delivery, thrown)
+    }
+  }
+
+  #accept(delivery: Delivery): void {
+    delivery.decide(ACCEPT)
+    this.#postponed.onAccepted(delivery)
+    this.#freeSlot(delivery)
+  }
+
+  /** The slot stays taken while the failure is reported, so that a slow callback slows the consumer down. */
+  #fail(delivery: Delivery, thrown: unknown): void {
+    if (delivery.status !== 'open') this.#freeSlot(delivery)
+    else if (thrown instanceof RetryLater) this.#retryLater(delivery, thrown)
+    else if (costsNoAttempt(thrown, delivery)) this.#postpone(delivery, thrown)
+    else this.#failAttempt(delivery, thrown).then(() => this.#freeSlot(delivery), this.#context.fail)
+  }
+
+  #retryLater(delivery: Delivery, request: RetryLater): void {
+    const { clock, log, options, fail } = this.#context
+    const { topic, partition, offset } = delivery.record
+    const delayMs = releaseDelayMs(request, clock.wallMs())
+    if (typeof delayMs !== 'number') {
+      this.#fail(delivery, delayMs)
+      return
+    }
+    if (delivery.lock.supportsDelays) {
+      delivery.decide({ type: 'release', error: null, cause: null, delayMs })
+      log.debug('retry-later', { group: options.group, topic, partition, offset, delayMs })
+    } else {
+      // That leader would count a release as a failure. It delivers a returned record at once, so the worker cannot go on.
+      delivery.decide(RETURN)
+      const detail = `A handler threw RetryLater, but the leader of partition ${partition} of "${topic}" runs a release without it. The job stays in the queue. Upgrade all nodes first.`
+      fail(new VltavaError('UNSUPPORTED_VERSION', detail))
+    }
+    this.#freeSlot(delivery)
+  }
+
+  /** The application's handler was not called, so the delivery counts as not started. */
+  #postpone(delivery: Delivery, error: VltavaError): void {
+    this.#freeSlot(delivery)
+    delivery.startedAtMs = null
+    this.#startedCount--
+    this.#postponed.add(delivery, error)
+    if (this.#isPaused) this.#postponed.returnAll()
+  }
+
+  readonly #isDecoding = (): boolean => {
+    for (let node = this.#running.first; node !== null; node = node.next)
+      if (node.value.decoded === undefined) return true
+    return false
+  }
+
+  /** Frees the slot at once, because the handler may never end. */
+  #timeOut(delivery: Delivery): void {
+    this.#freeSlot(delivery)
+    if (delivery.status !== 'open') return
+    const detail = `The handler did not finish within the timeout of ${this.#context.options.handlerTimeoutMs} ms.`
+    const error = new VltavaError('HANDLER_FAILED', detail)
+    this.#failAttempt(delivery, error).catch(this.#context.fail)
+    delivery.abort(error)
+  }
+
+  async #failAttempt(delivery: Delivery, thrown: unknown): Promise<void> {
+    const { log, options } = this.#context
+    const { record, attempt, lock } = delivery
+    const { error, cause } = failureReason(thrown)
+    delivery.decide({ type: isPermanentFailure(thrown) ? 'reject' : 'release', error, cause })
+    this.#wakeAfterIo()
+    const finalAction = lock.hasDeadLetterTopic ? 'dead-letter' : 'discard'
+    const action: FailureAction = isRetried(thrown, attempt, lock.deliveryCountLimit) ? 'retry' : finalAction
+    const { topic, partition, offset } = record
+    const reason = describeThrown(thrown)
+    const fields = { group: options.group, topic, partition, offset, attempt, action }
+    log.warn('handler-failed', { ...fields, reason, error: isError(thrown) ? thrown : reason })
+    await options.onFailure(delivery, thrown, action)
+  }
+
+  #freeSlot({ node, mayBeAbandoned }: Delivery): void {
+    if (!node.isQueued) return
+    this.#running.delete(node)
+    if (mayBeAbandoned) this.#abandonedCount--
+    this.#runningCount--
+    this.#wakeLoop()
+  }
+
+  #wakeLoop(): void {
+    // The loop runs after the last start.
+    if (this.#isStarting) return
+    if (this.#runningCount > 0) {
+      this.#wakeAfterIo()
+      return
+    }
+    this.#context.wake()
+    if (this.#isYielding) return
+    this.#afterIo?.cancel()
+    this.#afterIo = null
+  }
+
+  /** Handlers that end in the same turn of the event loop share one acknowledgement and one fetch. */
+  #wakeAfterIo(): void {
+    this.#afterIo ??= this.#context.clock.afterPendingIo(() => {
+      this.#afterIo = null
+      this.#isYielding = false
+      this.#context.wake()
+    })
+  }
+}

@@ -1,0 +1,291 @@
+// One member of a share group, which calls a handler for raw records. It owns the startup, the loop and the shutdown of:
+// - QueueMembership: the heartbeats at the coordinator.
+// - QueuePartitions: which broker leads which partitions.
+// - ShareFetcher: the fetches, and a ShareSession at each leader, which renews locks and sends acknowledgements.
+// - HandlerPool: the running handlers.
+import { deferred } from '../../base/async/deferred.ts'
+import type { Timer } from '../../base/clock.ts'
+import { messageWithCauses } from '../../base/error-causes.ts'
+import { type SkipListener, timeSkipsOf } from '../../base/time-skips.ts'
+import { toVltavaError, VltavaError } from '../../model/errors.ts'
+import type { ClientContext } from '../cluster/client-context.ts'
+import { WorkLoop } from '../cluster/work-loop.ts'
+import { closedError } from '../common/options.ts'
+import { ChangeNotifier } from '../consumer/change-notifier.ts'
+import { describeThrown } from '../groups/failure-reason.ts'
+import type { RetryState } from '../groups/group-context.ts'
+import { prepareWorker } from '../groups/worker-startup.ts'
+import { HandlerPool } from './handler-pool.ts'
+import type { LastAttemptGate } from './last-attempt-gate.ts'
+import type { QueueConsumerOptions, QueueContext } from './queue-context.ts'
+import {
+  isStall,
+  mainProblem,
+  type QueueProblem,
+  type QueueWorkerHealth,
+  STALLED_AFTER_MS,
+  toStall,
+} from './queue-health.ts'
+import { QueueMembership } from './queue-membership.ts'
+import { QueuePartitions } from './queue-partitions.ts'
+import { ShareFetcher } from './share-fetcher.ts'
+
+/** How long `close` waits for the confirmation of acknowledgements. */
+const CONFIRMATION_WAIT_MS = 10_000
+
+export class QueueConsumer {
+  /** Resolves when the consumer has closed, with its fatal error if it had one. */
+  readonly closed: Promise<VltavaError | null>
+  readonly #context: QueueContext
+  readonly #loop: WorkLoop
+  readonly #membership: QueueMembership
+  readonly #partitions: QueuePartitions
+  readonly #pool: HandlerPool
+  readonly #fetcher: ShareFetcher
+  readonly #changes: ChangeNotifier
+  readonly #createdAtMs: number
+  readonly #closing = new AbortController()
+  readonly #closed = deferred<VltavaError | null>()
+  readonly #skipListening: Timer | undefined
+  #removeAbortListener: (() => void) | null = null
+  #isPrepared = false
+  #prepareRetryState: RetryState | null = null
+  #fatalError: VltavaError | null = null
+  /** When running handlers are abandoned; Infinity until the consumer closes. */
+  #shutdownDeadlineMs = Number.POSITIVE_INFINITY
+  #stallCheckAtMs: number
+
+  constructor(client: ClientContext, options: QueueConsumerOptions, gate: LastAttemptGate) {
+    const { clock, log, cpu } = client.environment
+    this.closed = this.#closed.promise
+    this.#loop = new WorkLoop({
+      clock,
+      connections: client.connections,
+      metadata: client.metadata,
+      run: (nowMs, metadataUpdated) => this.#run(nowMs, metadataUpdated),
+      onDialFailed: (broker, error) => this.#fetcher.dialFailed(broker, error),
+    })
+    this.#context = {
+      client,
+      options,
+      clock,
+      log,
+      cpu,
+      wake: () => {
+        // A run between two starts would split the acknowledgement and the fetch of quick handlers.
+        if (!this.#pool.isStarting) this.#loop.wake()
+      },
+      wakeAt: (dueMs) => this.#loop.wakeAt(dueMs),
+      renewDueLocks: () => this.#fetcher.renewDueLocks(),
+      fail: (error) => this.fail(error),
+    }
+    this.#changes = new ChangeNotifier(clock)
+    this.#membership = new QueueMembership(this.#context)
+    this.#partitions = new QueuePartitions(this.#context)
+    this.#pool = new HandlerPool(this.#context)
+    this.#fetcher = new ShareFetcher(this.#context, {
+      membership: this.#membership,
+      partitions: this.#partitions,
+      pool: this.#pool,
+      gate,
+      dial: (broker) => this.#loop.dial(broker),
+    })
+    this.#createdAtMs = clock.monotonicMs()
+    this.#stallCheckAtMs = this.#createdAtMs + STALLED_AFTER_MS
+    this.#loop.wakeAt(this.#stallCheckAtMs)
+    this.#skipListening = timeSkipsOf(clock)?.listen(this.#skipListener())
+    const { signal } = options
+    if (signal?.aborted === true) this.#beginClosing()
+    else if (signal !== null)
+      this.#removeAbortListener = client.abortListeners.add(signal, () => this.#beginClosing())
+    this.#start().catch((thrown: unknown) => this.fail(thrown))
+  }
+
+  get isClosing(): boolean {
+    return this.#closing.signal.aborted
+  }
+
+  /** Resolves once the consumer has joined, and the group has a start offset in every partition. */
+  async ready(): Promise<void> {
+    const { requestTimeoutMs } = this.#context.client.settings
+    const isReady = await this.#changes.until(() => {
+      if (this.#fatalError === null && this.#partitions.haveAllStarted) return true
+      this.#checkOpen()
+      return false
+    }, requestTimeoutMs)
+    if (isReady) return
+    const detail = `ready: the worker did not start within ${requestTimeoutMs} ms. It keeps trying.`
+    throw this.#problem()?.error ?? new VltavaError('REQUEST_TIMED_OUT', detail)
+  }
+
+  health(): QueueWorkerHealth {
+    const nowMs = this.#context.clock.monotonicMs()
+    const problem = this.#problem()
+    const stalled = !this.isClosing && problem !== null && isStall(problem, nowMs) ? toStall(problem) : null
+    return {
+      live: !this.isClosing,
+      progressing: !this.isClosing && stalled === null,
+      stalled,
+      memberId: this.#membership.member.memberId,
+      runningRecords: this.#pool.runningCount,
+      longestRunningMs: Math.floor(nowMs - (this.#pool.oldestStartedAtMs ?? nowMs)),
+      unconfirmedRecords: this.#fetcher.unconfirmedCount,
+      lastError: this.#fatalError ?? problem?.error ?? null,
+    }
+  }
+
+  setPaused(isPaused: boolean): void {
+    this.#checkOpen()
+    if (isPaused) this.#pool.pause()
+    else this.#pool.resume()
+    this.#loop.wake()
+  }
+
+  /**
+   * Never rejects.
+   * @param timeoutMs how long running handlers may take. A repeated call can only shorten that time.
+   */
+  async close(timeoutMs?: number): Promise<void> {
+    this.#beginClosing(timeoutMs)
+    await this.closed
+  }
+
+  #skipListener(): SkipListener {
+    const { group, topics } = this.#context.options
+    return {
+      activity: () => {
+        if (!this.isClosing && !this.#partitions.haveAllStarted)
+          return { what: `a worker has not joined queue ${group}` }
+        if (this.#fetcher.unconfirmedCount > 0)
+          return { what: `a worker of queue ${group} is acknowledging jobs` }
+        const progress = `${this.#membership.member.memberId} ${this.#pool.startedCount}`
+        return this.#pool.isIdle ? null : { what: `a handler of queue ${group} is running`, progress }
+      },
+      subscription: () =>
+        this.#pool.freeSlots > 0 ? { group, topics: topics.map(({ topic }) => topic), owned: null } : null,
+    }
+  }
+
+  #beginClosing(timeoutMs: number = this.#context.options.shutdownTimeoutMs): void {
+    const wasClosing = this.isClosing
+    this.#shutdownDeadlineMs = Math.min(
+      this.#shutdownDeadlineMs,
+      this.#context.clock.monotonicMs() + timeoutMs,
+    )
+    this.#pool.pause()
+    this.#closing.abort()
+    if (timeoutMs === 0) this.#pool.abandonRunning()
+    this.#loop.wake()
+    if (!wasClosing) this.#shutDown().then(() => this.#closed.resolve(this.#fatalError), this.#closed.reject)
+  }
+
+  async #start(): Promise<void> {
+    const { client, options } = this.#context
+    await prepareWorker(client, options.prepare, {
+      signal: this.#closing.signal,
+      onRetry: (state) => {
+        this.#prepareRetryState = state
+        this.#loop.wake()
+      },
+    })
+    if (this.isClosing) return
+    this.#isPrepared = true
+    this.#prepareRetryState = null
+    this.#partitions.retain()
+    this.#loop.wake()
+  }
+
+  #run(startMs: number, metadataUpdated: boolean): void {
+    try {
+      const leadersChanged = this.#isPrepared && this.#updatePartitions(startMs, metadataUpdated)
+      // Locks are checked first, so that no handler starts without one.
+      this.#fetcher.maintainSessions(startMs, leadersChanged)
+      this.#pool.run(startMs)
+      const nowMs = this.#context.clock.monotonicMs()
+      if (nowMs >= this.#shutdownDeadlineMs) this.#pool.abandonRunning()
+      else this.#loop.wakeAt(this.#shutdownDeadlineMs)
+      this.#fetcher.maintainSessions(nowMs, false)
+      if (this.#pool.hasReachedLimit && !this.isClosing) this.#beginClosing()
+      this.#fetcher.serveLastAttempts(nowMs)
+      if (!this.isClosing && this.#membership.hasJoined) this.#fetcher.fetch(nowMs)
+      if (nowMs >= this.#stallCheckAtMs) this.#reportStall(nowMs)
+      this.#loop.wakeAt(this.#stallCheckAtMs)
+    } catch (thrown) {
+      this.fail(thrown)
+    }
+    this.#changes.notify()
+  }
+
+  #updatePartitions(nowMs: number, metadataUpdated: boolean): boolean {
+    try {
+      const hasChanged = this.#partitions.update(nowMs, metadataUpdated)
+      // Joining creates the group, which a misspelled topic must not leave behind.
+      if (hasChanged && !this.isClosing && this.#partitions.areAllKnown) this.#membership.start()
+      return hasChanged
+    } catch (thrown) {
+      // The loop goes on, because running handlers still need their locks.
+      this.fail(thrown)
+      return false
+    }
+  }
+
+  async #shutDown(): Promise<void> {
+    this.#removeAbortListener?.()
+    this.#fetcher.endAcknowledgementDelays()
+    while (this.#pool.runningCount > 0) await this.#changes.next()
+    await this.#changes.until(() => this.#fetcher.unconfirmedCount === 0, CONFIRMATION_WAIT_MS)
+    this.#skipListening?.cancel()
+    this.#loop.close()
+    this.#pool.close()
+    this.#changes.notify()
+    await this.#fetcher.close()
+    await this.#membership.leave()
+    if (this.#isPrepared) this.#partitions.release()
+  }
+
+  /** Closes the consumer with a fatal error. */
+  fail(thrown: unknown): void {
+    if (this.isClosing) return
+    this.#fatalError = toVltavaError(thrown)
+    this.#beginClosing()
+  }
+
+  #checkOpen(): void {
+    if (this.isClosing) throw this.#fatalError ?? closedError('worker')
+  }
+
+  #problem(): QueueProblem | null {
+    const nowMs = this.#context.clock.monotonicMs()
+    const { retryState, hasJoined } = this.#membership
+    const failures = [...this.#partitions.problems(nowMs)]
+    if (this.#prepareRetryState !== null) failures.push({ ...this.#prepareRetryState, reason: 'topic' })
+    if (this.#pool.codecOutage !== null) failures.push({ ...this.#pool.codecOutage, reason: 'handler' })
+    const resultsOutage = this.#context.options.resultsOutage?.() ?? null
+    if (resultsOutage !== null) failures.push({ ...resultsOutage, reason: 'handler' })
+    if (retryState !== null) failures.push({ ...retryState, reason: 'coordinator' })
+    const detail = 'The worker has not been able to join its group yet. Check "vltava cluster health".'
+    const joining = { reason: 'coordinator', sinceMs: this.#createdAtMs, detail } as const
+    return mainProblem(failures, hasJoined ? this.#fetcher.waits() : [joining], nowMs)
+  }
+
+  #reportStall(nowMs: number): void {
+    const { log, options } = this.#context
+    const { group } = options
+    const problem = this.#problem()
+    this.#stallCheckAtMs = nowMs + STALLED_AFTER_MS
+    if (this.isClosing) return
+    if (this.#fetcher.awaitsTurn) {
+      const detail =
+        'A record whose worker was lost waits for its last attempt, until other jobs of this client have finished.'
+      log.warn('last-attempt-waiting', { group, detail })
+    }
+    if (problem === null || !isStall(problem, nowMs)) return
+    const { error, firstFailureAtMs } = problem
+    const forMs = Math.floor(nowMs - firstFailureAtMs)
+    log.warn('queue-stalled', { group, forMs, code: error.code, detail: messageWithCauses(error) })
+    const notify = async (): Promise<unknown> => await options.onStalled?.(toStall(problem))
+    notify().catch((thrown: unknown) =>
+      log.warn('on-stalled-failed', { group, error: describeThrown(thrown) }),
+    )
+  }
+}

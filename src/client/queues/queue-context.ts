@@ -1,0 +1,75 @@
+// What the parts of a queue consumer share, and what it reports to its owner.
+import type { VltavaError } from '../../model/errors.ts'
+import type { QueueOptions, QueueStart } from '../../model/queues/queue-policy.ts'
+import type { ClientContext } from '../cluster/client-context.ts'
+import type { ClientEnvironment } from '../common/client-options.ts'
+import type { ConsumerRecord } from '../common/records.ts'
+import type { RetryState } from '../groups/group-context.ts'
+import type { Stall } from '../groups/group-options.ts'
+import type { RecordHandler, WorkerHandlerContext } from '../groups/run-options.ts'
+
+/** What follows a failed attempt. After `lock-lost` the broker decides, because it may not count the attempt. */
+export type FailureAction = 'retry' | 'dead-letter' | 'discard' | 'lock-lost'
+
+export interface Attempt extends Pick<WorkerHandlerContext, 'decoded'> {
+  readonly record: ConsumerRecord
+  readonly attempt: number
+}
+
+export interface AcknowledgementResult {
+  readonly type: 'accept' | 'release' | 'reject'
+  readonly outcome: 'confirmed' | 'refused' | 'unknown'
+  readonly error: VltavaError | null
+}
+
+export interface QueueSubscription {
+  readonly topic: string
+  readonly from: QueueStart | null
+  /** 0 is the most urgent. A retry topic has the priority of its source. */
+  readonly priority: number
+  /** Set if it is not the one of `groupOptions`. */
+  readonly deadLetterTopic?: string | undefined
+}
+
+export interface QueueConsumerOptions {
+  readonly group: string
+  readonly topics: readonly QueueSubscription[]
+  /** null keeps the options that the group has. */
+  readonly groupOptions: QueueOptions | null
+  readonly concurrency: number
+  /** The number of handler calls after which the consumer closes; may be Infinity. */
+  readonly limit: number
+  /** May be Infinity. */
+  readonly handlerTimeoutMs: number
+  readonly shutdownTimeoutMs: number
+  readonly signal: AbortSignal | null
+  /** Runs before the consumer joins, and again after a retriable error. The signal aborts when the consumer closes. */
+  readonly prepare: (signal: AbortSignal) => Promise<void>
+  readonly handler: RecordHandler
+  /** What keeps running handlers from storing their results. */
+  readonly resultsOutage?: () => RetryState | null
+  readonly onStalled: ((stall: Stall) => unknown) | null
+  /** Must not reject. */
+  readonly onFailure: (attempt: Attempt, thrown: unknown, action: FailureAction) => Promise<void>
+  /** Must not throw. */
+  readonly onAcknowledged: ((attempt: Attempt, result: AcknowledgementResult) => void) | null
+}
+
+export interface QueueContext extends Pick<ClientEnvironment, 'clock' | 'log' | 'cpu'> {
+  readonly client: ClientContext
+  readonly options: QueueConsumerOptions
+  /** Schedules a run of the consumer's loop. */
+  readonly wake: () => void
+  /** Schedules a run no later than this monotonic time. */
+  readonly wakeAt: (dueMs: number) => void
+  /** Sends the renewals that are due, without waiting for a timer, which cannot fire while handlers compute one after another. */
+  readonly renewDueLocks: () => void
+  /** Closes the consumer with a fatal error. */
+  readonly fail: (error: unknown) => void
+}
+
+/** The fields by which requests to a leader name the member. */
+export interface QueueMember {
+  readonly groupId: string
+  readonly memberId: string
+}

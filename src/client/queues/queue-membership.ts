@@ -1,0 +1,107 @@
+// A queue consumer's membership in its share group. The heartbeats carry its topics and options; there is no assignment.
+
+import type { ResponseOf } from '../../formats/protocol/api.ts'
+import { leaveQueue, queueHeartbeat } from '../../formats/protocol/queues/queue-membership.ts'
+import type { Connection } from '../../io/net/connection.ts'
+import { VltavaError } from '../../model/errors.ts'
+import { COORDINATOR_TIMEOUT_MS } from '../cluster/coordinator.ts'
+import { HeartbeatLoop } from '../cluster/heartbeat-loop.ts'
+import { nextRetryState, type RetryState } from '../groups/group-context.ts'
+import { PolicyChecks } from './policy-checks.ts'
+import type { QueueContext, QueueMember, QueueSubscription } from './queue-context.ts'
+
+/** How long the coordinator may take to learn of a dead-letter topic that the worker has just created. */
+const DEAD_LETTER_TOPIC_WAIT_MS = 5_000
+
+export class QueueMembership {
+  readonly member: QueueMember
+  readonly #context: QueueContext
+  readonly #heartbeats: HeartbeatLoop<ResponseOf<typeof queueHeartbeat>>
+  readonly #policyChecks: PolicyChecks
+  /** At first without those that have their own dead-letter topic, for which an older coordinator would store the wrong one. */
+  #topics: readonly QueueSubscription[]
+  #isStarted = false
+  #hasJoined = false
+  #retryState: RetryState | null = null
+  #topicMissingSinceMs: number | null = null
+
+  constructor(context: QueueContext) {
+    const { client, options } = context
+    this.#context = context
+    this.#topics = options.topics.filter(({ deadLetterTopic }) => deadLetterTopic === undefined)
+    this.#policyChecks = new PolicyChecks(context)
+    this.#heartbeats = new HeartbeatLoop(client, options.group, {
+      timeoutMs: () => COORDINATOR_TIMEOUT_MS,
+      hasJoined: () => this.#hasJoined,
+      heartbeat: (connection, timeoutMs) => this.#heartbeat(connection, timeoutMs),
+      leave: ({ send }) => send(leaveQueue, this.member),
+      onResponse: (response) => this.#handleResponse(response),
+      onFailure: (error) => this.#handleFailure(error),
+    })
+    this.member = { groupId: options.group, memberId: this.#heartbeats.memberId }
+  }
+
+  /** Stays true while heartbeats fail: locks belong to the leaders, which do not ask for membership. */
+  get hasJoined(): boolean {
+    return this.#hasJoined
+  }
+
+  get retryState(): RetryState | null {
+    return this.#retryState
+  }
+
+  /** Does nothing the second time. */
+  start(): void {
+    if (this.#isStarted) return
+    this.#isStarted = true
+    this.#heartbeats.start(this.#context.fail)
+  }
+
+  heartbeatNow(): void {
+    this.#heartbeats.heartbeatNow()
+  }
+
+  /** Never rejects. */
+  leave(): Promise<void> {
+    return this.#heartbeats.leave()
+  }
+
+  async #heartbeat(connection: Connection, timeoutMs: number): Promise<ResponseOf<typeof queueHeartbeat>> {
+    const { client, options } = this.#context
+    if (!connection.supports(queueHeartbeat)) {
+      const detail = `The broker at ${connection.remoteAddress} runs a release without queues. Upgrade all nodes first.`
+      throw new VltavaError('UNSUPPORTED_VERSION', detail)
+    }
+    const { groupOptions } = options
+    const topics = this.#topics.map(({ topic, from, deadLetterTopic }) => ({ topic, from, deadLetterTopic }))
+    const request = { ...this.member, clientId: client.settings.clientId, topics, options: groupOptions }
+    return (await connection.request(queueHeartbeat, request, { timeoutMs })).body
+  }
+
+  #handleResponse({ conflicts }: ResponseOf<typeof queueHeartbeat>): void {
+    this.#policyChecks.check(conflicts)
+    const { topics } = this.#context.options
+    this.#hasJoined = this.#topics.length === topics.length
+    this.#topics = topics
+    if (!this.#hasJoined) this.heartbeatNow()
+    this.#retryState = null
+    this.#topicMissingSinceMs = null
+    this.#context.wake()
+  }
+
+  #handleFailure(error: VltavaError): number {
+    const { clock, log, options } = this.#context
+    const nowMs = clock.monotonicMs()
+    this.#retryState = nextRetryState(this.#retryState, error, nowMs)
+    const { failures } = this.#retryState
+    log.debug('heartbeat-failed', { group: options.group, failures, code: error.code })
+    if (error.code === 'UNKNOWN_TOPIC_OR_PARTITION') {
+      this.#topicMissingSinceMs ??= nowMs
+      if (nowMs - this.#topicMissingSinceMs >= DEAD_LETTER_TOPIC_WAIT_MS) throw error
+    } else if (!error.retriable) {
+      throw error
+    }
+    this.#context.wake()
+    return failures
+  }
+}

@@ -1,0 +1,292 @@
+// The partitions of a queue consumer's topics, grouped by leader and priority. It follows leader changes, added partitions and re-created topics,
+// and leaves out a partition while it backs off after an error.
+import type { VltavaError } from '../../model/errors.ts'
+import type { LeaderEpoch, NodeId, PartitionIndex, TopicId } from '../../model/ids.ts'
+import { SHARE_PRIORITIES_MAX } from '../../model/limits.ts'
+import {
+  type BrokerView,
+  noLeaderError,
+  type TopicView,
+  UNKNOWN_TOPIC_WAIT_MS,
+  unknownTopicError,
+} from '../cluster/cluster-view.ts'
+import { retryDelayMs } from '../cluster/retry.ts'
+import { nextRetryState, type RetryState } from '../groups/group-context.ts'
+import type { QueueContext } from './queue-context.ts'
+import type { QueueProblem } from './queue-health.ts'
+
+export interface QueuePartition {
+  readonly topic: string
+  readonly topicId: TopicId
+  readonly partition: PartitionIndex
+  readonly priority: number
+  /** null without a leader, and once the topic is deleted. */
+  leader: NodeId | null
+  leaderEpoch: LeaderEpoch
+  /** Whether a probe has ever succeeded, which fixes the group's start offset. */
+  hasStarted: boolean
+  /** Whether it is new or has failed, and no probe has succeeded since. */
+  needsProbe: boolean
+  retryState: RetryState | null
+  /** When `retryState` stops counting. */
+  recoversAtMs: number
+  notBeforeMs: number
+}
+
+/** The partitions of one priority to fetch from one broker. It is replaced when they change. */
+export interface FetchTarget {
+  /** Equal for targets with the same broker and priority. */
+  readonly id: number
+  readonly broker: BrokerView
+  readonly priority: number
+  readonly partitions: ReadonlyMap<TopicId, ReadonlyMap<PartitionIndex, QueuePartition>>
+  /** The partitions as a request lists them. */
+  readonly topics: readonly { readonly topicId: TopicId; readonly partitions: readonly PartitionIndex[] }[]
+  /** Equal for targets with the same partitions and leader epochs. */
+  readonly key: string
+  readonly needsProbe: boolean
+}
+
+interface SubscribedTopic {
+  readonly name: string
+  readonly priority: number
+  /** null until the first metadata. */
+  topicId: TopicId | null
+  partitions: QueuePartition[]
+  missing: RetryState | null
+}
+
+/** Errors of a fetch that are not retriable by their code, but that a repair or the next heartbeat can end. */
+const RECOVERABLE_ERRORS: ReadonlySet<string> = new Set([
+  'CORRUPT_MESSAGE',
+  'INVALID_RECORD',
+  'GROUP_ID_NOT_FOUND',
+  'PROTOCOL_VIOLATION',
+  'UNKNOWN_SERVER_ERROR',
+  'UNKNOWN_TOPIC_OR_PARTITION',
+])
+
+/** A probe acquires nothing, so it cannot show that reading works. A failure this soon after it continues the earlier ones. */
+const RECOVERY_MS = 3_000
+
+export class QueuePartitions {
+  readonly #context: QueueContext
+  readonly #topics: readonly SubscribedTopic[]
+  #targets: readonly FetchTarget[] = []
+  #hasSingleLeader = false
+  /** When the targets must be computed again. */
+  #outdatedAtMs = 0
+
+  constructor(context: QueueContext) {
+    this.#context = context
+    this.#topics = context.options.topics.map(({ topic, priority }) => ({
+      name: topic,
+      priority,
+      topicId: null,
+      partitions: [],
+      missing: null,
+    }))
+  }
+
+  get targets(): readonly FetchTarget[] {
+    return this.#targets
+  }
+
+  /** Whether one target has every partition, and none is backing off. */
+  get hasSingleLeader(): boolean {
+    return this.#hasSingleLeader
+  }
+
+  get areAllKnown(): boolean {
+    return this.#topics.every(({ topicId }) => topicId !== null)
+  }
+
+  get haveAllStarted(): boolean {
+    return this.#topics.every(
+      ({ partitions }) => partitions.length > 0 && partitions.every(({ hasStarted }) => hasStarted),
+    )
+  }
+
+  *problems(nowMs: number): Iterable<QueueProblem> {
+    for (const { missing, partitions } of this.#topics) {
+      if (missing !== null) yield { ...missing, reason: 'topic' }
+      for (const partition of partitions) {
+        const state = currentRetryState(partition, nowMs)
+        if (state !== null) yield { ...state, reason: 'partition' }
+      }
+    }
+  }
+
+  retain(): void {
+    for (const { name } of this.#topics) this.#context.client.metadata.retain(name)
+  }
+
+  release(): void {
+    for (const { name } of this.#topics) this.#context.client.metadata.release(name)
+  }
+
+  /**
+   * @returns whether leaders may have changed
+   * @throws VltavaError if a topic is forbidden or has never existed, or if no broker was ever reached
+   */
+  update(nowMs: number, metadataUpdated: boolean): boolean {
+    const { metadata } = this.#context.client
+    const isOutdated = metadataUpdated || nowMs >= this.#outdatedAtMs
+    if (isOutdated) this.#outdatedAtMs = Number.POSITIVE_INFINITY
+    for (const topic of this.#topics) {
+      const view = metadata.view.topic(topic.name)
+      if (view !== null) metadata.refreshIfOld(view, nowMs)
+      if (!isOutdated) continue
+      if (view === null) this.#awaitTopic(topic, nowMs)
+      else this.#applyView(topic, view)
+    }
+    if (isOutdated) this.#computeTargets(nowMs)
+    this.#context.wakeAt(this.#outdatedAtMs)
+    return isOutdated
+  }
+
+  /** Records a probe in which all partitions but those in `failed` succeeded. */
+  recordProbe(target: FetchTarget, failed: ReadonlySet<QueuePartition>, hasMore: boolean): void {
+    const recoversAtMs = this.#context.clock.monotonicMs() + (hasMore ? RECOVERY_MS : 0)
+    for (const partition of partitionsOf(target)) {
+      if (!partition.needsProbe || failed.has(partition) || partition.leader !== target.broker.brokerId)
+        continue
+      partition.hasStarted = true
+      partition.needsProbe = false
+      partition.recoversAtMs = recoversAtMs
+    }
+    this.#outdatedAtMs = 0
+  }
+
+  /** @param dueMs when the failed request should have had its response */
+  recordFailure(
+    partitions: Iterable<QueuePartition>,
+    brokerId: NodeId,
+    error: VltavaError,
+    dueMs = Number.POSITIVE_INFINITY,
+  ): void {
+    const { client, clock, fail } = this.#context
+    if (!error.retriable && !RECOVERABLE_ERRORS.has(error.code)) {
+      fail(error)
+      return
+    }
+    const nowMs = clock.monotonicMs()
+    // Partitions that fail together are retried together.
+    let notBeforeMs: number | undefined
+    for (const partition of partitions) {
+      if (partition.leader !== brokerId) continue
+      const { failures } = markFailed(partition, error, Math.min(dueMs, nowMs))
+      notBeforeMs ??= nowMs + Math.max(1, retryDelayMs(failures, client.settings, client.environment.random))
+      partition.notBeforeMs = notBeforeMs
+    }
+    this.#outdatedAtMs = 0
+    client.metadata.requestRefresh(brokerId)
+  }
+
+  /** A topic that is missing at the start is probably misspelled. One that is deleted later may be created again. */
+  #awaitTopic(topic: SubscribedTopic, nowMs: number): void {
+    const { metadata } = this.#context.client
+    const unknown = metadata.view.unknownTopic(topic.name)
+    const error = unknown && unknownTopicError(topic.name, { unknown, nowMs, waitMs: UNKNOWN_TOPIC_WAIT_MS })
+    if (metadata.bootstrapFailure !== null) throw metadata.bootstrapFailure
+    if (error !== null) {
+      if (topic.topicId === null || error.code !== 'UNKNOWN_TOPIC_OR_PARTITION') throw error
+      this.#dropPartitions(topic)
+    }
+    const reason = error ?? unknown?.error ?? metadata.lastFailure
+    if (reason !== null) topic.missing = nextRetryState(topic.missing, reason, nowMs)
+    metadata.requestRefresh()
+  }
+
+  #applyView(topic: SubscribedTopic, { name, topicId, partitions }: TopicView): void {
+    if (topic.topicId !== topicId) this.#dropPartitions(topic)
+    topic.topicId = topicId
+    topic.missing = null
+    for (const { partition, leader, leaderEpoch } of partitions) {
+      const known = topic.partitions[partition]
+      if (known === undefined) {
+        const state = {
+          priority: topic.priority,
+          hasStarted: false,
+          needsProbe: true,
+          retryState: null,
+          recoversAtMs: 0,
+          notBeforeMs: 0,
+        }
+        topic.partitions.push({ topic: name, topicId, partition, leader, leaderEpoch, ...state })
+      } else if (leaderEpoch > known.leaderEpoch) {
+        known.leader = leader
+        known.leaderEpoch = leaderEpoch
+        known.notBeforeMs = 0
+        // The backoff starts anew with a new leader.
+        known.retryState &&= { ...known.retryState, failures: 0 }
+      }
+    }
+  }
+
+  #dropPartitions(topic: SubscribedTopic): void {
+    for (const partition of topic.partitions) partition.leader = null
+    topic.partitions = []
+  }
+
+  #computeTargets(nowMs: number): void {
+    const { metadata } = this.#context.client
+    const byLeader = new Map<BrokerView, QueuePartition[]>()
+    let isComplete = true
+    for (const partition of this.#topics.flatMap(({ partitions }) => partitions)) {
+      const broker = partition.leader === null ? null : metadata.view.broker(partition.leader)
+      if (broker === null) {
+        markFailed(partition, noLeaderError(metadata.view, partition.topic, partition.partition), nowMs)
+        metadata.requestRefresh()
+      } else if (partition.notBeforeMs > nowMs) {
+        this.#outdatedAtMs = Math.min(this.#outdatedAtMs, partition.notBeforeMs)
+      } else {
+        if (!byLeader.has(broker)) byLeader.set(broker, [])
+        byLeader.get(broker)!.push(partition)
+        continue
+      }
+      isComplete = false
+    }
+    this.#targets = [...byLeader].flatMap(([broker, partitions]) =>
+      [...new Set(partitions.map(({ priority }) => priority))].map((priority) =>
+        toTarget(
+          broker,
+          priority,
+          partitions.filter((one) => one.priority === priority),
+        ),
+      ),
+    )
+    this.#hasSingleLeader = isComplete && this.#targets.length === 1
+  }
+}
+
+export function partitionsOf(target: FetchTarget): readonly QueuePartition[] {
+  return [...target.partitions.values()].flatMap((byIndex) => [...byIndex.values()])
+}
+
+function currentRetryState({ retryState, recoversAtMs }: QueuePartition, nowMs: number): RetryState | null {
+  return nowMs < recoversAtMs ? retryState : null
+}
+
+function markFailed(partition: QueuePartition, error: VltavaError, nowMs: number): RetryState {
+  partition.retryState = nextRetryState(currentRetryState(partition, nowMs), error, nowMs)
+  partition.recoversAtMs = Number.POSITIVE_INFINITY
+  partition.needsProbe = true
+  return partition.retryState
+}
+
+function toTarget(broker: BrokerView, priority: number, all: readonly QueuePartition[]): FetchTarget {
+  const partitions = new Map<TopicId, Map<PartitionIndex, QueuePartition>>()
+  for (const one of all)
+    partitions.set(one.topicId, (partitions.get(one.topicId) ?? new Map()).set(one.partition, one))
+  const topics = [...partitions].map(([topicId, byIndex]) => ({ topicId, partitions: [...byIndex.keys()] }))
+  return {
+    id: broker.brokerId * SHARE_PRIORITIES_MAX + priority,
+    broker,
+    priority,
+    partitions,
+    topics,
+    key: JSON.stringify([topics, all.map(({ leaderEpoch }) => leaderEpoch)]),
+    needsProbe: all.some(({ needsProbe }) => needsProbe),
+  }
+}

@@ -1,0 +1,528 @@
+// Acquires as many records as the handler pool has free slots. Each acquiring fetch reserves the slots that it asks for.
+//
+// With one leader, that fetch is parked until records arrive. With several, a parked fetch would keep its slots from the others.
+// So they take turns at fetches that do not wait, and one without records gets a parked fetch that reserves nothing: a watch.
+// While there are more free slots than leaders, a watch acquires one record, which saves that job a round trip. The other fetches
+// leave a slot for it, unless waiting records need that slot. The watch's record may then find none, and is returned uncounted.
+//
+// With priorities, each has its own fetches at each leader, and PriorityTurns divides the slots. Watches then acquire nothing.
+//
+// A new or failed partition first gets a probe, which neither acquires nor waits. So it fixes the start offset and shows a recovery
+// even while the consumer is busy or paused.
+//
+// The last attempt of an abandoned record gets a fetch of its own, when the LastAttemptGate allows it.
+
+import { AdaptiveTimeout } from '../../base/async/adaptive-timeout.ts'
+import type { ResponseOf } from '../../formats/protocol/api.ts'
+import { fromWireError } from '../../formats/protocol/error-schema.ts'
+import { shareFetch } from '../../formats/protocol/queues/share-fetch.ts'
+import type { ReceivedMessage } from '../../io/net/connection.ts'
+import { toVltavaError, VltavaError } from '../../model/errors.ts'
+import type { NodeId } from '../../model/ids.ts'
+import { SHARE_FETCH_EXTRA_WAIT_MAX_MS } from '../../model/limits.ts'
+import type { AbandonedFilter } from '../../model/queues/share-state.ts'
+import type { BrokerView } from '../cluster/cluster-view.ts'
+import { emptyResponsePauseMs } from '../consumer/poll-backoff.ts'
+import { describePartition } from '../groups/owned-partition.ts'
+import type { Delivery } from './delivery.ts'
+import type { HandlerPool } from './handler-pool.ts'
+import type { GateMember, LastAttemptGate } from './last-attempt-gate.ts'
+import { LockLosses } from './lock-losses.ts'
+import { type PriorityTurn, PriorityTurns } from './priority-turns.ts'
+import type { QueueContext } from './queue-context.ts'
+import type { Wait } from './queue-health.ts'
+import type { QueueMembership } from './queue-membership.ts'
+import {
+  type FetchTarget,
+  partitionsOf,
+  type QueuePartition,
+  type QueuePartitions,
+} from './queue-partitions.ts'
+import { ShareSession } from './share-session.ts'
+
+const PARKED_WAIT_MS = 5_000
+/** A running record keeps its whole response in memory, so responses are smaller than a consumer's. */
+const FETCH_MAX_BYTES = 4 * 1024 * 1024
+/** Per target. Several let slots that become free be filled without waiting for the previous response. */
+const ACQUIRING_FETCHES_MAX = 4
+/** Per target, including parked fetches for an outdated set of partitions, which cannot be cancelled. */
+const FETCHES_MAX = 16
+/** A fetch that is this late loses its slots, so that an unresponsive broker does not idle the consumer. */
+const RESERVATION_MS = 1_000
+
+interface Fetch {
+  readonly target: FetchTarget
+  readonly maxRecords: number
+  readonly maxWaitMs: number
+  readonly abandoned: AbandonedFilter
+  readonly sentAtMs: number
+  reservedSlots: number
+  turn: PriorityTurn | null
+}
+
+/** A broker as the leader of one target. The priorities share its session. */
+interface Leader {
+  readonly session: ShareSession
+  readonly fetches: Set<Fetch>
+  /** Follows the time by which fetches outlast their `maxWaitMs`. */
+  readonly extraWait: AdaptiveTimeout
+  /** The key of the target that `hasMore` is about. */
+  targetKey: string
+  hasMore: boolean
+  /** Whether records remained even after a fetch for the free slots. */
+  hasBacklog: boolean
+  hasLastAttempts: boolean
+  /** From the latest response. */
+  blockage: Wait | null
+  notBeforeMs: number
+  /** The number of the last acquiring fetch that went to this broker. */
+  lastTurn: number
+}
+
+interface Candidate {
+  readonly leader: Leader
+  readonly target: FetchTarget
+}
+
+export interface ShareFetcherParts {
+  readonly membership: QueueMembership
+  readonly partitions: QueuePartitions
+  readonly pool: HandlerPool
+  readonly gate: LastAttemptGate
+  readonly dial: (broker: BrokerView) => void
+}
+
+export class ShareFetcher {
+  readonly #context: QueueContext
+  readonly #parts: ShareFetcherParts
+  readonly #losses: LockLosses
+  readonly #sessions = new Map<NodeId, ShareSession>()
+  /** By the id of the target. */
+  readonly #leaders = new Map<number, Leader>()
+  /** null with one topic. */
+  readonly #priorities: PriorityTurns | null
+  readonly #gateMember: GateMember
+  /** Set during this consumer's turn at the gate, from its fetch on. */
+  #lastAttempt: { readonly leader: Leader; readonly fetch: Fetch; delivery?: Delivery | undefined } | null =
+    null
+  /** Set while a slot is free and records wait, but no handler starts. */
+  #starved: { readonly sinceMs: number; readonly startedCount: number } | null = null
+  #firstFetchAtMs: number | null = null
+  #turn = 0
+  #isClosed = false
+
+  constructor(context: QueueContext, parts: ShareFetcherParts) {
+    this.#context = context
+    this.#parts = parts
+    this.#losses = new LockLosses(context)
+    this.#priorities = context.options.topics.some(({ priority }) => priority > 0)
+      ? new PriorityTurns()
+      : null
+    this.#gateMember = { pool: parts.pool, wake: context.wake, wakeAt: context.wakeAt }
+    parts.gate.add(this.#gateMember)
+  }
+
+  get unconfirmedCount(): number {
+    let count = 0
+    for (const session of this.#sessions.values()) count += session.acknowledger.unconfirmedCount
+    return count
+  }
+
+  get awaitsTurn(): boolean {
+    return this.#lastAttempt === null && this.#parts.gate.isWaiting(this.#gateMember)
+  }
+
+  /** The most specific first. */
+  waits(): readonly Wait[] {
+    const blockages: Wait[] = []
+    const waits: Wait[] = []
+    for (const { id, broker } of this.#parts.partitions.targets) {
+      const leader = this.#leaders.get(id)
+      if (leader?.blockage) blockages.push(leader.blockage)
+      const detail = `Broker ${broker.brokerId} is late with its response to a fetch. "vltava queue describe" shows what it waits for; otherwise check the network and the client's quota.`
+      for (const { sentAtMs, maxWaitMs } of leader?.fetches ?? [])
+        waits.push({ reason: 'partition', sinceMs: sentAtMs + maxWaitMs, detail })
+    }
+    if (this.#starved !== null) {
+      const detail =
+        this.unconfirmedCount > 0
+          ? `Records wait, but the brokers have yet to confirm ${this.unconfirmedCount} acknowledgements. Check "vltava cluster health".`
+          : `Records wait, but none arrives with a valid lock. Check "vltava queue describe", the client's quota and the option lockDuration.`
+      waits.push({ reason: 'partition', sinceMs: this.#starved.sinceMs, detail })
+    }
+    return [...blockages, ...waits]
+  }
+
+  /** Sends the acknowledgements and renewals that are due, and ends the locks that are lost. */
+  maintainSessions(nowMs: number, leadersChanged: boolean): void {
+    for (const session of this.#sessions.values()) {
+      if (session.connection.isOpen) {
+        if (leadersChanged) session.checkLeaders(nowMs)
+        session.maintain(nowMs)
+      } else {
+        this.#sessions.delete(session.brokerId)
+        for (const [id, leader] of this.#leaders) if (leader.session === session) this.#leaders.delete(id)
+        session.disconnected()
+      }
+    }
+  }
+
+  renewDueLocks(): void {
+    if (this.#isClosed) return
+    const nowMs = this.#context.clock.monotonicMs()
+    for (const session of this.#sessions.values()) session.maintainIfDue(nowMs)
+  }
+
+  /** Call before `fetch`, and also while the consumer closes, because other consumers may be waiting for it. */
+  serveLastAttempts(nowMs: number): void {
+    const { partitions, pool, gate } = this.#parts
+    if (this.#lastAttempt !== null) {
+      const { leader, fetch, delivery } = this.#lastAttempt
+      // Until the acknowledgement has arrived, a crash would still make a dead letter of the record.
+      const isHeld =
+        delivery !== undefined &&
+        (delivery.status === 'open' || delivery.node.isQueued || delivery.lock.unconfirmedCount > 0)
+      const isInProgress = isHeld || leader.fetches.has(fetch)
+      gate.update(this.#gateMember, isInProgress, nowMs)
+      if (isInProgress) return
+      this.#lastAttempt = null
+    }
+    let next: Candidate | null = null
+    for (const target of partitions.targets) {
+      const leader = this.#leaders.get(target.id)
+      if (leader?.hasLastAttempts && (next === null || leader.lastTurn < next.leader.lastTurn))
+        next = { leader, target }
+    }
+    if (!gate.update(this.#gateMember, next !== null && pool.freeSlots > 0, nowMs)) return
+    const { leader, target } = next!
+    if (!this.#canFetch(leader, nowMs)) return
+    leader.lastTurn = ++this.#turn
+    // If the fetch fails, the broker gets no other turn until it responds again.
+    leader.hasLastAttempts = false
+    this.#lastAttempt = { leader, fetch: this.#send(leader, target, 1, 0, 'last-attempt') }
+  }
+
+  fetch(nowMs: number): void {
+    const { partitions, pool, gate } = this.#parts
+    const { targets, hasSingleLeader } = partitions
+    this.#trackStarvation(nowMs)
+    const freeSlots = gate.pausesOthers ? 0 : pool.freeSlots - this.#reservedSlots(nowMs)
+    const candidates: Candidate[] = []
+    let busyPriority = Number.POSITIVE_INFINITY
+    for (const target of targets) {
+      const leader = this.#leaderOf(target)
+      if (leader === null || !this.#canFetch(leader, nowMs)) continue
+      const current = [...leader.fetches].filter((one) => one.target.key === target.key)
+      if (target.needsProbe) {
+        if (!current.some(({ maxWaitMs }) => maxWaitMs === 0)) this.#send(leader, target, 0, 0)
+        continue
+      }
+      if (freeSlots <= 0) {
+        // Nothing reports the records that arrive from now on, so a less urgent target must not get the next slot unasked.
+        if (this.#priorities !== null && current.length === 0) leader.hasMore = true
+      } else if (leader.hasMore || (hasSingleLeader && current.length === 0)) {
+        if (isLate(current)) continue
+        if (canAcquire(current)) candidates.push({ leader, target })
+        else busyPriority = Math.min(busyPriority, target.priority)
+      } else if (current.length === 0) {
+        const hasSpareSlot = this.#priorities === null && freeSlots > targets.length && !this.#hasBacklog()
+        this.#send(leader, target, hasSpareSlot ? 1 : 0, PARKED_WAIT_MS).reservedSlots = 0
+      }
+    }
+    if (candidates.length === 0) return
+    if (this.#priorities === null) {
+      const maxRecords = hasSingleLeader ? freeSlots : freeSlots - this.#slotsLeftToWatches()
+      if (maxRecords > 0) this.#acquire(candidates, maxRecords)
+    } else if (!this.#awaitsFirstProbes(nowMs)) {
+      const waiting = targets.filter(({ id }) => this.#leaders.get(id)?.hasMore)
+      if (waiting.every(({ priority }) => priority === waiting[0]!.priority)) this.#priorities.reset()
+      const turn = this.#priorities.next(
+        candidates.map(({ target }) => target.priority),
+        busyPriority,
+        freeSlots,
+      )
+      if (turn === null) return
+      this.#acquire(
+        candidates.filter(({ target }) => target.priority === turn.priority),
+        turn.maxRecords,
+      ).turn = turn
+      if (turn.maxRecords < freeSlots) this.#context.wake()
+    }
+  }
+
+  dialFailed({ brokerId }: BrokerView, error: VltavaError): void {
+    const { partitions } = this.#parts
+    const failed = partitions.targets
+      .filter(({ broker }) => broker.brokerId === brokerId)
+      .flatMap(partitionsOf)
+    if (failed.length > 0) partitions.recordFailure(failed, brokerId, error)
+  }
+
+  endAcknowledgementDelays(): void {
+    for (const session of this.#sessions.values()) session.acknowledger.endDelays()
+  }
+
+  /** Never rejects. */
+  async close(): Promise<void> {
+    this.#isClosed = true
+    this.#parts.gate.remove(this.#gateMember, this.#context.clock.monotonicMs())
+    await Promise.all([...this.#sessions.values()].map((session) => session.close()))
+  }
+
+  #acquire(candidates: readonly Candidate[], maxRecords: number): Fetch {
+    const { leader, target } = candidates.reduce((a, b) => (b.leader.lastTurn < a.leader.lastTurn ? b : a))
+    leader.lastTurn = ++this.#turn
+    return this.#send(leader, target, maxRecords, this.#parts.partitions.hasSingleLeader ? PARKED_WAIT_MS : 0)
+  }
+
+  /** Otherwise the topic whose leader responds first would get all slots of a new worker. */
+  #awaitsFirstProbes(nowMs: number): boolean {
+    this.#firstFetchAtMs ??= nowMs
+    const endMs = this.#firstFetchAtMs + RESERVATION_MS
+    if (nowMs >= endMs || this.#parts.partitions.haveAllStarted) return false
+    this.#context.wakeAt(endMs)
+    return true
+  }
+
+  /** Needs no cause, so it also covers those that a broker does not report. */
+  #trackStarvation(nowMs: number): void {
+    const { partitions, pool, gate } = this.#parts
+    const { startedCount, waitingCount, freeSlots } = pool
+    const wantsRecords = freeSlots + waitingCount > 0 && !gate.pausesOthers
+    // Without fetches, nothing would report the end of a blockage.
+    if (!wantsRecords) for (const leader of this.#leaders.values()) leader.blockage = null
+    const hasMore = ({ id }: FetchTarget): boolean => this.#leaders.get(id)?.hasMore === true
+    if (!wantsRecords || !(waitingCount > 0 || partitions.targets.some(hasMore))) this.#starved = null
+    else if (this.#starved?.startedCount !== startedCount) this.#starved = { sinceMs: nowMs, startedCount }
+  }
+
+  /** Ends the reservations of fetches that are late or outdated. If they bring records after all, the pool returns the excess. */
+  #reservedSlots(nowMs: number): number {
+    const { targets, hasSingleLeader } = this.#parts.partitions
+    let reservedSlots = 0
+    for (const { fetches } of this.#leaders.values()) {
+      for (const fetch of fetches) {
+        if (fetch.reservedSlots === 0) continue
+        // A last attempt that found its slot taken would need another turn.
+        const endMs =
+          fetch === this.#lastAttempt?.fetch
+            ? Number.POSITIVE_INFINITY
+            : fetch.sentAtMs + fetch.maxWaitMs + RESERVATION_MS
+        const isOutdated = fetch.maxWaitMs > 0 && !(hasSingleLeader && targets[0]!.key === fetch.target.key)
+        if (isOutdated || nowMs >= endMs) fetch.reservedSlots = 0
+        else this.#context.wakeAt(endMs)
+        reservedSlots += fetch.reservedSlots
+      }
+    }
+    return reservedSlots
+  }
+
+  #hasBacklog(): boolean {
+    return this.#parts.partitions.targets.some(({ id }) => this.#leaders.get(id)?.hasBacklog)
+  }
+
+  /** Jobs often arrive at several leaders together, and those of the other watches are then on their way. */
+  #slotsLeftToWatches(): number {
+    if (this.#hasBacklog()) return 0
+    let count = 0
+    for (const { fetches } of this.#leaders.values())
+      for (const { maxRecords, maxWaitMs } of fetches) if (maxWaitMs > 0) count += maxRecords
+    return count < this.#parts.pool.freeSlots ? count : 0
+  }
+
+  /** Returns null while connecting. */
+  #openSession(broker: BrokerView): ShareSession | null {
+    const { brokerId } = broker
+    const connection = this.#context.client.connections.connectedTo(broker)
+    if (connection === null) {
+      this.#parts.dial(broker)
+      return null
+    }
+    const { member } = this.#parts.membership
+    const session = new ShareSession(this.#context, { brokerId, connection, member, losses: this.#losses })
+    this.#sessions.set(brokerId, session)
+    return session
+  }
+
+  /** Returns null while connecting. */
+  #leaderOf({ id, broker, key }: FetchTarget): Leader | null {
+    let leader = this.#leaders.get(id)
+    if (leader === undefined) {
+      const session = this.#sessions.get(broker.brokerId) ?? this.#openSession(broker)
+      if (session === null) return null
+      const extraWait = new AdaptiveTimeout(this.#context.clock)
+      leader = {
+        session,
+        extraWait,
+        fetches: new Set(),
+        targetKey: key,
+        hasMore: true,
+        hasBacklog: false,
+        hasLastAttempts: false,
+        blockage: null,
+        notBeforeMs: 0,
+        lastTurn: 0,
+      }
+      this.#leaders.set(id, leader)
+    }
+    if (leader.targetKey !== key) leader.hasMore = true
+    leader.targetKey = key
+    return leader
+  }
+
+  #canFetch({ session, fetches, notBeforeMs }: Leader, nowMs: number): boolean {
+    if (nowMs < notBeforeMs) this.#context.wakeAt(notBeforeMs)
+    return nowMs >= notBeforeMs && fetches.size < FETCHES_MAX && !session.acknowledger.isBacklogged
+  }
+
+  #send(
+    leader: Leader,
+    target: FetchTarget,
+    maxRecords: number,
+    maxWaitMs: number,
+    abandoned = this.#parts.gate.filter,
+  ): Fetch {
+    const { client, clock, wake, wakeAt, fail } = this.#context
+    const { groupId, memberId } = this.#parts.membership.member
+    const fetch = {
+      target,
+      maxRecords,
+      maxWaitMs,
+      abandoned,
+      sentAtMs: clock.monotonicMs(),
+      reservedSlots: maxRecords,
+      turn: null,
+    }
+    const { requestTimeoutMs } = client.settings
+    const marginMs = Math.floor(requestTimeoutMs / 2)
+    const extraWaitMs = Math.min(leader.extraWait.atLeast(marginMs), SHARE_FETCH_EXTRA_WAIT_MAX_MS)
+    const request = {
+      groupId,
+      memberId,
+      topics: target.topics,
+      maxRecords,
+      maxBytes: FETCH_MAX_BYTES,
+      abandoned,
+      extraWaitMs,
+      priority: target.priority || undefined,
+    }
+    leader.fetches.add(fetch)
+    if (maxRecords > 0) wakeAt(fetch.sentAtMs + maxWaitMs + RESERVATION_MS)
+    const { connection } = leader.session
+    const timeoutMs = maxWaitMs + Math.max(requestTimeoutMs, extraWaitMs + marginMs)
+    client.connections.longPolls
+      .send(connection, {
+        lane: leader.hasMore || maxWaitMs === 0 ? 'backlog' : 'idle-worker',
+        maxWaitMs,
+        isWanted: () => !this.#isClosed,
+        send: (waitMs) => connection.request(shareFetch, { ...request, maxWaitMs: waitMs }, { timeoutMs }),
+      })
+      .then(
+        (response) => this.#handleResponse(leader, fetch, response),
+        (thrown: unknown) => {
+          leader.fetches.delete(fetch)
+          this.#recordFailure(leader, partitionsOf(target), toVltavaError(thrown), fetch.sentAtMs + maxWaitMs)
+        },
+      )
+      .then(wake, fail)
+    return fetch
+  }
+
+  #handleResponse(
+    leader: Leader,
+    fetch: Fetch,
+    response: ReceivedMessage<ResponseOf<typeof shareFetch>>,
+  ): void {
+    const { body, payload } = response
+    const { partitions } = this.#parts
+    const { session } = leader
+    const { target, maxRecords, maxWaitMs, sentAtMs } = fetch
+    leader.fetches.delete(fetch)
+    leader.extraWait.recordSince(sentAtMs + maxWaitMs)
+    // A fetch that a quota delayed may have opened the session again.
+    if (this.#isClosed && payload.length > 0) session.close().catch(this.#context.fail)
+    if (this.#isClosed || !session.connection.isOpen) return
+    const nowMs = this.#context.clock.monotonicMs()
+    const failed = new Set<QueuePartition>()
+    const { supportsDelays = false } = body
+    let position = 0
+    let recordCount = 0
+    for (const result of body.partitions) {
+      const batches = payload.subarray(position, position + result.batchesBytes)
+      position += result.batchesBytes
+      const partition = target.partitions.get(result.topicId)?.get(result.partition)
+      // The locks of a deposed leader are worthless.
+      if (partition?.leader !== session.brokerId) continue
+      try {
+        if (result.error !== null) throw fromWireError(result.error)
+        const deliveries = session.hold(partition, result, { batches, sentAtMs, nowMs, supportsDelays })
+        recordCount += deliveries.length
+        this.#offer(fetch, deliveries)
+      } catch (thrown) {
+        if (!(thrown instanceof VltavaError)) throw thrown
+        failed.add(partition)
+        this.#recordFailure(leader, [partition], thrown, sentAtMs + maxWaitMs)
+      }
+    }
+    fetch.turn?.settle(recordCount)
+    if (target.needsProbe) partitions.recordProbe(target, failed, body.hasMore)
+    if (body.hasMore || target.key === leader.targetKey) leader.hasMore = body.hasMore
+    leader.hasBacklog = leader.hasMore && (leader.hasBacklog || (maxRecords > 0 && maxWaitMs === 0))
+    if (body.hasLastAttempts || target.key === leader.targetKey)
+      leader.hasLastAttempts = body.hasLastAttempts ?? false
+    if (target.key === leader.targetKey) leader.blockage = toWait(body, target, nowMs)
+    // A fetch that finds a leader drained is followed by a watch, which must not miss the next record.
+    const isInVain = body.hasMore || fetch.abandoned === 'last-attempt' ? maxRecords > 0 : maxWaitMs > 0
+    if (isInVain && payload.length === 0 && nowMs - sentAtMs < PARKED_WAIT_MS)
+      leader.notBeforeMs = nowMs + emptyResponsePauseMs(response, nowMs - sentAtMs)
+  }
+
+  #offer(fetch: Fetch, deliveries: readonly Delivery[]): void {
+    const { pool, gate } = this.#parts
+    if (this.#lastAttempt?.fetch === fetch) {
+      this.#lastAttempt.delivery ??= deliveries[0]
+      pool.offer(deliveries, () => true)
+      return
+    }
+    if (fetch.abandoned !== 'none')
+      for (const delivery of deliveries) delivery.mayBeAbandoned = delivery.attempt > 1
+    // A late response must leave the slot that a last attempt has reserved.
+    const last = this.#lastAttempt
+    const keptSlots = last?.leader.fetches.has(last.fetch) ? 1 : 0
+    pool.offer(deliveries, ({ mayBeAbandoned }) => gate.admits(mayBeAbandoned) && pool.freeSlots > keptSlots)
+  }
+
+  #recordFailure(
+    { session }: Leader,
+    failed: readonly QueuePartition[],
+    error: VltavaError,
+    dueMs: number,
+  ): void {
+    if (this.#isClosed) return
+    // The coordinator may have dropped the group or its subscription during an outage.
+    if (error.code === 'GROUP_ID_NOT_FOUND') this.#parts.membership.heartbeatNow()
+    this.#parts.partitions.recordFailure(failed, session.brokerId, error, dueMs)
+  }
+}
+
+/** A broker that owes the response to a fetch without a reservation gets no more. */
+function isLate(fetches: readonly Fetch[]): boolean {
+  return fetches.some(
+    ({ maxRecords, reservedSlots, maxWaitMs }) => maxRecords > 0 && reservedSlots === 0 && maxWaitMs === 0,
+  )
+}
+
+function canAcquire(fetches: readonly Fetch[]): boolean {
+  return fetches.filter(({ maxRecords }) => maxRecords > 0).length < ACQUIRING_FETCHES_MAX
+}
+
+function toWait(
+  { blockage }: ResponseOf<typeof shareFetch>,
+  target: FetchTarget,
+  nowMs: number,
+): Wait | null {
+  const partition = blockage && target.partitions.get(blockage.topicId)?.get(blockage.partition)
+  if (blockage === undefined || partition === undefined) return null
+  const detail = `The worker gets none of the records that wait in ${describePartition(partition)}. ${blockage.detail}`
+  return { reason: 'partition', sinceMs: nowMs - blockage.forMs, detail }
+}

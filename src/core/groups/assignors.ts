@@ -1,0 +1,195 @@
+// Computes the target assignment. Priorities: balance, then rack locality, then stickiness. Given its own result, an assignor
+// returns it unchanged, so a new coordinator moves no partition even though the target is not stored.
+//
+// `uniform` balances across all partitions. `range` balances each topic, and gives one member the same partition index of all
+// topics with equal subscribers and partition counts (co-partitioning).
+import type { AssignorName } from '../../model/group-names.ts'
+import type { PartitionKey, TopicName } from '../../model/ids.ts'
+import type { PartitionInfo, TopicCatalog, TopicInfo } from './context.ts'
+
+export interface Subscriber {
+  readonly memberId: string
+  readonly rack: string | null
+  /** The subscribed topics, without duplicates. */
+  readonly topics: readonly TopicName[]
+}
+
+/** The id of the member that should own each partition. */
+export type TargetAssignment = ReadonlyMap<PartitionKey, string>
+
+interface CandidateMember {
+  readonly member: Subscriber
+  /** How many more sets of co-assigned partitions the member gets from the topics of this pool. */
+  partitionSetsToReceive: number
+  /** How many sets of co-assigned partitions the member has in total, across all topics that are balanced together. */
+  readonly load: { units: number }
+}
+
+/** Partitions that go to the same member. */
+interface CoAssignedPartitions {
+  readonly partitions: readonly PartitionInfo[]
+  /** The racks that have a replica of every partition in this set. */
+  readonly racks: readonly string[]
+  readonly previousOwner: CandidateMember | undefined
+}
+
+/** Partitions of the topics that have the same subscribers. */
+interface SameSubscribersTopicPool {
+  readonly candidates: readonly CandidateMember[]
+  readonly units: readonly CoAssignedPartitions[]
+}
+
+export interface AssignorInput {
+  readonly members: readonly Subscriber[]
+  readonly catalog: TopicCatalog
+  readonly previous: TargetAssignment
+}
+
+export function assign(assignor: AssignorName, input: AssignorInput): Map<PartitionKey, string> {
+  const pools = poolTopicsBySubscribers(assignor, input)
+  balanceMemberLoads(pools)
+  const target = new Map<PartitionKey, string>()
+  for (const pool of pools) assignPoolPartitions(pool, target)
+  return target
+}
+
+function poolTopicsBySubscribers(
+  assignor: AssignorName,
+  { members, catalog, previous }: AssignorInput,
+): readonly SameSubscribersTopicPool[] {
+  // Members with the same pattern share one array of topics, so a thousand of them cost as much here as one.
+  const membersByTopicList = new Map<readonly TopicName[], number[]>()
+  for (const [i, { topics }] of members.entries()) getOrAdd(membersByTopicList, topics).push(i)
+  // For each topic, the first member of each list that has it.
+  const subscribers = new Map<TopicName, number[]>()
+  for (const [topics, [first]] of membersByTopicList)
+    for (const name of topics) getOrAdd(subscribers, name).push(first!)
+  const similarTopics = new Map<string, TopicInfo[]>()
+  for (const [name, indexes] of subscribers) {
+    const topic = catalog.byName(name)
+    if (topic === null) continue
+    const poolKey = `${assignor === 'range' ? topic.partitions.length : ''}:${indexes.join()}`
+    getOrAdd(similarTopics, poolKey).push(topic)
+  }
+  const loads = members.map(() => ({ units: 0 }))
+  return Array.from(similarTopics.values(), (topics) => {
+    const indexes = subscribers
+      .get(topics[0]!.name)!
+      .flatMap((first) => membersByTopicList.get(members[first]!.topics)!)
+    const candidates = indexes
+      .sort((a, b) => a - b)
+      .map(
+        (i): CandidateMember => ({
+          member: members[i]!,
+          partitionSetsToReceive: 0,
+          load: assignor === 'range' ? { units: 0 } : loads[i]!,
+        }),
+      )
+    const byMemberId = new Map<string | undefined, CandidateMember>(
+      candidates.map((candidate) => [candidate.member.memberId, candidate]),
+    )
+    const units = groupCoAssignedPartitions(assignor, topics).map((partitions): CoAssignedPartitions => {
+      let { racks } = partitions[0]!
+      let previousOwner: CandidateMember | undefined
+      for (const partition of partitions) {
+        previousOwner ??= byMemberId.get(previous.get(partition.key))
+        if (partition.racks !== racks) racks = racks.filter((rack) => partition.racks.includes(rack))
+      }
+      return { partitions, racks, previousOwner }
+    })
+    return { candidates, units }
+  })
+}
+
+/** Splits partitions into sets that go to one member, ordered by partition index so that consecutive sets span all topics. */
+function groupCoAssignedPartitions(
+  assignor: AssignorName,
+  topics: readonly TopicInfo[],
+): readonly PartitionInfo[][] {
+  const units: PartitionInfo[][] = []
+  for (let index = 0, left = topics; left.length > 0; index++) {
+    if (assignor === 'range') units.push(left.map(({ partitions }) => partitions[index]!))
+    else for (const { partitions } of left) units.push([partitions[index]!])
+    left = left.filter(({ partitions }) => partitions.length > index + 1)
+  }
+  return units
+}
+
+function balanceMemberLoads(pools: readonly SameSubscribersTopicPool[]): void {
+  for (const { units } of pools)
+    for (const { previousOwner } of units)
+      if (previousOwner !== undefined) addPartitionSetsToReceive(previousOwner, 1)
+  // Count each unowned partition set towards the least loaded member, starting with the topics that have the fewest subscribers.
+  for (const { units, candidates } of pools.toSorted((a, b) => a.candidates.length - b.candidates.length))
+    for (const { previousOwner } of units)
+      if (previousOwner === undefined) addPartitionSetsToReceive(leastLoaded(candidates), 1)
+  // Even out the members' shares of partitions. Terminates because each move lowers the sum of the squared loads.
+  for (let hasMoved = true; hasMoved; ) {
+    hasMoved = false
+    for (const { candidates } of pools) while (shiftLoadToLeastLoaded(candidates)) hasMoved = true
+  }
+}
+
+function shiftLoadToLeastLoaded(candidates: readonly CandidateMember[]): boolean {
+  const to = leastLoaded(candidates)
+  let from = to
+  for (const candidate of candidates)
+    if (candidate.partitionSetsToReceive > 0 && candidate.load.units > from.load.units) from = candidate
+  if (from.load.units - to.load.units < 2) return false
+  addPartitionSetsToReceive(from, -1)
+  addPartitionSetsToReceive(to, 1)
+  return true
+}
+
+function leastLoaded(candidates: readonly CandidateMember[]): CandidateMember {
+  return candidates.reduce((best, candidate) => (candidate.load.units < best.load.units ? candidate : best))
+}
+
+function addPartitionSetsToReceive(candidate: CandidateMember, units: number): void {
+  candidate.partitionSetsToReceive += units
+  candidate.load.units += units
+}
+
+function assignPoolPartitions(
+  { candidates, units }: SameSubscribersTopicPool,
+  target: Map<PartitionKey, string>,
+): void {
+  const inRack = new Map<string | null, CandidateMember[]>()
+  for (const { racks } of units) for (const rack of racks) getOrAdd(inRack, rack)
+  const all = candidates.toReversed()
+  for (const candidate of all) inRack.get(candidate.member.rack)?.push(candidate)
+  // If the member's rack holds no replica at all, every partition counts as rack-local for it.
+  const isRackLocal = ({ member: { rack } }: CandidateMember, racks: readonly string[]): boolean =>
+    rack === null || !inRack.has(rack) || racks.includes(rack)
+  const choices: readonly ((unit: CoAssignedPartitions) => CandidateMember | undefined)[] = [
+    ({ previousOwner, racks }) =>
+      previousOwner !== undefined && isRackLocal(previousOwner, racks) ? previousOwner : undefined,
+    ({ racks }) =>
+      racks
+        .map((rack) => nextMemberWithCapacity(inRack.get(rack)!))
+        .find((candidate) => candidate !== undefined),
+    ({ previousOwner }) => previousOwner,
+    () => nextMemberWithCapacity(all),
+  ]
+  let left = units
+  for (const choose of choices) {
+    left = left.filter((unit) => {
+      const candidate = choose(unit)
+      if (candidate === undefined || candidate.partitionSetsToReceive === 0) return true
+      candidate.partitionSetsToReceive--
+      for (const { key } of unit.partitions) target.set(key, candidate.member.memberId)
+      return false
+    })
+  }
+}
+
+/** Pops members that have their full share of partitions, and returns the first that does not. */
+function nextMemberWithCapacity(stack: CandidateMember[]): CandidateMember | undefined {
+  while (stack.at(-1)?.partitionSetsToReceive === 0) stack.pop()
+  return stack.at(-1)
+}
+
+function getOrAdd<K, V>(lists: Map<K, V[]>, key: K): V[] {
+  if (!lists.has(key)) lists.set(key, [])
+  return lists.get(key)!
+}

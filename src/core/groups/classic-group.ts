@@ -1,0 +1,583 @@
+// Kafka's classic group protocol: all members join, the leader assigns, and each gets its assignment through SyncGroup.
+// Invariant: a generation is committed before any member receives its assignment. So a new coordinator resumes from the last
+// stored generation, and members that were ahead of it own nothing new and rejoin.
+import { VltavaError } from '../../model/errors.ts'
+import type { GroupState } from '../../model/group-names.ts'
+import type { TopicName } from '../../model/ids.ts'
+import { MEMBERS_PER_GROUP_MAX, RACK_MAX_CHARACTERS, TOPICS_PER_GROUP_MAX } from '../../model/limits.ts'
+import {
+  areSameProtocols,
+  checkGroupBytes,
+  memberInfoBytes,
+  parseAssignment,
+  parseSubscription,
+  selectProtocol,
+  storedMemberBytes,
+} from './classic-members.ts'
+import type {
+  JoinOrSyncReply,
+  JoinRequest,
+  JoinResult,
+  MemberGeneration,
+  MemberIdentity,
+  Protocol,
+  RemovalResults,
+  RequestId,
+  SyncRequest,
+  SyncResult,
+} from './classic-requests.ts'
+import type { CoordinatorContext, TopicCatalog } from './context.ts'
+import type { ClassicGeneration, ClassicMemberInfo, GenerationMember } from './group-records.ts'
+import { groupFullError } from './group-size.ts'
+import type { MemberView } from './group-view.ts'
+import { BUFFER_OVERHEAD_BYTES, HEAP_BYTES_PER_MEMBER } from './memory-sizes.ts'
+
+export type ClassicPhase = 'empty' | 'joining' | 'syncing' | 'stable'
+
+interface Member {
+  readonly info: ClassicMemberInfo
+  readonly protocols: readonly Protocol[]
+  /** The member's size in the stored generation record, with its largest protocol metadata and without its assignment. */
+  readonly storedSizeBytes: number
+  assignment: Uint8Array
+  /** A member cannot heartbeat while this JoinGroup or SyncGroup is pending. */
+  pendingRequestId: RequestId | null
+  /** Whether the member has not been in any generation yet, and so owns no partitions. */
+  isNew: boolean
+  isConnected: boolean
+  sessionDeadlineMs: number
+  syncDeadlineMs: number
+}
+
+const NEVER = Number.POSITIVE_INFINITY
+
+export class ClassicGroup {
+  readonly #groupId: string
+  readonly #members = new Map<string, Member>()
+  /** Expiry time of each member id issued with MEMBER_ID_REQUIRED and not used yet. */
+  readonly #pendingMemberIdExpiryMs = new Map<string, number>()
+  #storedGeneration: ClassicGeneration | null
+  #phase: ClassicPhase
+  #generation: number
+  #protocolType: string
+  #protocol: string
+  #leaderId: string
+  #joinDeadlineMs = NEVER
+  #initialDelayEndMs: number | null = null
+
+  /** `storedGeneration` is null for a new group. Stored members get a full session timeout to find this coordinator. */
+  constructor(groupId: string, storedGeneration: ClassicGeneration | null, ctx: CoordinatorContext) {
+    this.#groupId = groupId
+    this.#storedGeneration = storedGeneration
+    this.#generation = storedGeneration?.generation ?? 0
+    this.#protocolType = storedGeneration?.protocolType ?? ''
+    this.#protocol = storedGeneration?.protocol ?? ''
+    this.#leaderId = storedGeneration?.leaderId ?? ''
+    for (const { subscription, assignment, ...info } of storedGeneration?.members ?? []) {
+      const member = newMember(info, [{ name: this.#protocol, metadata: subscription }], ctx)
+      this.#members.set(info.memberId, { ...member, assignment, isNew: false, isConnected: false })
+    }
+    this.#phase = this.size === 0 ? 'empty' : 'stable'
+    // The limit was lowered. Members commit their offsets and rejoin, and the last ones to do so are refused.
+    if (this.size > ctx.settings.classicMembersMax) this.#rebalance(ctx)
+  }
+
+  get size(): number {
+    return this.#members.size
+  }
+
+  get memoryBytes(): number {
+    let bytes = 0
+    for (const { protocols, assignment } of this.#members.values()) {
+      bytes += HEAP_BYTES_PER_MEMBER + BUFFER_OVERHEAD_BYTES + assignment.length
+      for (const { metadata } of protocols) bytes += BUFFER_OVERHEAD_BYTES + metadata.length
+    }
+    return bytes
+  }
+
+  get phase(): ClassicPhase {
+    return this.#phase
+  }
+
+  get state(): GroupState {
+    return this.#phase === 'empty' || this.#phase === 'stable' ? this.#phase : 'reconciling'
+  }
+
+  get epoch(): number {
+    return this.#generation
+  }
+
+  get protocolType(): string {
+    return this.#protocolType
+  }
+
+  get assignor(): string {
+    return this.#protocol
+  }
+
+  /** When the last generation was stored (wall clock). */
+  get changedAtMs(): number {
+    return this.#storedGeneration?.changedAtMs ?? 0
+  }
+
+  /** The subscribed topics; null if a subscription cannot be parsed. */
+  get topics(): ReadonlySet<TopicName> | null {
+    const subscribed = this.#memberList.map((member) => this.#memberTopics(member))
+    return subscribed.every((topics) => topics !== undefined) ? new Set(subscribed.flat()) : null
+  }
+
+  get storedMembers(): readonly GenerationMember[] {
+    return this.#memberList.map((member) => this.#toGenerationMember(member))
+  }
+
+  has(memberId: string): boolean {
+    return this.#members.has(memberId)
+  }
+
+  includes(identity: MemberIdentity): boolean {
+    return this.has(identity.memberId) || this.#findStaticMember(identity) !== undefined
+  }
+
+  nextExpiryMs(): number {
+    return Math.min(
+      this.#joinDeadlineMs,
+      this.#initialDelayEndMs ?? NEVER,
+      ...this.#memberList.map(memberExpiryMs),
+    )
+  }
+
+  join(request: JoinRequest, pendingRequestId: RequestId, ctx: CoordinatorContext): void {
+    const { info, protocols, isMemberIdGenerated } = request
+    checkSessionTimeout(info, ctx)
+    const previous = this.#findMemberToReplace(request, ctx)
+    const member: Member = { ...newMember(info, protocols, ctx), pendingRequestId }
+    const full = this.#fullError(previous, ctx)
+    if (full !== null) {
+      if (previous === undefined) throw full
+      respond(member, full, ctx)
+      this.#remove(previous, 'the group exceeds group.max.size', ctx)
+      this.#rebalance(ctx)
+      return
+    }
+    const protocol = this.#checkJoinAndPickProtocol(request, member, previous)
+    const isTakeover = isMemberIdGenerated && info.instanceId !== null
+    const skipsRebalance =
+      previous !== undefined &&
+      protocol === this.#protocol &&
+      this.#canRejoinWithoutRebalance(previous, member)
+    if (isTakeover) this.#storeStaticRejoin(member, skipsRebalance, ctx)
+    this.#protocolType = request.protocolType
+    if (this.#storedGeneration === null) this.#storeGeneration([], ctx)
+    if (isMemberIdGenerated && !isTakeover && request.supportsMemberIdRequired) {
+      this.#addPendingMemberId(member, ctx)
+      return
+    }
+    const leaderId = this.#leaderId
+    if (previous !== undefined) this.#replaceMember(previous, member, ctx)
+    this.#pendingMemberIdExpiryMs.delete(info.memberId)
+    if (!skipsRebalance) this.#prepareRebalance(ctx)
+    this.#members.set(info.memberId, member)
+    if (!skipsRebalance) this.#onJoin(member, ctx)
+    else if (!isTakeover) respond(member, this.#joinResult(member), ctx)
+    else if (request.canSkipAssignment)
+      respond(member, { ...this.#joinResult(member), skipAssignment: this.#isLeader(member) }, ctx)
+    // Clients before KIP-814 get the previous leader id, so that they do not compute an assignment that would be ignored.
+    else respond(member, { ...this.#joinResult(member), leaderId, members: [] }, ctx)
+  }
+
+  sync(request: SyncRequest, pendingRequestId: RequestId, ctx: CoordinatorContext): void {
+    const member = this.#validateMember(request)
+    if (this.#phase === 'joining') throw this.#rebalanceError()
+    if (
+      (request.protocolType ?? this.#protocolType) !== this.#protocolType ||
+      (request.protocol ?? this.#protocol) !== this.#protocol
+    )
+      throw this.#protocolError(`uses the protocol ${this.#protocol} of type ${this.#protocolType}`)
+    if (this.#phase === 'syncing' && this.#isLeader(member)) this.#applyLeaderAssignments(request, ctx)
+    if (member.pendingRequestId !== null) respond(member, this.#rebalanceError(), ctx)
+    member.pendingRequestId = pendingRequestId
+    member.syncDeadlineMs = NEVER
+    if (this.#phase === 'stable') respond(member, this.#syncResult(member), ctx)
+  }
+
+  /** Returns whether the member must rejoin. */
+  heartbeat(request: MemberGeneration, ctx: CoordinatorContext): boolean {
+    const member = this.#validateMember(request)
+    member.isConnected = true
+    renewSession(member, ctx)
+    return this.#phase === 'joining'
+  }
+
+  /** Offset commits are allowed during the join phase, because members commit before they rejoin. They count as heartbeats. */
+  validateCommit(request: MemberGeneration, ctx: CoordinatorContext): void {
+    const member = this.#validateMember(request)
+    if (this.#phase === 'syncing') throw this.#rebalanceError()
+    renewSession(member, ctx)
+  }
+
+  /** As in Kafka, it is allowed in every phase, and is no heartbeat: it comes from the member's producer. */
+  validateTransactionalCommit(request: MemberGeneration): void {
+    this.#validateMember(request)
+  }
+
+  /** Admin clients identify a static member by its instance id and an empty member id. */
+  leave(identities: readonly MemberIdentity[], ctx: CoordinatorContext): RemovalResults {
+    const { size } = this
+    const outcomes = identities.map((identity) => {
+      if (this.#pendingMemberIdExpiryMs.delete(identity.memberId)) return null
+      const found =
+        (identity.memberId === '' ? this.#findStaticMember(identity) : undefined) ?? this.#find(identity)
+      if (found instanceof VltavaError) return found
+      this.#remove(found, 'it left', ctx)
+      return null
+    })
+    if (this.size < size) this.#rebalance(ctx)
+    return outcomes
+  }
+
+  /** Kafka clients keep consuming after a disconnect, so only members that own no partitions yet are removed. */
+  onDisconnect(memberId: string, ctx: CoordinatorContext): void {
+    const member = this.#members.get(memberId)
+    if (member === undefined) return
+    member.isConnected = false
+    if (!member.isNew) return
+    this.#remove(member, 'its connection closed while it joined', ctx)
+    this.#rebalance(ctx)
+  }
+
+  expire(ctx: CoordinatorContext): void {
+    const { size } = this
+    const { nowMs } = ctx
+    for (const member of this.#memberList) {
+      if (member.pendingRequestId !== null) continue
+      if (member.sessionDeadlineMs <= nowMs) this.#remove(member, 'it sent no heartbeat', ctx)
+      else if (member.syncDeadlineMs <= nowMs)
+        this.#remove(member, 'it did not fetch its assignment in time', ctx)
+      else if (this.#joinDeadlineMs <= nowMs && member.info.instanceId === null)
+        this.#remove(member, 'it did not join again in time', ctx)
+    }
+    if (this.size > 0 && this.#joinDeadlineMs <= nowMs) this.#completeJoin(ctx)
+    else if (this.size < size || this.#phase === 'joining') this.#rebalance(ctx)
+  }
+
+  memberViews(catalog: TopicCatalog): readonly MemberView[] {
+    return this.#memberList.map((member) => {
+      const { memberId, instanceId, clientId, host, subscription, assignment } =
+        this.#toGenerationMember(member)
+      const { topics = [], rack = null } = parseSubscription(this.#protocolType, subscription) ?? {}
+      return {
+        memberId,
+        memberEpoch: member.isNew ? 0 : this.#generation,
+        instanceId,
+        clientId,
+        host,
+        rack: rack?.slice(0, RACK_MAX_CHARACTERS) ?? null,
+        topics: topics.slice(0, TOPICS_PER_GROUP_MAX),
+        isConnected: member.isConnected,
+        assignedAtMs: this.changedAtMs,
+        assignment: parseAssignment(this.#protocolType, assignment, catalog),
+      }
+    })
+  }
+
+  get #memberList(): readonly Member[] {
+    return [...this.#members.values()]
+  }
+
+  /** The existing member that a JoinGroup replaces: the same member id, or a static member's previous process. */
+  #findMemberToReplace(
+    { info, isMemberIdGenerated }: JoinRequest,
+    { nowMs }: CoordinatorContext,
+  ): Member | undefined {
+    if (isMemberIdGenerated) return this.#findStaticMember(info)
+    if (info.instanceId === null && nowMs < (this.#pendingMemberIdExpiryMs.get(info.memberId) ?? nowMs))
+      return undefined
+    const found = this.#find(info)
+    if (found instanceof VltavaError) throw found
+    if (found.info.instanceId !== info.instanceId) throw unknownMemberError(this.#groupId)
+    return found
+  }
+
+  /** As in Kafka, only members that have rejoined count during the join phase, so that an oversized group can shrink. */
+  #fullError(previous: Member | undefined, { settings }: CoordinatorContext): VltavaError | null {
+    const others = this.#memberList.filter((other) => other !== previous)
+    const rejoined = others.filter(({ pendingRequestId }) => pendingRequestId !== null)
+    const { length } = this.#phase === 'joining' && others.length < MEMBERS_PER_GROUP_MAX ? rejoined : others
+    if (previous !== undefined && this.#phase !== 'joining') return null
+    return groupFullError(this.#groupId, length, {
+      name: 'group.max.size',
+      membersMax: settings.classicMembersMax,
+    })
+  }
+
+  /** Throws if the member cannot join this group. Returns the protocol that the group would select with this member. */
+  #checkJoinAndPickProtocol(
+    { protocolType }: JoinRequest,
+    member: Member,
+    previous: Member | undefined,
+  ): string {
+    const others = this.#memberList.filter((other) => other !== previous)
+    if (protocolType === '' || member.protocols.length === 0)
+      throw this.#protocolError('needs a protocol type and a protocol')
+    if (this.size > 0 && protocolType !== this.#protocolType)
+      throw this.#protocolError(`has the protocol type ${this.#protocolType}, not ${protocolType}`)
+    const members = [...others, member]
+    checkGroupBytes(
+      this.#groupId,
+      members.map(({ storedSizeBytes }) => storedSizeBytes),
+    )
+    const protocol = selectProtocol(members, this.#protocol)
+    if (protocol !== null) return protocol
+    const offered = member.protocols.map(({ name }) => name).join(', ')
+    throw this.#protocolError(
+      `assigns with ${selectProtocol(others, this.#protocol)}, but a member offers only ${offered}`,
+    )
+  }
+
+  #canRejoinWithoutRebalance(previous: Member, member: Member): boolean {
+    // A restarted static member reports no owned partitions, so compare only its subscribed topics, not all its metadata.
+    if (previous.info.memberId !== member.info.memberId)
+      return (
+        this.#phase === 'stable' &&
+        this.#memberTopics(previous)?.join() === this.#memberTopics(member)?.join()
+      )
+    // A stable group's leader rejoins when it sees new partitions, so its rejoin always triggers a rebalance.
+    const isRepeated = this.#phase === 'syncing' || (this.#phase === 'stable' && !this.#isLeader(previous))
+    return isRepeated && areSameProtocols(previous.protocols, member.protocols)
+  }
+
+  /** Persists a restarted static member's new member id at once, or the next coordinator would fence it. */
+  #storeStaticRejoin(member: Member, skipsRebalance: boolean, ctx: CoordinatorContext): void {
+    const stored = this.#storedGeneration
+    const former = stored?.members.find(({ instanceId }) => instanceId === member.info.instanceId)
+    if (stored === null || former === undefined) return
+    const { subscription } = skipsRebalance ? this.#toGenerationMember(member) : former
+    const members = stored.members.map((each) =>
+      each === former ? { ...former, ...member.info, subscription } : each,
+    )
+    const leaderId = stored.leaderId === former.memberId ? member.info.memberId : stored.leaderId
+    this.#writeGenerationRecord({ ...stored, leaderId, members }, ctx)
+  }
+
+  /** Responds with MEMBER_ID_REQUIRED. Unlike in Kafka, rebalances do not wait for the client to rejoin with the id. */
+  #addPendingMemberId(member: Member, ctx: CoordinatorContext): void {
+    for (const [memberId, endMs] of this.#pendingMemberIdExpiryMs)
+      if (endMs <= ctx.nowMs || this.#pendingMemberIdExpiryMs.size >= MEMBERS_PER_GROUP_MAX)
+        this.#pendingMemberIdExpiryMs.delete(memberId)
+    this.#pendingMemberIdExpiryMs.set(member.info.memberId, member.sessionDeadlineMs)
+    respond(member, new VltavaError('MEMBER_ID_REQUIRED'), ctx)
+  }
+
+  #replaceMember(previous: Member, member: Member, ctx: CoordinatorContext): void {
+    const { memberId } = member.info
+    const isSame = previous.info.memberId === memberId
+    member.assignment = previous.assignment
+    member.isNew = previous.isNew
+    if (this.#isLeader(previous)) this.#leaderId = memberId
+    if (previous.pendingRequestId !== null)
+      respond(previous, isSame ? this.#rebalanceError() : this.#fencedError(member), ctx)
+    if (isSame) member.syncDeadlineMs = previous.syncDeadlineMs
+    else this.#remove(previous, `member ${memberId} took over its instance id`, ctx)
+  }
+
+  #remove(member: Member, reason: string, ctx: CoordinatorContext): void {
+    const { memberId } = member.info
+    if (member.pendingRequestId !== null) respond(member, unknownMemberError(this.#groupId), ctx)
+    this.#members.delete(memberId)
+    ctx.removed.push({ memberId, reason })
+  }
+
+  #prepareRebalance(ctx: CoordinatorContext): void {
+    if (this.#phase === 'joining') return
+    if (this.#phase === 'empty') this.#initialDelayEndMs = ctx.nowMs
+    this.#phase = 'joining'
+    for (const member of this.#members.values()) {
+      member.syncDeadlineMs = NEVER
+      if (member.pendingRequestId !== null) respond(member, this.#rebalanceError(), ctx)
+    }
+  }
+
+  #onJoin(member: Member, ctx: CoordinatorContext): void {
+    member.syncDeadlineMs = NEVER
+    if (this.#initialDelayEndMs !== null)
+      this.#initialDelayEndMs = ctx.nowMs + ctx.settings.initialRebalanceDelayMs
+    this.#rebalance(ctx)
+  }
+
+  #rebalance(ctx: CoordinatorContext): void {
+    this.#prepareRebalance(ctx)
+    if (this.#joinDeadlineMs === NEVER) this.#joinDeadlineMs = this.#rebalanceDeadlineMs(ctx)
+    const isDelayed = this.size > 0 && ctx.nowMs < (this.#initialDelayEndMs ?? ctx.nowMs)
+    if (!isDelayed && this.#memberList.every(({ pendingRequestId }) => pendingRequestId !== null))
+      this.#completeJoin(ctx)
+  }
+
+  /** Static members that have not rejoined stay in the generation, but cannot be its leader. */
+  #completeJoin(ctx: CoordinatorContext): void {
+    const all = this.#memberList
+    const joined = all.filter(({ pendingRequestId }) => pendingRequestId !== null)
+    const endMs = this.#rebalanceDeadlineMs(ctx)
+    if (joined.length === 0 && all.length > 0) {
+      this.#joinDeadlineMs = endMs
+      return
+    }
+    this.#joinDeadlineMs = NEVER
+    this.#initialDelayEndMs = null
+    this.#generation++
+    this.#protocol = selectProtocol(all, this.#protocol) ?? ''
+    this.#leaderId = (joined.find((member) => this.#isLeader(member)) ?? joined[0])?.info.memberId ?? ''
+    this.#phase = all.length === 0 ? 'empty' : 'syncing'
+    if (all.length === 0) this.#storeGeneration([], ctx)
+    for (const member of joined) {
+      member.isNew = false
+      member.syncDeadlineMs = endMs
+      respond(member, this.#joinResult(member), ctx)
+    }
+  }
+
+  #rebalanceDeadlineMs({ nowMs }: CoordinatorContext): number {
+    return nowMs + Math.max(1, ...this.#memberList.map(({ info }) => info.rebalanceTimeoutMs))
+  }
+
+  #applyLeaderAssignments({ assignments }: SyncRequest, ctx: CoordinatorContext): void {
+    const members = this.storedMembers.map((entry) => ({
+      ...entry,
+      assignment: assignments.get(entry.memberId) ?? new Uint8Array(),
+    }))
+    this.#storeGeneration(members, ctx)
+    this.#phase = 'stable'
+    for (const [i, member] of this.#memberList.entries()) {
+      member.assignment = members[i]!.assignment
+      respond(member, this.#syncResult(member), ctx)
+    }
+  }
+
+  #storeGeneration(members: readonly GenerationMember[], ctx: CoordinatorContext): void {
+    const { protocolType, epoch: generation } = this
+    const protocol = this.#protocol || null
+    const leaderId = this.#leaderId || null
+    const value = { protocolType, generation, protocol, leaderId, changedAtMs: ctx.wallMs, members }
+    this.#writeGenerationRecord(value, ctx)
+  }
+
+  #writeGenerationRecord(value: ClassicGeneration, { records }: CoordinatorContext): void {
+    checkGroupBytes(this.#groupId, value.members.map(storedMemberBytes))
+    this.#storedGeneration = value
+    records.push({ type: 'classic', groupId: this.#groupId, value })
+  }
+
+  #toGenerationMember({ info, protocols, assignment }: Member): GenerationMember {
+    const { metadata } = protocols.find(({ name }) => name === this.#protocol) ?? protocols[0]!
+    return { ...info, subscription: metadata, assignment }
+  }
+
+  #memberTopics(member: Member): readonly TopicName[] | undefined {
+    return parseSubscription(this.#protocolType, this.#toGenerationMember(member).subscription)?.topics
+  }
+
+  #isLeader({ info }: Member): boolean {
+    return info.memberId === this.#leaderId
+  }
+
+  #joinResult(member: Member): JoinResult {
+    const { epoch: generation, assignor: protocol } = this
+    const members = this.#isLeader(member) ? this.storedMembers : []
+    return { generation, protocol, leaderId: this.#leaderId, skipAssignment: false, members }
+  }
+
+  #syncResult({ assignment }: Member): SyncResult {
+    return { protocolType: this.#protocolType, protocol: this.#protocol, assignment }
+  }
+
+  #findStaticMember({ instanceId }: MemberIdentity): Member | undefined {
+    return instanceId === null
+      ? undefined
+      : this.#memberList.find(({ info }) => info.instanceId === instanceId)
+  }
+
+  /** The instance id is checked only if given, since older request versions lack it. */
+  #find(identity: MemberIdentity): Member | VltavaError {
+    const member = this.#members.get(identity.memberId)
+    if (
+      member !== undefined &&
+      (identity.instanceId === null || identity.instanceId === member.info.instanceId)
+    )
+      return member
+    const owner = this.#findStaticMember(identity)
+    return owner === undefined ? unknownMemberError(this.#groupId) : this.#fencedError(owner)
+  }
+
+  #validateMember(request: MemberGeneration): Member {
+    const found = this.#find(request)
+    if (found instanceof VltavaError) throw found
+    if (request.generation === this.#generation) return found
+    const detail = `Group ${this.#groupId} is in generation ${this.#generation}, not ${request.generation}. Drop all partitions and join again.`
+    throw new VltavaError('ILLEGAL_GENERATION', detail)
+  }
+
+  #fencedError({ info: { memberId, host, instanceId } }: Member): VltavaError {
+    const detail = `Member ${memberId} at ${host} has the instance id ${instanceId} in group ${this.#groupId}. Give each process its own.`
+    return new VltavaError('FENCED_INSTANCE_ID', detail)
+  }
+
+  #rebalanceError(): VltavaError {
+    return new VltavaError('REBALANCE_IN_PROGRESS', `Group ${this.#groupId} rebalances; join again.`)
+  }
+
+  #protocolError(problem: string): VltavaError {
+    return new VltavaError(
+      'INCONSISTENT_GROUP_PROTOCOL',
+      `Group ${this.#groupId} ${problem}. Configure its members alike, or choose another group name.`,
+    )
+  }
+}
+
+export function unknownMemberError(groupId: string): VltavaError {
+  return new VltavaError(
+    'UNKNOWN_MEMBER_ID',
+    `Group ${groupId} has no such member: it left or was removed. Drop its partitions and join again.`,
+  )
+}
+
+function checkSessionTimeout(
+  { sessionTimeoutMs }: ClassicMemberInfo,
+  { settings }: CoordinatorContext,
+): void {
+  const { sessionTimeoutMinMs: minMs, sessionTimeoutMaxMs: maxMs } = settings
+  if (sessionTimeoutMs >= minMs && sessionTimeoutMs <= maxMs) return
+  const detail = `session.timeout.ms must be from ${minMs} (group.min.session.timeout.ms) to ${maxMs} (group.max.session.timeout.ms), got ${sessionTimeoutMs}.`
+  throw new VltavaError('INVALID_SESSION_TIMEOUT', detail)
+}
+
+function newMember(
+  info: ClassicMemberInfo,
+  protocols: readonly Protocol[],
+  { nowMs }: CoordinatorContext,
+): Member {
+  return {
+    info,
+    protocols,
+    storedSizeBytes: memberInfoBytes(info) + Math.max(0, ...protocols.map(({ metadata }) => metadata.length)),
+    assignment: new Uint8Array(),
+    pendingRequestId: null,
+    isNew: true,
+    isConnected: true,
+    sessionDeadlineMs: nowMs + info.sessionTimeoutMs,
+    syncDeadlineMs: NEVER,
+  }
+}
+
+function memberExpiryMs({ pendingRequestId, sessionDeadlineMs, syncDeadlineMs }: Member): number {
+  return pendingRequestId === null ? Math.min(sessionDeadlineMs, syncDeadlineMs) : NEVER
+}
+
+function renewSession(member: Member, { nowMs }: CoordinatorContext): void {
+  member.sessionDeadlineMs = nowMs + member.info.sessionTimeoutMs
+}
+
+function respond(member: Member, outcome: JoinOrSyncReply['outcome'], ctx: CoordinatorContext): void {
+  if (member.pendingRequestId === null) return
+  ctx.replies.push({ requestId: member.pendingRequestId, outcome })
+  member.pendingRequestId = null
+  renewSession(member, ctx)
+}

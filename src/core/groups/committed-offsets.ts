@@ -1,0 +1,244 @@
+// A group's committed offsets. As in Kafka, keys hold the topic name; the topic id in the value detects a recreated topic, which
+// the group must read from the beginning even if no member runs at the time. So a deleted topic's offsets are replaced by
+// placeholders, which keep the old id and expire like committed offsets. While no topic has the name, there is one, with offset
+// -1, hidden from all clients. Once it is recreated, each partition has one with offset 0 until its first commit. Kafka clients
+// see that as a committed offset; native members see none, and start at the log start offset.
+import type { PartitionIndex, TopicId, TopicName } from '../../model/ids.ts'
+import { PARTITIONS_PER_GROUP_MAX, TOPICS_PER_GROUP_MAX } from '../../model/limits.ts'
+import type { CoordinatorContext, TopicCatalog, TopicInfo } from './context.ts'
+import type { CommittedOffset, NamedPartition } from './group-records.ts'
+import type { OffsetView } from './group-view.ts'
+import { committedOffsetBytes, HEAP_BYTES_PER_OFFSETS_TOPIC } from './memory-sizes.ts'
+import type { PartitionSet } from './partition-sets.ts'
+import { type PendingOffset, PendingOffsets } from './pending-offsets.ts'
+import type { StoredGroup } from './stored-group.ts'
+
+const NO_PENDING_OFFSETS: readonly PendingOffset[] = []
+
+export class CommittedOffsets {
+  readonly #groupId: string
+  readonly #topics: StoredGroup['offsets']
+  /** Maps the name of a deleted topic that the group consumed to the recreated topic's id; null until it is recreated. */
+  readonly #recreatedTopicIds = new Map<TopicName, TopicId | null>()
+  /** Created lazily, because most groups use no transactions. */
+  #pending: PendingOffsets | null
+  #size = 0
+  #offsetsBytes = 0
+
+  constructor(groupId: string, stored: StoredGroup) {
+    this.#groupId = groupId
+    this.#topics = stored.offsets
+    this.#pending = stored.pendingOffsets?.partitionCount ? stored.pendingOffsets : null
+    for (const offsets of this.#topics.values()) {
+      this.#size += offsets.size
+      for (const committed of offsets.values()) this.#offsetsBytes += committedOffsetBytes(committed)
+    }
+  }
+
+  get memoryBytes(): number {
+    return (
+      this.#topics.size * HEAP_BYTES_PER_OFFSETS_TOPIC +
+      this.#offsetsBytes +
+      (this.#pending?.memoryBytes ?? 0)
+    )
+  }
+
+  get size(): number {
+    return this.#size
+  }
+
+  get unstableCount(): number {
+    return this.#pending?.partitionCount ?? 0
+  }
+
+  get byTopic(): ReadonlyMap<TopicName, ReadonlyMap<PartitionIndex, CommittedOffset>> {
+    if (this.#recreatedTopicIds.size === 0) return this.#topics
+    return new Map([...this.#topics].filter(([topic]) => this.#recreatedTopicIds.get(topic) !== null))
+  }
+
+  hasTopic(topic: TopicName): boolean {
+    for (const { offset } of this.#topics.get(topic)?.values() ?? []) if (offset >= 0) return true
+    return false
+  }
+
+  get(topic: TopicName, partition: PartitionIndex): CommittedOffset | undefined {
+    return this.#topics.get(topic)?.get(partition)
+  }
+
+  /** The offsets of open transactions for one partition, in log order. */
+  pendingOf(topic: TopicName, partition: PartitionIndex): readonly PendingOffset[] {
+    return this.#pending?.of(topic, partition) ?? NO_PENDING_OFFSETS
+  }
+
+  /** Whether the end of an open transaction may change the partition's offset (KIP-447). */
+  isUnstable(topic: TopicName, partition: PartitionIndex): boolean {
+    return this.pendingOf(topic, partition).length > 0
+  }
+
+  unstablePartitions(): readonly NamedPartition[] {
+    return this.#pending?.partitions() ?? NO_PENDING_OFFSETS
+  }
+
+  /** One of the requested partitions (null: all) that is unstable. */
+  findUnstable(requested: PartitionSet | null, catalog: TopicCatalog): NamedPartition | undefined {
+    if (requested === null || this.unstableCount === 0) return this.unstablePartitions()[0]
+    for (const { topicId, partitions } of requested) {
+      const topic = catalog.byId(topicId)?.name ?? ''
+      const partition = partitions.find((index) => this.isUnstable(topic, index))
+      if (partition !== undefined) return { topic, partition }
+    }
+    return undefined
+  }
+
+  /** Whether the partition has a committed or a pending offset. */
+  includes(topic: TopicName, partition: PartitionIndex): boolean {
+    return this.get(topic, partition) !== undefined || this.isUnstable(topic, partition)
+  }
+
+  /** The size if all open transactions commit. */
+  sizeWithPending(): number {
+    return (
+      this.#size +
+      this.unstablePartitions().filter(({ topic, partition }) => this.get(topic, partition) === undefined)
+        .length
+    )
+  }
+
+  /** Also overrides the partition's pending offsets. */
+  put(target: NamedPartition, value: CommittedOffset | null, ctx: CoordinatorContext): void {
+    const { topic, partition } = target
+    this.#pending?.supersede(target)
+    this.#set(target, value)
+    ctx.records.push({ type: 'offset', groupId: this.#groupId, topic, partition, value })
+  }
+
+  /** The caller must write the record in a transactional batch of the producer. */
+  putPending(offset: PendingOffset, ctx: CoordinatorContext): void {
+    const { topic, partition, value } = offset
+    this.#pending ??= new PendingOffsets()
+    this.#pending.add(offset)
+    ctx.records.push({ type: 'offset', groupId: this.#groupId, topic, partition, value })
+  }
+
+  /** Applies a marker, and returns the number of offsets that it committed. */
+  endTransaction(producerId: number, commit: boolean): number {
+    const committed = this.#pending?.end(producerId, commit) ?? NO_PENDING_OFFSETS
+    for (const offset of committed) this.#set(offset, offset.value)
+    if (this.unstableCount === 0) this.#pending = null
+    return committed.length
+  }
+
+  /** Call it when topics change. Deleted topics' offsets become placeholders, so a recreated topic is read from the start. */
+  markDeletedTopics(ctx: CoordinatorContext): void {
+    const deleted: { readonly topic: TopicName; readonly committedAtMs: number }[] = []
+    const restoring = new Set(ctx.catalog.restoring.values())
+    this.#recreatedTopicIds.clear()
+    this.#dropPendingOfDeletedTopics(ctx)
+    for (const [topic, offsets] of [...this.#topics]) {
+      if (restoring.has(topic)) {
+        this.#recreatedTopicIds.set(topic, null)
+        continue
+      }
+      const recreated = ctx.catalog.byName(topic)
+      let newest: CommittedOffset | null = null
+      for (const committed of offsets.values())
+        if (
+          committed.topicId !== recreated?.topicId &&
+          committed.committedAtMs >= (newest?.committedAtMs ?? 0)
+        )
+          newest = committed
+      if (newest === null) continue
+      this.#recreatedTopicIds.set(topic, recreated?.topicId ?? null)
+      this.#putDeletedTopicPlaceholders(topic, recreated, newest, ctx)
+      if (recreated === null) deleted.push({ topic, committedAtMs: newest.committedAtMs })
+    }
+    // Cap the number of deleted topics remembered, since a regex subscription may match many short-lived ones.
+    const oldest = deleted.toSorted((a, b) => b.committedAtMs - a.committedAtMs).slice(TOPICS_PER_GROUP_MAX)
+    for (const { topic } of oldest) this.put({ topic, partition: 0 }, null, ctx)
+  }
+
+  /** Replaces the placeholders of a topic that a restore is about to create. The offsets stay hidden until it exists. */
+  restore(
+    { name: topic, topicId }: Pick<TopicInfo, 'name' | 'topicId'>,
+    restored: ReadonlyMap<PartitionIndex, CommittedOffset>,
+    ctx: CoordinatorContext,
+  ): void {
+    for (const [partition, value] of restored)
+      this.put({ topic, partition }, { ...value, committedAtMs: ctx.wallMs }, ctx)
+    for (const [partition, stored] of this.#topics.get(topic) ?? [])
+      if (stored.topicId !== topicId) this.put({ topic, partition }, null, ctx)
+    this.#recreatedTopicIds.set(topic, null)
+  }
+
+  /** Deletes offsets by whole topic: a partition that alone lacked an offset would look new, and be consumed again. */
+  dropTopics(test: (topic: TopicName, committedAtMs: number) => boolean, ctx: CoordinatorContext): void {
+    for (const [topic, offsets] of this.#topics) {
+      const newestMs = Math.max(...Array.from(offsets.values(), ({ committedAtMs }) => committedAtMs))
+      if (test(topic, newestMs))
+        for (const partition of offsets.keys()) this.put({ topic, partition }, null, ctx)
+    }
+  }
+
+  all(): readonly OffsetView[] {
+    return [...this.byTopic].flatMap(([topic, offsets]) =>
+      Array.from(offsets, ([partition, committed]) => {
+        const topicId = this.#recreatedTopicIds.get(topic) ?? committed.topicId
+        return { topic, partition, ...committed, topicId }
+      }).filter(({ offset }) => offset >= 0),
+    )
+  }
+
+  select(requested: PartitionSet, { catalog }: Pick<CoordinatorContext, 'catalog'>): readonly OffsetView[] {
+    const found = new Map<CommittedOffset, OffsetView>()
+    for (const { topicId, partitions } of requested) {
+      const topic = catalog.byId(topicId)?.name ?? ''
+      for (const partition of partitions) {
+        const committed = this.get(topic, partition)
+        if (committed?.topicId === topicId && committed.offset >= 0)
+          found.set(committed, { topic, partition, ...committed })
+      }
+    }
+    return [...found.values()]
+  }
+
+  #set({ topic, partition }: NamedPartition, value: CommittedOffset | null): void {
+    const offsets = this.#topics.get(topic) ?? new Map<PartitionIndex, CommittedOffset>()
+    this.#offsetsBytes += committedOffsetBytes(value) - committedOffsetBytes(offsets.get(partition))
+    this.#size -= offsets.size
+    if (value === null) offsets.delete(partition)
+    else offsets.set(partition, value)
+    this.#size += offsets.size
+    if (offsets.size === 0) this.#topics.delete(topic)
+    else this.#topics.set(topic, offsets)
+  }
+
+  /** Writes the stable value again, so that the pending offset loses in the log too. */
+  #dropPendingOfDeletedTopics(ctx: CoordinatorContext): void {
+    for (const pending of this.#pending?.partitions() ?? NO_PENDING_OFFSETS)
+      if (ctx.catalog.byId(pending.value.topicId) === null)
+        this.put(pending, this.get(pending.topic, pending.partition) ?? null, ctx)
+  }
+
+  /** Writes the placeholders before the tombstones, so a partial write still shows that the group consumed the topic. */
+  #putDeletedTopicPlaceholders(
+    topic: TopicName,
+    recreated: TopicInfo | null,
+    { topicId, committedAtMs }: CommittedOffset,
+    ctx: CoordinatorContext,
+  ): void {
+    const placeholder = { topicId, offset: recreated === null ? -1 : 0, leaderEpoch: -1, committedAtMs }
+    const count = recreated?.partitions.length ?? 1
+    for (let partition = 0; partition < count; partition++) {
+      if (this.isUnstable(topic, partition)) continue
+      const stored = this.get(topic, partition)
+      const needsPlaceholder =
+        stored === undefined
+          ? partition === 0 || this.#size < PARTITIONS_PER_GROUP_MAX
+          : stored.topicId !== recreated?.topicId &&
+            (stored.offset !== placeholder.offset || stored.leaderEpoch !== -1 || Boolean(stored.metadata))
+      if (needsPlaceholder) this.put({ topic, partition }, placeholder, ctx)
+    }
+    for (const partition of this.#topics.get(topic)!.keys())
+      if (partition >= count) this.put({ topic, partition }, null, ctx)
+  }
+}

@@ -1,0 +1,66 @@
+// The group state machine is pure. Each operation gets a context that supplies the time and metadata and collects the effects. An
+// operation that throws has changed nothing.
+import type { PartitionKey, TopicId, TopicName } from '../../model/ids.ts'
+import type { JoinOrSyncReply } from './classic-requests.ts'
+import type { GroupRecord } from './group-records.ts'
+
+export interface PartitionInfo {
+  readonly key: PartitionKey
+  readonly racks: readonly string[]
+}
+
+export interface TopicInfo {
+  readonly topicId: TopicId
+  readonly name: TopicName
+  readonly partitions: readonly PartitionInfo[]
+  /** Why the topic cannot take the dead letters of a queue, if so. */
+  readonly deadLettersRefusal?: string | null
+}
+
+/** The cluster's topics. Never older than a previous coordinator's view, so an unknown topic id means a deleted topic. */
+export interface TopicCatalog {
+  byName(name: TopicName): TopicInfo | null
+  byId(topicId: TopicId): TopicInfo | null
+  /** The topics that restores are about to create. Groups get their progress first, which must not pass for that of a deleted topic. */
+  readonly restoring: ReadonlyMap<TopicId, TopicName>
+}
+
+/** The coordinator's settings, overridden by the configs of the group. */
+export interface EffectiveGroupSettings {
+  readonly consumerMembersMax: number
+  readonly classicMembersMax: number
+  readonly assignmentIntervalMs: number
+  readonly sessionTimeoutMs: number
+  readonly disconnectGraceMs: number
+  readonly failoverGraceMs: number
+  /** Applies only to classic groups, as do `sessionTimeoutMinMs` and `sessionTimeoutMaxMs`. */
+  readonly initialRebalanceDelayMs: number
+  readonly sessionTimeoutMinMs: number
+  readonly sessionTimeoutMaxMs: number
+  readonly shareMembersMax: number
+  readonly shareSessionTimeoutMs: number
+  readonly shareHeartbeatIntervalMs: number
+  readonly shareAssignmentIntervalMs: number
+}
+
+export interface CoordinatorContext {
+  /** Monotonic clock. */
+  readonly nowMs: number
+  readonly wallMs: number
+  readonly catalog: TopicCatalog
+  readonly settings: EffectiveGroupSettings
+  /** Bytes of memory left for new committed offsets and share partitions. Default: unlimited. */
+  readonly freeOffsetBytes?: number
+  /** Records to commit to __consumer_offsets before any response is sent. Any prefix of them replays to a valid group state. */
+  readonly records: GroupRecord[]
+  /** Ids of the members to ask for an immediate heartbeat. */
+  readonly notified: string[]
+  readonly removed: { readonly memberId: string; readonly reason: string }[]
+  readonly replies: JoinOrSyncReply[]
+}
+
+export function newCoordinatorContext(
+  inputs: Omit<CoordinatorContext, 'records' | 'notified' | 'removed' | 'replies'>,
+): CoordinatorContext {
+  return { records: [], notified: [], removed: [], replies: [], ...inputs }
+}

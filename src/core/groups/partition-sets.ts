@@ -1,0 +1,44 @@
+import {
+  type PartitionIndex,
+  type PartitionKey,
+  partitionKey,
+  partitionOfKey,
+  type TopicId,
+} from '../../model/ids.ts'
+import type { TopicCatalog } from './context.ts'
+import type { AssignedTopic } from './group-view.ts'
+
+export type PartitionSet = readonly {
+  readonly topicId: TopicId
+  readonly partitions: readonly PartitionIndex[]
+}[]
+
+export function toKeys(set: PartitionSet): ReadonlySet<PartitionKey> {
+  const keys = new Set<PartitionKey>()
+  for (const { topicId, partitions } of set)
+    for (const partition of partitions) keys.add(partitionKey(topicId, partition))
+  return keys
+}
+
+export function toPartitionSet(keys: Iterable<PartitionKey>): PartitionSet {
+  const topics = new Map<TopicId, PartitionIndex[]>()
+  for (const key of keys) {
+    const { topicId, partition } = partitionOfKey(key)
+    if (!topics.has(topicId)) topics.set(topicId, [])
+    topics.get(topicId)!.push(partition)
+  }
+  return Array.from(topics, ([topicId, partitions]) => ({
+    topicId,
+    partitions: partitions.toSorted((a, b) => a - b),
+  }))
+}
+
+export function toAssignedTopics(
+  keys: Iterable<PartitionKey>,
+  catalog: TopicCatalog,
+): readonly AssignedTopic[] {
+  return toPartitionSet(keys).flatMap(({ topicId, partitions }) => {
+    const topic = catalog.byId(topicId)
+    return topic === null ? [] : [{ topic: topic.name, topicId, partitions }]
+  })
+}

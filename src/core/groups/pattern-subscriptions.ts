@@ -1,0 +1,97 @@
+// Regex subscriptions of Kafka members (docs/adr/0051-a-pattern-is-resolved-for-its-group.md). A pattern is resolved for the whole group: the heartbeat that first
+// sees a change updates every member with that pattern, in one rebalance. They get the matches that all of them may describe.
+//
+// The result has no record of its own. A member's record has the matches as of its last write, and the assignments have the rest.
+import type { PartitionKey, TopicName } from '../../model/ids.ts'
+import type { TopicCatalog } from './context.ts'
+import type { MemberMetadata } from './group-records.ts'
+import { toAssignedTopics } from './partition-sets.ts'
+import { isSameTopicList } from './subscriptions.ts'
+
+/** What a heartbeat reports about the member's pattern. */
+export interface PatternMatches {
+  /** The topics that match now, sorted. */
+  readonly topics: readonly TopicName[]
+  /** The matches that this member may not describe. */
+  readonly hidden: readonly TopicName[]
+  readonly isMatch: (name: TopicName) => boolean
+}
+
+export interface PatternState extends Pick<PatternMatches, 'hidden'> {
+  /** The topics subscribed by name. While `matched` is null, these are the stored topics, which include former matches. */
+  readonly named: readonly TopicName[]
+  /** One array, shared by the members with this pattern; null from loading the group until the first of them sends a heartbeat. */
+  readonly matched: readonly TopicName[] | null
+}
+
+export interface ResolvedPattern extends PatternState {
+  readonly matched: readonly TopicName[]
+}
+
+export interface PatternSubscriber {
+  metadata: MemberMetadata
+  /** null for a member without a pattern. */
+  patternState: PatternState | null
+}
+
+/** `peers` are the other members with the same pattern. */
+export function resolvePattern(
+  named: readonly TopicName[],
+  { topics, hidden }: PatternMatches,
+  peers: readonly PatternSubscriber[],
+): ResolvedPattern {
+  const excluded = new Set(hidden)
+  for (const { patternState } of peers) for (const name of patternState!.hidden) excluded.add(name)
+  const visible = excluded.size === 0 ? topics : topics.filter((name) => !excluded.has(name))
+  const shared = peers[0]?.patternState?.matched ?? null
+  return { named, hidden, matched: shared !== null && isSameTopicList(shared, visible) ? shared : visible }
+}
+
+/** Members that name no topic share one array, which lets the assignor treat them as one subscription. */
+export function topicsOfPattern({ named, matched }: ResolvedPattern): readonly TopicName[] {
+  return named.length === 0 ? matched : [...new Set([...named, ...matched])].toSorted()
+}
+
+/** Gives the peers the matches of a heartbeat. Returns those whose topics changed. */
+export function shareMatches<Peer extends PatternSubscriber>(
+  peers: readonly Peer[],
+  { matched }: ResolvedPattern,
+  { isMatch }: PatternMatches,
+): readonly Peer[] {
+  return peers.filter((peer) => {
+    const before = peer.patternState!
+    if (before.matched === matched) return false
+    const named = before.matched === null ? before.named.filter((name) => !isMatch(name)) : before.named
+    const state = { ...before, named, matched }
+    const topics = topicsOfPattern(state)
+    const hasChanged = !isSameTopicList(peer.metadata.topics, topics)
+    peer.patternState = state
+    peer.metadata = { ...peer.metadata, topics }
+    return hasChanged
+  })
+}
+
+/**
+ * Prepares loaded members for the time until their pattern is resolved again. A topic that one of them owns without having it in
+ * its record was matched later. All keep it, so that the new coordinator moves no partition.
+ */
+export function restorePatterns(
+  members: readonly (PatternSubscriber & {
+    readonly current: { readonly assigned: ReadonlyMap<PartitionKey, unknown> }
+  })[],
+  catalog: TopicCatalog,
+): void {
+  const subscribers = members.filter(({ metadata }) => Boolean(metadata.pattern))
+  const laterMatches = new Map(subscribers.map(({ metadata }) => [metadata.pattern, new Set<TopicName>()]))
+  for (const { metadata, current } of subscribers) {
+    const stored = new Set(metadata.topics)
+    for (const { topic } of toAssignedTopics(current.assigned.keys(), catalog))
+      if (!stored.has(topic)) laterMatches.get(metadata.pattern)!.add(topic)
+  }
+  for (const member of subscribers) {
+    const { pattern, topics: named } = member.metadata
+    const topics = topicsOfPattern({ named, matched: [...laterMatches.get(pattern)!].toSorted(), hidden: [] })
+    member.patternState = { named, matched: null, hidden: [] }
+    member.metadata = { ...member.metadata, topics }
+  }
+}

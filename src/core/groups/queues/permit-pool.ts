@@ -1,0 +1,193 @@
+// Divides the concurrency limit and the rate limit of one share group among its partitions, which take turns.
+//
+// A permit takes one place within the concurrency limit, and one token of the rate's bucket. Until it is reported as used, it also
+// counts against the size of the bucket. So the burst is bounded however late a leader uses its permits.
+import type { PartitionKey } from '../../../model/ids.ts'
+import {
+  burstOf,
+  PERMIT_EXPIRY_MS,
+  type PermitGrant,
+  type PermitReport,
+  type QueueLimits,
+} from '../../../model/queues/permits.ts'
+import type { QueueRateLimit } from '../../../model/queues/queue-policy.ts'
+import { PermitPriorities } from './permit-priorities.ts'
+import type { StoredPermits, StoredSharePartition } from './share-records.ts'
+
+/** A partition whose turn has come is passed over after this time. It doubles with each miss, so that a slow leader gets a turn too. */
+const OFFER_MIN_MS = 250
+const OFFER_MAX_MS = 8_000
+const REPORT_MIN_MS = 1_000
+const REPORT_MAX_MS = 10_000
+/** Keeps the periodic reports of a group with many partitions near 100 a second. */
+const REPORT_MS_PER_PARTITION = 10
+/** A partition waits for this fraction of the burst, so that a high rate does not cost a write for each token. */
+const GRANTS_PER_BURST = 8
+/** A new coordinator assumes that its wall clock is this far ahead of its predecessor's. */
+const CLOCK_SKEW_MS = 1_000
+const ROUNDING_ERROR = 1e-4
+const UNLIMITED = Number.POSITIVE_INFINITY
+
+interface Account {
+  lockCount: number
+  unusedCount: number
+  wantedCount: number
+  priority: number
+  reportedAtMs: number
+  /** Until when permits are set aside for the partition; null if it has had no offer since its last report. */
+  offerEndMs: number | null
+  offerMs: number
+}
+
+interface Times {
+  readonly nowMs: number
+  readonly wallMs: number
+}
+
+export interface PermitDecision {
+  readonly grant: PermitGrant
+  /** Must be committed before the grant is sent; null if the stored value still holds. */
+  readonly stored: StoredPermits | null
+  /** The partitions whose leaders should report now, because it is their turn. */
+  readonly offered: readonly PartitionKey[]
+}
+
+export class PermitPool {
+  /** The partitions that hold or want permits, in the order of their turns. */
+  readonly #accounts = new Map<PartitionKey, Account>()
+  readonly #priorities = new PermitPriorities()
+  /** The bucket has the tokens that have accrued since this time. */
+  #emptyAtMs = Number.NEGATIVE_INFINITY
+
+  constructor(
+    stored: ReadonlyMap<PartitionKey, Pick<StoredSharePartition, 'permits'>>,
+    { nowMs, wallMs }: Times,
+  ) {
+    for (const [key, { permits }] of stored) {
+      if (permits === undefined) continue
+      const { lockCount, unusedCount, bucketEmptyAtMs } = permits
+      const ageMs = Math.max(0, wallMs - bucketEmptyAtMs - CLOCK_SKEW_MS)
+      this.#emptyAtMs = Math.max(this.#emptyAtMs, nowMs - ageMs)
+      if (lockCount + unusedCount > 0)
+        this.#accounts.set(key, { ...newAccount(nowMs), lockCount, unusedCount })
+    }
+  }
+
+  report(
+    key: PartitionKey,
+    report: PermitReport,
+    limits: QueueLimits,
+    { nowMs, wallMs }: Times,
+  ): PermitDecision {
+    const { rateLimit } = limits
+    const { lockCount, unusedCount, usedCount, wantedCount, priority = 0 } = report
+    let tokens = rateLimit === undefined ? UNLIMITED : this.#tokensAt(nowMs, rateLimit)
+    for (const [other, { reportedAtMs }] of this.#accounts)
+      if (other !== key && nowMs - reportedAtMs >= PERMIT_EXPIRY_MS) this.#accounts.delete(other)
+    const before = this.#accounts.get(key) ?? newAccount(nowMs)
+    tokens += Math.max(0, before.unusedCount - unusedCount - usedCount)
+    const offerMs = hasMissedOffer(before, nowMs)
+      ? Math.min(2 * before.offerMs, OFFER_MAX_MS)
+      : before.offerMs
+    const account = { ...newAccount(nowMs), lockCount, unusedCount, wantedCount, offerMs, priority }
+    if (before.wantedCount === 0) this.#accounts.delete(key)
+    this.#accounts.set(key, account)
+
+    const { count, offered, missingTokens } = this.#takeTurns(key, tokens, limits, nowMs)
+    if (count > 0 || lockCount + unusedCount + wantedCount === 0) this.#accounts.delete(key)
+    if (count > 0) {
+      const counts = { lockCount, unusedCount: unusedCount + count, wantedCount: wantedCount - count }
+      this.#accounts.set(key, { ...newAccount(nowMs), ...counts, priority })
+      this.#priorities.onGranted(priority, count)
+    }
+    const msPerToken = rateLimit === undefined ? 0 : rateLimit.perMs / rateLimit.max
+    if (rateLimit !== undefined) this.#emptyAtMs = nowMs - (tokens - count) * msPerToken
+    const bucketEmptyAtMs = Math.max(0, Math.ceil(wallMs - (nowMs - this.#emptyAtMs)))
+    const isChanged = count > 0 || lockCount !== before.lockCount || unusedCount !== before.unusedCount
+    return {
+      grant: {
+        count,
+        reportAfterMs:
+          offered.length > 0 && count === 0 && wantedCount > 0 ? 2 * OFFER_MIN_MS : this.#reportIntervalMs,
+        rateWaitMs: Math.ceil(missingTokens * msPerToken),
+      },
+      stored: isChanged ? { lockCount, unusedCount: unusedCount + count, bucketEmptyAtMs } : null,
+      offered,
+    }
+  }
+
+  forget(key: PartitionKey): void {
+    this.#accounts.delete(key)
+  }
+
+  /** Adds the tokens of the time that a test cluster has skipped. */
+  skipTime(skippedMs: number): void {
+    this.#emptyAtMs -= skippedMs
+  }
+
+  get #reportIntervalMs(): number {
+    return Math.min(Math.max(REPORT_MIN_MS, REPORT_MS_PER_PARTITION * this.#accounts.size), REPORT_MAX_MS)
+  }
+
+  #tokensAt(nowMs: number, rateLimit: QueueRateLimit): number {
+    let space = burstOf(rateLimit)
+    for (const { unusedCount } of this.#accounts.values()) space -= unusedCount
+    return Math.max(0, Math.min(space, ((nowMs - this.#emptyAtMs) * rateLimit.max) / rateLimit.perMs))
+  }
+
+  /** Divides what is free among the waiting partitions. Only the caller can be granted its part; the others are offered theirs. */
+  #takeTurns(
+    caller: PartitionKey,
+    tokens: number,
+    { concurrencyLimit = UNLIMITED, rateLimit }: QueueLimits,
+    nowMs: number,
+  ): { readonly count: number; readonly offered: PartitionKey[]; readonly missingTokens: number } {
+    let freeLocks = concurrencyLimit
+    for (const { lockCount, unusedCount } of this.#accounts.values()) freeLocks -= lockCount + unusedCount
+    const waiting = [...this.#accounts].filter(
+      ([, each]) => each.wantedCount > 0 && !hasMissedOffer(each, nowMs),
+    )
+    const burst = rateLimit === undefined ? UNLIMITED : burstOf(rateLimit)
+    const grantMin = rateLimit === undefined ? 1 : Math.ceil(burst / GRANTS_PER_BURST)
+    const turns = { count: 0, offered: [] as PartitionKey[], missingTokens: 0 }
+    let freeTokens = tokens + ROUNDING_ERROR
+    for (const peers of this.#priorities.rank(waiting, ([, { priority }]) => priority)) {
+      // A partition whose members are slow must not collect the permits of the others.
+      const unusedMax = Math.ceil(Math.min(concurrencyLimit, burst) / peers.length)
+      for (const [index, [key, account]] of peers.entries()) {
+        const countMax = Math.min(account.wantedCount, unusedMax - account.unusedCount, freeLocks)
+        if (countMax <= 0) continue
+        const share = Math.ceil(Math.min(freeLocks, Math.floor(freeTokens)) / (peers.length - index))
+        const count = Math.min(countMax, Math.max(share, grantMin))
+        freeTokens -= count
+        if (freeTokens < 0) {
+          if (key === caller) turns.missingTokens = -freeTokens
+          continue
+        }
+        freeLocks -= count
+        if (key === caller) turns.count = count
+        else if (account.offerEndMs === null) {
+          account.offerEndMs = nowMs + account.offerMs
+          turns.offered.push(key)
+        }
+      }
+    }
+    return turns
+  }
+}
+
+function newAccount(reportedAtMs: number): Account {
+  return {
+    lockCount: 0,
+    unusedCount: 0,
+    wantedCount: 0,
+    priority: 0,
+    reportedAtMs,
+    offerEndMs: null,
+    offerMs: OFFER_MIN_MS,
+  }
+}
+
+function hasMissedOffer({ offerEndMs }: Account, nowMs: number): boolean {
+  return offerEndMs !== null && nowMs >= offerEndMs
+}

@@ -1,0 +1,54 @@
+// Finds the workers whose options are not the ones that their queue uses.
+import type { TopicName } from '../../../model/ids.ts'
+import { SHARE_POLICY_CONFLICTS_MAX } from '../../../model/limits.ts'
+import { overrideLimits, type QueueConfig, resolveQueuePolicy } from '../../../model/queues/queue-config.ts'
+import type { QueueOptions, QueuePolicy, QueuePolicyConflict } from '../../../model/queues/queue-policy.ts'
+import type { ShareTopic } from './share-records.ts'
+
+export interface RequestedOptions {
+  readonly clientId: string
+  readonly topic: TopicName
+  readonly options: QueueOptions
+}
+
+/** By the names that the options have in `work()`. */
+const OPTION_TEXTS: Readonly<Record<string, (policy: QueuePolicy) => string>> = {
+  'retry.attempts': ({ deliveryCountLimit }) => `${deliveryCountLimit}`,
+  'retry.backoff': ({ backoffMs }) => `${backoffMs}ms`,
+  'retry.maxBackoff': ({ backoffMaxMs }) => `${backoffMaxMs}ms`,
+  'retry.jitter': ({ backoffJitterPercent = 0 }) => `${backoffJitterPercent / 100}`,
+  deadLetter: ({ deadLetterTopic }) => deadLetterTopic ?? 'false',
+  lockDuration: ({ lockDurationMs }) => `${lockDurationMs}ms`,
+  isolation: ({ isolation }) => isolation,
+  orderByKey: ({ ordersByKey = false }) => `${ordersByKey}`,
+  globalConcurrency: ({ concurrencyLimit }) => `${concurrencyLimit ?? false}`,
+  rateLimit: ({ rateLimit }) => (rateLimit === undefined ? 'false' : `${rateLimit.max}/${rateLimit.perMs}ms`),
+}
+
+export function findPolicyConflicts(
+  requests: Iterable<RequestedOptions>,
+  topics: ReadonlyMap<TopicName, ShareTopic>,
+  config: QueueConfig,
+): QueuePolicyConflict[] {
+  const conflicts = new Map<string, QueuePolicyConflict>()
+  const unpinned = { ...config, pinned: undefined }
+  for (const { clientId, topic, options } of requests) {
+    const stored = topics.get(topic)
+    if (stored === undefined) continue
+    const current = resolveQueuePolicy(topic, stored, config)
+    const wanted = {
+      ...resolveQueuePolicy(topic, { options, protocol: 'native' }, unpinned),
+      ordersByKey: options.ordersByKey ?? current.ordersByKey,
+      ...overrideLimits(current, options),
+    }
+    for (const [option, toText] of Object.entries(OPTION_TEXTS)) {
+      const [requested, effective] = [toText(wanted), toText(current)]
+      if (requested === effective) continue
+      const key = `${topic} ${option} ${requested}`
+      const workerCount = (conflicts.get(key)?.workerCount ?? 0) + 1
+      if (workerCount > 1 || conflicts.size < SHARE_POLICY_CONFLICTS_MAX)
+        conflicts.set(key, { topic, option, requested, effective, workerCount, clientId })
+    }
+  }
+  return [...conflicts.values()]
+}

@@ -1,0 +1,70 @@
+// The records that persist a share group. As for other groups, only the last value of each key matters.
+import type { LeaderEpoch, TopicId, TopicName, TopicPartition } from '../../../model/ids.ts'
+import type { QueueProtocol } from '../../../model/queues/queue-config.ts'
+import type { QueueOptions, QueueStart } from '../../../model/queues/queue-policy.ts'
+import type { ShareState } from '../../../model/queues/share-state.ts'
+
+export interface ShareMemberMetadata {
+  readonly protocol: QueueProtocol
+  readonly clientId: string
+  readonly host: string
+  readonly rack: string | null
+  /** Sorted and distinct. */
+  readonly topics: readonly TopicName[]
+}
+
+/** `start` applies only to the partitions that existed at the first subscription. All others begin at the log start (Q-20). */
+export interface StartRule {
+  readonly topicId: TopicId | null
+  readonly partitionCount: number
+  readonly start: QueueStart
+}
+
+/** What a group keeps about a topic name. It outlives the topic, so that a recreated one is read from its beginning. */
+export interface ShareTopic {
+  /** Whose defaults apply. */
+  readonly protocol: QueueProtocol
+  /** Those of the last native worker that joined. The limits are the same in all topics of the group. */
+  readonly options: QueueOptions
+  /** null if the topic was only reset so far. */
+  readonly startRule: StartRule | null
+}
+
+/** Upper bounds of what the partition's leader holds, which a new coordinator must not grant again. */
+export interface StoredPermits {
+  readonly lockCount: number
+  readonly unusedCount: number
+  /** By the wall clock. The group's rate limit has the tokens that have accrued since the latest such time of any partition. */
+  readonly bucketEmptyAtMs: number
+}
+
+export interface StoredSharePartition {
+  readonly stateEpoch: number
+  /** With `loadSequence`, identifies the last load. Both are -1 before the first one. */
+  readonly leaderEpoch: LeaderEpoch
+  readonly loadSequence: number
+  /** Of the last write in this state epoch; -1 before the first one. */
+  readonly writeSequence: number
+  readonly state: ShareState | null
+  /** Absent in a group without limits. */
+  readonly permits?: StoredPermits | undefined
+}
+
+/** A null value is a tombstone. The value of `share-group` is the group epoch. */
+export type ShareRecord = { readonly groupId: string } & (
+  | { readonly type: 'share-group'; readonly value: number | null }
+  | { readonly type: 'share-member'; readonly memberId: string; readonly value: ShareMemberMetadata | null }
+  | { readonly type: 'share-topic'; readonly topic: TopicName; readonly value: ShareTopic | null }
+  | ({ readonly type: 'share-partition'; readonly value: StoredSharePartition | null } & TopicPartition)
+)
+
+/** The progress that a group of either kind has left in a retry topic. A committed offset is stored as a state that starts there. */
+export interface RetryProgressRecord extends TopicPartition {
+  readonly type: 'retry-progress'
+  readonly groupId: string
+  readonly value: ShareState | null
+}
+
+export function isShareRecord(record: { readonly type: string }): record is ShareRecord {
+  return record.type.startsWith('share-')
+}

@@ -1,0 +1,53 @@
+import type { LeaderEpoch, PartitionIndex, TopicId, TopicName } from '../../../model/ids.ts'
+import type { QueuePolicy, QueuePolicyConflict, QueueStart } from '../../../model/queues/queue-policy.ts'
+import type { ShareSummary } from '../../../model/queues/share-state.ts'
+
+export interface ShareAssignment {
+  readonly topic: TopicName
+  readonly topicId: TopicId
+  readonly partitions: readonly PartitionIndex[]
+}
+
+export interface ShareMemberView {
+  readonly memberId: string
+  readonly memberEpoch: number
+  readonly clientId: string
+  readonly host: string
+  readonly rack: string | null
+  readonly topics: readonly TopicName[]
+  /** For a native member, every partition of its topics. */
+  readonly assignment: readonly ShareAssignment[]
+}
+
+export interface SharePartitionView {
+  readonly partition: PartitionIndex
+  /** null before the first load or reset. */
+  readonly stateEpoch: number | null
+  /** Of the leader that loaded the state last; -1 if none has. */
+  readonly leaderEpoch: LeaderEpoch
+  /** null before the first write or reset. */
+  readonly summary: ShareSummary | null
+  /** The leader epoch of the log that `summary` is about. */
+  readonly storedInEpoch?: LeaderEpoch | undefined
+  /** Where the partition begins if `summary` is null. */
+  readonly start: QueueStart
+}
+
+export interface ShareTopicView<Partition = SharePartitionView> {
+  readonly topic: TopicName
+  readonly topicId: TopicId
+  readonly policy: QueuePolicy
+  /** Every partition of the topic, ascending. */
+  readonly partitions: readonly Partition[]
+}
+
+export interface ShareGroupView<Partition = SharePartitionView> {
+  readonly groupId: string
+  readonly state: 'empty' | 'stable'
+  readonly groupEpoch: number
+  readonly assignmentEpoch: number
+  readonly members: readonly ShareMemberView[]
+  /** The existing topics that the group has ever subscribed to or been reset in. */
+  readonly topics: readonly ShareTopicView<Partition>[]
+  readonly conflicts: readonly QueuePolicyConflict[]
+}

@@ -1,0 +1,158 @@
+// What a restore does to groups (ADR 71). A cluster gets its groups back without their members. A single topic gets the progress of
+// its groups before it exists, so nobody can have read it, and there is no newer progress to overwrite.
+import { VltavaError } from '../../model/errors.ts'
+import { type Offset, partitionKey, type TopicId, type TopicName } from '../../model/ids.ts'
+import { PARTITIONS_PER_GROUP_MAX } from '../../model/limits.ts'
+import { assignsTopic } from './classic-members.ts'
+import type { CoordinatorContext } from './context.ts'
+import type { Group } from './group.ts'
+import type { CommittedOffset, GroupRecord } from './group-records.ts'
+import { committedOffsetBytes } from './memory-sizes.ts'
+import { epochOf } from './offset-epochs.ts'
+import { requireMemory } from './share-states.ts'
+import type { ShareCaller } from './share-topics.ts'
+import type { StoredGroup } from './stored-group.ts'
+
+export interface TopicIdentity {
+  readonly name: TopicName
+  readonly topicId: TopicId
+}
+
+export interface BackedUpTopic extends TopicIdentity {
+  /** By partition, the offsets that the backup has. */
+  readonly ranges: readonly { readonly startOffset: Offset; readonly endOffset: Offset }[]
+}
+
+/**
+ * Removes members whose position may be beyond the log. Their commits are then refused, and they rejoin at the committed
+ * offsets. Like any change of members, this also restarts the retention of those offsets.
+ */
+export function evictMembers(
+  group: Group,
+  memberIds: readonly string[],
+  ctx: CoordinatorContext,
+  reason = 'it joined before a restore',
+): void {
+  const reportedCount = ctx.removed.length
+  if (group.classic !== null)
+    group.classic.leave(
+      memberIds.map((memberId) => ({ memberId, instanceId: null })),
+      ctx,
+    )
+  for (const memberId of memberIds) {
+    group.members.leave({ memberId, willReturn: false }, ctx)
+    group.share?.members.leave(memberId, ctx)
+  }
+  const evicted = ctx.removed.splice(reportedCount)
+  for (const { memberId } of evicted) ctx.removed.push({ memberId, reason })
+}
+
+/** A backed-up group's progress in one topic, as records about the restored topic. Those of a queue start with its options. */
+export function progressRecords(
+  groupId: string,
+  stored: StoredGroup,
+  { source, target }: { readonly source: BackedUpTopic; readonly target: TopicIdentity },
+): GroupRecord[] {
+  const { name: topic, topicId } = target
+  if (!stored.isShareGroup)
+    return [...(stored.offsets.get(source.name) ?? [])].flatMap(([partition, committed]): GroupRecord[] => {
+      const range = source.ranges[partition]
+      const value = range && restoredOffset(committed, source.topicId, range)
+      return value ? [{ type: 'offset', groupId, topic, partition, value: { ...value, topicId } }] : []
+    })
+  const options = stored.share!.topics.get(source.name)
+  if (options === undefined) return []
+  const rule = options.startRule
+  const startRule = rule?.topicId === source.topicId ? { ...rule, topicId } : rule
+  return [
+    { type: 'share-topic', groupId, topic, value: { ...options, startRule } },
+    ...source.ranges.flatMap((_, partition): GroupRecord[] => {
+      const value = stored.share!.partitions.get(partitionKey(source.topicId, partition))
+      return value?.state ? [{ type: 'share-partition', groupId, topicId, partition, value }] : []
+    }),
+  ]
+}
+
+/** A placeholder for an earlier topic of that name means the start. An offset beyond the end would skip new records. */
+function restoredOffset(
+  committed: CommittedOffset,
+  topicId: TopicId,
+  { startOffset, endOffset }: BackedUpTopic['ranges'][number],
+): CommittedOffset | null {
+  if (committed.topicId !== topicId)
+    return { ...committed, offset: startOffset, leaderEpoch: -1, storedInEpoch: undefined }
+  const storedInEpoch = epochOf(committed) < 0 ? undefined : epochOf(committed)
+  if (committed.offset > endOffset) return { ...committed, offset: endOffset, leaderEpoch: -1, storedInEpoch }
+  return committed.offset < 0 ? null : committed
+}
+
+/**
+ * Applies some of the `progressRecords`. Repeating it changes nothing, and once the topic exists it is refused, so a late request
+ * cannot rewind the group.
+ */
+export function restoreProgress(
+  group: Group,
+  { topicId, records }: { readonly topicId: TopicId; readonly records: readonly GroupRecord[] },
+  caller: ShareCaller & { readonly newStateEpoch: () => number },
+  ctx: CoordinatorContext,
+): void {
+  const name = ctx.catalog.restoring.get(topicId)
+  if (name === undefined)
+    throw new VltavaError('UNKNOWN_TOPIC_ID', `No restore is about to create a topic with the id ${topicId}.`)
+  const [first] = records
+  if (first?.type !== 'share-topic' || first.value === null) {
+    restoreOffsets(group, { name, topicId }, records, ctx)
+    return
+  }
+  const states = records.flatMap((record) =>
+    record.type === 'share-partition' && record.value?.state
+      ? [
+          {
+            topicId,
+            partition: record.partition,
+            startOffset: record.value.state.startOffset,
+            state: record.value.state,
+          },
+        ]
+      : [],
+  )
+  const restored = { name, topic: first.value, states }
+  group.applyToShareGroup('INCONSISTENT_GROUP_PROTOCOL', ctx, (share) => share.restore(restored, caller, ctx))
+}
+
+function restoreOffsets(
+  group: Group,
+  topic: TopicIdentity,
+  records: readonly GroupRecord[],
+  ctx: CoordinatorContext,
+): void {
+  group.requireNotShare('INCONSISTENT_GROUP_PROTOCOL')
+  const { groupId, offsets, classic } = group
+  const restored = new Map(
+    records.flatMap((record) =>
+      record.type === 'offset' && record.value !== null ? [[record.partition, record.value] as const] : [],
+    ),
+  )
+  const added = [...restored].filter(([partition]) => !offsets.includes(topic.name, partition))
+  if (offsets.sizeWithPending() + added.length > PARTITIONS_PER_GROUP_MAX)
+    throw new VltavaError(
+      'GROUP_MAX_SIZE_REACHED',
+      `Group ${groupId} may have committed offsets for ${PARTITIONS_PER_GROUP_MAX} partitions at most.`,
+    )
+  requireMemory(
+    groupId,
+    added.reduce((sum, [, value]) => sum + committedOffsetBytes(value), 0),
+    ctx,
+  )
+  offsets.restore(topic, restored, ctx)
+  // Classic members assign partitions by name. One that has missed the topic's deletion would go on from its old position.
+  const unaware = classic?.storedMembers.filter(({ assignment }) =>
+    assignsTopic(classic.protocolType, assignment, topic.name),
+  )
+  if (unaware?.length)
+    evictMembers(
+      group,
+      unaware.map(({ memberId }) => memberId),
+      ctx,
+    )
+}

@@ -1,0 +1,414 @@
+// A share group (KIP-932): its members, its topics, and the stored states of its share partitions. It never expires, because a
+// group that began anew would repeat or skip jobs.
+
+import { operand } from '../../base/printable.ts'
+import { VltavaError } from '../../model/errors.ts'
+import {
+  type LeaderEpoch,
+  partitionKey,
+  type TopicId,
+  type TopicName,
+  type TopicPartition,
+} from '../../model/ids.ts'
+import { TOPIC_NAME_MAX_CHARACTERS } from '../../model/limits.ts'
+import { isRetryTopicOf } from '../../model/queues/dead-letter-format.ts'
+import { type QueueConfig, resolveQueuePolicy } from '../../model/queues/queue-config.ts'
+import type {
+  QueueOptions,
+  QueuePolicy,
+  QueuePolicyConflict,
+  QueueStart,
+} from '../../model/queues/queue-policy.ts'
+import { type ShareState, shareStateEpoch } from '../../model/queues/share-state.ts'
+import { checkTopicName, topicNameValidationError } from '../../model/topic-name.ts'
+import type { CoordinatorContext, TopicCatalog, TopicInfo } from './context.ts'
+import { findPolicyConflicts } from './queues/policy-conflicts.ts'
+import type { ShareMemberMetadata, ShareTopic } from './queues/share-records.ts'
+import type { ShareGroupView, SharePartitionView, ShareTopicView } from './queues/share-views.ts'
+import type { StoredShareGroup } from './queues/stored-share-group.ts'
+import type { RetryProgress } from './retry-progress.ts'
+import { type ShareHeartbeatResult, ShareMembership } from './share-membership.ts'
+import {
+  fencedStateError,
+  type GrantedPermits,
+  type ShareReset,
+  type ShareStateLoad,
+  ShareStates,
+  type ShareStateWrite,
+  type UnstampedReset,
+} from './share-states.ts'
+import { type ShareCaller, ShareTopics, startOf, type TopicSubscription, withLimits } from './share-topics.ts'
+import { checkSubscription, isSameTopicList } from './subscriptions.ts'
+
+interface MemberRequest {
+  readonly memberId: string
+  readonly clientId: string
+  readonly host: string
+}
+
+/** Kafka's ShareGroupHeartbeat. Epoch 0 joins, and a null field is unchanged. */
+export interface ShareHeartbeat extends MemberRequest {
+  readonly memberEpoch: number
+  readonly topics: readonly TopicName[] | null
+  readonly rack: string | null
+}
+
+export interface QueueHeartbeat extends MemberRequest {
+  readonly topics: readonly {
+    readonly topic: TopicName
+    readonly from: QueueStart | null
+    readonly deadLetterTopic?: TopicName | undefined
+  }[]
+  /** null leaves the group's policy as it is. */
+  readonly options: QueueOptions | null
+}
+
+export interface LoadedShareState {
+  readonly stateEpoch: number
+  readonly state: ShareState | null
+  readonly start: QueueStart
+  readonly policy: QueuePolicy
+}
+
+export interface ShareWriteResult extends GrantedPermits {
+  /** The current policy of the partition's topic. */
+  readonly policy: QueuePolicy
+}
+
+export type ReadShareState = Omit<LoadedShareState, 'stateEpoch'> &
+  Pick<SharePartitionView, 'stateEpoch' | 'leaderEpoch'>
+
+export class ShareGroup {
+  readonly groupId: string
+  readonly members: ShareMembership
+  readonly #topics: ShareTopics
+  readonly #states: ShareStates
+  readonly #retryProgress: RetryProgress
+
+  /** The group takes ownership of `stored`, and mutates it. */
+  constructor(
+    groupId: string,
+    stored: StoredShareGroup,
+    retryProgress: RetryProgress,
+    ctx: CoordinatorContext,
+  ) {
+    this.groupId = groupId
+    this.#retryProgress = retryProgress
+    this.members = new ShareMembership(groupId, stored, ctx)
+    this.#topics = new ShareTopics(groupId, stored.topics)
+    this.#states = new ShareStates(groupId, stored.partitions, ctx)
+    this.#dropStatesOfDeletedTopics(ctx)
+  }
+
+  /** Excludes the members. */
+  get memoryBytes(): number {
+    return this.#topics.memoryBytes + this.#states.memoryBytes
+  }
+
+  /** Includes the topics that do not exist. */
+  get topicNames(): readonly TopicName[] {
+    return [...this.#topics.all.keys()]
+  }
+
+  storedState({ topicId, partition }: TopicPartition): ShareState | null {
+    return this.#states.get(partitionKey(topicId, partition))?.state ?? null
+  }
+
+  heartbeat(request: ShareHeartbeat, caller: ShareCaller, ctx: CoordinatorContext): ShareHeartbeatResult {
+    const { memberId, memberEpoch, clientId, host } = request
+    const known = memberEpoch === 0 ? undefined : this.members.validateMember(memberId, memberEpoch)
+    // As in Kafka, a name that no topic can have is just a topic that does not exist. One that is too long cannot be stored.
+    const names = request.topics?.filter(({ length }) => length <= TOPIC_NAME_MAX_CHARACTERS)
+    const topics = names === undefined ? known?.topics : sortedDistinct(names)
+    if (topics === undefined)
+      throw new VltavaError('INVALID_REQUEST', 'A member that joins must send its topics.')
+    const rack = request.rack ?? known?.rack ?? null
+    const metadata = { protocol: 'kafka', clientId, host, rack, topics } as const
+    if (known === undefined || !isSameTopicList(known.topics, topics)) {
+      // Kafka's defaults would hand aborted records to the native workers, and end their backoff.
+      const native = this.members.subscribedTopics((_, { protocol }) => protocol === 'native')
+      const subscriptions = addedTopics(known, topics)
+        .filter((topic) => topicNameValidationError(topic) === null)
+        .map((topic) => ({ topic, from: null, options: null, setsDefaults: !native.has(topic) }))
+      this.#subscribe({ memberId, topics }, subscriptions, caller, ctx)
+    }
+    this.members.put(memberId, metadata, ctx)
+    return this.members.reconcile(request, request.topics !== null, ctx)
+  }
+
+  /** Returns the member's conflicts. One that joins also gets those of the others, which it may just have caused. */
+  queueHeartbeat(
+    request: QueueHeartbeat,
+    caller: ShareCaller,
+    ctx: CoordinatorContext,
+  ): QueuePolicyConflict[] {
+    const { memberId, clientId, host, options } = request
+    const found = this.members.find(memberId)
+    const known = found?.protocol === 'native' ? found : undefined
+    const startByTopic = new Map(request.topics.map(({ topic, from }) => [topic, from]))
+    const optionsByTopic = topicOptionsOf(request)
+    const topics = sortedDistinct(startByTopic.keys())
+    const subscribes = known === undefined || !isSameTopicList(known.topics, topics)
+    if (subscribes) {
+      for (const { deadLetterTopic } of optionsByTopic.values())
+        if (deadLetterTopic) requireDeadLetterTopic(deadLetterTopic, ctx.catalog)
+      const subscriptions = addedTopics(known, topics).map((topic) => ({
+        topic: checkTopicName(topic),
+        from: startByTopic.get(topic) ?? null,
+        options: optionsByTopic.get(topic) ?? null,
+        setsDefaults: options !== null,
+      }))
+      this.#subscribe({ memberId, topics }, subscriptions, caller, ctx)
+    }
+    this.members.put(memberId, { protocol: 'native', clientId, host, rack: null, topics }, ctx)
+    const ownTopics = topics.filter((topic) => !isRetryTopicOf(topic, this.groupId, topics))
+    const requested =
+      options === null
+        ? []
+        : ownTopics.map((topic) => ({ clientId, topic, options: optionsByTopic.get(topic)! }))
+    this.members.setRequestedOptions(memberId, requested)
+    const compared =
+      subscribes && options !== null
+        ? this.members.requestedOptions().filter(({ topic }) => startByTopic.has(topic))
+        : requested
+    return findPolicyConflicts(compared, this.#topics.all, caller.config)
+  }
+
+  load(
+    request: ShareStateLoad,
+    { config, newStateEpoch }: { readonly config: QueueConfig; readonly newStateEpoch: () => number },
+    ctx: CoordinatorContext,
+  ): LoadedShareState {
+    const { state: initialState, start, policy } = this.read(request, config, ctx)
+    const { stateEpoch, state } = this.#states.load({ ...request, initialState }, newStateEpoch, ctx)
+    this.#retryProgress.put(request, null, ctx)
+    return { stateEpoch, state, start, policy }
+  }
+
+  /** What a load would return, without a new state epoch. */
+  read(request: TopicPartition, config: QueueConfig, ctx: CoordinatorContext): ReadShareState {
+    const { name } = requireTopic(request.topicId, ctx.catalog)
+    const topic = this.#topics.all.get(name)
+    if (topic === undefined)
+      throw new VltavaError(
+        'GROUP_ID_NOT_FOUND',
+        `Group ${this.groupId} has not subscribed to ${name}. A member must join the group with that topic before it fetches.`,
+      )
+    const start = startOf(topic, request)
+    const resumes = topic.protocol === 'native' && start.type === 'beginning'
+    const initialState = resumes ? this.#retryProgress.get(request) : null
+    const {
+      stateEpoch = null,
+      leaderEpoch = -1,
+      state,
+    } = this.#states.get(partitionKey(request.topicId, request.partition)) ?? {}
+    const policy = resolveQueuePolicy(name, topic, config)
+    return { stateEpoch, leaderEpoch, state: state ?? initialState, start, policy }
+  }
+
+  write(request: ShareStateWrite, config: QueueConfig, ctx: CoordinatorContext): ShareWriteResult {
+    const name = ctx.catalog.byId(request.topicId)?.name ?? ''
+    const topic = this.#topics.all.get(name)
+    if (topic === undefined) throw fencedStateError(this.groupId, request)
+    const policy = resolveQueuePolicy(name, topic, config)
+    const { grant, offered } = this.#states.write(request, policy, ctx)
+    return { policy, grant, offered }
+  }
+
+  skipTime(skippedMs: number): void {
+    this.#states.permitPool.skipTime(skippedMs)
+  }
+
+  /** Resets all of the partitions or none. */
+  reset(
+    resets: readonly ShareReset[],
+    caller: ShareCaller & { readonly newStateEpoch: () => number },
+    ctx: CoordinatorContext,
+  ): void {
+    this.requireEmpty('reset it')
+    const names = new Set(resets.map((reset) => requirePartition(reset, ctx.catalog).name))
+    for (const name of names) checkTopicName(name)
+    this.#states.requireSpaceFor(resets, ctx)
+    const changes = this.#topics.resetChanges(names, caller)
+    this.#topics.validate(changes, caller, () => names, ctx)
+    this.#topics.apply(changes, ctx)
+    if (resets.length > 0) this.#states.reset(resets, caller.newStateEpoch(), ctx)
+  }
+
+  resetsWithoutEpoch(): UnstampedReset[] {
+    return this.#states.resetsWithoutEpoch()
+  }
+
+  stampReset(reset: UnstampedReset, leaderEpoch: LeaderEpoch, ctx: CoordinatorContext): void {
+    this.#states.stampReset(reset, leaderEpoch, ctx)
+  }
+
+  /** Stores the progress in a topic that a restore is about to create. The options of the group's current workers stay. */
+  restore(
+    {
+      name,
+      topic,
+      states,
+    }: { readonly name: TopicName; readonly topic: ShareTopic; readonly states: readonly ShareReset[] },
+    caller: ShareCaller & { readonly newStateEpoch: () => number },
+    ctx: CoordinatorContext,
+  ): void {
+    this.#states.requireSpaceFor(states, ctx)
+    const changes = new Map([
+      [
+        name,
+        {
+          ...(this.#topics.all.get(name) ?? withLimits(topic, this.#topics.limits)),
+          startRule: topic.startRule,
+        },
+      ],
+    ])
+    this.#topics.validate(changes, caller, () => this.members.subscribedTopics(() => true), ctx)
+    this.#topics.apply(changes, ctx)
+    if (states.length > 0) this.#states.reset(states, caller.newStateEpoch(), ctx)
+  }
+
+  /** Returns those of the topics that the group had. */
+  deleteTopics(names: readonly TopicName[], ctx: CoordinatorContext): ReadonlySet<TopicName> {
+    this.requireEmpty('delete its state')
+    const deleted = new Set(names.filter((name) => this.#topics.all.has(name)))
+    this.keepRetryProgress([...deleted], ctx)
+    this.#states.dropTopics((topicId) => deleted.has(ctx.catalog.byId(topicId)?.name ?? ''), ctx)
+    this.#topics.apply(new Map(Array.from(deleted, (name) => [name, null])), ctx)
+    return deleted
+  }
+
+  /** Call before the state of these topics is deleted. */
+  keepRetryProgress(names: readonly TopicName[], ctx: CoordinatorContext): void {
+    for (const name of names) {
+      const info = ctx.catalog.byName(name)
+      if (info === null || !isRetryTopicOf(name, this.groupId, this.topicNames)) continue
+      for (const [partition, { key }] of info.partitions.entries()) {
+        const state = this.#states.get(key)?.state
+        if (state) this.#retryProgress.put({ topicId: info.topicId, partition }, state, ctx)
+      }
+    }
+  }
+
+  /** Writes the tombstones of all records. The group must not be used afterwards. */
+  delete(ctx: CoordinatorContext): void {
+    this.#states.dropTopics(() => true, ctx)
+    this.#topics.apply(new Map(this.topicNames.map((name) => [name, null])), ctx)
+    this.members.delete(ctx)
+  }
+
+  topicsChanged(ctx: CoordinatorContext): void {
+    this.#dropStatesOfDeletedTopics(ctx)
+    this.members.topicsChanged(ctx)
+  }
+
+  requireEmpty(purpose: string): void {
+    const count = this.members.size
+    if (count === 0) return
+    throw new VltavaError(
+      'NON_EMPTY_GROUP',
+      `Group ${this.groupId} has ${count} ${count === 1 ? 'member' : 'members'}. Stop all members before you ${purpose}.`,
+    )
+  }
+
+  view(config: QueueConfig, catalog: TopicCatalog): ShareGroupView {
+    const { groupId, members } = this
+    const { state, epoch: groupEpoch, assignmentEpoch } = members
+    const topics = this.topicNames.toSorted().flatMap((name) => {
+      const info = catalog.byName(name)
+      return info === null ? [] : [this.#topicView(info, this.#topics.all.get(name)!, config)]
+    })
+    const conflicts = findPolicyConflicts(members.requestedOptions(), this.#topics.all, config)
+    return {
+      groupId,
+      state,
+      groupEpoch,
+      assignmentEpoch,
+      members: members.memberViews(catalog),
+      topics,
+      conflicts,
+    }
+  }
+
+  #topicView(
+    { name, topicId, partitions }: TopicInfo,
+    topic: ShareTopic,
+    config: QueueConfig,
+  ): ShareTopicView {
+    return {
+      topic: name,
+      topicId,
+      policy: resolveQueuePolicy(name, topic, config),
+      partitions: partitions.map(({ key }, partition) => {
+        const { stateEpoch = null, leaderEpoch = -1, state = null } = this.#states.get(key) ?? {}
+        const start = startOf(topic, { topicId, partition })
+        if (state === null) return { partition, stateEpoch, leaderEpoch, summary: null, start }
+        const { snapshot: _snapshot, ...summary } = state
+        return { partition, stateEpoch, leaderEpoch, summary, start, storedInEpoch: shareStateEpoch(state) }
+      }),
+    }
+  }
+
+  #subscribe(
+    { memberId, topics }: { readonly memberId: string; readonly topics: readonly TopicName[] },
+    subscriptions: readonly TopicSubscription[],
+    caller: ShareCaller,
+    ctx: CoordinatorContext,
+  ): void {
+    this.members.requireSpaceFor(memberId, ctx)
+    checkSubscription(this.groupId, new Set(topics), ctx.catalog)
+    const changes = this.#topics.subscriptionChanges(subscriptions, caller, ctx)
+    const subscribed = (): ReadonlySet<TopicName> =>
+      new Set([...this.members.subscribedTopics((id) => id !== memberId), ...topics])
+    this.#topics.validate(changes, caller, subscribed, ctx)
+    this.#topics.apply(changes, ctx)
+  }
+
+  #dropStatesOfDeletedTopics(ctx: CoordinatorContext): void {
+    this.#states.dropTopics(
+      (topicId) => ctx.catalog.byId(topicId) === null && !ctx.catalog.restoring.has(topicId),
+      ctx,
+    )
+  }
+}
+
+function sortedDistinct(topics: Iterable<TopicName>): readonly TopicName[] {
+  return [...new Set(topics)].toSorted()
+}
+
+function addedTopics(known: ShareMemberMetadata | undefined, topics: readonly TopicName[]): TopicName[] {
+  const before = new Set(known?.topics)
+  return topics.filter((topic) => !before.has(topic))
+}
+
+function topicOptionsOf({ topics, options }: QueueHeartbeat): ReadonlyMap<TopicName, QueueOptions> {
+  if (options === null) return new Map()
+  return new Map(
+    topics.map(({ topic, deadLetterTopic }) => [
+      topic,
+      deadLetterTopic === undefined ? options : { ...options, deadLetterTopic },
+    ]),
+  )
+}
+
+/** The error is retriable, because a topic that the worker has just created may not be in this broker's metadata yet. */
+function requireDeadLetterTopic(name: TopicName, catalog: TopicCatalog): void {
+  const topic = catalog.byName(checkTopicName(name))
+  if (topic?.deadLettersRefusal) throw new VltavaError('INVALID_CONFIG', topic.deadLettersRefusal)
+  if (topic !== null) return
+  const detail = `The dead-letter topic ${name} does not exist. Create it: vltava topic create ${operand(name)}`
+  throw new VltavaError('UNKNOWN_TOPIC_OR_PARTITION', detail)
+}
+
+function requireTopic(topicId: TopicId, catalog: TopicCatalog): TopicInfo {
+  const topic = catalog.byId(topicId)
+  if (topic !== null) return topic
+  throw new VltavaError('UNKNOWN_TOPIC_ID', `No topic has the id ${topicId}; it may have been deleted.`)
+}
+
+function requirePartition({ topicId, partition }: TopicPartition, catalog: TopicCatalog): TopicInfo {
+  const topic = requireTopic(topicId, catalog)
+  if (topic.partitions[partition] !== undefined) return topic
+  const detail = `Topic ${topic.name} has ${topic.partitions.length} partitions, none with index ${partition}.`
+  throw new VltavaError('UNKNOWN_TOPIC_OR_PARTITION', detail)
+}

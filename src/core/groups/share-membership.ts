@@ -1,0 +1,299 @@
+// The members of a share group. Nobody owns a partition, so nothing is revoked, and assignments and member epochs need not be
+// stored: a new coordinator assigns again in a new group epoch, and accepts any earlier epoch from the members that it restored.
+import { VltavaError } from '../../model/errors.ts'
+import type { PartitionKey, TopicName } from '../../model/ids.ts'
+import { isInternalTopicName } from '../../model/topic-name.ts'
+import type { CoordinatorContext, TopicCatalog } from './context.ts'
+import { groupFullError } from './group-size.ts'
+import { HEAP_BYTES_PER_MEMBER, HEAP_BYTES_PER_PARTITION, subscriptionBytes } from './memory-sizes.ts'
+import { toAssignedTopics } from './partition-sets.ts'
+import type { RequestedOptions } from './queues/policy-conflicts.ts'
+import type { ShareMemberMetadata } from './queues/share-records.ts'
+import type { ShareAssignment, ShareMemberView } from './queues/share-views.ts'
+import { assignShared } from './queues/simple-assignor.ts'
+import type { StoredShareGroup } from './queues/stored-share-group.ts'
+import { assignorPauseMs, isSameTopicList, topicsFingerprint } from './subscriptions.ts'
+
+interface Member {
+  metadata: ShareMemberMetadata
+  memoryBytes: number
+  /** The member may report any epoch from `reportedEpoch` to `epoch`, because responses can be lost. */
+  reportedEpoch: number
+  epoch: number
+  assigned: readonly PartitionKey[]
+  isConnected: boolean
+  sessionEndMs: number
+  /** From the last heartbeat of a native member, so they need not be stored. */
+  requested?: readonly RequestedOptions[]
+}
+
+export interface ShareHeartbeatResult {
+  readonly memberEpoch: number
+  /** null if the member has it already. */
+  readonly assignment: readonly ShareAssignment[] | null
+  /** Whether an assignment is due that the rate limit has put off. */
+  readonly isAssignmentPending: boolean
+}
+
+export class ShareMembership {
+  readonly #groupId: string
+  readonly #members = new Map<string, Member>()
+  #epoch: number
+  #assignmentEpoch = 0
+  /** Of the topics of Kafka's members, at the last change of the group epoch. */
+  #topicsFingerprint = ''
+  #nextAssignorRunAtMs = Number.NEGATIVE_INFINITY
+
+  constructor(groupId: string, stored: StoredShareGroup, ctx: CoordinatorContext) {
+    this.#groupId = groupId
+    this.#epoch = stored.epoch ?? 0
+    const { sessionTimeoutMs, failoverGraceMs } = timeoutsOf(ctx)
+    for (const [memberId, metadata] of stored.members) {
+      const sessionEndMs = ctx.nowMs + (metadata.protocol === 'kafka' ? sessionTimeoutMs : failoverGraceMs)
+      this.#members.set(memberId, { ...newMember(metadata), epoch: this.#epoch, sessionEndMs })
+    }
+    if (stored.epoch === null || this.#kafkaMembers.length > 0) this.#raiseEpoch(ctx)
+    this.#assignIfDue(ctx)
+  }
+
+  get size(): number {
+    return this.#members.size
+  }
+
+  get epoch(): number {
+    return this.#epoch
+  }
+
+  get assignmentEpoch(): number {
+    return this.#assignmentEpoch
+  }
+
+  get state(): 'empty' | 'stable' {
+    return this.size === 0 ? 'empty' : 'stable'
+  }
+
+  get memoryBytes(): number {
+    let bytes = 0
+    for (const { memoryBytes, assigned } of this.#members.values())
+      bytes += memoryBytes + assigned.length * HEAP_BYTES_PER_PARTITION
+    return bytes
+  }
+
+  includes({ memberId }: { readonly memberId: string }): boolean {
+    return this.#members.has(memberId)
+  }
+
+  find(memberId: string): ShareMemberMetadata | undefined {
+    return this.#members.get(memberId)?.metadata
+  }
+
+  subscribedTopics(isCounted: (memberId: string, metadata: ShareMemberMetadata) => boolean): Set<TopicName> {
+    const topics = new Set<TopicName>()
+    for (const [memberId, { metadata }] of this.#members)
+      if (isCounted(memberId, metadata)) for (const name of metadata.topics) topics.add(name)
+    return topics
+  }
+
+  /** When this member expires; without an id, the earliest of all members. */
+  nextExpiryMs(memberId?: string): number {
+    if (memberId !== undefined) return this.#members.get(memberId)?.sessionEndMs ?? Number.POSITIVE_INFINITY
+    return Math.min(...Array.from(this.#members.values(), ({ sessionEndMs }) => sessionEndMs))
+  }
+
+  requireSpaceFor(memberId: string, { settings }: CoordinatorContext): void {
+    if (this.#members.has(memberId)) return
+    const setting = { name: 'group.share.max.size', membersMax: settings.shareMembersMax } as const
+    const error = groupFullError(this.#groupId, this.size, setting)
+    if (error !== null) throw error
+  }
+
+  /** Returns the metadata of a Kafka member that has joined, or throws if it must join again. */
+  validateMember(memberId: string, memberEpoch: number): ShareMemberMetadata {
+    const member = this.#members.get(memberId)
+    if (member?.metadata.protocol !== 'kafka') throw unknownShareMemberError(this.#groupId, memberId)
+    if (memberEpoch >= member.reportedEpoch && memberEpoch <= member.epoch) return member.metadata
+    throw new VltavaError(
+      'FENCED_MEMBER_EPOCH',
+      `Member ${memberId} of group ${this.#groupId} is in epoch ${member.epoch}, not ${memberEpoch}. Join again.`,
+    )
+  }
+
+  /** Adds or updates the member, and extends its session. */
+  put(memberId: string, metadata: ShareMemberMetadata, ctx: CoordinatorContext): void {
+    const before = this.#members.get(memberId)
+    const member = before ?? newMember(metadata)
+    member.isConnected = true
+    member.sessionEndMs = ctx.nowMs + timeoutsOf(ctx).sessionTimeoutMs
+    if (before !== undefined && isSameMember(before.metadata, metadata)) return
+    const affectsAssignment = metadata.protocol === 'kafka' || member.metadata.protocol === 'kafka'
+    member.metadata = metadata
+    member.memoryBytes = memberBytes(metadata)
+    this.#members.set(memberId, member)
+    ctx.records.push({ type: 'share-member', groupId: this.#groupId, memberId, value: metadata })
+    if (affectsAssignment) this.#raiseEpoch(ctx)
+  }
+
+  setRequestedOptions(memberId: string, requested: readonly RequestedOptions[]): void {
+    this.#members.get(memberId)!.requested = requested
+  }
+
+  /** Leaves out the members that have lost their connection, such as the predecessor of a restarted worker. */
+  requestedOptions(): RequestedOptions[] {
+    return [...this.#members.values()].flatMap(({ isConnected, requested = [] }) =>
+      isConnected ? requested : [],
+    )
+  }
+
+  /** Moves a Kafka member to the epoch of the newest assignment. */
+  reconcile(
+    { memberId, memberEpoch }: { readonly memberId: string; readonly memberEpoch: number },
+    isFullRequest: boolean,
+    ctx: CoordinatorContext,
+  ): ShareHeartbeatResult {
+    this.#assignIfDue(ctx)
+    const member = this.#members.get(memberId)!
+    member.reportedEpoch = memberEpoch
+    member.epoch = this.#assignmentEpoch
+    return {
+      memberEpoch: member.epoch,
+      assignment:
+        isFullRequest || memberEpoch !== member.epoch ? this.#assignmentOf(member, ctx.catalog) : null,
+      isAssignmentPending: this.#assignmentEpoch < this.#epoch,
+    }
+  }
+
+  leave(memberId: string, ctx: CoordinatorContext): void {
+    if (this.#members.has(memberId)) this.#remove([memberId], () => 'it left', ctx)
+  }
+
+  /** A Kafka client keeps its session, because it reconnects only for its next heartbeat. */
+  onDisconnect(memberId: string, { nowMs, settings }: CoordinatorContext): void {
+    const member = this.#members.get(memberId)
+    if (member?.metadata.protocol !== 'native') return
+    member.isConnected = false
+    member.sessionEndMs = Math.min(member.sessionEndMs, nowMs + settings.disconnectGraceMs)
+  }
+
+  expire(ctx: CoordinatorContext): void {
+    const due = [...this.#members.keys()].filter((memberId) => this.nextExpiryMs(memberId) <= ctx.nowMs)
+    const reason = ({ isConnected }: Member): string =>
+      isConnected ? 'it sent no heartbeat' : 'it did not connect again'
+    this.#remove(due, reason, ctx)
+  }
+
+  topicsChanged(ctx: CoordinatorContext): void {
+    if (this.#currentFingerprint(ctx.catalog) !== this.#topicsFingerprint) this.#raiseEpoch(ctx)
+  }
+
+  /** Writes the tombstones of the group and its members. */
+  delete({ records }: CoordinatorContext): void {
+    const tombstone = { groupId: this.#groupId, value: null }
+    for (const memberId of this.#members.keys())
+      records.push({ type: 'share-member', memberId, ...tombstone })
+    records.push({ type: 'share-group', ...tombstone })
+  }
+
+  memberViews(catalog: TopicCatalog): readonly ShareMemberView[] {
+    return Array.from(this.#members, ([memberId, member]) => {
+      const { protocol, ...metadata } = member.metadata
+      const memberEpoch = protocol === 'kafka' ? member.epoch : this.#epoch
+      return { memberId, memberEpoch, ...metadata, assignment: this.#assignmentOf(member, catalog) }
+    })
+  }
+
+  get #kafkaMembers(): readonly Member[] {
+    return [...this.#members.values()].filter(({ metadata }) => metadata.protocol === 'kafka')
+  }
+
+  #assignmentOf({ metadata, assigned }: Member, catalog: TopicCatalog): readonly ShareAssignment[] {
+    if (metadata.protocol === 'kafka')
+      return toAssignedTopics(assigned, catalog).filter(({ topic }) => metadata.topics.includes(topic))
+    return metadata.topics.flatMap((topic) => {
+      const info = catalog.byName(topic)
+      return info === null ? [] : [{ topic, topicId: info.topicId, partitions: [...info.partitions.keys()] }]
+    })
+  }
+
+  #remove(memberIds: readonly string[], reason: (member: Member) => string, ctx: CoordinatorContext): void {
+    let affectsAssignment = false
+    for (const memberId of memberIds) {
+      const member = this.#members.get(memberId)!
+      affectsAssignment ||= member.metadata.protocol === 'kafka'
+      this.#members.delete(memberId)
+      ctx.records.push({ type: 'share-member', groupId: this.#groupId, memberId, value: null })
+      ctx.removed.push({ memberId, reason: reason(member) })
+    }
+    if (affectsAssignment) this.#raiseEpoch(ctx)
+  }
+
+  #raiseEpoch(ctx: CoordinatorContext): void {
+    this.#epoch++
+    this.#topicsFingerprint = this.#currentFingerprint(ctx.catalog)
+    ctx.records.push({ type: 'share-group', groupId: this.#groupId, value: this.#epoch })
+    if (this.#kafkaMembers.length === 0) this.#assignmentEpoch = this.#epoch
+  }
+
+  #currentFingerprint(catalog: TopicCatalog): string {
+    return topicsFingerprint(
+      this.subscribedTopics((_, { protocol }) => protocol === 'kafka'),
+      catalog,
+    )
+  }
+
+  /** Runs only for a heartbeat, since Kafka's members learn of an assignment no sooner. */
+  #assignIfDue({ nowMs, catalog, settings }: CoordinatorContext): void {
+    if (this.#assignmentEpoch === this.#epoch || nowMs < this.#nextAssignorRunAtMs) return
+    this.#assignmentEpoch = this.#epoch
+    const members = this.#kafkaMembers
+    if (members.length === 0) return
+    const assignable = members.map(({ metadata, assigned }) => ({
+      topics: metadata.topics.filter((name) => !isInternalTopicName(name)),
+      previous: assigned,
+    }))
+    const partitionsOf = (name: TopicName) => catalog.byName(name)?.partitions ?? null
+    let items = 0
+    for (const [i, assigned] of assignShared(assignable, partitionsOf).entries()) {
+      members[i]!.assigned = assigned
+      items += assigned.length + assignable[i]!.topics.length
+    }
+    this.#nextAssignorRunAtMs = nowMs + Math.max(assignorPauseMs(items), settings.shareAssignmentIntervalMs)
+  }
+}
+
+function unknownShareMemberError(groupId: string, memberId: string): VltavaError {
+  const detail = `Group ${groupId} has no member ${memberId}: it left or was removed. Join again.`
+  return new VltavaError('UNKNOWN_MEMBER_ID', detail)
+}
+
+function timeoutsOf({
+  settings,
+}: CoordinatorContext): Record<'sessionTimeoutMs' | 'failoverGraceMs', number> {
+  const { shareSessionTimeoutMs: sessionTimeoutMs, shareHeartbeatIntervalMs, failoverGraceMs } = settings
+  // A native member notices a new coordinator only with its next heartbeat.
+  return {
+    sessionTimeoutMs,
+    failoverGraceMs: Math.min(sessionTimeoutMs, shareHeartbeatIntervalMs + failoverGraceMs),
+  }
+}
+
+function newMember(metadata: ShareMemberMetadata): Member {
+  const memoryBytes = memberBytes(metadata)
+  return {
+    metadata,
+    memoryBytes,
+    reportedEpoch: 0,
+    epoch: 0,
+    assigned: [],
+    isConnected: false,
+    sessionEndMs: 0,
+  }
+}
+
+function memberBytes(metadata: ShareMemberMetadata): number {
+  return HEAP_BYTES_PER_MEMBER + subscriptionBytes(metadata)
+}
+
+/** Ignores the member's host, which may change on reconnect. */
+function isSameMember(a: ShareMemberMetadata, b: ShareMemberMetadata): boolean {
+  return a.protocol === b.protocol && a.rack === b.rack && isSameTopicList(a.topics, b.topics)
+}

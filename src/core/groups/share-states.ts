@@ -1,0 +1,200 @@
+// The stored states of a group's share partitions, and the epochs that fence their writers (Q-02, Q-24).
+import { VltavaError } from '../../model/errors.ts'
+import {
+  type LeaderEpoch,
+  type Offset,
+  type PartitionKey,
+  partitionKey,
+  partitionOfKey,
+  type TopicId,
+  type TopicPartition,
+} from '../../model/ids.ts'
+import { PARTITIONS_PER_GROUP_MAX } from '../../model/limits.ts'
+import {
+  hasLimits,
+  type PermitGrant,
+  type PermitReport,
+  type QueueLimits,
+} from '../../model/queues/permits.ts'
+import { type ShareState, shareStateAt } from '../../model/queues/share-state.ts'
+import type { CoordinatorContext } from './context.ts'
+import { HEAP_BYTES_PER_SHARE_PARTITION } from './memory-sizes.ts'
+import { PermitPool } from './queues/permit-pool.ts'
+import type { StoredSharePartition } from './queues/share-records.ts'
+import { setOrDelete } from './queues/stored-share-group.ts'
+
+export interface ShareStateLoad extends TopicPartition {
+  readonly leaderEpoch: LeaderEpoch
+  readonly sequence: number
+  /** For a partition that has no state yet. */
+  readonly initialState?: ShareState | null
+}
+
+export interface ShareStateWrite extends TopicPartition {
+  readonly stateEpoch: number
+  readonly sequence: number
+  readonly state: ShareState | null
+  readonly permits?: PermitReport | undefined
+}
+
+export interface GrantedPermits {
+  readonly grant?: PermitGrant | undefined
+  /** The other partitions whose leaders should write now, to get permits. */
+  readonly offered?: readonly PartitionKey[] | undefined
+}
+
+export interface ShareReset extends TopicPartition {
+  readonly startOffset: Offset
+  /** Default: no record from `startOffset` on has been delivered. */
+  readonly state?: ShareState
+}
+
+export interface UnstampedReset extends TopicPartition {
+  readonly offset: Offset
+}
+
+const NEVER_LOADED = { leaderEpoch: -1, loadSequence: -1, state: null, permits: undefined } as const
+
+export class ShareStates {
+  readonly #groupId: string
+  readonly #partitions: Map<PartitionKey, StoredSharePartition>
+  readonly permitPool: PermitPool
+  #memoryBytes = 0
+
+  constructor(groupId: string, stored: Map<PartitionKey, StoredSharePartition>, ctx: CoordinatorContext) {
+    this.permitPool = new PermitPool(stored, ctx)
+    this.#groupId = groupId
+    this.#partitions = stored
+    for (const value of stored.values()) this.#memoryBytes += partitionBytes(value)
+  }
+
+  get memoryBytes(): number {
+    return this.#memoryBytes
+  }
+
+  get(key: PartitionKey): StoredSharePartition | undefined {
+    return this.#partitions.get(key)
+  }
+
+  /** Fences the earlier writers of the partition. `newStateEpoch` is called only if the load succeeds. */
+  load(request: ShareStateLoad, newStateEpoch: () => number, ctx: CoordinatorContext): StoredSharePartition {
+    const { topicId, partition, leaderEpoch, sequence } = request
+    const key = partitionKey(topicId, partition)
+    const before = this.#partitions.get(key) ?? NEVER_LOADED
+    if (
+      leaderEpoch < before.leaderEpoch ||
+      (leaderEpoch === before.leaderEpoch && sequence < before.loadSequence)
+    )
+      throw new VltavaError(
+        'FENCED_LEADER_EPOCH',
+        `The state of group ${this.#groupId} in partition ${partition} has been loaded again since, in leader epoch ${before.leaderEpoch}.`,
+      )
+    this.requireSpaceFor([request], ctx)
+    const epochs = { stateEpoch: newStateEpoch(), leaderEpoch, loadSequence: sequence, writeSequence: -1 }
+    // The previous leader can use its permits until its lease ends. The new one waits for that before it reports.
+    const loaded = { ...epochs, state: before.state ?? request.initialState ?? null, permits: before.permits }
+    this.#put(request, loaded, ctx)
+    return loaded
+  }
+
+  /** Never refused for lack of memory: the acknowledgements that shrink a state need a write too. */
+  write(request: ShareStateWrite, limits: QueueLimits, ctx: CoordinatorContext): GrantedPermits {
+    const { topicId, partition, stateEpoch, sequence, state } = request
+    const key = partitionKey(topicId, partition)
+    const before = this.#partitions.get(key)
+    if (before?.stateEpoch !== stateEpoch) throw fencedStateError(this.#groupId, request)
+    if (sequence <= before.writeSequence) return {}
+    const isLimited = hasLimits(limits)
+    if (!isLimited) this.permitPool.forget(key)
+    const decision =
+      isLimited && request.permits ? this.permitPool.report(key, request.permits, limits, ctx) : null
+    const after: StoredSharePartition = {
+      stateEpoch,
+      leaderEpoch: before.leaderEpoch,
+      loadSequence: before.loadSequence,
+      writeSequence: sequence,
+      // Copy the snapshot, so that it does not pin the buffer of its request.
+      state:
+        state === null
+          ? before.state
+          : { ...state, acquiredCount: 0, snapshot: new Uint8Array(state.snapshot) },
+      permits: isLimited ? (decision?.stored ?? before.permits) : undefined,
+    }
+    if (state === null && after.permits === before.permits) this.#partitions.set(key, after)
+    else this.#put(request, after, ctx)
+    return decision ?? {}
+  }
+
+  /** Call `requireSpaceFor` first. */
+  reset(resets: readonly ShareReset[], stateEpoch: number, ctx: CoordinatorContext): void {
+    for (const reset of resets) {
+      const before = this.#partitions.get(partitionKey(reset.topicId, reset.partition)) ?? NEVER_LOADED
+      const state = reset.state ?? shareStateAt(reset.startOffset)
+      this.#put(reset, { ...before, stateEpoch, writeSequence: -1, state }, ctx)
+    }
+  }
+
+  resetsWithoutEpoch(): UnstampedReset[] {
+    const resets: UnstampedReset[] = []
+    for (const [key, { state }] of this.#partitions)
+      if (state?.snapshot.length === 0 && state.endOffset > 0)
+        resets.push({ ...partitionOfKey(key), offset: state.endOffset })
+    return resets
+  }
+
+  /** Does nothing if the state has changed meanwhile. */
+  stampReset(reset: UnstampedReset, leaderEpoch: LeaderEpoch, ctx: CoordinatorContext): void {
+    const before = this.#partitions.get(partitionKey(reset.topicId, reset.partition))
+    if (before?.state?.snapshot.length === 0 && before.state.endOffset === reset.offset)
+      this.#put(reset, { ...before, state: shareStateAt(reset.offset, leaderEpoch) }, ctx)
+  }
+
+  requireSpaceFor(partitions: readonly TopicPartition[], ctx: CoordinatorContext): void {
+    const keys = new Set(partitions.map(({ topicId, partition }) => partitionKey(topicId, partition)))
+    const addedCount = [...keys].filter((key) => !this.#partitions.has(key)).length
+    if (this.#partitions.size + addedCount > PARTITIONS_PER_GROUP_MAX)
+      throw new VltavaError(
+        'GROUP_MAX_SIZE_REACHED',
+        `Group ${this.#groupId} may have state for ${PARTITIONS_PER_GROUP_MAX} partitions at most. Divide its topics among several groups.`,
+      )
+    requireMemory(this.#groupId, addedCount * HEAP_BYTES_PER_SHARE_PARTITION, ctx)
+  }
+
+  dropTopics(isDropped: (topicId: TopicId) => boolean, ctx: CoordinatorContext): void {
+    for (const key of this.#partitions.keys()) {
+      const target = partitionOfKey(key)
+      if (isDropped(target.topicId)) this.#put(target, null, ctx)
+    }
+  }
+
+  #put(
+    { topicId, partition }: TopicPartition,
+    value: StoredSharePartition | null,
+    { records }: CoordinatorContext,
+  ): void {
+    const key = partitionKey(topicId, partition)
+    this.#memoryBytes += partitionBytes(value) - partitionBytes(this.#partitions.get(key) ?? null)
+    setOrDelete(this.#partitions, key, value)
+    if (value === null) this.permitPool.forget(key)
+    records.push({ type: 'share-partition', groupId: this.#groupId, topicId, partition, value })
+  }
+}
+
+export function fencedStateError(groupId: string, { partition, stateEpoch }: ShareStateWrite): VltavaError {
+  return new VltavaError(
+    'FENCED_STATE_EPOCH',
+    `State epoch ${stateEpoch} of group ${groupId} in partition ${partition} has ended: the state was loaded again, reset or deleted.`,
+  )
+}
+
+export function requireMemory(groupId: string, addedBytes: number, ctx: CoordinatorContext): void {
+  if (addedBytes === 0 || addedBytes <= (ctx.freeOffsetBytes ?? Number.POSITIVE_INFINITY)) return
+  throw new VltavaError(
+    'GROUP_MAX_SIZE_REACHED',
+    `The coordinator has no memory for more topics or partitions of group ${groupId}. Delete unused groups and queues, or give the brokers more memory.`,
+  )
+}
+
+function partitionBytes(value: StoredSharePartition | null): number {
+  return value === null ? 0 : HEAP_BYTES_PER_SHARE_PARTITION + (value.state?.snapshot.length ?? 0)
+}

@@ -1,0 +1,198 @@
+// The topics of a share group: their options, where they begin, and which dead-letter topics they may have (Q-23).
+import { VltavaError } from '../../model/errors.ts'
+import type { TopicName, TopicPartition } from '../../model/ids.ts'
+import { TOPICS_PER_GROUP_MAX } from '../../model/limits.ts'
+import type { QueueLimits } from '../../model/queues/permits.ts'
+import {
+  configuredQueueStart,
+  deadLetterTopicOf,
+  NO_QUEUE_OPTIONS,
+  overrideLimits,
+  type QueueConfig,
+  type QueueProtocol,
+} from '../../model/queues/queue-config.ts'
+import type { QueueOptions, QueueStart } from '../../model/queues/queue-policy.ts'
+import type { CoordinatorContext } from './context.ts'
+import { HEAP_BYTES_PER_SHARE_TOPIC } from './memory-sizes.ts'
+import type { ShareTopic } from './queues/share-records.ts'
+import { setOrDelete } from './queues/stored-share-group.ts'
+import { requireMemory } from './share-states.ts'
+import { checkSubscription } from './subscriptions.ts'
+
+/** Who subscribes or resets. */
+export interface ShareCaller {
+  readonly protocol: QueueProtocol
+  readonly config: QueueConfig
+  /** Throws unless the caller may read the topic and write to the dead-letter topic. Someone else may have set a config. */
+  readonly authorizeDeadLetters: (
+    topic: TopicName,
+    deadLetterTopic: TopicName,
+    chosenBy: 'option' | 'config',
+  ) => void
+}
+
+export interface TopicSubscription {
+  readonly topic: TopicName
+  readonly from: QueueStart | null
+  /** null keeps the group's. */
+  readonly options: QueueOptions | null
+  /** Whether the defaults of the caller's protocol replace those that the topic has. */
+  readonly setsDefaults: boolean
+}
+
+/** A null value forgets the topic. */
+export type TopicChanges = Map<TopicName, ShareTopic | null>
+
+const BEGINNING: QueueStart = { type: 'beginning' }
+const OPTION_NAMES = [
+  ...Object.keys(NO_QUEUE_OPTIONS),
+  'backoffJitterPercent',
+  'ordersByKey',
+] as readonly (keyof QueueOptions)[]
+
+export class ShareTopics {
+  readonly #groupId: string
+  readonly #topics: Map<TopicName, ShareTopic>
+
+  constructor(groupId: string, stored: Map<TopicName, ShareTopic>) {
+    this.#groupId = groupId
+    this.#topics = stored
+  }
+
+  get all(): ReadonlyMap<TopicName, ShareTopic> {
+    return this.#topics
+  }
+
+  get memoryBytes(): number {
+    return this.#topics.size * HEAP_BYTES_PER_SHARE_TOPIC
+  }
+
+  /** The limits that workers have set, of which every topic has a copy; null without topics. */
+  get limits(): QueueLimits | null {
+    const [first] = this.#topics.values()
+    return first === undefined ? null : overrideLimits(first.options, {})
+  }
+
+  subscriptionChanges(
+    subscriptions: readonly TopicSubscription[],
+    caller: ShareCaller,
+    { catalog, wallMs }: CoordinatorContext,
+  ): TopicChanges {
+    const changes: TopicChanges = new Map()
+    const isPinned = caller.config.pinned !== undefined
+    const requested = isPinned && this.limits !== null ? null : subscriptions[0]?.options
+    const limits = overrideLimits(this.limits ?? {}, requested ?? {})
+    for (const [name, topic] of this.#topics)
+      if (!isSameLimits(topic.options, limits)) changes.set(name, withLimits(topic, limits))
+    for (const { topic, from, options, setsDefaults } of subscriptions) {
+      const before = this.#topics.get(topic)
+      const info = catalog.byName(topic)
+      if (isPinned && before?.startRule) continue
+      const ordersByKey = (options?.ordersByKey ?? before?.options.ordersByKey) || undefined
+      const after: ShareTopic = {
+        protocol: setsDefaults || !before?.startRule ? caller.protocol : before.protocol,
+        options: { ...(options ?? before?.options ?? NO_QUEUE_OPTIONS), ordersByKey, ...limits },
+        startRule: before?.startRule ?? {
+          topicId: info?.topicId ?? null,
+          partitionCount: info?.partitions.length ?? 0,
+          start: from ?? configuredQueueStart(caller.protocol, caller.config, wallMs),
+        },
+      }
+      if (before === undefined || !isSameTopic(before, after)) changes.set(topic, after)
+    }
+    return changes
+  }
+
+  resetChanges(names: Iterable<TopicName>, { protocol }: ShareCaller): TopicChanges {
+    const added = [...names].filter((name) => !this.#topics.has(name))
+    const topic = withLimits({ protocol, options: NO_QUEUE_OPTIONS, startRule: null }, this.limits)
+    return new Map(added.map((name) => [name, topic]))
+  }
+
+  /**
+   * Throws if the changes are not allowed. A group with too many topics first forgets those that neither exist nor have a
+   * subscriber, which adds to the changes.
+   */
+  validate(
+    changes: TopicChanges,
+    caller: ShareCaller,
+    subscribed: () => ReadonlySet<TopicName>,
+    ctx: CoordinatorContext,
+  ): void {
+    if (changes.size === 0) return
+    const after = new Map(this.#topics)
+    for (const [name, value] of changes) setOrDelete(after, name, value)
+    if (after.size > TOPICS_PER_GROUP_MAX) {
+      const kept = subscribed()
+      for (const name of this.#topics.keys())
+        if (!kept.has(name) && ctx.catalog.byName(name) === null && after.delete(name))
+          changes.set(name, null)
+    }
+    const addedCount = [...changes.keys()].filter((name) => !this.#topics.has(name)).length
+    if (addedCount > 0) checkSubscription(this.#groupId, new Set(after.keys()), ctx.catalog)
+    requireMemory(this.#groupId, addedCount * HEAP_BYTES_PER_SHARE_TOPIC, ctx)
+    for (const [name, value] of changes) if (value !== null) this.#validateDeadLetters(name, after, caller)
+  }
+
+  apply(changes: TopicChanges, { records }: CoordinatorContext): void {
+    for (const [topic, value] of changes) {
+      setOrDelete(this.#topics, topic, value)
+      records.push({ type: 'share-topic', groupId: this.#groupId, topic, value })
+    }
+  }
+
+  /**
+   * The brokers write dead letters with their own permissions. So whoever connects a topic to a dead-letter topic must be
+   * allowed to copy the records there.
+   */
+  #validateDeadLetters(
+    topic: TopicName,
+    after: ReadonlyMap<TopicName, ShareTopic>,
+    { config, authorizeDeadLetters }: ShareCaller,
+  ): void {
+    const before = this.#topics.get(topic)
+    const { options } = after.get(topic)!
+    const target = deadLetterTopicOf(options, config)
+    if (
+      before === undefined &&
+      (topic === config.deadLetterTopic ||
+        [...after.values()].some((other) => other.options.deadLetterTopic === topic))
+    )
+      throw deadLetterCycleError(this.#groupId, topic)
+    if (target === null || (before !== undefined && deadLetterTopicOf(before.options, config) === target))
+      return
+    authorizeDeadLetters(topic, target, options.deadLetterTopic === null ? 'config' : 'option')
+    if (after.has(target)) throw deadLetterCycleError(this.#groupId, target)
+  }
+}
+
+/** A topic that was only reset has no rule yet. Its other partitions start at the beginning, which skips nothing. */
+export function startOf({ startRule }: ShareTopic, { topicId, partition }: TopicPartition): QueueStart {
+  return startRule?.topicId === topicId && partition < startRule.partitionCount ? startRule.start : BEGINNING
+}
+
+export function deadLetterCycleError(groupId: string, topic: TopicName): VltavaError {
+  return new VltavaError(
+    'INVALID_CONFIG',
+    `Group ${groupId} cannot both read ${topic} and use it as a dead-letter topic: failed records would circle forever. Choose another dead-letter topic, or read ${topic} with another group.`,
+  )
+}
+
+export function withLimits(topic: ShareTopic, limits: QueueLimits | null): ShareTopic {
+  return { ...topic, options: { ...topic.options, ...limits } }
+}
+
+function isSameLimits(a: QueueLimits, b: QueueLimits): boolean {
+  return (
+    a.concurrencyLimit === b.concurrencyLimit &&
+    a.rateLimit?.max === b.rateLimit?.max &&
+    a.rateLimit?.perMs === b.rateLimit?.perMs
+  )
+}
+
+function isSameTopic(a: ShareTopic, b: ShareTopic): boolean {
+  if (a.protocol !== b.protocol || a.startRule !== b.startRule) return false
+  return (
+    isSameLimits(a.options, b.options) && OPTION_NAMES.every((name) => a.options[name] === b.options[name])
+  )
+}

@@ -1,0 +1,141 @@
+// Derives the entries of a key index from record batches.
+import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
+import { decompressRecords } from '../../formats/record/batch-compression.ts'
+import {
+  baseOffsetOf,
+  batchSizeOf,
+  HEADER_BYTES,
+  isControl,
+  isLogAppendTime,
+  isTransactional,
+  nextOffsetOf,
+  producerIdOf,
+  recordsCountOf,
+} from '../../formats/record/batch-format.ts'
+import { isErasureMarker } from '../../formats/record/erasure-marker.ts'
+import { RecordCursor } from '../../formats/record/record-cursor.ts'
+import { readVarint } from '../../formats/record/varint.ts'
+import { ID_HEADER, JOB_HEADER } from '../../model/keys.ts'
+import { keySlice } from '../log/compaction-record-filter.ts'
+import {
+  ANY_ERASURE,
+  erasureHash,
+  type KeyHasher,
+  sliceOf,
+  TOMBSTONE_FLAG,
+  TRANSACTIONAL_FLAG,
+} from './key-entry.ts'
+import type { KeyTail } from './key-tail.ts'
+import { NO_EXTENT, packExtent } from './record-extent.ts'
+
+/** One call stops after this many uncompressed bytes, so that it blocks the event loop only briefly. */
+const STEP_MAX_BYTES = 4 * 1024 * 1024
+
+export interface IndexTarget {
+  readonly tail: KeyTail
+  readonly hasher: KeyHasher
+  readonly cpu: ChecksumsAndCodecs
+  /** Indexing stops before the tail would exceed this, even within a batch. */
+  readonly entriesMax: number
+}
+
+/**
+ * Continues the tail with the batches, as far as it can. `tail.endOffset` tells how far that was.
+ * @throws VltavaError if a batch cannot be decoded
+ */
+export function indexBatches(batches: Uint8Array, target: IndexTarget): void {
+  const { tail, cpu } = target
+  let stepBytes = 0
+  for (let at = 0; at < batches.length && stepBytes < STEP_MAX_BYTES; at += batchSizeOf(batches, at)) {
+    if (nextOffsetOf(batches, at) <= tail.endOffset) continue
+    if (baseOffsetOf(batches, at) > tail.endOffset || !hasSpace(target)) return
+    if (!isControl(batches, at) && recordsCountOf(batches, at) > 0) {
+      const batch = batches.subarray(at, at + batchSizeOf(batches, at))
+      const cursor = new RecordCursor(batch, decompressRecords(batch, cpu))
+      stepBytes += cursor.bytes.length
+      if (!indexRecords(batch, cursor, target)) return
+    }
+    tail.endOffset = nextOffsetOf(batches, at)
+  }
+}
+
+/** Whether the entries of one more record fit. An erasure marker has four. */
+export function hasSpace({ tail, entriesMax }: Pick<IndexTarget, 'tail' | 'entriesMax'>): boolean {
+  return tail.count + 4 <= entriesMax
+}
+
+/** The id of the cursor's record, if it begins an item. Copies of it that a mirror or a replay has produced have none (KEY-15). */
+export function itemIdOf(batch: Uint8Array, cursor: RecordCursor): Uint8Array | null {
+  const isItem =
+    cursor.headersCount > 0 &&
+    cursor.offset === baseOffsetOf(batch, 0) &&
+    isLogAppendTime(batch, 0) &&
+    producerIdOf(batch, 0) < 0
+  return isItem ? idHeaderOf(cursor) : null
+}
+
+const ID_HEADER_BYTES = Uint8Array.from(ID_HEADER, (character) => character.charCodeAt(0))
+const JOB_HEADER_BYTES = Uint8Array.from(JOB_HEADER, (character) => character.charCodeAt(0))
+
+export function idHeaderOf(cursor: RecordCursor): Uint8Array | null {
+  return lastHeaderValue(cursor, ID_HEADER_BYTES)
+}
+
+/** Whether a valid, uncompressed batch has the result or the progress of a job. */
+export function isJobBatch(batch: Uint8Array): boolean {
+  const cursor = new RecordCursor(batch)
+  return cursor.next() && lastHeaderValue(cursor, JOB_HEADER_BYTES) !== null
+}
+
+/** Unlike `cursor.headers`, it decodes no names. */
+function lastHeaderValue(cursor: RecordCursor, name: Uint8Array): Uint8Array | null {
+  const { bytes, recordEnd } = cursor
+  const field = { position: cursor.valuePosition + Math.max(0, cursor.valueBytes), value: 0 }
+  let value: Uint8Array | null = null
+  readVarint(bytes, field, recordEnd)
+  for (let i = 0; i < cursor.headersCount; i++) {
+    readVarint(bytes, field, recordEnd)
+    let matches = field.value === name.length
+    for (let at = 0; matches && at < name.length; at++) matches = bytes[field.position + at] === name[at]
+    field.position += field.value
+    readVarint(bytes, field, recordEnd)
+    if (matches) value = field.value < 0 ? null : bytes.subarray(field.position, field.position + field.value)
+    field.position += Math.max(0, field.value)
+  }
+  return value
+}
+
+/** @returns whether it reached the end of the batch */
+function indexRecords(batch: Uint8Array, cursor: RecordCursor, target: IndexTarget): boolean {
+  const { tail, hasher, cpu } = target
+  const batchFlags = isTransactional(batch, 0) ? TRANSACTIONAL_FLAG : 0
+  const isErasure = isErasureMarker(batch, 0)
+  const headerChecksum = cpu.crc32c(batch.subarray(0, HEADER_BYTES))
+  // A view of a plain Uint8Array is much cheaper than one of a Buffer.
+  const { buffer, byteOffset } = batch
+  while (cursor.next()) {
+    const { offset, recordPosition, recordEnd } = cursor
+    if (offset < tail.endOffset) continue
+    if (!hasSpace(target)) return false
+    tail.endOffset = offset + 1
+    const key = cursor.keyBytes < 0 ? null : hasher.ofKey(keySlice(cursor))
+    const id = itemIdOf(batch, cursor)
+    if (key === null && id === null) continue
+    const sizeBytes = recordEnd - recordPosition
+    const extent = cursor.bytes === batch ? packExtent(recordPosition, sizeBytes) : NO_EXTENT
+    const checksum =
+      extent === NO_EXTENT
+        ? 0
+        : cpu.crc32c(new Uint8Array(buffer, byteOffset + recordPosition, sizeBytes), headerChecksum) | 0
+    const entry = {
+      offset,
+      flags: batchFlags | (cursor.valueBytes < 0 ? TOMBSTONE_FLAG : 0),
+      extent,
+      checksum,
+    }
+    if (key !== null) tail.add(key, entry)
+    if (id !== null) tail.add(hasher.ofId(key, sliceOf(id)), entry)
+    if (isErasure && key !== null) for (const hash of [erasureHash(key), ANY_ERASURE]) tail.add(hash, entry)
+  }
+  return true
+}

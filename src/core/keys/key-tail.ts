@@ -1,0 +1,113 @@
+// The newest entries of a key index, in memory and in offset order, with a chained hash table over them.
+import type { Offset } from '../../model/ids.ts'
+import {
+  compareToHash,
+  ENTRY_WORDS,
+  type KeyEntry,
+  type KeyHash,
+  type OffsetRange,
+  offsetAt,
+  readEntry,
+  writeEntry,
+} from './key-entry.ts'
+import { sortEntries } from './sort-entries.ts'
+
+/** An entry, its link and its bucket. */
+export const TAIL_BYTES_PER_ENTRY = 4 * (ENTRY_WORDS + 2)
+
+const CAPACITY_MIN = 16
+
+export class KeyTail implements OffsetRange {
+  startOffset: Offset
+  /** Every key and id from `startOffset` up to here has an entry. */
+  endOffset: Offset
+  #count = 0
+  #words = new Int32Array(0)
+  /** The number of each bucket's newest entry, and of each entry's predecessor in its bucket; -1 for none. */
+  #buckets = new Int32Array(0)
+  #links = new Int32Array(0)
+
+  constructor(startOffset: Offset) {
+    this.startOffset = startOffset
+    this.endOffset = startOffset
+  }
+
+  get count(): number {
+    return this.#count
+  }
+
+  get sizeBytes(): number {
+    return this.#links.length * TAIL_BYTES_PER_ENTRY
+  }
+
+  add(hash: KeyHash, entry: KeyEntry): void {
+    if (this.#count === this.#links.length) this.#keep(0, this.#count, this.#count + 1)
+    writeEntry(this.#words, this.#count * ENTRY_WORDS, hash, entry)
+    this.#link(this.#count++)
+  }
+
+  latest(hash: KeyHash, range: OffsetRange): KeyEntry | null {
+    const found = this.#findFrom(this.#newestInBucket(hash), hash, range)
+    return found < 0 ? null : readEntry(this.#words, found * ENTRY_WORDS)
+  }
+
+  /** Ascending. */
+  offsetsOf(hash: KeyHash, range: OffsetRange): Offset[] {
+    const offsets: Offset[] = []
+    let found = this.#findFrom(this.#newestInBucket(hash), hash, range)
+    for (; found >= 0; found = this.#findFrom(this.#links[found]!, hash, range))
+      offsets.push(offsetAt(this.#words, found * ENTRY_WORDS))
+    return offsets.reverse()
+  }
+
+  /** A copy of the entries below the offset, in the order of a run. */
+  sortedBelow(endOffset: Offset): Int32Array {
+    return sortEntries(this.#words, this.#countBelow(endOffset))
+  }
+
+  removeBelow(offset: Offset): void {
+    this.#keep(this.#countBelow(offset), this.#count)
+    this.startOffset = offset
+  }
+
+  truncateTo(offset: Offset): void {
+    this.#keep(0, this.#countBelow(offset))
+    this.endOffset = offset
+  }
+
+  #newestInBucket({ low }: KeyHash): number {
+    return this.#count === 0 ? -1 : this.#buckets[low & (this.#buckets.length - 1)]!
+  }
+
+  #findFrom(first: number, hash: KeyHash, { startOffset, endOffset }: OffsetRange): number {
+    for (let i = first; i >= 0; i = this.#links[i]!) {
+      const offset = offsetAt(this.#words, i * ENTRY_WORDS)
+      if (offset < startOffset) break
+      if (offset < endOffset && compareToHash(this.#words, i * ENTRY_WORDS, hash) === 0) return i
+    }
+    return -1
+  }
+
+  #countBelow(offset: Offset): number {
+    let count = this.#count
+    while (count > 0 && offsetAt(this.#words, (count - 1) * ENTRY_WORDS) >= offset) count--
+    return count
+  }
+
+  #keep(start: number, end: number, capacityMin = end - start): void {
+    const capacity = capacityMin === 0 ? 0 : Math.max(CAPACITY_MIN, 2 ** Math.ceil(Math.log2(capacityMin)))
+    const kept = this.#words.subarray(start * ENTRY_WORDS, end * ENTRY_WORDS)
+    this.#words = new Int32Array(capacity * ENTRY_WORDS)
+    this.#words.set(kept)
+    this.#buckets = new Int32Array(capacity).fill(-1)
+    this.#links = new Int32Array(capacity)
+    this.#count = end - start
+    for (let i = 0; i < this.#count; i++) this.#link(i)
+  }
+
+  #link(i: number): void {
+    const bucket = this.#words[i * ENTRY_WORDS + 1]! & (this.#buckets.length - 1)
+    this.#links[i] = this.#buckets[bucket]!
+    this.#buckets[bucket] = i
+  }
+}

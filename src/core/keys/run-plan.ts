@@ -1,0 +1,80 @@
+// Decides which runs of a key index count after a restart, and which to rewrite. Lists of runs are oldest first.
+
+import type { Offset } from '../../model/ids.ts'
+import type { ReadonlyEpochHistory } from '../log/epoch-history.ts'
+import type { RunHeader } from './run-format.ts'
+
+interface Run {
+  readonly header: Omit<RunHeader, 'fences' | 'fenceStride'>
+}
+
+/** Each input of a merge has a read buffer, and is compared for each entry. */
+const MERGE_INPUTS_MAX = 8
+
+/** The runs that cover the log from its start without a gap. A crash can leave a merged run beside its inputs. */
+export function selectRuns<R extends Run>(
+  found: readonly R[],
+  log: {
+    readonly logStartOffset: Offset
+    readonly logEndOffset: Offset
+    readonly epochs: Pick<ReadonlyEpochHistory, 'epochAt'>
+  },
+): R[] {
+  const longestFirst = found
+    .filter(
+      ({ header: { endOffset, leaderEpoch } }) =>
+        endOffset > log.logStartOffset &&
+        endOffset <= log.logEndOffset &&
+        log.epochs.epochAt(endOffset - 1) === leaderEpoch,
+    )
+    .sort((a, b) => b.header.endOffset - a.header.endOffset)
+  const selected: R[] = []
+  let next = longestFirst.find(({ header }) => header.startOffset <= log.logStartOffset)
+  while (next !== undefined) {
+    selected.push(next)
+    const { endOffset, seed } = next.header
+    next = longestFirst.find(
+      ({ header }) => header.startOffset === endOffset && String(header.seed) === String(seed),
+    )
+  }
+  return selected
+}
+
+/**
+ * The neighbors to merge next, if any. A run joins the newer ones once they have as many entries, so both the number of runs and
+ * the rewrites of an entry are logarithmic.
+ */
+export function planMerge<R extends Run>(runs: readonly R[], entriesMax: number): readonly R[] {
+  let first = runs.length
+  let newerCount = 0
+  for (let i = runs.length - 1; i >= 0 && runs[i]!.header.count <= entriesMax; i--) {
+    if (i < runs.length - 1 && runs[i]!.header.count <= newerCount) first = i
+    newerCount += runs[i]!.header.count
+  }
+  let smallest = runs.slice(first, first + MERGE_INPUTS_MAX)
+  for (let i = first + 1; i + MERGE_INPUTS_MAX <= runs.length; i++) {
+    const inputs = runs.slice(i, i + MERGE_INPUTS_MAX)
+    if (entryCountOf(inputs) < entryCountOf(smallest)) smallest = inputs
+  }
+  return smallest
+}
+
+/** Whether retention has deleted so much of the run's range that it is worth rewriting on its own. */
+export function isMostlyDeleted({ header }: Run, logStartOffset: Offset): boolean {
+  return logStartOffset - header.startOffset > header.endOffset - logStartOffset
+}
+
+/** The runs to build again from the log, once compaction has passed over enough new records to pay for reading it. */
+export function planReindex<R extends Run>(runs: readonly R[], cleanedBelow: Offset): readonly R[] {
+  const compacted = runs.filter(({ header }) => header.startOffset < cleanedBelow)
+  if (compacted.length === 0) return []
+  const oldest = compacted[0]!.header
+  const newlyCleaned =
+    Math.min(cleanedBelow, compacted.at(-1)!.header.endOffset) -
+    Math.max(oldest.cleanedBelow, oldest.startOffset)
+  return 4 * newlyCleaned > entryCountOf(compacted) ? compacted : []
+}
+
+export function entryCountOf(runs: readonly Run[]): number {
+  return runs.reduce((sum, { header }) => sum + header.count, 0)
+}

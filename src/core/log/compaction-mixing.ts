@@ -1,0 +1,49 @@
+// Decides when a log may take batches from a replica that is compacted to another degree (ADR 58). The mix must not have a deleted
+// value without its tombstone, or a transactional batch without its marker.
+import type { Offset } from '../../model/ids.ts'
+
+export interface CompactionLevel {
+  /** No record of the log needs a tombstone or a marker below this offset any more. */
+  readonly cleanedBelow: Offset
+  /** Tombstones and markers below this offset may be missing. */
+  readonly removedBelow: Offset
+}
+
+interface FollowerLog extends Pick<CompactionLevel, 'removedBelow'> {
+  readonly logEndOffset: Offset
+}
+
+/**
+ * Whether the leader may have removed a tombstone or a marker that the follower's records need, and that it has yet to fetch. The
+ * follower must then copy the whole log again. This is never true at the high watermark, so no in-sync replica empties its log.
+ */
+export function hasMissedRemovals(
+  follower: FollowerLog,
+  leader: { readonly removedBelow: Offset; readonly highWatermark: Offset },
+): boolean {
+  return (
+    follower.removedBelow < leader.removedBelow &&
+    follower.logEndOffset < Math.min(leader.removedBelow, leader.highWatermark)
+  )
+}
+
+/**
+ * The `removedBelow` that a follower stores before it appends. Beyond its log end, only the current leader's value counts: that
+ * leader may still have records whose tombstones an earlier one had removed.
+ */
+export function removedBelowForAppend(follower: FollowerLog, leaderRemovedBelow: Offset): Offset {
+  const { removedBelow, logEndOffset } = follower
+  return leaderRemovedBelow > logEndOffset ? leaderRemovedBelow : Math.min(removedBelow, logEndOffset)
+}
+
+/** Why the source's batches cannot replace a range of the local log; null if they can. */
+export function repairConflict(
+  { offset, endOffset }: { readonly offset: Offset; readonly endOffset: Offset },
+  { local, source }: { readonly local: CompactionLevel; readonly source: CompactionLevel },
+): string | null {
+  if (Math.max(offset, source.cleanedBelow) < local.removedBelow)
+    return `it has not compacted up to offset ${local.removedBelow} yet, so deleted or aborted records could return`
+  if (Math.max(offset, local.cleanedBelow) < Math.min(source.removedBelow, endOffset))
+    return `it has removed tombstones or transaction markers below offset ${source.removedBelow} that this log may need`
+  return null
+}

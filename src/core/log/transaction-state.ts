@@ -1,0 +1,260 @@
+// The transactions of one log: the open ones, the ended ones and the aborted-transaction index (ADR 57). Every replica derives
+// them from its batches. A producer's first transactional batch opens a transaction, and its next marker ends it. An empty batch
+// does neither.
+
+import {
+  baseOffsetOf,
+  batchSizeOf,
+  isControl,
+  isTransactional,
+  nextOffsetOf,
+  producerEpochOf,
+  producerIdOf,
+} from '../../formats/record/batch-format.ts'
+import { isEmptyBatch } from '../../formats/record/empty-batch.ts'
+import { readMarker } from '../../formats/record/transaction-marker.ts'
+import type { Offset } from '../../model/ids.ts'
+import { AbortedIndex, type AbortedIndexSnapshot } from './aborted-index.ts'
+import { EndedTransactions, MERGED, type TransactionRange } from './ended-transactions.ts'
+
+export type OpenTransaction = Omit<TransactionRange, 'lastOffset'>
+
+/** The part of the state that has to be read from the log again. */
+export interface PendingRebuild {
+  /** The state is right for the markers below this offset. */
+  readonly validBelow: Offset
+  /** No transaction that is open at `validBelow` starts before this offset. The last stable offset waits here. */
+  readonly fromOffset: Offset
+}
+
+export interface TransactionSnapshot {
+  readonly open: readonly TransactionRange[]
+  readonly ended: readonly TransactionRange[]
+  readonly aborted: AbortedIndexSnapshot
+  readonly pendingRebuild: PendingRebuild | null
+  readonly unconfirmedBelow: Offset
+  readonly lastMarkerOffset: Offset
+}
+
+type EndListener = (ended: TransactionRange, isAborted: boolean) => void
+
+/** Follows the transactions through consecutive batches. One that began before them starts at its first batch among them. */
+export class TransactionScan {
+  /** By producer id, oldest first. */
+  readonly open = new Map<number, TransactionRange>()
+  lastMarkerOffset: Offset = -1
+  readonly #onEnd: EndListener
+
+  constructor(onEnd: EndListener) {
+    this.#onEnd = onEnd
+  }
+
+  applyAll(bytes: Uint8Array, wallMs: number): void {
+    for (let at = 0; at < bytes.length; at += batchSizeOf(bytes, at)) this.apply(bytes, at, wallMs)
+  }
+
+  apply(bytes: Uint8Array, at: number, wallMs: number): void {
+    if (!isTransactional(bytes, at) || isEmptyBatch(bytes, at)) return
+    const producerId = producerIdOf(bytes, at)
+    const open = this.open.get(producerId)
+    if (!isControl(bytes, at)) {
+      this.open.set(producerId, withBatch(open, { bytes, at, wallMs }))
+      return
+    }
+    this.lastMarkerOffset = baseOffsetOf(bytes, at)
+    const marker = readMarker(bytes, at)
+    if (open === undefined || marker === null) return
+    this.open.delete(producerId)
+    this.#onEnd({ ...open, lastOffset: this.lastMarkerOffset }, !marker.commit)
+  }
+}
+
+export class TransactionState {
+  readonly aborted: AbortedIndex
+  readonly #ended: EndedTransactions
+  readonly #written = new TransactionScan((ended, isAborted) => {
+    // A pending rebuild will come to this marker too, and must add the earlier ones first.
+    if (this.#pendingRebuild === null) this.#addEnded(ended, isAborted)
+  })
+  /** By producer id, the state after its last append that is queued for the disk and may still fail. */
+  readonly #queued = new Map<
+    number,
+    { readonly offset: Offset; readonly open: TransactionRange | undefined }
+  >()
+  #pendingRebuild: PendingRebuild | null
+  #unconfirmedBelow: Offset
+  #lastHighWatermark: Offset = 0
+
+  constructor(snapshot?: TransactionSnapshot) {
+    this.aborted = new AbortedIndex(snapshot?.aborted)
+    this.#ended = new EndedTransactions(snapshot?.ended)
+    this.#pendingRebuild = snapshot?.pendingRebuild ?? null
+    this.#unconfirmedBelow = snapshot?.unconfirmedBelow ?? 0
+    this.#written.lastMarkerOffset = snapshot?.lastMarkerOffset ?? -1
+    this.#setOpen(snapshot?.open ?? [])
+  }
+
+  /** By producer id, oldest first, without queued appends. */
+  get open(): ReadonlyMap<number, OpenTransaction> {
+    return this.#written.open
+  }
+
+  /** -1 if there is none. After that marker is truncated, an upper bound. */
+  get lastMarkerOffset(): Offset {
+    return this.#written.lastMarkerOffset
+  }
+
+  /** Becomes another object with every change that voids a rebuild in progress. */
+  get pendingRebuild(): PendingRebuild | null {
+    return this.#pendingRebuild
+  }
+
+  snapshot(): TransactionSnapshot {
+    return {
+      open: [...this.#written.open.values()],
+      ended: [...this.#ended.ranges],
+      aborted: this.aborted.snapshot(),
+      pendingRebuild: this.#pendingRebuild,
+      unconfirmedBelow: this.#unconfirmedBelow,
+      lastMarkerOffset: this.lastMarkerOffset,
+    }
+  }
+
+  /** May be below the log start offset. */
+  lastStableOffset(highWatermark: Offset): Offset {
+    this.#lastHighWatermark = highWatermark
+    return this.#firstOffsetOpenAt(highWatermark)
+  }
+
+  /** Counts queued appends. The object is replaced for each batch of the producer, but not for those of others. */
+  openOf(producerId: number): OpenTransaction | undefined {
+    const queued = this.#queued.get(producerId)
+    return queued === undefined ? this.open.get(producerId) : queued.open
+  }
+
+  /** Counts queued appends. */
+  hasOpenAtLeast(count: number): boolean {
+    if (this.open.size + this.#queued.size < count) return false
+    let total = this.open.size
+    for (const [producerId, { open }] of this.#queued)
+      total += Number(open !== undefined) - Number(this.open.has(producerId))
+    return total >= count
+  }
+
+  onBatchQueued(bytes: Uint8Array, at: number, wallMs: number): void {
+    const producerId = producerIdOf(bytes, at)
+    const open = isControl(bytes, at) ? undefined : withBatch(this.openOf(producerId), { bytes, at, wallMs })
+    this.#queued.set(producerId, { offset: baseOffsetOf(bytes, at), open })
+  }
+
+  discardQueuedAppends(): void {
+    this.#queued.clear()
+  }
+
+  onBatchWritten(bytes: Uint8Array, at: number, wallMs: number): void {
+    this.#written.apply(bytes, at, wallMs)
+    const producerId = producerIdOf(bytes, at)
+    if (this.#queued.get(producerId)?.offset === baseOffsetOf(bytes, at)) this.#queued.delete(producerId)
+  }
+
+  /** Reopens the transactions that lose their marker (TX-22). If they are no longer known one by one, a rebuild is needed. */
+  truncateTo(endOffset: Offset): void {
+    const fromOffset = this.#firstOffsetOpenAt(endOffset)
+    const cut = this.#ended.truncateTo(endOffset)
+    this.aborted.truncateTo(endOffset)
+    this.#written.lastMarkerOffset = Math.min(this.lastMarkerOffset, endOffset - 1)
+    this.#setOpen(
+      [...cut, ...this.#written.open.values()]
+        .filter(({ producerId, firstOffset }) => producerId !== MERGED && firstOffset < endOffset)
+        .map((open) => ({ ...open, lastOffset: Math.min(open.lastOffset, endOffset - 1) })),
+    )
+    if (this.#pendingRebuild !== null || cut.some(({ producerId }) => producerId === MERGED))
+      this.#requireRebuild(endOffset, fromOffset)
+  }
+
+  /** Call if the log has batches from `offset` on that were not applied. Any of them may be a marker or a first batch. */
+  invalidateFrom(offset: Offset): void {
+    this.#requireRebuild(offset, this.#firstOffsetOpenAt(offset))
+  }
+
+  /** Give the result all batches from `pendingRebuild.fromOffset` to the log end, and pass it to `finishRebuild`. */
+  beginRebuild({ validBelow }: PendingRebuild): TransactionScan {
+    this.#ended.truncateTo(validBelow)
+    this.aborted.truncateTo(validBelow)
+    return new TransactionScan((ended, isAborted) => {
+      if (ended.lastOffset >= validBelow) this.#addEnded(ended, isAborted)
+    })
+  }
+
+  finishRebuild(scan: TransactionScan): void {
+    this.#setOpen(
+      [...scan.open.values()].map((found) => {
+        const known = this.open.get(found.producerId)
+        return known?.firstOffset === found.firstOffset ? { ...found, startedAtMs: known.startedAtMs } : found
+      }),
+    )
+    this.#written.lastMarkerOffset = Math.max(this.lastMarkerOffset, scan.lastMarkerOffset)
+    this.#pendingRebuild = null
+  }
+
+  /**
+   * Call if the leader has deleted the batches below `offset`, and they may have differed from this log's. A transaction without
+   * a later record may then never get a marker, so it is dropped with its records. Returns whether anything changed.
+   */
+  markUnconfirmedBelow(offset: Offset): boolean {
+    if (offset <= this.#unconfirmedBelow) return false
+    this.#unconfirmedBelow = offset
+    return true
+  }
+
+  /** An open transaction stays open even if all of its records are deleted. Returns the result of `AbortedIndex.removeBelow`. */
+  onLogStartAdvanced(startOffset: Offset): Offset {
+    const { open } = this.#written
+    for (const { producerId, lastOffset } of open.values())
+      if (lastOffset < Math.min(startOffset, this.#unconfirmedBelow)) open.delete(producerId)
+    this.#ended.removeBelow(startOffset)
+    this.aborted.startOffset = startOffset
+    return this.aborted.removeBelow(startOffset)
+  }
+
+  #firstOffsetOpenAt(offset: Offset): Offset {
+    return Math.min(
+      this.#ended.firstOffsetOpenAt(offset),
+      this.open.values().next().value?.firstOffset ?? offset,
+      this.#pendingRebuild?.fromOffset ?? offset,
+    )
+  }
+
+  #requireRebuild(offset: Offset, fromOffset: Offset): void {
+    this.#pendingRebuild = {
+      validBelow: Math.min(offset, this.#pendingRebuild?.validBelow ?? offset),
+      fromOffset,
+    }
+  }
+
+  #addEnded(ended: TransactionRange, isAborted: boolean): void {
+    const { producerId, firstOffset, lastOffset } = ended
+    this.#ended.add(ended, this.#lastHighWatermark)
+    if (isAborted) this.aborted.add({ producerId, firstOffset, lastOffset })
+  }
+
+  #setOpen(transactions: readonly TransactionRange[]): void {
+    const { open } = this.#written
+    open.clear()
+    for (const transaction of transactions.toSorted((a, b) => a.firstOffset - b.firstOffset))
+      open.set(transaction.producerId, transaction)
+  }
+}
+
+function withBatch(
+  open: OpenTransaction | undefined,
+  { bytes, at, wallMs }: { readonly bytes: Uint8Array; readonly at: number; readonly wallMs: number },
+): TransactionRange {
+  return {
+    producerId: producerIdOf(bytes, at),
+    producerEpoch: producerEpochOf(bytes, at),
+    firstOffset: open?.firstOffset ?? baseOffsetOf(bytes, at),
+    lastOffset: nextOffsetOf(bytes, at) - 1,
+    startedAtMs: open?.startedAtMs ?? Math.max(0, Math.floor(wallMs)),
+  }
+}

@@ -1,0 +1,106 @@
+// Decides whether a broker's wall clock can be trusted for time-based retention. A machine that boots in the year 2100 must not
+// delete everything (STO-25). Three checks apply: a majority of the controllers must report the same time, the monotonic clock
+// reveals jumps, and the latest records give the producers' approximate time. The last two help when all controllers run on one
+// machine.
+import type { NodeId } from '../../model/ids.ts'
+
+/** How far the clock may be ahead of the newest record on this broker, which may have been down or idle. */
+export const CLOCK_AHEAD_OF_RECORDS_MAX_MS = 30 * 24 * 60 * 60 * 1000
+/** The largest drift between wall clock and monotonic clock, between two checks, that does not count as a jump. */
+export const CLOCK_JUMP_THRESHOLD_MS = 10 * 60 * 1000
+export const CLOCK_SKEW_MAX_MS = 60 * 1000
+/** After a jump, a record timestamp this close to the clock makes the clock trusted again. */
+const RECORD_CLOCK_MATCH_TOLERANCE_MS = 60 * 60 * 1000
+
+interface ClockReading {
+  readonly wallMs: number
+  readonly monotonicMs: number
+  /** The largest record timestamp on this broker; -1 if it has no records. */
+  readonly newestRecordMs: number
+}
+
+export interface VoterWallClockReply {
+  readonly nodeId: NodeId
+  /** null if the voter did not respond. */
+  readonly response: {
+    /** The voter's wall clock; null if its release does not send it. */
+    readonly wallMs: number | null
+    /** Local monotonic times of the request and the response. The voter read its clock between them. */
+    readonly requestedAtMs: number
+    readonly respondedAtMs: number
+  } | null
+}
+
+export type ClockDistrustReason =
+  | 'controllers show another time'
+  | 'too few controllers tell the time'
+  | 'it jumped'
+  | 'no record is that new'
+
+export class WallClockValidator {
+  #previousReading: ClockReading | null = null
+  #hasJumped = false
+  /** Stays true until a majority of the controllers agrees with the local clock again. */
+  #differsFromControllerClocks = false
+
+  /**
+   * Call before each retention check.
+   * @param voters all voters of the quorum; empty if there is nothing to compare with.
+   * @returns why the wall clock cannot be trusted; null if it can.
+   */
+  check(now: ClockReading, voters: readonly VoterWallClockReply[] = []): ClockDistrustReason | null {
+    const aheadMs = now.wallMs - now.newestRecordMs
+    const isCorrected = this.#differsFromControllerClocks && majorityAgreesWithClock(now, voters)
+    if (this.#detectJump(now)) this.#hasJumped = true
+    if (isCorrected || Math.abs(aheadMs) <= RECORD_CLOCK_MATCH_TOLERANCE_MS) this.#hasJumped = false
+    const problem = checkAgainstVoterClocks(now, voters)
+    this.#differsFromControllerClocks =
+      !isCorrected && (this.#differsFromControllerClocks || problem === 'controllers show another time')
+    if (problem !== null) return problem
+    if (this.#hasJumped) return 'it jumped'
+    return aheadMs > CLOCK_AHEAD_OF_RECORDS_MAX_MS ? 'no record is that new' : null
+  }
+
+  #detectJump(now: ClockReading): boolean {
+    const before = this.#previousReading
+    this.#previousReading = now
+    if (before === null) return false
+    const driftMs = now.wallMs - before.wallMs - (now.monotonicMs - before.monotonicMs)
+    return Math.abs(driftMs) > CLOCK_JUMP_THRESHOLD_MS
+  }
+}
+
+type VoterClockComparison = 'agrees' | 'differs' | 'not-reported' | 'inconclusive'
+
+/** Whether most voters report about the same wall clock time as this node, which may itself be one of them. */
+export function majorityAgreesWithClock(
+  now: Pick<ClockReading, 'wallMs' | 'monotonicMs'>,
+  voters: readonly VoterWallClockReply[],
+): boolean {
+  return 2 * voters.filter((voter) => compareWithVoterClock(now, voter) === 'agrees').length > voters.length
+}
+
+function checkAgainstVoterClocks(
+  now: ClockReading,
+  voters: readonly VoterWallClockReply[],
+): ClockDistrustReason | null {
+  if (voters.length === 0 || majorityAgreesWithClock(now, voters)) return null
+  const verdicts = voters.map((voter) => compareWithVoterClock(now, voter))
+  if (verdicts.includes('differs')) return 'controllers show another time'
+  // During a rolling upgrade, older controllers do not report their time; that must not block retention.
+  const mayAgree = verdicts.filter((verdict) => verdict === 'agrees' || verdict === 'not-reported').length
+  return 2 * mayAgree > voters.length ? null : 'too few controllers tell the time'
+}
+
+/** A slow response is inconclusive, because the voter may have read its clock at any time during the round trip. */
+function compareWithVoterClock(
+  now: Pick<ClockReading, 'wallMs' | 'monotonicMs'>,
+  { response }: VoterWallClockReply,
+): VoterClockComparison {
+  if (response === null) return 'inconclusive'
+  if (response.wallMs === null) return 'not-reported'
+  const aheadMaxMs = now.wallMs - (response.wallMs + now.monotonicMs - response.respondedAtMs)
+  const aheadMinMs = now.wallMs - (response.wallMs + now.monotonicMs - response.requestedAtMs)
+  if (aheadMinMs >= -CLOCK_SKEW_MAX_MS && aheadMaxMs <= CLOCK_SKEW_MAX_MS) return 'agrees'
+  return aheadMinMs > CLOCK_SKEW_MAX_MS || aheadMaxMs < -CLOCK_SKEW_MAX_MS ? 'differs' : 'inconclusive'
+}

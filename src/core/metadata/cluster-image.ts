@@ -1,0 +1,269 @@
+// The immutable cluster metadata, like Kafka's MetadataImage. Only the active controller's image includes uncommitted records.
+
+import type { Acl } from '../../model/acls.ts'
+import { VltavaError } from '../../model/errors.ts'
+import type {
+  BrokerEpoch,
+  ClusterId,
+  DirectoryId,
+  IncarnationId,
+  LeaderEpoch,
+  MetadataOffset,
+  NodeId,
+  PartitionEpoch,
+  PartitionIndex,
+  TopicId,
+  TopicName,
+  TopicPartition,
+} from '../../model/ids.ts'
+import type { KeyCheck } from '../../model/key-check.ts'
+import type { AdvertisedListeners } from '../../model/listeners/advertised-listeners.ts'
+import type { BackupState } from '../../model/object-storage/backup-state.ts'
+import type { RemoteLog } from '../../model/object-storage/remote-log.ts'
+import type { RestoreState } from '../../model/object-storage/restore-state.ts'
+import type { StoreCheckState } from '../../model/object-storage/store-check.ts'
+import type { StoreOwnership } from '../../model/object-storage/store-ownership.ts'
+import type { Quota } from '../../model/quotas.ts'
+import type { Recovery } from '../../model/recovery.ts'
+import type { User } from '../../model/users.ts'
+import type { TruncatedLogEnd } from './truncated-log-ends.ts'
+
+export interface VoterImage {
+  readonly nodeId: NodeId
+  readonly directoryId: DirectoryId
+  /** The voter's advertised URL; null for the initial voters, whose addresses are in every node's configuration. */
+  readonly url: string | null
+}
+
+/** The latest change of a controller's vote; see `voteChangeSchema`. */
+export interface VoteChange {
+  readonly nodeId: NodeId
+  readonly change: 'removed' | 'added' | 'replaced' | 'joined'
+  readonly formerDirectoryId: DirectoryId | null
+}
+
+export interface BrokerImage {
+  readonly brokerId: NodeId
+  readonly brokerEpoch: BrokerEpoch
+  readonly incarnationId: IncarnationId
+  readonly directoryId: DirectoryId
+  readonly url: string
+  /** A fenced broker leads nothing, is in no ISR, and serves no client. */
+  readonly fenced: boolean
+  /** In controlled shutdown: the broker cannot be elected or join an ISR until it registers again. */
+  readonly shuttingDown: boolean
+  /** The last broker epoch in which the broker was unfenced, or -1. It acknowledged no records in later epochs. */
+  readonly unfencedEpoch: BrokerEpoch
+  /** The metadata offset of the last change to `fenced` or `shuttingDown`, and of the leader changes that it caused. */
+  readonly stateOffset: MetadataOffset
+  readonly rack: string | null
+  /** A cordoned broker is assigned no new replicas. Persists across registrations. */
+  readonly cordoned: boolean
+  /** The highest metadata version that the broker supports (model/metadata-format-changes.ts). */
+  readonly metadataVersion: number
+  /** host:port of the broker's Kafka listener; null if it has none, or if some node is too old to read this field. */
+  readonly kafkaAddress: string | null
+  /** The addresses of the broker's named listeners; null if it has none, or if some node is too old to read them. */
+  readonly listeners: AdvertisedListeners | null
+}
+
+/** A partition reassignment in progress. Until it completes, the partition has both the original and the target replicas. */
+export interface Reassignment {
+  /** The replicas before the reassignment; cancelling restores them. */
+  readonly original: readonly NodeId[]
+  /** The replicas after the reassignment, preferred leader first. */
+  readonly target: readonly NodeId[]
+}
+
+/** The last decision that may have given up committed records: an unclean election or a forced recovery. */
+export interface AcceptedLoss {
+  /** The leader epoch that it began. */
+  readonly leaderEpoch: LeaderEpoch
+  /** The replicas that have been in the ISR since. */
+  readonly rejoined: readonly NodeId[]
+}
+
+export interface PartitionImage {
+  readonly partition: PartitionIndex
+  readonly replicas: readonly NodeId[]
+  readonly isr: readonly NodeId[]
+  readonly leader: NodeId | null
+  readonly leaderEpoch: LeaderEpoch
+  readonly partitionEpoch: PartitionEpoch
+  /**
+   * Eligible leader replicas (KIP-966): replicas that left the ISR while it was, or fell, below min.insync.replicas. Nothing was
+   * committed since, so they have every committed record and can be elected once the ISR is empty.
+   */
+  readonly elr: readonly NodeId[]
+  /** Replicas that left both the ISR and the ELR since the ISR fell below min.insync.replicas. Informational only. */
+  readonly lastKnownElr: readonly NodeId[]
+  /** Whether every committed record was fsynced before its commit. If so, replicas stay electable after an unclean shutdown. */
+  readonly synced: boolean
+  /** ELR members whose log tail was truncated by crash recovery. They are elected only as a last resort. */
+  readonly droppedTails: readonly TruncatedLogEnd[]
+  /**
+   * Asynchronous replicas, which are never in the ISR or ELR and do not count toward min.insync.replicas. The other replicas are
+   * called voters; a partition has at least one.
+   */
+  readonly observers: readonly NodeId[]
+  readonly reassignment: Reassignment | null
+  /** Absent until the first upload or a restore, and never afterwards. Its changes do not bump the partition epoch. */
+  readonly remoteLog?: RemoteLog | undefined
+  /** Absent if there was none. A snapshot of an older release does not say, so one is assumed in its leader epoch. */
+  readonly acceptedLoss?: AcceptedLoss | undefined
+  /** The last leader epoch whose leader may have had a rolled-back disk; absent if there was none. */
+  readonly suspectElectionEpoch?: LeaderEpoch | undefined
+}
+
+/** What the owner of a topic has said about its replication factor (ADR 66). */
+export interface TopicReplication {
+  /** The replication factor that the owner asked for; null if the topic took the default, or if that is unknown. */
+  readonly requested: number | null
+  /** The replication factor to which the controller is changing the partitions; null if no change is in progress. */
+  readonly target: number | null
+}
+
+export interface TopicImage {
+  readonly topicId: TopicId
+  readonly name: TopicName
+  /** The configs that are set on the topic itself. */
+  readonly overrides: ReadonlyMap<string, string>
+  /** The overrides, laid over the cluster-wide defaults. `topicConfigOf` adds the built-in defaults. */
+  readonly configs: ReadonlyMap<string, string>
+  /** Indexed by partition number. */
+  readonly partitions: readonly PartitionImage[]
+  /** Absent while both of its fields would be null. */
+  readonly replication?: TopicReplication | undefined
+  /** Present while the topic waits for the key index, or after that was refused. */
+  readonly keyCheck?: KeyCheck | undefined
+}
+
+/** Users, ACLs and quotas. Each Map object is reused until a record changes it, so it can serve as a cache key. */
+export interface AccessImage {
+  readonly users: ReadonlyMap<string, User>
+  readonly acls: ReadonlyMap<string, Acl>
+  readonly quotas: ReadonlyMap<string, Quota>
+}
+
+export interface RemoteStorageImage {
+  /** By id, in the order of their creation. */
+  readonly backups: ReadonlyMap<string, BackupState>
+  /** The ids of the last BACKUPS_MAX removed backups. Their remains in the store may be deleted. */
+  readonly removedBackups: readonly string[]
+  readonly storeCheck: StoreCheckState
+  readonly restores: ReadonlyMap<string, RestoreState>
+  /** Added to the number of each block of producer ids, so that a restored cluster repeats no id of the original. */
+  readonly producerIdBase: number
+  /** Identifies the store that has this cluster's objects; null until a broker has reached one. */
+  readonly objectStoreId: string | null
+  /** The cluster's claims on its prefix in that store; absent before the first. */
+  readonly storeOwnership?: StoreOwnership | undefined
+}
+
+export interface ClusterImage extends AccessImage, RemoteStorageImage {
+  /** The offset of the last metadata batch applied; 0 before the first. */
+  readonly metadataOffset: MetadataOffset
+  readonly clusterId: ClusterId | null
+  readonly voters: readonly VoterImage[]
+  /** Oldest first, at most NODES_MAX. Earlier releases changed the voters without an entry here. */
+  readonly voteChanges: ReadonlyMap<NodeId, VoteChange>
+  readonly brokers: ReadonlyMap<NodeId, BrokerImage>
+  readonly topics: ReadonlyMap<TopicId, TopicImage>
+  readonly topicIds: ReadonlyMap<TopicName, TopicId>
+  /**
+   * The metadata offset of each topic deletion, oldest first, at most DELETED_TOPICS_MAX. Brokers delete data only on a committed
+   * deletion, and a returning broker may find its record compacted into a snapshot.
+   */
+  readonly deletedTopics: ReadonlyMap<TopicId, MetadataOffset>
+  /** Dynamic broker configs by node id; the key null holds the cluster-wide defaults. Nodes without overrides are absent. */
+  readonly brokerConfigs: ReadonlyMap<NodeId | null, ReadonlyMap<string, string>>
+  /** Group configs by group id. Groups without configs are absent. The order of the entries is arbitrary. */
+  readonly groupConfigs: ReadonlyMap<string, ReadonlyMap<string, string>>
+  /** The topic defaults on which the configurations of all brokers last agreed, by their broker names. */
+  readonly staticTopicDefaults: ReadonlyMap<string, string>
+  /** The highest metadata version required by any record so far. Nodes that do not support it are rejected. */
+  readonly metadataVersion: number
+  /** The last forced recovery; absent if there was none. */
+  readonly recovery?: Recovery | undefined
+}
+
+export const EMPTY_IMAGE: ClusterImage = {
+  metadataOffset: 0,
+  clusterId: null,
+  voters: [],
+  voteChanges: new Map(),
+  brokers: new Map(),
+  topics: new Map(),
+  topicIds: new Map(),
+  deletedTopics: new Map(),
+  brokerConfigs: new Map(),
+  groupConfigs: new Map(),
+  staticTopicDefaults: new Map(),
+  users: new Map(),
+  acls: new Map(),
+  quotas: new Map(),
+  backups: new Map(),
+  removedBackups: [],
+  storeCheck: { requestedAt: 0, lastPass: null },
+  restores: new Map(),
+  producerIdBase: 0,
+  objectStoreId: null,
+  metadataVersion: 0,
+}
+
+/** Whether a broker may be elected and may join an ISR. */
+export function isBrokerActive(broker: BrokerImage | undefined): boolean {
+  return broker !== undefined && !broker.fenced && !broker.shuttingDown
+}
+
+export function isBrokerUnfenced(broker: BrokerImage | undefined): boolean {
+  return broker?.fenced === false
+}
+
+/** Whether new replicas may be placed on a broker. Fenced brokers qualify, but are used only if too few others are active. */
+export function mayTakeReplicas(broker: BrokerImage): boolean {
+  return !broker.cordoned
+}
+
+export function isRegisteredBeforeRecovery(
+  { recovery }: Pick<ClusterImage, 'recovery'>,
+  broker: BrokerImage,
+): boolean {
+  return recovery !== undefined && (broker.brokerEpoch as number) < recovery.metadataOffset
+}
+
+/** Such a cordon ends with the broker's next registration. */
+export function isCordonedByRecovery(image: Pick<ClusterImage, 'recovery'>, broker: BrokerImage): boolean {
+  return (
+    isRegisteredBeforeRecovery(image, broker) && image.recovery!.cordonedBrokerIds.includes(broker.brokerId)
+  )
+}
+
+export function nonObserverReplicas({
+  replicas,
+  observers,
+}: Pick<PartitionImage, 'replicas' | 'observers'>): readonly NodeId[] {
+  return observers.length === 0 ? replicas : replicas.filter((brokerId) => !observers.includes(brokerId))
+}
+
+/** Replicas in the ISR or ELR can be elected without losing committed records. */
+export function isInIsrOrElr({ isr, elr }: PartitionImage, brokerId: NodeId): boolean {
+  return isr.includes(brokerId) || elr.includes(brokerId)
+}
+
+export function partitionOf(
+  image: ClusterImage,
+  { topicId, partition }: TopicPartition,
+): PartitionImage | null {
+  return image.topics.get(topicId)?.partitions[partition] ?? null
+}
+
+export function topicNamed(image: ClusterImage, name: string): TopicImage {
+  const topic = image.topics.get(image.topicIds.get(name) ?? '')
+  if (topic !== undefined) return topic
+  throw new VltavaError('UNKNOWN_TOPIC_OR_PARTITION', `There is no topic ${JSON.stringify(name)}.`)
+}
+
+export function noSuchPartitionMessage(topic: TopicImage, index: PartitionIndex): string {
+  return `Topic ${topic.name} has ${topic.partitions.length} partitions, none with index ${index}.`
+}

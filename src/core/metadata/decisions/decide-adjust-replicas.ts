@@ -1,0 +1,265 @@
+// One step of the controller toward the replication factor that topics should have (ADR 66). It starts ordinary reassignments, so
+// their safety is that of ADR 17. It depends only on the metadata and on heartbeats, so any active controller can take the next step.
+import type { NodeId, TopicId, TopicPartition } from '../../../model/ids.ts'
+import { REPLICAS_MAX } from '../../../model/limits.ts'
+import { REPLICATION_FACTOR_METADATA_VERSION } from '../../../model/metadata-format-changes.ts'
+import { isCoordinatorTopic } from '../../../model/topic-name.ts'
+import type { InternalTopicFactors } from '../../../model/topic-replication.ts'
+import {
+  type ClusterImage,
+  isBrokerActive,
+  mayTakeReplicas,
+  nonObserverReplicas,
+  type PartitionImage,
+  type TopicImage,
+} from '../cluster-image.ts'
+import type { MetadataRecord } from '../metadata-records.ts'
+import {
+  brokerEligibility,
+  changeRecordIfDifferent,
+  maybeCompleteReassignment,
+  type TopicAndPartitionImage,
+} from '../partition-change.ts'
+import { withFewerReplicas, withMoreReplicas } from '../placement/resize-replicas.ts'
+import { combinedReplicas } from '../reassignment.ts'
+import {
+  expectedReplicationFactor,
+  growsAutomatically,
+  isOnlyGrowing,
+  reachableReplicationFactor,
+  settledReplicationFactor,
+} from '../replication-factor.ts'
+import { replicaCountsByBroker, startReassignment } from './decide-reassign.ts'
+import { partitionsLeft, replicaLimit } from './decide-replication-factor.ts'
+import { causeOf, type Decision, type DecisionContext } from './decision.ts'
+
+/** Partitions that are copied at the same time, for automatic growth and again for the changes that operators asked for. */
+export const CONCURRENT_COPIES_MAX = 10
+/** Removing a replica copies nothing, so only the size of one metadata batch limits it. */
+export const RECORDS_PER_STEP_MAX = 500
+
+/** What the active controller knows besides the metadata. */
+export interface AdjustmentFacts {
+  readonly internalFactors: InternalTopicFactors
+  /** Topics that do not grow by themselves for now, because an operator has just cancelled one of their moves. */
+  readonly pausedTopics: ReadonlySet<TopicId>
+  readonly isDiskFull: (brokerId: NodeId) => boolean
+  /** Whether the broker's current run has sent a heartbeat, and the last one reported no damage in this log. */
+  readonly isKnownIntact: (brokerId: NodeId, partition: TopicPartition) => boolean
+}
+
+/** Whether a step could change anything for the topic. It takes constant time for most topics. */
+export function needsAdjustment(image: ClusterImage, topic: TopicImage, facts: AdjustmentFacts): boolean {
+  if (isBeingChanged(topic)) return true
+  return (
+    growsAutomatically(topic) &&
+    topic.partitions.some(
+      (partition) =>
+        isOnlyGrowing(partition) ||
+        goalOf(image, { topic, partition }, facts) > settledReplicationFactor(partition),
+    )
+  )
+}
+
+export function decideAdjustReplicas(context: DecisionContext, facts: AdjustmentFacts): Decision<null> {
+  const { image } = context
+  const topics = [...image.topics.values()].filter((topic) => needsAdjustment(image, topic, facts))
+  if (topics.length === 0 || context.nodesBelowVersion(REPLICATION_FACTOR_METADATA_VERSION).length > 0)
+    return { records: [], response: null }
+  const step = new Step(context, facts)
+  // Separate budgets keep a change that takes hours from delaying the copies of the committed offsets.
+  const automatic = topics.filter((topic) => growsAutomatically(topic))
+  step.adjust(
+    automatic.toSorted((a, b) => Number(isCoordinatorTopic(b.name)) - Number(isCoordinatorTopic(a.name))),
+  )
+  step.adjust(topics.filter((topic) => !growsAutomatically(topic)))
+  return { records: step.records, response: null }
+}
+
+/** Why the first partition that cannot reach this replication factor for now has to wait; null if none has to. */
+export function obstacleTo(
+  context: DecisionContext,
+  { topic, replicationFactor }: { readonly topic: TopicImage; readonly replicationFactor: number },
+  facts: AdjustmentFacts,
+): string | null {
+  const step = new Step(context, facts)
+  for (const partition of topic.partitions) {
+    const isSettled = partition.reassignment === null
+    if (isSettled && settledReplicationFactor(partition) === replicationFactor) continue
+    const outcome = isSettled
+      ? step.candidates({ topic, partition }, replicationFactor)
+      : whyMoveWaits(context.image, partition)
+    if (typeof outcome === 'string') return `${topic.name}/${partition.partition} ${outcome}`
+  }
+  return null
+}
+
+function isBeingChanged({ replication }: TopicImage): boolean {
+  return (replication?.target ?? null) !== null
+}
+
+/** Automatic growth never lowers the factor, and settles for as many replicas as there are brokers. */
+function goalOf(
+  image: ClusterImage,
+  { topic, partition }: TopicAndPartitionImage,
+  facts: AdjustmentFacts,
+): number {
+  const target = topic.replication?.target ?? null
+  if (target !== null) return target
+  const current = settledReplicationFactor(partition)
+  const expected = expectedReplicationFactor(image, topic, facts.internalFactors)
+  if (current >= expected || facts.pausedTopics.has(topic.topicId)) return current
+  // A replica on a cordoned broker is about to leave, and the drain needs a broker without a replica for it.
+  const leaving = nonObserverReplicas(partition).filter(
+    (id) => image.brokers.get(id)?.cordoned === true,
+  ).length
+  const reachable = reachableReplicationFactor(image, partition) - leaving
+  return Math.max(current, Math.min(expected, reachable, REPLICAS_MAX - partition.observers.length))
+}
+
+function whyMoveWaits(
+  image: ClusterImage,
+  { leader, reassignment, observers }: PartitionImage,
+): string | null {
+  if (leader === null) return 'has no leader; start its brokers'
+  const down = nonObserverReplicas({ replicas: reassignment!.target, observers }).filter(
+    (brokerId) => !isBrokerActive(image.brokers.get(brokerId)),
+  )
+  return down.length === 0 ? null : `waits for brokers that are down: ${down.join(', ')}; start or drain them`
+}
+
+class Step {
+  readonly records: MetadataRecord[] = []
+  readonly #context: DecisionContext
+  readonly #facts: AdjustmentFacts
+  readonly #loads: Map<NodeId, number>
+  readonly #usableBrokers: readonly NodeId[]
+
+  constructor(context: DecisionContext, facts: AdjustmentFacts) {
+    this.#context = context
+    this.#facts = facts
+    this.#loads = replicaCountsByBroker(context.image)
+    this.#usableBrokers = [...context.image.brokers.values()]
+      .filter(
+        (broker) => isBrokerActive(broker) && mayTakeReplicas(broker) && !facts.isDiskFull(broker.brokerId),
+      )
+      .map(({ brokerId }) => brokerId)
+  }
+
+  /** The topics share one budget of copies. A move that waits for a broker copies nothing, and takes none of it. */
+  adjust(topics: readonly TopicImage[]): void {
+    const { image } = this.#context
+    const isCopying = (partition: PartitionImage): boolean =>
+      isOnlyGrowing(partition) && whyMoveWaits(image, partition) === null
+    let copies = topics.reduce((sum, { partitions }) => sum + partitions.filter(isCopying).length, 0)
+    for (const topic of topics) {
+      for (const partition of topic.partitions) {
+        if (this.records.length >= RECORDS_PER_STEP_MAX) return
+        if (partition.reassignment !== null) {
+          if (isOnlyGrowing(partition)) this.#leaveOutCordoned({ topic, partition })
+          continue
+        }
+        const goal = goalOf(image, { topic, partition }, this.#facts)
+        const missing = goal - settledReplicationFactor(partition)
+        if (missing === 0 || (missing > 0 && copies >= CONCURRENT_COPIES_MAX)) continue
+        const candidates = this.candidates({ topic, partition }, goal)
+        if (typeof candidates === 'string') continue
+        const resize = { image, partition, replicationFactor: goal, candidates, loads: this.#loads }
+        this.#start({ topic, partition }, missing > 0 ? withMoreReplicas(resize) : withFewerReplicas(resize))
+        if (missing > 0) copies++
+      }
+      this.#endChangeIfDone(topic)
+    }
+  }
+
+  /** The brokers to keep or to add for a partition that is not being reassigned, or why it has to wait. */
+  candidates(
+    { topic, partition }: TopicAndPartitionImage,
+    replicationFactor: number,
+  ): readonly NodeId[] | string {
+    const { image } = this.#context
+    if (partition.leader === null) return 'has no leader; start its brokers'
+    if (partition.remoteLog?.source?.download === true) return 'is being restored; wait for the restore'
+    const voters = nonObserverReplicas(partition)
+    if (replicationFactor < voters.length) {
+      // Replicas keep different amounts of history, so any of them may have the last copy of a lost object.
+      if (partition.remoteLog?.damage !== undefined)
+        return 'has damaged history in the object store; "vltava cluster health" says how to repair it'
+      const log = { topicId: topic.topicId, partition: partition.partition }
+      const intact = partition.isr.filter(
+        (id) => isBrokerActive(image.brokers.get(id)) && this.#facts.isKnownIntact(id, log),
+      )
+      return intact.length >= replicationFactor
+        ? intact
+        : `has too few replicas that are in sync and undamaged: [${intact.join(', ')}]; start its brokers, and let them catch up`
+    }
+    // The reassignment would wait for them, and block the drain that replaces them.
+    const lagging = voters.filter((id) => !partition.isr.includes(id))
+    if (lagging.length > 0)
+      return `waits for replicas that are out of sync: ${lagging.join(', ')}; start or drain their brokers`
+    const limits = isCoordinatorTopic(topic.name) ? undefined : this.#context.replicasMax
+    const free = this.#usableBrokers.filter(
+      (id) => !partition.replicas.includes(id) && (this.#loads.get(id) ?? 0) < replicaLimit(limits, id),
+    )
+    // All new replicas are added at once: two replicas need both for a write, so stopping at two would make the topic less available.
+    return voters.length + free.length >= replicationFactor
+      ? free
+      : 'needs more brokers that are up, not cordoned, and neither out of disk space nor at their limit of replicas'
+  }
+
+  #start(target: TopicAndPartitionImage, replicas: readonly NodeId[]): void {
+    const { topic, partition } = target
+    const move = `the replicas change from [${partition.replicas.join(', ')}] to [${replicas.join(', ')}]`
+    const cause = isBeingChanged(topic)
+      ? causeOf(this.#context, 'operator', `${move} for the new replication factor`)
+      : causeOf(this.#context, 'broker-registered', `${move} because the cluster has grown`)
+    this.records.push(startReassignment(this.#context, { ...target, cause }, replicas)!)
+    for (const id of partition.replicas) this.#loads.set(id, this.#loads.get(id)! - 1)
+    for (const id of replicas) this.#loads.set(id, (this.#loads.get(id) ?? 0) + 1)
+  }
+
+  /**
+   * A growing partition stops waiting for a cordoned broker, whose drain could not move it otherwise. The move still ends with no fewer
+   * replicas than it began with, and all of them in sync.
+   */
+  #leaveOutCordoned({ topic, partition }: TopicAndPartitionImage): void {
+    const { image } = this.#context
+    const { leader, isr, elr, observers } = partition
+    const { original, target: before } = partition.reassignment!
+    const unwanted = nonObserverReplicas({ replicas: before, observers })
+      .filter((id) => {
+        const { cordoned, fenced } = image.brokers.get(id)!
+        return cordoned && !isr.includes(id) && (original.includes(id) ? fenced : !elr.includes(id))
+      })
+      .slice(original.length - before.length)
+    if (leader === null || unwanted.length === 0) return
+    const target = before.filter((id) => !unwanted.includes(id))
+    const replicas = combinedReplicas(original, target)
+    const lastKnownElr = partition.lastKnownElr.filter((id) => replicas.includes(id))
+    const state = { leader, isr, elr, lastKnownElr, replicas, reassignment: { original, target } }
+    const cause = causeOf(
+      this.#context,
+      'operator',
+      `the move goes on without the cordoned brokers [${unwanted.join(', ')}]`,
+    )
+    const after = maybeCompleteReassignment({ partition, brokers: brokerEligibility(image) }, state)
+    this.records.push(changeRecordIfDifferent({ topic, partition, cause }, after)!)
+  }
+
+  #endChangeIfDone(topic: TopicImage): void {
+    const { topicId, name, replication } = topic
+    if (replication === undefined || replication.target === null) return
+    if (partitionsLeft(topic, replication.target) > 0) return
+    const cause = causeOf(
+      this.#context,
+      'operator',
+      `all partitions of ${name} have replication factor ${replication.target}`,
+    )
+    this.records.push({
+      type: 'replication-factor-changed',
+      topicId,
+      replication: { ...replication, target: null },
+      cause,
+    })
+  }
+}

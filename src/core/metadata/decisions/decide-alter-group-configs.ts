@@ -1,0 +1,81 @@
+import { VltavaError } from '../../../model/errors.ts'
+import { checkGroupId } from '../../../model/group-names.ts'
+import type { TopicName } from '../../../model/ids.ts'
+import { GROUPS_WITH_CONFIGS_MAX } from '../../../model/limits.ts'
+import { QUEUE_PINNED_CONFIG } from '../../../model/queues/queue-config.ts'
+import type { ClusterImage } from '../cluster-image.ts'
+import { checkGroupConfigValue, type GroupConfigBounds } from '../settings/group-configs.ts'
+import { queueDeadLettersRefusal } from '../settings/key-index-rules.ts'
+import { JOB_CONTROL_CONFIGS, newDeadLetterTopic, PINNED_OPTIONS } from '../settings/share-group-configs.ts'
+import { toConfigList } from '../settings/topic-configs.ts'
+import { type ConfigChange, changedConfigs, describeChanges } from './decide-alter-configs.ts'
+import { featureGateRecords } from './decide-feature-gate.ts'
+import {
+  causeOf,
+  type Decision,
+  type DecisionContext,
+  decisionOf,
+  type MetadataChangeResponse,
+} from './decision.ts'
+
+export interface AlterGroupConfigs {
+  readonly groupId: string
+  readonly changes: readonly ConfigChange[]
+  readonly validateOnly: boolean
+}
+
+/** As in Kafka, the group need not exist, and its configs outlive it: only its coordinator knows whether it exists. */
+export function decideAlterGroupConfigs(
+  context: DecisionContext,
+  { groupId, changes, validateOnly }: AlterGroupConfigs,
+  bounds: GroupConfigBounds,
+): Decision<MetadataChangeResponse> {
+  const { groupConfigs } = context.image
+  const before = groupConfigs.get(checkGroupId(groupId)) ?? new Map<string, string>()
+  const pinChange = changes.find(({ name }) => name === QUEUE_PINNED_CONFIG)
+  const pin = pinChange === undefined ? before.get(QUEUE_PINNED_CONFIG) : pinChange.value
+  const isPinned = pin?.trim().toLowerCase() === 'true'
+  const after = changedConfigs(before, changes, (name, value) => {
+    // Such a config stands in for a worker's option, which Kafka's bounds do not limit either.
+    const replacesOption = isPinned && PINNED_OPTIONS.some(([config]) => config === name)
+    return checkGroupConfigValue(name, value, replacesOption ? null : bounds)
+  })
+  const deadLetterTopic = newDeadLetterTopic({ resource: 'group', changes })
+  if (deadLetterTopic !== null) checkDeadLetterTopic(context.image, deadLetterTopic)
+  const detail = describeChanges(before, after, 'the default')
+  if (detail === '') return decisionOf(context, [])
+  if (before.size === 0 && groupConfigs.size >= GROUPS_WITH_CONFIGS_MAX)
+    throw new VltavaError(
+      'POLICY_VIOLATION',
+      `At most ${GROUPS_WITH_CONFIGS_MAX} groups may have configs. Delete the configs of groups that are no longer used.`,
+    )
+  const jobControl = Object.keys(JOB_CONTROL_CONFIGS).find((name) => after.has(name))
+  const enabling =
+    jobControl === undefined
+      ? []
+      : featureGateRecords(context, 'job-controls-enabled', `The group config ${jobControl}`)
+  if (validateOnly) return decisionOf(context, [])
+  const cause = causeOf(context, 'configs-changed', `an operator changed for group ${groupId}: ${detail}`)
+  return decisionOf(context, [
+    ...enabling,
+    { type: 'group-configs-changed', groupId, configs: toConfigList(after), cause },
+  ])
+}
+
+/** Kafka checks this only when it writes a dead letter, and then drops the letter. */
+function checkDeadLetterTopic({ topics, topicIds }: ClusterImage, name: TopicName): void {
+  const topic = topics.get(topicIds.get(name) ?? '')
+  const consent = 'errors.deadletterqueue.group.enable'
+  if (topic === undefined)
+    throw new VltavaError(
+      'INVALID_CONFIG',
+      `The dead-letter topic ${name} does not exist. Create it with the config ${consent}=true.`,
+    )
+  const refusal = queueDeadLettersRefusal(topic)
+  if (refusal !== null) throw new VltavaError('INVALID_CONFIG', refusal)
+  if (topic.configs.get(consent) !== 'true')
+    throw new VltavaError(
+      'INVALID_CONFIG',
+      `Topic ${name} does not accept dead letters. Allow them: vltava config alter --topic ${name} --set ${consent}=true`,
+    )
+}

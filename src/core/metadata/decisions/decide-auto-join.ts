@@ -1,0 +1,162 @@
+// Gives controllers their votes without an operator (ADR 65). Each step is one committed change, and follows from the metadata
+// and from who responds. So a new active controller continues where the previous one stopped.
+import type { DirectoryId, NodeId } from '../../../model/ids.ts'
+import { VOTERS_MAX } from '../../../model/limits.ts'
+import { AUTO_JOIN_METADATA_VERSION } from '../../../model/metadata-format-changes.ts'
+import type { NonVoterState } from '../../../model/non-voter-states.ts'
+import type { VoteChange, VoterImage } from '../cluster-image.ts'
+import { type ControllerIdentity, hasVote, isRemovedByOperator } from '../vote-changes.ts'
+import { causeOf, type Decision, type DecisionContext } from './decision.ts'
+
+/** A controller that the active one replicates to, or the active one itself. */
+export interface ObservedController extends ControllerIdentity {
+  readonly directoryId: DirectoryId
+  /** The URL that this directory advertised. */
+  readonly url: string | null
+  /** Whether it responds and has the log. */
+  readonly isCaughtUp: boolean
+}
+
+/** What the active controller knows beyond the metadata. */
+export interface QuorumObservation {
+  readonly initialVoters: readonly NodeId[]
+  /** The ids in its controller.quorum.voters. It reaches these nodes only at their configured addresses. */
+  readonly configured: readonly NodeId[]
+  /** At most one for each node id, in the order in which they began to follow. */
+  readonly controllers: readonly ObservedController[]
+  /** Whether nothing has come from this directory for so long that no process can be running on it within reach. */
+  readonly isSilent: (directoryId: DirectoryId) => boolean
+}
+
+export interface NonVoter {
+  readonly nodeId: NodeId
+  readonly state: NonVoterState
+}
+
+type QuorumContext = Pick<DecisionContext, 'image' | 'nodesBelowVersion'>
+
+/** The controllers that follow without a vote, and those that are expected but absent. Sorted by node id. */
+export function nonVotersOf(context: QuorumContext, observation: QuorumObservation): readonly NonVoter[] {
+  const { image } = context
+  const learners = learnerStates(context, observation)
+  const states = new Map(learners.map(({ learner, state }) => [learner.nodeId, state]))
+  const replaced = [...image.voteChanges.values()]
+    .filter(({ change }) => change === 'replaced')
+    .map(({ nodeId }) => nodeId)
+  for (const nodeId of [...replaced, ...observation.configured]) {
+    if (states.has(nodeId) || voterWithId(context, nodeId) !== undefined) continue
+    const isRemoved = isRemovedByOperator(image, { nodeId, isNewcomer: true }, observation.initialVoters)
+    states.set(nodeId, isRemoved ? 'removed' : replaced.includes(nodeId) ? 'missing' : 'not-started')
+  }
+  return [...states].map(([nodeId, state]) => ({ nodeId, state })).toSorted((a, b) => a.nodeId - b.nodeId)
+}
+
+/** Takes the next step, if one is due and safe. The response is the change that it made. */
+export function decideAutoJoin(
+  context: DecisionContext,
+  observation: QuorumObservation,
+): Decision<VoteChange | null> {
+  const { image } = context
+  const idle = { records: [], response: null }
+  if (image.clusterId === null || !canRecordVoteChanges(context)) return idle
+  const learners = learnerStates(context, observation)
+  const responsive = observation.controllers.filter((one) => one.isCaughtUp && hasVote(image, one)).length
+  const spareVoters = responsive - (Math.floor(image.voters.length / 2) + 1)
+  if (spareVoters < 0) return idle
+
+  const ready = learners
+    .filter(({ learner, state }) => state === 'joining' && learner.isCaughtUp)
+    .map(({ learner }) => learner)
+  const additions = ready.filter(({ nodeId }) => voterWithId(context, nodeId) === undefined)
+  // Going from an odd to an even number enlarges the majority. Without a spare voter, the quorum would then depend on one more
+  // node, so a second learner must be ready to follow at once.
+  const isSafeToAdd = image.voters.length % 2 === 0 || spareVoters > 0 || additions.length > 1
+  if (additions[0] !== undefined && isSafeToAdd) return addLearner(context, additions[0])
+
+  for (const learner of ready) {
+    const lost = voterWithId(context, learner.nodeId)
+    if (lost !== undefined && observation.isSilent(lost.directoryId))
+      return removeLostDirectory(context, lost, learner)
+  }
+
+  // Only the learner's directory shows that an earlier release left it without a vote, and that disk may be replaced one day.
+  const unrecorded = learners.find(
+    ({ learner: { nodeId }, state }) =>
+      state === 'removed' && !image.voteChanges.has(nodeId) && !observation.initialVoters.includes(nodeId),
+  )
+  if (unrecorded === undefined) return idle
+  const change: VoteChange = { nodeId: unrecorded.learner.nodeId, change: 'removed', formerDirectoryId: null }
+  return { records: [{ type: 'vote-changed', ...change }], response: change }
+}
+
+/** Auto-join waits for this too: an active controller of an earlier release would remove a voter without a record. */
+export function canRecordVoteChanges({ nodesBelowVersion }: QuorumContext): boolean {
+  return nodesBelowVersion(AUTO_JOIN_METADATA_VERSION).length === 0
+}
+
+function learnerStates(
+  context: QuorumContext,
+  { controllers, configured, initialVoters }: QuorumObservation,
+): readonly { readonly learner: ObservedController; readonly state: NonVoterState }[] {
+  const { image } = context
+  const learners = controllers.filter((one) => !hasVote(image, one))
+  const candidates = learners.filter((one) => !isRemovedByOperator(image, one, initialVoters))
+  const stateOf = (learner: ObservedController): NonVoterState => {
+    if (!candidates.includes(learner)) return 'removed'
+    if (!canRecordVoteChanges(context)) return 'awaits-upgrade'
+    const voter = voterWithId(context, learner.nodeId)
+    if (voter === undefined) {
+      const wouldMakeTwo = image.voters.length === 1 && candidates.length === 1
+      return wouldMakeTwo || image.voters.length >= VOTERS_MAX ? 'standby' : 'joining'
+    }
+    // A process elsewhere may have been given the id by mistake, and must not take the vote while its owner restarts.
+    const isSameNode = configured.includes(voter.nodeId) || (voter.url !== null && voter.url === learner.url)
+    return isSameNode ? 'joining' : 'other-address'
+  }
+  return learners.map((learner) => ({ learner, state: stateOf(learner) }))
+}
+
+function voterWithId({ image }: QuorumContext, nodeId: NodeId): VoterImage | undefined {
+  return image.voters.find((voter) => voter.nodeId === nodeId)
+}
+
+function addLearner(
+  context: DecisionContext,
+  { nodeId, directoryId, url }: ObservedController,
+): Decision<VoteChange> {
+  const { voters, voteChanges } = context.image
+  const formerDirectoryId = voteChanges.get(nodeId)?.formerDirectoryId ?? null
+  const change: VoteChange = { nodeId, change: 'joined', formerDirectoryId }
+  const cause = causeOf(
+    context,
+    'replica-caught-up',
+    `controller ${nodeId} joined with directory ${directoryId}`,
+  )
+  return {
+    records: [
+      { type: 'voters-changed', voters: [...voters, { nodeId, directoryId, url }], cause },
+      { type: 'vote-changed', ...change },
+    ],
+    response: change,
+    voterChange: { kind: 'add', nodeId, directoryId },
+  }
+}
+
+/** The lost directory does not respond, so the quorum has at least as many spare voters without it. */
+function removeLostDirectory(
+  context: DecisionContext,
+  { nodeId, directoryId }: VoterImage,
+  successor: ObservedController,
+): Decision<VoteChange> {
+  const voters = context.image.voters.filter((voter) => voter.nodeId !== nodeId)
+  const change: VoteChange = { nodeId, change: 'replaced', formerDirectoryId: directoryId }
+  const detail = `directory ${successor.directoryId} of controller ${nodeId} replaces ${directoryId}`
+  return {
+    records: [
+      { type: 'voters-changed', voters, cause: causeOf(context, 'replica-caught-up', detail) },
+      { type: 'vote-changed', ...change },
+    ],
+    response: change,
+    voterChange: { kind: 'remove', nodeId, directoryId },
+  }
+}

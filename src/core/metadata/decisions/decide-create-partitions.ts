@@ -1,0 +1,98 @@
+import { VltavaError } from '../../../model/errors.ts'
+import { PARTITIONS_PER_TOPIC_MAX } from '../../../model/limits.ts'
+import { checkTopicName } from '../../../model/topic-name.ts'
+import { type TopicImage, topicNamed } from '../cluster-image.ts'
+import { type Assignments, checkedAssignments } from '../placement/manual-placement.ts'
+import { placeNewPartitions } from '../placement/place-new-partitions.ts'
+import { addedPartitionsRefusal } from '../settings/key-index-rules.ts'
+import { topicConfigOf } from '../settings/topic-configs.ts'
+import {
+  checkedReplicationFactor,
+  checkReplicasPerBrokerLimit,
+  type PlacementContext,
+  partitionCreatedRecord,
+} from './decide-create-topic.ts'
+import { causeOf, type Decision, type MetadataChangeResponse } from './decision.ts'
+
+export interface CreatePartitions {
+  readonly topic: string
+  readonly partitions: number
+  readonly assignments?: Assignments | null
+}
+
+export interface PartitionsCreated extends MetadataChangeResponse {
+  readonly partitions: number
+}
+
+/** New partitions get as many replicas and observers as partition 0, and continue its placement pattern. */
+export function decideCreatePartitions(
+  context: PlacementContext,
+  request: CreatePartitions,
+): Decision<PartitionsCreated> {
+  const { image, random } = context
+  const { partitions: totalPartitionsCount, assignments } = request
+  const topic = topicNamed(image, checkTopicName(request.topic))
+  const existing = topic.partitions.length
+  checkNewPartitionCount(topic, totalPartitionsCount)
+  if (totalPartitionsCount === existing) {
+    return {
+      records: [],
+      response: { partitions: totalPartitionsCount, metadataOffset: image.metadataOffset },
+    }
+  }
+  const refusal = addedPartitionsRefusal(topic.name, topic.configs, topic.keyCheck)
+  if (refusal !== null) throw new VltavaError('INVALID_PARTITIONS', refusal)
+  const firstPartition = topic.partitions[0]!
+  const firstPartitionReplicas = firstPartition.reassignment?.target ?? firstPartition.replicas
+  const observersCount = firstPartition.observers.filter((brokerId) =>
+    firstPartitionReplicas.includes(brokerId),
+  ).length
+  const wanted = { replicationFactor: firstPartitionReplicas.length - observersCount, observersCount }
+  const replicationFactor = checkedReplicationFactor(context, wanted)
+  const replicasIncludingObservers = firstPartitionReplicas.length
+  const placed = assignments
+    ? checkedAssignments(image, assignments, {
+        partitions: totalPartitionsCount - existing,
+        replicasIncludingObservers,
+        replicationFactor,
+      })
+    : placeNewPartitions(
+        image,
+        { totalPartitionsCount, replicasCount: replicasIncludingObservers, firstPartitionReplicas },
+        random,
+      ).slice(existing)
+  checkReplicasPerBrokerLimit(context, placed)
+  const cause = causeOf(
+    context,
+    'operator',
+    `an operator raised the partitions of ${topic.name} from ${existing} to ${totalPartitionsCount}`,
+  )
+  const synced = topicConfigOf(topic.configs).flushMessages === 1
+  const { topicId } = topic
+  const records = placed.map((replicas, i) =>
+    partitionCreatedRecord(
+      { topicId, partition: existing + i, cause, synced },
+      { image, replicas, replicationFactor },
+    ),
+  )
+  return { records, response: { partitions: totalPartitionsCount, metadataOffset: context.nextOffset } }
+}
+
+function checkNewPartitionCount(
+  { name, partitions: { length: existing } }: TopicImage,
+  wanted: number,
+): void {
+  if (wanted < existing) {
+    throw new VltavaError(
+      'INVALID_PARTITIONS',
+      `Topic ${name} has ${existing} partitions and cannot have fewer: their records would be lost. ` +
+        `Ask for ${existing} to ${PARTITIONS_PER_TOPIC_MAX}, got ${wanted}.`,
+    )
+  }
+  if (wanted > PARTITIONS_PER_TOPIC_MAX) {
+    throw new VltavaError(
+      'INVALID_PARTITIONS',
+      `A topic can have up to ${PARTITIONS_PER_TOPIC_MAX} partitions, got ${wanted}.`,
+    )
+  }
+}

@@ -1,0 +1,250 @@
+// A new topic's random id and placement are stored in its records, so applying them is deterministic (RAFT-33).
+
+import { toBase64Url } from '../../../base/bytes.ts'
+import type { Random } from '../../../base/random.ts'
+import { VltavaError } from '../../../model/errors.ts'
+import type { NodeId, TopicId } from '../../../model/ids.ts'
+import { PARTITIONS_PER_TOPIC_MAX, REPLICAS_MAX, REPLICAS_PER_BROKER_MAX } from '../../../model/limits.ts'
+import { checkNameNotBeingRestored } from '../../../model/object-storage/restore-state.ts'
+import { checkTopicName, isCoordinatorTopic } from '../../../model/topic-name.ts'
+import { type BrokerImage, type ClusterImage, isBrokerActive, mayTakeReplicas } from '../cluster-image.ts'
+import type { MetadataRecord, MetadataRecordOf } from '../metadata-records.ts'
+import { partitionsOf } from '../partition-change.ts'
+import { type BrokersExpectedToRegister, NO_BROKERS_EXPECTED } from '../placement/awaited-brokers.ts'
+import { type Assignments, checkedAssignments } from '../placement/manual-placement.ts'
+import { placeNewPartitions } from '../placement/place-new-partitions.ts'
+import {
+  type ConfigEntry,
+  checkTopicConfigs,
+  toConfigList,
+  topicConfigOf,
+} from '../settings/topic-configs.ts'
+import { builtInReplicationFactor } from '../settings/topic-default-settings.ts'
+import {
+  configResolver,
+  defaultReplicationFactor,
+  defaultsForTopic,
+  topicDefaultsOf,
+} from '../settings/topic-defaults.ts'
+import { overridesOfNewTopic, topicRuleRecords } from './decide-topic-rules.ts'
+import { causeOf, type Decision, type DecisionContext, type MetadataChangeResponse } from './decision.ts'
+
+const TOPIC_ID_BYTES = 16
+
+export interface CreateTopic {
+  readonly name: string
+  readonly partitions: number
+  /**
+   * Replicas per partition, excluding observers (asynchronous replicas). Null means default.replication.factor if it is set. Otherwise
+   * it means 3, capped at the number of uncordoned brokers minus the observers. That number includes fenced brokers and, in a new
+   * cluster, those expected to register.
+   */
+  readonly replicationFactor: number | null
+  readonly configs: readonly ConfigEntry[]
+  /** Asynchronous replicas of each partition, in addition to the replication factor. Default 0. */
+  readonly observers?: number
+  /** Manual replica assignment, which also sets the replication factor. By default the controller places the replicas. */
+  readonly assignments?: Assignments | null
+}
+
+export interface TopicCreated extends MetadataChangeResponse {
+  readonly topicId: TopicId
+  readonly partitions: number
+  readonly replicationFactor: number
+}
+
+export interface PlacementContext extends DecisionContext {
+  readonly random: Random
+  readonly expectedBrokers?: BrokersExpectedToRegister
+}
+
+export function decideCreateTopic(context: PlacementContext, request: CreateTopic): Decision<TopicCreated> {
+  checkTopicName(request.name)
+  const { records, response } = createWithoutNameCheck(context, request)
+  const { name } = request
+  const overrides = checkTopicConfigs(request.configs)
+  const configs = configResolver(topicDefaultsOf(context.image))({ name, overrides })
+  const gates = topicRuleRecords(context, { name, before: null, after: { overrides, configs } })
+  return { records: [...gates, ...records], response }
+}
+
+/** For internal topics, whose names `decideCreateTopic` rejects. */
+export function createWithoutNameCheck(
+  context: PlacementContext,
+  request: CreateTopic,
+): Decision<TopicCreated> {
+  const { image, random } = context
+  const { name, partitions: totalPartitionsCount, assignments } = request
+  checkNameNotBeingRestored(image.restores, name)
+  if (image.topicIds.has(name)) {
+    throw new VltavaError('TOPIC_ALREADY_EXISTS', `A topic ${JSON.stringify(name)} exists already.`)
+  }
+  if (totalPartitionsCount < 1 || totalPartitionsCount > PARTITIONS_PER_TOPIC_MAX) {
+    throw new VltavaError(
+      'INVALID_PARTITIONS',
+      `A topic must have 1 to ${PARTITIONS_PER_TOPIC_MAX} partitions, got ${totalPartitionsCount}.`,
+    )
+  }
+  const observersCount = request.observers ?? 0
+  const configs = overridesOfNewTopic(image, checkTopicConfigs(request.configs))
+  const defaults = defaultsForTopic(topicDefaultsOf(image), name)
+  const wanted = {
+    replicationFactor: request.replicationFactor ?? defaultReplicationFactor(defaults),
+    observersCount,
+  }
+  const replicationFactor = assignments?.[0]?.length ?? checkedReplicationFactor(context, wanted)
+  const replicasIncludingObservers = replicationFactor + observersCount
+  const placed = assignments
+    ? checkedAssignments(image, assignments, {
+        partitions: totalPartitionsCount,
+        replicasIncludingObservers,
+        replicationFactor,
+      })
+    : placeNewPartitions(
+        image,
+        { totalPartitionsCount, replicasCount: replicasIncludingObservers, firstPartitionReplicas: null },
+        random,
+      )
+  checkReplicasPerBrokerLimit(context, placed)
+  const topicId = newTopicId(image, random)
+  const cause = causeOf(context, 'topic-created', `topic ${name} was created`)
+  const synced = topicConfigOf(configResolver(defaults)({ name, overrides: configs })).flushMessages === 1
+  // The factor of an internal topic comes from a broker setting, which stays in force and may be raised later.
+  const isChosen = (request.replicationFactor !== null || Boolean(assignments)) && !isCoordinatorTopic(name)
+  const chosen = isChosen && { requestedReplicationFactor: replicationFactor }
+  const records: MetadataRecord[] = [
+    { type: 'topic-created', topicId, name, configs: toConfigList(configs), ...chosen },
+  ]
+  for (const [partition, replicas] of placed.entries()) {
+    records.push(
+      partitionCreatedRecord({ topicId, partition, cause, synced }, { image, replicas, replicationFactor }),
+    )
+  }
+  return {
+    records,
+    response: {
+      topicId,
+      partitions: totalPartitionsCount,
+      replicationFactor,
+      metadataOffset: context.nextOffset,
+    },
+  }
+}
+
+/** Replicas beyond the replication factor become observers, and inactive brokers start outside the ISR. */
+export function partitionCreatedRecord(
+  created: Pick<MetadataRecordOf<'partition-created'>, 'topicId' | 'partition' | 'cause' | 'synced'>,
+  placed: {
+    readonly image: ClusterImage
+    readonly replicas: readonly NodeId[]
+    readonly replicationFactor: number
+  },
+): MetadataRecord {
+  const { image, replicationFactor } = placed
+  const isActive = (brokerId: NodeId): boolean => isBrokerActive(image.brokers.get(brokerId))
+  const active = placed.replicas.filter(isActive)
+  const inactive = placed.replicas.filter((brokerId) => !isActive(brokerId))
+  // If enough brokers are active to fill the replication factor, the inactive ones become the observers (asynchronous replicas).
+  const replicas = active.length >= replicationFactor ? [...active, ...inactive] : placed.replicas
+  const isr = replicas.slice(0, replicationFactor).filter(isActive)
+  return {
+    type: 'partition-created',
+    ...created,
+    replicas,
+    isr,
+    leader: isr[0]!,
+    observers: replicas.slice(replicationFactor),
+  }
+}
+
+/** Throws the retriable BROKER_FENCED while the required brokers may still be starting. */
+export function checkedReplicationFactor(
+  { image, expectedBrokers = NO_BROKERS_EXPECTED }: Pick<PlacementContext, 'image' | 'expectedBrokers'>,
+  request: { readonly replicationFactor: number | null; readonly observersCount: number },
+): number {
+  const { observersCount } = request
+  if (observersCount < 0 || observersCount > REPLICAS_MAX) {
+    throw new VltavaError(
+      'INVALID_REPLICATION_FACTOR',
+      `There can be 0 to ${REPLICAS_MAX} observers, got ${observersCount}.`,
+    )
+  }
+  const brokers = [...image.brokers.values()].filter(mayTakeReplicas)
+  const expected = brokers.length + (expectedBrokers.isNewCluster ? expectedBrokers.ids.length : 0)
+  const replicationFactor = request.replicationFactor ?? builtInReplicationFactor(expected - observersCount)
+  if (replicationFactor < 1 || replicationFactor > REPLICAS_MAX) {
+    throw new VltavaError(
+      'INVALID_REPLICATION_FACTOR',
+      `The replication factor must be 1 to ${REPLICAS_MAX}, got ${replicationFactor}.`,
+    )
+  }
+  const needed = replicationFactor + observersCount
+  const what = `Replication factor ${replicationFactor}${observersCount === 0 ? '' : ` and ${observersCount} observers`}`
+  if (needed > Math.min(brokers.length, REPLICAS_MAX)) {
+    const problem =
+      `${what} needs ${needed} brokers that are not cordoned, but there are ${brokers.length}. ` +
+      `Known brokers: ${registeredBrokersText(image)}.`
+    if (expectedBrokers.ids.length === 0 || needed > REPLICAS_MAX)
+      throw new VltavaError('INVALID_REPLICATION_FACTOR', problem)
+    throw new VltavaError(
+      'BROKER_FENCED',
+      `${problem} Nodes ${expectedBrokers.ids.join(', ')} may still be starting.`,
+    )
+  }
+  if (brokers.some(isBrokerActive)) return replicationFactor
+  throw new VltavaError(
+    'BROKER_FENCED',
+    `${what} needs a broker that is alive, to lead. Known brokers: ${registeredBrokersText(image)}.`,
+  )
+}
+
+function registeredBrokersText(image: ClusterImage): string {
+  const known = [...image.brokers.values()]
+    .toSorted((a, b) => a.brokerId - b.brokerId)
+    .map((broker) => `${broker.brokerId} (${brokerStateText(broker)})`)
+  return known.join(', ') || 'none'
+}
+
+function brokerStateText({ fenced, shuttingDown, cordoned }: BrokerImage): string {
+  const state = fenced ? 'fenced' : shuttingDown ? 'stopping' : 'alive'
+  return cordoned ? `${state}, cordoned` : state
+}
+
+export function checkReplicasPerBrokerLimit(
+  { image, replicasMax }: Pick<DecisionContext, 'image' | 'replicasMax'>,
+  placed: readonly (readonly NodeId[])[],
+): void {
+  const replicaCounts = new Map<NodeId, number>()
+  const count = (replicas: readonly NodeId[]): void => {
+    for (const brokerId of replicas) replicaCounts.set(brokerId, (replicaCounts.get(brokerId) ?? 0) + 1)
+  }
+  for (const replicas of placed) count(replicas)
+  const growing = new Set(replicaCounts.keys())
+  for (const { partition } of partitionsOf(image)) count(partition.replicas)
+  for (const [brokerId, replicas] of replicaCounts) {
+    const memoryLimit = replicasMax?.get(brokerId) ?? REPLICAS_PER_BROKER_MAX
+    if (growing.has(brokerId) && memoryLimit < REPLICAS_PER_BROKER_MAX && replicas > memoryLimit) {
+      throw new VltavaError(
+        'INVALID_PARTITIONS',
+        `Broker ${brokerId} would host ${replicas} replicas, but its memory limit allows ${memoryLimit}. ` +
+          'Ask for fewer partitions, delete topics, add brokers or give them more memory.',
+      )
+    }
+    if (replicas <= REPLICAS_PER_BROKER_MAX) continue
+    throw new VltavaError(
+      'INVALID_PARTITIONS',
+      `Broker ${brokerId} would host ${replicas} replicas, at most ${REPLICAS_PER_BROKER_MAX} are allowed. ` +
+        'Ask for fewer partitions, delete topics or add brokers.',
+    )
+  }
+}
+
+export function newTopicId(image: ClusterImage, random: Random): TopicId {
+  const id = new Uint8Array(TOPIC_ID_BYTES)
+  for (;;) {
+    random.fill(id)
+    const topicId = toBase64Url(id)
+    // An id that starts with '-' would look like an option in commands and directory listings.
+    if (!topicId.startsWith('-') && !image.topics.has(topicId)) return topicId
+  }
+}

@@ -1,0 +1,37 @@
+// Finalizing an upgrade allows every format of this release, which ends the possibility of a rollback (ADR 99).
+import { VERSION } from '../../../base/version.ts'
+import { VltavaError } from '../../../model/errors.ts'
+import { METADATA_VERSION } from '../../../model/metadata-format-changes.ts'
+import type { MetadataRecord } from '../metadata-records.ts'
+import { type Decision, type DecisionContext, decisionOf, type MetadataChangeResponse } from './decision.ts'
+
+const FINALIZATION: MetadataRecord = { type: 'upgrade-finalized', metadataVersion: METADATA_VERSION }
+
+export interface Finalized extends MetadataChangeResponse {
+  readonly metadataVersion: number
+}
+
+/** @throws VltavaError UNSUPPORTED_VERSION while a node runs an earlier release */
+export function decideFinalize(context: DecisionContext): Decision<Finalized> {
+  const outdated = context.nodesBelowVersion(METADATA_VERSION)
+  if (outdated.length > 0) {
+    throw new VltavaError(
+      'UNSUPPORTED_VERSION',
+      `The upgrade cannot be finalized. First start these nodes with release ${VERSION}: ${outdated.join(', ')}. ` +
+        'Remove a node that is gone for good with "vltava broker unregister" and "vltava quorum remove-voter".',
+    )
+  }
+  const isFinalized = context.image.metadataVersion >= METADATA_VERSION
+  const { records, response } = decisionOf(context, isFinalized ? [] : [FINALIZATION])
+  return { records, response: { ...response, metadataVersion: METADATA_VERSION } }
+}
+
+/** @param autoFinalize the value of the setting auto.finalize */
+export function autoFinalizeRecords(
+  { image, nodesBelowVersion }: DecisionContext,
+  autoFinalize: string,
+): MetadataRecord[] {
+  if (image.metadataVersion >= METADATA_VERSION || autoFinalize === 'never') return []
+  const isWanted = image.clusterId === null || autoFinalize === 'always' || autoFinalize === VERSION
+  return isWanted && nodesBelowVersion(METADATA_VERSION).length === 0 ? [FINALIZATION] : []
+}

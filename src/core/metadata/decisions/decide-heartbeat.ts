@@ -1,0 +1,313 @@
+// Most broker heartbeats produce no records; others unfence the broker, report failed logs, or request a shutdown.
+
+import { VltavaError } from '../../../model/errors.ts'
+import {
+  type BrokerEpoch,
+  type IncarnationId,
+  type MetadataOffset,
+  type NodeId,
+  partitionKey,
+  type TopicPartition,
+} from '../../../model/ids.ts'
+import { type AdvertisedListeners, isSameListeners } from '../../../model/listeners/advertised-listeners.ts'
+import type { LogConflict } from '../../../model/log-conflict.ts'
+import { type BrokerImage, isInIsrOrElr, type PartitionImage } from '../cluster-image.ts'
+import type { Cause, MetadataRecord } from '../metadata-records.ts'
+import {
+  brokerEligibilityWithOverride,
+  changePartition,
+  partitionsOf,
+  type TopicAndPartitionImage,
+} from '../partition-change.ts'
+import { metadataVersionNeeded } from '../readable-records.ts'
+import { type TruncatedLogEnd, withTruncatedLogEnd } from '../truncated-log-ends.ts'
+import { awaitsComparison, comparesLogsOnSuspicion, suspendLeaders } from './decide-log-comparison.ts'
+import { causeOf, type Decision, type DecisionContext } from './decision.ts'
+
+/** A partition whose log tail was truncated by crash recovery, with its new log end. */
+export type TruncationReport = TopicPartition & Omit<TruncatedLogEnd, 'brokerId'>
+
+export interface Heartbeat {
+  /** The sender's id, from the authenticated connection. */
+  readonly brokerId: NodeId
+  readonly brokerEpoch: BrokerEpoch
+  /** The metadata offset up to which the broker has applied the log. */
+  readonly metadataOffset: MetadataOffset
+  readonly wantUnfenced: boolean
+  readonly wantShutdown: boolean
+  readonly offlineLogs: readonly TopicPartition[]
+  /** Logs that contain a corrupt range but whose log end is intact. */
+  readonly damagedLogs: readonly TopicPartition[]
+  /** Logs truncated by crash recovery. Used only in the heartbeat that unfences the broker. */
+  readonly droppedTails: readonly TruncationReport[]
+  /** The lowest metadata offset applied by the other unfenced brokers; Infinity if there are none. */
+  readonly appliedByOthers: MetadataOffset
+  readonly metadataVersion: number
+  /** host:port of the broker's Kafka listener, if any. */
+  readonly kafkaAddress?: string | null
+  readonly listeners?: AdvertisedListeners | null
+  readonly logConflicts?: readonly LogConflict[] | undefined
+  /** Whether the disk may be a snapshot of a running broker: nothing has confirmed its logs since an unclean start. */
+  readonly uncleanStart?: boolean | undefined
+  /** Whether the controller is in contact with the given broker process. */
+  readonly isIncarnationRunning?: (incarnationId: IncarnationId) => boolean
+}
+
+export interface HeartbeatResponse {
+  readonly fenced: boolean
+  readonly mayShutDown: boolean
+}
+
+export function decideHeartbeat(context: DecisionContext, heartbeat: Heartbeat): Decision<HeartbeatResponse> {
+  const broker = registeredBroker(context, heartbeat)
+  if (heartbeat.wantShutdown) return decideShutdown(context, broker, heartbeat)
+  const unfencesBroker =
+    broker.fenced &&
+    heartbeat.wantUnfenced &&
+    !broker.shuttingDown &&
+    heartbeat.metadataOffset >= broker.brokerEpoch
+  const serves = unfencesBroker || !broker.fenced
+  const records = addressRecords(context, broker, heartbeat)
+  if (heartbeat.metadataVersion !== broker.metadataVersion) {
+    records.push(metadataVersionRecord(context, broker, heartbeat))
+  }
+  if (unfencesBroker)
+    records.push(fencingRecord(broker, { fenced: false, cause: brokerCaughtUpCause(context, broker) }))
+  // Ignore the failed logs that a fenced broker reports: it reports them all again when it asks to be unfenced.
+  if (serves) records.push(...partitionChanges(context, { broker, unfencesBroker, heartbeat }))
+  const { brokerId, logConflicts: conflicts } = heartbeat
+  if (serves && conflicts) records.push(...suspendLeaders(context, { brokerId, conflicts, earlier: records }))
+  return { records, response: { fenced: !serves, mayShutDown: false } }
+}
+
+function registeredBroker(context: DecisionContext, { brokerId, brokerEpoch }: Heartbeat): BrokerImage {
+  const broker = context.image.brokers.get(brokerId)
+  if (broker === undefined) {
+    throw new VltavaError('BROKER_ID_NOT_REGISTERED', `Broker ${brokerId} is not registered; register first.`)
+  }
+  if (broker.brokerEpoch !== brokerEpoch) {
+    throw new VltavaError(
+      'STALE_BROKER_EPOCH',
+      `Broker ${brokerId} speaks under broker epoch ${brokerEpoch}, the registered one is ${broker.brokerEpoch}.`,
+    )
+  }
+  return broker
+}
+
+function fencingRecord(
+  broker: BrokerImage,
+  change: {
+    readonly fenced?: boolean
+    readonly shuttingDown?: boolean
+    readonly metadataVersion?: number
+    readonly cause: Cause
+  },
+): MetadataRecord {
+  return {
+    type: 'broker-fencing-changed',
+    brokerId: broker.brokerId,
+    brokerEpoch: broker.brokerEpoch,
+    fenced: change.fenced ?? broker.fenced,
+    shuttingDown: change.shuttingDown ?? broker.shuttingDown,
+    cause: change.cause,
+    metadataVersion: change.metadataVersion ?? null,
+  }
+}
+
+/** Records the metadata version of a broker that registered with an older controller, which did not store it. */
+function metadataVersionRecord(
+  context: DecisionContext,
+  broker: BrokerImage,
+  { metadataVersion }: Heartbeat,
+): MetadataRecord {
+  const detail = `broker ${broker.brokerId} reads metadata up to version ${metadataVersion}`
+  return fencingRecord(broker, {
+    metadataVersion,
+    cause: causeOf(context, 'broker-registered', detail),
+  })
+}
+
+/** Every heartbeat carries the listeners' addresses, so recording them can wait until all nodes can read the record (ADR 32). */
+function addressRecords(
+  context: DecisionContext,
+  broker: BrokerImage,
+  { kafkaAddress = null, listeners = null }: Heartbeat,
+): MetadataRecord[] {
+  const { brokerId } = broker
+  const records: MetadataRecord[] = []
+  if (kafkaAddress !== broker.kafkaAddress)
+    records.push({ type: 'kafka-address-changed', brokerId, kafkaAddress })
+  if (!isSameListeners(listeners, broker.listeners))
+    records.push({ type: 'listeners-changed', brokerId, listeners })
+  return records.filter((record) => context.nodesBelowVersion(metadataVersionNeeded(record)).length === 0)
+}
+
+function brokerCaughtUpCause(context: DecisionContext, broker: BrokerImage): Cause {
+  return causeOf(
+    context,
+    'broker-caught-up',
+    `broker ${broker.brokerId} applied its registration at ${broker.brokerEpoch} and serves`,
+  )
+}
+
+/** Followers depend on the kind: see suspect-election.ts. */
+function electionCause(context: DecisionContext, broker: BrokerImage, { uncleanStart }: Heartbeat): Cause {
+  const cause = brokerCaughtUpCause(context, broker)
+  return uncleanStart === true
+    ? causeOf(context, 'unclean-restart', `${cause.detail}, after an unclean start`)
+    : cause
+}
+
+interface HeartbeatContext {
+  readonly broker: BrokerImage
+  readonly unfencesBroker: boolean
+  readonly heartbeat: Heartbeat
+}
+
+/**
+ * The partition changes caused by a heartbeat:
+ * - A replica whose log is missing or has an unknown end leaves the ISR and ELR; electing it would lose acknowledged records.
+ * - A replica with a corrupt range leaves the ISR if another member can lead.
+ * - A newly unfenced broker is elected for leaderless partitions where it is eligible (but see truncated-log-ends.ts).
+ */
+function partitionChanges(
+  context: DecisionContext,
+  { broker, unfencesBroker, heartbeat }: HeartbeatContext,
+): MetadataRecord[] {
+  if (!unfencesBroker && heartbeat.offlineLogs.length === 0 && heartbeat.damagedLogs.length === 0) return []
+  const { brokerId } = broker
+  const brokers = brokerEligibilityWithOverride(context.image, {
+    brokerId,
+    serves: true,
+    mayLead: !broker.shuttingDown,
+  })
+  const offline = groupByTopic(heartbeat.offlineLogs)
+  const damaged = groupByTopic(heartbeat.damagedLogs)
+  const offlineCause = causeOf(
+    context,
+    'log-offline',
+    `broker ${brokerId} reports the log missing or without its end`,
+  )
+  const damagedCause = causeOf(context, 'log-offline', `broker ${brokerId} reports a part of the log damaged`)
+  const elected = electionCause(context, broker, heartbeat)
+  const reportedTail = truncatedLogEndLookup({ broker, unfencesBroker, heartbeat })
+  const records: MetadataRecord[] = []
+  for (const target of partitionsOf(context.image)) {
+    const { partition, topic } = target
+    if (!partition.replicas.includes(brokerId)) continue
+    const isOffline = offline.get(topic.topicId)?.has(partition.partition) === true
+    const isReplaced =
+      !isOffline &&
+      partition.isr.includes(brokerId) &&
+      damaged.get(topic.topicId)?.has(partition.partition) === true &&
+      partition.isr.some((member) => member !== brokerId && brokers.mayLead(member))
+    const isElected = unfencesBroker && partition.leader === null
+    const tail = isOffline ? null : reportedTail(target)
+    if (isOffline ? !isInIsrOrElr(partition, brokerId) : !isReplaced && !isElected && tail === null) continue
+    const changed = changePartition({
+      ...target,
+      droppedTails:
+        tail === null ? partition.droppedTails : withTruncatedLogEnd(partition.droppedTails, tail),
+      brokers: isReplaced
+        ? brokerEligibilityWithOverride(context.image, { brokerId, serves: false, mayLead: false })
+        : brokers,
+      comparesLogs: isElected && needsComparison(context, partition, heartbeat),
+      distrusted: isOffline ? [brokerId] : [],
+      cause: isOffline
+        ? offlineCause
+        : isReplaced
+          ? damagedCause
+          : tail !== null
+            ? truncationCause(context, tail)
+            : elected,
+    })
+    if (changed !== null) records.push(changed)
+  }
+  return records
+}
+
+/** Before a broker leads after an unclean start, its log is compared with those of the replicas that run. */
+function needsComparison(context: DecisionContext, partition: PartitionImage, heartbeat: Heartbeat): boolean {
+  const { image } = context
+  if (awaitsComparison(image, partition)) return true
+  const { brokerId, brokerEpoch, uncleanStart, isIncarnationRunning } = heartbeat
+  if (uncleanStart !== true || image.brokers.get(brokerId)!.unfencedEpoch === brokerEpoch) return false
+  const isWitness = (id: NodeId): boolean => {
+    const other = image.brokers.get(id)
+    return id !== brokerId && other !== undefined && isIncarnationRunning?.(other.incarnationId) === true
+  }
+  return partition.replicas.some(isWitness) && comparesLogsOnSuspicion(context)
+}
+
+/**
+ * Returns a per-partition lookup of the crash recovery truncations that the broker reported, where it is in the ISR or ELR. Logs
+ * are truncated only at startup, so if the same broker epoch is unfenced again, a report counts only while the partition's
+ * metadata still lists it; otherwise the replica has caught up since.
+ */
+function truncatedLogEndLookup({
+  broker,
+  unfencesBroker,
+  heartbeat,
+}: HeartbeatContext): (target: TopicAndPartitionImage) => TruncatedLogEnd | null {
+  if (!unfencesBroker || heartbeat.droppedTails.length === 0) return () => null
+  const { brokerId } = broker
+  const isFirstUnfencing = broker.unfencedEpoch < broker.brokerEpoch
+  const reports = new Map(
+    heartbeat.droppedTails.map((tail) => [partitionKey(tail.topicId, tail.partition), tail]),
+  )
+  return ({ topic, partition }) => {
+    const found = reports.get(partitionKey(topic.topicId, partition.partition))
+    if (found === undefined || !isInIsrOrElr(partition, brokerId)) return null
+    if (!isFirstUnfencing && !partition.droppedTails.some((tail) => tail.brokerId === brokerId)) return null
+    return { brokerId, leaderEpoch: found.leaderEpoch, endOffset: found.endOffset }
+  }
+}
+
+function truncationCause(
+  context: DecisionContext,
+  { brokerId, leaderEpoch, endOffset }: TruncatedLogEnd,
+): Cause {
+  return causeOf(
+    context,
+    'tail-dropped',
+    `broker ${brokerId} reports that the log was cut off at an unclean start, at offset ${endOffset} (leader epoch ${leaderEpoch})`,
+  )
+}
+
+function groupByTopic(partitions: readonly TopicPartition[]): ReadonlyMap<string, ReadonlySet<number>> {
+  const index = new Map<string, Set<number>>()
+  for (const { topicId, partition } of partitions) {
+    const known = index.get(topicId)
+    if (known === undefined) index.set(topicId, new Set([partition]))
+    else known.add(partition)
+  }
+  return index
+}
+
+/**
+ * Controlled shutdown: the first request moves the broker's leaderships and removes it from the ISRs, except where only it can
+ * lead. It may stop once all other brokers have applied that batch, so that the new leaders already serve (REP-38).
+ */
+function decideShutdown(
+  context: DecisionContext,
+  broker: BrokerImage,
+  { appliedByOthers }: Heartbeat,
+): Decision<HeartbeatResponse> {
+  if (broker.fenced) return { records: [], response: { fenced: true, mayShutDown: true } }
+  if (broker.shuttingDown) {
+    return {
+      records: [],
+      response: { fenced: false, mayShutDown: appliedByOthers >= broker.stateOffset },
+    }
+  }
+  const { brokerId } = broker
+  const brokers = brokerEligibilityWithOverride(context.image, { brokerId, serves: false, mayLead: false })
+  const cause = causeOf(context, 'controlled-shutdown', `broker ${brokerId} began a controlled shutdown`)
+  const records = [fencingRecord(broker, { shuttingDown: true, cause })]
+  for (const target of partitionsOf(context.image)) {
+    if (!target.partition.isr.includes(brokerId)) continue
+    const changed = changePartition({ ...target, brokers, cause })
+    if (changed !== null && changed.leader !== null) records.push(changed)
+  }
+  return { records, response: { fenced: false, mayShutDown: appliedByOthers >= context.nextOffset } }
+}

@@ -1,0 +1,97 @@
+// Gives an existing topic the key index. `key.index=true` is stored only after the leaders have checked all partitions, because one
+// misplaced record would make its key look absent in another partition (ADR 102).
+import type { LeaderEpoch, PartitionIndex, TopicId } from '../../../model/ids.ts'
+import { isKeyCheckRunning, type KeyCheck } from '../../../model/key-check.ts'
+import { hasKeyIndex, KEY_INDEX } from '../../../model/keys.ts'
+import { KEY_CHECK_METADATA_VERSION } from '../../../model/metadata-format-changes.ts'
+import type { TopicImage } from '../cluster-image.ts'
+import type { MetadataRecord } from '../metadata-records.ts'
+import { type ConfigMap, toConfigList } from '../settings/topic-configs.ts'
+import { requireMetadataVersion } from './decide-feature-gate.ts'
+import {
+  causeOf,
+  type Decision,
+  type DecisionContext,
+  decisionOf,
+  type MetadataChangeResponse,
+} from './decision.ts'
+
+export interface KeyIndexChange {
+  /** The overrides to store now. */
+  readonly overrides: ConfigMap
+  /** The overrides once the check has passed, to which the topic rules apply already. */
+  readonly eventualOverrides: ConfigMap
+  readonly records: readonly MetadataRecord[]
+}
+
+export interface KeyCheckReport extends Omit<KeyCheck, 'partitionsLeft'> {
+  readonly topicId: TopicId
+  readonly passed: readonly { readonly partition: PartitionIndex; readonly leaderEpoch: LeaderEpoch }[]
+}
+
+/**
+ * Turns a request for `key.index=true` into a check. Any other value cancels the check, or dismisses its refusal.
+ * @throws VltavaError UNSUPPORTED_VERSION
+ */
+export function deferKeyIndex(
+  context: DecisionContext,
+  topic: TopicImage,
+  { requested, namesKeyIndex }: { readonly requested: ConfigMap; readonly namesKeyIndex: boolean },
+): KeyIndexChange {
+  const unchanged = { overrides: requested, eventualOverrides: requested, records: [] }
+  const isRunning = isKeyCheckRunning(topic.keyCheck)
+  if (hasKeyIndex(topic.overrides)) return unchanged
+  if (!namesKeyIndex)
+    return isRunning ? { ...unchanged, eventualOverrides: withKeyIndex(requested) } : unchanged
+  if (!hasKeyIndex(requested))
+    return { ...unchanged, records: topic.keyCheck ? [checkRecord(topic, null)] : [] }
+  requireMetadataVersion(context, KEY_CHECK_METADATA_VERSION, `Adding ${KEY_INDEX} to an existing topic`)
+  return {
+    overrides: new Map([...requested].filter(([name]) => name !== KEY_INDEX)),
+    eventualOverrides: requested,
+    records: isRunning ? [] : [phaseRecord(topic, { checkId: context.nextOffset, phase: 'scanning' })],
+  }
+}
+
+export function decideKeyCheckReport(
+  context: DecisionContext,
+  report: KeyCheckReport,
+): Decision<MetadataChangeResponse> {
+  return decisionOf(context, reportRecords(context, report))
+}
+
+function reportRecords(
+  context: DecisionContext,
+  { topicId, checkId, phase, passed, misplaced }: KeyCheckReport,
+): MetadataRecord[] {
+  const topic = context.image.topics.get(topicId)
+  if (topic?.keyCheck?.checkId !== checkId || topic.keyCheck.phase !== phase) return []
+  if (misplaced !== null)
+    return [checkRecord(topic, { checkId, phase: 'refused', partitionsLeft: [], misplaced })]
+  // The successor of a deposed leader may have other records.
+  const current = passed.filter(
+    ({ partition, leaderEpoch }) => topic.partitions[partition]?.leaderEpoch === leaderEpoch,
+  )
+  const finished = new Set(current.map(({ partition }) => partition))
+  const partitionsLeft = topic.keyCheck.partitionsLeft.filter((partition) => !finished.has(partition))
+  if (partitionsLeft.length === topic.keyCheck.partitionsLeft.length) return []
+  if (partitionsLeft.length > 0) return [checkRecord(topic, { ...topic.keyCheck, partitionsLeft })]
+  if (phase === 'scanning') return [phaseRecord(topic, { checkId, phase: 'enforcing' })]
+  const cause = causeOf(context, 'configs-changed', `the keys passed the check for ${KEY_INDEX}`)
+  return [
+    checkRecord(topic, null),
+    { type: 'topic-configs-changed', topicId, configs: toConfigList(withKeyIndex(topic.overrides)), cause },
+  ]
+}
+
+function phaseRecord(topic: TopicImage, start: Pick<KeyCheck, 'checkId' | 'phase'>): MetadataRecord {
+  return checkRecord(topic, { ...start, partitionsLeft: [...topic.partitions.keys()], misplaced: null })
+}
+
+function checkRecord({ topicId }: TopicImage, keyCheck: KeyCheck | null): MetadataRecord {
+  return { type: 'key-check-changed', topicId, keyCheck }
+}
+
+function withKeyIndex(overrides: ConfigMap): ConfigMap {
+  return new Map(overrides).set(KEY_INDEX, 'true')
+}

@@ -1,0 +1,170 @@
+// Elections that check the ELR against the logs, because a disk that was rolled back looks like one that crashed (ADR 92). They
+// accept no loss, so they permit no replica to discard a committed record.
+//
+// The state needs no record of its own: a partition awaits a comparison while it has no leader although an ELR member could lead.
+import { type LeaderEpoch, type NodeId, type Offset, partitionKey } from '../../../model/ids.ts'
+import type { LogConflict } from '../../../model/log-conflict.ts'
+import { LOG_COMPARISON_METADATA_VERSION } from '../../../model/metadata-format-changes.ts'
+import type { LogReport } from '../../../model/unclean-election.ts'
+import { discardableBelowEpoch } from '../accepted-loss.ts'
+import { type ClusterImage, type PartitionImage, partitionOf } from '../cluster-image.ts'
+import type { MetadataRecord } from '../metadata-records.ts'
+import {
+  type BrokerEligibility,
+  brokerEligibility,
+  changePartition,
+  electAsOnlyIsrMember,
+  type PartitionChanged,
+  type TopicAndPartitionImage,
+} from '../partition-change.ts'
+import {
+  describeLogEnds,
+  isReported,
+  lastEpochOf,
+  mostRecentLog,
+  type ReplicaLog,
+  type ReportedLog,
+  recordsLost,
+} from '../replica-logs.ts'
+import { electFromElr } from '../truncated-log-ends.ts'
+import { causeOf, type DecisionContext } from './decision.ts'
+
+const NOBODY: BrokerEligibility = { serves: () => false, mayLead: () => false }
+
+/** An older controller that took over would leave the partition offline, which only a proven conflict is worth. */
+export function comparesLogsOnSuspicion({ nodesBelowVersion }: DecisionContext): boolean {
+  return nodesBelowVersion(LOG_COMPARISON_METADATA_VERSION).length === 0
+}
+
+export function awaitsComparison(image: ClusterImage, partition: PartitionImage): boolean {
+  return partition.leader === null && intactElrLeader(image, partition, []) !== null
+}
+
+/**
+ * Ends the leaderships that a broker's conflicts name, so that the logs stand still and can be compared.
+ * @param report `earlier` are the records of the same batch. Their partitions wait for the next heartbeat.
+ */
+export function suspendLeaders(
+  context: DecisionContext,
+  report: {
+    readonly brokerId: NodeId
+    readonly conflicts: readonly LogConflict[]
+    readonly earlier: readonly MetadataRecord[]
+  },
+): PartitionChanged[] {
+  const { image } = context
+  const { mayLead } = brokerEligibility(image)
+  const changed = new Set(
+    report.earlier.flatMap((one) => ('partition' in one ? partitionKey(one.topicId, one.partition) : [])),
+  )
+  return report.conflicts.flatMap((conflict) => {
+    const { topicId, leaderEpoch, replicaId } = conflict
+    const partition = partitionOf(image, conflict)
+    const key = partitionKey(topicId, conflict.partition)
+    if (partition?.leaderEpoch !== leaderEpoch || partition.leader === null || changed.has(key)) return []
+    const isProven = replicaId === report.brokerId
+    if (!isProven && !(mayLead(replicaId) && comparesLogsOnSuspicion(context))) return []
+    changed.add(key)
+    const records = isProven ? 'committed records' : 'records from before an unclean stop'
+    const detail = `broker ${replicaId} has ${records} that leader ${partition.leader} lacks, so the logs are compared`
+    const cause = causeOf(context, 'unclean-restart', detail)
+    return changePartition({ topic: image.topics.get(topicId)!, partition, brokers: NOBODY, cause }) ?? []
+  })
+}
+
+/**
+ * Removes the replicas that lack committed records from the ELR, and elects a log that contains those of the others. Without one,
+ * the partition waits for the rest of its ELR, or else for an unclean election.
+ * @param survey `mayGrow`: whether a replica whose log is unknown may still report it in time
+ * @returns null while it must wait
+ */
+export function electByComparison(
+  context: DecisionContext,
+  target: TopicAndPartitionImage,
+  { logs, mayGrow }: { readonly logs: readonly ReplicaLog[]; readonly mayGrow: boolean },
+): PartitionChanged | null {
+  const { image } = context
+  const { partition } = target
+  const isEligible = ({ brokerId }: ReplicaLog): boolean => partition.elr.includes(brokerId)
+  const reported = logs.filter(isReported).sort((a, b) => Number(isEligible(b)) - Number(isEligible(a)))
+  const witnesses = reported.filter((replica) => !isOverruled(partition, replica))
+  const distrusted = logs
+    .filter((replica) => witnesses.some(({ log }) => lacksCommitted(partition, replica, log)))
+    .map(({ brokerId }) => brokerId)
+  const complete = witnesses.filter(({ brokerId }) => !distrusted.includes(brokerId))
+  const ends = describeLogEnds(logs.map((one) => ({ ...one, logEndOffset: one.log?.logEndOffset ?? null })))
+  const exposed = partition.elr.filter((brokerId) => distrusted.includes(brokerId))
+  const finding = exposed.length === 0 ? '' : `, and [${exposed.join(', ')}] lack committed records`
+  const cause = causeOf(context, 'unclean-restart', `the logs were compared${finding}; ${ends}`)
+  const change = { ...target, brokers: brokerEligibility(image), distrusted, cause }
+
+  const inElr = intactElrLeader(image, partition, distrusted)
+  if (inElr !== null) {
+    const base = reported.find(({ brokerId }) => brokerId === inElr)
+    // Two intact ELR members vouch for each other. What both lack was not committed, and clients may have been told that it is lost.
+    const intact = complete.filter(
+      (one) => isEligible(one) && !partition.droppedTails.some(({ brokerId }) => brokerId === one.brokerId),
+    )
+    const rivals = intact.length > 1 ? intact : complete
+    const longer = base && mostRecentLog(rivals.filter((other) => continues(partition, other, base.log)))
+    return electAsOnlyIsrMember(change, longer?.brokerId ?? inElr)
+  }
+  if (exposed.length < partition.elr.length) return changePartition(change)
+  if (mayGrow) return null
+  // The former ELR may have committed records without the others, beyond the high watermarks that it has checkpointed.
+  const containsElr = (candidate: ReportedLog): boolean =>
+    logs
+      .filter(isEligible)
+      .every(({ log }) => log !== null && recordsLost(log, candidate.log, partition) === 0)
+  const winner = mostRecentLog(complete.filter(containsElr))
+  return winner === undefined ? changePartition(change) : electAsOnlyIsrMember(change, winner.brokerId)
+}
+
+function intactElrLeader(
+  image: ClusterImage,
+  { replicas, elr, droppedTails: tails }: PartitionImage,
+  distrusted: readonly NodeId[],
+): NodeId | null {
+  const { mayLead } = brokerEligibility(image)
+  const found = electFromElr({ replicas, elr: elr.filter((id) => !distrusted.includes(id)), tails, mayLead })
+  return found?.longestTruncatedLog === null ? found.leader : null
+}
+
+/** Whether a recorded decision has given up this log, which must then not come back. */
+function isOverruled(partition: PartitionImage, { brokerId, log }: ReportedLog): boolean {
+  return log.refusedLeader === undefined && lastEpochOf(log) < discardableBelowEpoch(partition, brokerId)
+}
+
+/** True only with proof. Logs that agree in the epoch of a record agree up to it, so the last committed record decides. */
+function lacksCommitted(
+  { remoteLog }: PartitionImage,
+  { brokerId, log }: ReplicaLog,
+  witness: LogReport,
+): boolean {
+  if (witness.refusedLeader === brokerId) return true
+  if (log === null || witness.isBehindObjects || lastEpochOf(witness) < 0) return false
+  const offset = Math.min(witness.highWatermark, witness.logEndOffset) - 1
+  if (offset < Math.max(log.logStartOffset, remoteLog?.range.endOffset ?? 0)) return false
+  if (offset >= log.logEndOffset) return true
+  const [own, committed] = [epochAt(log, offset), epochAt(witness, offset)]
+  return own !== undefined && committed !== undefined && own !== committed
+}
+
+function epochAt({ epochs }: LogReport, offset: Offset): LeaderEpoch | undefined {
+  return epochs.findLast(({ startOffset }) => startOffset <= offset)?.epoch
+}
+
+/**
+ * Whether a replica has all of `base` and more. The rest may be committed although no high watermark shows it, because those are
+ * checkpointed late. Without proof, it is not worth a damaged leader, the return of deleted records, or an observer's promotion.
+ */
+function continues(partition: PartitionImage, { log, isObserver }: ReportedLog, base: LogReport): boolean {
+  return (
+    !isObserver &&
+    !log.isBehindObjects &&
+    log.damagedRecords <= base.damagedRecords &&
+    log.logStartOffset >= base.logStartOffset &&
+    log.logEndOffset > base.logEndOffset &&
+    recordsLost(base, log, partition) === 0
+  )
+}

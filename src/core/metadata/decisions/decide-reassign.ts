@@ -1,0 +1,287 @@
+// Starts or cancels partition reassignments. Rejects any that could lose records or leave too few replicas.
+import type { MetadataOffset, NodeId, PartitionIndex, TopicId, TopicPartition } from '../../../model/ids.ts'
+import { REPLICAS_MAX, REPLICAS_PER_BROKER_MAX } from '../../../model/limits.ts'
+import {
+  type ClusterImage,
+  isBrokerActive,
+  nonObserverReplicas,
+  noSuchPartitionMessage,
+  type PartitionImage,
+} from '../cluster-image.ts'
+import { computeElr, minIsrOf } from '../eligible-replicas.ts'
+import { applyRecord } from '../image-apply.ts'
+import { ImageDraft } from '../image-draft.ts'
+import type { Cause, MetadataRecord } from '../metadata-records.ts'
+import {
+  brokerEligibility,
+  changeRecordIfDifferent,
+  maybeCompleteReassignment,
+  type PartitionChanged,
+  partitionsOf,
+  sameOrder,
+  type TopicAndPartitionImage,
+} from '../partition-change.ts'
+import { combinedReplicas } from '../reassignment.ts'
+import { explicitMinIsr, settledReplicationFactor } from '../replication-factor.ts'
+import { causeOf, type Decision, type DecisionContext, type PartitionError } from './decision.ts'
+import { dropsOnlyCordonedReplicas, recordsOfOperatorsChoice } from './operator-replication-factor.ts'
+
+export interface PartitionReassignRequest {
+  readonly topic: string
+  readonly partition: PartitionIndex
+  /** The target replicas, preferred leader first; null cancels the reassignment in progress. */
+  readonly replicas: readonly NodeId[] | null
+}
+
+interface PartitionReassignResult {
+  readonly topic: string
+  readonly partition: PartitionIndex
+  /** Null if the reassignment was started, completed or cancelled. */
+  readonly error: PartitionError | null
+}
+
+export interface ReassignResult {
+  readonly metadataOffset: MetadataOffset
+  readonly partitions: readonly PartitionReassignResult[]
+}
+
+/** Whether the broker's last heartbeat reported damage in this log. */
+type IsKnownDamaged = (brokerId: NodeId, log: TopicPartition) => boolean
+
+/** Processes the partitions in order; each sees the effects of the previous ones. */
+export function decideReassign(
+  context: DecisionContext,
+  request: readonly PartitionReassignRequest[],
+  isKnownDamaged: IsKnownDamaged = () => false,
+): Decision<ReassignResult> {
+  const draft = new ImageDraft(context.image)
+  const replicaCounts = replicaCountsByBroker(context.image)
+  const records: MetadataRecord[] = []
+  const changedTopics = new Set<TopicId>()
+  const partitions = request.map((wanted): PartitionReassignResult => {
+    const { topic: name, partition } = wanted
+    const outcome = reassign(context, { draft, replicaCounts, wanted, isKnownDamaged })
+    if (outcome === null) return { topic: name, partition, error: null }
+    if ('code' in outcome) return { topic: name, partition, error: outcome }
+    const before = draft.partition(outcome)!.replicas
+    applyRecord(draft, outcome, context.nextOffset)
+    for (const brokerId of outcome.replicas ?? []) {
+      if (!before.includes(brokerId)) replicaCounts.set(brokerId, (replicaCounts.get(brokerId) ?? 0) + 1)
+    }
+    records.push(outcome)
+    changedTopics.add(outcome.topicId)
+    return { topic: name, partition, error: null }
+  })
+  for (const topicId of changedTopics)
+    records.push(...recordsOfOperatorsChoice(context, draft.topic(topicId)!))
+  const metadataOffset = records.length === 0 ? context.image.metadataOffset : context.nextOffset
+  return { records, response: { metadataOffset, partitions } }
+}
+
+interface PartitionReassignContext {
+  readonly draft: ImageDraft
+  readonly replicaCounts: ReadonlyMap<NodeId, number>
+  readonly wanted: PartitionReassignRequest
+  readonly isKnownDamaged: IsKnownDamaged
+}
+
+function reassign(
+  context: DecisionContext,
+  { draft, replicaCounts, wanted, isKnownDamaged }: PartitionReassignContext,
+): PartitionError | PartitionChanged | null {
+  const topicId = draft.topicIdOf(wanted.topic)
+  const topic = topicId === undefined ? undefined : draft.topic(topicId)
+  const partition = topic?.partitions[wanted.partition]
+  if (topic === undefined || partition === undefined) {
+    const detail =
+      topic === undefined
+        ? `There is no topic ${JSON.stringify(wanted.topic)}.`
+        : noSuchPartitionMessage(topic, wanted.partition)
+    return { code: 'UNKNOWN_TOPIC_OR_PARTITION', detail }
+  }
+  const target = { topic, partition }
+  const label = `${topic.name}/${partition.partition}`
+  const { replicas } = wanted
+  if (replicas === null) return cancelReassignment(context, target, label, isKnownDamaged)
+  if (sameOrder(replicas, partition.reassignment?.target ?? partition.replicas)) return null
+  if (partition.reassignment !== null) {
+    const { original, target: inProgress } = partition.reassignment
+    return {
+      code: 'REASSIGNMENT_IN_PROGRESS',
+      detail: `${label} moves from [${original.join(', ')}] to [${inProgress.join(', ')}]; wait for the end or cancel it first.`,
+    }
+  }
+  const problem =
+    invalidAssignmentReason(context, { ...target, replicas, replicaCounts }) ??
+    lastIntactCopyReason(context.image, { ...target, replicas }, isKnownDamaged)
+  if (problem !== null) return { code: 'INVALID_REPLICA_ASSIGNMENT', detail: `${label}: ${problem}` }
+  const detail = `an operator moves the replicas from [${partition.replicas.join(', ')}] to [${replicas.join(', ')}]`
+  return startReassignment(context, { ...target, cause: causeOf(context, 'operator', detail) }, replicas)
+}
+
+/** The reassignment completes in the same record if all its replicas are in sync already, and it removes none. */
+export function startReassignment(
+  context: DecisionContext,
+  target: TopicAndPartitionImage & { readonly cause: Cause },
+  wanted: readonly NodeId[],
+): PartitionChanged | null {
+  const { partition } = target
+  const original = partition.replicas
+  const { leader, isr, elr, lastKnownElr } = partition
+  const state = {
+    leader,
+    isr,
+    elr,
+    lastKnownElr,
+    replicas: combinedReplicas(original, wanted),
+    reassignment: { original, target: wanted },
+  }
+  return changeRecordIfDifferent(
+    target,
+    maybeCompleteReassignment({ partition, brokers: brokerEligibility(context.image) }, state),
+  )
+}
+
+/** Restores the original replicas. Added replicas are removed even from the ISR, if enough others have all committed records. */
+function cancelReassignment(
+  context: DecisionContext,
+  target: TopicAndPartitionImage,
+  label: string,
+  isKnownDamaged: IsKnownDamaged,
+): PartitionError | PartitionChanged | null {
+  const { topic, partition } = target
+  if (partition.reassignment === null) {
+    return { code: 'NO_REASSIGNMENT_IN_PROGRESS', detail: `The replicas of ${label} are not being moved.` }
+  }
+  const { original } = partition.reassignment
+  const minIsr = minIsrOf(topic, partition)
+  const isr = partition.isr.filter((brokerId) => original.includes(brokerId))
+  const after: PartitionImage = { ...partition, replicas: original }
+  const eligible = computeElr(after, { isr, minIsr, distrusted: [] })
+  const reject = (problem: string): PartitionError => ({
+    code: 'INVALID_REPLICA_ASSIGNMENT',
+    detail: `${label} cannot go back to [${original.join(', ')}]: ${problem} Start these brokers and try again, or let the change complete.`,
+  })
+  if (isr.length < Math.min(minIsr, partition.isr.length)) {
+    return reject(
+      `of them only [${isr.join(', ')}] are in sync, where min.insync.replicas asks for ${minIsr}.`,
+    )
+  }
+  const isDamaged = (id: NodeId): boolean =>
+    isKnownDamaged(id, { topicId: topic.topicId, partition: partition.partition })
+  if (isr.every(isDamaged) && !partition.isr.every(isDamaged))
+    return {
+      code: 'INVALID_REPLICA_ASSIGNMENT',
+      detail: `${label} cannot go back to [${original.join(', ')}]: its log is damaged on [${isr.join(', ')}], so an added replica may have the last intact copy. Try again after the repair.`,
+    }
+  // An added replica may hold the batch that crash recovery cut from the others.
+  const isIntact = (id: NodeId): boolean => !partition.droppedTails.some(({ brokerId }) => brokerId === id)
+  if (isr.length === 0 && !eligible.elr.some(isIntact)) return reject('none of them surely has all records.')
+  // Cancelling must not remove replicas that are among the last few with all committed records.
+  const eligibleCount = partition.isr.length + partition.elr.length
+  if (isr.length + eligible.elr.length < Math.min(minIsr, eligibleCount)) {
+    const kept = [...isr, ...eligible.elr]
+    return reject(
+      `of them only [${kept.join(', ')}] surely have all records, where min.insync.replicas asks for ${minIsr}.`,
+    )
+  }
+  const leader =
+    partition.leader === null || isr.includes(partition.leader)
+      ? partition.leader
+      : original.find((id) => isr.includes(id) && isBrokerActive(context.image.brokers.get(id)))
+  if (leader === undefined) return reject('none of them can lead.')
+  const cause = causeOf(context, 'operator', `an operator cancelled the change of the replicas`)
+  return changeRecordIfDifferent(
+    { ...target, cause },
+    { leader, isr, ...eligible, replicas: original, reassignment: null },
+  )
+}
+
+function invalidAssignmentReason(
+  context: DecisionContext,
+  wanted: TopicAndPartitionImage & {
+    readonly replicas: readonly NodeId[]
+    readonly replicaCounts: ReadonlyMap<NodeId, number>
+  },
+): string | null {
+  const { topic, partition, replicas, replicaCounts } = wanted
+  const shown = `[${replicas.join(', ')}]`
+  if (replicas.length === 0) return 'the list of replicas is empty; name at least one broker.'
+  if (new Set(replicas).size < replicas.length) return `${shown} names a broker twice.`
+  const combinedCount = combinedReplicas(partition.replicas, replicas).length
+  if (combinedCount > REPLICAS_MAX) {
+    return `the replicas before and after are ${combinedCount} together, at most ${REPLICAS_MAX} are possible. Move in two steps.`
+  }
+  const minIsr = minIsrOf(topic, partition)
+  const { observers } = partition
+  const voters = nonObserverReplicas({ replicas, observers }).length
+  // The built-in min.insync.replicas follows the replication factor down, or no cluster could shrink to one broker.
+  const isShrinking =
+    explicitMinIsr(topic) === null && dropsOnlyCordonedReplicas(context.image, partition.replicas, replicas)
+  if (voters < (isShrinking ? 1 : minIsr)) {
+    const which =
+      voters === replicas.length ? 'replicas' : `replicas that are not observers [${observers.join(', ')}]`
+    return `${shown} has fewer ${which} than min.insync.replicas asks for, which is ${minIsr}.`
+  }
+  for (const brokerId of replicas) {
+    const problem = invalidTargetBrokerReason(context, { brokerId, partition, replicaCounts })
+    if (problem !== null) return `broker ${brokerId} ${problem}`
+  }
+  return null
+}
+
+/**
+ * A drain that drops replicas does not choose which ones stay. A damaged replica remains in the ISR while it is repaired from the
+ * others, and any replica may have the last copy of a lost object.
+ */
+function lastIntactCopyReason(
+  image: ClusterImage,
+  { topic, partition, replicas }: TopicAndPartitionImage & { readonly replicas: readonly NodeId[] },
+  isKnownDamaged: IsKnownDamaged,
+): string | null {
+  const kept = nonObserverReplicas({ replicas, observers: partition.observers })
+  if (kept.length >= settledReplicationFactor(partition)) return null
+  if (!dropsOnlyCordonedReplicas(image, partition.replicas, replicas)) return null
+  const risk =
+    'so a replica that would be dropped may have the last intact copy; "vltava cluster health" says how to repair it.'
+  if (partition.remoteLog?.damage !== undefined) return `its history in the object store is damaged, ${risk}`
+  const log = { topicId: topic.topicId, partition: partition.partition }
+  return kept.every((brokerId) => isKnownDamaged(brokerId, log))
+    ? `its log is damaged on [${kept.join(', ')}], ${risk}`
+    : null
+}
+
+/** Returns null for a valid broker. A current replica is valid even while down; the reassignment completes on its return. */
+function invalidTargetBrokerReason(
+  { image, replicasMax }: DecisionContext,
+  replica: {
+    readonly brokerId: NodeId
+    readonly partition: PartitionImage
+    readonly replicaCounts: ReadonlyMap<NodeId, number>
+  },
+): string | null {
+  const { brokerId, partition, replicaCounts } = replica
+  if (partition.replicas.includes(brokerId)) return null
+  const broker = image.brokers.get(brokerId)
+  if (broker === undefined) return `is not known. Known brokers: [${[...image.brokers.keys()].join(', ')}].`
+  if (broker.fenced) return 'is not alive; start it first.'
+  if (broker.shuttingDown) return 'is stopping.'
+  if (broker.cordoned)
+    return `is cordoned: it gets no new replicas. Uncordon it first (vltava broker uncordon ${brokerId}).`
+  const replicaCount = replicaCounts.get(brokerId) ?? 0
+  const memoryLimit = replicasMax?.get(brokerId) ?? REPLICAS_PER_BROKER_MAX
+  if (memoryLimit < REPLICAS_PER_BROKER_MAX && replicaCount >= memoryLimit)
+    return `hosts all the replicas that its memory limit allows (${memoryLimit}). Give it more memory.`
+  return replicaCount >= REPLICAS_PER_BROKER_MAX
+    ? `hosts ${REPLICAS_PER_BROKER_MAX} replicas already, which is the limit.`
+    : null
+}
+
+export function replicaCountsByBroker(image: ClusterImage): Map<NodeId, number> {
+  const replicaCounts = new Map<NodeId, number>()
+  for (const { partition } of partitionsOf(image)) {
+    for (const brokerId of partition.replicas)
+      replicaCounts.set(brokerId, (replicaCounts.get(brokerId) ?? 0) + 1)
+  }
+  return replicaCounts
+}

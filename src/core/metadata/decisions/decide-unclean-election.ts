@@ -1,0 +1,240 @@
+// Unclean elections that an operator orders: the plan, with what each replica would lose, and its execution (ADR 67).
+import { withOptions } from '../../../base/printable.ts'
+import type { ErrorName } from '../../../model/error-codes.ts'
+import { VltavaError } from '../../../model/errors.ts'
+import { type NodeId, type PartitionIndex, partitionKey } from '../../../model/ids.ts'
+import { electionCommand } from '../../../model/offline-cause.ts'
+import { checkExistingTopicName } from '../../../model/topic-name.ts'
+import type { ElectionPlan } from '../../../model/unclean-election.ts'
+import { type ClusterImage, noSuchPartitionMessage, topicNamed } from '../cluster-image.ts'
+import { electUnclean, type PartitionChanged, type TopicAndPartitionImage } from '../partition-change.ts'
+import {
+  canLead,
+  compareLogs,
+  describeLogEnds,
+  isReported,
+  type LogSurvey,
+  lastEpochOf,
+  mostRecentLog,
+  type ReplicaLog,
+  recordsLost,
+  replicaLogs,
+} from '../replica-logs.ts'
+import { awaitsComparison } from './decide-log-comparison.ts'
+import { causeOf, type Decision, type DecisionContext, type PartitionError } from './decision.ts'
+import {
+  describePartition,
+  type ElectionOutcome,
+  type ElectLeadersResult,
+  electionResult,
+  electionsDecision,
+  unknownPartitionResult,
+} from './election-results.ts'
+
+export interface ElectionSelection {
+  /** null: all topics. */
+  readonly topic: string | null
+  /** null: all partitions of the topic, as in every election. Without a topic, all that have no leader. */
+  readonly partitions: readonly PartitionIndex[] | null
+  /** Selects only what follows this partition. */
+  readonly after: { readonly topic: string; readonly partition: PartitionIndex } | null
+}
+
+export interface UncleanElection {
+  readonly target: TopicAndPartitionImage
+  /** null chooses the most recent log. */
+  readonly wanted: NodeId | null
+  readonly survey: LogSurvey
+}
+
+/** Ordered by topic name and partition. */
+export function* selectPartitions(
+  image: ClusterImage,
+  { topic: name, partitions, after }: ElectionSelection,
+): Generator<TopicAndPartitionImage> {
+  if (name === null && partitions !== null)
+    throw new VltavaError('INVALID_REQUEST', 'Partitions can be named only together with their topic.')
+  const topics =
+    name === null ? [...image.topics.values()] : [topicNamed(image, checkExistingTopicName(name))]
+  const named = partitions && new Set(partitions)
+  for (const topic of topics.sort((a, b) => (a.name < b.name ? -1 : 1))) {
+    const missing = partitions?.find((index) => index >= topic.partitions.length)
+    if (missing !== undefined)
+      throw new VltavaError('UNKNOWN_TOPIC_OR_PARTITION', noSuchPartitionMessage(topic, missing))
+    if (after !== null && topic.name < after.topic) continue
+    for (const partition of topic.partitions.slice(topic.name === after?.topic ? after.partition + 1 : 0))
+      if (named?.has(partition.partition) ?? (name !== null || partition.leader === null))
+        yield { topic, partition }
+  }
+}
+
+export function planUncleanElection(
+  image: ClusterImage,
+  { target, wanted, survey }: UncleanElection,
+): ElectionPlan & { readonly error: PartitionError | null } {
+  const { topic, partition } = target
+  const logs = partition.leader === null ? replicaLogs(image, target, survey) : []
+  const choice =
+    wanted === null && awaitsComparison(image, partition)
+      ? refusal(
+          target,
+          'an eligible replica runs, and the controller is comparing the logs. Try again if it elects none, or name the replica to elect.',
+          'ELECTION_NOT_NEEDED',
+        )
+      : chooseLeader(target, logs, wanted)
+  const leader = 'code' in choice ? null : choice
+  const replicas = logs.map(({ log, ...replica }) => ({
+    ...replica,
+    isEligible:
+      partition.elr.includes(replica.brokerId) &&
+      !partition.droppedTails.some(({ brokerId }) => brokerId === replica.brokerId),
+    lastLeaderEpoch: log && lastEpochOf(log),
+    logEndOffset: log?.logEndOffset ?? null,
+    damagedRecords: log?.damagedRecords ?? null,
+    lostRecords: log && leader?.log ? recordsLost(log, leader.log, partition) : null,
+  }))
+  return {
+    topic: topic.name,
+    topicId: topic.topicId,
+    partition: partition.partition,
+    leaderEpoch: partition.leaderEpoch,
+    leader: leader?.brokerId ?? null,
+    replicas,
+    error: 'code' in choice ? choice : null,
+  }
+}
+
+/** Carries out each plan that the operator has seen, unless the new survey shows a worse outcome. */
+export function decidePlannedElections(
+  context: DecisionContext,
+  plans: readonly ElectionPlan[],
+  survey: LogSurvey,
+): Decision<ElectLeadersResult> {
+  const { image } = context
+  if (new Set(plans.map(({ topicId, partition }) => partitionKey(topicId, partition))).size < plans.length)
+    throw new VltavaError('INVALID_REQUEST', 'The plans name a partition twice.')
+  if (plans.some(({ leader }) => leader === null))
+    throw new VltavaError('INVALID_REQUEST', 'A plan without a leader cannot be carried out.')
+  const results = plans.map((shown) => {
+    const topic = image.topics.get(shown.topicId)
+    const partition = topic?.partitions[shown.partition]
+    if (topic === undefined || partition === undefined)
+      return unknownPartitionResult(shown.partition, `${shown.topic}/${shown.partition} no longer exists.`)
+    const target = { topic, partition }
+    const plan = planUncleanElection(image, { target, wanted: shown.leader, survey })
+    const change = plan.error === null ? changeForTheWorse(shown, plan) : null
+    const problem = change && `${change} since the plan was made, so nothing was elected. Make a new plan.`
+    const error = problem === null ? plan.error : refusal(target, problem)
+    return electionResult(partition, error === null ? { record: elect(context, target, plan) } : { error })
+  })
+  return electionsDecision(context, results)
+}
+
+/** The caller has seen no plan, so a named replica is refused if a running one has more, or may soon report more. */
+export function electWithoutPlan(context: DecisionContext, election: UncleanElection): ElectionOutcome {
+  const { target, survey } = election
+  const plan = planUncleanElection(context.image, election)
+  if (plan.error !== null) return { error: plan.error }
+  const logs = replicaLogs(context.image, target, survey)
+  const { log } = logs.find(({ brokerId }) => brokerId === plan.leader)!
+  const running = logs.filter(({ state }) => state !== 'down' && state !== 'unreadable')
+  const awaited = running.find(({ state }) => state === 'starting' || state === 'silent')
+  const longer =
+    log &&
+    logs
+      .filter(isReported)
+      .find((other) => compareLogs(other.log, log) > 0 && recordsLost(other.log, log, target.partition) > 0)
+  const risk = longer
+    ? `broker ${plan.leader} lacks the last ${recordsLost(longer.log, log, target.partition)} records of broker ${longer.brokerId}`
+    : awaited !== undefined && running.length > 1 && `the log of broker ${awaited.brokerId} is not known yet`
+  if (risk === false) return { record: elect(context, target, plan) }
+  const command = withOptions(electionCommand(plan.topic, plan.partition), ` --to ${plan.leader}`)
+  const remedy = `To accept the loss, use admin.planUncleanElections, or "vltava ${command}".`
+  return { error: refusal(target, `${risk}. ${remedy}`) }
+}
+
+function chooseLeader(
+  target: TopicAndPartitionImage,
+  logs: readonly ReplicaLog[],
+  wanted: NodeId | null,
+): ReplicaLog | PartitionError {
+  const { leader } = target.partition
+  if (leader !== null) {
+    const problem = `broker ${leader} leads; an unclean election is only for a partition without a leader.`
+    return refusal(target, problem, 'ELECTION_NOT_NEEDED')
+  }
+  if (wanted !== null) {
+    const named = logs.find(({ brokerId }) => brokerId === wanted)
+    if (named === undefined)
+      return refusal(target, `broker ${wanted} is none of its replicas.`, 'INVALID_REQUEST')
+    if (canLead(named)) return named
+    const problem =
+      named.state === 'unreadable'
+        ? 'cannot open its log; name another replica'
+        : 'is not alive; start it first'
+    return refusal(target, `broker ${wanted} ${problem}.`)
+  }
+  const candidates = logs.filter(canLead)
+  if (candidates.every(({ isObserver }) => isObserver)) return refusal(target, noVoterProblem(logs))
+  // A broker that runs may have the most, so the choice is never a guess.
+  const unknown = logs.find(
+    ({ state }) =>
+      state === 'starting' || state === 'silent' || (state === 'too-old' && candidates.length > 1),
+  )
+  if (unknown === undefined) return mostRecentLog(logs.filter(isReported)) ?? candidates[0]!
+  const problem =
+    unknown.state === 'too-old'
+      ? 'runs a release that cannot report its log. Upgrade it'
+      : `${unknown.state === 'starting' ? 'is starting' : 'has not reported its log'}, and may have the most. Try again`
+  return refusal(target, `broker ${unknown.brokerId} ${problem}, or name the replica to elect.`)
+}
+
+function noVoterProblem(logs: readonly ReplicaLog[]): string {
+  const observers = logs.filter(canLead).map(({ brokerId }) => brokerId)
+  if (observers.length > 0)
+    return `none of its replicas that vote is alive; start one first, or name one of the observers [${observers.join(', ')}], which lag behind.`
+  return logs.some(({ state }) => state === 'unreadable')
+    ? 'none of its live replicas can open its log; start another one, or repair the log (vltava log verify).'
+    : 'none of its replicas is alive; start one first.'
+}
+
+/** null if the election loses no more than the operator has accepted. */
+function changeForTheWorse(shown: ElectionPlan, now: ElectionPlan): string | null {
+  if (now.leaderEpoch !== shown.leaderEpoch) return 'its leader or its replicas have changed'
+  for (const replica of now.replicas) {
+    const { brokerId, state, lostRecords } = replica
+    const before = shown.replicas.find((other) => other.brokerId === brokerId)
+    if (before === undefined) return `broker ${brokerId} has become a replica`
+    if (brokerId === now.leader) {
+      const isSame =
+        replica.logEndOffset === before.logEndOffset &&
+        replica.lastLeaderEpoch === before.lastLeaderEpoch &&
+        (replica.damagedRecords ?? 0) <= (before.damagedRecords ?? 0)
+      if (!isSame && before.state === 'reported')
+        return `the log of broker ${brokerId} has changed or become unknown`
+    } else if (lostRecords !== null) {
+      if (lostRecords > (before.lostRecords ?? 0))
+        return `broker ${brokerId} has reported ${lostRecords} records that broker ${now.leader} lacks`
+    } else if (before.state === 'down' && state !== 'down' && state !== 'unreadable') {
+      return `broker ${brokerId} has returned`
+    }
+  }
+  return null
+}
+
+function elect(
+  context: DecisionContext,
+  target: TopicAndPartitionImage,
+  { leader, replicas }: ElectionPlan,
+): PartitionChanged | null {
+  const cause = causeOf(context, 'operator', `an operator ordered it; ${describeLogEnds(replicas)}`)
+  return electUnclean({ ...target, cause }, leader!)
+}
+
+function refusal(
+  target: TopicAndPartitionImage,
+  problem: string,
+  code: ErrorName = 'ELIGIBLE_LEADERS_NOT_AVAILABLE',
+): PartitionError {
+  return { code, detail: `${describePartition(target)}: ${problem}` }
+}

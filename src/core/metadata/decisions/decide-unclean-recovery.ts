@@ -1,0 +1,149 @@
+// The elections that the controller starts by itself although no live replica is known to be complete (ADR 67): where a topic has
+// unclean.leader.election.enable, and where crash recovery has truncated the logs of all ELR members. The same task runs the
+// elections of decide-log-comparison.ts.
+import type { NodeId } from '../../../model/ids.ts'
+import { type ClusterImage, nonObserverReplicas, type PartitionImage } from '../cluster-image.ts'
+import {
+  brokerEligibility,
+  electLongestLog,
+  electUnclean,
+  type PartitionChanged,
+  type TopicAndPartitionImage,
+} from '../partition-change.ts'
+import {
+  canLead,
+  describeLogEnds,
+  isReported,
+  type LogSurvey,
+  lastEpochOf,
+  mostRecentLog,
+  type ReplicaLog,
+  recordsLost,
+  replicaLogs,
+} from '../replica-logs.ts'
+import { topicConfigOf } from '../settings/topic-configs.ts'
+import { electableReplicaWithLongestLog, electFromElr, type TruncatedLogEnd } from '../truncated-log-ends.ts'
+import { awaitsComparison, electByComparison } from './decide-log-comparison.ts'
+import { causeOf, type DecisionContext } from './decision.ts'
+
+/** How long a broker that runs may take to open and report its logs. */
+export const RUNNING_REPLICA_WAIT_MS = 300_000
+/** The same while an ELR member could lead. A replica that misses this comparison causes another if it has more. */
+export const COMPARISON_WAIT_MS = 1_000
+
+export interface RecoveryWait {
+  /** The time since the partition first had a replica to elect. */
+  readonly waitedMs: number
+  /** unclean.leader.election.wait.ms */
+  readonly downWaitMs: number
+}
+
+/** The leaderless partitions for which the controller may choose a leader once it has compared their logs. */
+export function* recoverablePartitions(image: ClusterImage): Generator<TopicAndPartitionImage> {
+  const { mayLead } = brokerEligibility(image)
+  for (const topic of image.topics.values()) {
+    let allowsUnclean: boolean | null = null
+    for (const partition of topic.partitions) {
+      if (partition.leader !== null) continue
+      allowsUnclean ??= topicConfigOf(topic.configs).uncleanLeaderElection
+      if (
+        awaitsComparison(image, partition) ||
+        (allowsUnclean ? nonObserverReplicas(partition).some(mayLead) : longestInElr(image, partition))
+      )
+        yield { topic, partition }
+    }
+  }
+}
+
+/** Whether a replica whose log is unknown may still report it in time. */
+export function waitsFor({ state }: ReplicaLog, { waitedMs, downWaitMs }: RecoveryWait): boolean {
+  if (state === 'down') return waitedMs < downWaitMs
+  const isRunning = state === 'starting' || state === 'silent'
+  return isRunning && waitedMs < Math.max(downWaitMs, RUNNING_REPLICA_WAIT_MS)
+}
+
+/** Elects the leader of one of the `recoverablePartitions`; null while it must wait. */
+export function recoverPartition(
+  context: DecisionContext,
+  target: TopicAndPartitionImage,
+  { survey, ...wait }: RecoveryWait & { readonly survey: LogSurvey },
+): PartitionChanged | null {
+  const { image } = context
+  const { partition } = target
+  const logs = replicaLogs(image, target, survey)
+  const mayGrow = logs.some((replica) => waitsFor(replica, wait))
+  if (awaitsComparison(image, partition)) {
+    const isEarly = wait.waitedMs < COMPARISON_WAIT_MS
+    if (isEarly && logs.some(({ state }) => state === 'starting' || state === 'silent')) return null
+    return electByComparison(context, target, { logs, mayGrow })
+  }
+  if (mayGrow) return null
+  const ends = describeLogEnds(logs.map((one) => ({ ...one, logEndOffset: one.log?.logEndOffset ?? null })))
+  const longest = longestInElr(image, partition)
+  if (longest !== null) {
+    const change = {
+      ...target,
+      brokers: brokerEligibility(image),
+      cause: causeOf(context, 'longest-log', ends),
+    }
+    return electLongestLog(change, longerReplica(partition, logs, longest.brokerId) ?? longest)
+  }
+  const leader = chooseUncleanLeader(partition, logs)
+  const cause = causeOf(context, 'unclean-election', `unclean.leader.election.enable is set; ${ends}`)
+  return leader === undefined ? null : electUnclean({ ...target, cause }, leader)
+}
+
+function longestInElr(
+  image: ClusterImage,
+  { replicas, elr, droppedTails }: PartitionImage,
+): TruncatedLogEnd | null {
+  const { mayLead } = brokerEligibility(image)
+  return electFromElr({ replicas, elr, tails: droppedTails, mayLead })?.longestTruncatedLog ?? null
+}
+
+/**
+ * A replica outside the ELR may still have the batch that recovery cut from the ELR's logs. It wins only if its log continues the
+ * best of those: a later last epoch alone can belong to records that were never committed, in place of some that were. An
+ * observer would become a voter, so it must also know that the missing records were committed.
+ */
+function longerReplica(
+  partition: PartitionImage,
+  logs: readonly ReplicaLog[],
+  inElr: NodeId,
+): TruncatedLogEnd | null {
+  const base = logs.find(({ brokerId }) => brokerId === inElr)?.log ?? null
+  if (base === null) return null
+  const best = mostRecentLog(
+    logs
+      .filter(isReported)
+      .filter(
+        ({ log, isObserver }) =>
+          !log.isBehindObjects &&
+          (isObserver ? log.highWatermark : log.logEndOffset) > base.logEndOffset &&
+          recordsLost(base, log, partition) === 0,
+      ),
+  )
+  if (best === undefined) return null
+  return { brokerId: best.brokerId, leaderEpoch: lastEpochOf(best.log), endOffset: best.log.logEndOffset }
+}
+
+/**
+ * Falls back on the metadata only if no reported log has a record, since an unknown log may be empty too. An empty log never wins
+ * over an unknown one of the last known ELR: after a lost disk or a recovery of the cluster, that is the only copy.
+ */
+function chooseUncleanLeader(partition: PartitionImage, logs: readonly ReplicaLog[]): NodeId | undefined {
+  const voters = logs.filter((replica) => canLead(replica) && !replica.isObserver)
+  if (voters.length === 0) return undefined
+  const best = mostRecentLog(logs.filter(isReported))
+  if (best !== undefined && lastEpochOf(best.log) >= 0) return best.brokerId
+  const unknown = voters.filter(({ log }) => log === null).map(({ brokerId }) => brokerId)
+  const { replicas, elr, droppedTails: tails, lastKnownElr } = partition
+  return (
+    electableReplicaWithLongestLog({ replicas, elr, tails, mayLead: (id) => unknown.includes(id) }) ??
+    unknown.find((brokerId) => lastKnownElr.includes(brokerId)) ??
+    unknown[0] ??
+    (logs.some(({ brokerId, log }) => log === null && lastKnownElr.includes(brokerId))
+      ? undefined
+      : best?.brokerId)
+  )
+}

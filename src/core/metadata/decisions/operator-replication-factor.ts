@@ -1,0 +1,63 @@
+// What an operator's reassignments say about a topic's replication factor. The controller must not undo them, and health must not
+// take a lower factor that somebody chose for an accident.
+import type { NodeId } from '../../../model/ids.ts'
+import { REPLICATION_FACTOR_METADATA_VERSION } from '../../../model/metadata-format-changes.ts'
+import type { ClusterImage, PartitionImage, TopicImage } from '../cluster-image.ts'
+import type { MetadataRecord } from '../metadata-records.ts'
+import { growsAutomatically, isOnlyGrowing, settledReplicationFactor } from '../replication-factor.ts'
+import { REPLICATION_FACTOR_DEFAULT } from '../settings/topic-default-settings.ts'
+import { causeOf, type DecisionContext } from './decision.ts'
+
+/** Whether a reassignment removes replicas only because their brokers are leaving the cluster. */
+export function dropsOnlyCordonedReplicas(
+  { brokers }: ClusterImage,
+  before: readonly NodeId[],
+  after: readonly NodeId[],
+): boolean {
+  const dropped = before.filter((brokerId) => !after.includes(brokerId))
+  return dropped.length > 0 && dropped.every((brokerId) => brokers.get(brokerId)?.cordoned === true)
+}
+
+/** Going from [1] over [1, 2] to [2] moves a replica. A topic whose factor nobody chose must stay on the list of problems then. */
+function mayEndMoveInTwoSteps(topic: TopicImage, old: PartitionImage): boolean {
+  const isChosen = (topic.replication?.requested ?? null) !== null
+  return !isChosen && !growsAutomatically(topic) && settledReplicationFactor(old) < REPLICATION_FACTOR_DEFAULT
+}
+
+/**
+ * A reassignment to fewer replicas requests that factor, unless it serves a decommission. One to another factor than that of a change
+ * in progress ends the change, and so does the cancellation of one of its moves.
+ * @param after the topic with the reassignments applied
+ */
+export function recordsOfOperatorsChoice(context: DecisionContext, after: TopicImage): MetadataRecord[] {
+  const { image } = context
+  const before = image.topics.get(after.topicId)!
+  const previous = before.replication ?? { requested: null, target: null }
+  let { requested, target } = previous
+  let fewest = Number.POSITIVE_INFINITY
+  let lowest = Number.POSITIVE_INFINITY
+  for (const partition of after.partitions) {
+    const old = before.partitions[partition.partition]!
+    const factor = settledReplicationFactor(partition)
+    fewest = Math.min(fewest, factor)
+    if (factor === settledReplicationFactor(old)) continue
+    if (old.reassignment !== null) {
+      if (isOnlyGrowing(old)) target = null
+      continue
+    }
+    const isLower = factor < settledReplicationFactor(old)
+    const replicas = partition.reassignment?.target ?? partition.replicas
+    if (isLower && dropsOnlyCordonedReplicas(image, old.replicas, replicas)) continue
+    if (factor !== target) target = null
+    if (isLower && !mayEndMoveInTwoSteps(before, old)) lowest = Math.min(lowest, factor)
+  }
+  if (Number.isFinite(lowest)) requested = target === null ? Math.min(lowest, requested ?? lowest) : requested
+  else if (requested !== null && target === null) requested = Math.max(requested, fewest)
+  if (requested === previous.requested && target === previous.target) return []
+  // While older nodes are in the cluster nothing grows by itself, and the reassignment must stay possible.
+  if (context.nodesBelowVersion(REPLICATION_FACTOR_METADATA_VERSION).length > 0) return []
+  const cause = causeOf(context, 'operator', `an operator reassigned partitions of ${after.name}`)
+  return [
+    { type: 'replication-factor-changed', topicId: after.topicId, replication: { requested, target }, cause },
+  ]
+}

@@ -1,0 +1,111 @@
+// The difference between two images from one broker's perspective. Unchanged topics are shared between images and skipped by
+// identity. A delta across several batches yields the same state as applying each in turn (REP-42).
+import type { NodeId } from '../../model/ids.ts'
+import type { ClusterImage, PartitionImage, TopicImage } from './cluster-image.ts'
+
+export interface PartitionDelta {
+  readonly topic: TopicImage
+  /** Null if the partition is new. */
+  readonly before: PartitionImage | null
+  readonly after: PartitionImage
+}
+
+interface RemovedPartition {
+  readonly topic: TopicImage
+  readonly before: PartitionImage
+}
+
+export interface ImageDelta {
+  /** Changed partitions that this broker now leads. Compare leader epochs to detect a new leadership. */
+  readonly lead: readonly PartitionDelta[]
+  /** Changed partitions that this broker follows. */
+  readonly follow: readonly PartitionDelta[]
+  /** Partitions that were reassigned away from this broker; excludes deleted topics. */
+  readonly partitionsToStop: readonly RemovedPartition[]
+  readonly deletedTopics: readonly TopicImage[]
+  /** All new or changed partitions in the cluster. */
+  readonly newOrChangedPartitions: readonly PartitionDelta[]
+  /** Otherwise unchanged partitions on this broker whose topic configs changed. */
+  readonly reconfiguredLocalPartitions: readonly PartitionDelta[]
+  readonly reconfiguredTopics: readonly TopicImage[]
+  /** Brokers whose registration, URL or fencing changed. */
+  readonly changedBrokerIds: readonly NodeId[]
+}
+
+export function imageDeltaForBroker(brokerId: NodeId, before: ClusterImage, after: ClusterImage): ImageDelta {
+  const lead: PartitionDelta[] = []
+  const follow: PartitionDelta[] = []
+  const partitionsToStop: RemovedPartition[] = []
+  const newOrChangedPartitions = changedPartitions(before, after)
+  const reconfiguredTopics = topicsWithChangedConfigs(before, after)
+  for (const delta of newOrChangedPartitions) {
+    if (delta.after.leader === brokerId) lead.push(delta)
+    else if (delta.after.replicas.includes(brokerId)) follow.push(delta)
+    else if (delta.before?.replicas.includes(brokerId) === true) {
+      partitionsToStop.push({ topic: delta.topic, before: delta.before })
+    }
+  }
+  return {
+    lead,
+    follow,
+    partitionsToStop,
+    deletedTopics: deletedTopics(before, after),
+    newOrChangedPartitions,
+    reconfiguredLocalPartitions: reconfiguredTopics.flatMap((topic) =>
+      reconfiguredPartitions(brokerId, before, topic),
+    ),
+    reconfiguredTopics,
+    changedBrokerIds: changedBrokers(before, after),
+  }
+}
+
+function changedPartitions(before: ClusterImage, after: ClusterImage): readonly PartitionDelta[] {
+  if (before.topics === after.topics) return []
+  const changed: PartitionDelta[] = []
+  for (const [topicId, topic] of after.topics) {
+    const previous = before.topics.get(topicId)
+    if (previous === topic) continue
+    for (const partition of topic.partitions) {
+      const old = previous?.partitions[partition.partition] ?? null
+      if (old !== partition) changed.push({ topic, before: old, after: partition })
+    }
+  }
+  return changed
+}
+
+function topicsWithChangedConfigs(before: ClusterImage, after: ClusterImage): readonly TopicImage[] {
+  if (before.topics === after.topics) return []
+  return [...after.topics.values()].filter((topic) => {
+    const previous = before.topics.get(topic.topicId)
+    // A key check changes what leaders accept, as a config does.
+    return (
+      previous !== undefined && (previous.configs !== topic.configs || previous.keyCheck !== topic.keyCheck)
+    )
+  })
+}
+
+function reconfiguredPartitions(
+  brokerId: NodeId,
+  before: ClusterImage,
+  topic: TopicImage,
+): readonly PartitionDelta[] {
+  const previous = before.topics.get(topic.topicId)
+  return topic.partitions
+    .filter(
+      (partition) =>
+        previous?.partitions[partition.partition] === partition && partition.replicas.includes(brokerId),
+    )
+    .map((partition) => ({ topic, before: partition, after: partition }))
+}
+
+function deletedTopics(before: ClusterImage, after: ClusterImage): readonly TopicImage[] {
+  if (before.topics === after.topics) return []
+  return [...before.topics.values()].filter(({ topicId }) => !after.topics.has(topicId))
+}
+
+function changedBrokers(before: ClusterImage, after: ClusterImage): readonly NodeId[] {
+  if (before.brokers === after.brokers) return []
+  return [...after.brokers.values()]
+    .filter((broker) => before.brokers.get(broker.brokerId) !== broker)
+    .map(({ brokerId }) => brokerId)
+}

@@ -1,0 +1,225 @@
+// A copy-on-write builder for the next image. Each map or list is copied at its first change; the rest is shared.
+
+import { assert } from '../../base/assert.ts'
+import { copyMapWithChanges } from '../../base/sharded-immutable-map.ts'
+import type { MetadataOffset, NodeId, TopicId, TopicName, TopicPartition } from '../../model/ids.ts'
+import type { KeyCheck } from '../../model/key-check.ts'
+import { DELETED_TOPICS_MAX } from '../../model/limits.ts'
+import { AccessDraft } from './access-draft.ts'
+import type {
+  BrokerImage,
+  ClusterImage,
+  PartitionImage,
+  RemoteStorageImage,
+  TopicImage,
+  TopicReplication,
+} from './cluster-image.ts'
+import { remoteStorageOf } from './remote-storage-image.ts'
+import type { ConfigMap } from './settings/topic-configs.ts'
+import {
+  configResolver,
+  isSameConfigs,
+  type ResolveConfigs,
+  topicDefaultsOf,
+} from './settings/topic-defaults.ts'
+
+export class ImageDraft {
+  readonly access = new AccessDraft()
+  clusterId: ClusterImage['clusterId']
+  voters: ClusterImage['voters']
+  voteChanges: ClusterImage['voteChanges']
+  metadataVersion: number
+  remoteStorage: RemoteStorageImage
+  recovery: ClusterImage['recovery']
+  readonly #base: ClusterImage
+  #brokers: Map<NodeId, BrokerImage> | null = null
+  #topics: Map<TopicId, TopicImage> | null = null
+  #topicIds: Map<TopicName, TopicId> | null = null
+  #deletedTopics: Map<TopicId, MetadataOffset> | null = null
+  #brokerConfigs: Map<NodeId | null, ReadonlyMap<string, string>> | null = null
+  readonly #groupConfigChanges: [string, ReadonlyMap<string, string> | null][] = []
+  #staticTopicDefaults: ConfigMap
+  readonly #copiedPartitions = new Map<TopicId, PartitionImage[]>()
+  readonly #changedPartitions = new Map<TopicId, Set<number>>()
+
+  constructor(base: ClusterImage) {
+    this.#base = base
+    this.clusterId = base.clusterId
+    this.voters = base.voters
+    this.recovery = base.recovery
+    this.voteChanges = base.voteChanges
+    this.remoteStorage = remoteStorageOf(base)
+    this.metadataVersion = base.metadataVersion
+    this.#staticTopicDefaults = base.staticTopicDefaults
+  }
+
+  broker(brokerId: NodeId): BrokerImage | undefined {
+    return (this.#brokers ?? this.#base.brokers).get(brokerId)
+  }
+
+  setBroker(broker: BrokerImage): void {
+    this.#brokers ??= new Map(this.#base.brokers)
+    this.#brokers.set(broker.brokerId, broker)
+  }
+
+  removeBroker(brokerId: NodeId): void {
+    this.#brokers ??= new Map(this.#base.brokers)
+    this.#brokers.delete(brokerId)
+  }
+
+  topic(topicId: TopicId): TopicImage | undefined {
+    return (this.#topics ?? this.#base.topics).get(topicId)
+  }
+
+  topicIdOf(name: TopicName): TopicId | undefined {
+    return (this.#topicIds ?? this.#base.topicIds).get(name)
+  }
+
+  addTopic(topic: Omit<TopicImage, 'configs' | 'partitions'>): void {
+    const partitions: PartitionImage[] = []
+    this.#copiedPartitions.set(topic.topicId, partitions)
+    this.#changedPartitions.set(topic.topicId, new Set())
+    const configs = this.#configResolver()(topic)
+    this.#writableTopics().set(topic.topicId, { ...topic, configs, partitions })
+    this.#writableTopicIds().set(topic.name, topic.topicId)
+  }
+
+  setOverrides(topicId: TopicId, overrides: ConfigMap): void {
+    const topic = this.topic(topicId)
+    assert(topic !== undefined, `settings of unknown topic ${topicId}`)
+    const changed = { ...topic, overrides }
+    this.#setConfigs(changed, this.#configResolver()(changed))
+  }
+
+  setReplication(topicId: TopicId, replication: TopicReplication): void {
+    const topic = this.topic(topicId)
+    assert(topic !== undefined, `replication factor of unknown topic ${topicId}`)
+    const { replication: _, ...rest } = topic
+    const isEmpty = replication.requested === null && replication.target === null
+    this.#writableTopics().set(topicId, isEmpty ? rest : { ...rest, replication })
+  }
+
+  setKeyCheck(topicId: TopicId, keyCheck: KeyCheck | null): void {
+    const topic = this.topic(topicId)
+    assert(topic !== undefined, `key check of unknown topic ${topicId}`)
+    const { keyCheck: _, ...rest } = topic
+    this.#writableTopics().set(topicId, keyCheck === null ? rest : { ...rest, keyCheck })
+  }
+
+  setStaticTopicDefaults(configs: ConfigMap): void {
+    this.#staticTopicDefaults = configs
+    this.#applyTopicDefaults()
+  }
+
+  setBrokerConfigs(brokerId: NodeId | null, configs: ReadonlyMap<string, string>): void {
+    this.#brokerConfigs ??= new Map(this.#base.brokerConfigs)
+    if (configs.size === 0) this.#brokerConfigs.delete(brokerId)
+    else this.#brokerConfigs.set(brokerId, configs)
+    if (brokerId === null) this.#applyTopicDefaults()
+  }
+
+  setGroupConfigs(groupId: string, configs: ReadonlyMap<string, string>): void {
+    this.#groupConfigChanges.push([groupId, configs.size === 0 ? null : configs])
+  }
+
+  removeTopic(topic: TopicImage, metadataOffset: MetadataOffset): void {
+    this.#deletedTopics ??= new Map(this.#base.deletedTopics)
+    this.#deletedTopics.set(topic.topicId, metadataOffset)
+    if (this.#deletedTopics.size > DELETED_TOPICS_MAX) {
+      const [oldest] = this.#deletedTopics.keys()
+      this.#deletedTopics.delete(oldest!)
+    }
+    this.#copiedPartitions.delete(topic.topicId)
+    this.#changedPartitions.delete(topic.topicId)
+    this.#writableTopics().delete(topic.topicId)
+    this.#writableTopicIds().delete(topic.name)
+  }
+
+  partition({ topicId, partition }: TopicPartition): PartitionImage | undefined {
+    return this.topic(topicId)?.partitions[partition]
+  }
+
+  setPartition(topicId: TopicId, partition: PartitionImage): void {
+    const topic = this.topic(topicId)
+    assert(topic !== undefined, `partition of unknown topic ${topicId}`)
+    const partitions = this.#writablePartitions(topic)
+    assert(partition.partition <= partitions.length, `partition ${partition.partition} leaves a gap`)
+    partitions[partition.partition] = partition
+    this.#changedPartitions.get(topicId)!.add(partition.partition)
+  }
+
+  topics(): Iterable<TopicImage> {
+    return (this.#topics ?? this.#base.topics).values()
+  }
+
+  *changedTopics(): Iterable<{ readonly topic: TopicImage; readonly partitions: readonly PartitionImage[] }> {
+    for (const [topicId, indexes] of this.#changedPartitions) {
+      const topic = this.topic(topicId)!
+      yield { topic, partitions: [...indexes].map((index) => topic.partitions[index]!) }
+    }
+  }
+
+  /** The draft must not be used afterwards. */
+  finish(metadataOffset: MetadataOffset): ClusterImage {
+    return {
+      metadataOffset,
+      clusterId: this.clusterId,
+      voters: this.voters,
+      voteChanges: this.voteChanges,
+      metadataVersion: this.metadataVersion,
+      brokers: this.#brokers ?? this.#base.brokers,
+      topics: this.#topics ?? this.#base.topics,
+      topicIds: this.#topicIds ?? this.#base.topicIds,
+      deletedTopics: this.#deletedTopics ?? this.#base.deletedTopics,
+      brokerConfigs: this.#brokerConfigs ?? this.#base.brokerConfigs,
+      groupConfigs: copyMapWithChanges(this.#base.groupConfigs, this.#groupConfigChanges),
+      staticTopicDefaults: this.#staticTopicDefaults,
+      ...(this.recovery && { recovery: this.recovery }),
+      ...this.remoteStorage,
+      ...this.access.finish(this.#base),
+    }
+  }
+
+  #configResolver(): ResolveConfigs {
+    const brokerConfigs = this.#brokerConfigs ?? this.#base.brokerConfigs
+    return configResolver(topicDefaultsOf({ brokerConfigs, staticTopicDefaults: this.#staticTopicDefaults }))
+  }
+
+  /** A topic whose configs stay the same keeps its object, so that brokers and clients see no change. */
+  #applyTopicDefaults(): void {
+    const resolve = this.#configResolver()
+    for (const topic of [...this.topics()]) {
+      const configs = resolve(topic)
+      if (!isSameConfigs(configs, topic.configs)) this.#setConfigs(topic, configs)
+    }
+  }
+
+  /** Marks all the topic's partitions as changed, because their invariants depend on its configs. */
+  #setConfigs(topic: TopicImage, configs: ConfigMap): void {
+    const partitions = this.#writablePartitions(topic)
+    this.#writableTopics().set(topic.topicId, { ...topic, configs, partitions })
+    for (const { partition } of partitions) this.#changedPartitions.get(topic.topicId)!.add(partition)
+  }
+
+  #writablePartitions(topic: TopicImage): PartitionImage[] {
+    const { topicId } = topic
+    let partitions = this.#copiedPartitions.get(topicId)
+    if (partitions === undefined) {
+      partitions = [...topic.partitions]
+      this.#copiedPartitions.set(topicId, partitions)
+      this.#changedPartitions.set(topicId, new Set())
+      this.#writableTopics().set(topicId, { ...topic, partitions })
+    }
+    return partitions
+  }
+
+  #writableTopics(): Map<TopicId, TopicImage> {
+    this.#topics ??= new Map(this.#base.topics)
+    return this.#topics
+  }
+
+  #writableTopicIds(): Map<TopicName, TopicId> {
+    this.#topicIds ??= new Map(this.#base.topicIds)
+    return this.#topicIds
+  }
+}

@@ -1,0 +1,222 @@
+// Converts an image to snapshot records and back. Map order is preserved, so that decisions do not depend on whether a node
+// replayed the log or loaded a snapshot (RAFT-33).
+
+import { unreachable } from '../../base/assert.ts'
+import { copyMapWithChanges } from '../../base/sharded-immutable-map.ts'
+import { VltavaError } from '../../model/errors.ts'
+import type { MetadataOffset, NodeId, TopicId, TopicName } from '../../model/ids.ts'
+import { withAcceptedLoss } from './accepted-loss.ts'
+import { AccessDraft, accessRecordsOf } from './access-draft.ts'
+import {
+  type BrokerImage,
+  type ClusterImage,
+  EMPTY_IMAGE,
+  type PartitionImage,
+  type TopicImage,
+} from './cluster-image.ts'
+import { applyRemoteStorageRecord, remoteStorageOf, remoteStorageRecordsOf } from './remote-storage-image.ts'
+import { toConfigList, toConfigMap } from './settings/topic-configs.ts'
+import { configResolver, topicDefaultsOf } from './settings/topic-defaults.ts'
+import type { SnapshotRecord } from './snapshot-records.ts'
+import { withVoteChange } from './vote-changes.ts'
+
+/** The metadata image must not be EMPTY_IMAGE. */
+export function* recordsOfImage(image: ClusterImage): Generator<SnapshotRecord> {
+  let recordsCount = 0
+  for (const record of headerAndStateRecords(image)) {
+    recordsCount++
+    yield record
+  }
+  yield { type: 'end', recordsCount }
+}
+
+function* headerAndStateRecords(image: ClusterImage): Generator<SnapshotRecord> {
+  const { metadataOffset, clusterId, voters, metadataVersion } = image
+  yield { type: 'snapshot', metadataOffset, clusterId, voters, metadataVersion, tracksAcceptedLoss: true }
+  for (const broker of image.brokers.values()) yield { type: 'broker', ...broker }
+  for (const { topicId, name, overrides, partitions, replication, keyCheck } of image.topics.values()) {
+    yield {
+      type: 'topic',
+      topicId,
+      name,
+      configs: toConfigList(overrides),
+      ...(replication && { replication }),
+      ...(keyCheck && { keyCheck }),
+    }
+    for (const partition of partitions) yield { type: 'partition', ...partition }
+  }
+  for (const [topicId, deletedAt] of image.deletedTopics) {
+    yield { type: 'deleted-topic', topicId, metadataOffset: deletedAt }
+  }
+  for (const [brokerId, configs] of image.brokerConfigs) {
+    yield { type: 'broker-configs', brokerId, configs: toConfigList(configs) }
+  }
+  for (const [groupId, configs] of image.groupConfigs) {
+    yield { type: 'group-configs', groupId, configs: toConfigList(configs) }
+  }
+  if (image.staticTopicDefaults.size > 0)
+    yield { type: 'static-topic-defaults', configs: toConfigList(image.staticTopicDefaults) }
+  for (const change of image.voteChanges.values()) yield { type: 'vote-changed', ...change }
+  yield* accessRecordsOf(image)
+  yield* remoteStorageRecordsOf(image)
+  if (image.recovery !== undefined) yield { type: 'cluster-recovered', recovery: image.recovery }
+}
+
+/** Throws CORRUPT_MESSAGE if the records are not a complete snapshot. */
+export function imageOfRecords(records: Iterable<SnapshotRecord>): ClusterImage {
+  const builder = new ImageBuilder()
+  for (const record of records) builder.add(record)
+  return builder.finish()
+}
+
+class ImageBuilder {
+  #header: Extract<SnapshotRecord, { readonly type: 'snapshot' }> | null = null
+  readonly #brokers = new Map<NodeId, BrokerImage>()
+  readonly #topics = new Map<TopicId, Omit<TopicImage, 'configs'>>()
+  readonly #topicIdsByName = new Map<TopicName, TopicId>()
+  readonly #deletionOffsetByTopicId = new Map<TopicId, MetadataOffset>()
+  readonly #brokerConfigs = new Map<NodeId | null, ReadonlyMap<string, string>>()
+  readonly #groupConfigs: [string, ReadonlyMap<string, string>][] = []
+  #voteChanges = EMPTY_IMAGE.voteChanges
+  #staticTopicDefaults = EMPTY_IMAGE.staticTopicDefaults
+  #remoteStorage = remoteStorageOf(EMPTY_IMAGE)
+  #recovery: ClusterImage['recovery']
+  readonly #accessDraft = new AccessDraft()
+  /** The partitions of the topic being read. */
+  #partitions: PartitionImage[] = []
+  #recordsCount = 0
+  #hasSeenEndRecord = false
+
+  add(record: SnapshotRecord): void {
+    requireValidSnapshot(!this.#hasSeenEndRecord, 'has records behind its end')
+    requireValidSnapshot(
+      (this.#header === null) === (record.type === 'snapshot'),
+      'does not begin with one header',
+    )
+    this.#apply(record)
+    this.#recordsCount++
+  }
+
+  #apply(record: SnapshotRecord): void {
+    switch (record.type) {
+      case 'snapshot':
+        this.#header = record
+        break
+      case 'broker': {
+        const { type: _, ...broker } = record
+        this.#brokers.set(broker.brokerId, broker)
+        break
+      }
+      case 'topic':
+        this.#addTopic(record)
+        break
+      case 'partition':
+        this.#addPartition(record)
+        break
+      case 'deleted-topic':
+        this.#deletionOffsetByTopicId.set(record.topicId, record.metadataOffset)
+        break
+      case 'broker-configs':
+        this.#brokerConfigs.set(record.brokerId, toConfigMap(record.configs))
+        break
+      case 'group-configs':
+        this.#groupConfigs.push([record.groupId, toConfigMap(record.configs)])
+        break
+      case 'static-topic-defaults':
+        this.#staticTopicDefaults = toConfigMap(record.configs)
+        break
+      case 'vote-changed':
+        this.#voteChanges = withVoteChange(this.#voteChanges, record)
+        break
+      case 'user-changed':
+      case 'acl-added':
+      case 'quota-changed':
+        this.#accessDraft.apply(record)
+        break
+      case 'backup-changed':
+      case 'backup-removed':
+      case 'restore-changed':
+      case 'producer-id-base-raised':
+      case 'store-check-changed':
+      case 'object-store-changed':
+      case 'store-ownership-changed':
+        this.#remoteStorage = applyRemoteStorageRecord(this.#remoteStorage, record)
+        break
+      case 'cluster-recovered':
+        this.#recovery = record.recovery
+        break
+      case 'end':
+        requireValidSnapshot(
+          record.recordsCount === this.#recordsCount,
+          `lacks records: there are ${this.#recordsCount}`,
+        )
+        this.#hasSeenEndRecord = true
+        break
+      default:
+        unreachable(record)
+    }
+  }
+
+  #addTopic(record: Extract<SnapshotRecord, { readonly type: 'topic' }>): void {
+    const { topicId, name, replication, keyCheck } = record
+    requireValidSnapshot(
+      !this.#topics.has(topicId) && !this.#topicIdsByName.has(name),
+      `has topic ${name} twice`,
+    )
+    this.#partitions = []
+    const overrides = toConfigMap(record.configs)
+    const partitions = this.#partitions
+    this.#topics.set(topicId, {
+      topicId,
+      name,
+      overrides,
+      partitions,
+      ...(replication && { replication }),
+      ...(keyCheck && { keyCheck }),
+    })
+    this.#topicIdsByName.set(name, topicId)
+  }
+
+  #addPartition(record: Extract<SnapshotRecord, { readonly type: 'partition' }>): void {
+    const { type: _, remoteLog, acceptedLoss, suspectElectionEpoch, ...partition } = record
+    requireValidSnapshot(
+      this.#topics.size > 0 && partition.partition === this.#partitions.length,
+      `has partition ${partition.partition} in the wrong place`,
+    )
+    const loaded = {
+      ...partition,
+      ...(remoteLog && { remoteLog }),
+      ...(acceptedLoss && { acceptedLoss }),
+      ...(suspectElectionEpoch !== undefined && { suspectElectionEpoch }),
+    }
+    this.#partitions.push(this.#header!.tracksAcceptedLoss ? loaded : withAcceptedLoss(loaded))
+  }
+
+  finish(): ClusterImage {
+    const header = this.#header
+    requireValidSnapshot(header !== null && this.#hasSeenEndRecord, 'has no end')
+    const { metadataOffset, clusterId, voters, metadataVersion } = header
+    const settings = { brokerConfigs: this.#brokerConfigs, staticTopicDefaults: this.#staticTopicDefaults }
+    const resolve = configResolver(topicDefaultsOf(settings))
+    return {
+      metadataOffset,
+      clusterId,
+      voters,
+      voteChanges: this.#voteChanges,
+      brokers: this.#brokers,
+      topics: new Map([...this.#topics].map(([id, topic]) => [id, { ...topic, configs: resolve(topic) }])),
+      topicIds: this.#topicIdsByName,
+      deletedTopics: this.#deletionOffsetByTopicId,
+      groupConfigs: copyMapWithChanges(EMPTY_IMAGE.groupConfigs, this.#groupConfigs),
+      ...settings,
+      ...(this.#recovery && { recovery: this.#recovery }),
+      ...this.#remoteStorage,
+      ...this.#accessDraft.finish(EMPTY_IMAGE),
+      metadataVersion,
+    }
+  }
+}
+
+function requireValidSnapshot(isValid: boolean, problem: string): asserts isValid {
+  if (!isValid) throw new VltavaError('CORRUPT_MESSAGE', `The metadata snapshot ${problem}.`)
+}

@@ -1,0 +1,125 @@
+// The life of a backup in the metadata. Two brokers may run the same backup, and either may repeat a request. So a change that
+// does not apply does nothing, and the first manifest wins.
+
+import { unreachable } from '../../../base/assert.ts'
+import { VltavaError } from '../../../model/errors.ts'
+import {
+  BACKUPS_MAX,
+  type BackupChange,
+  type BackupState,
+  isUploading,
+  tokenOfBackupId,
+} from '../../../model/object-storage/backup-state.ts'
+import type { ClusterImage } from '../cluster-image.ts'
+import {
+  type Decision,
+  type DecisionContext,
+  decisionOf,
+  type MetadataChangeResponse,
+} from '../decisions/decision.ts'
+import type { MetadataRecord } from '../metadata-records.ts'
+import { checkRequest } from './decide-damage.ts'
+
+type Begin = Extract<BackupChange, { readonly type: 'begin' }>
+
+export function decideBackupChange(
+  context: DecisionContext,
+  { backupId, change }: { readonly backupId: string; readonly change: BackupChange },
+): Decision<MetadataChangeResponse & { readonly backupId: string }> {
+  const { image } = context
+  const decide = (id: string, records: readonly MetadataRecord[]): ReturnType<typeof decideBackupChange> => ({
+    records,
+    response: { ...decisionOf(context, records).response, backupId: id },
+  })
+  if (change.type === 'begin') {
+    const all = [...image.backups.values()]
+    const existing =
+      all.find((backup) => tokenOfBackupId(backup.backupId) === tokenOfBackupId(backupId)) ??
+      all.find(({ status }) => status === 'running')
+    if (existing !== undefined) return decide(existing.backupId, [])
+    return decide(backupId, [{ type: 'backup-changed', backup: newBackup(image, backupId, change) }])
+  }
+  const current = image.backups.get(backupId)
+  if (change.type === 'remove')
+    return decide(backupId, current?.status === 'deleting' ? [{ type: 'backup-removed', backupId }] : [])
+  const backup = current === undefined ? null : changedBackup(current, change)
+  if (backup === null) return decide(backupId, [])
+  const record: MetadataRecord = { type: 'backup-changed', backup }
+  return decide(backupId, needsCheck(image, backup, change) ? [record, checkRequest(context)] : [record])
+}
+
+/** A pass that damage started after the cut has not seen this backup. And an older node would take a partial one for whole. */
+function needsCheck({ storeCheck }: ClusterImage, { manifest }: BackupState, change: BackupChange): boolean {
+  if (change.type === 'seal') return change.manifest.omissions !== undefined
+  return change.type === 'complete' && storeCheck.requestedAt > manifest!.metadataOffset
+}
+
+/** A backup names only objects under its own cluster's prefix. */
+export function requireNoRestoreInProgress({ topics, restores }: ClusterImage): void {
+  for (const { restoreId, status } of restores.values())
+    if (status === 'creating')
+      throw new VltavaError(
+        'BACKUP_FAILED',
+        `Restore ${restoreId} is still creating topics. Wait until it has finished.`,
+      )
+  for (const { name, partitions } of topics.values())
+    if (partitions.some(({ remoteLog }) => remoteLog?.source))
+      throw new VltavaError(
+        'BACKUP_FAILED',
+        `Topic ${name} is still being restored. A backup is possible once its history has been copied.`,
+      )
+}
+
+function newBackup(
+  image: ClusterImage,
+  backupId: string,
+  { isScheduled, isFull, startedAtMs }: Begin,
+): BackupState {
+  requireNoRestoreInProgress(image)
+  if (image.backups.size >= BACKUPS_MAX)
+    throw new VltavaError(
+      'BACKUP_FAILED',
+      `A cluster can have ${BACKUPS_MAX} backups. Delete some with \`vltava backup delete\`.`,
+    )
+  const progress = {
+    partitionCount: 0,
+    finishedPartitionCount: 0,
+    uploadedBytes: 0,
+    problem: null,
+    pausesCompaction: false,
+    checkpoint: null,
+  }
+  return { backupId, status: 'running', isScheduled, isFull, startedAtMs, progress, manifest: null }
+}
+
+function changedBackup(
+  backup: BackupState,
+  change: Exclude<BackupChange, { readonly type: 'begin' | 'remove' }>,
+): BackupState | null {
+  const idle = { pausesCompaction: false, checkpoint: null }
+  switch (change.type) {
+    case 'progress':
+      return isUploading(backup) ? { ...backup, progress: change.progress } : null
+    case 'seal':
+      if (!isUploading(backup)) return null
+      return {
+        ...backup,
+        manifest: change.manifest,
+        progress: { ...change.progress, ...idle, problem: null },
+      }
+    case 'complete':
+      return backup.status === 'running' && backup.manifest !== null
+        ? { ...backup, status: 'complete' }
+        : null
+    case 'fail':
+      // Once sealed, its manifest may land in the store at any time.
+      return isUploading(backup)
+        ? { ...backup, status: 'failed', progress: { ...change.progress, ...idle } }
+        : null
+    case 'delete':
+      if (backup.status === 'deleting') return null
+      return { ...backup, status: 'deleting', progress: { ...backup.progress, ...idle } }
+    default:
+      return unreachable(change)
+  }
+}

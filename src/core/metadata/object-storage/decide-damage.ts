@@ -1,0 +1,113 @@
+// Keeps the record of damaged objects. A report may be stale or repeated. That is harmless: the leader checks an object again before
+// it repairs anything, and replicas check the store itself before they delete their records.
+import { unreachable } from '../../../base/assert.ts'
+import type { Offset, TopicPartition } from '../../../model/ids.ts'
+import { type BackupFindings, mergeFindings } from '../../../model/object-storage/backup-damage.ts'
+import { damageWithin, type LogDamage } from '../../../model/object-storage/log-damage.ts'
+import { subtract, unionOf } from '../../../model/object-storage/offset-ranges.ts'
+import type { DamageReport } from '../../../model/object-storage/store-check.ts'
+import { partitionOf } from '../cluster-image.ts'
+import {
+  type Decision,
+  type DecisionContext,
+  decisionOf,
+  type MetadataChangeResponse,
+} from '../decisions/decision.ts'
+import type { MetadataRecord } from '../metadata-records.ts'
+
+type Report<Type extends DamageReport['type']> = Extract<DamageReport, { readonly type: Type }>
+type LogReport = Extract<DamageReport, TopicPartition>
+
+const NO_DAMAGE: LogDamage = { damaged: [], lost: [], resumeOffset: 0, hasUnaskedReplica: false, problem: '' }
+
+export function decideDamageReport(
+  context: DecisionContext,
+  report: DamageReport,
+): Decision<MetadataChangeResponse> {
+  return decisionOf(context, recordsOf(context, report))
+}
+
+/** Older nodes cannot read this record. So it also keeps them from a batch whose new fields they would ignore. */
+export function checkRequest({ image, nextOffset }: DecisionContext): MetadataRecord {
+  return { type: 'store-check-changed', check: { ...image.storeCheck, requestedAt: nextOffset } }
+}
+
+function recordsOf(context: DecisionContext, report: DamageReport): MetadataRecord[] {
+  const { storeCheck } = context.image
+  switch (report.type) {
+    case 'log-damaged':
+    case 'log-retry':
+    case 'log-examined':
+      return logRecords(context, report)
+    case 'backup-checked':
+      return backupRecords(context, report)
+    case 'check-requested':
+      return [checkRequest(context)]
+    case 'check-ended':
+      if (report.pass.metadataOffset < (storeCheck.lastPass?.metadataOffset ?? 0)) return []
+      return [{ type: 'store-check-changed', check: { ...storeCheck, lastPass: report.pass } }]
+    default:
+      return unreachable(report)
+  }
+}
+
+function logRecords(context: DecisionContext, report: LogReport): MetadataRecord[] {
+  const { topicId, partition } = report
+  const remoteLog = partitionOf(context.image, report)?.remoteLog
+  if (remoteLog === undefined || remoteLog.source !== null) return []
+  const damage = damageWithin(changedDamage(remoteLog.damage ?? NO_DAMAGE, report), remoteLog.range)
+  if (JSON.stringify(damage) === JSON.stringify(remoteLog.damage)) return []
+  const record: MetadataRecord = { type: 'remote-damage-changed', topicId, partition, damage: damage ?? null }
+  // Backups share these objects, and what has damaged one object has usually damaged more.
+  const mayHealBackups =
+    damage === undefined && [...context.image.backups.values()].some((each) => each.damage)
+  return report.type === 'log-damaged' || mayHealBackups ? [record, checkRequest(context)] : [record]
+}
+
+function changedDamage(damage: LogDamage, report: LogReport): LogDamage {
+  if (report.type === 'log-retry')
+    return { ...damage, damaged: [...damage.damaged, ...damage.lost], hasUnaskedReplica: false }
+  if (report.type === 'log-damaged') {
+    const damaged = [...damage.damaged, ...subtract(report.ranges, damage.lost)]
+    return { ...damage, damaged, problem: damage.problem || report.problem }
+  }
+  const lost = unionOf([...subtract(damage.lost, [report.examined]), ...report.lost])
+  return {
+    damaged: subtract(damage.damaged, [report.examined]),
+    lost,
+    resumeOffset: resumeOffsetOf(lost.at(-1)?.endOffset ?? 0, damage, report),
+    hasUnaskedReplica: damage.hasUnaskedReplica || report.hasUnaskedReplica,
+    problem: report.problem ?? damage.problem,
+  }
+}
+
+/** Only the last lost object can be of use in part, since a log has no holes. */
+function resumeOffsetOf(lostEnd: Offset, before: LogDamage, report: Report<'log-examined'>): Offset {
+  if (lostEnd === report.lost.at(-1)?.endOffset) return report.resumeOffset
+  return lostEnd === before.lost.at(-1)?.endOffset ? before.resumeOffset : lostEnd
+}
+
+function backupRecords(context: DecisionContext, report: Report<'backup-checked'>): MetadataRecord[] {
+  const backup = context.image.backups.get(report.backupId)
+  if (backup?.status !== 'complete') return []
+  const { damage: known, ...intact } = backup
+  const kept = known && known.reportedAt > (report.wholeSince ?? -1) ? known : undefined
+  const findings = report.findings === null ? kept : mergeFindings(kept, report.findings)
+  if (extentOf(findings) === extentOf(known)) return []
+  if (findings === undefined) return [{ type: 'backup-changed', backup: intact }]
+  const damage = { ...findings, reportedAt: context.nextOffset }
+  const record: MetadataRecord = { type: 'backup-changed', backup: { ...backup, damage } }
+  return known === undefined ? [record, checkRequest(context)] : [record]
+}
+
+/** Two checks may name different partitions of a backup that has too many damaged ones, or the same in another order. */
+function extentOf(findings: BackupFindings | undefined): string {
+  if (findings === undefined) return 'none'
+  if (findings.hasMore) return 'any'
+  return findings.partitions
+    .map(({ topicId, partition, startOffset, endOffset }) =>
+      [topicId, partition, startOffset, endOffset].join(),
+    )
+    .sort()
+    .join(' ')
+}

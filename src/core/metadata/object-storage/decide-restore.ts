@@ -1,0 +1,292 @@
+// The life of a restore in the metadata. Two brokers may run the same restore, and either may repeat a request. So a change that
+// does not apply does nothing.
+import { unreachable } from '../../../base/assert.ts'
+import { VltavaError } from '../../../model/errors.ts'
+import type { NodeId, TopicId } from '../../../model/ids.ts'
+import { EXTENDED_RESTORES_METADATA_VERSION } from '../../../model/metadata-format-changes.ts'
+import {
+  emptyRange,
+  type RemoteLog,
+  type RemoteRange,
+  type RemoteSource,
+} from '../../../model/object-storage/remote-log.ts'
+import type { RestoreChange } from '../../../model/object-storage/restore-change.ts'
+import {
+  checkNameNotBeingRestored,
+  isRestoreRunning,
+  PRODUCER_ID_BASE_MAX,
+  RESTORES_MAX,
+  type RestoreState,
+  withWarnings,
+} from '../../../model/object-storage/restore-state.ts'
+import { checkTopicName, isCoordinatorTopic } from '../../../model/topic-name.ts'
+import {
+  type ClusterImage,
+  mayTakeReplicas,
+  nonObserverReplicas,
+  type PartitionImage,
+  type TopicImage,
+} from '../cluster-image.ts'
+import type { PlacementContext } from '../decisions/decide-create-topic.ts'
+import { type Decision, decisionOf, type MetadataChangeResponse } from '../decisions/decision.ts'
+import type { MetadataRecord } from '../metadata-records.ts'
+import type { AccessContext } from '../security/access-decision.ts'
+import { extendedRestoreRecords } from './in-place-history.ts'
+import { downloadWhatFits } from './restore-space.ts'
+import { restoreStepRecords, wasTiered } from './restore-step.ts'
+
+type ChangeOf<Type> = Extract<RestoreChange, { readonly type: Type }>
+
+/** A partition whose history is still in a backup. */
+export interface RestoringPartition {
+  readonly topic: TopicImage
+  readonly partition: PartitionImage
+  readonly remoteLog: RemoteLog
+  readonly source: RemoteSource
+}
+
+/** @param restoreId default: all restores */
+export function restoringPartitions(image: ClusterImage, restoreId?: string): RestoringPartition[] {
+  const found: RestoringPartition[] = []
+  for (const topic of image.topics.values())
+    for (const partition of topic.partitions) {
+      const { remoteLog } = partition
+      if (remoteLog?.source && (restoreId === undefined || remoteLog.source.restoreId === restoreId))
+        found.push({ topic, partition, remoteLog, source: remoteLog.source })
+    }
+  return found
+}
+
+export function decideRestoreChange(
+  context: PlacementContext & AccessContext,
+  { restoreId, change }: { readonly restoreId: string; readonly change: RestoreChange },
+): Decision<MetadataChangeResponse> {
+  const restore = context.image.restores.get(restoreId)
+  if (change.type === 'begin') return decisionOf(context, restore === undefined ? begin(context, change) : [])
+  if (restore === undefined)
+    throw new VltavaError(
+      'RESOURCE_NOT_FOUND',
+      `There is no restore ${restoreId}. \`vltava restore --status\` lists them.`,
+    )
+  if (!isRestoreRunning(restore)) return decisionOf(context, [])
+  switch (change.type) {
+    case 'step':
+      return decisionOf(context, applyStep(context, restore, change))
+    case 'finish':
+      return decisionOf(context, finishPartitions(context.image, restore, change))
+    case 'end':
+      return decisionOf(context, needsBackup(context.image, restore) ? [] : [endRecord(restore)])
+    case 'cancel':
+      return decisionOf(context, cancel(context.image, restore))
+    default:
+      return unreachable(change)
+  }
+}
+
+/** Once false, it stays false. */
+export function needsBackup(image: ClusterImage, { restoreId, status }: RestoreState): boolean {
+  return status === 'creating' || restoringPartitions(image, restoreId).length > 0
+}
+
+/**
+ * The replicas that lack downloaded records. A partition stops using the backup once its in-sync replicas have them, so that a
+ * broker that is down holds up neither retention nor backups. The restore is complete only when the others have caught up.
+ */
+export function awaitedReplicas(
+  image: ClusterImage,
+  { topic: restored }: RestoreState,
+): (Pick<RestoringPartition, 'topic' | 'partition'> & { readonly brokerId: NodeId })[] {
+  return [...image.topics.values()]
+    .filter(({ topicId }) => restored === null || topicId === restored.topicId)
+    .flatMap((topic) =>
+      topic.partitions
+        .filter(
+          ({ remoteLog }) => remoteLog?.restoredEpoch !== undefined && remoteLog.range.manifest === null,
+        )
+        .flatMap((partition) =>
+          nonObserverReplicas(partition)
+            .filter((brokerId) => !partition.isr.includes(brokerId))
+            .map((brokerId) => ({ topic, partition, brokerId })),
+        ),
+    )
+}
+
+/** A restore never replaces anything (OBJ-26). `topic` is null for the whole cluster. */
+export function checkRestoreTarget(image: ClusterImage, topic: { readonly name: string } | null): void {
+  if (topic !== null) {
+    checkNameNotBeingRestored(image.restores, checkTopicName(topic.name))
+    if (!image.topicIds.has(topic.name)) return
+    throw new VltavaError(
+      'TOPIC_ALREADY_EXISTS',
+      `A topic ${JSON.stringify(topic.name)} exists already. Restore under another name, with --as.`,
+    )
+  }
+  const running = [...image.restores.values()].find(isRestoreRunning)
+  if (running !== undefined)
+    throw new VltavaError(
+      'RESTORE_REFUSED',
+      `Restore ${running.restoreId} of backup ${running.backupId} is running. \`vltava restore --status\` shows it.`,
+    )
+  if (image.topics.size > 0)
+    throw new VltavaError(
+      'RESTORE_REFUSED',
+      `A whole cluster can be restored only into one without topics, and this one has ${nameList([...image.topicIds.keys()])}. ` +
+        'Start a new cluster and keep its clients away until it is restored, or restore single topics with --topic.',
+    )
+}
+
+/** For messages, whose length is limited. */
+export function nameList(names: readonly string[]): string {
+  const shown = names.toSorted().slice(0, 3).join(', ')
+  return names.length > 3 ? `${shown} and ${names.length - 3} more` : shown
+}
+
+function begin(
+  { image, nextOffset, expectedBrokers, authorizer, nodesBelowVersion }: PlacementContext & AccessContext,
+  { restore, replicaCount, lastProducerIdBlock, hasAcls }: ChangeOf<'begin'>,
+): MetadataRecord[] {
+  checkRestoreTarget(image, restore.topic)
+  const warnings: string[] = []
+  const { history, groups, ...compatible } = restore
+  const needsNewNodes = history === 'download-if-fits' || groups !== undefined
+  const outdated = needsNewNodes ? nodesBelowVersion(EXTENDED_RESTORES_METADATA_VERSION) : []
+  if (outdated.length > 0)
+    warnings.push(
+      `Nodes ${outdated.join(', ')} run an older release, so topics are downloaded only with --download, and a single topic gets no progress of its groups.`,
+    )
+  if (hasAcls && !authorizer.isOn)
+    warnings.push(
+      "The backup's ACLs protect nothing until the nodes run with login=required and authorizer=on.",
+    )
+  const brokerCount = [...image.brokers.values()].filter(mayTakeReplicas).length
+  if (brokerCount < replicaCount) {
+    const shortage = `Partitions had up to ${replicaCount} replicas, and this cluster has brokers for ${brokerCount}.`
+    if (expectedBrokers !== undefined && expectedBrokers.ids.length > 0)
+      throw new VltavaError(
+        'BROKER_FENCED',
+        `${shortage} Nodes ${expectedBrokers.ids.join(', ')} may still be starting.`,
+      )
+    warnings.push(`${shortage} After adding brokers, add replicas with \`vltava partition reassign\`.`)
+  }
+  const records: MetadataRecord[] = [
+    { type: 'tiering-enabled' },
+    ...(needsNewNodes && outdated.length === 0 ? extendedRestoreRecords(image) : []),
+    ...evictOldestRestore(image),
+    { type: 'restore-changed', restore: withWarnings(outdated.length > 0 ? compatible : restore, warnings) },
+  ]
+  if (restore.topic !== null) return records
+  // Producers of the original cluster may come back with their ids (OBJ-24).
+  const base = Math.max(lastProducerIdBlock, image.producerIdBase + nextOffset)
+  return [...records, { type: 'producer-id-base-raised', base: Math.min(base, PRODUCER_ID_BASE_MAX) }]
+}
+
+function evictOldestRestore({ restores }: ClusterImage): MetadataRecord[] {
+  if (restores.size < RESTORES_MAX) return []
+  const oldest = [...restores.values()].find((restore) => !isRestoreRunning(restore))
+  if (oldest !== undefined) return [{ type: 'restore-removed', restoreId: oldest.restoreId }]
+  throw new VltavaError(
+    'RESTORE_REFUSED',
+    `At most ${RESTORES_MAX} restores can run at once. Wait until one has ended.`,
+  )
+}
+
+function applyStep(
+  context: PlacementContext,
+  restore: RestoreState,
+  { index, isLast, step, disks, progress: restored }: ChangeOf<'step'>,
+): MetadataRecord[] {
+  if (restore.status !== 'creating' || index !== restore.stepCount) return []
+  const parts = step.type === 'topics' && restore.history === 'download-if-fits' ? step.topics : []
+  const { records, leftInPlace } = downloadWhatFits(
+    context.image,
+    restoreStepRecords(context, restore, step),
+    {
+      candidates: new Set(parts.filter((part) => !wasTiered(part)).map(({ topicId }) => topicId)),
+      disks,
+    },
+  )
+  const warnings = [...(restored?.warnings ?? [])]
+  if (leftInPlace.length > 0) {
+    const left = new Set(leftInPlace)
+    const names = parts.filter(({ topicId }) => left.has(topicId)).map(({ name }) => name)
+    warnings.push(
+      `These topics do not fit on the brokers' disks, so their records stay only in the object store: ${nameList(names)}. ` +
+        'Add disk space, and then run `vltava topic download` for each.',
+    )
+  }
+  const empty = records.filter(
+    (record) => record.type === 'partition-restored' && record.remoteLog.source === null,
+  )
+  const progress = {
+    status: isLast ? 'copying' : 'creating',
+    stepCount: index + 1,
+    finishedPartitionCount: restore.finishedPartitionCount + empty.length,
+    ...(restored && { groups: restored.groups }),
+  } as const
+  return [
+    ...records,
+    { type: 'restore-changed', restore: withWarnings({ ...restore, ...progress }, warnings) },
+  ]
+}
+
+/**
+ * A copy needs no check of the version, because later versions name no further objects of the source. A download counts only from
+ * the current leader: its successor in an unclean election would need the backup again.
+ */
+function finishPartitions(
+  image: ClusterImage,
+  restore: RestoreState,
+  { partitions }: ChangeOf<'finish'>,
+): MetadataRecord[] {
+  const keyOf = (topicId: TopicId, partition: number): string => `${topicId}/${partition}`
+  const epochs = new Map(
+    partitions.map(({ topicId, partition, leaderEpoch }) => [keyOf(topicId, partition), leaderEpoch]),
+  )
+  const records = restoringPartitions(image, restore.restoreId)
+    .filter(
+      ({ topic, partition }) =>
+        epochs.get(keyOf(topic.topicId, partition.partition)) === partition.leaderEpoch,
+    )
+    .map((finished) => {
+      const { range } = finished.remoteLog
+      return withoutSource(finished, finished.source.download ? emptyRange(range.startOffset) : range)
+    })
+  if (records.length === 0) return []
+  const finishedPartitionCount = restore.finishedPartitionCount + records.length
+  return [...records, { type: 'restore-changed', restore: { ...restore, finishedPartitionCount } }]
+}
+
+/** Topics may have new records by now, so deleting them is left to the operator. Internal topics cannot be deleted. */
+function cancel(image: ClusterImage, restore: RestoreState): MetadataRecord[] {
+  const unfinished = restoringPartitions(image, restore.restoreId)
+  const names = new Set(unfinished.map(({ topic }) => topic.name).filter((name) => !isCoordinatorTopic(name)))
+  if (names.size > 0)
+    throw new VltavaError(
+      'RESTORE_REFUSED',
+      `These topics still need backup ${restore.backupId}: ${nameList([...names])}. Delete them first, or let the restore finish.`,
+    )
+  return [
+    ...unfinished.map((internal) => withoutSource(internal, emptyRange(internal.remoteLog.range.endOffset))),
+    endRecord(restore, { lacksReplicas: awaitedReplicas(image, restore).length > 0 }),
+  ]
+}
+
+function endRecord(restore: RestoreState, { lacksReplicas = false } = {}): MetadataRecord {
+  const isWhole =
+    !lacksReplicas &&
+    restore.status === 'copying' &&
+    restore.finishedPartitionCount === restore.partitionCount
+  return { type: 'restore-changed', restore: { ...restore, status: isWhole ? 'complete' : 'incomplete' } }
+}
+
+function withoutSource(
+  { topic, partition, remoteLog }: RestoringPartition,
+  range: RemoteRange,
+): MetadataRecord {
+  return {
+    type: 'remote-log-changed',
+    topicId: topic.topicId,
+    partition: partition.partition,
+    remoteLog: { ...remoteLog, version: remoteLog.version + 1, range, source: null },
+  }
+}

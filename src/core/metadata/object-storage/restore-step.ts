@@ -1,0 +1,203 @@
+// The records of one step of a restore. Users, quotas and configs that this cluster already has are kept.
+import { unreachable } from '../../../base/assert.ts'
+import { aclKey } from '../../../model/acls.ts'
+import { VltavaError } from '../../../model/errors.ts'
+import type { NodeId } from '../../../model/ids.ts'
+import type { RestoredTopicPart, RestoreStep } from '../../../model/object-storage/restore-change.ts'
+import type { RestoreState } from '../../../model/object-storage/restore-state.ts'
+import { quotaKey } from '../../../model/quotas.ts'
+import { isCoordinatorTopic } from '../../../model/topic-name.ts'
+import { type ClusterImage, mayTakeReplicas } from '../cluster-image.ts'
+import {
+  checkedReplicationFactor,
+  checkReplicasPerBrokerLimit,
+  type PlacementContext,
+  partitionCreatedRecord,
+} from '../decisions/decide-create-topic.ts'
+import { recordsForNewDefaults } from '../decisions/decide-topic-defaults.ts'
+import { overridesOfNewTopic, topicRuleRecords } from '../decisions/decide-topic-rules.ts'
+import { causeOf } from '../decisions/decision.ts'
+import type { MetadataRecord } from '../metadata-records.ts'
+import { placeNewPartitions } from '../placement/place-new-partitions.ts'
+import { inheritedConfigs, RETENTION_CONFIGS } from '../settings/indexed-defaults.ts'
+import {
+  type ConfigMap,
+  isTiered,
+  TOPIC_SETTINGS,
+  toConfigList,
+  toConfigMap,
+  topicConfigOf,
+} from '../settings/topic-configs.ts'
+import { configResolver, topicDefaultsOf } from '../settings/topic-defaults.ts'
+
+/** Every partition record repeats it, so it is kept short. */
+const CAUSE_DETAIL = 'restored from a backup'
+
+export function restoreStepRecords(
+  context: PlacementContext,
+  restore: RestoreState,
+  step: RestoreStep,
+): MetadataRecord[] {
+  const { image } = context
+  const cause = causeOf(context, 'configs-changed', CAUSE_DETAIL)
+  switch (step.type) {
+    case 'broker-configs': {
+      const defaults = topicDefaultsOf(image)
+      const merged = new Map([...toConfigMap(step.configs), ...defaults['all-brokers']])
+      return [
+        { type: 'broker-configs-changed', brokerId: null, configs: toConfigList(merged), cause },
+        ...recordsForNewDefaults(context, { ...defaults, 'all-brokers': merged }),
+      ]
+    }
+    case 'acls':
+      return step.acls
+        .filter((acl) => !image.acls.has(aclKey(acl)))
+        .map((acl) => ({ type: 'acl-added', acl }))
+    case 'users':
+      return step.users
+        .filter(({ name }) => !image.users.has(name))
+        .map((user) => ({ type: 'user-changed', ...user }))
+    case 'quotas':
+      return step.quotas
+        .filter(({ entity }) => !image.quotas.has(quotaKey(entity)))
+        .map((quota) => ({ type: 'quota-changed', ...quota }))
+    case 'groups':
+      return step.groups
+        .filter(({ groupId }) => !image.groupConfigs.has(groupId))
+        .map((group) => ({ type: 'group-configs-changed', ...group, cause }))
+    case 'topics': {
+      const records = step.topics.flatMap((part) => topicRecords(context, restore, part))
+      // As at their creation, the coordinators' topics are exempt from the memory-based limit.
+      const replicasMax = step.topics.every(({ name }) => isCoordinatorTopic(name))
+        ? undefined
+        : context.replicasMax
+      const placed = records.flatMap((record) =>
+        record.type === 'partition-created' ? [record.replicas] : [],
+      )
+      checkReplicasPerBrokerLimit({ image, replicasMax }, placed)
+      return records
+    }
+    default:
+      return unreachable(step)
+  }
+}
+
+/** Brokers delete whatever they find under the id of a deleted topic, so it cannot be used again. */
+export function checkTopicIsNew(
+  image: ClusterImage,
+  { topicId, name }: Pick<RestoredTopicPart, 'topicId' | 'name'>,
+): void {
+  if (image.topicIds.has(name) || image.topics.has(topicId) || image.deletedTopics.has(topicId))
+    throw new VltavaError(
+      'RESTORE_REFUSED',
+      `This cluster has had the backup's topic ${name} before. Restore into a new cluster, or restore single topics with --topic.`,
+    )
+}
+
+/** Compaction, the key index and the coordinators need the whole log on disk. */
+export function mustDownload({ download }: Pick<RestoreState, 'download'>, part: RestoredTopicPart): boolean {
+  const { cleanupCompacts, hasKeyIndex } = topicConfigOf(originalConfigs(part))
+  return download || isCoordinatorTopic(part.name) || cleanupCompacts || hasKeyIndex
+}
+
+export function wasTiered(part: RestoredTopicPart): boolean {
+  return isTiered(originalConfigs(part))
+}
+
+export function originalConfigs({ inherited, overrides }: RestoredTopicPart): ConfigMap {
+  return toConfigMap([...inherited, ...overrides])
+}
+
+function topicRecords(
+  context: PlacementContext,
+  restore: RestoreState,
+  part: RestoredTopicPart,
+): MetadataRecord[] {
+  const { image } = context
+  const { topicId, name, firstPartition } = part
+  const records: MetadataRecord[] = []
+  const existing = image.topics.get(topicId)
+  const overrides = existing?.overrides ?? overridesOfNewTopic(image, restoredOverrides(image, part))
+  const restored = { overrides, configs: configResolver(topicDefaultsOf(image))({ name, overrides }) }
+  if (firstPartition === 0) {
+    checkTopicIsNew(image, part)
+    const { requestedReplicationFactor } = part
+    records.push(...topicRuleRecords(context, { name, before: restored, after: restored }), {
+      type: 'topic-created',
+      topicId,
+      name,
+      configs: toConfigList(overrides),
+      requestedReplicationFactor,
+    })
+  } else if (existing?.partitions.length !== firstPartition) {
+    // An operator has deleted or extended the topic since the last step.
+    return []
+  }
+  const config = topicConfigOf(restored.configs)
+  const created = {
+    topicId,
+    cause: causeOf(context, 'topic-created', CAUSE_DETAIL),
+    synced: config.flushMessages === 1,
+  }
+  const download = mustDownload(restore, part) || config.cleanupCompacts
+  const { placed, replicationFactor } = place(context, part)
+  for (const [i, { leaderEpoch, directory, range }] of part.partitions.entries()) {
+    const partition = firstPartition + i
+    const source =
+      range.manifest === null ? null : { restoreId: restore.restoreId, directory, leaderEpoch, download }
+    records.push(
+      partitionCreatedRecord({ ...created, partition }, { image, replicas: placed[i]!, replicationFactor }),
+      {
+        type: 'partition-restored',
+        topicId,
+        partition,
+        leaderEpoch,
+        remoteLog: {
+          version: 1,
+          range,
+          source,
+          restoredEpoch: leaderEpoch,
+          ...(restore.history === 'in-place' && source?.download === false && { inPlace: 'kept' }),
+        },
+      },
+    )
+  }
+  return records
+}
+
+/**
+ * An inherited value becomes an override where this cluster has another default. Otherwise a missing `log.retention.ms` in the new
+ * brokers' files would delete the history that was just restored.
+ */
+function restoredOverrides(
+  image: ClusterImage,
+  { name, overrides, inherited }: RestoredTopicPart,
+): ConfigMap {
+  const builtIn = RETENTION_CONFIGS.map((config) => [config, String(TOPIC_SETTINGS[config].default)] as const)
+  const before = new Map([...builtIn, ...inheritedConfigs(toConfigMap(inherited), toConfigMap(overrides))])
+  const now = new Map([
+    ...builtIn,
+    ...configResolver(topicDefaultsOf(image))({ name, overrides: toConfigMap(overrides) }),
+  ])
+  return new Map([
+    ...[...before].filter(([config, value]) => now.get(config) !== value),
+    ...toConfigMap(overrides),
+  ])
+}
+
+/** With fewer brokers than before, the observers are the first to go. */
+function place(
+  context: PlacementContext,
+  part: RestoredTopicPart,
+): { readonly placed: readonly (readonly NodeId[])[]; readonly replicationFactor: number } {
+  const { image, random } = context
+  const brokerCount = Math.max(1, [...image.brokers.values()].filter(mayTakeReplicas).length)
+  const replicasCount = Math.min(brokerCount, part.replicationFactor + part.observerCount)
+  const voterCount = Math.min(brokerCount, part.replicationFactor)
+  const replicationFactor = checkedReplicationFactor(context, {
+    replicationFactor: voterCount,
+    observersCount: replicasCount - voterCount,
+  })
+  const wanted = { totalPartitionsCount: part.partitions.length, replicasCount, firstPartitionReplicas: null }
+  return { placed: placeNewPartitions(image, wanted, random), replicationFactor }
+}

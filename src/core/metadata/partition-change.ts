@@ -1,0 +1,272 @@
+// Builds partition-changed records: elects the leader and bumps the epochs, like Kafka's PartitionChangeBuilder.
+import type { NodeId } from '../../model/ids.ts'
+import {
+  type ClusterImage,
+  isBrokerActive,
+  isBrokerUnfenced,
+  isInIsrOrElr,
+  nonObserverReplicas,
+  type PartitionImage,
+  type TopicImage,
+} from './cluster-image.ts'
+import { computeElr, minIsrOf } from './eligible-replicas.ts'
+import { type Cause, DETAIL_MAX_CHARACTERS, type MetadataRecordOf } from './metadata-records.ts'
+import { mayRemoveLastCopy } from './reassignment.ts'
+import {
+  electFromElr,
+  sameTruncations,
+  type TruncatedLogEnd,
+  truncationsOfElrMembers,
+} from './truncated-log-ends.ts'
+
+export type PartitionChanged = MetadataRecordOf<'partition-changed'>
+
+export interface TopicAndPartitionImage {
+  readonly topic: TopicImage
+  readonly partition: PartitionImage
+}
+
+/** Which brokers may lead or stay in an ISR once the whole batch of metadata records is applied. */
+export interface BrokerEligibility {
+  /** Whether the broker may remain in the ISR and remain leader. */
+  readonly serves: (brokerId: NodeId) => boolean
+  /** Whether the broker may be elected: unfenced and not shutting down. */
+  readonly mayLead: (brokerId: NodeId) => boolean
+}
+
+export interface PartitionChange extends TopicAndPartitionImage {
+  readonly brokers: BrokerEligibility
+  /** Brokers whose logs may lack committed records; they are removed from the ISR and ELR. */
+  readonly distrusted?: readonly NodeId[]
+  /** The replicas whose logs crash recovery truncated, including newly reported ones; replaces the partition's list. */
+  readonly droppedTails?: readonly TruncatedLogEnd[]
+  /** Elect a new leader even though the current one stays in the ISR. Default false. */
+  readonly handsOver?: boolean
+  /** Leave the election of an intact ELR member to decide-log-comparison.ts. Default false. */
+  readonly comparesLogs?: boolean
+  readonly cause: Cause
+}
+
+type ChangeTarget = Pick<PartitionChange, 'topic' | 'partition' | 'cause' | 'droppedTails'>
+
+export function brokerEligibility(image: ClusterImage): BrokerEligibility {
+  return {
+    serves: (brokerId) => isBrokerUnfenced(image.brokers.get(brokerId)),
+    mayLead: (brokerId) => isBrokerActive(image.brokers.get(brokerId)),
+  }
+}
+
+export function brokerEligibilityWithOverride(
+  image: ClusterImage,
+  changed: { readonly brokerId: NodeId; readonly serves: boolean; readonly mayLead: boolean },
+): BrokerEligibility {
+  const { brokerId, serves, mayLead } = changed
+  return {
+    serves: (candidate) => (candidate === brokerId ? serves : isBrokerUnfenced(image.brokers.get(candidate))),
+    mayLead: (candidate) => (candidate === brokerId ? mayLead : isBrokerActive(image.brokers.get(candidate))),
+  }
+}
+
+/**
+ * Recomputes a partition's leader, ISR and ELR after a broker changed state or lost its log. Returns null if nothing changes.
+ *
+ * A broker that no longer serves leaves the ISR, even as its last member; below min.insync.replicas it moves to the ELR. The
+ * leader is kept while it is in the ISR, unless `handsOver` is set. Otherwise the election picks, in replica order:
+ * - an electable ISR member;
+ * - else an ELR member (see `electFromElr`), which becomes the only ISR member.
+ *
+ * Any other choice needs the logs of the replicas, and is left to decide-unclean-recovery.ts.
+ *
+ * A reassignment that was only waiting for a leader completes here.
+ */
+export function changePartition(change: PartitionChange): PartitionChanged | null {
+  const { topic, partition, brokers, distrusted = [], handsOver = false } = change
+  const { replicas } = partition
+  const minIsr = minIsrOf(topic, partition)
+  const isr = partition.isr.filter((member) => brokers.serves(member) && !distrusted.includes(member))
+  const keepsLeader = partition.leader !== null && isr.includes(partition.leader) && !handsOver
+  const leader = keepsLeader
+    ? partition.leader
+    : replicas.find((brokerId) => isr.includes(brokerId) && brokers.mayLead(brokerId))
+  if (leader !== undefined) {
+    const eligible = computeElr(partition, { isr, minIsr, distrusted })
+    return changeAndFinishReassignment(change, { leader, isr, ...eligible })
+  }
+  const { elr, lastKnownElr } = computeElr(partition, { isr: [], minIsr, distrusted })
+  const tails = change.droppedTails ?? partition.droppedTails
+  const inElr = electFromElr({ replicas, elr, tails, mayLead: brokers.mayLead })
+  const isDeferred = change.comparesLogs === true && inElr?.longestTruncatedLog === null
+  if (inElr !== null && !isDeferred) {
+    const { leader, longestTruncatedLog } = inElr
+    if (longestTruncatedLog === null) return electAsOnlyIsrMember(change, leader)
+    // With no replica outside the ELR, the metadata has the ends of all logs.
+    if (elr.length === replicas.length) return electLongestLog(change, longestTruncatedLog)
+  }
+  return changeRecordIfDifferent(change, { leader: null, isr: [], elr, lastKnownElr })
+}
+
+/**
+ * Elects the longest log after crash recovery has truncated those of all ELR members. Marks the election as possible data loss,
+ * since the truncated tails may have held acknowledged records.
+ */
+export function electLongestLog(change: PartitionChange, longest: TruncatedLogEnd): PartitionChanged | null {
+  const { partition, cause } = change
+  const { brokerId, leaderEpoch, endOffset } = longest
+  const elr = partition.replicas.filter((id) => isInIsrOrElr(partition, id))
+  const detail =
+    `possible data loss, if records in all of them were damaged: the logs of all eligible replicas [${elr.join(', ')}] were ` +
+    `cut off at an unclean start, and broker ${brokerId} has the longest (leader epoch ${leaderEpoch}, end ${endOffset}); ` +
+    cause.detail
+  const marked: Cause = { ...cause, kind: 'longest-log', detail: detail.slice(0, DETAIL_MAX_CHARACTERS) }
+  return electAsOnlyIsrMember({ ...change, cause: marked }, brokerId)
+}
+
+function changeAndFinishReassignment(
+  change: PartitionChange,
+  state: PartitionState,
+): PartitionChanged | null {
+  return changeRecordIfDifferent(change, maybeCompleteReassignment(change, state))
+}
+
+/** An elected observer becomes a regular replica. */
+export function electAsOnlyIsrMember(change: PartitionChange, leader: NodeId): PartitionChanged | null {
+  const { topic, partition, distrusted = [] } = change
+  const isr = [leader]
+  const observers = partition.observers.filter((observer) => observer !== leader)
+  const minIsr = minIsrOf(topic, { ...partition, observers })
+  return changeAndFinishReassignment(change, {
+    leader,
+    isr,
+    observers,
+    ...computeElr(partition, { isr, minIsr, distrusted }),
+  })
+}
+
+/**
+ * Elects a replica that may lack committed records. Its log becomes authoritative, so the other replicas lose their eligibility
+ * and move to `lastKnownElr`. An elected observer becomes a regular replica.
+ */
+export function electUnclean(change: ChangeTarget, leader: NodeId): PartitionChanged | null {
+  const { topic, partition, cause } = change
+  const isr = [leader]
+  const observers = partition.observers.filter((observer) => observer !== leader)
+  const { lastKnownElr } = computeElr(partition, {
+    isr,
+    minIsr: minIsrOf(topic, { ...partition, observers }),
+    distrusted: partition.replicas,
+  })
+  const detail =
+    `possible data loss: replica ${leader} was elected uncleanly, with ISR [${partition.isr.join(', ')}] and ` +
+    `ELR [${partition.elr.join(', ')}] not alive or cut off; ${cause.detail}`
+  const unclean: Cause = {
+    ...cause,
+    kind: 'unclean-election',
+    detail: detail.slice(0, DETAIL_MAX_CHARACTERS),
+  }
+  return changeRecordIfDifferent(
+    { ...change, cause: unclean },
+    { leader, isr, elr: [], lastKnownElr, observers },
+  )
+}
+
+/** The new state of a partition. Optional fields that are absent keep their values. */
+export type PartitionState = Pick<PartitionImage, 'leader' | 'isr' | 'elr' | 'lastKnownElr'> &
+  Partial<Pick<PartitionImage, 'synced' | 'observers' | 'replicas' | 'reassignment'>>
+
+/**
+ * Completes the reassignment if there is a leader and all non-observer target replicas are in the ISR; otherwise returns `state`.
+ * A leader outside the target replicas is replaced by the first electable non-observer among them.
+ * One that could delete a last copy also needs `isRemovalChecked`.
+ */
+export function maybeCompleteReassignment(
+  {
+    partition,
+    brokers,
+    isRemovalChecked = false,
+  }: {
+    readonly partition: PartitionImage
+    readonly brokers: BrokerEligibility
+    readonly isRemovalChecked?: boolean
+  },
+  state: PartitionState,
+): PartitionState {
+  const { reassignment, leader: current, observers } = { ...partition, ...state }
+  if (reassignment === null || current === null) return state
+  const { target } = reassignment
+  const voters = nonObserverReplicas({ replicas: target, observers })
+  if (!voters.every((brokerId) => state.isr.includes(brokerId))) return state
+  if (!isRemovalChecked && mayRemoveLastCopy(partition, reassignment)) return state
+  const leader = voters.includes(current) ? current : voters.find(brokers.mayLead)
+  if (leader === undefined) return state
+  const isr = state.isr.filter((brokerId) => target.includes(brokerId))
+  const kept = observers.filter((brokerId) => target.includes(brokerId))
+  const ended = { replicas: target, observers: kept, reassignment: null }
+  return { ...state, ...ended, leader, isr, elr: [], lastKnownElr: [] }
+}
+
+export function changeRecordIfDifferent(
+  change: ChangeTarget,
+  state: PartitionState,
+): PartitionChanged | null {
+  const { partition } = change
+  const { leader, isr, elr, lastKnownElr } = state
+  const { synced, observers, replicas, reassignment } = { ...partition, ...state }
+  const droppedTails = truncationsOfElrMembers(change.droppedTails ?? partition.droppedTails, elr)
+  const isSame =
+    sameOrder(replicas, partition.replicas) &&
+    reassignment === partition.reassignment &&
+    leader === partition.leader &&
+    synced === partition.synced &&
+    sameMembers(isr, partition.isr) &&
+    sameMembers(elr, partition.elr) &&
+    sameMembers(lastKnownElr, partition.lastKnownElr) &&
+    sameTruncations(droppedTails, partition.droppedTails) &&
+    sameMembers(observers, partition.observers)
+  return isSame ? null : unconditionalChangeRecord(change, state)
+}
+
+/** Bumps the partition epoch even if nothing else changes, which invalidates the leader's in-flight ISR proposals. */
+export function unconditionalChangeRecord(change: ChangeTarget, state: PartitionState): PartitionChanged {
+  const { topic, partition, cause } = change
+  const { leader, isr, elr, lastKnownElr } = state
+  const { synced, observers, replicas, reassignment } = { ...partition, ...state }
+  const droppedTails = truncationsOfElrMembers(change.droppedTails ?? partition.droppedTails, elr)
+  const changesReplicas = !sameOrder(replicas, partition.replicas)
+  const endsReassignment = partition.reassignment !== null && reassignment === null
+  const endsLeadership = leader !== partition.leader || changesReplicas || endsReassignment
+  return {
+    type: 'partition-changed',
+    topicId: topic.topicId,
+    partition: partition.partition,
+    isr,
+    leader,
+    // A replica change also bumps the leader epoch. Otherwise the leader could combine the ISR from an AlterPartition response
+    // with the old effective min ISR, and commit records that the controller assumes cannot be committed.
+    leaderEpoch: partition.leaderEpoch + (endsLeadership ? 1 : 0),
+    partitionEpoch: partition.partitionEpoch + 1,
+    cause,
+    elr,
+    lastKnownElr,
+    synced,
+    droppedTails,
+    observers,
+    replicas: changesReplicas ? replicas : null,
+    reassignment,
+  }
+}
+
+export function sameOrder(a: readonly NodeId[], b: readonly NodeId[]): boolean {
+  return a.length === b.length && a.every((brokerId, i) => brokerId === b[i])
+}
+
+/** In the order in which the topics were created. */
+export function* partitionsOf(image: ClusterImage): Iterable<TopicAndPartitionImage> {
+  for (const topic of image.topics.values()) {
+    for (const partition of topic.partitions) yield { topic, partition }
+  }
+}
+
+/** Compares two broker lists, ignoring order. Neither may contain duplicates. */
+export function sameMembers(a: readonly NodeId[], b: readonly NodeId[]): boolean {
+  return a === b || (a.length === b.length && a.every((brokerId) => b.includes(brokerId)))
+}

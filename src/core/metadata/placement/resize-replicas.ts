@@ -1,0 +1,54 @@
+// Chooses the replicas of an existing partition for another replication factor. Its observers stay as they are.
+import type { NodeId } from '../../../model/ids.ts'
+import {
+  type ClusterImage,
+  mayTakeReplicas,
+  nonObserverReplicas,
+  type PartitionImage,
+} from '../cluster-image.ts'
+
+export interface Resize {
+  readonly image: ClusterImage
+  readonly partition: PartitionImage
+  readonly replicationFactor: number
+  /** The brokers from which to choose. There must be enough. */
+  readonly candidates: readonly NodeId[]
+  /** The number of replicas on each broker. */
+  readonly loads: ReadonlyMap<NodeId, number>
+}
+
+/** Appends the new replicas, so that the preferred leader stays. */
+export function withMoreReplicas(resize: Resize): readonly NodeId[] {
+  const { partition } = resize
+  const voters = nonObserverReplicas(partition)
+  return [...partition.replicas, ...extend(voters, resize).slice(voters.length)]
+}
+
+/** Keeps the leader, so that no election is needed, unless its broker is cordoned or is no candidate. */
+export function withFewerReplicas(resize: Resize): readonly NodeId[] {
+  const { image, partition, candidates } = resize
+  const leader = candidates.filter((id) => id === partition.leader && !image.brokers.get(id)!.cordoned)
+  const kept = extend(leader, resize)
+  return partition.replicas.filter((id) => kept.includes(id) || partition.observers.includes(id))
+}
+
+/** Prefers brokers that are not cordoned, then the rack with the fewest of the chosen, then the broker with the fewest replicas. */
+function extend(
+  first: readonly NodeId[],
+  { image, replicationFactor, candidates, loads }: Resize,
+): readonly NodeId[] {
+  const { brokers } = image
+  const hasRacks = [...brokers.values()].filter(mayTakeReplicas).every(({ rack }) => rack !== null)
+  const chosen = [...first]
+  const cordoned = (id: NodeId): number => Number(brokers.get(id)!.cordoned)
+  const inRack = (id: NodeId): number =>
+    hasRacks ? chosen.filter((other) => brokers.get(other)?.rack === brokers.get(id)!.rack).length : 0
+  const load = (id: NodeId): number => loads.get(id) ?? 0
+  while (chosen.length < replicationFactor) {
+    const [best] = candidates
+      .filter((id) => !chosen.includes(id))
+      .sort((a, b) => cordoned(a) - cordoned(b) || inRack(a) - inRack(b) || load(a) - load(b) || a - b)
+    chosen.push(best!)
+  }
+  return chosen
+}

@@ -1,0 +1,193 @@
+// Metadata version gating for rolling upgrades. Decisions always produce the newest record format; this module downgrades records
+// to what the oldest node can read, or rejects the change and names the nodes to upgrade. Until an upgrade is finalized, it does
+// the same for the release to which the operator may roll back.
+import { VltavaError } from '../../model/errors.ts'
+import type { NodeId } from '../../model/ids.ts'
+import {
+  LAST_AUTOMATIC_METADATA_VERSION,
+  METADATA_FORMAT_CHANGES,
+} from '../../model/metadata-format-changes.ts'
+import type { ClusterImage } from './cluster-image.ts'
+import type { Cause, MetadataRecord } from './metadata-records.ts'
+
+type RecordType = MetadataRecord['type']
+type RecordWithCause = Extract<MetadataRecord, { readonly cause: Cause }>
+
+/** What one metadata version added: a record type, a record field, or a new kind for the `cause` field of records. */
+export type FormatChange =
+  | { readonly cause: Cause['kind']; readonly before: Cause['kind'] }
+  | { readonly record: RecordType; readonly field: string; readonly without: unknown }
+  | { readonly record: RecordType }
+
+/** Returns the ids of the nodes that do not support a metadata version; empty if it may be written. */
+export type NodesBelowVersion = (version: number) => readonly NodeId[]
+
+interface VersionedCauseKind {
+  readonly version: number
+  readonly fallbackKind: Cause['kind']
+}
+
+interface VersionedRecordField {
+  readonly version: number
+  readonly field: string
+  readonly without: unknown
+}
+
+/** The metadata version that introduced each record type, each record field, and each kind of a record's `cause`. */
+export interface FormatVersionIndex {
+  readonly addedCauseKinds: ReadonlyMap<Cause['kind'], VersionedCauseKind>
+  readonly versionByRecordType: ReadonlyMap<RecordType, number>
+  readonly addedFieldsByRecordType: ReadonlyMap<RecordType, readonly VersionedRecordField[]>
+}
+
+export function buildFormatVersionIndex(table: readonly FormatChange[]): FormatVersionIndex {
+  const addedCauseKinds = new Map<Cause['kind'], VersionedCauseKind>()
+  const versionByRecordType = new Map<RecordType, number>()
+  const addedFieldsByRecordType = new Map<RecordType, readonly VersionedRecordField[]>()
+  for (const [i, change] of table.entries()) {
+    const version = i + 1
+    if ('cause' in change) addedCauseKinds.set(change.cause, { version, fallbackKind: change.before })
+    else if (!('field' in change)) versionByRecordType.set(change.record, version)
+    else
+      addedFieldsByRecordType.set(change.record, [
+        ...(addedFieldsByRecordType.get(change.record) ?? []),
+        { ...change, version },
+      ])
+  }
+  return { addedCauseKinds, versionByRecordType, addedFieldsByRecordType }
+}
+
+const FORMAT_VERSION_INDEX: FormatVersionIndex = buildFormatVersionIndex(
+  METADATA_FORMAT_CHANGES satisfies readonly FormatChange[],
+)
+
+export function metadataVersionNeeded(record: MetadataRecord, formats = FORMAT_VERSION_INDEX): number {
+  const causeVersion = 'cause' in record ? (formats.addedCauseKinds.get(record.cause.kind)?.version ?? 0) : 0
+  return Math.max(causeVersion, versionForTypeAndFields(record, formats))
+}
+
+function versionForTypeAndFields(
+  record: MetadataRecord,
+  { versionByRecordType, addedFieldsByRecordType }: FormatVersionIndex,
+): number {
+  if (record.type === 'upgrade-finalized') return record.metadataVersion
+  let version = versionByRecordType.get(record.type) ?? 0
+  for (const { field, without, version: since } of addedFieldsByRecordType.get(record.type) ?? []) {
+    if ((record as unknown as Record<string, unknown>)[field] !== without) version = Math.max(version, since)
+  }
+  return version
+}
+
+/** Downgrades records so that every node can read them. Throws UNSUPPORTED_VERSION if one has no older format. */
+export function downgradeRecords(
+  records: readonly MetadataRecord[],
+  below: NodesBelowVersion,
+  formats = FORMAT_VERSION_INDEX,
+): readonly MetadataRecord[] {
+  if (records.every((record) => metadataVersionNeeded(record, formats) === 0)) return records
+  return records.map((record) => {
+    const version = versionForTypeAndFields(record, formats)
+    const outdated = version === 0 ? [] : below(version)
+    if (outdated.length > 0) throw unsupportedVersionError(record, outdated)
+    return 'cause' in record ? downgradeCause(record, below, formats) : record
+  })
+}
+
+/** The newest metadata version that may be written without finalizing an upgrade. */
+export function finalizedVersion({ metadataVersion }: Pick<ClusterImage, 'metadataVersion'>): number {
+  return Math.max(metadataVersion, LAST_AUTOMATIC_METADATA_VERSION)
+}
+
+/** Downgrades records so that a rollback stays possible. Throws UNSUPPORTED_VERSION if one has no older format. */
+export function inFinalizedFormats(
+  image: Pick<ClusterImage, 'metadataVersion'>,
+  records: readonly MetadataRecord[],
+  formats = FORMAT_VERSION_INDEX,
+): readonly MetadataRecord[] {
+  if (records.some(({ type }) => type === 'upgrade-finalized')) return records
+  const version = finalizedVersion(image)
+  const tooNew = records.find((record) => versionForTypeAndFields(record, formats) > version)
+  if (tooNew !== undefined) throw notFinalizedError(`This change (${tooNew.type})`)
+  return recordsForVersion(version, records, formats)
+}
+
+/** @param feature the subject of the message */
+export function notFinalizedError(feature: string): VltavaError {
+  return new VltavaError(
+    'UNSUPPORTED_VERSION',
+    `${feature} needs a format that the previous release cannot read. Once every node is upgraded and you need no rollback, ` +
+      'run "vltava cluster finalize".',
+  )
+}
+
+/** Downgrades records for a reader of the given version, omitting record types that it does not know. */
+export function recordsForVersion(
+  version: number,
+  records: readonly MetadataRecord[],
+  formats = FORMAT_VERSION_INDEX,
+): readonly MetadataRecord[] {
+  const below: NodesBelowVersion = (wanted) => (wanted > version ? [0] : [])
+  return records
+    .filter(({ type }) => (formats.versionByRecordType.get(type) ?? 0) <= version)
+    .map((record) => ('cause' in record ? downgradeCause(record, below, formats) : record))
+}
+
+function downgradeCause(
+  record: RecordWithCause,
+  below: NodesBelowVersion,
+  { addedCauseKinds }: FormatVersionIndex,
+): MetadataRecord {
+  let { kind } = record.cause
+  for (let change = addedCauseKinds.get(kind); change !== undefined; change = addedCauseKinds.get(kind)) {
+    if (below(change.version).length === 0) break
+    kind = change.fallbackKind
+  }
+  if (kind === record.cause.kind) return record
+  return { ...record, cause: { ...record.cause, kind } }
+}
+
+export interface QuorumMember {
+  readonly nodeId: NodeId
+  /** The metadata version negotiated on the last connection to the node; null if there has been none. */
+  readonly metadataVersion: number | null
+}
+
+/** Returns no nodes once the log contains that version, since older brokers and quorum members are rejected from then on. */
+export function nodesBelowMetadataVersion(
+  image: ClusterImage,
+  version: number,
+  members: readonly QuorumMember[],
+): readonly NodeId[] {
+  if (version <= image.metadataVersion) return []
+  const known = new Map<NodeId, number>()
+  for (const { brokerId, metadataVersion } of image.brokers.values()) known.set(brokerId, metadataVersion)
+  for (const { nodeId, metadataVersion } of members) {
+    known.set(nodeId, metadataVersion ?? known.get(nodeId) ?? 0)
+  }
+  return [...known]
+    .filter(([, metadataVersion]) => metadataVersion < version)
+    .map(([nodeId]) => nodeId)
+    .toSorted((a, b) => a - b)
+}
+
+export function checkMetadataVersion(
+  image: Pick<ClusterImage, 'metadataVersion'>,
+  node: { readonly nodeId: NodeId; readonly metadataVersion: number },
+): void {
+  const { nodeId, metadataVersion } = node
+  if (metadataVersion >= image.metadataVersion) return
+  throw new VltavaError(
+    'UNSUPPORTED_VERSION',
+    `Node ${nodeId} runs a release that reads metadata up to version ${metadataVersion}; this cluster has written version ` +
+      `${image.metadataVersion}. Start node ${nodeId} with the release of the other nodes.`,
+  )
+}
+
+function unsupportedVersionError({ type }: MetadataRecord, outdated: readonly NodeId[]): VltavaError {
+  const nodes = `${outdated.length === 1 ? 'Node' : 'Nodes'} ${outdated.join(', ')}`
+  return new VltavaError(
+    'UNSUPPORTED_VERSION',
+    `${nodes} cannot read the metadata of this change (${type}): upgrade them first. One that is gone for good holds back no ` +
+      'change once it is no broker of the cluster (vltava broker unregister) and no voter (vltava quorum remove-voter).',
+  )
+}

@@ -1,0 +1,187 @@
+// What a forced recovery keeps and loses, judged by the metadata and the logs of the one node that it starts from.
+import { VltavaError } from '../../../model/errors.ts'
+import {
+  type LeaderEpoch,
+  type NodeId,
+  type Offset,
+  type PartitionIndex,
+  partitionKey,
+  type TopicId,
+  type TopicName,
+  type TopicPartition,
+} from '../../../model/ids.ts'
+import {
+  type ClusterImage,
+  isInIsrOrElr,
+  type PartitionImage,
+  partitionOf,
+  type TopicImage,
+} from '../cluster-image.ts'
+import { topicConfigOf } from '../settings/topic-configs.ts'
+
+/** A log on the disk, after journal replay and crash recovery. */
+export interface LocalLog extends TopicPartition {
+  /** The first offset on the disk. It and the end are null if the log is too corrupt to open. */
+  readonly startOffset: Offset | null
+  readonly endOffset: Offset | null
+  /** -1 without records. */
+  readonly lastLeaderEpoch: LeaderEpoch
+  /** The offsets in known corrupt ranges. */
+  readonly damagedRecords: number
+  /** Whether damage, or a tail that crash recovery cut off, may have cost it acknowledged records. */
+  readonly mayLackLastRecords: boolean
+}
+
+export interface Survivor {
+  readonly nodeId: NodeId
+  /** Includes the entries at the end of its metadata log, of which it cannot know whether they were committed. */
+  readonly image: ClusterImage
+  readonly logs: readonly LocalLog[]
+  /** Other brokers that still have their disks, and that will join the recovered cluster. */
+  readonly keptBrokers: readonly NodeId[]
+}
+
+/**
+ * - `in-sync`, `possibly-behind`: the survivor becomes the only replica. It was, or was not, in sync according to its own metadata.
+ * - `awaits-election`: a kept broker has a replica that may be longer, so the partition is offline until an operator elects.
+ * - `no-replica`: the partition is offline, and keeps its replicas.
+ */
+export type PartitionOutcome = 'in-sync' | 'possibly-behind' | 'awaits-election' | 'no-replica'
+
+export interface PartitionAssessment {
+  readonly partition: PartitionIndex
+  readonly outcome: PartitionOutcome
+  /** Before the recovery. */
+  readonly replicas: readonly NodeId[]
+  /** These three describe the survivor's log; null without one. */
+  readonly startOffset: Offset | null
+  readonly endOffset: Offset | null
+  readonly lastLeaderEpoch: LeaderEpoch | null
+  readonly damagedRecords: number
+  /** The end of the objects that the metadata names; null if the partition has none. */
+  readonly remoteEndOffset: Offset | null
+}
+
+export interface TopicAssessment {
+  readonly name: TopicName
+  readonly topicId: TopicId
+  /** The configs that delete records, as the survivor knows them. null is no limit. */
+  readonly retentionMs: number | null
+  readonly retentionBytes: number | null
+  readonly isCompacted: boolean
+  /** An automatic unclean election would give an offline partition to the first empty replacement, so it is turned off. */
+  readonly disablesUncleanElection: boolean
+  readonly partitions: readonly PartitionAssessment[]
+}
+
+/** A log that the recovered cluster will not serve. It stays on the disk, unless the metadata has the deletion of its topic. */
+export interface UnservedLog extends LocalLog {
+  readonly topic: TopicName | null
+  readonly isTopicDeleted: boolean
+}
+
+export interface Assessment {
+  readonly topics: readonly TopicAssessment[]
+  readonly unservedLogs: readonly UnservedLog[]
+  /** Whether the logs prove that the cluster went on after the end of this metadata. If false, it still may have. */
+  readonly isProvenStale: boolean
+  /** The brokers that stay registered, because they are kept or have replicas of offline partitions. */
+  readonly awaitedBrokers: readonly NodeId[]
+  readonly unregisteredBrokers: readonly NodeId[]
+}
+
+/** @throws VltavaError INVALID_ARGUMENT if a kept broker is unknown */
+export function assessSurvivor(survivor: Survivor): Assessment {
+  const { nodeId, image, logs, keptBrokers } = survivor
+  const others = [...image.brokers.keys()].filter((id) => id !== nodeId).sort((a, b) => a - b)
+  const unknown = keptBrokers.find((id) => !others.includes(id))
+  if (unknown !== undefined)
+    throw new VltavaError(
+      'INVALID_ARGUMENT',
+      `Broker ${unknown} cannot be kept: the other brokers in the metadata of node ${nodeId} are [${others.join(', ')}].`,
+    )
+  // A node that is no broker would never lead the logs that it has left from an earlier role.
+  const isServable = (log: LocalLog): boolean => image.brokers.has(nodeId) && partitionOf(image, log) !== null
+  const byKey = new Map(logs.filter(isServable).map((log) => [partitionKey(log.topicId, log.partition), log]))
+  const topics = [...image.topics.values()].map((topic) =>
+    assessTopic(
+      topic,
+      topic.partitions.map((partition) =>
+        assessPartition(survivor, partition, byKey.get(partitionKey(topic.topicId, partition.partition))),
+      ),
+    ),
+  )
+  const awaited = new Set(keptBrokers)
+  for (const { partitions } of topics)
+    for (const { outcome, replicas } of partitions)
+      if (outcome === 'no-replica') for (const id of replicas) awaited.add(id)
+  const isAhead = (log: LocalLog): boolean =>
+    !image.deletedTopics.has(log.topicId) &&
+    log.lastLeaderEpoch > (partitionOf(image, log)?.leaderEpoch ?? Number.NEGATIVE_INFINITY)
+  return {
+    topics,
+    unservedLogs: logs
+      .filter((log) => !isServable(log))
+      .map((log) => ({
+        ...log,
+        topic: image.topics.get(log.topicId)?.name ?? null,
+        isTopicDeleted: image.deletedTopics.has(log.topicId),
+      })),
+    isProvenStale: logs.some(isAhead),
+    awaitedBrokers: others.filter((id) => awaited.has(id)),
+    unregisteredBrokers: others.filter((id) => !awaited.has(id)),
+  }
+}
+
+export function isLedBySurvivor({ outcome }: Pick<PartitionAssessment, 'outcome'>): boolean {
+  return outcome === 'in-sync' || outcome === 'possibly-behind'
+}
+
+function assessTopic(topic: TopicImage, partitions: readonly PartitionAssessment[]): TopicAssessment {
+  const config = topicConfigOf(topic.configs)
+  return {
+    name: topic.name,
+    topicId: topic.topicId,
+    retentionMs: config.cleanupDeletes ? config.retentionMs : null,
+    retentionBytes: config.cleanupDeletes ? config.retentionBytes : null,
+    isCompacted: config.cleanupCompacts,
+    disablesUncleanElection: config.uncleanLeaderElection && !partitions.every(isLedBySurvivor),
+    partitions,
+  }
+}
+
+function assessPartition(
+  survivor: Survivor,
+  partition: PartitionImage,
+  log: LocalLog | undefined,
+): PartitionAssessment {
+  const range = partition.remoteLog?.range
+  return {
+    partition: partition.partition,
+    outcome: log === undefined ? 'no-replica' : outcomeOf(survivor, partition, log),
+    replicas: partition.replicas,
+    startOffset: log?.startOffset ?? null,
+    endOffset: log?.endOffset ?? null,
+    lastLeaderEpoch: log?.lastLeaderEpoch ?? null,
+    damagedRecords: log?.damagedRecords ?? 0,
+    remoteEndOffset: range === undefined || range.manifest === null ? null : range.endOffset,
+  }
+}
+
+function outcomeOf(
+  { nodeId, keptBrokers }: Survivor,
+  partition: PartitionImage,
+  log: LocalLog,
+): PartitionOutcome {
+  const isEligible = isInIsrOrElr(partition, nodeId)
+  const isEstablished = (partition.reassignment?.original ?? partition.replicas).includes(nodeId)
+  // The log of a move that has copied nothing yet must not replace the partition.
+  const isPlaceholder = log.endOffset === log.startOffset && !isEligible && !isEstablished
+  if (log.endOffset === null || isPlaceholder) return 'no-replica'
+  if (partition.replicas.some((id) => keptBrokers.includes(id))) return 'awaits-election'
+  const isInDoubt =
+    log.mayLackLastRecords ||
+    log.lastLeaderEpoch > partition.leaderEpoch ||
+    partition.droppedTails.some(({ brokerId }) => brokerId === nodeId)
+  return isEligible && !isInDoubt ? 'in-sync' : 'possibly-behind'
+}

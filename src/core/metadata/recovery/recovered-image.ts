@@ -1,0 +1,167 @@
+// The metadata with which a forced recovery starts a new history. The lost nodes may have gone on for a long time, so every counter
+// skips a gap that they cannot have filled. A part of each gap is random, so that two rival recoveries share no number either.
+import type { Random } from '../../../base/random.ts'
+import { VltavaError } from '../../../model/errors.ts'
+import { INT32_MAX } from '../../../model/id-schemas.ts'
+import type { BrokerEpoch, DirectoryId, NodeId } from '../../../model/ids.ts'
+import { PRODUCER_IDS_PER_BLOCK } from '../../../model/limits.ts'
+import { PRODUCER_ID_BASE_MAX } from '../../../model/object-storage/restore-state.ts'
+import type { Recovery } from '../../../model/recovery.ts'
+import {
+  type BrokerImage,
+  type ClusterImage,
+  isCordonedByRecovery,
+  isInIsrOrElr,
+  type PartitionImage,
+  type TopicImage,
+} from '../cluster-image.ts'
+import { recoveredOwnership } from '../object-storage/decide-store-ownership.ts'
+import { partitionsOf } from '../partition-change.ts'
+import { finalizedVersion } from '../readable-records.ts'
+import { withVoteChange } from '../vote-changes.ts'
+import type { Assessment, PartitionOutcome, Survivor, TopicAssessment } from './assess-survivor.ts'
+
+/** Two years of one change a second. Broker epochs and blocks of producer ids are metadata offsets, so they skip it too. */
+export const METADATA_OFFSET_GAP = 2 ** 26
+/** For leader epochs, which are also the epochs of coordinators, and for partition epochs and Raft terms. */
+export const EPOCH_GAP = 2 ** 20
+
+const UNCLEAN_ELECTION_CONFIG = 'unclean.leader.election.enable'
+
+export interface RecoveryInput extends Survivor {
+  readonly recoveryId: string
+  readonly directoryId: DirectoryId
+  /** The directory id under which the survivor votes. */
+  readonly voterDirectoryId: DirectoryId
+  /** The highest Raft term that the survivor has seen. */
+  readonly term: number
+  /** From the data directory. It can be ahead of the metadata log. */
+  readonly lastBrokerEpoch: BrokerEpoch | null
+  readonly wallMs: number
+}
+
+export interface RecoveredState {
+  readonly image: ClusterImage
+  readonly term: number
+}
+
+/** @throws VltavaError INVALID_REQUEST if a counter has no range left */
+export function recoverImage(input: RecoveryInput, assessment: Assessment, random: Random): RecoveredState {
+  const { nodeId, image, recoveryId } = input
+  const skip = (last: number, gap: number): number => last + gap + random.below(gap)
+  const metadataOffset = skip(Math.max(image.metadataOffset, input.lastBrokerEpoch ?? 0), METADATA_OFFSET_GAP)
+  const leaderEpoch = skip(highestEpoch(input), EPOCH_GAP)
+  const term = skip(input.term, EPOCH_GAP)
+  const firstBlock = image.producerIdBase + metadataOffset
+  if (firstBlock > PRODUCER_ID_BASE_MAX || Math.max(leaderEpoch, term) > INT32_MAX - EPOCH_GAP)
+    throw new VltavaError(
+      'INVALID_REQUEST',
+      'This cluster has been recovered so often that no unused producer ids or epochs are left. Restore a backup instead.',
+    )
+  const isCordonedByOperator = (id: NodeId): boolean => {
+    const broker = image.brokers.get(id)!
+    return broker.cordoned && !isCordonedByRecovery(image, broker)
+  }
+  const recovery: Recovery = {
+    recoveryId,
+    atMs: Math.max(0, Math.round(input.wallMs)),
+    metadataOffset,
+    leaderEpoch,
+    firstProducerId: firstBlock * PRODUCER_IDS_PER_BLOCK,
+    cordonedBrokerIds: assessment.awaitedBrokers.filter((id) => !isCordonedByOperator(id)),
+  }
+  const topics = assessment.topics.map((topic) => recoverTopic(input, topic, recovery))
+  const url = image.voters.find((voter) => voter.nodeId === nodeId)?.url ?? null
+  const isUnregistered = (id: NodeId | null): boolean =>
+    id !== null && assessment.unregisteredBrokers.includes(id)
+  // Without an entry, a former voter would count as removed by an operator, and its replacement would get no vote.
+  const voteChanges = [nodeId, ...image.voters.map((voter) => voter.nodeId)].reduce(
+    (changes, id) => withVoteChange(changes, { nodeId: id, change: 'added', formerDirectoryId: null }),
+    image.voteChanges,
+  )
+  const storeOwnership = recoveredOwnership(image, recoveryId)
+  const recovered: ClusterImage = {
+    ...image,
+    metadataOffset,
+    recovery,
+    voteChanges,
+    voters: [{ nodeId, directoryId: input.voterDirectoryId, url }],
+    brokers: new Map(
+      [...image.brokers]
+        .filter(([id]) => !isUnregistered(id))
+        .map(([id, broker]) => [id, recoverBroker(input, broker, recovery)]),
+    ),
+    brokerConfigs: new Map([...image.brokerConfigs].filter(([id]) => !isUnregistered(id))),
+    topics: new Map(topics.map((topic) => [topic.topicId, topic])),
+    // The lost nodes may have completed it. Forgotten, it stays in the store, and its id is not used for other contents.
+    backups: new Map([...image.backups].filter(([, { status }]) => status !== 'running')),
+    ...(storeOwnership && { storeOwnership }),
+    metadataVersion: finalizedVersion(image),
+  }
+  return { image: recovered, term }
+}
+
+function highestEpoch({ image, logs }: Survivor): number {
+  let highest = image.recovery?.leaderEpoch ?? 0
+  for (const { partition } of partitionsOf(image))
+    highest = Math.max(highest, partition.leaderEpoch, partition.partitionEpoch)
+  for (const { lastLeaderEpoch } of logs) highest = Math.max(highest, lastLeaderEpoch)
+  return highest
+}
+
+/** The other brokers are cordoned, or new topics would get replicas on them and could not take writes with acks=all. */
+function recoverBroker(input: RecoveryInput, broker: BrokerImage, recovery: Recovery): BrokerImage {
+  const isSurvivor = broker.brokerId === input.nodeId
+  return {
+    ...broker,
+    directoryId: isSurvivor ? input.directoryId : broker.directoryId,
+    fenced: true,
+    shuttingDown: false,
+    stateOffset: recovery.metadataOffset,
+    cordoned: !isSurvivor,
+    // No older release can join, so a broker that is down must not hold back new metadata.
+    metadataVersion: Math.max(broker.metadataVersion, finalizedVersion(input.image)),
+  }
+}
+
+function recoverTopic(input: RecoveryInput, assessed: TopicAssessment, recovery: Recovery): TopicImage {
+  const topic = input.image.topics.get(assessed.topicId)!
+  const partitions = topic.partitions.map(
+    (partition, i): PartitionImage => ({
+      ...partition,
+      leader: null,
+      isr: [],
+      droppedTails: [],
+      leaderEpoch: recovery.leaderEpoch,
+      partitionEpoch: recovery.leaderEpoch as number,
+      acceptedLoss: { leaderEpoch: recovery.leaderEpoch, rejoined: [] },
+      ...recoverReplicas(input, partition, assessed.partitions[i]!.outcome),
+    }),
+  )
+  if (!assessed.disablesUncleanElection) return { ...topic, partitions }
+  const overrides = new Map(topic.overrides).set(UNCLEAN_ELECTION_CONFIG, 'false')
+  const configs = new Map(topic.configs).set(UNCLEAN_ELECTION_CONFIG, 'false')
+  return { ...topic, overrides, configs, partitions }
+}
+
+/** A stale ISR proves nothing, so no other broker stays eligible. An unclean election compares the logs instead. */
+function recoverReplicas(
+  { nodeId, keptBrokers }: Survivor,
+  partition: PartitionImage,
+  outcome: PartitionOutcome,
+): Pick<PartitionImage, 'replicas' | 'observers' | 'reassignment' | 'elr' | 'lastKnownElr'> {
+  const wasEligible = (id: NodeId): boolean =>
+    isInIsrOrElr(partition, id) || partition.lastKnownElr.includes(id)
+  if (outcome === 'no-replica') {
+    const { replicas, observers, reassignment } = partition
+    return { replicas, observers, reassignment, elr: [], lastKnownElr: replicas.filter(wasEligible) }
+  }
+  const kept = partition.replicas.filter((id) => keptBrokers.includes(id))
+  const replicas = [nodeId, ...kept]
+  const observers = partition.observers.filter((id) => kept.includes(id))
+  const eligible =
+    outcome === 'awaits-election'
+      ? { elr: [], lastKnownElr: replicas.filter(wasEligible) }
+      : { elr: [nodeId], lastKnownElr: [] }
+  return { replicas, observers, reassignment: null, ...eligible }
+}

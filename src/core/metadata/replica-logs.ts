@@ -1,0 +1,130 @@
+// Compares the logs that the replicas of a leaderless partition have reported (ADR 67).
+import {
+  type BrokerEpoch,
+  type IncarnationId,
+  type LeaderEpoch,
+  type NodeId,
+  type Offset,
+  type PartitionKey,
+  partitionKey,
+} from '../../model/ids.ts'
+import type { LogReport, ReplicaOutcome } from '../../model/unclean-election.ts'
+import { type ClusterImage, isBrokerActive, type PartitionImage } from './cluster-image.ts'
+import type { TopicAndPartitionImage } from './partition-change.ts'
+
+export interface BrokerLogReports {
+  readonly brokerEpoch: BrokerEpoch
+  /** Whether the broker's release lacks the request. */
+  readonly isTooOld: boolean
+  /** `log` is null if it is too corrupt to open. */
+  readonly logs: ReadonlyMap<
+    PartitionKey,
+    { readonly leaderEpoch: LeaderEpoch; readonly log: LogReport | null }
+  >
+}
+
+export interface LogSurvey {
+  readonly reports: ReadonlyMap<NodeId, BrokerLogReports>
+  /** Whether the controller is in contact with a broker process, fenced or not. */
+  readonly isRunning: (incarnationId: IncarnationId) => boolean
+}
+
+export interface ReplicaLog extends Pick<ReplicaOutcome, 'brokerId' | 'state' | 'isObserver'> {
+  /** null unless the state is `reported`. */
+  readonly log: LogReport | null
+}
+
+export type ReportedLog = ReplicaLog & { readonly log: LogReport }
+
+/**
+ * What is known of each replica, in replica order. A log cannot grow while its partition has no leader, and only a restart can
+ * shorten it. So a report counts as long as both the leader epoch and the broker epoch are unchanged.
+ */
+export function replicaLogs(
+  image: ClusterImage,
+  { topic, partition }: TopicAndPartitionImage,
+  { reports, isRunning }: LogSurvey,
+): readonly ReplicaLog[] {
+  const key = partitionKey(topic.topicId, partition.partition)
+  return partition.replicas.map((brokerId): ReplicaLog => {
+    const unknown = { brokerId, isObserver: partition.observers.includes(brokerId), log: null }
+    const broker = image.brokers.get(brokerId)
+    if (broker === undefined || broker.shuttingDown) return { ...unknown, state: 'down' }
+    if (!isBrokerActive(broker))
+      return { ...unknown, state: isRunning(broker.incarnationId) ? 'starting' : 'down' }
+    const response = reports.get(brokerId)
+    if (response?.brokerEpoch !== broker.brokerEpoch) return { ...unknown, state: 'silent' }
+    if (response.isTooOld) return { ...unknown, state: 'too-old' }
+    const report = response.logs.get(key)
+    if (report?.leaderEpoch !== partition.leaderEpoch) return { ...unknown, state: 'silent' }
+    return { ...unknown, state: report.log === null ? 'unreadable' : 'reported', log: report.log }
+  })
+}
+
+export function isReported(replica: ReplicaLog): replica is ReportedLog {
+  return replica.log !== null
+}
+
+/** Whether the broker can be elected, although its log may be unknown. */
+export function canLead({ state }: ReplicaLog): boolean {
+  return state === 'reported' || state === 'silent' || state === 'too-old'
+}
+
+/** -1 for an empty log. */
+export function lastEpochOf({ epochs, logStartOffset, logEndOffset }: LogReport): LeaderEpoch {
+  return logEndOffset > logStartOffset ? (epochs.at(-1)?.epoch ?? -1) : -1
+}
+
+/** Positive if `a` is more recent: by last leader epoch, then by length. The objects of a tiered log outrank both (OBJ-05). */
+export function compareLogs(a: LogReport, b: LogReport): number {
+  return (
+    Number(b.isBehindObjects) - Number(a.isBehindObjects) ||
+    lastEpochOf(a) - lastEpochOf(b) ||
+    a.logEndOffset - b.logEndOffset
+  )
+}
+
+/** Among equal logs it prefers the least damaged, then a voter, then the first. */
+export function mostRecentLog(replicas: readonly ReportedLog[]): ReportedLog | undefined {
+  return replicas.toSorted(
+    (a, b) =>
+      compareLogs(b.log, a.log) ||
+      a.log.damagedRecords - b.log.damagedRecords ||
+      Number(a.isObserver) - Number(b.isObserver),
+  )[0]
+}
+
+/** An upper bound of the offsets at the end of a replica's log that neither the leader nor the object store has. */
+export function recordsLost(
+  replica: LogReport,
+  leader: LogReport,
+  { remoteLog }: Pick<PartitionImage, 'remoteLog'>,
+): number {
+  const keptBelow = Math.max(
+    replica.logStartOffset,
+    remoteLog?.range.endOffset ?? 0,
+    leader.isBehindObjects ? 0 : commonEndOffset(replica, leader),
+  )
+  return Math.max(0, replica.logEndOffset - keptBelow)
+}
+
+/** The offset below which the leader has, or has deleted, every record of the replica. */
+function commonEndOffset(replica: LogReport, leader: LogReport): Offset {
+  const common = replica.epochs.findLast(({ epoch }) => leader.epochs.some((entry) => entry.epoch === epoch))
+  if (common !== undefined)
+    return Math.min(endOfEpoch(replica, common.epoch), endOfEpoch(leader, common.epoch))
+  // The leader's log start is a deletion in the replica's history only if the leader's log came later.
+  return lastEpochOf(replica) < (leader.epochs[0]?.epoch ?? -1) ? leader.logStartOffset : 0
+}
+
+function endOfEpoch({ epochs, logEndOffset }: LogReport, epoch: LeaderEpoch): Offset {
+  return epochs.find((entry) => entry.epoch > epoch)?.startOffset ?? logEndOffset
+}
+
+/** For the cause of an election, which `vltava explain` shows. */
+export function describeLogEnds(
+  replicas: readonly Pick<ReplicaOutcome, 'brokerId' | 'state' | 'logEndOffset'>[],
+): string {
+  const ends = replicas.map(({ brokerId, state, logEndOffset }) => `${brokerId}: ${logEndOffset ?? state}`)
+  return `log ends ${ends.join(', ')}`
+}

@@ -1,0 +1,94 @@
+// How many replicas a topic should have, and how many it has (ADR 66). Observers are never counted.
+import { OFFSETS_TOPIC } from '../../model/group-names.ts'
+import { BATCH_ABSOLUTE_MAX_BYTES } from '../../model/limits.ts'
+import { hasWorkerTopicPrefix, isCoordinatorTopic, TRANSACTIONS_TOPIC } from '../../model/topic-name.ts'
+import type { InternalTopicFactors } from '../../model/topic-replication.ts'
+import {
+  type ClusterImage,
+  mayTakeReplicas,
+  nonObserverReplicas,
+  type PartitionImage,
+  type TopicImage,
+} from './cluster-image.ts'
+import { REPLICATION_FACTOR_DEFAULT } from './settings/topic-default-settings.ts'
+import { defaultReplicationFactor, topicDefaultsOf } from './settings/topic-defaults.ts'
+
+/** Where the configurations of brokers differ, the safest wins. Without any, nothing grows. */
+export function highestInternalFactors(reports: readonly InternalTopicFactors[]): InternalTopicFactors {
+  const highest = (field: keyof InternalTopicFactors): number =>
+    Math.max(1, ...reports.map((report) => report[field] || REPLICATION_FACTOR_DEFAULT))
+  return { offsets: highest('offsets'), transactions: highest('transactions'), timers: highest('timers') }
+}
+
+/** The replication factor that the cluster's settings give a topic if there are enough brokers. */
+export function configuredReplicationFactor(
+  image: ClusterImage,
+  name: string,
+  internalFactors: InternalTopicFactors,
+): number {
+  if (!isCoordinatorTopic(name))
+    return defaultReplicationFactor(topicDefaultsOf(image)) ?? REPLICATION_FACTOR_DEFAULT
+  const { offsets, transactions, timers } = internalFactors
+  const factor = name === OFFSETS_TOPIC ? offsets : name === TRANSACTIONS_TOPIC ? transactions : timers
+  return factor === 0 ? REPLICATION_FACTOR_DEFAULT : factor
+}
+
+/**
+ * The fewest replicas that a topic should have if there are enough brokers. A default above 3 does not count for existing topics:
+ * it fails a creation on too few brokers, so a topic with 3 is older than that default, and does not owe its size to a small cluster.
+ */
+export function expectedReplicationFactor(
+  image: ClusterImage,
+  { name, replication }: TopicImage,
+  internalFactors: InternalTopicFactors,
+): number {
+  const requested = replication?.requested ?? null
+  if (requested !== null) return requested
+  const configured = configuredReplicationFactor(image, name, internalFactors)
+  return isCoordinatorTopic(name) ? configured : Math.min(configured, REPLICATION_FACTOR_DEFAULT)
+}
+
+/**
+ * Whether the product created the topic, so that nobody is there to give it more replicas. The config tells the dead-letter and retry
+ * topics of workers, of any release, from a user's topics with such names.
+ */
+export function growsAutomatically({ name, overrides }: TopicImage): boolean {
+  return (
+    isCoordinatorTopic(name) ||
+    (hasWorkerTopicPrefix(name) && overrides.get('max.message.bytes') === String(BATCH_ABSOLUTE_MAX_BYTES))
+  )
+}
+
+/** The replication factor of a partition once its reassignment, if any, has ended. */
+export function settledReplicationFactor({ reassignment, replicas, observers }: PartitionImage): number {
+  return nonObserverReplicas({ replicas: reassignment?.target ?? replicas, observers }).length
+}
+
+/** The replicas on which a partition can count both now and after its reassignment, if any. */
+export function assuredReplicationFactor(partition: PartitionImage): number {
+  const { reassignment, observers } = partition
+  const settled = settledReplicationFactor(partition)
+  if (reassignment === null) return settled
+  return Math.min(settled, nonObserverReplicas({ replicas: reassignment.original, observers }).length)
+}
+
+/** The highest replication factor that a partition can get from the brokers that may take replicas, also those that are down. */
+export function reachableReplicationFactor(image: ClusterImage, partition: PartitionImage): number {
+  let factor = partition.replicas.length - partition.observers.length
+  for (const broker of image.brokers.values())
+    if (mayTakeReplicas(broker) && !partition.replicas.includes(broker.brokerId)) factor++
+  return factor
+}
+
+/** Whether the partition is being reassigned, and only gains replicas. */
+export function isOnlyGrowing({ reassignment }: PartitionImage): boolean {
+  if (reassignment === null) return false
+  const { original, target } = reassignment
+  return target.length > original.length && original.every((brokerId, i) => target[i] === brokerId)
+}
+
+/** The min.insync.replicas that somebody has set, on the topic or for the cluster; null if the built-in default applies. */
+export function explicitMinIsr({ configs }: TopicImage): number | null {
+  const value = configs.get('min.insync.replicas')
+  return value === undefined ? null : Number(value)
+}

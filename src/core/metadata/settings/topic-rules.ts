@@ -1,0 +1,173 @@
+// Every rule about combinations and changes of topic configs. The controller, restores and `vltava apply` all ask `checkTopicChange`,
+// so a new rule is one entry of RULES.
+import { operand } from '../../../base/printable.ts'
+import { OFFSETS_TOPIC } from '../../../model/group-names.ts'
+import { hasKeyIndex, KEY_INDEX, KEY_INDEX_COMPACTION_LAG_MIN_MS } from '../../../model/keys.ts'
+import type { FeatureGate } from '../../../model/metadata-format-changes.ts'
+import type { RemoteLog } from '../../../model/object-storage/remote-log.ts'
+import { WAIT_FOR_QUEUES, waitsForQueues } from '../../../model/queues/queue-retention.ts'
+import { isCoordinatorTopic, TIMERS_TOPIC } from '../../../model/topic-name.ts'
+import { RETENTION_CONFIGS } from './indexed-defaults.ts'
+import { COMPACTION_LAG } from './key-index-rules.ts'
+import { gateOfConfig } from './older-topic-configs.ts'
+import { type ConfigMap, isTiered, localRetentionOf, topicConfigOf } from './topic-configs.ts'
+
+export interface TopicConfigs {
+  readonly overrides: ConfigMap
+  /** The overrides, laid over the cluster's defaults. */
+  readonly configs: ConfigMap
+}
+
+/** A caller leaves out the optional facts that it does not know. The rules about them then pass. */
+export interface ProposedTopic {
+  readonly name: string
+  /** Null for a new topic. A restored topic has had its configs before. */
+  readonly before: TopicConfigs | null
+  readonly after: TopicConfigs
+  readonly partitions?: readonly { readonly remoteLog?: RemoteLog | undefined }[]
+  readonly hasObjectStore?: boolean | undefined
+}
+
+export interface NeededGate {
+  readonly gate: FeatureGate
+  /** What needs the gate, as the subject of an error message. */
+  readonly feature: string
+}
+
+export interface TopicVerdict {
+  readonly refusals: readonly string[]
+  readonly gates: readonly NeededGate[]
+}
+
+/** Returns the refusal, with its remedy, or false. */
+type TopicRule = (topic: ProposedTopic) => string | false
+
+const RULES: readonly TopicRule[] = [
+  coordinatorTopicRule,
+  (topic) =>
+    turnsOff(topic, hasKeyIndex) &&
+    `Topic ${topic.name} has ${KEY_INDEX}=true, which is fixed once it is on. Keep that value, or create another topic and copy the records to it.`,
+  (topic) =>
+    addsKeyIndex(topic) &&
+    (isTiered(topic.before!.configs) || hasObjects(topic, () => true)) &&
+    `Topic ${topic.name} cannot get a key index while it is tiered or has records in the object store. Copy it to a new indexed topic, or download a restored one first: vltava topic download ${operand(topic.name)}`,
+  (topic) =>
+    addsKeyIndex(topic) &&
+    RETENTION_CONFIGS.some((name) => topic.before!.overrides.has(name) && !topic.after.overrides.has(name)) &&
+    `The cluster's default retention could delete records of topic ${topic.name} while its keys are checked. Keep its retention configs until it has the key index.`,
+  (topic) =>
+    addsKeyIndex(topic) &&
+    (topic.name.startsWith('dlq.') ||
+      topic.after.configs.get('errors.deadletterqueue.group.enable') === 'true') &&
+    topic.partitions !== undefined &&
+    topic.partitions.length > 1 &&
+    `Topic ${topic.name} has several partitions and takes dead letters, which a queue does not partition by key. Leave ${KEY_INDEX} off.`,
+  ({ name, after: { configs } }) =>
+    hasKeyIndex(configs) &&
+    isTiered(configs) &&
+    `Topic ${name} cannot both have a key index and be tiered, because the index needs the whole log on disk. Leave remote.storage.enable off.`,
+  ({ name, after: { overrides } }) =>
+    hasKeyIndex(overrides) &&
+    Number(overrides.get(COMPACTION_LAG)) < KEY_INDEX_COMPACTION_LAG_MIN_MS &&
+    `Topic ${name} has a key index, so ${COMPACTION_LAG} must be at least ${KEY_INDEX_COMPACTION_LAG_MIN_MS}, got ${overrides.get(COMPACTION_LAG)}: a retried append must still find its original. Raise it, or leave it unset.`,
+  ({ name, after }) =>
+    waitsForQueues(after.configs) &&
+    isCompacted(after) &&
+    `Topic ${name} cannot both wait for queues and be compacted, because compaction deletes unfinished jobs. Set cleanup.policy=delete or ${WAIT_FOR_QUEUES}=false on it.`,
+  ({ name, after }) =>
+    isTiered(after.configs) &&
+    isCoordinatorTopic(name) &&
+    `${name} is an internal topic, which cannot be tiered.`,
+  (topic) =>
+    turnsOn(topic, isTiered) &&
+    topic.hasObjectStore === false &&
+    'remote.storage.enable=true needs an object store, and the cluster has none. Set remote.storage.url on every broker.',
+  // Compaction would remove a tombstone from the disk while an object still has the deleted value (OBJ-18).
+  ({ name, after }) =>
+    isTiered(after.configs) &&
+    isCompacted(after) &&
+    `Topic ${name} cannot be both tiered and compacted. Set cleanup.policy=delete or remote.storage.enable=false on it.`,
+  (topic) =>
+    isCompacted(topic.after) &&
+    !turnsOff(topic, isTiered) &&
+    hasObjects(topic, ({ source }) => !source?.download) &&
+    `Topic ${topic.name} cannot be compacted while its restored records are in the object store. Download them first: vltava topic download ${operand(topic.name)}`,
+  localRetentionRule('retention.ms', 'retentionMs'),
+  localRetentionRule('retention.bytes', 'retentionBytes'),
+  (topic) =>
+    turnsOff(topic, isTiered) &&
+    topic.after.configs.get('remote.log.delete.on.disable') !== 'true' &&
+    `Turning tiering off deletes the records of topic ${topic.name} that are only in the object store. Set remote.log.delete.on.disable=true to confirm that, or pause the uploads with remote.log.copy.disable=true.`,
+  (topic) =>
+    turnsOff(topic, isTiered) &&
+    hasObjects(topic, ({ source }) => source !== null) &&
+    `Topic ${topic.name} is being restored. Turn tiering off after the restore.`,
+]
+
+export function checkTopicChange(topic: ProposedTopic): TopicVerdict {
+  return {
+    refusals: RULES.map((rule) => rule(topic)).filter((refusal) => refusal !== false),
+    gates: [...neededGates(topic)],
+  }
+}
+
+function* neededGates(topic: ProposedTopic): Iterable<NeededGate> {
+  for (const [name, value] of topic.after.overrides) {
+    const gate = gateOfConfig(name, value)
+    if (gate !== null) yield { gate, feature: `${name}=${value}` }
+  }
+  // Releases up to 0.2.0 can neither use nor delete such a topic.
+  if (topic.before === null && /^(__|-)/.test(topic.name))
+    yield { gate: 'kafka-topics-enabled', feature: `The topic name ${JSON.stringify(topic.name)}` }
+}
+
+/** These configs could delete a coordinator's state, reject its batches, or remove tombstones while it loads the partition. */
+function coordinatorTopicRule({ name, before, after }: ProposedTopic): string | false {
+  if (before === null || !isCoordinatorTopic(name)) return false
+  const fixed = ['cleanup.policy', 'max.message.bytes', 'delete.retention.ms', KEY_INDEX]
+  // A lost decision would leave a transaction committed in some partitions and aborted in others.
+  if (name !== OFFSETS_TOPIC) fixed.push('unclean.leader.election.enable')
+  // Stamped with the broker's time, timers would seem to confirm a wrong clock.
+  if (name === TIMERS_TOPIC) fixed.push('message.timestamp.type')
+  const contents = name === OFFSETS_TOPIC ? 'groups' : name === TIMERS_TOPIC ? 'timers' : 'transactions'
+  const changed = fixed.find((config) => before.overrides.get(config) !== after.overrides.get(config))
+  return changed !== undefined && `${changed} of ${name} cannot be changed: ${contents} depend on it.`
+}
+
+/** Checks only a pair that the topic changes. A new default can break the rule, which is harmless and must not block other changes. */
+function localRetentionRule(config: string, limit: 'retentionMs' | 'retentionBytes'): TopicRule {
+  return (topic) => {
+    const { before, after } = topic
+    if (!isTiered(after.configs)) return false
+    const isChanged = (name: string): boolean =>
+      before?.overrides.get(name) !== after.overrides.get(name) &&
+      before?.configs.get(name) !== after.configs.get(name)
+    const total = topicConfigOf(after.configs)[limit]
+    const local = localRetentionOf(after.configs)[limit]
+    return (
+      (turnsOn(topic, isTiered) || [config, `local.${config}`].some(isChanged)) &&
+      (local ?? Infinity) > (total ?? Infinity) &&
+      `local.${config} (${local ?? 'no limit'}) must not exceed ${config} (${total}), which limits the whole log.`
+    )
+  }
+}
+
+function turnsOn({ before, after }: ProposedTopic, isOn: (configs: ConfigMap) => boolean): boolean {
+  return isOn(after.configs) && (before === null || !isOn(before.configs))
+}
+
+function addsKeyIndex(topic: ProposedTopic): boolean {
+  return topic.before !== null && turnsOn(topic, hasKeyIndex)
+}
+
+function turnsOff({ before, after }: ProposedTopic, isOn: (configs: ConfigMap) => boolean): boolean {
+  return before !== null && isOn(before.configs) && !isOn(after.configs)
+}
+
+function isCompacted({ configs }: TopicConfigs): boolean {
+  return topicConfigOf(configs).cleanupCompacts
+}
+
+function hasObjects({ partitions = [] }: ProposedTopic, matches: (remoteLog: RemoteLog) => boolean): boolean {
+  return partitions.some(({ remoteLog }) => remoteLog?.range.manifest && matches(remoteLog))
+}

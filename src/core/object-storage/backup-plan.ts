@@ -1,0 +1,122 @@
+// Decides what a leader uploads next for a backup, and whether its log still has what it had at the cut.
+
+import type { Offset } from '../../model/ids.ts'
+import type { PartitionCut, StablePrefix } from '../../model/object-storage/backup-partition.ts'
+import type { OffsetRange } from '../../model/object-storage/offset-ranges.ts'
+import { emptyRange, type RemoteRange } from '../../model/object-storage/remote-log.ts'
+import type { ReadonlyEpochHistory } from '../log/epoch-history.ts'
+
+/** The log of a leader that knows its high watermark. It need not be the leader that noted the cut. */
+export interface BackupLogView {
+  readonly logStartOffset: Offset
+  readonly highWatermark: Offset
+  readonly epochs: Pick<ReadonlyEpochHistory, 'epochAt'>
+  readonly compactedBelow: Offset
+  readonly removedBelow: Offset
+  /** Default 0. */
+  readonly erasedBelow?: Offset
+}
+
+export type BackupStepPlan =
+  /** `extend`: upload towards the cut's last stable offset. `finish`: upload the rest, if there is any. */
+  | { readonly action: 'extend' | 'finish'; readonly prefix: StablePrefix }
+  | { readonly action: 'cut-again'; readonly prefix: StablePrefix | null; readonly reason: string }
+
+/**
+ * Keeps damaged objects out of a cut. A log has no holes, so the backup starts after the last offset that the leader can read
+ * neither from the store nor from its disk. It shares the tiered objects only if all from there on are intact.
+ * @param damaged sorted
+ */
+export function avoidDamage(
+  { logStartOffset, tiered }: Pick<PartitionCut, 'logStartOffset' | 'tiered'>,
+  damaged: readonly OffsetRange[],
+  localStartOffset: Offset,
+): Pick<PartitionCut, 'logStartOffset' | 'tiered' | 'omitted'> {
+  const unreadable = damaged.findLast(({ startOffset }) => startOffset < localStartOffset)
+  const endOffset = Math.max(logStartOffset, Math.min(unreadable?.endOffset ?? 0, localStartOffset))
+  return {
+    logStartOffset: endOffset,
+    tiered: (damaged.at(-1)?.endOffset ?? 0) > endOffset ? null : tiered,
+    ...(endOffset > logStartOffset && { omitted: { startOffset: logStartOffset, endOffset } }),
+  }
+}
+
+/** @param uploaded from an earlier step or an earlier backup */
+export function planBackupStep(
+  cut: PartitionCut,
+  uploaded: StablePrefix | null,
+  log: BackupLogView,
+): BackupStepPlan {
+  const prefix = choosePrefix(cut, uploaded, log)
+  const { startOffset, endOffset } = prefix.range
+  if (endOffset < cut.highWatermark) {
+    const reason = rewriteSinceCut(cut, log)
+    if (reason !== null) return { action: 'cut-again', prefix: uploaded, reason }
+  }
+  // The upload goes on even if the first records are gone. The next cut then needs only the newest ones, and outruns retention.
+  if (endOffset < cut.lastStableOffset) return { action: 'extend', prefix }
+  if (startOffset > cut.logStartOffset)
+    return { action: 'cut-again', prefix, reason: 'records were deleted before they were uploaded' }
+  return { action: 'finish', prefix }
+}
+
+/** Why batches that are read now may differ from those at the cut; null if they do not. Check it after a read too. */
+export function rewriteSinceCut(cut: PartitionCut, log: BackupLogView): string | null {
+  if (log.logStartOffset < cut.highWatermark && !hasRecordsOf(cut, log))
+    return 'an unclean election removed records'
+  if (log.compactedBelow > Math.max(cut.lastStableOffset, cut.compactedBelow))
+    return 'it was compacted beyond the cut'
+  return null
+}
+
+function choosePrefix(cut: PartitionCut, uploaded: StablePrefix | null, log: BackupLogView): StablePrefix {
+  const { highWatermark, lastEpoch, tiered } = cut
+  const firstReadable = Math.min(Math.max(cut.logStartOffset, log.logStartOffset), highWatermark)
+  const { erasedBelow = 0 } = log
+  const leavesNoGap = ({ endOffset }: RemoteRange): boolean =>
+    endOffset > cut.logStartOffset && endOffset >= firstReadable
+  if (uploaded !== null && leavesNoGap(uploaded.range) && isReusable(uploaded, cut, log))
+    return {
+      ...uploaded,
+      highWatermark,
+      lastEpoch,
+      ...(uploaded.erasedBelow !== undefined && { erasedBelow }),
+    }
+  const range = tiered !== null && leavesNoGap(tiered) ? tiered : emptyRange(firstReadable)
+  const { compactedBelow, removedBelow } = log
+  return {
+    range,
+    highWatermark,
+    lastEpoch,
+    tieredBelow: tiered?.endOffset ?? 0,
+    compactedBelow,
+    removedBelow,
+    ...(erasedBelow > 0 && { erasedBelow }),
+    ...(tiered?.manifest && { tieredManifest: tiered.manifest }),
+  }
+}
+
+function isReusable(prefix: StablePrefix, cut: PartitionCut, log: BackupLogView): boolean {
+  const isOfThisCut = prefix.highWatermark === cut.highWatermark && prefix.lastEpoch === cut.lastEpoch
+  // A broker of release 0.3.0 that runs the backup drops the root between two steps, and each would then start over.
+  const hasSameRoot =
+    prefix.tieredManifest === undefined ? isOfThisCut : prefix.tieredManifest === cut.tiered?.manifest
+  return (
+    (isOfThisCut || (prefix.highWatermark < cut.highWatermark && hasRecordsOf(prefix, log))) &&
+    // Newer tiered objects take the place of the backup's own, or the history would be stored twice. They also take the
+    // place of older ones, which may have been replaced or left out of the cut because they are damaged.
+    prefix.tieredBelow === (cut.tiered?.endOffset ?? 0) &&
+    (cut.tiered === null || hasSameRoot) &&
+    // After a compaction the log is uploaded anew, or the backups would keep every value that a key ever had.
+    log.compactedBelow <= prefix.compactedBelow &&
+    // That offset rises before the records go, and followers copy it, so it cannot tell whether an erasure was finished.
+    (log.erasedBelow ?? 0) <= (prefix.erasedBelow ?? 0) &&
+    // The prefix must have no value whose tombstone is missing from the rest.
+    log.removedBelow <= Math.max(prefix.removedBelow, prefix.range.endOffset)
+  )
+}
+
+/** Two logs with the same leader epoch at an offset are the same up to it. */
+function hasRecordsOf(end: Pick<PartitionCut, 'highWatermark' | 'lastEpoch'>, log: BackupLogView): boolean {
+  return end.highWatermark <= log.highWatermark && log.epochs.epochAt(end.highWatermark - 1) === end.lastEpoch
+}

@@ -1,0 +1,45 @@
+// When the background check of the store runs, and which data objects it reads in full.
+import type { StoreCheckState } from '../../model/object-storage/store-check.ts'
+
+const HOUR_MS = 3_600_000
+/** However short the interval is, a pass may read for this long. */
+const READ_TIME_MIN_MS = 10 * 60_000
+
+/**
+ * @param uptimeMs the first pass of a cluster has no earlier one to count from
+ * @returns 0 if a pass is due; Infinity without an interval
+ */
+export function msUntilCheck(
+  { requestedAt, lastPass }: StoreCheckState,
+  intervalMs: number,
+  { wallMs, uptimeMs }: { readonly wallMs: number; readonly uptimeMs: number },
+): number {
+  if (requestedAt > (lastPass?.metadataOffset ?? 0)) return 0
+  if (lastPass?.problem)
+    return msLeft(Math.min(intervalMs || HOUR_MS, HOUR_MS), wallMs - lastPass.finishedAtMs)
+  if (intervalMs === 0) return Number.POSITIVE_INFINITY
+  if (lastPass === null) return msLeft(Math.min(intervalMs, HOUR_MS), uptimeMs)
+  return msLeft(intervalMs, wallMs - lastPass.finishedAtMs)
+}
+
+/** An end far in the future comes from a wrong clock, and must not suspend the checks. */
+function msLeft(pauseMs: number, elapsedMs: number): number {
+  return Math.abs(elapsedMs) >= pauseMs ? 0 : Math.ceil(pauseMs - elapsedMs)
+}
+
+/**
+ * Over how many passes the reading of all records is spread, so that a large store does not delay the search for missing objects.
+ * It is a power of two, and so rarely changes as the store grows.
+ */
+export function readingRounds(
+  storedBytes: number,
+  { intervalMs, bytesPerSecond }: { readonly intervalMs: number; readonly bytesPerSecond: number },
+): number {
+  const bytesPerPass = (Math.max(intervalMs / 4, READ_TIME_MIN_MS) / 1_000) * bytesPerSecond
+  return 2 ** Math.max(0, Math.ceil(Math.log2(storedBytes / bytesPerPass)))
+}
+
+/** The name of a data object ends in random digits. */
+export function isReadInPass(name: string, sequence: number, rounds: number): boolean {
+  return Number.parseInt(name.slice(-12, -4), 16) % rounds === sequence % rounds
+}

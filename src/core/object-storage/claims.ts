@@ -1,0 +1,81 @@
+// Decides from the claims in the store, and from where the brokers run, whether a cluster owns its prefix (ADR 70).
+import type { ClusterId, NodeId } from '../../model/ids.ts'
+import type { BrokerSite, ClaimKind, StoreOwnership } from '../../model/object-storage/store-ownership.ts'
+
+export interface Claim {
+  readonly generation: number
+  readonly isFirm: boolean
+  readonly token: string
+}
+
+/** Best first: `restarted` in place, `moved` with its directory, `replaced` files in the same place, or a `copy`. */
+const SITE_MATCHES = ['restarted', 'moved', 'replaced', 'copy'] as const
+
+export type SiteMatch = (typeof SITE_MATCHES)[number]
+
+export type ClaimPlan =
+  | { readonly refusal: 'outbid' | 'copy' }
+  | { readonly refusal: null; readonly kind: ClaimKind; readonly keepsUnknown: boolean }
+
+const CLAIM_PATTERN = /^(\d{15})-(firm|tentative)-([\w-]{1,40})$/
+
+export function claimsDirectory(clusterId: ClusterId): string {
+  return `${clusterId}/owner/`
+}
+
+export function claimName({ generation, isFirm, token }: Claim): string {
+  return `${String(generation).padStart(15, '0')}-${isFirm ? 'firm' : 'tentative'}-${token}`
+}
+
+/** null for a name that Vltava does not write. */
+export function parseClaimName(name: string): Claim | null {
+  const match = CLAIM_PATTERN.exec(name)
+  return match && { generation: Number(match[1]), isFirm: match[2] === 'firm', token: match[3]! }
+}
+
+/**
+ * The claims of other clusters that count. One of the confirmed generation or below does not: it was outbid, or it was written
+ * after this cluster's listing, so that its writer has seen this cluster's claim.
+ */
+export function rivalClaims(claims: readonly Claim[], { generation, pending }: StoreOwnership): Claim[] {
+  const ownTokens = new Set(pending.map(({ token }) => token))
+  return claims.filter((claim) => claim.generation > generation && !ownTokens.has(claim.token))
+}
+
+/** The best match of any broker with the site of its last claim. One broker that stayed vouches for all that were replaced. */
+export function matchSites({ sites }: StoreOwnership, now: ReadonlyMap<NodeId, BrokerSite>): SiteMatch {
+  const matches = new Set(
+    sites.flatMap(({ brokerId, site }) => (now.has(brokerId) ? matchSite(site, now.get(brokerId)!) : [])),
+  )
+  return SITE_MATCHES.find((match) => matches.has(match)) ?? 'copy'
+}
+
+function matchSite(before: BrokerSite, now: BrokerSite): SiteMatch {
+  // Inodes are reused, and some network file systems renumber them, so the creation time is better where there is one.
+  const field = before.createdAt !== '' && now.createdAt !== '' ? 'createdAt' : 'inode'
+  const isSameLocation = before.location === now.location
+  if (before[field] !== now[field]) return isSameLocation ? 'replaced' : 'copy'
+  return isSameLocation && before.bootId === now.bootId ? 'restarted' : 'moved'
+}
+
+export interface ClaimFacts {
+  readonly ownership: StoreOwnership
+  readonly rivals: readonly Claim[]
+  readonly match: SiteMatch
+  /** Whether this broker has been the owner for the whole wait since `ownership.waitingSince`. */
+  readonly hasWaited: boolean
+}
+
+/** Which claim the cluster may make now. */
+export function planClaim({ ownership, rivals, match, hasWaited }: ClaimFacts): ClaimPlan {
+  const isSettled = match === 'restarted' && ownership.waitingSince === null
+  // A cluster that has never claimed has no better right than the one that was first.
+  const mayOutbid = isSettled && ownership.generation > 0 && !rivals.some(({ isFirm }) => isFirm)
+  if (rivals.length > 0 && !mayOutbid) return { refusal: 'outbid' }
+  if (match === 'copy') return { refusal: 'copy' }
+  return {
+    refusal: null,
+    kind: isSettled || hasWaited ? 'firm' : 'tentative',
+    keepsUnknown: match === 'replaced',
+  }
+}

@@ -1,0 +1,66 @@
+// Decides which objects of a partition are garbage: nothing refers to them, and nothing ever can. Garbage stays garbage, so a
+// deletion is safe however late it lands, and so are two collectors at once (OBJ-11).
+import type { LeaderEpoch, Offset } from '../../model/ids.ts'
+import type { RemoteLog } from '../../model/object-storage/remote-log.ts'
+import type { ManifestEntry } from './manifest.ts'
+import { indexNameOf, parseObjectName, type WriterTag } from './object-names.ts'
+
+/** A partition in metadata that is newer than the listing, and in which no backup is running. */
+export type ObjectOwner =
+  | { readonly leaderEpoch: LeaderEpoch; readonly remoteLog?: RemoteLog | undefined }
+  | 'deleted'
+
+function mayStillBeCommitted({ leaderEpoch, version }: WriterTag, owner: ObjectOwner): boolean {
+  if (owner === 'deleted') return false
+  // A restore copies objects under the names of another cluster, which prove nothing here.
+  if (owner.remoteLog?.source) return true
+  if (version === 'backup') return false
+  return leaderEpoch >= owner.leaderEpoch && version > (owner.remoteLog?.version ?? 0)
+}
+
+/** Starts with the listed names that no commit can introduce any more, and loses those that a range refers to. */
+export class GarbageCandidates {
+  readonly #names = new Set<string>()
+  readonly #visitedManifests = new Set<string>()
+  #lowestOffset: Offset = Number.POSITIVE_INFINITY
+  #highestOffset: Offset = -1
+
+  constructor(listed: readonly string[], owner: ObjectOwner) {
+    for (const name of listed) {
+      const parsed = parseObjectName(name)
+      if (parsed === null || mayStillBeCommitted(parsed, owner)) continue
+      this.#names.add(name)
+      this.#lowestOffset = Math.min(this.#lowestOffset, parsed.baseOffset)
+      this.#highestOffset = Math.max(this.#highestOffset, parsed.baseOffset)
+    }
+  }
+
+  get names(): ReadonlySet<string> {
+    return this.#names
+  }
+
+  keepAll(): void {
+    this.#names.clear()
+  }
+
+  /**
+   * Keeps an object. Returns true for a manifest whose entries the caller must then keep too. Every name starts with the base
+   * offset of its entry, so a manifest of other offsets cannot refer to a candidate.
+   */
+  keep({
+    name,
+    level,
+    baseOffset = 0,
+    endOffset,
+  }: Pick<ManifestEntry, 'name' | 'endOffset'> & Partial<ManifestEntry>): boolean {
+    this.#names.delete(name)
+    if (level === 0) {
+      this.#names.delete(indexNameOf(name))
+      return false
+    }
+    if (this.#names.size === 0 || this.#visitedManifests.has(name)) return false
+    if (endOffset <= this.#lowestOffset || baseOffset > this.#highestOffset) return false
+    this.#visitedManifests.add(name)
+    return true
+  }
+}

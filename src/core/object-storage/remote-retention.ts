@@ -1,0 +1,52 @@
+// Applies the retention rule of segments to the objects of a partition, so that both tiers compare alike (OBJ-09).
+
+import type { Offset } from '../../model/ids.ts'
+import type { RemoteRange } from '../../model/object-storage/remote-log.ts'
+import {
+  type RetentionCause,
+  type RetentionClockReading,
+  type RetentionLimits,
+  retentionCause,
+  wallTimeAt,
+} from '../log/retention-plan.ts'
+import type { ManifestEntry } from './manifest.ts'
+
+const UNKNOWN_TIME = 0
+
+/** The `writtenAtMs` of a new object. A wrong clock must not make it look old. */
+export function uploadTimeOf(time: RetentionClockReading): number {
+  return wallTimeAt(time, time.monotonicMs) ?? UNKNOWN_TIME
+}
+
+/** The objects below `endOffset` existed at the monotonic time `sinceMs`. */
+export interface KnownObjects {
+  readonly endOffset: Offset
+  readonly sinceMs: number
+}
+
+/** Keeps one time for all objects until they are gone. Ages that depend on it are never too high. */
+export function updateKnownObjects(
+  known: KnownObjects | null,
+  range: RemoteRange,
+  nowMs: number,
+): KnownObjects {
+  return known !== null && known.endOffset > range.startOffset
+    ? known
+    : { endOffset: range.endOffset, sinceMs: nowMs }
+}
+
+/**
+ * Why retention deletes the oldest object; null if it stays.
+ * @param log `leftBytes` is the size of the log after the object, with each offset counted once (OBJ-07).
+ */
+export function objectRetentionCause(
+  object: ManifestEntry,
+  log: { readonly leftBytes: number; readonly known: KnownObjects },
+  limits: RetentionLimits & { readonly time: RetentionClockReading },
+): RetentionCause | null {
+  const { isTrusted, wallMs, monotonicMs } = limits.time
+  const seenAtMs = object.endOffset <= log.known.endOffset ? log.known.sinceMs : monotonicMs
+  const storedForMs = isTrusted && object.writtenAtMs > UNKNOWN_TIME ? wallMs - object.writtenAtMs : 0
+  const knownSinceMs = Math.min(seenAtMs, monotonicMs - storedForMs)
+  return retentionCause({ ...object, knownSinceMs }, log.leftBytes, limits)
+}

@@ -1,0 +1,65 @@
+// Checks that a member holds the records that it acknowledges.
+import { VltavaError } from '../../model/errors.ts'
+import type { Offset } from '../../model/ids.ts'
+import type { AcknowledgeType } from '../../model/queues/share-state.ts'
+import type { RecordRange, RecordRanges } from './record-ranges.ts'
+
+export interface ShareAcknowledgement {
+  readonly firstOffset: Offset
+  /** Inclusive. */
+  readonly lastOffset: Offset
+  readonly type: AcknowledgeType
+  /** Absent for Kafka's clients, whose acknowledgements count for any delivery to their member (Q-03). */
+  readonly lockId?: number
+  readonly error?: string | null
+  readonly cause?: string | null
+  /** With `release`: replaces the backoff, and the attempt does not count. */
+  readonly delayMs?: number | undefined
+}
+
+interface MemberAcknowledgements {
+  readonly memberId: string
+  readonly acknowledgements: readonly ShareAcknowledgement[]
+}
+
+export function checkAcknowledgements(
+  ranges: RecordRanges,
+  startOffset: Offset,
+  { memberId, acknowledgements }: MemberAcknowledgements,
+): VltavaError | null {
+  let nextOffset = 0
+  for (const { firstOffset, lastOffset } of acknowledgements) {
+    if (!(firstOffset >= nextOffset && lastOffset >= firstOffset))
+      return new VltavaError(
+        'INVALID_REQUEST',
+        `The acknowledged offsets ${firstOffset} to ${lastOffset} are not an ascending range after the previous one.`,
+      )
+    nextOffset = lastOffset + 1
+  }
+  for (const { firstOffset, lastOffset, lockId } of acknowledgements) {
+    // As in Kafka, its clients may acknowledge records below the start offset again.
+    let offset = lockId === undefined ? Math.max(firstOffset, startOffset) : firstOffset
+    for (let i = ranges.indexAt(offset); offset <= lastOffset; i++) {
+      const range = ranges.all[i]
+      if (range === undefined || range.firstOffset > offset) return notHeldError(offset, null)
+      const { lock } = range
+      if (lock?.memberId !== memberId || (lockId ?? lock.lockId) !== lock.lockId)
+        return notHeldError(offset, range)
+      offset = range.lastOffset + 1
+    }
+  }
+  return null
+}
+
+function notHeldError(offset: Offset, range: RecordRange | null): VltavaError {
+  return new VltavaError(
+    'INVALID_RECORD_STATE',
+    `The member does not hold the record at offset ${offset}: ${describeState(range)}. Acknowledge each delivery once, before its lock expires.`,
+  )
+}
+
+function describeState(range: RecordRange | null): string {
+  if (range === null) return 'it is finished, or was never delivered'
+  if (range.state === 'acquired') return 'it has been delivered again'
+  return range.state === 'archiving' ? 'it has failed for good' : 'it waits for another delivery'
+}

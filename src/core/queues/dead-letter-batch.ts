@@ -1,0 +1,105 @@
+// Builds the dead letters of a share partition. They have the headers of a consumer group's letters, and those of KIP-1191.
+import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
+import { BatchBuilder, type RecordInput } from '../../formats/record/batch-builder.ts'
+import type { RecordView } from '../../formats/record/batch-reader.ts'
+import { VltavaError } from '../../model/errors.ts'
+import type { Offset, PartitionIndex, TopicName } from '../../model/ids.ts'
+import {
+  failureHeaders,
+  KAFKA_HEADER_PREFIX,
+  withoutDeadLetterHeaders,
+} from '../../model/queues/dead-letter-format.ts'
+import type { RecordRange } from './record-ranges.ts'
+
+/** A batch of several letters stays below this size. */
+const BATCH_TARGET_BYTES = 256 * 1024
+
+export interface DeadLetterBatchOptions {
+  readonly cpu: ChecksumsAndCodecs
+  readonly groupId: string
+  readonly topic: TopicName
+  readonly partition: PartitionIndex
+  readonly copiesRecord: boolean
+  /** `max.message.bytes` of the dead-letter topic. */
+  readonly maxBytes: number
+  /** Letters get a new timestamp; with the original one, retention could delete them at once. */
+  readonly wallMs: number
+}
+
+export class DeadLetterBatch {
+  readonly #options: DeadLetterBatchOptions
+  readonly #builder: BatchBuilder
+
+  constructor(options: DeadLetterBatchOptions) {
+    const { cpu, maxBytes } = options
+    this.#options = options
+    this.#builder = new BatchBuilder({
+      cpu,
+      maxBytes: Math.min(maxBytes, BATCH_TARGET_BYTES),
+      singleRecordMaxBytes: maxBytes,
+    })
+  }
+
+  /**
+   * Returns false if the batch is full. A letter that cannot have its record says why in a header (Q-22).
+   * @param record null if the log has lost it
+   * @throws VltavaError RECORD_TOO_LARGE if not even the headers fit into a batch of the topic
+   */
+  tryAdd(offset: Offset, range: RecordRange, record: RecordView | null): boolean {
+    const { copiesRecord, maxBytes } = this.#options
+    const tryAppend = (omitted: string | null, key: Uint8Array | null): boolean =>
+      this.#builder.tryAppend({ ...this.#letter({ offset, range, record }, omitted), key })
+    if (record === null) return tryAppend('The record was deleted before its dead letter was written.', null)
+    if (!copiesRecord) return tryAppend('errors.deadletterqueue.copy.record.enable is false.', null)
+    const tooLarge = `The letter would exceed max.message.bytes of the dead-letter topic, which is ${maxBytes}.`
+    return (
+      unlessTooLarge(() => tryAppend(null, record.key)) ??
+      unlessTooLarge(() => tryAppend(tooLarge, record.key)) ??
+      tryAppend(tooLarge, null)
+    )
+  }
+
+  build(): Uint8Array {
+    return this.#builder.build()
+  }
+
+  #letter(
+    {
+      offset,
+      range,
+      record,
+    }: { readonly offset: Offset; readonly range: RecordRange; readonly record: RecordView | null },
+    omitted: string | null,
+  ): Omit<RecordInput, 'key'> {
+    const { cpu, groupId: group, topic, partition, wallMs } = this.#options
+    const { deliveryCount: attempts } = range
+    const reason = range.reason!
+    const source = {
+      topic,
+      partition,
+      offset,
+      timestampMs: record?.timestampMs ?? -1,
+      headers: record?.headers ?? [],
+    }
+    const kafkaFields = { topic, partition, offset, group, 'delivery.count': attempts, message: reason.error }
+    const added = [
+      ...failureHeaders(source, { ...reason, group, attempts, omitted }),
+      ...Object.entries(kafkaFields).map(([name, value]) => ({
+        key: KAFKA_HEADER_PREFIX + name,
+        value: String(value),
+      })),
+    ].map(({ key, value }) => ({ key, value: cpu.encodeUtf8(value) }))
+    if (omitted !== null) return { value: null, headers: added, timestampMs: wallMs }
+    const headers = [...withoutDeadLetterHeaders(source.headers), ...added]
+    return { value: record!.value, headers, timestampMs: wallMs }
+  }
+}
+
+function unlessTooLarge(append: () => boolean): boolean | null {
+  try {
+    return append()
+  } catch (error) {
+    if (error instanceof VltavaError && error.code === 'RECORD_TOO_LARGE') return null
+    throw error
+  }
+}

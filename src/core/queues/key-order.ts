@@ -1,0 +1,152 @@
+// Which records of an ordered share partition may be delivered: the oldest unfinished one of each key
+// (docs/adr/0086-leaders-keep-the-order-of-keys.md). None of this is stored; a new leader reads the keys again.
+//
+// Every unfinished record below `scanOffset` has an entry. A finished record keeps its entry until that is stored, or the next
+// leader could deliver it again after its successor (JOB-17).
+import type { Offset } from '../../model/ids.ts'
+import type { RecordRange } from './record-ranges.ts'
+
+/** In place of the hash of a record without a key. Such a record waits for no other. */
+export const NO_KEY = -1
+
+interface Entry {
+  readonly offset: Offset
+  readonly keyHash: number
+  isAvailable: boolean
+  /** The neighbours with the same hash. A collision only makes two keys take turns. */
+  previous: Entry | null
+  next: Entry | null
+}
+
+interface UnstoredChanges {
+  readonly finished: Entry[]
+  /** Records from here on may follow one that was finished with an unknown key. */
+  heldFromOffset: Offset
+}
+
+export class KeyOrder {
+  #scanOffset: Offset = 0
+  readonly #entries = new Map<Offset, Entry>()
+  readonly #lastByKey = new Map<number, Entry>()
+  /** Ascending: the available records that wait for no other. */
+  readonly #ready: Offset[] = []
+  #unsent = noChanges()
+  #inFlight = noChanges()
+
+  get scanOffset(): Offset {
+    return this.#scanOffset
+  }
+
+  get size(): number {
+    return this.#entries.size
+  }
+
+  get readyCount(): number {
+    return this.#indexAt(this.#heldFromOffset)
+  }
+
+  /** The first record at or after the offset that may be delivered. */
+  nextReady(offset: Offset): Offset | null {
+    const next = this.#ready[this.#indexAt(offset)]
+    return next !== undefined && next < this.#heldFromOffset ? next : null
+  }
+
+  /** The last of the consecutive ready records that begin at `firstOffset`. */
+  lastReadyInRun(firstOffset: Offset, maxOffset: Offset): Offset {
+    const endOffset = Math.min(maxOffset + 1, this.#heldFromOffset)
+    let offset = firstOffset
+    for (let i = this.#indexAt(firstOffset); offset < endOffset && this.#ready[i] === offset; i++) offset++
+    return offset - 1
+  }
+
+  /** Adds the next unfinished records, which are consecutive. */
+  add(firstOffset: Offset, keyHashes: Int32Array, isAvailable: boolean): void {
+    let offset = firstOffset
+    for (const keyHash of keyHashes) {
+      const previous = this.#lastByKey.get(keyHash) ?? null
+      const entry: Entry = { offset, keyHash, isAvailable, previous, next: null }
+      this.#entries.set(offset, entry)
+      if (keyHash !== NO_KEY) this.#lastByKey.set(keyHash, entry)
+      if (previous !== null) previous.next = entry
+      else if (isAvailable) this.#ready.push(offset)
+      offset++
+    }
+    this.#scanOffset = offset
+  }
+
+  /** Call when offsets are finished whose keys were never read. A replica that is compacted less may still have their records. */
+  holdUnscanned(): void {
+    this.#unsent.heldFromOffset = Math.min(this.#unsent.heldFromOffset, this.#scanOffset)
+  }
+
+  /** @param after null if the records are finished */
+  onRangeChange({ firstOffset, lastOffset, state }: RecordRange, after: RecordRange | null): void {
+    const isAvailable = after?.state === 'available'
+    if (after !== null && isAvailable === (state === 'available')) return
+    if (after === null && lastOffset >= this.#scanOffset) this.holdUnscanned()
+    if (state === 'available') {
+      const index = this.#indexAt(firstOffset)
+      this.#ready.splice(index, this.#indexAt(lastOffset + 1) - index)
+    }
+    for (let offset = firstOffset; offset <= lastOffset && offset < this.#scanOffset; offset++) {
+      const entry = this.#entries.get(offset)!
+      entry.isAvailable = isAvailable
+      if (after === null) this.#unsent.finished.push(entry)
+      else this.#offer(entry)
+    }
+  }
+
+  /** The write also stores what failed writes before it have taken. */
+  onWriteStarted(): void {
+    const finished = this.#inFlight.finished.concat(this.#unsent.finished)
+    this.#inFlight = { finished, heldFromOffset: this.#heldFromOffset }
+    this.#unsent = noChanges()
+  }
+
+  onWriteConfirmed(): void {
+    for (const { offset, keyHash, previous, next } of this.#inFlight.finished) {
+      this.#entries.delete(offset)
+      if (previous !== null) previous.next = next
+      if (next !== null) {
+        next.previous = previous
+        this.#offer(next)
+      } else if (previous === null) this.#lastByKey.delete(keyHash)
+      else this.#lastByKey.set(keyHash, previous)
+    }
+    this.#inFlight = noChanges()
+  }
+
+  /** The record that the most others wait for; null if none waits. */
+  longestWait(): { readonly blockingOffset: Offset; readonly blockedCount: number } | null {
+    let longest = { blockingOffset: -1, blockedCount: 0 }
+    for (let entry of this.#lastByKey.values()) {
+      let blockedCount = 0
+      for (; entry.previous !== null; entry = entry.previous) blockedCount++
+      if (blockedCount > longest.blockedCount) longest = { blockingOffset: entry.offset, blockedCount }
+    }
+    return longest.blockedCount === 0 ? null : longest
+  }
+
+  get #heldFromOffset(): Offset {
+    return Math.min(this.#unsent.heldFromOffset, this.#inFlight.heldFromOffset)
+  }
+
+  #offer({ offset, isAvailable, previous }: Entry): void {
+    if (isAvailable && previous === null) this.#ready.splice(this.#indexAt(offset), 0, offset)
+  }
+
+  #indexAt(offset: Offset): number {
+    let low = 0
+    let high = this.#ready.length
+    while (low < high) {
+      const middle = (low + high) >>> 1
+      if (this.#ready[middle]! < offset) low = middle + 1
+      else high = middle
+    }
+    return low
+  }
+}
+
+function noChanges(): UnstoredChanges {
+  return { finished: [], heldFromOffset: Number.POSITIVE_INFINITY }
+}

@@ -1,0 +1,37 @@
+// After an unclean election, the log may have other records at offsets that the group has finished. They must be delivered.
+
+import type { Offset } from '../../model/ids.ts'
+import { type EpochEntry, startOfLaterEpochs } from '../log/epoch-history.ts'
+import type { SharePartitionState } from './share-partition.ts'
+import type { ShareSnapshot } from './snapshot-format.ts'
+
+export interface LogShape {
+  readonly logStartOffset: Offset
+  readonly logEndOffset: Offset
+  readonly epochs: readonly EpochEntry[]
+}
+
+/** The part of a stored state that is about records of this log. */
+export function withinLog(snapshot: ShareSnapshot, log: LogShape): SharePartitionState {
+  // This also covers a state without epochs of its own, as after a reset, and a log that lost more than the state's epochs.
+  const newRecordsOffset = startOfLaterEpochs(log.epochs, snapshot.leaderEpoch) ?? log.logEndOffset
+  const endOffset = Math.min(snapshot.endOffset, newRecordsOffset, commonEndOffset(snapshot, log))
+  const ranges = snapshot.ranges
+    .filter(({ firstOffset }) => firstOffset < endOffset)
+    .map((range) => ({ ...range, lastOffset: Math.min(range.lastOffset, endOffset - 1) }))
+  return { endOffset, ranges }
+}
+
+/** Two logs agree up to where the newest epoch that both have ends in either of them. */
+function commonEndOffset({ epochs, endOffset }: ShareSnapshot, log: LogShape): Offset {
+  for (let i = epochs.length - 1; i >= 0; i--) {
+    const at = log.epochs.findLastIndex(({ epoch }) => epoch === epochs[i]!.epoch)
+    if (at < 0) continue
+    return Math.min(
+      epochs[i + 1]?.startOffset ?? endOffset,
+      log.epochs[at + 1]?.startOffset ?? log.logEndOffset,
+    )
+  }
+  // Retention removes epochs together with their records, which is no divergence.
+  return Math.max(epochs[0]?.startOffset ?? endOffset, log.logStartOffset)
+}

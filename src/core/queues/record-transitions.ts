@@ -1,0 +1,76 @@
+// What becomes of acquired records when their member acknowledges them, or fails to.
+import type { FailureReason } from '../../model/queues/dead-letter-format.ts'
+import type { QueuePolicy } from '../../model/queues/queue-policy.ts'
+import type { RecordRange } from './record-ranges.ts'
+
+/** Due times are rounded up to this fraction of the backoff, so that neighbours that fail together share a range. */
+const BACKOFF_STEPS = 16
+const BACKOFF_STEP_MIN_MS = 10
+const DELAY_STEP_MAX_MS = 1_000
+
+export function backoffMsAfter(deliveryCount: number, { backoffMs, backoffMaxMs }: QueuePolicy): number {
+  return Math.min(backoffMs * 2 ** Math.min(deliveryCount - 1, 30), Math.max(backoffMs, backoffMaxMs))
+}
+
+export function unlocked(range: RecordRange): RecordRange {
+  return { ...range, state: 'available', dueMs: 0, lock: null }
+}
+
+/** As if the delivery in progress had not happened. */
+export function returned(range: RecordRange): RecordRange {
+  return { ...unlocked(range), deliveryCount: range.deliveryCount - 1 }
+}
+
+/** null if the group has no dead-letter topic. */
+export function failed(range: RecordRange, reason: FailureReason, policy: QueuePolicy): RecordRange | null {
+  if (policy.deadLetterTopic === null) return null
+  return { ...unlocked(range), state: 'archiving', wasAbandoned: false, reason }
+}
+
+export interface ReleaseTime {
+  readonly nowMs: number
+  readonly isExact?: boolean
+}
+
+export function released(
+  range: RecordRange,
+  release: ReleaseTime & {
+    readonly reason: FailureReason
+    /** From 0 to 1: how much of the policy's jitter applies. */
+    readonly jitter?: number
+  },
+  policy: QueuePolicy,
+): RecordRange | null {
+  if (range.deliveryCount >= policy.deliveryCountLimit) return failed(range, release.reason, policy)
+  const available = { ...unlocked(range), wasAbandoned: false }
+  const shortenedBy = ((release.jitter ?? 0) * (policy.backoffJitterPercent ?? 0)) / 100
+  const backoffMs = backoffMsAfter(range.deliveryCount, policy) * (1 - shortenedBy)
+  if (backoffMs === 0) return available
+  return inBackoff(available, backoffMs, Math.floor(backoffMs / BACKOFF_STEPS), release)
+}
+
+/** The member has chosen the time of the next delivery, and this one does not count. */
+export function postponed(range: RecordRange, delayMs: number, time: ReleaseTime): RecordRange {
+  const stepMs = Math.min(Math.floor(delayMs / BACKOFF_STEPS), DELAY_STEP_MAX_MS)
+  return inBackoff({ ...returned(range), wasAbandoned: false }, delayMs, stepMs, time)
+}
+
+function inBackoff(
+  range: RecordRange,
+  waitMs: number,
+  stepMs: number,
+  { nowMs, isExact }: ReleaseTime,
+): RecordRange {
+  const unitMs = isExact ? 1 : Math.max(BACKOFF_STEP_MIN_MS, stepMs)
+  return { ...range, state: 'backoff', dueMs: Math.ceil((nowMs + waitMs) / unitMs) * unitMs }
+}
+
+/** There is no backoff, because the failure was most likely the worker's and not the record's. */
+export function abandoned(
+  range: RecordRange,
+  reason: FailureReason,
+  policy: QueuePolicy,
+): RecordRange | null {
+  if (range.deliveryCount >= policy.deliveryCountLimit) return failed(range, reason, policy)
+  return { ...unlocked(range), wasAbandoned: true }
+}

@@ -1,0 +1,173 @@
+// Broker-side state of an incremental fetch session: each partition's last request, the offsets last sent to the fetcher, and a
+// queue of dirty partitions. A fetch visits only dirty partitions, so idle ones cost nothing. Performs no I/O.
+import { assert } from '../../base/assert.ts'
+import { LinkedQueue, QueueNode } from '../../base/linked-queue.ts'
+import { type Offset, PartitionMap, type TopicPartition } from '../../model/ids.ts'
+
+export interface SentOffsets {
+  readonly highWatermark: Offset
+  readonly logStartOffset: Offset
+  /** Absent after a notification to a follower, which derives its own. */
+  readonly lastStableOffset?: Offset
+}
+
+export interface SessionPartition<S> {
+  readonly target: TopicPartition
+  readonly request: S
+  /** Whether a response has included the partition since a request last listed it. One must, even if nothing has changed. */
+  readonly hasResponse: boolean
+  /** The offsets last sent to the fetcher; null until a response was sent under the current partition leader. */
+  readonly lastSent: SentOffsets | null
+  /** Whether fetches still read this partition. False once a response requires the fetcher to send a new fetch offset for it. */
+  readonly isActive: boolean
+}
+
+class SessionPartitionEntry<S> implements SessionPartition<S> {
+  readonly target: TopicPartition
+  readonly dirtyNode = new QueueNode<SessionPartitionEntry<S>>(this)
+  readonly changedNode = new QueueNode<SessionPartitionEntry<S>>(this)
+  request: S
+  source: unknown
+  hasResponse = false
+  lastSent: SentOffsets | null = null
+  isActive = true
+
+  constructor({ topicId, partition }: TopicPartition, request: S, source: unknown) {
+    this.target = { topicId, partition }
+    this.request = request
+    this.source = source
+  }
+}
+
+/** Methods that take a SessionPartition need one that `upsert` of the same session has returned. */
+export class FetchSession<S> {
+  readonly #partitionsMax: number
+  readonly #partitions = new PartitionMap<SessionPartitionEntry<S>>()
+  /** Active partitions that may have something to send, oldest first. */
+  readonly #dirtyPartitions = new LinkedQueue<SessionPartitionEntry<S>>()
+  readonly #changedSinceRequest = new LinkedQueue<SessionPartitionEntry<S>>()
+  #nextEpoch = 0
+
+  constructor(options: { readonly partitionsMax: number }) {
+    this.#partitionsMax = options.partitionsMax
+  }
+
+  /** The number of partitions in the session, including those waiting for a new fetch offset. */
+  get size(): number {
+    return this.#partitions.size
+  }
+
+  /** Advances the fetch session's epoch; returns false if `epoch` is not the expected one. */
+  advanceEpoch(epoch: number): boolean {
+    if (epoch !== this.#nextEpoch) return false
+    this.#nextEpoch++
+    return true
+  }
+
+  countNewPartitions(targets: readonly TopicPartition[]): number {
+    let count = 0
+    for (const { topicId, partition } of targets)
+      if (this.#partitions.get(topicId, partition) === undefined) count++
+    return count
+  }
+
+  /**
+   * Adds a partition to the session, or updates its request. `source` is the leader or follower role that serves the partition;
+   * if it changes, the high watermark and log start offset are resent.
+   */
+  upsert(target: TopicPartition, request: S, source: unknown): SessionPartition<S> {
+    let entry = this.#partitions.get(target.topicId, target.partition)
+    if (entry === undefined) {
+      entry = new SessionPartitionEntry(target, request, source)
+      this.#partitions.set(entry.target, entry)
+      assert(this.#partitions.size <= this.#partitionsMax, 'a fetch session must keep to its limit')
+    } else {
+      if (entry.source !== source) entry.lastSent = null
+      this.#dequeue(entry)
+      entry.request = request
+      entry.source = source
+      entry.hasResponse = false
+      entry.isActive = true
+    }
+    this.#dirtyPartitions.add(entry.dirtyNode)
+    return entry
+  }
+
+  forget(target: TopicPartition): SessionPartition<S> | null {
+    const entry = this.#partitions.get(target.topicId, target.partition)
+    if (entry === undefined) return null
+    this.#partitions.delete(target)
+    this.#dequeue(entry)
+    entry.isActive = false
+    return entry
+  }
+
+  /** Call when a partition's records, offsets, ISR or leader change. A new high watermark needs no confirmation by the fetcher. */
+  markDirty(partition: SessionPartition<S>, isHighWatermarkOnly = false): void {
+    const entry = partition as SessionPartitionEntry<S>
+    if (!entry.isActive) return
+    this.#dirtyPartitions.add(entry.dirtyNode)
+    if (!isHighWatermarkOnly) this.#changedSinceRequest.add(entry.changedNode)
+  }
+
+  /** Call on each fetch request. Returns the partitions that changed since the last request and are not listed in this one. */
+  takeChangedPartitions(): readonly SessionPartition<S>[] {
+    const changed: SessionPartition<S>[] = []
+    while (this.#changedSinceRequest.first !== null) changed.push(this.#changedSinceRequest.shift()!)
+    return changed
+  }
+
+  everyDirty(predicate: (partition: SessionPartition<S>) => boolean): boolean {
+    for (let node = this.#dirtyPartitions.first; node !== null; node = node.next)
+      if (!predicate(node.value)) return false
+    return true
+  }
+
+  /** Dequeues the oldest dirty partition; null if there is none. Use `requeue` to put it back. */
+  takeDirty(): SessionPartition<S> | null {
+    return this.#dirtyPartitions.shift()
+  }
+
+  /** Requeued partitions go first, since they have waited longer. */
+  requeue(partitions: readonly SessionPartition<S>[]): void {
+    for (let i = partitions.length - 1; i >= 0; i--) {
+      const entry = partitions[i] as SessionPartitionEntry<S>
+      if (entry.isActive) this.#dirtyPartitions.addFirst(entry.dirtyNode)
+    }
+  }
+
+  /** Records a high watermark that was sent to the fetcher in a notification rather than in a fetch response. */
+  onHighWatermarkSent(partition: SessionPartition<S>, highWatermark: Offset): void {
+    const entry = partition as SessionPartitionEntry<S>
+    entry.lastSent = { highWatermark, logStartOffset: entry.lastSent?.logStartOffset ?? -1 }
+  }
+
+  /** Records that a response included the partition. If it `ends`, reading stops until the fetcher sends a new offset. */
+  onResponse(partition: SessionPartition<S>, lastSent: SentOffsets | null, ends: boolean): void {
+    const entry = partition as SessionPartitionEntry<S>
+    entry.hasResponse = true
+    entry.lastSent = lastSent
+    if (!ends) return
+    entry.isActive = false
+    this.#dequeue(entry)
+  }
+
+  #dequeue(entry: SessionPartitionEntry<S>): void {
+    this.#dirtyPartitions.delete(entry.dirtyNode)
+    this.#changedSinceRequest.delete(entry.changedNode)
+  }
+}
+
+/** For a partition without new records: whether a response must include it, and whether its high watermark or LSO changed. */
+export function pendingUpdates(
+  partition: { readonly hasResponse: boolean; readonly lastSent: SentOffsets | null },
+  bounds: SentOffsets,
+): { readonly mustRespond: boolean; readonly isHighWatermarkNew: boolean } {
+  const { lastSent, hasResponse } = partition
+  return {
+    mustRespond: !hasResponse || lastSent?.logStartOffset !== bounds.logStartOffset,
+    isHighWatermarkNew:
+      lastSent?.highWatermark !== bounds.highWatermark ||
+      (lastSent.lastStableOffset ?? bounds.lastStableOffset) !== bounds.lastStableOffset,
+  }
+}

@@ -1,0 +1,67 @@
+import type { ErrorName } from '../../model/error-codes.ts'
+import type { BrokerEpoch, LeaderEpoch, NodeId, Offset } from '../../model/ids.ts'
+import type { DivergingEpoch } from './fetch-check.ts'
+import type { IsrProposal } from './isr.ts'
+import type { IsrManagerOptions } from './isr-manager.ts'
+import type { FetchRequest, InitialLogState } from './partition-follower.ts'
+
+/** `logEndOffset` becomes the leader epoch start offset, and `epochs` must already contain this leader epoch (REP-08). */
+export interface PartitionLeaderOptions extends IsrManagerOptions, InitialLogState {
+  /** All replicas, including this broker. */
+  readonly replicas: readonly NodeId[]
+  readonly observers?: readonly NodeId[]
+  /** The configured min.insync.replicas. The effective value is capped at the number of non-observer replicas. */
+  readonly minInsyncReplicas: number
+  /** flush.messages: if 1, only fsynced records count toward the high watermark; if higher, written records count too. */
+  readonly flushMessages: number
+}
+
+/** The effects of an event, for LeaderRole to execute. */
+export interface LeaderUpdate {
+  readonly highWatermark: Offset
+  /** If true, complete delayed produce requests, wake parked fetches and notify the followers. */
+  readonly highWatermarkAdvanced: boolean
+  /**
+   * An ISR change to send to the controller; pass the response to `onIsrResponse`. The controller must never process the original
+   * after a resend: if one were rejected and the other committed, the ISR would gain a member that the leader does not wait for.
+   */
+  readonly isrProposal: IsrProposal | null
+}
+
+export interface FollowerFetch extends FetchRequest {
+  /** Taken from the authenticated connection, never from the request body. */
+  readonly replicaId: NodeId
+  readonly brokerEpoch: BrokerEpoch
+  /** The follower's durable log start offset. Default 0. */
+  readonly logStartOffset?: Offset
+  /** Whether the follower's log is corrupt; it cannot join the ISR until repaired. Default false. */
+  readonly isDamaged?: boolean
+  readonly nowMs: number
+}
+
+/** A follower's notification of an fsync, sent while its fetch is parked. */
+export interface FollowerFlush {
+  readonly replicaId: NodeId
+  readonly brokerEpoch: BrokerEpoch
+  readonly leaderEpoch: LeaderEpoch
+  readonly flushedOffset: Offset
+  readonly nowMs: number
+}
+
+export type FollowerFetchResult =
+  | { readonly kind: 'error'; readonly code: ErrorName }
+  | DivergingEpoch
+  | ({ readonly kind: 'accepted' } & LeaderUpdate)
+
+/** The leader's view of one replica. Offsets are -1 until reported in this leader epoch. */
+export interface ReplicaDescription {
+  readonly replicaId: NodeId
+  readonly logEndOffset: Offset
+  readonly flushedOffset: Offset
+  /** The offset that counts toward the high watermark: the flushed offset, or the log end offset if flush.messages > 1. */
+  readonly replicatedOffset: Offset
+  /** When the replica was last caught up with the leader; null if never in this leader epoch. */
+  readonly caughtUpAtMs: number | null
+  readonly isObserver: boolean
+  readonly inIsr: boolean
+}

@@ -1,0 +1,336 @@
+// Follower logic for one partition and leader epoch: what to fetch next and how to handle the response. The caller
+// (broker/partition/follower-role.ts) executes each step and reports its completion before the next fetch.
+//
+// A follower truncates only at the divergence point found through leader epochs, never to its high watermark. The high watermark
+// lags the records, so a restarted follower would drop committed ones (REP-01). It discards committed records only if the metadata
+// has a decision to do so (ADR 92).
+import { assert, unreachable } from '../../base/assert.ts'
+import type { ErrorName } from '../../model/error-codes.ts'
+import type { LeaderEpoch, NodeId, Offset } from '../../model/ids.ts'
+import type { ReadonlyEpochHistory } from '../log/epoch-history.ts'
+import type { DivergingEpoch, FetchPosition, LogBounds, ReplicaLogBounds } from './fetch-check.ts'
+import { HighWatermark } from './high-watermark.ts'
+
+export interface InitialLogState extends LogBounds {
+  /** The fsynced offset (exclusive); at most the log end offset. */
+  readonly flushedOffset: Offset
+  /** The last known high watermark; clamped to the log's range. */
+  readonly highWatermark: Offset
+}
+
+/** `logStartOffset` is the start of the local log: a follower truncates and deletes only on its disk. */
+export interface PartitionFollowerOptions extends InitialLogState {
+  readonly leaderId: NodeId
+  readonly leaderEpoch: LeaderEpoch
+  /** Committed records of lower leader epochs may be discarded. By default, none may. */
+  readonly discardableBelowEpoch?: LeaderEpoch
+  /** The last leader epoch whose leader may have had a rolled-back disk. */
+  readonly suspectElectionEpoch?: LeaderEpoch | undefined
+}
+
+/** A fetch for one partition, which also reports the follower's progress: `fetchOffset` is its log end offset. */
+export interface FetchRequest extends FetchPosition {
+  /** The follower's fsynced offset (exclusive). */
+  readonly flushedOffset: Offset
+  readonly currentLeaderEpoch: LeaderEpoch
+}
+
+/** `B` is the record batch type; batches are passed through without being read. */
+export type FetchResponse<B> =
+  | {
+      readonly kind: 'records'
+      readonly batches: readonly B[]
+      readonly highWatermark: Offset
+      readonly logStartOffset: Offset
+    }
+  /** The leader has removed tombstones or markers that this log needs, so it must be copied again (ADR 58). */
+  | { readonly kind: 'outdated'; readonly logStartOffset: Offset }
+  /** The fetch offset is only in the object store. The log must start again at this object border, which the leader has on disk. */
+  | { readonly kind: 'tiered'; readonly borderOffset: Offset }
+  | (DivergingEpoch & { readonly logStartOffset: Offset })
+  | {
+      readonly kind: 'error'
+      readonly code: ErrorName
+      /** The leader's log start offset with OFFSET_OUT_OF_RANGE, its local one with OFFSET_MOVED_TO_TIERED_STORAGE, otherwise null. */
+      readonly logStartOffset: Offset | null
+    }
+
+export type FollowerAction<B> =
+  /** Append the batches at the log end, then call `appended`. */
+  | { readonly kind: 'append'; readonly batches: readonly B[] }
+  /** Nothing to append; the high watermark may have moved. */
+  | ({ readonly kind: 'idle' } & FollowerUpdate)
+  /**
+   * Truncate the log and the leader epoch cache (even if no record is removed), then call `truncated`. `belowHighWatermark` means
+   * that committed records are lost, as the metadata has decided; log it.
+   */
+  | { readonly kind: 'truncate'; readonly offset: Offset; readonly belowHighWatermark: boolean }
+  /** Delete the whole log and its epochs, start an empty log at the offset, then call `restarted`. */
+  | { readonly kind: 'restart-at'; readonly offset: Offset; readonly belowHighWatermark: boolean }
+  /** The leader lacks the committed records from the offset on. Keep the log, report the conflict, and back off. */
+  | { readonly kind: 'conflict'; readonly offset: Offset }
+  /** The response is stale: the log changed after the fetch was sent. */
+  | { readonly kind: 'ignore' }
+  /** Fetch again after a backoff. Usually this broker or the leader has stale metadata. */
+  | { readonly kind: 'retry-later'; readonly code: ErrorName; readonly reason: string }
+
+export interface FollowerUpdate {
+  readonly highWatermark: Offset
+  readonly highWatermarkAdvanced: boolean
+  /**
+   * The leader's log start offset. Local records below it cannot be checked for divergence, so they must be deleted before
+   * consumers see the new high watermark.
+   */
+  readonly logStartOffset: Offset
+}
+
+/** The log operation in progress; `ready` if there is none and the follower may fetch. */
+type LogOperationState = 'ready' | 'appending' | 'truncating' | 'restarting'
+
+export class PartitionFollower {
+  readonly leaderId: NodeId
+  readonly leaderEpoch: LeaderEpoch
+  readonly #epochs: ReadonlyEpochHistory
+  readonly #discardableBelowEpoch: LeaderEpoch
+  readonly #suspectElectionEpoch: LeaderEpoch
+  #highWatermark: HighWatermark
+  #logStartOffset: Offset
+  #logEndOffset: Offset
+  #flushedOffset: Offset
+  #logOperationState: LogOperationState = 'ready'
+  /** The target offset of the truncation or restart in progress. */
+  #targetOffset: Offset = 0
+  /** The highest high watermark received from the leader. It may exceed the local log end offset. */
+  #leaderHighWatermark: Offset = 0
+  #matchesLeader = false
+
+  constructor(options: PartitionFollowerOptions) {
+    assert(options.flushedOffset <= options.logEndOffset, 'what is fsynced must have been written')
+    assert(options.epochs.latestEpoch <= options.leaderEpoch, 'a leader epoch must not go back')
+    this.leaderId = options.leaderId
+    this.leaderEpoch = options.leaderEpoch
+    this.#epochs = options.epochs
+    this.#discardableBelowEpoch = options.discardableBelowEpoch ?? -1
+    this.#suspectElectionEpoch = options.suspectElectionEpoch ?? -1
+    this.#highWatermark = new HighWatermark(options.highWatermark, options)
+    this.#logStartOffset = options.logStartOffset
+    this.#logEndOffset = options.logEndOffset
+    this.#flushedOffset = options.flushedOffset
+  }
+
+  /** At most the leader's high watermark and the local log end offset. */
+  get highWatermark(): Offset {
+    return this.#highWatermark.offset
+  }
+
+  get logStartOffset(): Offset {
+    return this.#logStartOffset
+  }
+
+  get logEndOffset(): Offset {
+    return this.#logEndOffset
+  }
+
+  /** Whether the leader of this epoch has confirmed that this whole log is a prefix of its own. */
+  get matchesLeader(): boolean {
+    return this.#matchesLeader
+  }
+
+  get isTruncating(): boolean {
+    return this.#logOperationState === 'truncating' || this.#logOperationState === 'restarting'
+  }
+
+  /** Null while an append, truncation or log reset is in progress. */
+  nextFetch(): FetchRequest | null {
+    if (this.#logOperationState !== 'ready') return null
+    return {
+      fetchOffset: this.#logEndOffset,
+      flushedOffset: this.#flushedOffset,
+      lastFetchedEpoch: this.#epochs.latestEpoch,
+      currentLeaderEpoch: this.leaderEpoch,
+    }
+  }
+
+  /**
+   * Decides how to handle a fetch response. A response is ignored if the log changed since the request: its records would leave a
+   * gap or overlap, and its divergence point would truncate records fetched since (REP-41).
+   */
+  onFetchResponse<B>(request: FetchRequest, response: FetchResponse<B>): FollowerAction<B> {
+    const isCurrent =
+      this.#logOperationState === 'ready' &&
+      request.currentLeaderEpoch === this.leaderEpoch &&
+      request.fetchOffset === this.#logEndOffset &&
+      request.lastFetchedEpoch === this.#epochs.latestEpoch
+    if (!isCurrent) return { kind: 'ignore' }
+    switch (response.kind) {
+      case 'records':
+        return this.#onRecords(response)
+      case 'diverging':
+        return this.#onDiverging(response)
+      case 'outdated':
+        return this.#restartAt(response.logStartOffset)
+      case 'tiered':
+        return this.#restartAt(response.borderOffset)
+      case 'error':
+        return this.#onError(response)
+      default:
+        return unreachable(response)
+    }
+  }
+
+  /**
+   * Whether a `truncate` step must save the records first. A commit can be missing from the high watermark, so only the election
+   * shows that a tail is uncommitted. It does not if its winner may have had a rolled-back disk.
+   */
+  mustSaveTail(offset: Offset): boolean {
+    return (
+      offset < this.#logEndOffset &&
+      this.#epochs.epochAt(offset) < this.#suspectElectionEpoch &&
+      this.#epochs.epochAt(this.#logEndOffset - 1) >= this.#discardableBelowEpoch
+    )
+  }
+
+  /** Completes an `append` step. The log may have accepted only a prefix of the batches. */
+  appended(logEndOffset: Offset): FollowerUpdate {
+    this.#endLogOperation('appending')
+    assert(logEndOffset > this.#logEndOffset, 'an append must move the log end')
+    this.#logEndOffset = logEndOffset
+    return this.#raiseHighWatermark()
+  }
+
+  /** Completes an `append` step whose first batch was rejected (bad checksum or offset gap). All batches are refetched. */
+  appendRejected(): void {
+    this.#endLogOperation('appending')
+  }
+
+  /** Completes a `truncate` step. The log end is below the requested offset if that was inside a batch (REP-03). */
+  truncated(logEndOffset: Offset): void {
+    this.#endLogOperation('truncating')
+    assert(logEndOffset <= this.#targetOffset, 'a truncation must reach its offset')
+    this.#logStartOffset = Math.min(this.#logStartOffset, logEndOffset)
+    this.#logEndOffset = logEndOffset
+    this.#flushedOffset = Math.min(this.#flushedOffset, logEndOffset)
+    this.#matchesLeader = false
+    this.#highWatermark = new HighWatermark(this.#highWatermark.offset, this)
+  }
+
+  restarted(): void {
+    this.#endLogOperation('restarting')
+    this.#logStartOffset = this.#targetOffset
+    this.#logEndOffset = this.#targetOffset
+    this.#flushedOffset = this.#targetOffset
+    this.#highWatermark = new HighWatermark(this.#highWatermark.offset, this)
+  }
+
+  logStartMoved(logStartOffset: Offset): void {
+    assert(
+      logStartOffset <= this.#highWatermark.offset,
+      'only committed records may be deleted from the start',
+    )
+    this.#logStartOffset = Math.max(this.#logStartOffset, logStartOffset)
+  }
+
+  /** The local log has got earlier records from the object store. The next response raises the start again if the leader's is later. */
+  logStartLowered(logStartOffset: Offset): void {
+    this.#logStartOffset = Math.min(this.#logStartOffset, logStartOffset)
+  }
+
+  /**
+   * Records an fsync up to the offset. Call `appended` first.
+   * @returns the offset to report to the leader; null while the logs may diverge, since the leader would count the wrong records.
+   */
+  flushed(flushedOffset: Offset): Offset | null {
+    assert(flushedOffset <= this.#logEndOffset, 'what is fsynced must have been written')
+    this.#flushedOffset = flushedOffset
+    return this.#matchesLeader ? flushedOffset : null
+  }
+
+  /**
+   * Handles a high watermark notification from the leader. It is sent only once and can overtake the fetch response that confirms
+   * that the logs match, so the value is kept until `matchesLeader` is true.
+   */
+  onHighWatermark(update: Pick<ReplicaLogBounds, 'leaderEpoch' | 'highWatermark'>): FollowerUpdate {
+    if (update.leaderEpoch === this.leaderEpoch)
+      this.#leaderHighWatermark = Math.max(this.#leaderHighWatermark, update.highWatermark)
+    return this.#raiseHighWatermark()
+  }
+
+  #onRecords<B>(response: Extract<FetchResponse<B>, { kind: 'records' }>): FollowerAction<B> {
+    this.#matchesLeader = true
+    this.#leaderHighWatermark = Math.max(this.#leaderHighWatermark, response.highWatermark)
+    this.#logStartOffset = Math.max(this.#logStartOffset, response.logStartOffset)
+    if (response.batches.length === 0) {
+      const { highWatermark, highWatermarkAdvanced, logStartOffset } = this.#raiseHighWatermark()
+      return { kind: 'idle', highWatermark, highWatermarkAdvanced, logStartOffset }
+    }
+    this.#beginLogOperation('appending', this.#logEndOffset)
+    return { kind: 'append', batches: response.batches }
+  }
+
+  /** Truncates to the lower of the leader's and the local end offset of the diverging epoch (REP-05). */
+  #onDiverging<B>(response: Extract<FetchResponse<B>, { kind: 'diverging' }>): FollowerAction<B> {
+    const ownEnd = this.#epochs.endOffsetFor(response.epoch, this.#logEndOffset)
+    const offset = Math.min(response.endOffset, ownEnd?.endOffset ?? this.#logEndOffset)
+    // A truncation must remove records or an epoch, or the next response would be identical.
+    if (offset === this.#logEndOffset && response.epoch >= this.#epochs.latestEpoch) {
+      const reason = `leader ${this.leaderId} says that the logs part in epoch ${response.epoch}, where they agree`
+      return { kind: 'retry-later', code: 'PROTOCOL_VIOLATION', reason }
+    }
+    if (this.#isProtected(offset)) return { kind: 'conflict', offset }
+    // The logs diverge below the local log start offset, so the whole log must be refetched.
+    if (offset < this.#logStartOffset) return this.#restartAt(response.logStartOffset)
+    this.#beginLogOperation('truncating', offset)
+    return { kind: 'truncate', offset, belowHighWatermark: offset < this.#highWatermark.offset }
+  }
+
+  /** Whether a truncation would discard committed records that no decision has given up. */
+  #isProtected(offset: Offset): boolean {
+    const committedEnd = this.#highWatermark.offset
+    if (offset >= committedEnd || this.#logStartOffset === this.#logEndOffset) return false
+    return (
+      this.#epochs.epochAt(Math.max(committedEnd - 1, this.#logStartOffset)) >= this.#discardableBelowEpoch
+    )
+  }
+
+  #onError<B>(response: Extract<FetchResponse<B>, { kind: 'error' }>): FollowerAction<B> {
+    const { code, logStartOffset } = response
+    if (code !== 'OFFSET_OUT_OF_RANGE' || logStartOffset === null) {
+      return { kind: 'retry-later', code, reason: `leader ${this.leaderId} answered ${code}` }
+    }
+    // The leader's log starts after our log end, or our log is empty and starts after the leader's log end (REP-43).
+    const isEmpty = this.#logStartOffset === this.#logEndOffset
+    if (logStartOffset > this.#logEndOffset || isEmpty) return this.#restartAt(logStartOffset)
+    const reason =
+      `leader ${this.leaderId} finds offset ${this.#logEndOffset} after epoch ${this.#epochs.latestEpoch} ` +
+      `out of its log, which starts at ${logStartOffset}`
+    return { kind: 'retry-later', code, reason }
+  }
+
+  #restartAt<B>(offset: Offset): FollowerAction<B> {
+    this.#beginLogOperation('restarting', offset)
+    return { kind: 'restart-at', offset, belowHighWatermark: offset < this.#highWatermark.offset }
+  }
+
+  #beginLogOperation(operation: LogOperationState, offset: Offset): void {
+    this.#logOperationState = operation
+    this.#targetOffset = offset
+  }
+
+  #endLogOperation(operation: LogOperationState): void {
+    assert(
+      this.#logOperationState === operation,
+      `the end of ${operation} came while ${this.#logOperationState}`,
+    )
+    this.#logOperationState = 'ready'
+  }
+
+  #raiseHighWatermark(): FollowerUpdate {
+    const limit = this.#matchesLeader ? Math.min(this.#leaderHighWatermark, this.#logEndOffset) : 0
+    const highWatermarkAdvanced = this.#highWatermark.raiseTo(limit)
+    return {
+      highWatermark: this.#highWatermark.offset,
+      highWatermarkAdvanced,
+      logStartOffset: this.#logStartOffset,
+    }
+  }
+}

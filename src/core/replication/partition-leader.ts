@@ -1,0 +1,380 @@
+// Leader logic for one partition: advances the high watermark, validates fetches and proposes ISR changes. The caller
+// (broker/partition/leader-role.ts) reports events in order and executes the results. Each leader epoch gets a new instance,
+// because follower state from older epochs is invalid (REP-11, REP-17).
+//
+// Follows Kafka's Partition with KIP-841, 903 and 966, except that with flush.messages=1 only fsynced records count.
+import { assert, unreachable } from '../../base/assert.ts'
+import type { LeaderEpoch, NodeId, Offset } from '../../model/ids.ts'
+import type { ReadonlyEpochHistory } from '../log/epoch-history.ts'
+import {
+  checkFetchPosition,
+  checkLeaderEpoch,
+  checkReadPosition,
+  type DivergingEpoch,
+  type ReadError,
+} from './fetch-check.ts'
+import { FollowerProgress, UNKNOWN } from './follower-progress.ts'
+import { HighWatermark } from './high-watermark.ts'
+import type { IsrCommit, IsrProposal, IsrState, ProposalResponse } from './isr.ts'
+import { IsrManager } from './isr-manager.ts'
+import type { BrokerStates } from './join-eligibility.ts'
+import type {
+  FollowerFetch,
+  FollowerFetchResult,
+  FollowerFlush,
+  LeaderUpdate,
+  PartitionLeaderOptions,
+  ReplicaDescription,
+} from './leader-types.ts'
+
+export class PartitionLeader {
+  readonly brokerId: NodeId
+  readonly leaderEpoch: LeaderEpoch
+  /** The log end offset when this leadership began. */
+  readonly leaderEpochStartOffset: Offset
+  readonly epochs: ReadonlyEpochHistory
+  readonly #highWatermark: HighWatermark
+  /** The other replicas, in assignment order. */
+  readonly #followers: readonly FollowerProgress[]
+  readonly #isrManager: IsrManager
+  /** As configured; `#minIsr` is the effective value. */
+  #minInsyncReplicas: number
+  /** The number of replicas that are not observers. */
+  #voterCount = 1
+  #flushMessages: number
+  #logStartOffset: Offset
+  #logEndOffset: Offset
+  #flushedOffset: Offset
+  #nowMs: number
+
+  constructor(options: PartitionLeaderOptions) {
+    const { brokerId, isr, leaderEpoch, nowMs } = options
+    assert(options.replicas.includes(brokerId), `broker ${brokerId} must be a replica of what it leads`)
+    assert(
+      options.epochs.latestEpoch === leaderEpoch,
+      `leader epoch ${leaderEpoch} must be in the log's epochs`,
+    )
+    this.leaderEpoch = leaderEpoch
+    this.leaderEpochStartOffset = options.logEndOffset
+    this.epochs = options.epochs
+    this.brokerId = brokerId
+    this.#highWatermark = new HighWatermark(options.highWatermark, options)
+    this.#followers = options.replicas
+      .filter((id) => id !== brokerId)
+      .map((id) => new FollowerProgress(id, isr.includes(id) ? nowMs : Number.NEGATIVE_INFINITY))
+    this.#setObservers(options.observers ?? [])
+    this.#isrManager = new IsrManager(options, this.#followers)
+    this.#minInsyncReplicas = options.minInsyncReplicas
+    this.#flushMessages = options.flushMessages
+    for (const follower of this.#followers) follower.setAcksBeforeFsync(this.#acksBeforeFsync)
+    this.#logStartOffset = options.logStartOffset
+    this.#logEndOffset = options.logEndOffset
+    this.#flushedOffset = 0
+    this.#nowMs = nowMs
+    // With a single replica no follower will fetch, so commit the fsynced records now.
+    this.flushed(options.flushedOffset)
+  }
+
+  get highWatermark(): Offset {
+    return this.#highWatermark.offset
+  }
+
+  get logStartOffset(): Offset {
+    return this.#logStartOffset
+  }
+
+  get logEndOffset(): Offset {
+    return this.#logEndOffset
+  }
+
+  get isr(): IsrState {
+    return this.#isrManager.state
+  }
+
+  /** The time passed in with the latest event; this class never reads a clock. */
+  get nowMs(): number {
+    return this.#nowMs
+  }
+
+  /**
+   * Whether the high watermark covers everything that previous leaders may have committed. Until then, results derived from
+   * committed records (group state, deduplication, the latest offset) may be incomplete and must not be served (REP-32, REP-46).
+   */
+  get isHighWatermarkCurrent(): boolean {
+    return this.#highWatermark.offset >= this.leaderEpochStartOffset
+  }
+
+  /**
+   * Whether records of earlier epochs that this log lacks are permanently lost: every replica that could win a clean election has
+   * truncated to match this log.
+   */
+  get areOldEpochsFinal(): boolean {
+    if (!this.isHighWatermarkCurrent || this.isBelowMinIsr) return false
+    return this.isr.maximalIsr.every((id) => this.#followerOf(id)?.logEndOffset !== UNKNOWN)
+  }
+
+  onLogAppended(logEndOffset: Offset, nowMs: number): LeaderUpdate {
+    assert(logEndOffset >= this.#logEndOffset, 'the log of a leader must not shrink')
+    this.#advanceTime(nowMs)
+    for (let i = 0; i < this.#followers.length; i++) this.#followers[i]!.beforeLeaderAppend(this)
+    this.#logEndOffset = logEndOffset
+    return this.#advanceHighWatermark(null)
+  }
+
+  /** Records that the leader's log is fsynced up to the offset. Call `onLogAppended` for these records first. */
+  flushed(flushedOffset: Offset): LeaderUpdate {
+    assert(flushedOffset >= this.#flushedOffset, 'what is fsynced must stay so')
+    assert(flushedOffset <= this.#logEndOffset, 'what is fsynced must have been written')
+    this.#flushedOffset = flushedOffset
+    return this.#advanceHighWatermark(null)
+  }
+
+  /** Called after retention or DeleteRecords has deleted the records below the offset. */
+  logStartMoved(logStartOffset: Offset): void {
+    assert(logStartOffset >= this.#logStartOffset, 'the log start must not go back')
+    assert(
+      logStartOffset <= this.#highWatermark.offset,
+      'only committed records may be deleted from the start',
+    )
+    this.#logStartOffset = logStartOffset
+  }
+
+  /** A failed or diverging fetch does not advance the follower's progress; a newer broker epoch resets that progress. */
+  followerFetched(fetch: FollowerFetch): FollowerFetchResult {
+    const epochError = checkLeaderEpoch(fetch.currentLeaderEpoch, this.leaderEpoch)
+    if (epochError !== null) return { kind: 'error', code: epochError }
+    const follower = this.#followerOf(fetch.replicaId)
+    // As in Kafka: a replica may learn of its assignment before the leader does, and must retry.
+    if (follower === null) return { kind: 'error', code: 'UNKNOWN_LEADER_EPOCH' }
+    if (fetch.brokerEpoch < follower.brokerEpoch) return { kind: 'error', code: 'STALE_BROKER_EPOCH' }
+    follower.updateBrokerEpoch(fetch.brokerEpoch)
+    follower.isDamaged ||= fetch.isDamaged ?? false
+    const check = checkFetchPosition(fetch, this)
+    if (check.kind !== 'valid') return check
+    // A follower that emptied its damaged log must not join the ISR with the progress from before.
+    follower.isDamaged = fetch.isDamaged ?? false
+    this.#advanceTime(fetch.nowMs)
+    follower.recordFetch(fetch, this)
+    const isrProposal = this.#isrManager.proposeExpand(follower, this)
+    const { highWatermark, highWatermarkAdvanced } = this.#advanceHighWatermark(isrProposal)
+    return { kind: 'accepted', highWatermark, highWatermarkAdvanced, isrProposal }
+  }
+
+  followerFlushed(flush: FollowerFlush): LeaderUpdate {
+    const follower = this.#followerOf(flush.replicaId)
+    const isCurrent =
+      follower !== null &&
+      flush.leaderEpoch === this.leaderEpoch &&
+      flush.brokerEpoch === follower.brokerEpoch
+    if (!isCurrent) return this.#advanceHighWatermark(null)
+    this.#advanceTime(flush.nowMs)
+    follower.recordFlush(flush.flushedOffset, this)
+    return this.#advanceHighWatermark(this.#isrManager.proposeExpand(follower, this))
+  }
+
+  /**
+   * Applies a committed ISR from the metadata, unless it is stale. If the same metadata changes brokers, call `brokersChanged`
+   * first, or a member that was fenced and removed would immediately be proposed again.
+   * @param commit `observers` is unchanged if omitted.
+   */
+  isrCommitted(commit: IsrCommit & { readonly observers?: readonly NodeId[] }): LeaderUpdate {
+    const { leaderEpoch, observers } = commit
+    // Update the observers first: promoting one can raise the effective min.insync.replicas, which the high watermark obeys.
+    if (observers !== undefined && leaderEpoch === this.leaderEpoch) this.#setObservers(observers)
+    this.#isrManager.onIsrCommitted(commit, this.#nowMs)
+    return this.#advanceThenProposeExpand()
+  }
+
+  onIsrResponse(response: ProposalResponse & { readonly nowMs: number }): LeaderUpdate {
+    this.#advanceTime(response.nowMs)
+    const outcome = this.#isrManager.onProposalResponse(response, this.#nowMs)
+    switch (outcome) {
+      case 'committed':
+      case 'rolled-back':
+        return this.#advanceThenProposeExpand()
+      case 'send-again':
+        return this.#advanceHighWatermark(response.proposal)
+      case 'ignored':
+      case 'awaiting-metadata':
+        return this.#advanceHighWatermark(null)
+      default:
+        return unreachable(outcome)
+    }
+  }
+
+  brokersChanged(brokers: BrokerStates): LeaderUpdate {
+    this.#isrManager.brokersChanged(brokers)
+    return this.#advanceHighWatermark(this.#isrManager.proposeExpandForAnyFollower(this))
+  }
+
+  minInsyncReplicasChanged(minInsyncReplicas: number): LeaderUpdate {
+    assert(minInsyncReplicas >= 1, 'min.insync.replicas must be 1 or more')
+    this.#minInsyncReplicas = minInsyncReplicas
+    return this.#advanceHighWatermark(null)
+  }
+
+  /** The new replica.lag.time.max.ms applies from the next tick. */
+  lagTimeMaxChanged(lagTimeMaxMs: number): void {
+    this.#isrManager.lagTimeMaxChanged(lagTimeMaxMs)
+  }
+
+  flushMessagesChanged(flushMessages: number): LeaderUpdate {
+    assert(flushMessages >= 1, 'flush.messages must be 1 or more')
+    this.#flushMessages = flushMessages
+    for (const follower of this.#followers) follower.setAcksBeforeFsync(this.#acksBeforeFsync)
+    return this.#advanceHighWatermark(null)
+  }
+
+  /** Call several times per replica.lag.time.max.ms, after pending input, or a local stall would look like follower lag. */
+  tick(nowMs: number): LeaderUpdate {
+    this.#advanceTime(nowMs)
+    return this.#advanceHighWatermark(
+      this.#isrManager.proposeShrink(this, this.#minIsr) ??
+        this.#isrManager.proposeExpandForAnyFollower(this) ??
+        this.#proposeMarkIsrFsynced(),
+    )
+  }
+
+  /** Whether `tick` can pause until the next event: all non-observers are caught up in the ISR and no proposal is due or open. */
+  get isIdle(): boolean {
+    return this.#isrManager.isIdle(this, { mayBeUnsynced: this.#acksBeforeFsync })
+  }
+
+  /** Null if the produce request may be appended. acks=all (-1) requires min.insync.replicas. */
+  checkProduce(acks: -1 | 0 | 1): 'NOT_ENOUGH_REPLICAS' | null {
+    return acks === -1 && this.isBelowMinIsr ? 'NOT_ENOUGH_REPLICAS' : null
+  }
+
+  /** Validates a consumer's fetch position; null means that it may read up to the high watermark. */
+  checkRead(fetchOffset: Offset, lastFetchedEpoch: LeaderEpoch = -1): ReadError | DivergingEpoch | null {
+    return checkReadPosition({ fetchOffset, lastFetchedEpoch }, this)
+  }
+
+  /** The followers that block commits: lagging ISR members and, below min.insync.replicas, the replicas that could rejoin. */
+  get replicasBlockingCommit(): readonly NodeId[] {
+    const missing = this.isBelowMinIsr ? this.#isrManager.rejoinCandidates : []
+    return [...this.#isrManager.membersBehind(this), ...missing].map(({ replicaId }) => replicaId)
+  }
+
+  /** The follower's log start offset; UNKNOWN until it has fetched in this leader epoch and broker epoch. */
+  followerLogStartOffset(replicaId: NodeId): Offset {
+    return this.#followerOf(replicaId)?.logStartOffset ?? UNKNOWN
+  }
+
+  /** The replicas known to have all records below `endOffset`, starting with the leader. */
+  replicasCaughtUpTo(endOffset: Offset): readonly { readonly id: NodeId; readonly flushed: boolean }[] {
+    const replicas = [{ id: this.brokerId, flushed: this.#flushedOffset >= endOffset }]
+    for (let i = 0; i < this.#followers.length; i++) {
+      const { replicaId, logEndOffset, flushedOffset } = this.#followers[i]!
+      if (logEndOffset >= endOffset) replicas.push({ id: replicaId, flushed: flushedOffset >= endOffset })
+    }
+    return replicas
+  }
+
+  describeReplicas(): readonly ReplicaDescription[] {
+    const own: ReplicaDescription = {
+      replicaId: this.brokerId,
+      logEndOffset: this.#logEndOffset,
+      flushedOffset: this.#flushedOffset,
+      replicatedOffset: this.#leaderReplicatedOffset,
+      caughtUpAtMs: this.#nowMs,
+      isObserver: false,
+      inIsr: true,
+    }
+    const followers = this.#followers.map((follower) => ({
+      replicaId: follower.replicaId,
+      logEndOffset: follower.logEndOffset,
+      flushedOffset: follower.flushedOffset,
+      replicatedOffset: follower.replicatedOffset,
+      caughtUpAtMs: Number.isFinite(follower.caughtUpAtMs) ? follower.caughtUpAtMs : null,
+      isObserver: follower.isObserver,
+      inIsr: this.#isrManager.state.isr.includes(follower.replicaId),
+    }))
+    return [own, ...followers]
+  }
+
+  /**
+   * Proposes recording that the ISR has fsynced all committed records. Skipped below min.insync.replicas: eligible leader
+   * replicas (ELR) could then be elected too, and may not have fsynced.
+   */
+  #proposeMarkIsrFsynced(): IsrProposal | null {
+    if (this.#acksBeforeFsync || this.isBelowMinIsr) return null
+    return this.#isrManager.proposeMarkIsrFsynced(this, this.#flushedOffset)
+  }
+
+  #followerOf(replicaId: NodeId): FollowerProgress | null {
+    for (let i = 0; i < this.#followers.length; i++) {
+      const follower = this.#followers[i]!
+      if (follower.replicaId === replicaId) return follower
+    }
+    return null
+  }
+
+  #setObservers(observers: readonly NodeId[]): void {
+    for (const follower of this.#followers) follower.isObserver = observers.includes(follower.replicaId)
+    this.#voterCount = 1 + this.#followers.filter(({ isObserver }) => !isObserver).length
+  }
+
+  #advanceTime(nowMs: number): void {
+    this.#nowMs = Math.max(this.#nowMs, nowMs)
+  }
+
+  get #acksBeforeFsync(): boolean {
+    return this.#flushMessages > 1
+  }
+
+  get #leaderReplicatedOffset(): Offset {
+    return this.#acksBeforeFsync ? this.#logEndOffset : this.#flushedOffset
+  }
+
+  /**
+   * Advances the high watermark if possible and returns it with the ISR proposal. Call it last in an event: the high watermark
+   * depends on the maximal ISR, which includes proposed members.
+   */
+  #advanceHighWatermark(isrProposal: IsrProposal | null): LeaderUpdate {
+    const highWatermarkAdvanced =
+      !this.isBelowMinIsr && this.#highWatermark.raiseTo(this.#minReplicatedOffset())
+    return { highWatermark: this.#highWatermark.offset, highWatermarkAdvanced, isrProposal }
+  }
+
+  /**
+   * After a possible ISR shrink, advances the high watermark before considering expansion. Otherwise a replica removed for lag
+   * would rejoin immediately at the old high watermark and block it forever.
+   */
+  #advanceThenProposeExpand(): LeaderUpdate {
+    const { highWatermarkAdvanced } = this.#advanceHighWatermark(null)
+    const update = this.#advanceHighWatermark(this.#isrManager.proposeExpandForAnyFollower(this))
+    return highWatermarkAdvanced ? { ...update, highWatermarkAdvanced } : update
+  }
+
+  /** Whether the ISR is too small to commit records. Replicas that leave it then remain eligible leaders (KIP-966). */
+  get isBelowMinIsr(): boolean {
+    return this.#isrManager.state.isr.length < this.#minIsr
+  }
+
+  /** Whether the leader's own fsync is all that a written record needs to be committed. */
+  get commitsOnOwnFlush(): boolean {
+    return !this.#acksBeforeFsync && this.isr.maximalIsr.length === 1 && !this.isBelowMinIsr
+  }
+
+  /** Whether the ISR could still commit without this leader, so that a successor would soon reach this high watermark by itself. */
+  get canCommitAfterFailover(): boolean {
+    return this.#isrManager.state.isr.length > this.#minIsr
+  }
+
+  /** min.insync.replicas, capped at the number of non-observer replicas. */
+  get #minIsr(): number {
+    return Math.min(this.#minInsyncReplicas, this.#voterCount)
+  }
+
+  /** The lowest offset reached by the replicas that a commit requires. The high watermark may advance to it. */
+  #minReplicatedOffset(): Offset {
+    let lowest = this.#leaderReplicatedOffset
+    for (let i = 0; i < this.#followers.length; i++) {
+      const follower = this.#followers[i]!
+      if (follower.replicatedOffset < lowest && this.#isrManager.isRequiredForCommit(follower, this))
+        lowest = follower.replicatedOffset
+    }
+    return lowest
+  }
+}

@@ -1,0 +1,239 @@
+// Evaluates ACLs. An operation is denied unless an ACL allows it, and a DENY ACL overrides any ALLOW. The exception is
+// allow.everyone.if.no.acl.found, which opens the resources that no ACL of any principal applies to.
+import { ACL_WILDCARD, type Acl, type AclResource, ANY_PRINCIPAL } from '../../model/acls.ts'
+import { CACHED_CERT_SUBJECTS_MAX } from '../../model/limits.ts'
+import { PrincipalIndex } from '../../model/principal-matching.ts'
+import { HostRangeIndex } from './host-range-index.ts'
+import {
+  impliedOperationBits,
+  OPERATION_BITS,
+  type Operation,
+  patternGrantableOperationBits,
+} from './operations.ts'
+
+export interface Requester {
+  readonly principal: string
+  /** The client's IP address, normalized by `canonicalIp`. */
+  readonly host: string
+}
+
+interface OperationMasks {
+  allowed: number
+  denied: number
+}
+
+/** The client's address, and the operations of the ACLs that have matched it so far. */
+interface Evaluation extends OperationMasks {
+  readonly host: string
+  /** The CIDR ranges in ACLs that contain `host`. */
+  readonly ranges: readonly string[]
+  /** Shorter prefixes grant nothing. */
+  readonly prefixMinLength: number
+}
+
+type OperationsByHost = Map<string, OperationMasks>
+
+interface PrefixAcls {
+  readonly prefix: string
+  readonly operationsByHost: OperationsByHost
+  /** The longest other ACL prefix that this prefix starts with, or null. */
+  readonly parent: PrefixAcls | null
+}
+
+/** Appended to an ACL prefix to get a resource name that no more specific ACL matches, as ACL names contain no newline. */
+const UNMATCHED_SUFFIX = '\n'
+
+/** An immutable snapshot of the ACLs. Each principal's ACLs are indexed on its first request, so an ACL change is cheap. */
+export class AclIndex {
+  readonly #aclsByPrincipal = new Map<string, Acl[]>()
+  readonly #resourceAclsByPrincipal = new Map<string, Partial<Record<AclResource, ResourceAcls>>>()
+  /** Matches certificate subjects to ACL principals. Built on first use. */
+  #principalIndex: PrincipalIndex | null = null
+  /** Caches the ACL principals that match each certificate subject. */
+  readonly #principalsBySubject = new Map<string, readonly string[]>()
+  readonly #hostRanges = new HostRangeIndex()
+  readonly #allowsEveryoneIfNoAcl: boolean
+  /** The ACLs of all principals together. Built on first use. */
+  readonly #allAclsByResource: Partial<Record<AclResource, ResourceAcls>> = {}
+
+  constructor(acls: Iterable<Acl>, { allowsEveryoneIfNoAcl = false } = {}) {
+    this.#allowsEveryoneIfNoAcl = allowsEveryoneIfNoAcl
+    for (const acl of acls) {
+      this.#hostRanges.add(acl.host)
+      const own = this.#aclsByPrincipal.get(acl.principal)
+      if (own === undefined) this.#aclsByPrincipal.set(acl.principal, [acl])
+      else own.push(acl)
+    }
+  }
+
+  /** With `prefixMinLength`, ACLs with a shorter prefix can only deny. */
+  allows(
+    { principal, host, prefixMinLength }: Requester & { readonly prefixMinLength?: number },
+    operation: Operation,
+    resource: AclResource,
+    name: string,
+  ): boolean {
+    if (this.#isOpenToEveryone(resource, name))
+      return (patternGrantableOperationBits(resource, name) & OPERATION_BITS[operation]) !== 0
+    const masks = this.#startEvaluation(host, prefixMinLength)
+    if (!principal.includes('=')) this.#aclsFor(principal, resource)?.evaluate(name, masks)
+    else
+      for (const one of this.#matchingPrincipals(principal))
+        this.#aclsFor(one, resource)?.evaluate(name, masks)
+    this.#aclsFor(ANY_PRINCIPAL, resource)?.evaluate(name, masks)
+    return (masks.allowed & ~masks.denied & OPERATION_BITS[operation]) !== 0
+  }
+
+  /** Whether the ACLs allow the operation on some resource name, even one that does not exist. */
+  allowsAnyResource(requester: Requester, operation: Operation, resource: AclResource): boolean {
+    if (this.#isOpenToEveryone(resource, UNMATCHED_SUFFIX)) return true
+    const grants = (acl: Acl): boolean =>
+      acl.resource === resource &&
+      acl.permission === 'allow' &&
+      (impliedOperationBits(acl.operation) & OPERATION_BITS[operation]) !== 0 &&
+      this.allows(
+        requester,
+        operation,
+        resource,
+        acl.pattern === 'prefixed' ? acl.name + UNMATCHED_SUFFIX : acl.name,
+      )
+    const principals = [...this.#matchingPrincipals(requester.principal), ANY_PRINCIPAL]
+    return principals.some((principal) => this.#aclsByPrincipal.get(principal)?.some(grants))
+  }
+
+  /** Whether the ACLs allow the operation on every resource name. It does not depend on which resources exist. */
+  allowsEveryResource(requester: Requester, operation: Operation, resource: AclResource): boolean {
+    const allows = (name: string): boolean => this.allows(requester, operation, resource, name)
+    const isAllowedAt = (acl: Acl): boolean =>
+      acl.resource !== resource || allows(acl.pattern === 'prefixed' ? acl.name + UNMATCHED_SUFFIX : acl.name)
+    // With allow.everyone.if.no.acl.found, the ACL of another principal closes a resource too.
+    const principals = this.#allowsEveryoneIfNoAcl
+      ? [...this.#aclsByPrincipal.keys()]
+      : [...this.#matchingPrincipals(requester.principal), ANY_PRINCIPAL]
+    return (
+      allows(UNMATCHED_SUFFIX) &&
+      principals.every((one) => this.#aclsByPrincipal.get(one)?.every(isAllowedAt) ?? true)
+    )
+  }
+
+  /** Whether an ACL denies the operation, as opposed to none allowing it. */
+  denies({ principal, host }: Requester, operation: Operation, resource: AclResource, name: string): boolean {
+    const masks = this.#startEvaluation(host)
+    for (const one of [...this.#matchingPrincipals(principal), ANY_PRINCIPAL])
+      this.#aclsFor(one, resource)?.evaluate(name, masks)
+    return (masks.denied & OPERATION_BITS[operation]) !== 0
+  }
+
+  #startEvaluation(host: string, prefixMinLength = 0): Evaluation {
+    return { allowed: 0, denied: 0, host, ranges: this.#hostRanges.rangesContaining(host), prefixMinLength }
+  }
+
+  #isOpenToEveryone(resource: AclResource, name: string): boolean {
+    if (!this.#allowsEveryoneIfNoAcl) return false
+    this.#allAclsByResource[resource] ??= new ResourceAcls(
+      resource,
+      [...this.#aclsByPrincipal.values()].flat(),
+    )
+    return !this.#allAclsByResource[resource].appliesTo(name)
+  }
+
+  #matchingPrincipals(principal: string): readonly string[] {
+    if (!principal.includes('=')) return [principal]
+    let spellings = this.#principalsBySubject.get(principal)
+    if (spellings === undefined) {
+      this.#principalIndex ??= new PrincipalIndex(this.#aclsByPrincipal.keys())
+      spellings = this.#principalIndex.namesOfClient(principal)
+      if (this.#principalsBySubject.size >= CACHED_CERT_SUBJECTS_MAX) this.#principalsBySubject.clear()
+      this.#principalsBySubject.set(principal, spellings)
+    }
+    return spellings
+  }
+
+  #aclsFor(principal: string, resource: AclResource): ResourceAcls | null {
+    const byResource = this.#resourceAclsByPrincipal.get(principal)
+    const known = byResource?.[resource]
+    if (known !== undefined) return known
+    const own = this.#aclsByPrincipal.get(principal)
+    if (own === undefined) return null
+    const created = new ResourceAcls(resource, own)
+    this.#resourceAclsByPrincipal.set(principal, { ...byResource, [resource]: created })
+    return created
+  }
+}
+
+/** The ACLs of one principal, or of all, for one resource type. */
+class ResourceAcls {
+  readonly #resource: AclResource
+  readonly #aclsByLiteralName = new Map<string, OperationsByHost>()
+  /** The prefixed ACLs, sorted by prefix for binary search. */
+  readonly #prefixes: PrefixAcls[] = []
+
+  constructor(resource: AclResource, acls: readonly Acl[]) {
+    this.#resource = resource
+    const prefixes = new Map<string, OperationsByHost>()
+    for (const acl of acls) {
+      if (acl.resource !== resource) continue
+      const names = acl.pattern === 'literal' ? this.#aclsByLiteralName : prefixes
+      const hosts: OperationsByHost = names.get(acl.name) ?? new Map()
+      const masks = hosts.get(acl.host) ?? { allowed: 0, denied: 0 }
+      if (acl.permission === 'allow') masks.allowed |= impliedOperationBits(acl.operation)
+      else masks.denied |= OPERATION_BITS[acl.operation]
+      names.set(acl.name, hosts.set(acl.host, masks))
+    }
+    for (const prefix of [...prefixes.keys()].sort())
+      this.#prefixes.push({
+        prefix,
+        operationsByHost: prefixes.get(prefix)!,
+        parent: this.#longestPrefixOf(prefix),
+      })
+  }
+
+  /** Whether any ACL applies to the resource, whatever its host, operation and permission. */
+  appliesTo(name: string): boolean {
+    const literals = this.#aclsByLiteralName
+    return literals.has(name) || literals.has(ACL_WILDCARD) || this.#longestPrefixOf(name) !== null
+  }
+
+  evaluate(name: string, masks: Evaluation): void {
+    const grantableBits = patternGrantableOperationBits(this.#resource, name)
+    addAclOperations(masks, this.#aclsByLiteralName.get(name), OPERATION_BITS.all)
+    addAclOperations(masks, this.#aclsByLiteralName.get(ACL_WILDCARD), grantableBits)
+    for (let prefix = this.#longestPrefixOf(name); prefix !== null; prefix = prefix.parent)
+      addAclOperations(
+        masks,
+        prefix.operationsByHost,
+        prefix.prefix.length < masks.prefixMinLength ? 0 : grantableBits,
+      )
+  }
+
+  /** Finds the longest ACL prefix of `name`: binary search for the last prefix at or before it, then follow `parent`. */
+  #longestPrefixOf(name: string): PrefixAcls | null {
+    let low = 0
+    let high = this.#prefixes.length
+    while (low < high) {
+      const middle = (low + high) >>> 1
+      if (this.#prefixes[middle]!.prefix <= name) low = middle + 1
+      else high = middle
+    }
+    let prefix = low === 0 ? null : this.#prefixes[low - 1]!
+    while (prefix !== null && !name.startsWith(prefix.prefix)) prefix = prefix.parent
+    return prefix
+  }
+}
+
+function addAclOperations(
+  masks: Evaluation,
+  hosts: OperationsByHost | undefined,
+  grantableBits: number,
+): void {
+  if (hosts === undefined) return
+  addMasks(masks, hosts.get(masks.host), grantableBits)
+  addMasks(masks, hosts.get(ACL_WILDCARD), grantableBits)
+  for (const range of masks.ranges) addMasks(masks, hosts.get(range), grantableBits)
+}
+
+function addMasks(masks: OperationMasks, added: OperationMasks | undefined, grantableBits: number): void {
+  if (added === undefined) return
+  masks.allowed |= added.allowed & grantableBits
+  masks.denied |= added.denied
+}

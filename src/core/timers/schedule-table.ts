@@ -1,0 +1,38 @@
+// The schedules among the timers of one target. With it, replacing a schedule reads nothing from the log, and listing the schedules
+// does not pass over the other timers.
+import type { Offset, TopicId } from '../../model/ids.ts'
+import { MEMORY_BYTES_PER_ITEM } from '../../model/memory-budgets.ts'
+import type { ScheduleProgress } from './schedule-runs.ts'
+import { type IdHash, TimerTable } from './timer-table.ts'
+
+export class ScheduleTable {
+  /** Its entries have no flags. */
+  readonly timers: TimerTable
+  /** Has `doneUntilMs` in place of the due time, so that a schedule needs no object either. */
+  readonly #done: TimerTable
+
+  constructor(topicId: TopicId) {
+    this.timers = new TimerTable(topicId)
+    this.#done = new TimerTable(topicId)
+  }
+
+  get sizeBytes(): number {
+    if (this.timers.size === 0) return 0
+    return MEMORY_BYTES_PER_ITEM.timerTarget + this.timers.sizeBytes + this.#done.sizeBytes
+  }
+
+  get(id: IdHash): ScheduleProgress | null {
+    const timer = this.timers.get(id)
+    return timer && { dueMs: timer.dueMs, doneUntilMs: this.#done.get(id)!.dueMs }
+  }
+
+  set(id: IdHash, offset: Offset, { dueMs, doneUntilMs }: ScheduleProgress): void {
+    this.timers.set(id, offset, dueMs, 0)
+    this.#done.set(id, offset, doneUntilMs, 0)
+  }
+
+  delete(id: IdHash): void {
+    this.timers.delete(id)
+    this.#done.delete(id)
+  }
+}

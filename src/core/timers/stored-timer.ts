@@ -1,0 +1,203 @@
+// The records of the timer topic as the leader stores them (docs/reference/storage-format.md).
+//   key:   the target's topic id (22 characters), then the timer id. So compaction keeps the latest record of each timer.
+//   value: version (1 byte), due time (6), target partition or -1 (4), length of the target's key or -1 (4), whether there is a
+//          value (1), the key, the value. A null value ends the timer: it was cancelled, published or dropped.
+//          A schedule has version 1, and before the key: `doneUntilMs` (6), the length of its definition (4), the definition.
+import { concatBytes } from '../../base/bytes.ts'
+import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
+import { BatchBuilder, type RecordHeader, type RecordInput } from '../../formats/record/batch-builder.ts'
+import type { ProducerHeaderFields } from '../../formats/record/batch-sequence.ts'
+import type { RecordCursor } from '../../formats/record/record-cursor.ts'
+import { VltavaError } from '../../model/errors.ts'
+import type { PartitionIndex } from '../../model/ids.ts'
+import { BATCH_ABSOLUTE_MAX_BYTES, TIMER_BATCH_BYTES } from '../../model/limits.ts'
+import type { TimerSchedule } from '../../model/timers/schedule.ts'
+import { PUBLISHED_TIMER_HEADERS } from '../../model/timers/timer-headers.ts'
+
+export const TOPIC_ID_BYTES = 22
+/** On the first tombstone of a publishing transaction: the number of its transactional id, in decimal. */
+export const PUBLISHER_HEADER = 'publisher'
+
+const TIMER_VERSION = 0
+const SCHEDULE_VERSION = 1
+const DUE_POSITION = 1
+const PARTITION_POSITION = 7
+const KEY_LENGTH_POSITION = 11
+const HAS_VALUE_POSITION = 15
+const FIXED_BYTES = 16
+const DONE_UNTIL_POSITION = 16
+const DEFINITION_LENGTH_POSITION = 22
+const DEFINITION_POSITION = 26
+
+export interface StoredSchedule {
+  readonly doneUntilMs: number
+  /** The result of `encodeSchedule`, which each successor copies. */
+  readonly definition: Uint8Array
+}
+
+export interface Timer {
+  /** The stored key. */
+  readonly storedKey: Uint8Array
+  readonly dueMs: number
+  /** null lets the broker choose. */
+  readonly partition: PartitionIndex | null
+  readonly key: Uint8Array | null
+  readonly value: Uint8Array | null
+  readonly headers: readonly RecordHeader[]
+  readonly schedule?: StoredSchedule | undefined
+}
+
+export function encodeSchedule(schedule: TimerSchedule, cpu: ChecksumsAndCodecs): Uint8Array {
+  const { cron, timeZone, everyMs, skipIfLateMs, principal } = schedule
+  return cpu.encodeUtf8(JSON.stringify([cron, timeZone, everyMs, skipIfLateMs, principal]))
+}
+
+export function decodeSchedule(definition: Uint8Array, cpu: ChecksumsAndCodecs): TimerSchedule {
+  const [cron, timeZone, everyMs, skipIfLateMs, principal] = JSON.parse(cpu.decodeUtf8(definition))
+  return { cron, timeZone, everyMs, skipIfLateMs, principal }
+}
+
+export function storedKeyOf(topicId: Uint8Array, id: Uint8Array): Uint8Array {
+  return concatBytes([topicId, id])
+}
+
+export function idOf({ storedKey }: Pick<Timer, 'storedKey'>): Uint8Array {
+  return storedKey.subarray(TOPIC_ID_BYTES)
+}
+
+/** @param scratch gets the value if it fits, which saves an allocation. The record is then valid only until its next use. */
+export function toStoredRecord(timer: Timer, timestampMs: number, scratch?: Uint8Array): RecordInput {
+  const { storedKey, dueMs, partition, key, value, headers, schedule } = timer
+  const keyPosition = keyPositionAfter(schedule)
+  const valuePosition = keyPosition + (key?.length ?? 0)
+  const sizeBytes = valuePosition + (value?.length ?? 0)
+  const bytes =
+    scratch !== undefined && sizeBytes <= scratch.length
+      ? scratch.subarray(0, sizeBytes)
+      : new Uint8Array(sizeBytes)
+  bytes[0] = schedule === undefined ? TIMER_VERSION : SCHEDULE_VERSION
+  writeTime(bytes, DUE_POSITION, dueMs)
+  writeInt32(bytes, PARTITION_POSITION, partition ?? -1)
+  writeInt32(bytes, KEY_LENGTH_POSITION, key?.length ?? -1)
+  bytes[HAS_VALUE_POSITION] = value === null ? 0 : 1
+  if (schedule !== undefined) {
+    writeTime(bytes, DONE_UNTIL_POSITION, schedule.doneUntilMs)
+    writeInt32(bytes, DEFINITION_LENGTH_POSITION, schedule.definition.length)
+    bytes.set(schedule.definition, DEFINITION_POSITION)
+  }
+  if (key !== null) bytes.set(key, keyPosition)
+  if (value !== null) bytes.set(value, valuePosition)
+  return { key: storedKey, value: bytes, headers, timestampMs }
+}
+
+/** Throws for a format of a later release: skipping the record would lose its timer. */
+export function storedDueMs({ bytes, valuePosition, valueBytes, offset }: RecordCursor): number {
+  if (valueBytes < FIXED_BYTES || bytes[valuePosition]! > SCHEDULE_VERSION)
+    throw new VltavaError(
+      'INVALID_RECORD',
+      `The timer at offset ${offset} has a format that this release cannot read.`,
+    )
+  return readTime(bytes, valuePosition + DUE_POSITION)
+}
+
+/** null unless the record is a schedule. */
+export function storedDoneUntilMs({ bytes, valuePosition, valueBytes }: RecordCursor): number | null {
+  const isSchedule = valueBytes > 0 && bytes[valuePosition] === SCHEDULE_VERSION
+  return isSchedule ? readTime(bytes, valuePosition + DONE_UNTIL_POSITION) : null
+}
+
+/** Copies the timer at the cursor, so that it does not keep its batch in memory. */
+export function readTimer(cursor: RecordCursor, cpu: ChecksumsAndCodecs): Timer {
+  const dueMs = storedDueMs(cursor)
+  const bytes = new Uint8Array(cursor.value()!)
+  const partition = readInt32(bytes, PARTITION_POSITION)
+  const keyBytes = readInt32(bytes, KEY_LENGTH_POSITION)
+  const schedule = bytes[0] === SCHEDULE_VERSION ? readStoredSchedule(bytes) : undefined
+  const keyPosition = keyPositionAfter(schedule)
+  const valuePosition = keyPosition + Math.max(0, keyBytes)
+  return {
+    storedKey: new Uint8Array(cursor.key()!),
+    dueMs,
+    partition: partition < 0 ? null : partition,
+    key: keyBytes < 0 ? null : bytes.subarray(keyPosition, valuePosition),
+    value: bytes[HAS_VALUE_POSITION] === 0 ? null : bytes.subarray(valuePosition),
+    headers: cursor.headers(cpu).map(({ key, value }) => ({ key, value: value && new Uint8Array(value) })),
+    schedule,
+  }
+}
+
+/** The record that the target gets. */
+export function toPublishedRecord(timer: Timer, timestampMs: number, cpu: ChecksumsAndCodecs): RecordInput {
+  const headers = [
+    ...timer.headers,
+    { key: PUBLISHED_TIMER_HEADERS.id, value: idOf(timer) },
+    { key: PUBLISHED_TIMER_HEADERS.due, value: cpu.encodeUtf8(String(timer.dueMs)) },
+  ]
+  return { key: timer.key, value: timer.value, headers, timestampMs }
+}
+
+/** One batch that ends these timers. With `publisher`, it belongs to that publisher's transaction. */
+export function buildTombstones(
+  storedKeys: readonly Uint8Array[],
+  timestampMs: number,
+  cpu: ChecksumsAndCodecs,
+  publisher?: Pick<ProducerHeaderFields, 'producerId' | 'producerEpoch'> & { readonly number: number },
+): Uint8Array {
+  const builder = new BatchBuilder({ cpu, maxBytes: BATCH_ABSOLUTE_MAX_BYTES })
+  let headers = publisher && [{ key: PUBLISHER_HEADER, value: cpu.encodeUtf8(String(publisher.number)) }]
+  for (const key of storedKeys) {
+    builder.tryAppend({ key, value: null, headers, timestampMs })
+    headers = undefined
+  }
+  if (publisher === undefined) return builder.build()
+  const { producerId, producerEpoch } = publisher
+  return builder.build({ producerId, producerEpoch, baseSequence: 0, isTransactional: true })
+}
+
+/** Fills small batches by due time, because publishing a timer reads its whole batch. */
+export function packTimers(
+  timers: readonly { readonly timer: Timer; readonly timestampMs: number }[],
+  cpu: ChecksumsAndCodecs,
+): BatchBuilder[] {
+  const builders: BatchBuilder[] = []
+  const limits = { maxBytes: TIMER_BATCH_BYTES, singleRecordMaxBytes: BATCH_ABSOLUTE_MAX_BYTES }
+  for (const { timer, timestampMs } of [...timers].sort((a, b) => a.timer.dueMs - b.timer.dueMs)) {
+    const record = toStoredRecord(timer, timestampMs)
+    while (builders.at(-1)?.tryAppend(record) !== true)
+      builders.push(new BatchBuilder({ cpu, ...limits, expectedBytes: TIMER_BATCH_BYTES }))
+  }
+  return builders
+}
+
+function readStoredSchedule(bytes: Uint8Array): StoredSchedule {
+  const end = DEFINITION_POSITION + readInt32(bytes, DEFINITION_LENGTH_POSITION)
+  return {
+    doneUntilMs: readTime(bytes, DONE_UNTIL_POSITION),
+    definition: bytes.subarray(DEFINITION_POSITION, end),
+  }
+}
+
+function keyPositionAfter(schedule: StoredSchedule | undefined): number {
+  return schedule === undefined ? FIXED_BYTES : DEFINITION_POSITION + schedule.definition.length
+}
+
+function writeTime(bytes: Uint8Array, at: number, timeMs: number): void {
+  // The high 16 bits come first, so that the low 32 overwrite the rest of them.
+  writeInt32(bytes, at, Math.floor(timeMs / 2 ** 32) << 16)
+  writeInt32(bytes, at + 2, timeMs)
+}
+
+function readTime(bytes: Uint8Array, at: number): number {
+  return (readInt32(bytes, at) >>> 16) * 2 ** 32 + (readInt32(bytes, at + 2) >>> 0)
+}
+
+function writeInt32(bytes: Uint8Array, at: number, value: number): void {
+  bytes[at] = value >>> 24
+  bytes[at + 1] = value >>> 16
+  bytes[at + 2] = value >>> 8
+  bytes[at + 3] = value
+}
+
+function readInt32(bytes: Uint8Array, at: number): number {
+  return (bytes[at]! << 24) | (bytes[at + 1]! << 16) | (bytes[at + 2]! << 8) | bytes[at + 3]!
+}

@@ -1,0 +1,240 @@
+// The pending timers of one partition of the timer topic, derived from its batches. It follows the rule of compaction, so it is the
+// same before and after one: of the committed records of a key, the one with the highest offset counts.
+import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
+import {
+  baseOffsetOf,
+  isControl,
+  isTransactional,
+  maxTimestampOf,
+  nextOffsetOf,
+  producerIdOf,
+} from '../../formats/record/batch-format.ts'
+import { RecordCursor } from '../../formats/record/record-cursor.ts'
+import { readMarker } from '../../formats/record/transaction-marker.ts'
+import type { Offset, TopicId } from '../../model/ids.ts'
+import { TIMER_BATCH_BYTES } from '../../model/limits.ts'
+import { MEMORY_BYTES_PER_ITEM } from '../../model/memory-budgets.ts'
+import type { TransactionMarker } from '../../model/transactions/transaction.ts'
+import { halfSipHash, type KeySlice } from '../log/key-map.ts'
+import type { ScheduleProgress } from './schedule-runs.ts'
+import { ScheduleTable } from './schedule-table.ts'
+import { PUBLISHER_HEADER, storedDoneUntilMs, storedDueMs, TOPIC_ID_BYTES } from './stored-timer.ts'
+import { HELD, type IdHash, type IndexedTimer, TimerTable } from './timer-table.ts'
+
+/** A batch above this size, whose due times are further apart than this, would be read many times for a few timers each. */
+const SCATTERED_BATCH_MIN_BYTES = 4 * TIMER_BATCH_BYTES
+const SCATTERED_SPREAD_MIN_MS = 1_000
+
+type Seed = readonly [number, number]
+
+/** A record of the timer topic. */
+interface Change extends IdHash {
+  readonly topicId: TopicId
+  readonly offset: Offset
+  /** null ends the timer. */
+  readonly dueMs: number | null
+  /** null unless it is a schedule. */
+  readonly doneUntilMs: number | null
+  /** null outside a transaction. */
+  readonly producerId: number | null
+}
+
+interface OpenTransaction {
+  readonly changes: Change[]
+  /** The number of the broker's transactional id; null for a client's transaction. */
+  readonly publisher: number | null
+}
+
+export class TimerIndex {
+  /** The targets with pending timers. */
+  readonly tables = new Map<TopicId, TimerTable>()
+  /** The targets with schedules, which are in `tables` too. */
+  readonly schedules = new Map<TopicId, ScheduleTable>()
+  /** The base offsets of large batches with scattered due times, in log order. Whoever rewrites one removes it. */
+  readonly scatteredBatches: Offset[] = []
+  /** The offset after the last batch. */
+  endOffset: Offset = 0
+  newestTimestampMs = -1
+  /** The records in open transactions of clients. */
+  uncommittedCount = 0
+  readonly #cpu: ChecksumsAndCodecs
+  readonly #seeds: readonly [Seed, Seed, Seed]
+  readonly #transactions = new Map<number, OpenTransaction>()
+  /** The records of open transactions that no committed record has superseded, by `high`. */
+  readonly #uncommitted = new Map<number, Change[]>()
+  #tablesBytes = 0
+  #lastTopicId = ''
+
+  /** @param seeds secret, so that clients cannot choose ids that collide. */
+  constructor(cpu: ChecksumsAndCodecs, seeds: readonly [Seed, Seed, Seed]) {
+    this.#cpu = cpu
+    this.#seeds = seeds
+  }
+
+  get sizeBytes(): number {
+    const { timerTarget, uncommittedTimer } = MEMORY_BYTES_PER_ITEM
+    return this.#tablesBytes + timerTarget * this.tables.size + uncommittedTimer * this.uncommittedCount
+  }
+
+  /** The brokers' transactional ids that have an open transaction here. */
+  get openPublishers(): number[] {
+    return [...this.#transactions.values()].flatMap(({ publisher }) => publisher ?? [])
+  }
+
+  find(topicId: TopicId, id: Uint8Array): IndexedTimer | null {
+    return this.tables.get(topicId)?.get(this.#hash({ bytes: id, position: 0, length: id.length })) ?? null
+  }
+
+  findSchedule(topicId: TopicId, id: Uint8Array): ScheduleProgress | null {
+    return this.schedules.get(topicId)?.get(this.#hash({ bytes: id, position: 0, length: id.length })) ?? null
+  }
+
+  /** Whether a broker's transaction has ended the timer, and may still commit or abort. */
+  isBeingPublished(timer: IndexedTimer): boolean {
+    return (this.#uncommitted.get(timer.high) ?? []).some(
+      (change) =>
+        isSameTimer(change, timer) && this.#transactions.get(change.producerId!)!.publisher !== null,
+    )
+  }
+
+  /** Whether the log has no later record for the timer, so that a record appended now overrides nothing that a client wrote. */
+  isLatest(timer: IndexedTimer): boolean {
+    const found = this.tables.get(timer.topicId)?.get(timer)
+    return found?.offset === timer.offset && (found.flags & HELD) === 0
+  }
+
+  /**
+   * Call it for each batch, in log order.
+   * @returns the earliest time at which a timer may have become ready; Infinity if none has.
+   */
+  addBatch(batch: Uint8Array): number {
+    this.endOffset = nextOffsetOf(batch, 0)
+    if (isControl(batch, 0)) {
+      const marker = readMarker(batch, 0)
+      return marker === null ? Number.POSITIVE_INFINITY : this.addMarker(marker)
+    }
+    this.newestTimestampMs = Math.max(this.newestTimestampMs, maxTimestampOf(batch, 0))
+    const producerId = isTransactional(batch, 0) ? producerIdOf(batch, 0) : null
+    let firstDueMs = Number.POSITIVE_INFINITY
+    let lastDueMs = 0
+    for (const cursor = new RecordCursor(batch); cursor.next(); ) {
+      // A key without an id only shows that the clock was right at its timestamp.
+      if (cursor.keyBytes <= TOPIC_ID_BYTES) continue
+      const change = this.#changeAt(cursor, producerId)
+      if (producerId === null) this.#commit(change)
+      else this.#hold(change, this.#transactions.get(producerId) ?? this.#begin(producerId, cursor))
+      if (change.dueMs === null) continue
+      firstDueMs = Math.min(firstDueMs, change.dueMs)
+      lastDueMs = Math.max(lastDueMs, change.dueMs)
+    }
+    if (batch.length > SCATTERED_BATCH_MIN_BYTES && lastDueMs - firstDueMs > SCATTERED_SPREAD_MIN_MS)
+      this.scatteredBatches.push(baseOffsetOf(batch, 0))
+    return producerId === null ? firstDueMs : Number.POSITIVE_INFINITY
+  }
+
+  /** A repeated marker changes nothing. Returns what `addBatch` does. */
+  addMarker({ producerId, commit }: Pick<TransactionMarker, 'producerId' | 'commit'>): number {
+    const transaction = this.#transactions.get(producerId)
+    if (transaction === undefined) return Number.POSITIVE_INFINITY
+    this.#transactions.delete(producerId)
+    if (transaction.publisher === null) this.uncommittedCount -= transaction.changes.length
+    for (const change of transaction.changes) {
+      if (!this.#uncommitted.get(change.high)?.includes(change)) continue
+      if (commit) this.#commit(change)
+      else {
+        const isHeld = this.#release(change, (other) => other === change)
+        this.tables.get(change.topicId)?.flag(change, HELD, isHeld)
+      }
+    }
+    return 0
+  }
+
+  #begin(producerId: number, first: RecordCursor): OpenTransaction {
+    // The leader stores no header of a client on a tombstone.
+    const [header] = first.valueBytes < 0 ? first.headers(this.#cpu) : []
+    const publisher = header?.key === PUBLISHER_HEADER ? Number(this.#cpu.decodeUtf8(header.value!)) : null
+    const transaction = { changes: [], publisher }
+    this.#transactions.set(producerId, transaction)
+    return transaction
+  }
+
+  #hold(change: Change, transaction: OpenTransaction): void {
+    // Only the last record of an id in a transaction can count. Dropping the others keeps the lists short.
+    this.#release(change, (other) => other.producerId === change.producerId)
+    this.#uncommitted.set(change.high, [...(this.#uncommitted.get(change.high) ?? []), change])
+    transaction.changes.push(change)
+    if (transaction.publisher === null) this.uncommittedCount++
+    this.tables.get(change.topicId)?.flag(change, HELD, true)
+  }
+
+  #commit(change: Change): void {
+    const { topicId, offset, dueMs } = change
+    const isHeld = this.#uncommitted.size > 0 && this.#release(change, (other) => other.offset <= offset)
+    if (change.doneUntilMs !== null || this.schedules.has(topicId)) this.#commitSchedule(change)
+    let table = this.tables.get(topicId)
+    if (table === undefined) {
+      if (dueMs === null) return
+      table = new TimerTable(topicId)
+      this.tables.set(topicId, table)
+    }
+    this.#tablesBytes -= table.sizeBytes
+    if (dueMs === null) table.delete(change)
+    else table.set(change, offset, dueMs, isHeld ? HELD : 0)
+    if (table.size === 0) this.tables.delete(topicId)
+    else this.#tablesBytes += table.sizeBytes
+  }
+
+  #commitSchedule(change: Change): void {
+    const { topicId, offset, dueMs, doneUntilMs } = change
+    const table = this.schedules.get(topicId) ?? new ScheduleTable(topicId)
+    this.#tablesBytes -= table.sizeBytes
+    if (dueMs === null || doneUntilMs === null) table.delete(change)
+    else table.set(change, offset, { dueMs, doneUntilMs })
+    this.#tablesBytes += table.sizeBytes
+    if (table.timers.size === 0) this.schedules.delete(topicId)
+    else this.schedules.set(topicId, table)
+  }
+
+  /** Forgets the matching uncommitted records of the timer, and returns whether it has others. */
+  #release(timer: Change, matches: (other: Change) => boolean): boolean {
+    const kept = this.#uncommitted
+      .get(timer.high)
+      ?.filter((other) => !(isSameTimer(other, timer) && matches(other)))
+    if (kept === undefined) return false
+    if (kept.length === 0) this.#uncommitted.delete(timer.high)
+    else this.#uncommitted.set(timer.high, kept)
+    return kept.some((other) => isSameTimer(other, timer))
+  }
+
+  #changeAt(cursor: RecordCursor, producerId: number | null): Change {
+    const { bytes, keyPosition, keyBytes, valueBytes, offset } = cursor
+    const id = { bytes, position: keyPosition + TOPIC_ID_BYTES, length: keyBytes - TOPIC_ID_BYTES }
+    const { high, middle, low } = this.#hash(id)
+    const dueMs = valueBytes < 0 ? null : storedDueMs(cursor)
+    const topicId = this.#topicIdAt(bytes, keyPosition)
+    return { high, middle, low, topicId, offset, dueMs, doneUntilMs: storedDoneUntilMs(cursor), producerId }
+  }
+
+  /** Neighbouring records usually have the same target, and comparing is cheaper than decoding. */
+  #topicIdAt(bytes: Uint8Array, position: number): TopicId {
+    let length = 0
+    while (length < TOPIC_ID_BYTES && bytes[position + length] === this.#lastTopicId.charCodeAt(length))
+      length++
+    if (length < TOPIC_ID_BYTES)
+      this.#lastTopicId = this.#cpu.decodeUtf8(bytes.subarray(position, position + TOPIC_ID_BYTES))
+    return this.#lastTopicId
+  }
+
+  #hash(id: KeySlice): IdHash {
+    const seeds = this.#seeds
+    return {
+      high: halfSipHash(id, seeds[0]) | 0,
+      middle: halfSipHash(id, seeds[1]) | 0,
+      low: halfSipHash(id, seeds[2]) & 0xff,
+    }
+  }
+}
+
+function isSameTimer(a: Change, b: Change | IndexedTimer): boolean {
+  return a.middle === b.middle && a.low === b.low && a.topicId === b.topicId
+}

@@ -1,0 +1,254 @@
+// Checks a batch that a client produced to the timer topic, and converts it to the stored form. The result has the same producer,
+// sequence and number of records, so idempotence and transactions work as in any topic.
+import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
+import {
+  BatchBuilder,
+  type RecordHeader,
+  type RecordInput,
+  recordSizeBytes,
+} from '../../formats/record/batch-builder.ts'
+import { HEADER_BYTES, isTransactional } from '../../formats/record/batch-format.ts'
+import { sequenceOf } from '../../formats/record/batch-sequence.ts'
+import { partitionForKey } from '../../formats/record/key-partition.ts'
+import { RecordCursor } from '../../formats/record/record-cursor.ts'
+import { type RecordError, RefusedRecords } from '../../formats/record/record-rules.ts'
+import { VltavaError } from '../../model/errors.ts'
+import type { Offset, PartitionIndex, TopicId } from '../../model/ids.ts'
+import { BATCH_ABSOLUTE_MAX_BYTES, RECORD_ERRORS_MAX } from '../../model/limits.ts'
+import type { TimerSchedule } from '../../model/timers/schedule.ts'
+import {
+  PUBLISHED_TIMER_HEADERS,
+  TIMER_HEADERS,
+  timerIdValidationError,
+} from '../../model/timers/timer-headers.ts'
+import { isInternalTopicName, topicNameValidationError } from '../../model/topic-name.ts'
+import { quoted, readDueTime } from './due-time.ts'
+import { readSchedule } from './schedule-headers.ts'
+import type { ScheduleProgress } from './schedule-runs.ts'
+import { encodeSchedule, storedKeyOf, type Timer, toStoredRecord } from './stored-timer.ts'
+import { invalid, type Refusal, refusalBy, type TargetTopic } from './target-topic.ts'
+
+const CONTROL_HEADERS: ReadonlySet<string> = new Set(Object.values(TIMER_HEADERS))
+/** A consumer may pass on the headers of a published record, but the new record gets its own. */
+const REPLACED_HEADERS: ReadonlySet<string> = new Set(Object.values(PUBLISHED_TIMER_HEADERS))
+const SCRATCH_BYTES = 1024
+
+export interface ScheduleUpsert {
+  readonly recordIndex: number
+  readonly topicId: TopicId
+  readonly id: Uint8Array
+  readonly schedule: TimerSchedule
+}
+
+export interface IntakeContext {
+  /** The sender. */
+  readonly principal: string
+  readonly cpu: ChecksumsAndCodecs
+  /** The time from which delays count. */
+  readonly nowMs: number
+  /** false if `nowMs` is only the local clock, by which a delay could end early. */
+  readonly isTimeConfirmed: boolean
+  /** The partition of the timer topic, and how many it has. */
+  readonly partition: PartitionIndex
+  readonly partitionsCount: number
+  /** The offset that the first record will get. */
+  readonly baseOffset: Offset
+  /** Why the sender may not write to the topic, whether or not it exists; null if it may. */
+  denialOf(name: string): string | null
+  findTarget(name: string): TargetTopic | null
+  /** Why there is no room for the timer; null if there is. */
+  shortageFor(topicId: TopicId, id: Uint8Array, isSchedule: boolean): string | null
+  firstRunOf(upsert: ScheduleUpsert): ScheduleProgress | Refusal
+}
+
+/**
+ * @param batch a valid batch, and its records if it is compressed.
+ * @throws VltavaError with the code of the first refusal, and the records at fault; NOT_ENOUGH_REPLICAS, which producers retry.
+ */
+export function toStoredBatch(
+  batch: Uint8Array,
+  decompressed: Uint8Array | undefined,
+  context: IntakeContext,
+): Uint8Array {
+  const cursor = new RecordCursor(batch, decompressed)
+  const converter = new RecordConverter(context)
+  const expectedBytes = HEADER_BYTES + cursor.bytes.length
+  const builder = new BatchBuilder({ cpu: context.cpu, maxBytes: BATCH_ABSOLUTE_MAX_BYTES, expectedBytes })
+  const refusals: (Refusal & { readonly index: number })[] = []
+  for (let index = 0; refusals.length < RECORD_ERRORS_MAX && cursor.next(); index++) {
+    const record = converter.convert(cursor, index)
+    if ('problem' in record) refusals.push({ ...record, index })
+    else if (HEADER_BYTES + recordSizeBytes(record) > BATCH_ABSOLUTE_MAX_BYTES || !builder.tryAppend(record))
+      throw new VltavaError(
+        'MESSAGE_TOO_LARGE',
+        `The timers of the batch take more than ${BATCH_ABSOLUTE_MAX_BYTES} bytes when stored. Send smaller batches.`,
+      )
+  }
+  const [first] = refusals
+  if (first === undefined)
+    return builder.build({ ...sequenceOf(batch, 0), isTransactional: isTransactional(batch, 0) })
+  const errors = refusals.map(
+    ({ index, problem }): RecordError => ({ index, message: `Record ${index} of the batch ${problem}.` }),
+  )
+  const isWholeBatch =
+    refusals.filter(({ problem }) => problem === first.problem).length === cursor.recordsCount
+  throw new VltavaError(first.code, errors[0]!.message, { cause: new RefusedRecords(errors, isWholeBatch) })
+}
+
+interface Target extends TargetTopic {
+  readonly encodedId: Uint8Array
+}
+
+type Timing = Pick<Timer, 'dueMs' | 'schedule'>
+
+interface SplitHeaders {
+  readonly control: ReadonlyMap<string, Uint8Array | null>
+  /** For the target. */
+  readonly passed: readonly RecordHeader[]
+}
+
+class RecordConverter {
+  readonly #context: IntakeContext
+  readonly #scratch = new Uint8Array(SCRATCH_BYTES)
+  readonly #targets = new Map<string, Target | Refusal>()
+
+  constructor(context: IntakeContext) {
+    this.#context = context
+  }
+
+  convert(cursor: RecordCursor, index: number): RecordInput | Refusal {
+    const { cpu, principal } = this.#context
+    const headers = splitHeaders(cursor.headers(cpu))
+    if ('problem' in headers) return headers
+    const text = (name: string): string | null => {
+      const value = headers.control.get(name) ?? null
+      return value && cpu.decodeUtf8(value)
+    }
+    const target = this.#target(text(TIMER_HEADERS.topic))
+    if ('problem' in target) return target
+    const id = cursor.keyBytes < 0 ? this.#generateId(index) : this.#checkId(cursor.key()!)
+    if ('problem' in id) return id
+    const storedKey = storedKeyOf(target.encodedId, id)
+    const { timestampMs } = cursor
+    const value = cursor.value()
+    const tombstone = text(TIMER_HEADERS.tombstone) ?? 'false'
+    if (tombstone !== 'false' && (tombstone !== 'true' || value !== null))
+      return invalid(
+        `has ${TIMER_HEADERS.tombstone}=${quoted(tombstone)}. Only true is allowed, with a null value`,
+      )
+    if (value === null && tombstone === 'false') {
+      if (cursor.keyBytes >= 0) return { key: storedKey, value, timestampMs }
+      return invalid(
+        `has a null value, which cancels a timer, but no key with its id. To publish a null value, set ${TIMER_HEADERS.tombstone}=true`,
+      )
+    }
+    const schedule = readSchedule(text, principal)
+    if (typeof schedule === 'string') return invalid(schedule)
+    if (schedule !== null && cursor.keyBytes < 0)
+      return invalid(
+        'is a schedule without a key. Give its id as the key, so that sending it again replaces it',
+      )
+    const timing =
+      schedule === null
+        ? this.#dueTime(text)
+        : this.#firstRun({ recordIndex: index, topicId: target.topicId, id, schedule })
+    if ('problem' in timing) return timing
+    const partition = text(TIMER_HEADERS.partition)
+    if (partition !== null && !/^\d{1,9}$/.test(partition))
+      return invalid(
+        `has ${TIMER_HEADERS.partition}=${quoted(partition)}, which is no partition number in decimal text`,
+      )
+    const timer = {
+      storedKey,
+      dueMs: timing.dueMs,
+      partition: partition === null ? null : Number(partition),
+      key: headers.control.get(TIMER_HEADERS.key) ?? null,
+      value,
+      headers: headers.passed,
+      schedule: timing.schedule,
+    }
+    const refusal = refusalBy(target, timer, cpu)
+    if (refusal !== null) return refusal
+    const shortage = this.#context.shortageFor(target.topicId, id, schedule !== null)
+    if (shortage !== null) return { code: 'POLICY_VIOLATION', problem: `cannot be stored: ${shortage}` }
+    return toStoredRecord(timer, timestampMs, this.#scratch)
+  }
+
+  #dueTime(text: (name: string) => string | null): Timing | Refusal {
+    const dueMs = readDueTime(text(TIMER_HEADERS.deliverAt), text(TIMER_HEADERS.delay), this.#context.nowMs)
+    if (typeof dueMs === 'string') return invalid(dueMs)
+    if (!this.#context.isTimeConfirmed && text(TIMER_HEADERS.delay) !== null)
+      throw new VltavaError(
+        'NOT_ENOUGH_REPLICAS',
+        'A delay cannot begin until most controllers agree on the time. Try again, and check that they run and that their clocks are right.',
+      )
+    return { dueMs }
+  }
+
+  #firstRun(upsert: ScheduleUpsert): Timing | Refusal {
+    const run = this.#context.firstRunOf(upsert)
+    if ('problem' in run) return run
+    const definition = encodeSchedule(upsert.schedule, this.#context.cpu)
+    return { dueMs: run.dueMs, schedule: { doneUntilMs: run.doneUntilMs, definition } }
+  }
+
+  #target(name: string | null): Target | Refusal {
+    if (name === null)
+      return invalid(`has no header ${TIMER_HEADERS.topic} with the name of its target topic`)
+    const target = this.#targets.get(name) ?? this.#lookUp(name)
+    this.#targets.set(name, target)
+    return target
+  }
+
+  #lookUp(name: string): Target | Refusal {
+    if (isInternalTopicName(name))
+      return invalid(`has the target ${quoted(name)}, which is an internal topic`)
+    if (topicNameValidationError(name) !== null)
+      return invalid(`has the target ${quoted(name)}, which is no topic name`)
+    const denial = this.#context.denialOf(name)
+    if (denial !== null)
+      return {
+        code: 'TOPIC_AUTHORIZATION_FAILED',
+        problem: `has a forbidden target: ${denial.replace(/\.$/, '')}`,
+      }
+    const target = this.#context.findTarget(name)
+    if (target === null)
+      return invalid(`has the target ${quoted(name)}, which does not exist. Create the topic first`)
+    return { ...target, encodedId: this.#context.cpu.encodeUtf8(target.topicId) }
+  }
+
+  /** In another partition, the record would neither replace nor cancel the timer with its id. */
+  #checkId(id: Uint8Array): Uint8Array | Refusal {
+    const { cpu, partition, partitionsCount } = this.#context
+    const problem = timerIdValidationError(cpu.decodeUtf8(id), id.length)
+    if (problem !== null) return invalid(`has a key that is no timer id. ${problem.slice(0, -1)}`)
+    const expected = partitionForKey(id, partitionsCount)
+    if (expected === partition) return id
+    return invalid(
+      `was sent to partition ${partition}, but its key belongs in partition ${expected}. Use the partitioner of Kafka's Java client (librdkafka: partitioner=murmur2_random)`,
+    )
+  }
+
+  /** An id that is unique by its offset and belongs in this partition, so that the timer can be cancelled like any other. */
+  #generateId(index: number): Uint8Array {
+    const { cpu, baseOffset, partition, partitionsCount } = this.#context
+    for (let attempt = 0; ; attempt++) {
+      const id = cpu.encodeUtf8(`vltava-${baseOffset + index}-${attempt}`)
+      if (partitionForKey(id, partitionsCount) === partition) return id
+    }
+  }
+}
+
+function splitHeaders(headers: readonly RecordHeader[]): SplitHeaders | Refusal {
+  const control = new Map<string, Uint8Array | null>()
+  const passed: RecordHeader[] = []
+  for (const header of headers) {
+    const { key, value } = header
+    if (control.has(key)) return invalid(`has the header ${key} twice`)
+    if (CONTROL_HEADERS.has(key)) control.set(key, value)
+    else if (key.startsWith('vltava-target-'))
+      return invalid(`has the unknown header ${quoted(key)}. Known are ${[...CONTROL_HEADERS].join(', ')}`)
+    else if (!REPLACED_HEADERS.has(key)) passed.push(header)
+  }
+  return { control, passed }
+}

@@ -1,0 +1,327 @@
+// The pending timers of one target topic, at 20 bytes each and without an object per timer. Entries are sorted by the hash of their
+// id, in leaves of typed arrays. Each leaf knows its earliest due time, so finding the due timers reads only the leaves that have one.
+import type { Offset, TopicId } from '../../model/ids.ts'
+
+/** 72 bits of a keyed hash of a timer id: two int32 values and a byte. */
+export interface IdHash {
+  readonly high: number
+  readonly middle: number
+  readonly low: number
+}
+
+/** Where a timer is in the order of publication. */
+export interface TimerPosition {
+  readonly dueMs: number
+  /** The offset of its record in the timer topic. */
+  readonly offset: Offset
+}
+
+export interface IndexedTimer extends IdHash, TimerPosition {
+  /** The target. */
+  readonly topicId: TopicId
+  readonly flags: number
+}
+
+/** An open transaction has a later record for the id. A timer with any flag is not ready to be published. */
+export const HELD = 1
+/** The timer is due, but its target did not take it. */
+export const BLOCKED = 2
+
+// An entry is five words. The last has the flags (bits 0-2), the hash's byte (3-10), and the high bits of the offset (11-20) and
+// of the due time (21-31). That is enough for 2^42 records, and until the year 2248.
+const WORDS = 5
+const MIDDLE = 1
+const OFFSET = 2
+const DUE = 3
+const PACKED = 4
+const FLAGS_MASK = 7
+const LEAF_ENTRIES_MAX = 512
+/** The objects of a leaf, besides its entries. */
+const LEAF_BYTES = 320
+const NEVER = Number.POSITIVE_INFINITY
+
+interface Leaf {
+  /** The leaf has the entries whose `high` is at least this, and below that of the next leaf. */
+  readonly from: number
+  words: Int32Array
+  count: number
+  /** Whether the two times below must be computed again. */
+  isStale: boolean
+  firstDueMs: number
+  firstReadyMs: number
+}
+
+export class TimerTable {
+  size = 0
+  blockedCount = 0
+  sizeBytes = 0
+  readonly #topicId: TopicId
+  readonly #leaves: Leaf[] = []
+  #isStale = false
+  #firstDueMs = NEVER
+  #firstReadyMs = NEVER
+
+  constructor(topicId: TopicId) {
+    this.#topicId = topicId
+  }
+
+  /** The earliest due time; Infinity if the table is empty. */
+  get firstDueMs(): number {
+    this.#refresh()
+    return this.#firstDueMs
+  }
+
+  /** The earliest due time of a timer without flags; Infinity if there is none. */
+  get firstReadyMs(): number {
+    this.#refresh()
+    return this.#firstReadyMs
+  }
+
+  get(id: IdHash): IndexedTimer | null {
+    const leaf = this.#leaves[this.#leafIndexOf(id)]
+    const at = leaf === undefined ? -1 : search(leaf, id)
+    return at < 0 ? null : entryAt(this.#topicId, leaf!.words, at)
+  }
+
+  /** Adds the timer, or replaces the one with its id. */
+  set(id: IdHash, offset: Offset, dueMs: number, flags: number): void {
+    if (this.#leaves.length === 0) this.#addLeaf(0, -(2 ** 31), new Int32Array(0))
+    const index = this.#leafIndexOf(id)
+    const leaf = this.#leaves[index]!
+    let at = search(leaf, id)
+    if (at >= 0) this.#forget(leaf, at)
+    else {
+      at = ~at
+      if (leaf.count * WORDS === leaf.words.length) this.#resize(leaf)
+      leaf.words.copyWithin(at + WORDS, at, leaf.count++ * WORDS)
+      this.size++
+    }
+    const { words } = leaf
+    words[at] = id.high
+    words[at + MIDDLE] = id.middle
+    words[at + OFFSET] = offset
+    words[at + DUE] = dueMs
+    words[at + PACKED] = flags | (id.low << 3) | ((offset / 2 ** 32) << 11) | ((dueMs / 2 ** 32) << 21)
+    if (flags & BLOCKED) this.blockedCount++
+    leaf.firstDueMs = Math.min(leaf.firstDueMs, dueMs)
+    this.#firstDueMs = Math.min(this.#firstDueMs, dueMs)
+    if (flags === 0) {
+      leaf.firstReadyMs = Math.min(leaf.firstReadyMs, dueMs)
+      this.#firstReadyMs = Math.min(this.#firstReadyMs, dueMs)
+    }
+    if (leaf.count > LEAF_ENTRIES_MAX) this.#split(index)
+  }
+
+  delete(id: IdHash): void {
+    const index = this.#leafIndexOf(id)
+    const leaf = this.#leaves[index]
+    const at = leaf === undefined ? -1 : search(leaf, id)
+    if (leaf === undefined || at < 0) return
+    this.#forget(leaf, at)
+    leaf.words.copyWithin(at, at + WORDS, leaf.count-- * WORDS)
+    this.size--
+    if (leaf.count === 0 && (index > 0 || this.#leaves.length === 1)) {
+      this.#leaves.splice(index, 1)
+      this.sizeBytes -= LEAF_BYTES + leaf.words.byteLength
+    } else if (leaf.words.length > (leaf.count * 1.5 + 4) * WORDS) this.#resize(leaf)
+  }
+
+  /** Sets or clears a flag. Does nothing if no timer has the id. */
+  flag(id: IdHash, flag: number, isOn: boolean): void {
+    const found = this.get(id)
+    if (found !== null)
+      this.set(id, found.offset, found.dueMs, isOn ? found.flags | flag : found.flags & ~flag)
+  }
+
+  unblockAll(): void {
+    if (this.blockedCount === 0) return
+    for (const leaf of this.#leaves) {
+      const { words, count } = leaf
+      for (let at = 0; at < count * WORDS; at += WORDS) {
+        if ((words[at + PACKED]! & BLOCKED) === 0) continue
+        words[at + PACKED]! &= ~BLOCKED
+        leaf.isStale = true
+      }
+    }
+    this.blockedCount = 0
+    this.#isStale = true
+  }
+
+  /** Offers the selection every timer that it may want. */
+  select(selection: TimerSelection): void {
+    const { isReadyOnly } = selection
+    this.#refresh()
+    for (const { words, count, firstDueMs, firstReadyMs } of this.#leaves) {
+      if ((isReadyOnly ? firstReadyMs : firstDueMs) > selection.untilMs) continue
+      for (let at = 0; at < count * WORDS; at += WORDS) {
+        const dueMs = dueAt(words, at)
+        if (dueMs > selection.untilMs || (isReadyOnly && (words[at + PACKED]! & FLAGS_MASK) !== 0)) continue
+        if (selection.wants(dueMs, offsetAt(words, at))) selection.add(entryAt(this.#topicId, words, at))
+      }
+    }
+  }
+
+  #leafIndexOf({ high }: IdHash): number {
+    let first = 0
+    let last = this.#leaves.length - 1
+    while (first < last) {
+      const middle = (first + last + 1) >>> 1
+      if (this.#leaves[middle]!.from <= high) first = middle
+      else last = middle - 1
+    }
+    return first
+  }
+
+  /** Takes the entry out of the counts and earliest times, before it is overwritten. */
+  #forget(leaf: Leaf, at: number): void {
+    const flags = leaf.words[at + PACKED]! & FLAGS_MASK
+    if (flags & BLOCKED) this.blockedCount--
+    if (dueAt(leaf.words, at) > (flags === 0 ? leaf.firstReadyMs : leaf.firstDueMs)) return
+    leaf.isStale = true
+    this.#isStale = true
+  }
+
+  /** Leaves an eighth free: doubling would leave all leaves half empty at once, since they fill at the same rate. */
+  #resize(leaf: Leaf): void {
+    const words = new Int32Array((leaf.count + Math.max(2, leaf.count >> 3)) * WORDS)
+    words.set(leaf.words.subarray(0, leaf.count * WORDS))
+    this.sizeBytes += words.byteLength - leaf.words.byteLength
+    leaf.words = words
+  }
+
+  #split(index: number): void {
+    const leaf = this.#leaves[index]!
+    const { words } = leaf
+    let at = (leaf.count >> 1) * WORDS
+    while (at > 0 && words[at - WORDS] === words[at]) at -= WORDS
+    if (at === 0) return
+    this.#addLeaf(index + 1, words[at]!, words.slice(at, leaf.count * WORDS))
+    leaf.count = at / WORDS
+    leaf.isStale = true
+    this.#resize(leaf)
+  }
+
+  #addLeaf(index: number, from: number, words: Int32Array): void {
+    const count = words.length / WORDS
+    this.#leaves.splice(index, 0, {
+      from,
+      words,
+      count,
+      isStale: true,
+      firstDueMs: NEVER,
+      firstReadyMs: NEVER,
+    })
+    this.sizeBytes += LEAF_BYTES + words.byteLength
+    this.#isStale = true
+  }
+
+  #refresh(): void {
+    if (!this.#isStale) return
+    this.#isStale = false
+    this.#firstDueMs = NEVER
+    this.#firstReadyMs = NEVER
+    for (const leaf of this.#leaves) {
+      if (leaf.isStale) refreshLeaf(leaf)
+      this.#firstDueMs = Math.min(this.#firstDueMs, leaf.firstDueMs)
+      this.#firstReadyMs = Math.min(this.#firstReadyMs, leaf.firstReadyMs)
+    }
+  }
+}
+
+interface SelectionOptions {
+  readonly limit: number
+  /** Only timers that are due by this time. */
+  readonly untilMs?: number
+  /** Only timers after this position. */
+  readonly after?: TimerPosition | null
+  /** Only timers without flags. */
+  readonly isReadyOnly?: boolean
+}
+
+/** Collects the earliest timers of one or more tables. It holds at most twice its limit, however many it is offered. */
+export class TimerSelection {
+  readonly isReadyOnly: boolean
+  /** No timer that is due later can be among the earliest. */
+  untilMs: number
+  #untilOffset = NEVER
+  readonly #limit: number
+  readonly #after: TimerPosition | null
+  readonly #timers: IndexedTimer[] = []
+
+  constructor({ limit, untilMs = NEVER, after = null, isReadyOnly = false }: SelectionOptions) {
+    this.#limit = limit
+    this.untilMs = untilMs
+    this.#after = after
+    this.isReadyOnly = isReadyOnly
+  }
+
+  wants(dueMs: number, offset: Offset): boolean {
+    if (dueMs > this.untilMs || (dueMs === this.untilMs && offset > this.#untilOffset)) return false
+    const after = this.#after
+    return after === null || dueMs > after.dueMs || (dueMs === after.dueMs && offset > after.offset)
+  }
+
+  add(timer: IndexedTimer): void {
+    if (this.#timers.push(timer) < 2 * this.#limit) return
+    const last = this.earliest().at(-1)!
+    this.untilMs = last.dueMs
+    this.#untilOffset = last.offset
+  }
+
+  /** By due time, and then by offset. */
+  earliest(): readonly IndexedTimer[] {
+    this.#timers.sort((a, b) => a.dueMs - b.dueMs || a.offset - b.offset)
+    this.#timers.length = Math.min(this.#timers.length, this.#limit)
+    return this.#timers
+  }
+}
+
+/** The position of the id's entry; without one, the complement of the position at which it belongs. */
+function search({ words, count }: Leaf, { high, middle, low }: IdHash): number {
+  let first = 0
+  let end = count
+  while (first < end) {
+    const index = (first + end) >>> 1
+    if (words[index * WORDS]! < high) first = index + 1
+    else end = index
+  }
+  let at = first * WORDS
+  for (; at < count * WORDS && words[at] === high; at += WORDS)
+    if (words[at + MIDDLE] === middle && ((words[at + PACKED]! >>> 3) & 0xff) === low) return at
+  return ~at
+}
+
+function refreshLeaf(leaf: Leaf): void {
+  const { words, count } = leaf
+  let firstDueMs = NEVER
+  let firstReadyMs = NEVER
+  for (let at = 0; at < count * WORDS; at += WORDS) {
+    const dueMs = dueAt(words, at)
+    if (dueMs < firstDueMs) firstDueMs = dueMs
+    if (dueMs < firstReadyMs && (words[at + PACKED]! & FLAGS_MASK) === 0) firstReadyMs = dueMs
+  }
+  leaf.firstDueMs = firstDueMs
+  leaf.firstReadyMs = firstReadyMs
+  leaf.isStale = false
+}
+
+function dueAt(words: Int32Array, at: number): number {
+  return (words[at + PACKED]! >>> 21) * 2 ** 32 + (words[at + DUE]! >>> 0)
+}
+
+function offsetAt(words: Int32Array, at: number): Offset {
+  return ((words[at + PACKED]! >>> 11) & 0x3ff) * 2 ** 32 + (words[at + OFFSET]! >>> 0)
+}
+
+function entryAt(topicId: TopicId, words: Int32Array, at: number): IndexedTimer {
+  const packed = words[at + PACKED]!
+  return {
+    topicId,
+    high: words[at]!,
+    middle: words[at + MIDDLE]!,
+    low: (packed >>> 3) & 0xff,
+    offset: offsetAt(words, at),
+    dueMs: dueAt(words, at),
+    flags: packed & FLAGS_MASK,
+  }
+}

@@ -1,0 +1,294 @@
+// The state machine of one transactional id (docs/adr/0056-the-stored-decision-ends-a-transaction.md):
+//   empty -> ongoing -> prepare-commit | prepare-abort -> complete-commit | complete-abort -> ongoing | empty
+// A request that is refused throws a VltavaError.
+import { VltavaError } from '../../model/errors.ts'
+import { PartitionMap, type TopicPartition } from '../../model/ids.ts'
+import {
+  AUTOMATIC_TRANSACTIONAL_ID_EXPIRATION_MS,
+  PARTITIONS_PER_TRANSACTION_MAX,
+  TOPICS_PER_TRANSACTION_MAX,
+} from '../../model/limits.ts'
+import type {
+  ProducerIdAndEpoch,
+  TransactionalProducerIdentity,
+  TransactionVersion,
+} from '../../model/transactions/transaction.ts'
+import {
+  ASSIGNED_EPOCH_MAX,
+  currentProducer,
+  isOpen,
+  isPrepared,
+  type PreviousProducer,
+  type TransactionMetadata,
+  type TransactionPartition,
+} from './transaction-metadata.ts'
+
+export interface TransitionContext {
+  readonly wallMs: number
+  /** An unused producer id, once the transition has asked for one. */
+  readonly newProducerId: number | null
+  /** Lower ids are from before a forced recovery, which may have lost their later epochs. They get no further epoch. Default 0. */
+  readonly firstProducerId?: number
+}
+
+export type Transition =
+  /** Store `next`, then respond with its current producer. */
+  | { readonly kind: 'respond'; readonly next: TransactionMetadata }
+  /** Store `next`, which is prepared, and repeat the request when it is complete. */
+  | { readonly kind: 'await-markers'; readonly next: TransactionMetadata }
+  /** Repeat the request with `newProducerId`. */
+  | { readonly kind: 'allocate-producer-id' }
+
+export interface InitRequest {
+  readonly transactionalId: string
+  readonly transactionTimeoutMs: number
+  /** The caller's id and epoch (KIP-360); null takes the transactional id from whoever has it. */
+  readonly current: ProducerIdAndEpoch | null
+  readonly automatic: boolean
+}
+
+export interface AddPartitionsRequest<Partition = TransactionPartition>
+  extends TransactionalProducerIdentity {
+  readonly partitions: readonly Partition[]
+}
+
+export interface EndRequest extends TransactionalProducerIdentity {
+  readonly commit: boolean
+  readonly version: TransactionVersion
+}
+
+type Stored = TransactionMetadata | undefined
+
+const ALLOCATE_PRODUCER_ID: Transition = { kind: 'allocate-producer-id' }
+
+export function initProducer(stored: Stored, request: InitRequest, ctx: TransitionContext): Transition {
+  const { transactionalId, transactionTimeoutMs: timeoutMs, current, automatic } = request
+  if (stored !== undefined) {
+    if (current !== null && !isCurrent(stored, current)) {
+      if (!isSameProducer(stored.previous, current)) throw fencedError(stored, current)
+      // The caller missed the response that carried the current epoch.
+      if (stored.previous?.cause !== 'abort') return { kind: 'respond', next: { ...stored, timeoutMs } }
+    }
+    if (isOpen(stored)) {
+      const next = isPrepared(stored) ? stored : abortByCoordinator(stored, ctx.wallMs)
+      // A producer that is being replaced must not recover from the abort and take the id back.
+      const isReplaced = current === null && next.previous?.cause === 'abort'
+      return { kind: 'await-markers', next: isReplaced ? { ...next, previous: null } : next }
+    }
+  }
+  const producer = nextProducer(stored, ctx)
+  if (producer === null) return ALLOCATE_PRODUCER_ID
+  const next: TransactionMetadata = {
+    transactionalId,
+    ...producer,
+    state: 'empty',
+    timeoutMs,
+    startedAtMs: -1,
+    updatedAtMs: ctx.wallMs,
+    partitions: [],
+    previous: current && asPrevious(current, 'init'),
+    nextProducerId: null,
+    version: 1,
+    elapsedMs: 0,
+    automatic,
+  }
+  return { kind: 'respond', next }
+}
+
+/** Begins the transaction if none is open. `next` is the stored state itself if that has all the partitions. */
+export function addPartitions(
+  found: Stored,
+  request: AddPartitionsRequest,
+  { wallMs }: TransitionContext,
+): Transition {
+  const stored = requireCurrent(found, request)
+  if (isPrepared(stored)) return { kind: 'await-markers', next: stored }
+  const added = missingPartitions(stored, request.partitions)
+  if (added.length === 0) return { kind: 'respond', next: stored }
+  const partitions = [...stored.partitions, ...added]
+  requireWithinLimits(partitions)
+  const begun =
+    stored.state === 'ongoing' ? stored : { ...stored, startedAtMs: wallMs, elapsedMs: 0, previous: null }
+  return { kind: 'respond', next: { ...begun, state: 'ongoing', partitions, updatedAtMs: wallMs } }
+}
+
+/** The check for version 1 batches. It never waits for markers: that could carry a late batch into the next transaction. */
+export function checkPartitions(found: Stored, request: AddPartitionsRequest): Transition {
+  const stored = requireCurrent(found, request)
+  if (isPrepared(stored)) throw new VltavaError('CONCURRENT_TRANSACTIONS')
+  const [missing] = missingPartitions(stored, request.partitions)
+  if (missing === undefined) return { kind: 'respond', next: stored }
+  throw new VltavaError(
+    'TRANSACTION_ABORTABLE',
+    `Partition ${missing.partition} of ${missing.topic} is not in an open transaction of ${quotedId(stored)}. Add it before you write to it.`,
+  )
+}
+
+export function endTransaction(found: Stored, request: EndRequest, ctx: TransitionContext): Transition {
+  if (found !== undefined && hasEndedEpoch(found, request)) return repeatOutcome(found, request, ctx)
+  const stored = requireCurrent(found, request)
+  const { commit, version } = request
+  const decided = { ...stored, version, updatedAtMs: ctx.wallMs }
+  const state = commit ? 'prepare-commit' : 'prepare-abort'
+  if (version === 1) {
+    if (stored.state !== 'ongoing') return repeatOutcome(stored, request, ctx)
+    return { kind: 'respond', next: { ...decided, state } }
+  }
+  if (isPrepared(stored)) return { kind: 'await-markers', next: stored }
+  // Flink commits with version 1 when it resumes a transaction, perhaps before the original commit arrives (TX-12).
+  const repeatsCommit = stored.state === 'complete-commit' && stored.version === 1
+  if (commit && stored.state !== 'ongoing' && !repeatsCommit) throw noTransactionError(stored)
+  const producer = nextProducer(stored, ctx)
+  if (producer === null) return ALLOCATE_PRODUCER_ID
+  const next: TransactionMetadata = {
+    ...decided,
+    state,
+    producerEpoch: stored.producerEpoch + 1,
+    nextProducerId: producer.producerId === stored.producerId ? null : producer.producerId,
+    previous: asPrevious(request, 'end'),
+  }
+  return { kind: 'respond', next: stored.state === 'ongoing' ? next : complete(next, ctx.wallMs) }
+}
+
+/** Aborts an ongoing transaction under a higher epoch, so that the markers fence the batches still in flight. */
+export function abortByCoordinator(stored: TransactionMetadata, wallMs: number): TransactionMetadata {
+  return {
+    ...stored,
+    state: 'prepare-abort',
+    producerEpoch: stored.producerEpoch + 1,
+    version: 2,
+    previous: asPrevious(stored, 'abort'),
+    updatedAtMs: wallMs,
+  }
+}
+
+/** The state after every partition has committed its marker. */
+export function complete(prepared: TransactionMetadata, wallMs: number): TransactionMetadata {
+  return {
+    ...prepared,
+    ...currentProducer(prepared),
+    state: prepared.state === 'prepare-commit' ? 'complete-commit' : 'complete-abort',
+    nextProducerId: null,
+    partitions: [],
+    elapsedMs: 0,
+    updatedAtMs: wallMs,
+  }
+}
+
+export function isExpired(stored: TransactionMetadata, wallMs: number, expirationMs: number): boolean {
+  const keptMs = stored.automatic
+    ? Math.min(expirationMs, AUTOMATIC_TRANSACTIONAL_ID_EXPIRATION_MS)
+    : expirationMs
+  return !isOpen(stored) && stored.updatedAtMs + keptMs <= wallMs
+}
+
+/** Whether the stored outcome is that of the request's epoch. Version 1 cannot learn a new epoch, so an abort fences it. */
+function hasEndedEpoch({ previous }: TransactionMetadata, request: EndRequest): boolean {
+  if (!isSameProducer(previous, request)) return false
+  return previous?.cause === 'end' || (previous?.cause === 'abort' && request.version === 2)
+}
+
+function repeatOutcome(
+  stored: TransactionMetadata,
+  { commit }: EndRequest,
+  ctx: TransitionContext,
+): Transition {
+  if (stored.state === 'empty') throw noTransactionError(stored)
+  if (commit !== (stored.state === 'prepare-commit' || stored.state === 'complete-commit')) {
+    const detail =
+      stored.previous?.cause === 'abort'
+        ? describeAbort(stored)
+        : `The transaction of ${quotedId(stored)} was already ${commit ? 'aborted' : 'committed'}.`
+    throw new VltavaError('INVALID_TXN_STATE', detail)
+  }
+  if (currentProducer(stored).producerEpoch <= ASSIGNED_EPOCH_MAX) return { kind: 'respond', next: stored }
+  // The coordinator aborted at the last epoch. It allocates no id then, so that a timeout never waits for the controller.
+  if (isPrepared(stored)) return { kind: 'await-markers', next: stored }
+  const producer = nextProducer(stored, ctx)
+  return producer === null ? ALLOCATE_PRODUCER_ID : { kind: 'respond', next: { ...stored, ...producer } }
+}
+
+/** null if a new producer id is needed, and none is at hand. */
+function nextProducer(stored: Stored, ctx: TransitionContext): ProducerIdAndEpoch | null {
+  const { newProducerId, firstProducerId = 0 } = ctx
+  if (
+    stored !== undefined &&
+    stored.producerEpoch < ASSIGNED_EPOCH_MAX &&
+    stored.producerId >= firstProducerId
+  )
+    return { producerId: stored.producerId, producerEpoch: stored.producerEpoch + 1 }
+  return newProducerId === null ? null : { producerId: newProducerId, producerEpoch: 0 }
+}
+
+function missingPartitions<P extends TopicPartition>(
+  stored: TransactionMetadata,
+  requested: readonly P[],
+): P[] {
+  const missing = new PartitionMap<number>()
+  for (const [index, each] of requested.entries()) missing.set(each, index)
+  for (const each of stored.partitions) missing.delete(each)
+  return requested.filter(({ topicId, partition }, index) => missing.get(topicId, partition) === index)
+}
+
+function requireWithinLimits(partitions: readonly TransactionPartition[]): void {
+  if (partitions.length <= TOPICS_PER_TRANSACTION_MAX) return
+  const topics = new Set(partitions.map(({ topicId }) => topicId))
+  if (partitions.length <= PARTITIONS_PER_TRANSACTION_MAX && topics.size <= TOPICS_PER_TRANSACTION_MAX) return
+  throw new VltavaError(
+    'POLICY_VIOLATION',
+    `A transaction can write to at most ${PARTITIONS_PER_TRANSACTION_MAX} partitions of ${TOPICS_PER_TRANSACTION_MAX} topics. Split it.`,
+  )
+}
+
+function requireCurrent(stored: Stored, request: TransactionalProducerIdentity): TransactionMetadata {
+  if (stored === undefined)
+    throw new VltavaError(
+      'INVALID_PRODUCER_ID_MAPPING',
+      `The transactional id ${quotedId(request)} does not exist, or expired after transactional.id.expiration.ms. Initialize the producer again.`,
+    )
+  if (isCurrent(stored, request)) return stored
+  if ([stored.producerId, stored.nextProducerId, stored.previous?.producerId].includes(request.producerId))
+    throw fencedError(stored, request)
+  throw new VltavaError(
+    'INVALID_PRODUCER_ID_MAPPING',
+    `Producer id ${request.producerId} does not belong to the transactional id ${quotedId(request)}. Initialize the producer again.`,
+  )
+}
+
+function isCurrent(stored: TransactionMetadata, producer: ProducerIdAndEpoch): boolean {
+  return producer.producerEpoch <= ASSIGNED_EPOCH_MAX && isSameProducer(currentProducer(stored), producer)
+}
+
+function isSameProducer(a: ProducerIdAndEpoch | null, b: ProducerIdAndEpoch): boolean {
+  return a?.producerId === b.producerId && a.producerEpoch === b.producerEpoch
+}
+
+function asPrevious(
+  { producerId, producerEpoch }: ProducerIdAndEpoch,
+  cause: PreviousProducer['cause'],
+): PreviousProducer {
+  return { producerId, producerEpoch, cause }
+}
+
+function fencedError(stored: TransactionMetadata, producer: ProducerIdAndEpoch): VltavaError {
+  const detail =
+    stored.previous?.cause === 'abort' && isSameProducer(stored.previous, producer)
+      ? describeAbort(stored)
+      : `The transactional id ${quotedId(stored)} has moved on from epoch ${producer.producerEpoch}: that transaction has ended, or another producer took the id. Give each running producer its own id.`
+  return new VltavaError('PRODUCER_FENCED', detail)
+}
+
+function describeAbort(stored: TransactionMetadata): string {
+  return `The transaction of ${quotedId(stored)} was aborted after its timeout of ${stored.timeoutMs} ms, or by an operator. Commit sooner, or raise the transaction timeout.`
+}
+
+function noTransactionError(stored: TransactionMetadata): VltavaError {
+  return new VltavaError(
+    'INVALID_TXN_STATE',
+    `The transactional id ${quotedId(stored)} has no open transaction. A transaction begins with its first write.`,
+  )
+}
+
+function quotedId({ transactionalId }: { readonly transactionalId: string }): string {
+  return JSON.stringify(transactionalId)
+}

@@ -1,0 +1,208 @@
+import {
+  boolean,
+  bytes,
+  type Infer,
+  integer,
+  list,
+  nullable,
+  oneOf,
+  optional,
+  struct,
+  union,
+  withFallback,
+  withOmittedFallback,
+} from '../../base/schema.ts'
+import {
+  leaderEpochOrNoneSchema,
+  offsetSchema,
+  partitionIndexSchema,
+  topicIdSchema,
+} from '../../model/id-schemas.ts'
+import { FILTER_KEYS_MAX, LOOKUP_KEY_MAX_BYTES } from '../../model/keys.ts'
+import {
+  BATCH_ABSOLUTE_MAX_BYTES,
+  CONSISTENCY_TOKEN_EPOCHS_MAX,
+  FETCH_RESPONSE_MAX_BYTES,
+  PARTITIONS_PER_REQUEST_MAX,
+  READ_RECORDS_MAX,
+} from '../../model/limits.ts'
+import { ISOLATION_LEVELS } from '../../model/transactions/transaction.ts'
+import { defineApi } from './api.ts'
+import { errorOrNoneSchema } from './error-schema.ts'
+import { sessionRequestFields, sessionResponseFields } from './fetch-session.ts'
+
+/** Absent means read_committed, so that clients from before transactions never see an aborted record. */
+export const isolationSchema = optional(oneOf(ISOLATION_LEVELS))
+
+/** It has no transactional id: partitions do not know it, and permission on a topic must not reveal it. */
+export const openTransactionSchema = struct({
+  /** The producer of the transaction. */
+  producerId: integer(0, Number.MAX_SAFE_INTEGER),
+  /** The offset of the transaction's first record in this partition. */
+  firstOffset: offsetSchema,
+  /** Milliseconds since that record was written. */
+  ageMs: integer(0, Number.MAX_SAFE_INTEGER),
+})
+
+export type OpenTransactionReport = Infer<typeof openTransactionSchema>
+
+const filterKeysSchema = optional(list(bytes(0, LOOKUP_KEY_MAX_BYTES), FILTER_KEYS_MAX))
+
+/** An older broker would ignore the keys, and return every record (KEY-16). */
+const minVersion = (request: { readonly keys?: unknown }): number => (request.keys === undefined ? 0 : 1)
+
+export const fetch = defineApi({
+  key: 1,
+  name: 'fetch',
+  effect: 'read',
+  version: 1,
+  minVersion,
+  caller: 'client',
+  servedBy: 'broker',
+  oneWay: false,
+  doc: 'Reads committed record batches. Parks up to maxWaitMs until minBytes are available.',
+  request: struct({
+    maxWaitMs: integer(0, 300_000),
+    minBytes: integer(0, FETCH_RESPONSE_MAX_BYTES),
+    maxBytes: integer(1, FETCH_RESPONSE_MAX_BYTES),
+    partitions: list(
+      struct({
+        topicId: topicIdSchema,
+        partition: partitionIndexSchema,
+        /** The leader epoch known to the client; -1 skips the check. */
+        currentLeaderEpoch: leaderEpochOrNoneSchema,
+        fetchOffset: offsetSchema,
+        maxBytes: integer(1, FETCH_RESPONSE_MAX_BYTES),
+        /** The leader epoch of the record before fetchOffset; -1 if unknown. */
+        lastFetchedEpoch: withFallback(leaderEpochOrNoneSchema, -1),
+        /** Whether a follower or observer may serve the fetch, up to its own high watermark. */
+        fromReplica: withOmittedFallback(boolean(), false),
+        /** With read_committed, the default, empty batches replace aborted ones. They always replace transaction markers. */
+        isolation: isolationSchema,
+      }),
+      PARTITIONS_PER_REQUEST_MAX,
+    ),
+    ...sessionRequestFields,
+    /** From version 1: only records with one of these keys are returned, in every partition. It needs `session` to be null. */
+    keys: filterKeysSchema,
+  }),
+  response: struct({
+    /** The results in request order; in a fetch session, the field `about` names their partitions. */
+    partitions: list(
+      struct({
+        error: errorOrNoneSchema,
+        /** Where reading ends for now: the high watermark, or with read_committed the last stable offset. */
+        highWatermark: offsetSchema,
+        logStartOffset: offsetSchema,
+        /** Bytes of the batches of this partition in the payload. The first batch may begin below fetchOffset. */
+        batchesBytes: integer(0, FETCH_RESPONSE_MAX_BYTES),
+        /**
+         * Set if records that the consumer has read were truncated from this log: the largest epoch up to lastFetchedEpoch, and
+         * its end offset. No records are returned then.
+         */
+        diverging: nullable(struct({ epoch: leaderEpochOrNoneSchema, endOffset: offsetSchema })),
+        /** With read_committed: the high watermark, if it is above the last stable offset. */
+        unstableEndOffset: optional(offsetSchema),
+        /** With read_committed: the transaction that holds the last stable offset back. */
+        openTransaction: optional(openTransactionSchema),
+      }),
+      PARTITIONS_PER_REQUEST_MAX,
+    ),
+    ...sessionResponseFields,
+  }),
+  payload: { response: 'the record batches of the partitions, one after the other' },
+  errors: [
+    'UNKNOWN_TOPIC_ID',
+    'NOT_LEADER_OR_FOLLOWER',
+    'FENCED_LEADER_EPOCH',
+    'UNKNOWN_LEADER_EPOCH',
+    'OFFSET_OUT_OF_RANGE',
+    'OFFSET_NOT_AVAILABLE',
+    'CORRUPT_MESSAGE',
+    'STORAGE_ERROR',
+    'BROKER_FENCED',
+    'INVALID_REQUEST',
+    'FETCH_SESSION_ID_NOT_FOUND',
+    'INVALID_FETCH_SESSION_EPOCH',
+  ],
+})
+
+export const logPositionSchema = /* @__PURE__ */ struct({
+  /** The offset after a record. */
+  offset: offsetSchema,
+  /** The leader epoch of that record; -1 if unknown. */
+  leaderEpoch: leaderEpochOrNoneSchema,
+})
+
+export const read = defineApi({
+  key: 85,
+  name: 'read',
+  effect: 'read',
+  version: 1,
+  minVersion,
+  caller: 'client',
+  servedBy: 'broker',
+  oneWay: false,
+  doc: 'Reads committed records of one partition from any replica, once that replica has the records that a token names.',
+  request: struct({
+    topicId: topicIdSchema,
+    partition: partitionIndexSchema,
+    /** The leader epoch known to the client; -1 skips the check. */
+    currentLeaderEpoch: leaderEpochOrNoneSchema,
+    /** Log positions that the replica must have committed before it responds. */
+    after: list(logPositionSchema, CONSISTENCY_TOKEN_EPOCHS_MAX),
+    /** Maximum wait for the replica to commit the log positions in `after`. The request never waits for newer records. */
+    maxWaitMs: integer(0, 300_000),
+    /** Where to start reading. */
+    from: union({
+      /** At the log start. */
+      beginning: struct({}),
+      /** At an offset. */
+      place: logPositionSchema,
+      /** Relative to the end of the log. */
+      last: struct({
+        /** Number of offsets before the end, not counting markers and, with read_committed, aborted records. */
+        count: offsetSchema,
+      }),
+      /** At the first record with this timestamp or a later one. */
+      timestamp: struct({
+        /** Milliseconds since 1970. */
+        timestampMs: integer(0, Number.MAX_SAFE_INTEGER),
+      }),
+    }),
+    /** The response ends with the batch that reaches this record count; 0 returns no records. */
+    limit: integer(0, READ_RECORDS_MAX),
+    /** Maximum bytes of batches. A larger first batch is still returned, on its own. */
+    maxBytes: integer(1, BATCH_ABSOLUTE_MAX_BYTES),
+    /** With read_committed, the default, the last stable offset takes the place of the high watermark, also for `after`. */
+    isolation: isolationSchema,
+    /** From version 1: only records with one of these keys are returned and count for `limit`. */
+    keys: filterKeysSchema,
+  }),
+  response: struct({
+    /**
+     * For each log position in the request's `after`, whether the replica has committed it. If any is `lost` or `unwritten`, no
+     * records are returned.
+     */
+    verdicts: list(oneOf(['met', 'behind', 'lost', 'unwritten']), CONSISTENCY_TOKEN_EPOCHS_MAX),
+    /** The replica's high watermark. For monotonic reads, pass it in the next request's `after`. */
+    committed: logPositionSchema,
+    /** Where the result begins: at `from`, or after the offsets without records that follow it. The first batch may begin below it. */
+    firstOffset: offsetSchema,
+    /** Set if the record before `from` was truncated: the last position at which the logs agree. No records are returned then. */
+    divergence: nullable(logPositionSchema),
+  }),
+  payload: { response: 'the record batches' },
+  errors: [
+    'REPLICA_BEHIND',
+    'UNKNOWN_TOPIC_ID',
+    'NOT_LEADER_OR_FOLLOWER',
+    'FENCED_LEADER_EPOCH',
+    'OFFSET_OUT_OF_RANGE',
+    'CORRUPT_MESSAGE',
+    'STORAGE_ERROR',
+    'SERVER_BUSY',
+    'BROKER_FENCED',
+    'INVALID_REQUEST',
+  ],
+})

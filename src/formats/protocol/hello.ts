@@ -1,0 +1,95 @@
+import {
+  boolean,
+  bytes,
+  integer,
+  list,
+  nullable,
+  optional,
+  struct,
+  text,
+  withOmittedFallback,
+} from '../../base/schema.ts'
+import { clusterIdSchema, incarnationIdSchema, nodeIdSchema } from '../../model/id-schemas.ts'
+import { GROUP_NAME_MAX_CHARACTERS } from '../../model/limits.ts'
+import { recoveryIdSchema } from '../../model/recovery-id-schema.ts'
+import { defineApi } from './api.ts'
+
+export const NONCE_BYTES = 32
+const PROOF_BYTES = 32
+export const CLIENT_ID_DEFAULT = 'vltava-client'
+
+const recoveryId = optional(recoveryIdSchema)
+
+/** The identity that a node claims when it connects as a peer. */
+const peerClaimSchema = struct({
+  nodeId: nodeIdSchema,
+  incarnationId: incarnationIdSchema,
+  /** The node that the caller intends to reach. The HMAC covers it, so a response cannot be relayed to another node. */
+  expectedNodeId: nodeIdSchema,
+  nonce: bytes(NONCE_BYTES, NONCE_BYTES),
+  /** The forced recovery that the caller belongs to, if there was one. */
+  recoveryId,
+})
+
+/** The first request of every connection. Any other request before it closes the connection. */
+export const hello = defineApi({
+  key: 18,
+  name: 'hello',
+  effect: 'read',
+  version: 0,
+  caller: 'anyone',
+  servedBy: 'node',
+  oneWay: false,
+  doc: 'Opens a connection: exchanges versions, cluster and node ids. A peer also sends its claimed identity.',
+  request: struct({
+    /** Software and version of the caller, for logs. */
+    software: text(100),
+    /** null if the caller does not know its cluster id: a client, or a node before the cluster is formed. */
+    clusterId: nullable(clusterIdSchema),
+    peer: nullable(peerClaimSchema),
+    /** Whether a log-in request follows. The node then serves nothing else until authentication completes. */
+    logsIn: withOmittedFallback(boolean(), false),
+    /** The application name for quotas, chosen freely by the client. */
+    clientId: withOmittedFallback(text(GROUP_NAME_MAX_CHARACTERS), CLIENT_ID_DEFAULT),
+  }),
+  response: struct({
+    software: text(100),
+    clusterId: nullable(clusterIdSchema),
+    nodeId: nodeIdSchema,
+    incarnationId: incarnationIdSchema,
+    isBroker: boolean(),
+    isController: boolean(),
+    /** The server's nonce and proof of the cluster secret; null unless `peer` was set. */
+    proof: nullable(
+      struct({
+        nonce: bytes(NONCE_BYTES, NONCE_BYTES),
+        mac: bytes(PROOF_BYTES, PROOF_BYTES),
+        /** The forced recovery that the server belongs to, if there was one. */
+        recoveryId,
+      }),
+    ),
+    apiVersions: list(struct({ key: integer(0, 1_000), version: integer(0, 1_000) }), 200),
+  }),
+  errors: [
+    'INCONSISTENT_CLUSTER_ID',
+    'AUTHENTICATION_FAILED',
+    'SASL_AUTHENTICATION_FAILED',
+    'INVALID_REQUEST',
+    'SERVER_BUSY',
+  ],
+})
+
+/** The second step of a peer's handshake. Once the peer has proved the cluster secret, the connection counts as that node's. */
+export const authenticate = defineApi({
+  key: 36,
+  name: 'authenticate',
+  effect: 'read',
+  version: 0,
+  caller: 'client',
+  servedBy: 'node',
+  oneWay: false,
+  doc: 'Proves the cluster secret: HMAC-SHA256 over both nonces, the cluster id, both node ids and incarnations.',
+  request: struct({ mac: bytes(PROOF_BYTES, PROOF_BYTES) }),
+  response: struct({}),
+  errors: ['AUTHENTICATION_FAILED', 'INVALID_REQUEST', 'INCONSISTENT_CLUSTER_ID'],
+})

@@ -1,0 +1,125 @@
+// The requests that show single jobs of a queue, and that end their backoffs. Partition leaders serve them, because only they know
+// the locks and the log.
+
+import { bytes, integer, list, nullable, oneOf, struct } from '../../../base/schema.ts'
+import { offsetSchema, partitionIndexSchema, topicIdSchema } from '../../../model/id-schemas.ts'
+import { JOB_KEY_PREVIEW_BYTES, JOB_PAGE_MAX, JOB_VALUE_PREVIEW_BYTES } from '../../../model/limits.ts'
+import { JOB_STATES, LISTED_JOB_STATES } from '../../../model/queues/job-states.ts'
+import { defineApi } from '../api.ts'
+import { COORDINATOR_ERRORS, groupIdSchema, memberIdSchema } from '../groups/group-schemas.ts'
+import { countSchema } from './queue-schemas.ts'
+
+const partitionFields = {
+  groupId: groupIdSchema,
+  topicId: topicIdSchema,
+  partition: partitionIndexSchema,
+} as const
+
+const jobSchema = struct({
+  /** The offset of the record. */
+  offset: offsetSchema,
+  /** What the group does with the offset. */
+  state: oneOf(JOB_STATES),
+  /** The attempt that is running, comes next, or was the last of a pending dead letter; else null. */
+  attempt: nullable(countSchema),
+  /** When the backoff ends, by the leader's wall clock. */
+  dueMs: nullable(countSchema),
+  /** The member that holds the lock. */
+  memberId: nullable(memberIdSchema),
+  /** The timestamp of the record; null if the log has no readable one. */
+  timestampMs: nullable(integer(Number.MIN_SAFE_INTEGER, Number.MAX_SAFE_INTEGER)),
+  /** null without a readable record, or without `read` on the topic. */
+  preview: nullable(
+    struct({
+      /** The start of the key. */
+      key: nullable(bytes(0, JOB_KEY_PREVIEW_BYTES)),
+      /** The size of the whole key. */
+      keyBytes: countSchema,
+      /** The start of the value. */
+      value: nullable(bytes(0, JOB_VALUE_PREVIEW_BYTES)),
+      /** The size of the whole value. */
+      valueBytes: countSchema,
+    }),
+  ),
+})
+
+const JOB_ERRORS = [
+  ...COORDINATOR_ERRORS,
+  'GROUP_ID_NOT_FOUND',
+  'INCONSISTENT_GROUP_PROTOCOL',
+  'NOT_LEADER_OR_FOLLOWER',
+  'UNKNOWN_TOPIC_ID',
+  'UNKNOWN_TOPIC_OR_PARTITION',
+  'OFFSET_NOT_AVAILABLE',
+  'STORAGE_ERROR',
+  'UNSUPPORTED_VERSION',
+] as const
+
+export const listQueueJobs = defineApi({
+  key: 205,
+  name: 'list-queue-jobs',
+  effect: 'read',
+  version: 0,
+  caller: 'client',
+  servedBy: 'broker',
+  oneWay: false,
+  doc: 'Lists the records of one partition that a share group has in one state, at the leader of the partition.',
+  request: struct({
+    ...partitionFields,
+    /** The state to list. */
+    state: oneOf(LISTED_JOB_STATES),
+    /** The lowest offset to list. */
+    fromOffset: offsetSchema,
+    /** The most jobs to return. */
+    limit: integer(1, JOB_PAGE_MAX),
+  }),
+  response: struct({
+    /** Ascending. The leader limits what it reads, so a page that is not the last can be short or empty. */
+    jobs: list(jobSchema, JOB_PAGE_MAX),
+    /** Where the next page begins; null after the last. */
+    nextOffset: nullable(offsetSchema),
+    /** The first offset that an open transaction keeps the group from reading. */
+    heldBackOffset: nullable(offsetSchema),
+  }),
+  errors: JOB_ERRORS,
+})
+
+export const describeQueueJob = defineApi({
+  key: 206,
+  name: 'describe-queue-job',
+  effect: 'read',
+  version: 0,
+  caller: 'client',
+  servedBy: 'broker',
+  oneWay: false,
+  doc: 'Returns the state of one offset in a share group, at the leader of the partition.',
+  request: struct({
+    ...partitionFields,
+    /** The offset of the record. */
+    offset: offsetSchema,
+  }),
+  response: jobSchema,
+  errors: [...JOB_ERRORS, 'OFFSET_OUT_OF_RANGE'],
+})
+
+export const retryQueueJobs = defineApi({
+  key: 207,
+  name: 'retry-queue-jobs',
+  effect: 'change',
+  version: 0,
+  caller: 'client',
+  servedBy: 'broker',
+  oneWay: false,
+  doc: 'Ends the backoffs of a share group in one partition, at its leader. Responds once that is stored.',
+  request: struct({
+    ...partitionFields,
+    /** null ends all backoffs of the partition. */
+    offset: nullable(offsetSchema),
+    timeoutMs: integer(0, 2 ** 31 - 1),
+  }),
+  response: struct({
+    /** The records whose backoff this request has ended. */
+    retriedCount: countSchema,
+  }),
+  errors: [...JOB_ERRORS, 'REQUEST_TIMED_OUT'],
+})

@@ -1,0 +1,91 @@
+// The requests between brokers for topics whose retention waits for their queues.
+
+import { list, nullable, struct } from '../../../base/schema.ts'
+import {
+  leaderEpochSchema,
+  offsetSchema,
+  partitionIndexSchema,
+  topicIdSchema,
+} from '../../../model/id-schemas.ts'
+import { PARTITIONS_PER_TOPIC_MAX } from '../../../model/limits.ts'
+import { defineApi } from '../api.ts'
+import { COORDINATOR_ERRORS, groupIdSchema } from '../groups/group-schemas.ts'
+import { queueTopicSchema } from './queue-schemas.ts'
+
+/** A coordinator decodes a snapshot for each log and queue of a request, without yielding. */
+export const SLOWEST_QUEUE_LOGS_MAX = 200
+/** The leader epochs of all logs of a request, which keeps it well within the size of a message. */
+export const SLOWEST_QUEUE_EPOCHS_MAX = 50_000
+
+export const findSlowestQueues = defineApi({
+  key: 200,
+  name: 'find-slowest-queues',
+  effect: 'read',
+  version: 0,
+  caller: 'peer',
+  servedBy: 'broker',
+  oneWay: false,
+  doc: 'Returns, for each log, the queue of this coordinator that has finished the least of it. It reports only committed states.',
+  request: struct({
+    /** The partitions of `__consumer_offsets` to search. The request fails unless the broker leads and has loaded all of them. */
+    shards: list(
+      struct({
+        partition: partitionIndexSchema,
+        /** The broker must lead in this epoch or a later one. */
+        leaderEpoch: leaderEpochSchema,
+      }),
+      PARTITIONS_PER_TOPIC_MAX,
+    ),
+    /** The logs that the sender leads. */
+    logs: list(
+      struct({
+        /** The name by which queues subscribe. */
+        topic: queueTopicSchema,
+        topicId: topicIdSchema,
+        partition: partitionIndexSchema,
+        logStartOffset: offsetSchema,
+        /** The end of the last of `epochs`. */
+        logEndOffset: offsetSchema,
+        /** They show which part of a stored state is about other records than this log has. */
+        epochs: list(
+          struct({
+            /** A leader epoch of the log. */
+            epoch: leaderEpochSchema,
+            /** Its first offset. */
+            startOffset: offsetSchema,
+          }),
+          SLOWEST_QUEUE_EPOCHS_MAX,
+        ),
+      }),
+      SLOWEST_QUEUE_LOGS_MAX,
+    ),
+  }),
+  response: struct({
+    /** In the order of `logs`; null if no queue in these partitions has the topic. */
+    queues: list(
+      nullable(
+        struct({
+          groupId: groupIdSchema,
+          /** The queue needs no record below this offset. */
+          finishedBelow: offsetSchema,
+        }),
+      ),
+      SLOWEST_QUEUE_LOGS_MAX,
+    ),
+  }),
+  errors: COORDINATOR_ERRORS,
+})
+
+export const expectDeadLetters = defineApi({
+  key: 201,
+  name: 'expect-dead-letters',
+  effect: 'change',
+  version: 0,
+  caller: 'peer',
+  servedBy: 'broker',
+  oneWay: true,
+  doc: 'Lets a replica of a dead-letter or results topic use the disk reserve for a while, so that a queue can drain on a full disk.',
+  request: struct({ topicId: topicIdSchema, partition: partitionIndexSchema }),
+  response: struct({}),
+  errors: [],
+})

@@ -1,0 +1,222 @@
+// The requests between the leader of a partition and the coordinator of a share group that reads it.
+
+import { boolean, bytes, integer, list, nullable, optional, struct } from '../../../base/schema.ts'
+import { leaderEpochSchema, partitionIndexSchema, topicIdSchema } from '../../../model/id-schemas.ts'
+import {
+  PARTITIONS_PER_GROUP_MAX,
+  PEER_REQUEST_ITEMS_MAX,
+  SHARE_SNAPSHOT_MAX_BYTES,
+} from '../../../model/limits.ts'
+import { defineApi } from '../api.ts'
+import { errorOrNoneSchema } from '../error-schema.ts'
+import { COORDINATOR_ERRORS, groupIdSchema } from '../groups/group-schemas.ts'
+import {
+  blockageFields,
+  countSchema,
+  queuePolicySchema,
+  queueStartSchema,
+  shareStatusSchema,
+  shareSummaryFields,
+} from './queue-schemas.ts'
+
+const shareStateSchema = struct({
+  ...shareSummaryFields,
+  /** The unfinished records. Only leaders decode it. */
+  snapshot: bytes(0, SHARE_SNAPSHOT_MAX_BYTES),
+})
+
+export const loadShareState = defineApi({
+  key: 150,
+  name: 'load-share-state',
+  effect: 'change',
+  version: 0,
+  caller: 'peer',
+  servedBy: 'broker',
+  oneWay: false,
+  doc: 'Gives a share partition a new state epoch, which fences all earlier writers. Responds with its state once that is committed.',
+  request: struct({
+    groupId: groupIdSchema,
+    topicId: topicIdSchema,
+    partition: partitionIndexSchema,
+    /** The sender's leader epoch of the partition. */
+    leaderEpoch: leaderEpochSchema,
+    /** Counts the sender's loads. A load is refused after one with a higher leader epoch, or the same and a higher number. */
+    sequence: countSchema,
+  }),
+  response: struct({
+    /** The sender's writes must name it. It is never used again, even after the group is deleted. */
+    stateEpoch: countSchema,
+    /** null if no leader has stored a state yet. */
+    state: nullable(shareStateSchema),
+    /** Where the share partition begins if `state` is null. */
+    start: queueStartSchema,
+    /** How the group treats the records of the topic. */
+    policy: queuePolicySchema,
+  }),
+  errors: [
+    ...COORDINATOR_ERRORS,
+    'GROUP_ID_NOT_FOUND',
+    'FENCED_LEADER_EPOCH',
+    'UNKNOWN_TOPIC_ID',
+    'GROUP_MAX_SIZE_REACHED',
+  ],
+})
+
+export const writeShareState = defineApi({
+  key: 151,
+  name: 'write-share-state',
+  effect: 'change',
+  version: 0,
+  caller: 'peer',
+  servedBy: 'broker',
+  oneWay: false,
+  doc:
+    'Replaces the state of share partitions. A write succeeds only after an append that began after its arrival is committed, so ' +
+    'success also proves that the state epoch was current.',
+  request: struct({
+    /** One entry for each group and partition. */
+    writes: list(
+      struct({
+        groupId: groupIdSchema,
+        topicId: topicIdSchema,
+        partition: partitionIndexSchema,
+        /** From the sender's load. */
+        stateEpoch: countSchema,
+        /** Counts the writes of the state epoch. A write that a later one has overtaken changes nothing. */
+        sequence: countSchema,
+        /** null keeps the stored state, and only confirms the state epoch. */
+        state: nullable(shareStateSchema),
+        /** If set in all entries, the request waits up to 5 ms for those of other leaders, to share their append. */
+        mayWait: optional(boolean()),
+        /** Sent if the group has a rate limit or a concurrency limit, so that each delivery needs a permit. */
+        permits: optional(
+          struct({
+            /** The acquired records, if the group has a concurrency limit. */
+            lockCount: countSchema,
+            /** The permits that the leader keeps. */
+            unusedCount: countSchema,
+            /** At least the permits used since the last write that arrived. Those that are neither used nor kept are given back. */
+            usedCount: countSchema,
+            /** The further permits that the leader could use. */
+            wantedCount: countSchema,
+            /** The `priority` of the partition's latest fetch. */
+            priority: optional(countSchema),
+          }),
+        ),
+      }),
+      PEER_REQUEST_ITEMS_MAX,
+    ),
+  }),
+  response: struct({
+    /** In the order of the request. */
+    results: list(
+      struct({
+        error: errorOrNoneSchema,
+        /** The group's current policy for the topic; null if `error` is set. */
+        policy: nullable(queuePolicySchema),
+        /** The response to `permits`. */
+        grant: optional(
+          struct({
+            /** The new permits. */
+            count: countSchema,
+            /** When a leader that holds or wants permits must write again. */
+            reportAfterMs: countSchema,
+            /** When the rate limit is expected to allow the next permit; 0 if the partition does not wait for that limit. */
+            rateWaitMs: countSchema,
+          }),
+        ),
+      }),
+      PEER_REQUEST_ITEMS_MAX,
+    ),
+  }),
+  errors: [...COORDINATOR_ERRORS, 'FENCED_STATE_EPOCH'],
+})
+
+export const readShareState = defineApi({
+  key: 208,
+  name: 'read-share-state',
+  effect: 'read',
+  version: 0,
+  caller: 'peer',
+  servedBy: 'broker',
+  oneWay: false,
+  doc: 'Returns the state that a load of the share partition would return, but fences nobody and stores nothing.',
+  request: struct({ groupId: groupIdSchema, topicId: topicIdSchema, partition: partitionIndexSchema }),
+  response: struct({
+    /** null before the first load or reset. */
+    stateEpoch: nullable(countSchema),
+    /** Of the leader that loaded the state last; -1 if none has. */
+    leaderEpoch: integer(-1, 2 ** 31 - 1),
+    /** null if no leader has stored a state yet. */
+    state: nullable(shareStateSchema),
+    /** Where the share partition begins if `state` is null. */
+    start: queueStartSchema,
+    /** How the group treats the records of the topic. */
+    policy: queuePolicySchema,
+  }),
+  errors: [...COORDINATOR_ERRORS, 'GROUP_ID_NOT_FOUND', 'INCONSISTENT_GROUP_PROTOCOL', 'UNKNOWN_TOPIC_ID'],
+})
+
+export const describeSharePartitions = defineApi({
+  key: 152,
+  name: 'describe-share-partitions',
+  effect: 'read',
+  version: 0,
+  caller: 'peer',
+  servedBy: 'broker',
+  oneWay: false,
+  doc: 'Returns the current state of the share partitions of a group that this broker has loaded.',
+  request: struct({ groupId: groupIdSchema }),
+  response: struct({
+    /** The loaded share partitions, unordered. */
+    partitions: list(
+      struct({
+        topicId: topicIdSchema,
+        partition: partitionIndexSchema,
+        /** The status is outdated unless the coordinator has the same state epoch. */
+        stateEpoch: countSchema,
+        /** The state in the leader's memory. */
+        status: shareStatusSchema,
+        /** The time since the partition was loaded, or a member last took or finished a record. */
+        idleMs: optional(countSchema),
+      }),
+      PARTITIONS_PER_GROUP_MAX,
+    ),
+    /** The partitions whose waiting records are held up, including those that are still loading. */
+    blockages: optional(
+      list(
+        struct({ topicId: topicIdSchema, partition: partitionIndexSchema, ...blockageFields }),
+        PARTITIONS_PER_GROUP_MAX,
+      ),
+    ),
+  }),
+  errors: [],
+})
+
+export const resumeDeadLetters = defineApi({
+  key: 155,
+  name: 'resume-dead-letters',
+  effect: 'change',
+  version: 0,
+  caller: 'peer',
+  servedBy: 'broker',
+  oneWay: true,
+  doc: 'Asks a leader to load a share partition whose stored state has pending dead letters, unless it has done so.',
+  request: struct({ groupId: groupIdSchema, topicId: topicIdSchema, partition: partitionIndexSchema }),
+  response: struct({}),
+  errors: [],
+})
+
+export const offerPermits = defineApi({
+  key: 157,
+  name: 'offer-permits',
+  effect: 'change',
+  version: 0,
+  caller: 'peer',
+  servedBy: 'broker',
+  oneWay: true,
+  doc: 'Notifies a leader that the next write of a share partition will be granted permits.',
+  request: struct({ groupId: groupIdSchema, topicId: topicIdSchema, partition: partitionIndexSchema }),
+  response: struct({}),
+  errors: [],
+})

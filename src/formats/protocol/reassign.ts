@@ -1,0 +1,87 @@
+import { integer, list, nullable, struct, text } from '../../base/schema.ts'
+import { metadataOffsetSchema, nodeIdSchema, partitionIndexSchema } from '../../model/id-schemas.ts'
+import { PARTITIONS_PER_REQUEST_MAX, REPLICAS_MAX, TOPIC_NAME_MAX_CHARACTERS } from '../../model/limits.ts'
+import { defineApi } from './api.ts'
+import { nodeListSchema } from './cluster-metadata.ts'
+import { errorOrNoneSchema } from './error-schema.ts'
+
+export const alterPartitionReassignments = defineApi({
+  key: 45,
+  name: 'alter-partition-reassignments',
+  effect: 'change',
+  version: 0,
+  caller: 'client',
+  servedBy: 'controller through any broker',
+  respondsAfterApply: true,
+  oneWay: false,
+  doc: 'Starts or cancels reassignments of replicas. Each partition succeeds or fails independently. Forwarded to the active controller.',
+  request: struct({
+    partitions: list(
+      struct({
+        /** The name of the topic. */
+        topic: text(1_000),
+        partition: partitionIndexSchema,
+        /** The new replicas, the preferred leader first; null cancels the reassignment. */
+        replicas: nullable(list(nodeIdSchema, REPLICAS_MAX)),
+      }),
+      PARTITIONS_PER_REQUEST_MAX,
+    ),
+    timeoutMs: integer(0, 300_000),
+  }),
+  response: struct({
+    metadataOffset: metadataOffsetSchema,
+    /** In the order of the request. */
+    partitions: list(
+      struct({
+        /** The name of the topic. */
+        topic: text(1_000),
+        partition: partitionIndexSchema,
+        /** Why the partition did not change. */
+        error: errorOrNoneSchema,
+      }),
+      PARTITIONS_PER_REQUEST_MAX,
+    ),
+  }),
+  errors: [
+    'UNKNOWN_TOPIC_OR_PARTITION',
+    'INVALID_REPLICA_ASSIGNMENT',
+    'REASSIGNMENT_IN_PROGRESS',
+    'NO_REASSIGNMENT_IN_PROGRESS',
+    'NOT_CONTROLLER',
+    'REQUEST_TIMED_OUT',
+  ],
+})
+
+export const listPartitionReassignments = defineApi({
+  key: 46,
+  name: 'list-partition-reassignments',
+  effect: 'read',
+  version: 0,
+  caller: 'client',
+  servedBy: 'controller through any broker',
+  oneWay: false,
+  doc: 'Lists the partitions with a reassignment. Forwarded to the active controller.',
+  request: struct({ timeoutMs: integer(0, 300_000) }),
+  response: struct({
+    metadataOffset: metadataOffsetSchema,
+    /** The total number of reassignments; the list may be truncated. */
+    total: integer(0, Number.MAX_SAFE_INTEGER),
+    partitions: list(
+      struct({
+        /** The name of the topic. */
+        topic: text(TOPIC_NAME_MAX_CHARACTERS),
+        partition: partitionIndexSchema,
+        leader: nullable(nodeIdSchema),
+        isr: nodeListSchema,
+        /** The replicas before the reassignment; cancelling restores them. */
+        original: nodeListSchema,
+        /** The target replicas. The reassignment completes when all of them except observers are in the ISR. */
+        target: nodeListSchema,
+        /** The replicas that are observers. */
+        observers: nodeListSchema,
+      }),
+      PARTITIONS_PER_REQUEST_MAX,
+    ),
+  }),
+  errors: ['NOT_CONTROLLER', 'REQUEST_TIMED_OUT'],
+})

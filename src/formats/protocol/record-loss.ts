@@ -1,0 +1,62 @@
+import { list, struct } from '../../base/schema.ts'
+import { nodeIdSchema, offsetSchema, partitionIndexSchema, topicIdSchema } from '../../model/id-schemas.ts'
+import { defineApi } from './api.ts'
+
+/** A log with more corrupt ranges takes several rounds. */
+export const LOST_RANGES_MAX = 1_000
+
+const target = { topicId: topicIdSchema, partition: partitionIndexSchema } as const
+const rangesSchema = list(
+  struct({
+    /** The first corrupt offset. */
+    startOffset: offsetSchema,
+    /** Exclusive. */
+    endOffset: offsetSchema,
+  }),
+  LOST_RANGES_MAX,
+)
+
+export const describeCorruptRanges = defineApi({
+  key: 233,
+  name: 'describe-corrupt-ranges',
+  effect: 'read',
+  version: 0,
+  caller: 'client',
+  servedBy: 'broker',
+  oneWay: false,
+  doc: "Lists the offsets that are known to be corrupt in this broker's replica of a partition.",
+  request: struct(target),
+  response: struct({
+    brokerId: nodeIdSchema,
+    logEndOffset: offsetSchema,
+    /** The corrupt offsets. */
+    ranges: rangesSchema,
+  }),
+  errors: ['UNKNOWN_TOPIC_ID', 'NOT_LEADER_OR_FOLLOWER'],
+})
+
+export const acceptRecordLoss = defineApi({
+  key: 234,
+  name: 'accept-record-loss',
+  effect: 'change',
+  version: 0,
+  caller: 'client',
+  servedBy: 'broker',
+  oneWay: false,
+  doc:
+    'Replaces the listed corrupt ranges of a partition that this broker leads by empty batches. Refused while another copy may ' +
+    'have the records, or if the damage has grown beyond a listed range. Ranges that are intact again are ignored.',
+  request: struct({
+    ...target,
+    /** The offsets to give up, from describe-corrupt-ranges. */
+    ranges: rangesSchema,
+  }),
+  response: struct({}),
+  errors: [
+    'UNKNOWN_TOPIC_ID',
+    'NOT_LEADER_OR_FOLLOWER',
+    'POLICY_VIOLATION',
+    'REQUEST_TIMED_OUT',
+    'STORAGE_ERROR',
+  ],
+})

@@ -1,0 +1,259 @@
+// Summary APIs for the console. Each replaces a request per partition or group, so that an open page puts little load on brokers.
+
+import {
+  boolean,
+  integer,
+  list,
+  nullable,
+  oneOf,
+  optional,
+  struct,
+  text,
+  withOmittedFallback,
+} from '../../../base/schema.ts'
+import { GROUP_KINDS, GROUP_STATES } from '../../../model/group-names.ts'
+import { metadataOffsetSchema, partitionIndexSchema, topicIdSchema } from '../../../model/id-schemas.ts'
+import {
+  LAG_METRIC_PARTITIONS_MAX,
+  STATS_RESPONSE_ROWS_MAX,
+  TOPIC_NAME_MAX_CHARACTERS,
+} from '../../../model/limits.ts'
+import { defineApi } from '../api.ts'
+import { groupIdSchema } from '../groups/group-schemas.ts'
+
+const nonNegativeInteger = integer(0, Number.MAX_SAFE_INTEGER)
+const topicName = text(TOPIC_NAME_MAX_CHARACTERS)
+
+export const STORE_PROBLEM_MAX_CHARACTERS = 1_000
+
+/** Partition health, best first. `at minimum`: a replica is out of sync and the ISR cannot lose another. */
+export const PARTITION_CONDITIONS = [
+  'healthy',
+  'under-replicated',
+  'at minimum',
+  'below minimum',
+  'offline',
+] as const
+
+/** 0.2.0 clients reject any other group health status, so `falling behind` has its own field. */
+const WIRE_HEALTH_STATUSES = ['ok', 'catching up', 'stalled', 'stopped'] as const
+
+export const surveyBroker = defineApi({
+  key: 120,
+  name: 'survey-broker',
+  effect: 'read',
+  version: 0,
+  caller: 'client',
+  servedBy: 'broker',
+  oneWay: false,
+  doc: 'Reports the resource usage and traffic of this broker.',
+  request: struct({}),
+  response: struct({
+    /** Software name and version. */
+    software: text(200),
+    /** Total disk space; null if unknown. */
+    diskBytes: nullable(nonNegativeInteger),
+    /** Free disk space; null if unknown. */
+    diskFreeBytes: nullable(nonNegativeInteger),
+    /** Resident memory of the process; null if unknown. */
+    memoryBytes: nullable(nonNegativeInteger),
+    /** Whether disk usage has passed the warning threshold. */
+    isRoomScarce: boolean(),
+    /** Whether the broker rejects records because its disk is full. */
+    isDiskFull: boolean(),
+    /** Number of corrupt or missing logs. */
+    offlineLogs: nonNegativeInteger,
+    /** Number of partitions that the broker leads. */
+    leaders: nonNegativeInteger,
+    /** The broker's monotonic clock, for computing rates. The counters restart with the broker. */
+    clockMs: nonNegativeInteger,
+    /** Records received from producers. */
+    recordsIn: nonNegativeInteger,
+    /** Records in the batches sent to consumers. */
+    recordsOut: nonNegativeInteger,
+    /** Bytes received from producers. */
+    bytesIn: nonNegativeInteger,
+    /** Bytes sent to consumers. */
+    bytesOut: nonNegativeInteger,
+    /** The part of the journal that no checkpoint has freed yet; null while the broker uses no journal. */
+    journalBytes: withOmittedFallback(nullable(nonNegativeInteger), null),
+    /** Whether the broker has begun a graceful shutdown. */
+    isStopping: withOmittedFallback(boolean(), false),
+    /** The most replicas that fit into the broker's memory; null if not reported. */
+    replicasMax: withOmittedFallback(nullable(nonNegativeInteger), null),
+    /** Why the broker cannot use its object store; absent if it can, or has none. */
+    storeProblem: optional(text(STORE_PROBLEM_MAX_CHARACTERS)),
+  }),
+  errors: [],
+})
+
+export const surveyTopics = defineApi({
+  key: 121,
+  name: 'survey-topics',
+  effect: 'read',
+  version: 0,
+  caller: 'client',
+  servedBy: 'broker',
+  oneWay: false,
+  doc: 'Reports the health of all topics, from the metadata of this broker.',
+  request: struct({
+    /** The `metadataOffset` of the previous response; null for the first request. */
+    knownOffset: nullable(metadataOffsetSchema),
+  }),
+  response: struct({
+    metadataOffset: metadataOffsetSchema,
+    /** The topics, unordered; null if nothing has changed since `knownOffset`. */
+    topics: nullable(
+      list(
+        struct({
+          name: topicName,
+          topicId: topicIdSchema,
+          /** The number of partitions. */
+          partitions: nonNegativeInteger,
+          /** The number of non-observer replicas of the first partition. */
+          replicationFactor: nonNegativeInteger,
+          /** Partitions without a leader. */
+          offline: nonNegativeInteger,
+          /** Online partitions with a replica outside the ISR. */
+          underReplicated: nonNegativeInteger,
+          /** The number of online partitions that would fall below min.insync.replicas if they lost another in-sync replica. */
+          atMinimum: nonNegativeInteger,
+          /** Online partitions that reject acks=all. */
+          belowMinimum: nonNegativeInteger,
+          /** The condition of the worst partition. */
+          condition: oneOf(PARTITION_CONDITIONS),
+          /** The first of the partitions with the worst health. */
+          worstPartition: partitionIndexSchema,
+        }),
+        STATS_RESPONSE_ROWS_MAX,
+      ),
+    ),
+  }),
+  errors: ['BROKER_FENCED'],
+})
+
+export const surveyLogs = defineApi({
+  key: 122,
+  name: 'survey-logs',
+  effect: 'read',
+  version: 0,
+  caller: 'client',
+  servedBy: 'broker',
+  oneWay: false,
+  doc: 'Reports the sizes of the logs that this broker leads, or of all that it hosts.',
+  request: struct({
+    /** A topic name for one row per partition of that topic; null for one row per topic. */
+    topic: nullable(topicName),
+    /** true for one row per replica that the broker hosts, including followers and observers. */
+    everyReplica: withOmittedFallback(boolean(), false),
+  }),
+  response: struct({
+    /** Unordered. Logs that cannot be measured at the moment are omitted. */
+    logs: list(
+      struct({
+        /** The name of the topic. */
+        topic: topicName,
+        /** null in a per-topic row. */
+        partition: nullable(partitionIndexSchema),
+        /** The number of partitions summed in this row. */
+        partitions: nonNegativeInteger,
+        /** Offsets from the log start to the high watermark. A compacted log has fewer records than that. */
+        offsets: nonNegativeInteger,
+        /** The size of the log on this broker's disk, counted from its first retained offset. */
+        bytes: nonNegativeInteger,
+        /** The size of the log in the object store; absent if it has nothing there. */
+        remoteBytes: optional(nonNegativeInteger),
+      }),
+      STATS_RESPONSE_ROWS_MAX,
+    ),
+  }),
+  errors: [],
+})
+
+export const surveyLags = defineApi({
+  key: 123,
+  name: 'survey-lags',
+  effect: 'read',
+  version: 0,
+  caller: 'client',
+  servedBy: 'broker',
+  oneWay: false,
+  doc: 'Reports the lag of the groups that this broker coordinates.',
+  request: struct({
+    /** Whether to measure the share groups too. */
+    withQueues: optional(boolean()),
+  }),
+  response: struct({
+    /** The groups, unordered. */
+    groups: list(
+      struct({
+        groupId: groupIdSchema,
+        /** `classic` if the group uses Kafka's classic protocol. */
+        kind: oneOf(GROUP_KINDS),
+        /** The group's state; `reconciling` means that a partition is moving to another member. */
+        state: oneOf(GROUP_STATES),
+        /** The number of members. */
+        members: nonNegativeInteger,
+        /** The group's health status, as in `vltava group describe`; see also `isFallingBehind`. */
+        verdict: oneOf(WIRE_HEALTH_STATUSES),
+        /** The subscribed topics; for a group without members, those with committed offsets. */
+        topics: list(
+          struct({
+            /** The name of the topic. */
+            topic: topicName,
+            /** The lag in offsets; null if unknown for any partition. */
+            lag: nullable(nonNegativeInteger),
+            /** The age of the oldest unprocessed record; null if unknown. */
+            lagMs: nullable(nonNegativeInteger),
+            /** The oldest open transaction that stalls the group in this topic; null if none does. */
+            stalledBy: withOmittedFallback(
+              nullable(
+                struct({
+                  topicId: topicIdSchema,
+                  partition: partitionIndexSchema,
+                  /** The producer id in its batches. */
+                  producerId: nonNegativeInteger,
+                  /** The offset of its first record. */
+                  firstOffset: nonNegativeInteger,
+                  /** How long it has been open. */
+                  ageMs: nonNegativeInteger,
+                }),
+              ),
+              null,
+            ),
+          }),
+          LAG_METRIC_PARTITIONS_MAX,
+        ),
+        /** Whether the group is behind and its lag grows. `verdict` then says `catching up`, for 0.2.0 clients. */
+        isFallingBehind: withOmittedFallback(boolean(), false),
+        /** Sent if ACLs hide a topic that the group reads. */
+        hidesTopics: optional(boolean()),
+      }),
+      LAG_METRIC_PARTITIONS_MAX,
+    ),
+    /** The number of committed offsets measured, which indicates the cost of the request. */
+    positions: nonNegativeInteger,
+    /** Whether groups were omitted because there are too many committed offsets. */
+    isTruncated: boolean(),
+    /** Sent if groups may be missing, because a partition of `__consumer_offsets` has no leader or is loading. */
+    hasUnavailableGroups: optional(boolean()),
+    /** With `withQueues`: one row for each topic of each share group, unordered. An older broker omits it. */
+    queues: optional(
+      list(
+        struct({
+          groupId: groupIdSchema,
+          /** The name of the topic. */
+          topic: topicName,
+          /** The number of members that subscribe to the topic. */
+          members: nonNegativeInteger,
+          /** The unfinished records; null if unknown for any partition. */
+          lag: nullable(nonNegativeInteger),
+          /** The age of the oldest unfinished record; null if unknown. */
+          lagMs: nullable(nonNegativeInteger),
+        }),
+        LAG_METRIC_PARTITIONS_MAX,
+      ),
+    ),
+  }),
+  errors: [],
+})

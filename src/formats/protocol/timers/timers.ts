@@ -1,0 +1,175 @@
+// The APIs of delayed delivery. Timers are scheduled, replaced and cancelled by `produce` to the timer topic.
+
+import { boolean, bytes, integer, list, nullable, optional, struct, text } from '../../../base/schema.ts'
+import {
+  metadataOffsetSchema,
+  offsetSchema,
+  partitionIndexSchema,
+  topicIdSchema,
+} from '../../../model/id-schemas.ts'
+import {
+  BATCH_ABSOLUTE_MAX_BYTES,
+  PARTITIONS_PER_TOPIC_MAX,
+  PRINCIPAL_MAX_CHARACTERS,
+  REPLICAS_MAX,
+  TIMER_ID_MAX_BYTES,
+  TIMER_LISTED_KEY_MAX_BYTES,
+  TIMER_PAGE_MAX,
+  TIMER_TARGETS_PER_PARTITION_MAX,
+  TOPIC_NAME_MAX_CHARACTERS,
+} from '../../../model/limits.ts'
+import { CRON_MAX_CHARACTERS, TIME_ZONE_MAX_CHARACTERS } from '../../../model/timers/schedule.ts'
+import { defineApi } from '../api.ts'
+import { DETAIL_MAX_CHARACTERS } from '../error-schema.ts'
+
+const SHARD_ERRORS = ['NOT_COORDINATOR', 'COORDINATOR_LOAD_IN_PROGRESS', 'COORDINATOR_NOT_AVAILABLE'] as const
+const CREATE_ERRORS = [
+  'UNSUPPORTED_VERSION',
+  'INVALID_PARTITIONS',
+  'INVALID_REPLICATION_FACTOR',
+  'BROKER_FENCED',
+] as const
+
+const wholeNumberSchema = integer(0, Number.MAX_SAFE_INTEGER)
+const topicSchema = text(TOPIC_NAME_MAX_CHARACTERS)
+const cursorSchema = struct({
+  /** The due time of the last timer of a page. */
+  dueMs: wholeNumberSchema,
+  /** Its offset in the timer topic. */
+  offset: offsetSchema,
+})
+const scheduleSchema = struct({
+  /** The cron pattern; null with an interval. */
+  cron: nullable(text(CRON_MAX_CHARACTERS)),
+  /** The time zone of the pattern. */
+  timeZone: nullable(text(TIME_ZONE_MAX_CHARACTERS)),
+  /** The interval; null with a pattern. */
+  everyMs: nullable(wholeNumberSchema),
+  /** A run that is later than this is not published; null without a limit. */
+  skipIfLateMs: nullable(wholeNumberSchema),
+  /** Who created or last replaced the schedule. */
+  principal: text(PRINCIPAL_MAX_CHARACTERS),
+})
+
+export const prepareTimers = defineApi({
+  key: 160,
+  name: 'prepare-timers',
+  effect: 'change',
+  version: 0,
+  caller: 'client',
+  servedBy: 'broker',
+  oneWay: false,
+  doc: 'Creates `__vltava_timers` unless it exists. Any broker can respond.',
+  request: struct({}),
+  response: struct({
+    /** The topic id of `__vltava_timers`. */
+    topicId: topicIdSchema,
+    /** The number of its partitions, which never changes. */
+    partitions: integer(1, PARTITIONS_PER_TOPIC_MAX),
+  }),
+  errors: [...CREATE_ERRORS, 'COORDINATOR_NOT_AVAILABLE'],
+})
+
+export const listTimers = defineApi({
+  key: 161,
+  name: 'list-timers',
+  effect: 'read',
+  version: 0,
+  caller: 'client',
+  servedBy: 'broker',
+  oneWay: false,
+  doc: 'Lists pending timers of one partition of `__vltava_timers`, at its leader. It leaves out targets that the caller may not read.',
+  request: struct({
+    partition: partitionIndexSchema,
+    /** Only the timers of this target topic; null for all. */
+    topic: nullable(topicSchema),
+    /** Only the timers with this id; null for all. They are in the partition of the id as a key. */
+    id: nullable(text(TIMER_ID_MAX_BYTES)),
+    /** `next` of the previous page; null for the first. */
+    after: nullable(cursorSchema),
+    /** The most timers to return. */
+    limit: integer(1, TIMER_PAGE_MAX),
+    /** Leaves out the timers that do not repeat. A release without schedules ignores it. */
+    schedulesOnly: optional(boolean()),
+  }),
+  response: struct({
+    /** By due time, earliest first. A page can be short, or empty, although more follow. */
+    timers: list(
+      struct({
+        /** The name of the target topic. */
+        topic: topicSchema,
+        /** The key with which the timer was written, or the id that the broker gave it. */
+        id: text(TIMER_ID_MAX_BYTES),
+        /** The due time, in milliseconds since 1970. */
+        dueMs: wholeNumberSchema,
+        /** The target partition, if the sender chose one. */
+        partition: nullable(partitionIndexSchema),
+        /** The record's key; of a long key, only the start. */
+        key: nullable(bytes(0, TIMER_LISTED_KEY_MAX_BYTES)),
+        /** The size of the record's value; null for a null value. */
+        valueBytes: nullable(integer(0, BATCH_ABSOLUTE_MAX_BYTES)),
+        /** Sent if the timer repeats. `dueMs` is then its next run. */
+        schedule: optional(scheduleSchema),
+      }),
+      TIMER_PAGE_MAX,
+    ),
+    /** null after the last page. */
+    next: nullable(cursorSchema),
+  }),
+  errors: [...SHARD_ERRORS, 'STORAGE_ERROR'],
+})
+
+export const countTimers = defineApi({
+  key: 162,
+  name: 'count-timers',
+  effect: 'read',
+  version: 0,
+  caller: 'client',
+  servedBy: 'broker',
+  oneWay: false,
+  doc: 'Counts the pending timers in one partition of `__vltava_timers`, at its leader, without reading the log.',
+  request: struct({ partition: partitionIndexSchema }),
+  response: struct({
+    /** The target topics with pending timers that the caller may describe, unordered. */
+    targets: list(
+      struct({
+        /** The name of the target topic. */
+        topic: topicSchema,
+        /** The pending timers, including the blocked ones. */
+        pending: wholeNumberSchema,
+        /** The timers that are due, but that the target does not take. */
+        blocked: wholeNumberSchema,
+        /** Why the last of them was not published; null if none is blocked. */
+        blockedReason: nullable(text(DETAIL_MAX_CHARACTERS)),
+        /** The earliest due time, in milliseconds since 1970. */
+        nextDueMs: wholeNumberSchema,
+        /** How many of the pending timers are schedules. Sent if there are any. */
+        schedules: optional(wholeNumberSchema),
+      }),
+      TIMER_TARGETS_PER_PARTITION_MAX,
+    ),
+  }),
+  errors: [...SHARD_ERRORS],
+})
+
+export const createTimersTopic = defineApi({
+  key: 163,
+  name: 'create-timers-topic',
+  effect: 'change',
+  version: 0,
+  caller: 'peer',
+  servedBy: 'controller',
+  oneWay: false,
+  doc: 'Creates `__vltava_timers` unless it exists. All nodes must support timers.',
+  request: struct({
+    /** The number of partitions. */
+    partitions: integer(1, PARTITIONS_PER_TOPIC_MAX),
+    /** null: min(3, registered brokers). */
+    replicationFactor: nullable(integer(1, REPLICAS_MAX)),
+    timeoutMs: integer(0, 300_000),
+  }),
+  response: struct({ metadataOffset: metadataOffsetSchema }),
+  errors: [...CREATE_ERRORS, 'NOT_CONTROLLER', 'REQUEST_TIMED_OUT'],
+})
+
+export const TIMER_APIS = [prepareTimers, listTimers, countTimers, createTimersTopic] as const

@@ -1,0 +1,164 @@
+import {
+  boolean,
+  integer,
+  list,
+  nullable,
+  struct,
+  text,
+  union,
+  withFallback,
+  withOmittedFallback,
+} from '../../base/schema.ts'
+import { metadataOffsetSchema, topicIdSchema } from '../../model/id-schemas.ts'
+import { PARTITIONS_PER_TOPIC_MAX, REPLICAS_MAX } from '../../model/limits.ts'
+import { defineApi } from './api.ts'
+
+/** Allows overlong names, so that they get a specific error instead of a schema error. */
+const uncheckedName = text(1_000)
+const int32 = integer(-2_147_483_648, 2_147_483_647)
+export const configListSchema = list(struct({ name: text(200), value: text(1_000) }), 100)
+
+export const createTopic = defineApi({
+  key: 19,
+  name: 'create-topic',
+  effect: 'change',
+  version: 0,
+  caller: 'client',
+  servedBy: 'controller through any broker',
+  respondsAfterApply: true,
+  oneWay: false,
+  doc: 'Creates a topic. Forwarded to the active controller.',
+  request: struct({
+    name: uncheckedName,
+    partitions: int32,
+    /** Replicas without the observers. null: default.replication.factor, or else min(3, registered brokers that are not needed for observers). */
+    replicationFactor: nullable(int32),
+    configs: configListSchema,
+    timeoutMs: integer(0, 300_000),
+    /** Asynchronous replicas of each partition, in addition to the replication factor. */
+    observers: withFallback(int32, 0),
+    /** Set for auto-creation, which fails with INVALID_CONFIG after a request to create the topic with configs has failed. */
+    isAutomatic: withOmittedFallback(boolean(), false),
+  }),
+  response: struct({
+    topicId: topicIdSchema,
+    partitions: integer(1, PARTITIONS_PER_TOPIC_MAX),
+    replicationFactor: integer(1, REPLICAS_MAX),
+    /** The metadata offset of the change; a broker that has applied it knows the topic. */
+    metadataOffset: metadataOffsetSchema,
+  }),
+  errors: [
+    'INVALID_TOPIC',
+    'TOPIC_ALREADY_EXISTS',
+    'INVALID_PARTITIONS',
+    'INVALID_REPLICATION_FACTOR',
+    'INVALID_CONFIG',
+    'UNSUPPORTED_VERSION',
+    'BROKER_FENCED',
+    'NOT_CONTROLLER',
+    'REQUEST_TIMED_OUT',
+  ],
+})
+
+export const createPartitions = defineApi({
+  key: 47,
+  name: 'create-partitions',
+  effect: 'change',
+  version: 0,
+  caller: 'client',
+  servedBy: 'controller through any broker',
+  respondsAfterApply: true,
+  oneWay: false,
+  doc: 'Adds partitions to a topic. Forwarded to the active controller.',
+  request: struct({
+    /** The name of the topic. */
+    topic: uncheckedName,
+    /** The new total number of partitions. If the topic already has that many, nothing changes. */
+    partitions: int32,
+    timeoutMs: integer(0, 300_000),
+  }),
+  response: struct({
+    partitions: integer(1, PARTITIONS_PER_TOPIC_MAX),
+    /** The metadata offset of the change; a broker that has applied it knows the new partitions. */
+    metadataOffset: metadataOffsetSchema,
+  }),
+  errors: [
+    'INVALID_TOPIC',
+    'UNKNOWN_TOPIC_OR_PARTITION',
+    'INVALID_PARTITIONS',
+    'INVALID_REPLICATION_FACTOR',
+    'BROKER_FENCED',
+    'NOT_CONTROLLER',
+    'REQUEST_TIMED_OUT',
+  ],
+})
+
+export const deleteTopic = defineApi({
+  key: 20,
+  name: 'delete-topic',
+  effect: 'change',
+  version: 0,
+  caller: 'client',
+  servedBy: 'controller through any broker',
+  respondsAfterApply: true,
+  oneWay: false,
+  doc: 'Deletes a topic and its data on every replica. Forwarded to the active controller.',
+  request: struct({ name: uncheckedName, timeoutMs: integer(0, 300_000) }),
+  response: struct({ topicId: topicIdSchema, metadataOffset: metadataOffsetSchema }),
+  errors: ['UNKNOWN_TOPIC_OR_PARTITION', 'INVALID_TOPIC', 'NOT_CONTROLLER', 'REQUEST_TIMED_OUT'],
+})
+
+const replicaLists = nullable(list(list(int32, REPLICAS_MAX), PARTITIONS_PER_TOPIC_MAX))
+
+// Not part of the create and delete APIs, because an older controller would ignore `validateOnly` there and apply the change.
+export const changeTopic = defineApi({
+  key: 48,
+  name: 'change-topic',
+  effect: 'change',
+  version: 0,
+  caller: 'peer',
+  servedBy: 'controller',
+  respondsAfterApply: true,
+  oneWay: false,
+  doc: "Creates, grows or deletes a topic with the options of Kafka's protocol.",
+  request: struct({
+    /** The change to make. */
+    change: union({
+      /** Creates a topic. */
+      create: struct({
+        name: uncheckedName,
+        /** The number of partitions. */
+        partitions: int32,
+        replicationFactor: nullable(int32),
+        configs: configListSchema,
+        /** The replicas of each partition; null: the controller places them. */
+        assignments: replicaLists,
+      }),
+      /** Adds partitions to a topic; at least one. */
+      grow: struct({
+        /** The name of the topic. */
+        topic: uncheckedName,
+        /** The new total number of partitions. */
+        partitions: int32,
+        /** The replicas of each new partition; null: the controller places them. */
+        assignments: replicaLists,
+      }),
+      /** Deletes a topic by id. */
+      delete: struct({ topicId: topicIdSchema }),
+    }),
+    /** Validates the change without applying it. */
+    validateOnly: boolean(),
+    timeoutMs: integer(0, 300_000),
+  }),
+  response: struct({
+    metadataOffset: metadataOffsetSchema,
+    /** The new topic; null for other changes. */
+    created: nullable(struct({ topicId: topicIdSchema, replicationFactor: integer(1, REPLICAS_MAX) })),
+  }),
+  errors: [
+    ...createTopic.errors,
+    'INVALID_REPLICA_ASSIGNMENT',
+    'UNKNOWN_TOPIC_OR_PARTITION',
+    'UNKNOWN_TOPIC_ID',
+  ],
+})

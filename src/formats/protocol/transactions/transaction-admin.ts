@@ -1,0 +1,225 @@
+// The requests with which operators inspect and abort transactions.
+
+import {
+  boolean,
+  integer,
+  list,
+  nullable,
+  oneOf,
+  optional,
+  struct,
+  text,
+  union,
+} from '../../../base/schema.ts'
+import {
+  INT32_MAX,
+  leaderEpochSchema,
+  offsetSchema,
+  partitionIndexSchema,
+  topicIdSchema,
+} from '../../../model/id-schemas.ts'
+import {
+  PARTITIONS_PER_TOPIC_MAX,
+  PARTITIONS_PER_TRANSACTION_MAX,
+  TOPIC_NAME_MAX_CHARACTERS,
+  TRANSACTIONS_PER_RESPONSE_MAX,
+} from '../../../model/limits.ts'
+import { TRANSACTION_STATES } from '../../../model/transactions/transaction.ts'
+import { defineApi } from '../api.ts'
+import {
+  producerEpochSchema,
+  producerIdSchema,
+  TRANSACTION_COORDINATOR_ERRORS,
+  transactionalIdSchema,
+} from './transaction-schemas.ts'
+
+const millisecondsSchema = integer(0, Number.MAX_SAFE_INTEGER)
+
+const transactionSchema = struct({
+  transactionalId: transactionalIdSchema,
+  producerId: producerIdSchema,
+  producerEpoch: producerEpochSchema,
+  /** A transaction is open in `ongoing`, `prepare-commit` and `prepare-abort`. */
+  state: oneOf(TRANSACTION_STATES),
+  /** The age at which the coordinator aborts a transaction of this id. */
+  transactionTimeoutMs: integer(0, INT32_MAX),
+  /** How long the transaction has been open; null if none is. */
+  ageMs: nullable(millisecondsSchema),
+  /** When the state last changed. */
+  updatedAtMs: millisecondsSchema,
+})
+
+export const listTransactions = defineApi({
+  key: 135,
+  name: 'list-transactions',
+  effect: 'read',
+  version: 0,
+  caller: 'client',
+  servedBy: 'broker',
+  oneWay: false,
+  doc: 'Lists the transactions that this broker coordinates. The responses of all brokers are complete if they cover every partition of `__transaction_state`.',
+  request: struct({
+    /** false lists the open transactions, oldest first. true lists all transactional ids, sorted. */
+    all: boolean(),
+    /** Only ids that begin with this text. */
+    prefix: transactionalIdSchema,
+    /** Only ids that sort after this text, by UTF-16 code units. */
+    after: transactionalIdSchema,
+    /** The most transactions to return. */
+    limit: integer(1, TRANSACTIONS_PER_RESPONSE_MAX),
+  }),
+  response: struct({
+    /** The first transactions that match. */
+    transactions: list(transactionSchema, TRANSACTIONS_PER_RESPONSE_MAX),
+    /** Whether more than `limit` match. */
+    hasMore: boolean(),
+    /** The partitions of `__transaction_state` that this response covers. */
+    statePartitions: list(partitionIndexSchema, PARTITIONS_PER_TOPIC_MAX),
+    /** The number of partitions of `__transaction_state`; 0 if it does not exist. */
+    statePartitionCount: integer(0, PARTITIONS_PER_TOPIC_MAX),
+  }),
+  errors: [...TRANSACTION_COORDINATOR_ERRORS],
+})
+
+export const describeTransaction = defineApi({
+  key: 136,
+  name: 'describe-transaction',
+  effect: 'read',
+  version: 0,
+  caller: 'client',
+  servedBy: 'broker',
+  oneWay: false,
+  doc: 'Returns the state of a transactional id, at its coordinator.',
+  request: struct({ transactionalId: transactionalIdSchema }),
+  response: struct({
+    /** The id, its producer and its state. */
+    transaction: transactionSchema,
+    /** The partitions of the open transaction, unordered. */
+    partitions: list(
+      struct({
+        /** The name of the topic. */
+        topic: text(TOPIC_NAME_MAX_CHARACTERS),
+        partition: partitionIndexSchema,
+      }),
+      PARTITIONS_PER_TRANSACTION_MAX,
+    ),
+    /** Whether ACLs allow the caller to abort the transactions of this id. */
+    mayAbort: boolean(),
+    /** Sent if ACLs hide a topic of the transaction. */
+    hidesTopics: optional(boolean()),
+  }),
+  errors: [...TRANSACTION_COORDINATOR_ERRORS, 'INVALID_REQUEST', 'TRANSACTIONAL_ID_NOT_FOUND'],
+})
+
+export const abortTransaction = defineApi({
+  key: 137,
+  name: 'abort-transaction',
+  effect: 'change',
+  version: 0,
+  caller: 'client',
+  servedBy: 'broker',
+  oneWay: false,
+  doc: 'Aborts a transaction for an operator. By transactional id it is not idempotent: a retry can abort the next transaction.',
+  request: struct({
+    /** `id` goes to the coordinator. `hanging` goes to the leader of the partition, which checks that no coordinator has it. */
+    target: union({
+      /** The open transaction of an id. */
+      id: struct({ transactionalId: transactionalIdSchema }),
+      /** A transaction in one partition. */
+      hanging: struct({
+        topicId: topicIdSchema,
+        partition: partitionIndexSchema,
+        /** The offset of the transaction's first record. */
+        firstOffset: offsetSchema,
+      }),
+    }),
+  }),
+  response: struct({
+    /** false if there was no undecided transaction. */
+    aborted: boolean(),
+  }),
+  errors: [
+    ...TRANSACTION_COORDINATOR_ERRORS,
+    'CONCURRENT_TRANSACTIONS',
+    'INVALID_REQUEST',
+    'INVALID_TXN_STATE',
+    'TRANSACTIONAL_ID_NOT_FOUND',
+    'UNKNOWN_TOPIC_ID',
+    'NOT_LEADER_OR_FOLLOWER',
+    'NOT_ENOUGH_REPLICAS',
+    'REQUEST_TIMED_OUT',
+  ],
+})
+
+export const listHangingTransactions = defineApi({
+  key: 138,
+  name: 'list-hanging-transactions',
+  effect: 'read',
+  version: 0,
+  caller: 'client',
+  servedBy: 'broker',
+  oneWay: false,
+  doc: 'Lists the transactions that are open in a partition that this broker leads, but that no coordinator will end.',
+  request: struct({}),
+  response: struct({
+    /** Oldest first. */
+    transactions: list(
+      struct({
+        /** The name of the topic. */
+        topic: text(TOPIC_NAME_MAX_CHARACTERS),
+        partition: partitionIndexSchema,
+        producerId: producerIdSchema,
+        producerEpoch: producerEpochSchema,
+        /** The offset of the transaction's first record. */
+        firstOffset: offsetSchema,
+        /** How long the transaction has been open. */
+        ageMs: millisecondsSchema,
+      }),
+      TRANSACTIONS_PER_RESPONSE_MAX,
+    ),
+    /** Whether the list is full, and younger transactions were left out. */
+    hasMore: boolean(),
+  }),
+  errors: ['COORDINATOR_NOT_AVAILABLE'],
+})
+
+export const identifyTransactions = defineApi({
+  key: 139,
+  name: 'identify-transactions',
+  effect: 'read',
+  version: 0,
+  caller: 'client',
+  servedBy: 'broker',
+  oneWay: false,
+  doc: 'Finds the transactional ids of transactions that are open in partitions. A partition knows only the producer id.',
+  request: struct({
+    /** The transactions to look up. */
+    transactions: list(
+      struct({ topicId: topicIdSchema, partition: partitionIndexSchema, producerId: producerIdSchema }),
+      TRANSACTIONS_PER_RESPONSE_MAX,
+    ),
+    /**
+     * null: the broker asks all coordinators, and passes over those that fail. Otherwise it searches only its own state, and fails
+     * unless it has loaded these partitions of `__transaction_state` in at least these epochs.
+     */
+    statePartitions: nullable(
+      list(
+        struct({ partition: partitionIndexSchema, leaderEpoch: leaderEpochSchema }),
+        PARTITIONS_PER_TOPIC_MAX,
+      ),
+    ),
+  }),
+  response: struct({
+    /** In the order of the request. null if no open transaction of the producer was found with that partition, or ACLs hide it. */
+    transactionalIds: list(nullable(transactionalIdSchema), TRANSACTIONS_PER_RESPONSE_MAX),
+  }),
+  errors: ['NOT_COORDINATOR'],
+})
+
+export const TRANSACTION_ADMIN_APIS = [
+  listTransactions,
+  describeTransaction,
+  abortTransaction,
+  listHangingTransactions,
+  identifyTransactions,
+] as const

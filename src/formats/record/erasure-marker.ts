@@ -1,0 +1,39 @@
+// An erasure marker is a batch with one tombstone and the attribute "delete horizon" (ADR 100). No release has accepted that
+// attribute from a producer or set it otherwise, so neither a stored nor a copied record can pass for a marker.
+import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
+import { ERASED_HEADER, ID_HEADER } from '../../model/keys.ts'
+import { BATCH_ABSOLUTE_MAX_BYTES } from '../../model/limits.ts'
+import { BatchBuilder, recordSizeBytes } from './batch-builder.ts'
+import {
+  attributesOf,
+  DELETE_HORIZON_BIT,
+  HEADER_BYTES,
+  hasDeleteHorizon,
+  updateCrc,
+  writeAttributes,
+} from './batch-format.ts'
+
+export function isErasureMarker(bytes: Uint8Array, position: number): boolean {
+  return hasDeleteHorizon(bytes, position)
+}
+
+export function erasureMarker(
+  {
+    key,
+    id,
+    timestampMs,
+  }: { readonly key: Uint8Array; readonly id: Uint8Array; readonly timestampMs: number },
+  cpu: ChecksumsAndCodecs,
+): Uint8Array {
+  const headers = [
+    { key: ID_HEADER, value: id },
+    { key: ERASED_HEADER, value: cpu.encodeUtf8('true') },
+  ]
+  const record = { key, value: null, headers, timestampMs }
+  const expectedBytes = HEADER_BYTES + recordSizeBytes(record)
+  const builder = new BatchBuilder({ cpu, maxBytes: BATCH_ABSOLUTE_MAX_BYTES, expectedBytes })
+  builder.tryAppend(record)
+  const batch = builder.build()
+  writeAttributes(batch, 0, attributesOf(batch, 0) | DELETE_HORIZON_BIT)
+  return updateCrc(batch, cpu)
+}

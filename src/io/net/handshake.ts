@@ -1,0 +1,221 @@
+// The accepting side of the handshake (io/net/open-connection.ts has the dialing side):
+//
+// 1. The dialer sends hello. A peer adds a claim: its identity, the node id that it expects, and a nonce.
+// 2. The acceptor responds with its own nonce and proof (io/net/peer-proof.ts).
+// 3. The dialer verifies that proof and sends its own. Both ends are then authenticated.
+import { setTimerAfterIo } from '../../base/async/timer-after-io.ts'
+import type { Clock } from '../../base/clock.ts'
+import type { Mac } from '../../base/cpu.ts'
+import type { Log } from '../../base/log.ts'
+import type { Random } from '../../base/random.ts'
+import type { ResponseOf } from '../../formats/protocol/api.ts'
+import { authenticate, hello } from '../../formats/protocol/hello.ts'
+import { APIS } from '../../formats/protocol/wire/api-table.ts'
+import { VltavaError } from '../../model/errors.ts'
+import type { ClusterId, NodeId } from '../../model/ids.ts'
+import { HELLO_TIMEOUT_MS } from '../../model/limits.ts'
+import { checkClusterId } from './cluster-id-check.ts'
+import { Connection, type PeerIdentity } from './connection.ts'
+import type { HistoryGate, PeerHistory } from './history-gate.ts'
+import type { HelloResponse, PeerIdentityClaim } from './open-connection.ts'
+import { PeerFailureLog } from './peer-failure-log.ts'
+import {
+  checkClusterSecret,
+  computeProof,
+  freshNonce,
+  type ProofTranscript,
+  WRONG_SECRET_CLOSE_REASON,
+} from './peer-proof.ts'
+import type { Call, Router } from './router.ts'
+import type { Channel } from './transport.ts'
+
+/** Checks each client's hello request. A client whose hello says that it will authenticate is served only once it has done so. */
+export interface ClientAdmission {
+  readonly needsLogin: boolean
+  /** @throws VltavaError if authentication is required, but the client's hello says that it will not authenticate */
+  checkHello(connection: Connection, logsIn: boolean): void
+}
+
+export interface AcceptorOptions extends PeerIdentity {
+  /** Decides which clients must authenticate. Default: every client is anonymous. */
+  readonly admission?: ClientAdmission
+  readonly router: Router
+  readonly clock: Clock
+  readonly log: Log
+  /** Generates the nonces; cryptographically strong outside of tests. */
+  readonly random: Random
+  readonly mac: Mac
+  readonly isBroker: boolean
+  readonly isController: boolean
+  /** Software name and version, for the remote end's logs; at most 100 characters. */
+  readonly software: string
+  /** Returns null before the cluster is formed. */
+  readonly clusterId: () => ClusterId | null
+  /**
+   * The cluster secret, at least CLUSTER_SECRET_MIN_BYTES long; null rejects all peers. A standalone node generates one at each
+   * startup.
+   */
+  readonly secret: Uint8Array | null
+  /** Default: no forced recovery is stated or checked. */
+  readonly history?: HistoryGate
+}
+
+/** A node-to-node handshake in which the connecting node has yet to prove the cluster secret. */
+interface PendingClaim extends ProofTranscript {
+  readonly history: PeerHistory
+}
+
+export type Acceptor = (channel: Channel, listenerName?: string | null) => Connection
+
+/** Registers hello and authenticate. The acceptor closes connections whose handshake takes longer than HELLO_TIMEOUT_MS. */
+export function registerHandshake(options: AcceptorOptions): Acceptor {
+  const { router, clock, log, secret, nodeId } = options
+  if (secret !== null) checkClusterSecret(secret)
+  const claims = new WeakMap<Connection, PendingClaim>()
+  const failureLog = new PeerFailureLog(log)
+  const logFailure = ({ remoteAddress }: Connection, claimedNodeId: NodeId, error: unknown): void =>
+    failureLog.onHandshakeFailed(claimedNodeId, error, { remoteAddress, claimedNodeId })
+  const onHello = (call: Call<typeof hello>): HelloResponse => {
+    try {
+      const response = handleHello({ options, claims, call })
+      // Only `authenticate` refuses a node of another history, which needs this node's proof before it believes the reason.
+      const peer = claims.get(call.connection)?.history
+      if (peer !== undefined) logFailure(call.connection, peer.nodeId, options.history?.refusalOf(peer))
+      return response
+    } catch (error) {
+      if (call.body.peer !== null) logFailure(call.connection, call.body.peer.nodeId, error)
+      throw error
+    }
+  }
+  const onAuthenticate = (call: Call<typeof authenticate>): ResponseOf<typeof authenticate> => {
+    const claim = claims.get(call.connection)
+    try {
+      const response = verifyClusterSecretProof({ options, claims, call })
+      if (claim !== undefined) failureLog.onHandshakeSucceeded(claim.dialer.nodeId)
+      return response
+    } catch (error) {
+      if (claim !== undefined) logFailure(call.connection, claim.dialer.nodeId, error)
+      throw error
+    }
+  }
+  router.handle(hello, (call) => ({ body: onHello(call) }), { closeAfterError: 'REFUSED' })
+  router.handle(authenticate, (call) => ({ body: onAuthenticate(call) }), { closeAfterError: 'REFUSED' })
+  return (channel, listenerName = null) => {
+    const connection = new Connection({ channel, router, clock, log, side: 'accepted', listenerName })
+    const timer = setTimerAfterIo(clock, HELLO_TIMEOUT_MS, () => {
+      if (!connection.isAdmitted) connection.close('HELLO_TIMEOUT')
+    })
+    connection.onClose(({ reason }) => {
+      timer.cancel()
+      const claim = claims.get(connection)
+      if (claim !== undefined && reason === WRONG_SECRET_CLOSE_REASON)
+        logFailure(connection, claim.dialer.nodeId, wrongSecretError(claim.dialer.nodeId, nodeId))
+    })
+    return connection
+  }
+}
+
+interface HandshakeCallContext<A extends typeof hello | typeof authenticate> {
+  readonly options: AcceptorOptions
+  readonly claims: WeakMap<Connection, PendingClaim>
+  readonly call: Call<A>
+}
+
+function handleHello(context: HandshakeCallContext<typeof hello>): HelloResponse {
+  const { options, claims, call } = context
+  const { connection, body: request } = call
+  if (connection.handshakeStage !== 'new') {
+    throw new VltavaError('INVALID_REQUEST', 'A connection says hello once.')
+  }
+  const clusterId = options.clusterId()
+  const { peer } = request
+  connection.clientId = request.clientId
+  const caller = `${peer === null ? 'the client' : `node ${peer.nodeId}`} at ${connection.remoteAddress}`
+  checkClusterId(
+    { claimantName: `Node ${options.nodeId}`, clusterId },
+    { claimantName: caller, clusterId: request.clusterId },
+  )
+  const proof = peer === null ? null : handlePeerIdentityClaim(context, peer, clusterId)
+  if (proof === null) options.admission?.checkHello(connection, request.logsIn)
+  if (proof !== null || request.logsIn) connection.awaitAuthentication()
+  else connection.admit()
+  if (peer !== null && proof !== null) {
+    const history = { nodeId: peer.nodeId, clusterId: request.clusterId, recoveryId: peer.recoveryId ?? null }
+    claims.set(connection, { ...proof.transcript, history })
+    options.history?.track(connection, history)
+  }
+  const recoveryId = options.history?.recoveryId
+  return {
+    // Do not reveal the version to unauthenticated clients (SEC-37).
+    software: options.admission?.needsLogin && !connection.isAdmitted ? 'vltava' : options.software,
+    clusterId,
+    nodeId: options.nodeId,
+    incarnationId: options.incarnationId,
+    isBroker: options.isBroker,
+    isController: options.isController,
+    proof: proof === null ? null : { nonce: proof.transcript.acceptor.nonce, mac: proof.mac, recoveryId },
+    apiVersions: APIS.map(({ key, version }) => ({ key, version })),
+  }
+}
+
+function handlePeerIdentityClaim(
+  { options, call }: HandshakeCallContext<typeof hello>,
+  claim: PeerIdentityClaim,
+  clusterId: ClusterId | null,
+): { readonly transcript: ProofTranscript; readonly mac: Uint8Array } {
+  const { nodeId, incarnationId, mac, secret } = options
+  if (claim.expectedNodeId !== nodeId) {
+    const detail = `The caller expected node ${claim.expectedNodeId} at this address, but this is node ${nodeId}.`
+    throw new VltavaError('INVALID_REQUEST', detail)
+  }
+  if (claim.nodeId === nodeId && claim.incarnationId !== incarnationId) {
+    const detail = `The caller says it is node ${nodeId}, and so does this node. Each node needs an id of its own.`
+    throw new VltavaError('INVALID_REQUEST', detail)
+  }
+  if (secret === null) {
+    const detail = `Node ${nodeId} has no cluster secret, so it takes no peers. Start it with --cluster-secret-file.`
+    throw new VltavaError('AUTHENTICATION_FAILED', detail)
+  }
+  const transcript = {
+    dialer: {
+      nodeId: claim.nodeId,
+      incarnationId: claim.incarnationId,
+      clusterId: call.body.clusterId,
+      // Copy the nonce: it is needed for the next handshake step, after the request buffer is released.
+      nonce: new Uint8Array(claim.nonce),
+    },
+    acceptor: { nodeId, incarnationId, clusterId, nonce: freshNonce(options.random) },
+  }
+  return { transcript, mac: computeProof({ mac, secret, prover: 'acceptor', transcript }) }
+}
+
+function verifyClusterSecretProof(
+  context: HandshakeCallContext<typeof authenticate>,
+): ResponseOf<typeof authenticate> {
+  const { options, claims, call } = context
+  const { connection, body } = call
+  const transcript = claims.get(connection)
+  // Allow only one authentication attempt per hello.
+  claims.delete(connection)
+  if (transcript === undefined || options.secret === null) {
+    throw new VltavaError(
+      'INVALID_REQUEST',
+      'A proof without a claim: only a hello that claims a node id has one.',
+    )
+  }
+  const { mac, secret } = options
+  if (!mac.equal(body.mac, computeProof({ mac, secret, prover: 'dialer', transcript }))) {
+    throw wrongSecretError(transcript.dialer.nodeId, options.nodeId)
+  }
+  const refusal = options.history?.refusalOf(transcript.history)
+  if (refusal) throw refusal
+  options.history?.onCallerAdmitted(transcript.history)
+  const { nodeId, incarnationId } = transcript.dialer
+  connection.admitPeer({ nodeId, incarnationId })
+  return {}
+}
+
+function wrongSecretError(dialer: NodeId, acceptor: NodeId): VltavaError {
+  const detail = `Node ${dialer} does not have the cluster secret of node ${acceptor}.`
+  return new VltavaError('AUTHENTICATION_FAILED', detail)
+}

@@ -1,0 +1,100 @@
+// Keeps the nodes from before a forced recovery apart from those of the recovered cluster, which has the same cluster id. It acts in
+// the handshake, and on both ends, so it also stops a node of an older release, which sends no recovery id.
+import { VltavaError } from '../../model/errors.ts'
+import type { NodeId } from '../../model/ids.ts'
+import { compareHistories, generationOf, type NodeHistory } from '../../model/recovery.ts'
+import type { Connection } from './connection.ts'
+
+export interface PeerHistory extends NodeHistory {
+  readonly nodeId: NodeId
+}
+
+export interface HistoryGateOptions {
+  readonly own: () => PeerHistory
+  /** Durably stores the recovery id, unless the node has joined a cluster or a later recovery meanwhile. */
+  readonly adopt: (recoveryId: string) => Promise<void>
+  /** Must end the node, and keep it from starting again: with other old nodes, it could serve clients a second history. */
+  readonly onSuperseded: (reason: string) => Promise<void> | void
+}
+
+export class HistoryGate {
+  readonly #options: HistoryGateOptions
+  /** The connections that opened before this node joined a cluster, and that its choice of a history can invalidate. */
+  readonly #earlyConnections = new Map<Connection, NodeHistory>()
+  #firstClusterMember: PeerHistory | null = null
+
+  constructor(options: HistoryGateOptions) {
+    this.#options = options
+  }
+
+  get recoveryId(): string | undefined {
+    return this.#options.own().recoveryId ?? undefined
+  }
+
+  /** The first node that has dialed this one as a member of a cluster, and has proved the cluster secret. */
+  get firstClusterMember(): PeerHistory | null {
+    return this.#firstClusterMember
+  }
+
+  onCallerAdmitted(peer: PeerHistory): void {
+    if (peer.clusterId !== null) this.#firstClusterMember ??= peer
+  }
+
+  /** Call for every handshake with another node, as soon as that node has stated its history. */
+  track(connection: Connection, peer: PeerHistory): void {
+    const own = this.#options.own()
+    if (own.clusterId !== null || peer.nodeId === own.nodeId) return
+    this.#earlyConnections.set(connection, peer)
+    connection.onClose(() => this.#earlyConnections.delete(connection))
+  }
+
+  /** Why a node that has dialed this one must be refused; null if it may connect. */
+  refusalOf(peer: PeerHistory): VltavaError | null {
+    const own = this.#options.own()
+    const relation = compareHistories(own, peer)
+    return relation === 'compatible' || relation === 'adopt' ? null : historyMismatchError(own, peer)
+  }
+
+  /**
+   * Checks a node that this one has dialed, and that has proved the cluster secret. Only such a node can make this one change its
+   * history or stop. So a recovered copy that dials in from another address disturbs nobody.
+   * @throws VltavaError INCONSISTENT_CLUSTER_ID
+   */
+  async checkDialed(connection: Connection, peer: PeerHistory): Promise<void> {
+    const { own, adopt, onSuperseded } = this.#options
+    this.track(connection, peer)
+    if (compareHistories(own(), peer) === 'adopt') {
+      await adopt(peer.recoveryId!)
+      this.closeOtherHistories()
+    }
+    const relation = compareHistories(own(), peer)
+    if (relation === 'compatible') return
+    const error = historyMismatchError(own(), peer)
+    if (relation === 'superseded') await onSuperseded(error.message)
+    throw error
+  }
+
+  /** Call when this node has joined a cluster. A peer that had no history yet must reconnect too, or it might choose another. */
+  closeOtherHistories(): void {
+    const { clusterId, recoveryId } = this.#options.own()
+    for (const [connection, peer] of [...this.#earlyConnections])
+      if (peer.recoveryId !== recoveryId) connection.close('REFUSED', 'the cluster was recovered')
+    if (clusterId !== null) this.#earlyConnections.clear()
+  }
+}
+
+/** The text is the same on both ends. */
+function historyMismatchError(one: PeerHistory, other: PeerHistory): VltavaError {
+  const [old, recovered] =
+    generationOf(one.recoveryId) < generationOf(other.recoveryId) ? [one, other] : [other, one]
+  const detail =
+    generationOf(old.recoveryId) === generationOf(recovered.recoveryId)
+      ? `Nodes ${old.nodeId} and ${recovered.nodeId} come from separate recoveries of one cluster (${old.recoveryId} and ` +
+        `${recovered.recoveryId}), which cannot be merged. Keep one of them, and give the other an empty data directory.`
+      : `The cluster was recovered (recovery ${recovered.recoveryId}, on node ${recovered.nodeId}), and the data directory of ` +
+        `node ${old.nodeId} is from before that. Its data is untouched. To bring it back with its logs, stop it and run ` +
+        `\`vltava cluster recover --data-dir DIR --join ${recovered.recoveryId}\` with the current release. If the recovery ` +
+        `was a mistake, stop node ${recovered.nodeId} and the nodes that have joined it instead, and delete the file DIR/superseded ` +
+        `of node ${old.nodeId}.`
+  return new VltavaError('INCONSISTENT_CLUSTER_ID', detail)
+}

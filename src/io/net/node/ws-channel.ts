@@ -1,0 +1,306 @@
+import type { Socket } from 'node:net'
+import type { WebSocket } from 'ws'
+import { assert } from '../../../base/assert.ts'
+import type { Clock, Timer } from '../../../base/clock.ts'
+import type { GeneratedCodecs } from '../../../formats/protocol/wire/generated-codecs.ts'
+import { CLOSE_TIMEOUT_MS, MESSAGE_MAX_BYTES } from '../../../model/limits.ts'
+import { CLOSE_CODES, sanitizeCloseReason } from '../close-codes.ts'
+import type { TlsInfo } from '../tls.ts'
+import type {
+  Channel,
+  ChannelHandlers,
+  CloseReason,
+  LivenessSignals,
+  RequestMemoryTracker,
+} from '../transport.ts'
+import { FrameHeaderParser } from './frame-header-parser.ts'
+import type { FrameReadBuffers } from './frame-reads.ts'
+import { Keepalive } from './keepalive.ts'
+import type { OutputBuffers } from './output-buffers.ts'
+import {
+  ConnectionMemoryAccount,
+  PAUSED_KEEPALIVE_INTERVAL_MS,
+  type RequestMemoryPool,
+} from './request-memory-pool.ts'
+import { SocketSendQueue } from './socket-send-queue.ts'
+import { readWholeFramesDirectly } from './ws-frame-reader.ts'
+import { type CorkMode, type Masking, WsFrameWriter } from './ws-frame-writer.ts'
+import { MASK_BYTES } from './ws-mask.ts'
+
+export interface WsChannelOptions {
+  /** An open WebSocket, paused until the channel is started. */
+  readonly ws: WebSocket
+  readonly socket: Socket
+  /** The TCP socket under TLS; the same as `socket` without TLS. */
+  readonly tcp: Socket
+  readonly tls?: TlsInfo | null
+  readonly masking: Masking
+  readonly corkMode: CorkMode
+  readonly remoteAddress: string
+  readonly dialedUrl?: string | null
+  readonly clock: Clock
+  readonly codecs: GeneratedCodecs
+  /** The limit on request memory, shared by all connections. Set only on the server side. */
+  readonly memoryPool?: RequestMemoryPool
+  readonly outputBuffers?: OutputBuffers
+  /** Set if the socket reads into these buffers. */
+  readonly readBuffers?: FrameReadBuffers | null
+  /** Reserves a connection slot; returns false if none is free. */
+  readonly admit?: (caller: 'client' | 'peer') => boolean
+  readonly onClosed?: (channel: WsChannel) => void
+}
+
+const CLOSE_CODE_UNSUPPORTED_DATA = 1003
+/** A ping or pong frame has 2 bytes besides its data, and 4 bytes of masking key if a client sends it. */
+const CONTROL_HEADER_BYTES = 2
+/** The most that Node reads from a socket at once. */
+const READ_MAX_BYTES = 64 * 1024
+
+export class WsChannel implements Channel, LivenessSignals {
+  readonly remoteAddress: string
+  readonly dialedUrl: string | null
+  readonly tls: TlsInfo | null
+  readonly sendQueue: SocketSendQueue
+  readonly codecs: GeneratedCodecs
+  readonly #ws: WebSocket
+  readonly #tcp: Socket
+  readonly #socket: Socket
+  readonly #writer: WsFrameWriter
+  readonly #keepalive: Keepalive
+  readonly #reserveConnectionSlot: WsChannelOptions['admit']
+  readonly #onClosed: ((channel: WsChannel) => void) | undefined
+  readonly #memoryPool: RequestMemoryPool | undefined
+  readonly #outputBuffers: OutputBuffers | undefined
+  readonly #readBuffers: FrameReadBuffers | null
+  readonly #frameHeaderParser = new FrameHeaderParser()
+  /** This connection's use of the request memory pool. Set only on the server side of client connections. */
+  #memoryAccount: ConnectionMemoryAccount | null = null
+  #handlers: ChannelHandlers | null = null
+  #isDeliveringEvents = true
+  #messageMaxBytes = MESSAGE_MAX_BYTES
+  #bytesSinceLastMessage = 0
+  #pongCount = 0
+  readonly #clock: Clock
+  readonly #pausedBy = { owner: false, memoryPool: false }
+  #pausedKeepaliveTimer: Timer | null = null
+  #closeTimer: Timer | null = null
+  #localCloseReason: CloseReason | null = null
+  #error: unknown
+
+  constructor(options: WsChannelOptions) {
+    const { ws, socket, masking, clock } = options
+    this.#ws = ws
+    this.#clock = clock
+    this.#socket = socket
+    this.#tcp = options.tcp
+    this.tls = options.tls ?? null
+    this.codecs = options.codecs
+    this.remoteAddress = options.remoteAddress
+    this.dialedUrl = options.dialedUrl ?? null
+    this.#reserveConnectionSlot = options.admit
+    this.#onClosed = options.onClosed
+    this.#memoryPool = options.memoryPool
+    this.#outputBuffers = options.outputBuffers
+    this.#readBuffers = options.readBuffers ?? null
+    this.#writer = new WsFrameWriter(socket, masking, options.corkMode)
+    this.sendQueue = new SocketSendQueue(socket, this.#writer)
+    this.#keepalive = new Keepalive({
+      clock,
+      bytesRead: () => this.receivedBytes,
+      bytesWritten: () => this.sentBytes,
+      ping: () => this.ping(),
+      onDead: (reason) => this.abort({ code: CLOSE_CODES.KEEPALIVE_TIMEOUT.code, reason }),
+    })
+    // Frames that a server receives are masked.
+    const controlHeaderBytes = CONTROL_HEADER_BYTES + (masking === 'none' ? MASK_BYTES : 0)
+    ws.on('message', (data, isBinary) => this.#onMessage(data as Buffer, isBinary))
+    ws.on('ping', (data) => this.#keepalive.pingOrPongReceived(controlHeaderBytes + data.length))
+    ws.on('pong', (data) => {
+      this.#pongCount++
+      this.#keepalive.pingOrPongReceived(controlHeaderBytes + data.length)
+    })
+    ws.on('error', (error) => {
+      this.#error ??= error
+    })
+    ws.on('close', (code, reason) => this.#onSocketClosed(code, reason))
+    // The 'data' listener of `ws` runs before this one, so it has already emitted every message that the chunk completes.
+    socket.on('data', this.#trackPartialMessage)
+    readWholeFramesDirectly(socket, {
+      isMasked: masking === 'none',
+      isBetweenMessages: () => ws.readyState === ws.OPEN && this.#frameHeaderParser.isBetweenMessages,
+      onMessage: (message) => this.#onMessage(message, true),
+      onRead: () => this.#accountForRead(true),
+    })
+    socket.on('drain', () => {
+      if (this.#isDeliveringEvents) this.#handlers?.onDrain?.()
+    })
+  }
+
+  get bufferedBytes(): number {
+    // Without compression the `ws` library has no send queue of its own, so only the socket buffers data.
+    return this.#socket.writableLength
+  }
+
+  get liveness(): LivenessSignals {
+    return this
+  }
+
+  get receivedBytes(): number {
+    return this.#socket.bytesRead
+  }
+
+  get sentBytes(): number {
+    return this.#socket.bytesWritten
+  }
+
+  get pongs(): number {
+    return this.#pongCount
+  }
+
+  ping(): void {
+    this.#ws.ping()
+  }
+
+  get requestBytes(): RequestMemoryTracker | undefined {
+    return this.#memoryAccount ?? undefined
+  }
+
+  admit(caller: 'client' | 'peer'): boolean {
+    if (this.#reserveConnectionSlot?.(caller) === false) return false
+    if (caller === 'client' && this.#memoryPool !== undefined) {
+      this.#memoryAccount = new ConnectionMemoryAccount(this.#memoryPool, {
+        pause: () => this.#setPausedBy('memoryPool', true),
+        resume: () => this.#setPausedBy('memoryPool', false),
+        sendKeepalive: () => this.#sendKeepalive(),
+        abort: () =>
+          this.abort({ code: CLOSE_CODES.KEEPALIVE_TIMEOUT.code, reason: 'a message came in too slowly' }),
+      })
+    }
+    return true
+  }
+
+  recycle(message: Uint8Array): void {
+    this.#readBuffers?.recycle(message)
+  }
+
+  start(handlers: ChannelHandlers): void {
+    assert(this.#handlers === null, 'a channel is started once')
+    this.#handlers = handlers
+    this.#ws.resume()
+  }
+
+  setPaused(isPaused: boolean): void {
+    if (isPaused === this.#pausedBy.owner || !this.#isDeliveringEvents) return
+    this.#setPausedBy('owner', isPaused)
+    this.#memoryAccount?.setThrottled(isPaused)
+    if (isPaused) this.#keepAliveWhilePaused()
+    else this.#pausedKeepaliveTimer?.cancel()
+  }
+
+  #setPausedBy(cause: 'owner' | 'memoryPool', isPaused: boolean): void {
+    this.#pausedBy[cause] = isPaused
+    if (this.#pausedBy.owner || this.#pausedBy.memoryPool) this.#ws.pause()
+    else this.#ws.resume()
+  }
+
+  #keepAliveWhilePaused(): void {
+    this.#sendKeepalive()
+    this.#pausedKeepaliveTimer = this.#clock.setTimer(PAUSED_KEEPALIVE_INTERVAL_MS, () =>
+      this.#keepAliveWhilePaused(),
+    )
+  }
+
+  limitMessages(maxBytes: number): void {
+    this.#messageMaxBytes = maxBytes
+    this.#bytesSinceLastMessage = 0
+    this.#socket.off('data', this.#enforceSizeLimit)
+    // The `ws` library cannot change maxPayload once the socket is open, so a lower limit is enforced here.
+    if (maxBytes < MESSAGE_MAX_BYTES) this.#socket.on('data', this.#enforceSizeLimit)
+  }
+
+  send(parts: readonly Uint8Array[]): void {
+    if (this.#ws.readyState !== this.#ws.OPEN) return
+    this.#writer.write(parts)
+    // Only client connections count against the limit on unsent responses: a peer's is never closed to save memory.
+    if (this.#memoryAccount !== null) this.#outputBuffers?.add(this.#socket, parts)
+  }
+
+  close(code: number, reason: string): void {
+    this.setPaused(false)
+    this.#isDeliveringEvents = false
+    this.#ws.close(code, sanitizeCloseReason(reason))
+    // The `ws` library has its own close timeout, but it uses the global timers, which a test runner may have faked.
+    if (this.#ws.readyState === this.#ws.CLOSING)
+      this.#closeTimer ??= this.#clock.setTimer(CLOSE_TIMEOUT_MS, () => this.#socket.destroy())
+  }
+
+  abort(reason?: CloseReason): void {
+    this.#isDeliveringEvents = false
+    this.#localCloseReason ??= reason ?? null
+    // libuv rejects a reset while a shutdown is in progress, and Node then never closes the socket.
+    const { writableEnded, writableLength, writableFinished } = this.#socket
+    const isEnding = writableEnded && writableLength === 0 && !writableFinished
+    // Without a reset, TCP would keep delivering messages that the caller may resend on another connection.
+    if (!isEnding) this.#tcp.resetAndDestroy()
+    this.#ws.terminate()
+  }
+
+  #onMessage(data: Buffer, isBinary: boolean): void {
+    this.#keepalive.messageReceived()
+    this.#bytesSinceLastMessage = 0
+    if (!this.#isDeliveringEvents) return
+    if (!isBinary) this.close(CLOSE_CODE_UNSUPPORTED_DATA, 'text messages are not part of the protocol')
+    else if (data.length > this.#messageMaxBytes) this.#rejectOversizedMessage(data.length)
+    else this.#handlers?.onMessage(data)
+  }
+
+  readonly #trackPartialMessage = (chunk: Buffer): void => {
+    const { completedMessageCount } = this.#frameHeaderParser
+    this.#frameHeaderParser.read(chunk)
+    this.#accountForRead(this.#frameHeaderParser.completedMessageCount !== completedMessageCount)
+  }
+
+  #accountForRead(hasMessageEnded: boolean): void {
+    if (this.#memoryPool === undefined) return
+    const { unfinishedBytes, remainingPayloadBytes } = this.#frameHeaderParser
+    this.#memoryAccount?.read(unfinishedBytes, hasMessageEnded)
+    if (this.#isDeliveringEvents)
+      this.#handlers?.onRead?.(Math.max(0, unfinishedBytes - remainingPayloadBytes))
+  }
+
+  #sendKeepalive(): void {
+    // Reading is paused, so silence does not mean that the other end is dead.
+    this.#keepalive.messageReceived()
+    this.#ws.pong()
+    if (this.#isDeliveringEvents) this.#handlers?.onStillPaused?.()
+  }
+
+  // Enforces the size limit on partial messages. A chunk may include the previous message's tail, so allow one extra read.
+  readonly #enforceSizeLimit = (chunk: Buffer): void => {
+    this.#bytesSinceLastMessage += chunk.length
+    if (this.#isDeliveringEvents && this.#bytesSinceLastMessage > this.#messageMaxBytes + READ_MAX_BYTES) {
+      this.#rejectOversizedMessage(this.#bytesSinceLastMessage)
+      // Stop reading; the close timeout destroys the socket.
+      this.#ws.pause()
+    }
+  }
+
+  #rejectOversizedMessage(bytes: number): void {
+    const { code } = CLOSE_CODES.MESSAGE_TOO_LARGE
+    this.close(code, `${bytes} bytes of a message; at most ${this.#messageMaxBytes} are allowed here`)
+  }
+
+  #onSocketClosed(code: number, reason: Buffer): void {
+    this.#isDeliveringEvents = false
+    this.#keepalive.stop()
+    this.#pausedKeepaliveTimer?.cancel()
+    this.#closeTimer?.cancel()
+    this.#memoryAccount?.stop()
+    const closeReason = this.#localCloseReason ?? {
+      code,
+      reason: sanitizeCloseReason(reason.toString('latin1')),
+    }
+    this.#handlers?.onClose(this.#error === undefined ? closeReason : { ...closeReason, error: this.#error })
+    this.#onClosed?.(this)
+  }
+}

@@ -1,0 +1,138 @@
+// Node sockets: WebSocket for the native protocol (ws-*.ts), Kafka framing (frame-*.ts), and TLS for both.
+import type { IncomingMessage } from 'node:http'
+import type { Socket } from 'node:net'
+import type { ClientOptions } from 'ws'
+import type { Clock } from '../../../base/clock.ts'
+import { GeneratedCodecs } from '../../../formats/protocol/wire/generated-codecs.ts'
+import { VltavaError } from '../../../model/errors.ts'
+import { formatHostPort, isLoopbackHost, parseServerUrl, type ServerUrl } from '../server-address.ts'
+import { TLS_PROBLEM_HEADER } from '../tls.ts'
+import { type Channel, type ConnectOptions, SUBPROTOCOL, type Transport } from '../transport.ts'
+import { connectWithReadBuffers, FrameReadBuffers } from './frame-reads.ts'
+import { TlsDialer } from './tls-dialer.ts'
+import { describeClientHandshakeError } from './tls-problems.ts'
+import { WsChannel } from './ws-channel.ts'
+import { loadWs, WS_OPTIONS } from './ws-library.ts'
+
+const TLS_ERROR_MAX_CHARACTERS = 300
+
+export class WsTransport implements Transport {
+  readonly #clock: Clock
+  readonly #codecs = new GeneratedCodecs()
+  readonly #tls = new TlsDialer()
+  readonly #ws = loadWs()
+
+  constructor(clock: Clock) {
+    this.#clock = clock
+  }
+
+  connect(url: string, options: ConnectOptions): Promise<Channel> {
+    return new Promise((resolve, reject) => {
+      const address = parseServerUrl(url)
+      const { signal, timeoutMs } = options
+      const deadlineMs = this.#clock.monotonicMs() + timeoutMs
+      const masking = options.isPeer || isZeroMaskSafe(address) ? 'zero-key' : 'random-key'
+      const readBuffers = address.isSecure ? null : new FrameReadBuffers()
+      let sockets: { readonly socket: Socket; readonly tcp: Socket }
+      const dial = (): Socket => {
+        const plain = readBuffers === null ? null : connectWithReadBuffers(readBuffers, address)
+        sockets =
+          plain === null ? this.#tls.dial(address, options.credentials) : { socket: plain, tcp: plain }
+        return sockets.socket
+      }
+      const ws = new this.#ws.WebSocket(url, SUBPROTOCOL, clientOptions(masking === 'zero-key', dial))
+      const settle = (): void => {
+        timer.cancel()
+        signal?.removeEventListener('abort', onAbort)
+        ws.off('error', onError)
+        ws.off('unexpected-response', onResponse)
+      }
+      const fail = (problem: string, cause?: unknown): void => {
+        settle()
+        // Ignore later errors; an 'error' event without a listener would crash the process.
+        ws.on('error', () => {})
+        ws.terminate()
+        reject(new VltavaError('CONNECTION_FAILED', `${url}: ${problem}`, { cause }))
+      }
+      const failTls = (problem: string, cause?: Error): void =>
+        fail(problem, new VltavaError('TLS_FAILED', `${url}: ${problem}`, { cause }))
+      const onError = (error: Error): void => {
+        const problem = describeClientHandshakeError(error, options.isPeer)
+        if (problem === null) fail(describeConnectError(error), error)
+        else failTls(problem, error)
+      }
+      const onResponse = (_request: unknown, response: IncomingMessage): void => {
+        const reason = response.headers[TLS_PROBLEM_HEADER]
+        if (typeof reason === 'string')
+          failTls(reason.slice(0, TLS_ERROR_MAX_CHARACTERS).replace(/[^ -~]/g, '?'))
+        else if (isRedirectToSlash(url, response)) {
+          // nginx responds so to /broker-1 if its location is /broker-1/. Once resolved, `fail` only cleans up.
+          const remainingMs = Math.max(1, Math.ceil(deadlineMs - this.#clock.monotonicMs()))
+          resolve(this.connect(`${url}/`, { ...options, timeoutMs: remainingMs }))
+          fail('redirected.')
+        } else
+          fail(`answered HTTP ${response.statusCode} instead of opening a WebSocket; is it a Vltava node?`)
+      }
+      const onAbort = (): void => fail('the caller gave up.')
+      // ws's handshake timeout restarts with every received byte, so a slow server could extend it indefinitely.
+      const timer = this.#clock.setTimer(timeoutMs, () =>
+        fail(`no WebSocket was opened within ${timeoutMs} ms.`),
+      )
+      ws.on('error', onError)
+      ws.on('unexpected-response', onResponse)
+      ws.on('open', () => {
+        settle()
+        // Nothing is read before the channel is started.
+        ws.pause()
+        // Bytes that arrived with the HTTP response may end mid-frame; in that case leave reassembly to ws.
+        if (sockets.socket.readableLength === 0) readBuffers?.startParsingFrames()
+        const corkMode = options.isPeer ? 'turn' : 'microtask'
+        const framing = { masking, corkMode, readBuffers, codecs: this.#codecs } as const
+        const remoteAddress = formatHostPort(address)
+        resolve(new WsChannel({ ws, ...sockets, ...framing, remoteAddress, clock: this.#clock }))
+      })
+      signal?.addEventListener('abort', onAbort)
+      if (signal?.aborted === true) onAbort()
+    })
+  }
+}
+
+function isRedirectToSlash(url: string, { statusCode = 0, headers }: IncomingMessage): boolean {
+  const { pathname } = new URL(url)
+  const isRedirect = statusCode >= 300 && statusCode < 400
+  return isRedirect && !pathname.endsWith('/') && headers.location?.endsWith(`${pathname}/`) === true
+}
+
+function clientOptions(hasZeroMask: boolean, dial: () => Socket): ClientOptions {
+  return { ...WS_OPTIONS, ...(hasZeroMask && { generateMask: generateZeroMask }), createConnection: dial }
+}
+
+function generateZeroMask(mask: Buffer): void {
+  mask.fill(0)
+}
+
+/**
+ * Masking stops web pages from sending bytes that a proxy mistakes for requests. On loopback and under TLS no proxy reads the
+ * bytes, so a zero key is safe and saves the XOR on both sides.
+ */
+function isZeroMaskSafe(address: ServerUrl): boolean {
+  return address.isSecure || isLoopbackHost(address.host)
+}
+
+const CONNECT_ERROR_TEXTS: Readonly<Record<string, string>> = {
+  ECONNREFUSED: 'connection refused; nothing listens there.',
+  ECONNRESET:
+    "the connection was reset before a WebSocket was opened; it may be the port for Kafka's clients.",
+  ENOTFOUND: 'the host name is not known.',
+  EHOSTUNREACH: 'the host cannot be reached.',
+  ENETUNREACH: 'the network cannot be reached.',
+  ETIMEDOUT: 'the host does not answer.',
+}
+
+function describeConnectError(error: Error): string {
+  const code = 'code' in error ? String(error.code) : ''
+  const known = CONNECT_ERROR_TEXTS[code]
+  if (known !== undefined) return known
+  if (code.startsWith('HPE_')) return `what listens there does not speak HTTP (${code}).`
+  return `${error.message === '' ? code : error.message}.`
+}

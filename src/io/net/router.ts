@@ -1,0 +1,252 @@
+import { AssertionError, assert } from '../../base/assert.ts'
+import type { Log } from '../../base/log.ts'
+import type { AnyApi, RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
+import { authenticate, hello } from '../../formats/protocol/hello.ts'
+import { logIn } from '../../formats/protocol/security/login.ts'
+import { API_BY_KEY } from '../../formats/protocol/wire/api-table.ts'
+import { decodeRequestBody } from '../../formats/protocol/wire/codec.ts'
+import { FRAME_KIND, type Frame } from '../../formats/protocol/wire/frame.ts'
+import { VltavaError } from '../../model/errors.ts'
+import { REQUESTS_IN_FLIGHT_MAX } from '../../model/limits.ts'
+import type { SentCloseCodeName } from './close-codes.ts'
+import type { Connection, Dispatcher, OutgoingMessage, ReceivedMessage } from './connection.ts'
+import { PendingResponse } from './pending-response.ts'
+import type { MeteredCall, QuotaEnforcer } from './quota-enforcer.ts'
+
+/** A request as passed to its handler. Take the caller's identity from the connection, never from the body. */
+export interface Call<A extends AnyApi> extends ReceivedMessage<RequestOf<A>> {
+  readonly connection: Connection
+  /** The highest version that both ends support. */
+  readonly apiVersion: number
+  readonly response: PendingResponse
+}
+
+/** null means no response, which is allowed only for one-way calls. */
+export type HandlerResult<A extends AnyApi> = OutgoingMessage<ResponseOf<A>> | null
+
+/**
+ * Handles one API, synchronously or not. The result of a one-way call is dropped. A VltavaError is sent to the caller. Any other
+ * error is logged and sent as UNKNOWN_SERVER_ERROR, except an AssertionError, which terminates the process.
+ */
+export type Handler<A extends AnyApi, Permissions = void> = (
+  call: Call<A>,
+  permissions: Permissions,
+) => HandlerResult<A> | Promise<HandlerResult<A>>
+
+export interface HandlerOptions {
+  /** Closes the connection with this code after an error response; for the steps of the handshake. */
+  readonly closeAfterError?: SentCloseCodeName
+}
+
+/** Enforces ACLs. The router wraps every handler with it, so no handler can skip authorization or lack the caller's permissions. */
+export interface RouteAuthorizer<Permissions> {
+  wrap(api: AnyApi, handler: Handler<AnyApi, Permissions>): Handler<AnyApi>
+  /** Called when a client attempts a peer-only API. */
+  onPeerApiDenied(connection: Connection, api: AnyApi): void
+}
+
+interface RoutedCall extends MeteredCall {
+  readonly route: Route
+}
+
+interface Route extends HandlerOptions {
+  readonly api: AnyApi
+  readonly handler: Handler<AnyApi>
+}
+
+export class Router<Permissions = unknown> implements Dispatcher {
+  readonly #log: Log
+  readonly #authorizer: RouteAuthorizer<Permissions> | null
+  readonly #routes = new Map<number, Route>()
+  #quotas: QuotaEnforcer | null = null
+  #rejectedCalls = 0
+  #droppedCalls = 0
+
+  constructor(log: Log, authorizer: RouteAuthorizer<Permissions> | null = null) {
+    this.#authorizer = authorizer
+    this.#log = log
+  }
+
+  /** Calls that their connection was not allowed to make (SEC-30, SEC-31). */
+  get rejectedCalls(): number {
+    return this.#rejectedCalls
+  }
+
+  /** One-way messages that failed, had no handler or exceeded the in-flight limit. Their senders are not notified. */
+  get droppedCalls(): number {
+    return this.#droppedCalls
+  }
+
+  handle<A extends AnyApi>(api: A, handler: Handler<A, Permissions>, options: HandlerOptions = {}): void {
+    // Access checks look APIs up in API_BY_KEY, so an API missing from it would go unchecked.
+    assert(API_BY_KEY.get(api.key) === api, `API ${api.name} is not in the table`)
+    assert(!this.#routes.has(api.key), `API ${api.name} has a handler already`)
+    const anyHandler = handler as Handler<AnyApi, unknown>
+    this.#routes.set(api.key, {
+      api,
+      handler: this.#authorizer?.wrap(api, anyHandler) ?? anyHandler,
+      ...options,
+    })
+  }
+
+  setQuotas(quotas: QuotaEnforcer): void {
+    this.#quotas = quotas
+  }
+
+  /** A synchronous handler's response is sent before this returns. */
+  dispatch(connection: Connection, frame: Frame): void {
+    // Authorize before looking up the handler, so that unauthenticated callers cannot probe which APIs this node serves.
+    const api = API_BY_KEY.get(frame.apiKey)
+    if (!mayCall(connection, api)) {
+      if (api?.caller === 'peer') this.#authorizer?.onPeerApiDenied(connection, api)
+      this.#rejectForbiddenFrame(connection, frame)
+      return
+    }
+    const route = this.#routes.get(frame.apiKey)
+    try {
+      checkCall(frame, route)
+      this.#decodeAndApplyQuota(connection, frame, route)
+    } catch (error) {
+      this.#fail({ connection, frame, route, error })
+    }
+  }
+
+  #decodeAndApplyQuota(connection: Connection, frame: Frame, route: Route): void {
+    const { api } = route
+    const decoded =
+      connection.codecs?.decodeBody(api.request, frame.body) ?? decodeRequestBody(api, frame.body)
+    const call = { connection, frame, route, api, body: decoded }
+    if (this.#quotas === null || connection.identity !== null) this.#runHandler(call, call.body)
+    else this.#quotas.admit(call, (body) => this.#runHandler(call, body))
+  }
+
+  #runHandler(call: RoutedCall, body: unknown): void {
+    const { connection, frame, route } = call
+    if (!connection.inboundRequests.begin()) {
+      const detail = `${REQUESTS_IN_FLIGHT_MAX} requests of this connection are being served already.`
+      this.#fail({ ...call, error: new VltavaError('SERVER_BUSY', detail) })
+      return
+    }
+    const { payload, apiVersion } = frame
+    const response = new PendingResponse(connection.inboundRequests)
+    let isAsync = false
+    try {
+      const result = route.handler({ connection, body, payload, apiVersion, response })
+      isAsync = result instanceof Promise
+      if (result instanceof Promise) this.#awaitHandler(call, result, response)
+      else this.#respond(call, result)
+    } catch (error) {
+      this.#fail({ ...call, error })
+    } finally {
+      if (!isAsync) {
+        connection.inboundRequests.end()
+        response.finish()
+      }
+    }
+  }
+
+  #awaitHandler(
+    call: RoutedCall,
+    pendingResult: Promise<HandlerResult<AnyApi>>,
+    response: PendingResponse,
+  ): void {
+    const { connection, frame } = call
+    connection.inboundRequests.reservePayloadMemory(frame)
+    pendingResult.then(
+      (result) => {
+        connection.inboundRequests.releasePayloadMemory(frame)
+        connection.inboundRequests.end()
+        try {
+          this.#respond(call, result)
+        } catch (error) {
+          this.#fail({ ...call, error })
+        }
+        response.finish()
+      },
+      (error: unknown) => {
+        connection.inboundRequests.releasePayloadMemory(frame)
+        connection.inboundRequests.end()
+        this.#fail({ ...call, error })
+        response.finish()
+      },
+    )
+  }
+
+  #respond(call: RoutedCall, result: HandlerResult<AnyApi>): void {
+    const { connection, frame, api } = call
+    if (result === null) {
+      if (frame.kind !== FRAME_KIND.request) return
+      throw new VltavaError('INVALID_REQUEST', `This ${api.name} has no response; send it one-way.`)
+    }
+    const throttleMs = connection.identity === null ? this.#quotas?.recordResponse(call, result) : 0
+    if (frame.kind === FRAME_KIND.request) connection.respond(api, frame, result, throttleMs)
+  }
+
+  #rejectForbiddenFrame(connection: Connection, frame: Frame): void {
+    this.#rejectedCalls++
+    const isNew = !connection.isAdmitted
+    if (frame.kind === FRAME_KIND.request) {
+      const detail = isNew
+        ? 'The first request of a connection is hello. The login or proof that it announces comes next.'
+        : `API ${frame.apiKey} is served only to nodes that proved the cluster secret.`
+      connection.respondError(frame, new VltavaError('CLUSTER_AUTHORIZATION_FAILED', detail))
+    }
+    if (isNew) connection.close('HELLO_EXPECTED')
+  }
+
+  #fail(failure: {
+    readonly connection: Connection
+    readonly frame: Frame
+    readonly route: Route | undefined
+    readonly error: unknown
+  }): void {
+    const { connection, frame, route, error } = failure
+    if (error instanceof AssertionError) throw error
+    if (!(error instanceof VltavaError)) {
+      const { remoteAddress } = connection
+      this.#log.error('request-failed', { api: route?.api.name ?? frame.apiKey, remoteAddress, error })
+    }
+    if (frame.kind === FRAME_KIND.request) {
+      // Other error messages may contain paths and internals, so they are only logged.
+      const publicError = error instanceof VltavaError ? error : new VltavaError('UNKNOWN_SERVER_ERROR')
+      connection.respondError(frame, publicError)
+    } else {
+      this.#droppedCalls++
+    }
+    if (route?.closeAfterError !== undefined) connection.close(route.closeAfterError)
+  }
+}
+
+function mayCall(connection: Connection, api: AnyApi | undefined): boolean {
+  // Claiming to be a peer must not bypass authentication (SEC-32).
+  if (connection.handshakeStage === 'greeted') return api === logIn || api === authenticate || api === hello
+  // Before the hello request, an unknown API is treated as forbidden rather than reported as unknown.
+  if (api === undefined) return connection.handshakeStage !== 'new'
+  switch (api.caller) {
+    case 'anyone':
+      return true
+    case 'client':
+      return connection.handshakeStage !== 'new'
+    case 'peer':
+      return connection.handshakeStage === 'peer' && connection.identity !== null
+  }
+}
+
+function checkCall(frame: Frame, route: Route | undefined): asserts route is Route {
+  if (route === undefined) {
+    const api = API_BY_KEY.get(frame.apiKey)
+    const detail =
+      api === undefined
+        ? `API ${frame.apiKey} is not known here; this node may run an older version.`
+        : `This node does not serve ${api.name}; a node with the role ${api.servedBy} does.`
+    throw new VltavaError('UNSUPPORTED_VERSION', detail)
+  }
+  const { api } = route
+  if (frame.apiVersion > api.version) {
+    const detail = `${api.name} version ${frame.apiVersion} is not known here; up to ${api.version} is.`
+    throw new VltavaError('UNSUPPORTED_VERSION', detail)
+  }
+  if (api.oneWay && frame.kind === FRAME_KIND.request) {
+    throw new VltavaError('INVALID_REQUEST', `${api.name} is one-way; it has no response to wait for.`)
+  }
+}

@@ -1,0 +1,232 @@
+// Reads ranges from object stores. A broker has one reader, so all its partitions share one cache. A failure is
+// REMOTE_STORAGE_UNAVAILABLE or REMOTE_OBJECT_DAMAGED, and never an empty result. It is not cached, so callers must back off.
+import { andThen } from '../../../base/async/maybe-async.ts'
+import type { Clock } from '../../../base/clock.ts'
+import type { ChecksumsAndCodecs } from '../../../base/cpu.ts'
+import type { AbortedTransaction } from '../../../core/log/aborted-index.ts'
+import { type EpochEntry, EpochHistory } from '../../../core/log/epoch-history.ts'
+import {
+  firstEndingAfter,
+  type Manifest,
+  type ManifestEntry,
+  type ManifestReference,
+  rootOf,
+} from '../../../core/object-storage/manifest.ts'
+import { abortedOverlapping } from '../../../core/object-storage/object-index.ts'
+import { type ReadStream, ReadStreams } from '../../../core/object-storage/read-streams.ts'
+import { baseOffsetOf, batchSizeOf, nextOffsetOf } from '../../../formats/record/batch-format.ts'
+import { clipEmptyBatch, isEmptyBatch } from '../../../formats/record/empty-batch.ts'
+import type { Offset } from '../../../model/ids.ts'
+import type { RemoteRange } from '../../../model/object-storage/remote-log.ts'
+import type { TimestampAndOffset } from '../../storage/append/timestamp-lookup.ts'
+import { ReadBuffers } from '../../storage/segment/read-buffers.ts'
+import { TailCacheBudget } from '../../storage/segment/tail-cache.ts'
+import { type CachedChunk, CachedObjects } from './cached-objects.ts'
+import { ObjectCache } from './object-cache.ts'
+import { type IndexedObject, loadProducerState } from './object-loads.ts'
+import type { PartitionObjects } from './partition-objects.ts'
+import { RemoteReadAhead } from './remote-read-ahead.ts'
+import { findRemoteMaxTimestamp, findRemoteTimestamp, type OffsetBounds } from './remote-timestamps.ts'
+
+const SCAN_READ_BYTES = 1024 * 1024
+
+export interface RemoteLogReaderOptions {
+  readonly environment: { readonly cpu: ChecksumsAndCodecs; readonly clock: Clock }
+  readonly cacheBytes: number
+  /** For the cache and for the results of reads. By default no buffer is used twice. */
+  readonly buffers?: ReadBuffers
+}
+
+export interface RemoteReadRequest {
+  readonly offset: Offset
+  /** A batch that extends beyond it is left out, or clipped if it is empty. */
+  readonly endOffset?: Offset
+  readonly maxBytes: number
+  /** 'after-load' applies only to a read that waits for the store. */
+  readonly atLeastOneBatch: boolean | 'after-load'
+}
+
+export interface RemoteRead {
+  /** Runs of whole batches. The caller owns them, and may recycle them. */
+  readonly batches: readonly Uint8Array[]
+  /** The offset after the last batch; the requested one if no batch fits the limits. */
+  readonly nextOffset: Offset
+  /** The aborted transactions that overlap the batches. */
+  readonly aborted: readonly AbortedTransaction[]
+}
+
+export interface RemoteReadStats {
+  readonly cachedBytes: number
+  /** Reads that did not wait for the store, and those that did. */
+  readonly hits: number
+  readonly misses: number
+  /** Of data objects, read-ahead included. */
+  readonly fetchedBytes: number
+}
+
+export class RemoteLogReader {
+  readonly buffers: ReadBuffers
+  readonly #environment: RemoteLogReaderOptions['environment']
+  readonly #cache: ObjectCache
+  readonly #streams: ReadStreams
+  readonly #counters = { hits: 0, misses: 0, fetchedBytes: 0 }
+
+  constructor({ environment, cacheBytes, buffers }: RemoteLogReaderOptions) {
+    this.buffers = buffers ?? new ReadBuffers(new TailCacheBudget(0))
+    this.#environment = environment
+    this.#cache = new ObjectCache(environment.clock, cacheBytes)
+    // The other half is for chunks that reach beyond a window at either end, and for indexes and manifests.
+    this.#streams = new ReadStreams(cacheBytes / 2)
+  }
+
+  get stats(): RemoteReadStats {
+    return { ...this.#counters, cachedBytes: this.#cache.sizeBytes }
+  }
+
+  /** Reads whole batches of one object, from the one that contains the offset. Returns or throws synchronously if it is cached. */
+  read(
+    objects: PartitionObjects,
+    range: RemoteRange,
+    request: RemoteReadRequest,
+  ): RemoteRead | Promise<RemoteRead> {
+    const { offset, maxBytes } = request
+    const cached = this.#cached(objects)
+    const opened = andThen(cached.objectAt(range, offset), (entry) => cached.open(entry))
+    const stream = this.#streams.onRead(objects.directory, offset, this.#environment.clock.monotonicMs())
+    let atLeastOneBatch = request.atLeastOneBatch === true
+    const result = andThen(opened, (object) => {
+      const block = firstEndingAfter(object.index.blocks, offset)
+      const sizeBytes = Math.min(maxBytes, this.#streams.demandBytes)
+      const reading = cached.withChunk(object, { block, sizeBytes }, (chunk) => {
+        const read = collectBatches(cached, { object, chunk, block }, { ...request, atLeastOneBatch })
+        this.#advance(stream, read, cached.blockKey(object, chunk.firstBlock))
+        return read
+      })
+      const windowBytes = this.#streams.readAheadBytes(stream)
+      if (windowBytes > 0) new RemoteReadAhead(cached, stream, windowBytes).start(range, object, offset)
+      return reading
+    })
+    // A cached read has ended by now.
+    atLeastOneBatch = request.atLeastOneBatch !== false
+    this.#counters[result instanceof Promise ? 'misses' : 'hits']++
+    return result
+  }
+
+  async *scan(
+    objects: PartitionObjects,
+    range: RemoteRange,
+    fromOffset: Offset = 0,
+  ): AsyncGenerator<RemoteRead> {
+    for (let offset = Math.max(fromOffset, range.startOffset); offset < range.endOffset; ) {
+      const read = await this.read(objects, range, {
+        offset,
+        maxBytes: SCAN_READ_BYTES,
+        atLeastOneBatch: true,
+      })
+      offset = read.nextOffset
+      yield read
+    }
+  }
+
+  /** The first record with at least this timestamp. */
+  findTimestamp(
+    objects: PartitionObjects,
+    range: RemoteRange,
+    search: OffsetBounds & { readonly timestampMs: number },
+  ): Promise<TimestampAndOffset | null> {
+    return findRemoteTimestamp(this.#cached(objects), range, search)
+  }
+
+  /** -1 if there is no record. */
+  maxTimestamp(objects: PartitionObjects, range: RemoteRange, bounds: OffsetBounds = {}): Promise<number> {
+    return findRemoteMaxTimestamp(this.#cached(objects), range, bounds)
+  }
+
+  /** The leader epochs that have batches in the range. The first one starts at its start offset. */
+  async epochs(objects: PartitionObjects, range: RemoteRange): Promise<readonly EpochEntry[]> {
+    const root = rootOf(range)
+    if (root === null) return []
+    const history = new EpochHistory((await this.manifest(objects, root)).epochs)
+    history.truncateFromStart(range.startOffset)
+    return history.entries
+  }
+
+  async manifest(objects: PartitionObjects, reference: ManifestReference): Promise<Manifest> {
+    return this.#cached(objects).manifest(reference)
+  }
+
+  /** Every upload replaces a root manifest. The old ones would fill the cache of a broker that serves no history at all. */
+  forgetRoot(objects: PartitionObjects, { manifest }: RemoteRange): void {
+    if (manifest !== null) this.#cache.delete(objects.directory + manifest)
+  }
+
+  async objectAt(objects: PartitionObjects, range: RemoteRange, offset: Offset): Promise<ManifestEntry> {
+    return this.#cached(objects).objectAt(range, offset)
+  }
+
+  /** Oldest first. Manifests are fetched as the iteration reaches them. */
+  dataObjects(
+    objects: PartitionObjects,
+    range: RemoteRange,
+    fromOffset: Offset = 0,
+  ): AsyncGenerator<ManifestEntry> {
+    return this.#cached(objects).dataObjects(range, ({ endOffset }) => endOffset > fromOffset)
+  }
+
+  /** The state at the end of a data object; null if it was written without one. */
+  producerState(objects: PartitionObjects, entry: ManifestEntry): Promise<Uint8Array | null> {
+    return loadProducerState({ objects, cpu: this.#environment.cpu }, entry)
+  }
+
+  #cached(objects: PartitionObjects): CachedObjects {
+    const context = { objects, cpu: this.#environment.cpu, buffers: this.buffers }
+    return new CachedObjects(context, this.#cache, this.#counters)
+  }
+
+  /** A chunk counts as consumed only once a read starts after it, because a fetch may repeat its read. */
+  #advance(stream: ReadStream, { batches, nextOffset }: RemoteRead, chunkKey: string): void {
+    if (stream.chunkKey !== null && stream.chunkKey !== chunkKey) this.#cache.markConsumed(stream.chunkKey)
+    stream.chunkKey = chunkKey
+    stream.nextOffset = nextOffset
+    stream.readBytes = batches.reduce((sum, run) => sum + run.length, 0)
+  }
+}
+
+/** Stays within the chunk. It stops before a damaged block without an error; the read that starts there reports it. */
+function collectBatches(
+  cached: CachedObjects,
+  {
+    object,
+    chunk,
+    block,
+  }: { readonly object: IndexedObject; readonly chunk: CachedChunk; readonly block: number },
+  { offset, endOffset = Number.POSITIVE_INFINITY, maxBytes, atLeastOneBatch }: RemoteReadRequest,
+): RemoteRead {
+  const { bytes } = chunk
+  const first = cached.requireBlock(object, chunk, block)
+  let start = first.byteOffset - bytes.byteOffset
+  let verifiedEnd = start + first.length
+  while (nextOffsetOf(bytes, start) <= offset) start += batchSizeOf(bytes, start)
+  if (offset >= endOffset || (!atLeastOneBatch && batchSizeOf(bytes, start) > maxBytes))
+    return { batches: [], nextOffset: offset, aborted: [] }
+  if (isEmptyBatch(bytes, start) && nextOffsetOf(bytes, start) > endOffset) {
+    const batch = bytes.subarray(start, start + batchSizeOf(bytes, start))
+    return {
+      batches: [clipEmptyBatch(batch, { fromOffset: 0, endOffset }, cached.context.cpu)],
+      nextOffset: endOffset,
+      aborted: [],
+    }
+  }
+  let end = start
+  let nextOffset = offset
+  for (let nextBlock = block + 1; end < verifiedEnd && nextOffsetOf(bytes, end) <= endOffset; ) {
+    if (end > start && end + batchSizeOf(bytes, end) - start > maxBytes) break
+    nextOffset = nextOffsetOf(bytes, end)
+    end += batchSizeOf(bytes, end)
+    if (end === verifiedEnd && nextBlock < chunk.endBlock)
+      verifiedEnd += cached.intactBlock(object, chunk, nextBlock++)?.length ?? 0
+  }
+  if (end === start) return { batches: [], nextOffset, aborted: [] }
+  const aborted = abortedOverlapping(object.index.aborted, baseOffsetOf(bytes, start), nextOffset)
+  return { batches: [cached.context.buffers.copy(bytes.subarray(start, end))], nextOffset, aborted }
+}

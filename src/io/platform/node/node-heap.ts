@@ -1,0 +1,45 @@
+// V8 counts buffers towards heap growth, and lets a small heap grow by only 8 MB between full GCs. A broker has a small heap and
+// allocates many buffers, so V8 would collect constantly. This file gives the heap a fixed headroom instead.
+import { getHeapStatistics, setFlagsFromString } from 'node:v8'
+import type { Timer } from '../../../base/clock.ts'
+
+/** The most that a small heap may grow between full GCs. More gains nothing: V8 also starts one after 64 MiB of new buffers. */
+const HEADROOM_MAX_BYTES = 128 * 1024 * 1024
+const MEMORY_TO_HEADROOM_RATIO = 16
+/** V8's --heap-growing-percent is relative to the heap size, so it is recomputed at this interval. */
+const FLAG_UPDATE_INTERVAL_MS = 1_000
+/** This value of --heap-growing-percent restores V8's own heuristic. */
+const V8_DEFAULT_GROWING_PERCENT = 0
+
+export interface JsEngine {
+  readonly flags: readonly string[]
+  heapBytes(): number
+  setFlag(flag: string): void
+}
+
+const V8: JsEngine = {
+  flags: process.execArgv,
+  heapBytes: () => getHeapStatistics().used_heap_size,
+  // Bun does not use V8, and would throw.
+  setFlag: process.versions['bun'] === undefined ? setFlagsFromString : () => {},
+}
+
+/**
+ * Makes full GCs rarer by letting a small heap grow by a fixed amount between them, until cancelled. Does nothing for a larger
+ * heap, or if the user set --heap-growing-percent.
+ */
+export function keepHeapHeadroom(memoryMaxBytes: number, engine: JsEngine = V8): Timer {
+  if (engine.flags.some((flag) => /^--heap[-_]growing[-_]percent/.test(flag))) return { cancel: () => {} }
+  const headroomBytes = Math.min(HEADROOM_MAX_BYTES, memoryMaxBytes / MEMORY_TO_HEADROOM_RATIO)
+  const set = (percent: number): void => engine.setFlag(`--heap-growing-percent=${percent}`)
+  // Set the V8 flag even if its value is unchanged: another node in this process may have reset it when it stopped.
+  const update = (): void => set(100 * Math.floor(headroomBytes / engine.heapBytes()))
+  // Delay the first update: a flag change invalidates Node's code cache, which would slow startup.
+  const interval = setInterval(update, FLAG_UPDATE_INTERVAL_MS).unref()
+  return {
+    cancel() {
+      clearInterval(interval)
+      set(V8_DEFAULT_GROWING_PERCENT)
+    },
+  }
+}

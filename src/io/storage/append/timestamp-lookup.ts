@@ -1,0 +1,154 @@
+// Finds offsets by timestamp, for ListOffsets. Skipped batches are verified too, because a corrupt timestamp could hide the match.
+import type { ChecksumsAndCodecs } from '../../../base/cpu.ts'
+import { baseOffsetOf, baseTimestampOf } from '../../../formats/record/batch-format.ts'
+import { decompressStoredBatch } from '../../../formats/record/batch-validation.ts'
+import { RecordCursor } from '../../../formats/record/record-cursor.ts'
+import { VltavaError } from '../../../model/errors.ts'
+import type { Offset } from '../../../model/ids.ts'
+import { hasValidCrc, type ScanResult, scanBatches } from '../segment/batch-scan.ts'
+import type { LogSegment, LogSegments, SegmentView } from '../segment/log-segment.ts'
+import type { OffsetPosition } from '../segment/offset-index.ts'
+import { chooseReadStart } from '../segment/segment-reader.ts'
+
+export interface TimestampAndOffset {
+  readonly offset: Offset
+  readonly timestampMs: number
+}
+
+export interface TimestampSearch {
+  readonly timestampMs: number
+  /** The exclusive upper bound of the search; a batch that extends beyond it is ignored. */
+  readonly endOffset: Offset
+}
+
+/** `startOffset` is the log start offset: records below it are ignored, even if their segment or batch still exists. */
+type BoundedTimestampSearch = TimestampSearch & { readonly startOffset: Offset }
+
+/** The part of LogCorruptionTracker that a lookup uses. */
+interface CorruptionTracker {
+  positionAfterCorruption(segment: LogSegment, offset: Offset): OffsetPosition | null
+  throwIfCorrupt(offset: Offset): void
+  verifySegment(segment: LogSegment): Promise<unknown>
+}
+
+interface SegmentSearch extends BoundedTimestampSearch {
+  readonly cpu: ChecksumsAndCodecs
+}
+
+interface SearchResult extends ScanResult {
+  readonly found: TimestampAndOffset | null
+}
+
+/** The time index usually leads to within a few batches of the match. */
+const SCAN_CHUNK_BYTES = 64 * 1024
+const WRONG_CHECKSUM = 'its checksum is wrong'
+
+/**
+ * For a batch that cannot be decompressed, returns its first offset and base timestamp, which may be earlier than requested.
+ * @returns null if no record below the end offset matches.
+ * @throws VltavaError CORRUPT_MESSAGE if the match may be in a corrupt batch.
+ */
+export async function findTimestamp(
+  segments: LogSegments,
+  search: BoundedTimestampSearch,
+  tracker: CorruptionTracker,
+): Promise<TimestampAndOffset | null> {
+  for (const segment of [...segments.all]) {
+    if (segment.baseOffset >= search.endOffset) return null
+    const endOffset = Math.min(search.endOffset, segment.endOffset)
+    if (endOffset <= search.startOffset) continue
+    const found = await findInSegment(segment, { ...search, endOffset, cpu: segments.context.cpu }, tracker)
+    if (found !== null) return found
+  }
+  return null
+}
+
+/** Records the corruption that it meets and searches once more, because the corrupt batches may be before the searched range. */
+async function findInSegment(
+  segment: LogSegment,
+  search: SegmentSearch,
+  tracker: CorruptionTracker,
+): Promise<TimestampAndOffset | null> {
+  for (let isVerified = false; ; isVerified = true) {
+    const result = await segment.use(async (open) => {
+      if (open.maxTimestampMs < search.timestampMs) return null
+      const startOffset = Math.max(search.startOffset, open.timeIndex.searchStartOffset(search.timestampMs))
+      return scanFromIndex(
+        open,
+        { ...search, startOffset },
+        tracker.positionAfterCorruption(segment, startOffset),
+      )
+    })
+    if (result === null) return null
+    const { found, end, corruption } = result
+    if (corruption === null) return found
+    tracker.throwIfCorrupt(end.offset)
+    if (isVerified)
+      throw new VltavaError(
+        'CORRUPT_MESSAGE',
+        `${segment.path} holds no batch of offset ${end.offset} at position ${end.position}: ${corruption}.`,
+      )
+    await tracker.verifySegment(segment)
+  }
+}
+
+/** @param resume the first valid batch after the last corrupt range below the start offset, if any. */
+async function scanFromIndex(
+  open: SegmentView,
+  search: SegmentSearch,
+  resume: OffsetPosition | null,
+): Promise<SearchResult> {
+  const start = chooseReadStart(open.offsetIndex.floor(search.startOffset), resume)
+  const result = await scanFrom(open, search, start)
+  const hasInvalidHeader = result.corruption !== null && result.corruption !== WRONG_CHECKSUM
+  if (start.isTrusted || !hasInvalidHeader || result.end.position !== start.position) return result
+  // The index entry does not point at a batch.
+  await open.dropOffsetIndex()
+  return scanFrom(open, search, resume ?? { position: 0, offset: open.baseOffset })
+}
+
+async function scanFrom(
+  open: SegmentView,
+  search: SegmentSearch,
+  start: OffsetPosition,
+): Promise<SearchResult> {
+  const { timestampMs, startOffset, endOffset, cpu } = search
+  const endPosition = open.sizeBytes
+  let found: TimestampAndOffset | null = null
+  const { end, corruption } = await scanBatches({
+    handle: open.handle,
+    start: { ...start, leaderEpoch: -1 },
+    endPosition,
+    chunkBytes: SCAN_CHUNK_BYTES,
+    readsWholeBatches: true,
+    visit(batch) {
+      if (!hasValidCrc(batch, cpu)) return { corruption: WRONG_CHECKSUM }
+      if (batch.nextOffset > endOffset) return 'stop'
+      if (batch.maxTimestampMs < timestampMs || batch.nextOffset <= startOffset) return undefined
+      // The matching records of this batch may all be below the log start offset.
+      found = firstMatchingRecord(batch.bytes.subarray(batch.at, batch.at + batch.sizeBytes), search, cpu)
+      return found === null ? undefined : 'stop'
+    },
+  })
+  if (end.offset >= endOffset) return { found, end, corruption: null }
+  return { found, end, corruption: end.position < endPosition ? corruption : 'the file ends' }
+}
+
+export function firstMatchingRecord(
+  bytes: Uint8Array,
+  search: BoundedTimestampSearch,
+  cpu: ChecksumsAndCodecs,
+): TimestampAndOffset | null {
+  const decompressed = decompressStoredBatch(bytes, cpu)
+  if (!(decompressed instanceof VltavaError)) {
+    const cursor = new RecordCursor(bytes, decompressed)
+    while (cursor.next()) {
+      if (cursor.timestampMs >= search.timestampMs && cursor.offset >= search.startOffset) {
+        return { offset: cursor.offset, timestampMs: cursor.timestampMs }
+      }
+    }
+    if (baseOffsetOf(bytes, 0) < search.startOffset) return null
+  }
+  const offset = Math.max(baseOffsetOf(bytes, 0), search.startOffset)
+  return { offset, timestampMs: baseTimestampOf(bytes, 0) }
+}

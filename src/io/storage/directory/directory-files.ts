@@ -1,0 +1,261 @@
+// The state files of a data directory: meta.json, the clean shutdown marker, the broker epoch and the offset checkpoints.
+import { assert } from '../../../base/assert.ts'
+import type { Log } from '../../../base/log.ts'
+import type { Random } from '../../../base/random.ts'
+import type { BrokerEpoch, NodeId, Offset, PartitionKey } from '../../../model/ids.ts'
+import { AtomicFile, type FileDependencies, isNonNegativeInteger, isObject } from '../files/atomic-file.ts'
+import { isTransientError, joinPath } from '../files/file-system.ts'
+import { type StorageFailure, storageError } from '../files/storage-failure.ts'
+import type { LogStartCheckpoint } from '../upkeep/log-start-trimmer.ts'
+import {
+  type DirectoryMeta,
+  metaFileOf,
+  newMeta,
+  readMeta,
+  unreadableMetaError,
+  writeMeta,
+} from './meta-file.ts'
+import { CHECKPOINT_VERSION, OffsetCheckpoint } from './offset-checkpoint.ts'
+
+interface DirectoryFilesOptions extends FileDependencies {
+  readonly path: string
+  readonly log: Log
+  readonly failure: StorageFailure
+  readonly logs: ReadonlyMap<PartitionKey, { readonly recoveryPoint: Offset }>
+}
+
+export class DirectoryFiles {
+  readonly #options: DirectoryFilesOptions
+  readonly #metaFile: AtomicFile
+  readonly #cleanShutdownFile: AtomicFile
+  readonly #brokerEpochFile: AtomicFile
+  readonly #recoveryPointsFile: OffsetCheckpoint
+  readonly #highWatermarksFile: OffsetCheckpoint
+  readonly #logStartsFile: OffsetCheckpoint
+  /** The recovery points to checkpoint. The entries of open logs are refreshed at each write. */
+  #recoveryPoints = new Map<PartitionKey, Offset>()
+  #highWatermarks = new Map<PartitionKey, Offset>()
+  /** Counts the changes of high watermarks. It starts ahead, so that the first checkpoint replaces a missing or corrupt file. */
+  #highWatermarksVersion = 1
+  #savedHighWatermarksVersion = 0
+  /** Checkpoints whose last write failed: their files are older than memory. */
+  readonly #unsavedCheckpoints = new Set<OffsetCheckpoint>()
+  /** New logs whose entry in the recovery point checkpoint may not be on disk yet. */
+  readonly #unsavedCreations = new Set<PartitionKey>()
+  #logStartOffsets = new Map<PartitionKey, Offset>()
+  #meta: DirectoryMeta | null = null
+  #brokerEpoch: BrokerEpoch | null = null
+  #hadUnconfirmedLogs = false
+
+  constructor(options: DirectoryFilesOptions) {
+    this.#options = options
+    this.#metaFile = metaFileOf(options, options.path)
+    this.#cleanShutdownFile = this.#createAtomicFile('clean-shutdown', 1)
+    this.#brokerEpochFile = this.#createAtomicFile('broker-epoch', 1)
+    this.#recoveryPointsFile = new OffsetCheckpoint(
+      this.#createAtomicFile('recovery-points', CHECKPOINT_VERSION),
+      () => this.#updatedRecoveryPoints(),
+    )
+    this.#highWatermarksFile = new OffsetCheckpoint(
+      this.#createAtomicFile('high-watermarks', CHECKPOINT_VERSION),
+      () => this.#highWatermarks,
+    )
+    this.#logStartsFile = new OffsetCheckpoint(
+      this.#createAtomicFile('log-start-offsets', CHECKPOINT_VERSION),
+      () => this.#logStartOffsets,
+    )
+  }
+
+  /** Reads meta.json, or creates it in a new directory. Throws as `readMeta`, and STORAGE_ERROR if logs exist without it. */
+  async loadMeta(nodeId: NodeId, random: Random): Promise<void> {
+    this.#meta = await readMeta(this.#metaFile, nodeId)
+    if (this.#meta !== null) return
+    const { fileSystem, path } = this.#options
+    for (const logs of ['topics', 'metadata']) {
+      if (await fileSystem.exists(joinPath(path, logs))) throw unreadableMetaError(this.#metaFile, 'missing')
+    }
+    await this.writeMeta(newMeta(nodeId, random))
+  }
+
+  get meta(): DirectoryMeta {
+    assert(this.#meta !== null, 'the identity of the directory is read first')
+    return this.#meta
+  }
+
+  async writeMeta(meta: DirectoryMeta): Promise<void> {
+    await writeMeta(this.#metaFile, meta)
+    this.#meta = meta
+  }
+
+  /** Returns the marker's broker epoch, or null. The marker is removed durably: any write to a log would invalidate it. */
+  async consumeCleanShutdownMarker(): Promise<BrokerEpoch | null> {
+    const marker = await this.#readBrokerEpoch(this.#cleanShutdownFile)
+    await this.#cleanShutdownFile.remove()
+    this.#hadUnconfirmedLogs = marker?.hasUnconfirmedLogs === true
+    return marker?.brokerEpoch ?? null
+  }
+
+  get hadUnconfirmedLogs(): boolean {
+    return this.#hadUnconfirmedLogs
+  }
+
+  writeCleanShutdown(brokerEpoch: BrokerEpoch, hasUnconfirmedLogs = this.#hadUnconfirmedLogs): Promise<void> {
+    return this.#cleanShutdownFile.write({ brokerEpoch, ...(hasUnconfirmedLogs && { hasUnconfirmedLogs }) })
+  }
+
+  async load(): Promise<void> {
+    const { log } = this.#options
+    this.#brokerEpoch = (await this.#readBrokerEpoch(this.#brokerEpochFile))?.brokerEpoch ?? null
+    this.#recoveryPoints = await this.#recoveryPointsFile.load(log)
+    this.#highWatermarks = await this.#highWatermarksFile.load(log)
+    this.#logStartOffsets = await this.#logStartsFile.load(log)
+  }
+
+  get brokerEpoch(): BrokerEpoch | null {
+    return this.#brokerEpoch
+  }
+
+  async writeBrokerEpoch(brokerEpoch: BrokerEpoch): Promise<void> {
+    await this.#brokerEpochFile.write({ brokerEpoch })
+    this.#brokerEpoch = brokerEpoch
+  }
+
+  recoveryPoint(key: PartitionKey): Offset {
+    return this.#recoveryPoints.get(key) ?? 0
+  }
+
+  /** False again once the log is deleted. Also true if a corrupt checkpoint file makes the answer unknown. */
+  wasLogCreatedHere(key: PartitionKey): boolean {
+    return this.#recoveryPoints.has(key) || this.#recoveryPointsFile.wasCorrupt
+  }
+
+  isLogCreationDurable(key: PartitionKey): boolean {
+    return this.#recoveryPoints.has(key) && !this.#unsavedCreations.has(key)
+  }
+
+  /** Records durably that the logs exist, so that a missing directory is later recognised as data loss. */
+  async persistLogCreations(keys: readonly PartitionKey[]): Promise<void> {
+    for (const key of keys) {
+      if (!this.#recoveryPoints.has(key)) this.#recoveryPoints.set(key, 0)
+      this.#unsavedCreations.add(key)
+    }
+    await this.#saveCheckpoint(this.#recoveryPointsFile)
+    for (const key of keys) this.#unsavedCreations.delete(key)
+  }
+
+  highWatermark(key: PartitionKey): Offset | undefined {
+    return this.#highWatermarks.get(key)
+  }
+
+  /** Reads and saves a log's checkpointed start offset, which is needed when that offset lies inside the first segment. */
+  logStartCheckpoint(key: PartitionKey): LogStartCheckpoint {
+    const offset = (): Offset => this.#logStartOffsets.get(key) ?? 0
+    return {
+      get offset() {
+        return offset()
+      },
+      save: (startOffset) => this.#saveLogStart(key, startOffset),
+    }
+  }
+
+  setHighWatermarks(highWatermarks: ReadonlyMap<PartitionKey, Offset>): void {
+    for (const [key, offset] of highWatermarks) {
+      if (this.#highWatermarks.get(key) === offset) continue
+      this.#highWatermarks.set(key, offset)
+      this.#highWatermarksVersion++
+    }
+  }
+
+  /** On a full disk, the next checkpoint saves the value. */
+  async saveHighWatermark(key: PartitionKey, offset: Offset): Promise<void> {
+    this.#highWatermarks.set(key, offset)
+    await this.#saveCheckpoint(this.#highWatermarksFile).catch(() => this.#options.failure.throwIfFailed())
+  }
+
+  async saveCheckpoints(): Promise<void> {
+    // This file is written even if it is unchanged. That reveals a failed disk to an idle broker, and shows tools in other
+    // containers that the directory is in use.
+    await this.#saveCheckpoint(this.#recoveryPointsFile)
+    const version = this.#highWatermarksVersion
+    await this.#saveIfChanged(version > this.#savedHighWatermarksVersion, this.#highWatermarksFile)
+    this.#savedHighWatermarksVersion = version
+  }
+
+  onLogClosed(key: PartitionKey, recoveryPoint: Offset): void {
+    this.#recoveryPoints.set(key, recoveryPoint)
+  }
+
+  /** Durably lowers the recovery point of an open log. The log must already have lowered it to `offset` in memory. */
+  async lowerRecoveryPoint(key: PartitionKey, offset: Offset): Promise<void> {
+    const isUnsaved = this.#unsavedCheckpoints.has(this.#recoveryPointsFile)
+    if (isUnsaved || this.recoveryPoint(key) > offset) await this.#saveCheckpoint(this.#recoveryPointsFile)
+  }
+
+  /** Durably removes deleted logs from all checkpoints, so that a new log under the same key starts at 0. */
+  async removeFromCheckpoints(keys: readonly PartitionKey[]): Promise<void> {
+    const removeFrom = (offsets: Map<PartitionKey, Offset>): boolean =>
+      keys.filter((key) => offsets.delete(key)).length > 0
+    for (const key of keys) this.#unsavedCreations.delete(key)
+    await this.#saveIfChanged(removeFrom(this.#recoveryPoints), this.#recoveryPointsFile)
+    await this.#saveIfChanged(removeFrom(this.#highWatermarks), this.#highWatermarksFile)
+    await this.#saveIfChanged(removeFrom(this.#logStartOffsets), this.#logStartsFile)
+  }
+
+  async #saveIfChanged(isChanged: boolean, checkpoint: OffsetCheckpoint): Promise<void> {
+    if (isChanged || this.#unsavedCheckpoints.has(checkpoint)) await this.#saveCheckpoint(checkpoint)
+  }
+
+  /** Checkpoints a new log start offset. On failure, such as a full disk, the old offset is kept, also in memory. */
+  async #saveLogStart(key: PartitionKey, startOffset: Offset): Promise<void> {
+    const before = this.#logStartOffsets.get(key)
+    this.#logStartOffsets.set(key, startOffset)
+    try {
+      await this.#logStartsFile.save()
+    } catch (error) {
+      if (before === undefined) this.#logStartOffsets.delete(key)
+      else this.#logStartOffsets.set(key, before)
+      throw error
+    }
+  }
+
+  #updatedRecoveryPoints(): ReadonlyMap<PartitionKey, Offset> {
+    for (const [key, log] of this.#options.logs) this.#recoveryPoints.set(key, log.recoveryPoint)
+    return this.#recoveryPoints
+  }
+
+  /**
+   * An I/O error marks the data directory as failed, because recovery would later start at the wrong offset (STO-21). Lack of
+   * space or descriptors only throws: the old file is still valid for a log that has only grown.
+   */
+  async #saveCheckpoint(checkpoint: OffsetCheckpoint): Promise<void> {
+    const { failure } = this.#options
+    try {
+      await checkpoint.save()
+      this.#unsavedCheckpoints.delete(checkpoint)
+    } catch (error) {
+      this.#unsavedCheckpoints.add(checkpoint)
+      if (isTransientError(error) && !failure.hasFailed) throw storageError(error)
+      failure.markFailed(error)
+    }
+    failure.throwIfFailed()
+  }
+
+  async #readBrokerEpoch(
+    file: AtomicFile,
+  ): Promise<{ readonly brokerEpoch: BrokerEpoch; readonly hasUnconfirmedLogs?: unknown } | null> {
+    const content = await file.read()
+    if (content.status === 'absent') return null
+    if (content.status === 'ok' && isObject(content.data)) {
+      const { brokerEpoch } = content.data
+      if (isNonNegativeInteger(brokerEpoch)) return { ...content.data, brokerEpoch }
+    }
+    // Without a stored broker epoch the previous shutdown counts as unclean, which is safe.
+    this.#options.log.warn('broker-epoch-damaged', { path: file.path })
+    return null
+  }
+
+  #createAtomicFile(name: string, version: number): AtomicFile {
+    const { fileSystem, cpu, path } = this.#options
+    return new AtomicFile({ fileSystem, cpu, path: joinPath(path, name), format: name, version })
+  }
+}

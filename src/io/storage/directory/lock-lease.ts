@@ -1,0 +1,116 @@
+// The owner's side of the lease on a data directory (ADR 98). A starter that cannot see the owner creates a probe file, and takes
+// over if that stays for PROBE_WAIT_MS. The owner removes probes, and writes only for LEASE_MS after it last looked for one.
+// So a renewal needs no disk space and no fsync, and the clocks of the two need not agree on the time.
+import type { Clock, Timer } from '../../../base/clock.ts'
+import { untilNextTickMs } from '../../../base/ticks.ts'
+import { VltavaError } from '../../../model/errors.ts'
+import type { FileDependencies } from '../files/atomic-file.ts'
+import { removeIfPresent } from '../files/file-io.ts'
+import { isOutOfDescriptors, joinPath } from '../files/file-system.ts'
+import type { WriteLease } from '../files/leased-file-system.ts'
+import { type LockOwner, probeName, readLockOwner, successorName } from './lock-owner.ts'
+
+const RENEW_INTERVAL_MS = 1_000
+const LEASE_MS = 5_000
+/** What exceeds the lease is for writes in flight. Other releases rely on both values. */
+export const PROBE_WAIT_MS = 10_000
+
+interface LockLeaseOptions extends FileDependencies {
+  readonly directory: string
+  readonly owner: LockOwner
+  readonly clock: Clock
+  readonly onLost: (error: VltavaError) => void
+}
+
+export class LockLease implements WriteLease {
+  readonly #options: LockLeaseOptions
+  #untilMs = Number.NEGATIVE_INFINITY
+  /** The monotonic clock stands still while the machine is suspended. */
+  #untilWallMs = Number.NEGATIVE_INFINITY
+  #renewal: Promise<void> | null = null
+  #endedBy: VltavaError | null = null
+  #timer: Timer | null = null
+
+  constructor(options: LockLeaseOptions) {
+    this.#options = options
+  }
+
+  get isValid(): boolean {
+    const { clock } = this.#options
+    return this.#endedBy === null && clock.monotonicMs() < this.#untilMs && clock.wallMs() < this.#untilWallMs
+  }
+
+  async whenValid(): Promise<void> {
+    while (!this.isValid) {
+      if (this.#endedBy !== null) throw this.#endedBy
+      await this.renew()
+    }
+  }
+
+  /** Also schedules the next renewal. Never rejects: a lost lock is reported to `onLost`. */
+  renew(): Promise<void> {
+    if (this.#endedBy !== null) return Promise.resolve()
+    this.#renewal ??= this.#renew()
+    return this.#renewal
+  }
+
+  async stop(): Promise<void> {
+    const detail = `The data directory ${this.#options.directory} is closed.`
+    this.#endedBy ??= new VltavaError('STORAGE_ERROR', detail)
+    this.#timer?.cancel()
+    await this.#renewal
+  }
+
+  async #renew(): Promise<void> {
+    const { clock } = this.#options
+    const [startMs, startWallMs] = [clock.monotonicMs(), clock.wallMs()]
+    this.#timer?.cancel()
+    try {
+      if (await this.#defendLock()) {
+        this.#untilMs = startMs + LEASE_MS
+        this.#untilWallMs = startWallMs + LEASE_MS
+      } else this.#lose('another process took it over, or it was removed while it was in use')
+    } catch (error) {
+      if (!this.isValid) this.#lose('it could not be checked in time', error)
+    }
+    this.#renewal = null
+    const delayMs = untilNextTickMs(clock.monotonicMs(), RENEW_INTERVAL_MS)
+    if (this.#endedBy === null) this.#timer = clock.setTimer(delayMs, () => void this.renew())
+  }
+
+  /**
+   * A starter creates its successor file, checks that its probe is still there, and renames the successor file to `lock`. Going
+   * through the probe, the successor file and the lock in this order, the owner either stops that takeover or sees it.
+   */
+  async #defendLock(): Promise<boolean> {
+    const { fileSystem, directory, owner } = this.#options
+    const probePath = joinPath(directory, probeName(owner))
+    try {
+      // A listing makes an NFS client revalidate the directory; a lookup may be served from its cache.
+      let entries = await fileSystem.list(directory)
+      if (entries.some(({ name }) => name === probeName(owner))) {
+        await removeIfPresent(fileSystem, probePath)
+        entries = await fileSystem.list(directory)
+      }
+      if (entries.some(({ name }) => name === successorName(owner))) return false
+      return (await readLockOwner(this.#options, directory))?.id === owner.id
+    } catch (error) {
+      if (!isOutOfDescriptors(error)) throw error
+      // This needs no descriptor, and no probe can have timed out during an unbroken lease.
+      await removeIfPresent(fileSystem, probePath)
+      if (!this.isValid) throw error
+      return true
+    }
+  }
+
+  #lose(reason: string, cause?: unknown): void {
+    if (this.#endedBy !== null) return
+    const { directory, onLost } = this.#options
+    this.#endedBy = new VltavaError(
+      'STORAGE_ERROR',
+      `This node has lost the lock of its data directory ${directory}: ${reason}. It writes nothing more. Start it again once no other node uses the directory.`,
+      { cause },
+    )
+    onLost(this.#endedBy)
+  }
+}

@@ -1,0 +1,119 @@
+// The content of a data directory's lock file, and what the kernel can prove about the process that it names (ADR 98).
+import type { Process, ProcessIdentity } from '../../../base/process.ts'
+import { type FileDependencies, isObject } from '../files/atomic-file.ts'
+import { readSmallFile } from '../files/file-io.ts'
+import { joinPath } from '../files/file-system.ts'
+
+export interface LockOwner extends ProcessIdentity {
+  /** Random; unique to one attempt to take the lock. */
+  readonly id: string
+  /** The absolute path of the directory as its owner sees it; null in a lock written by release 0.1.0. */
+  readonly directory: string | null
+  /** Absent before release 0.5.0. An owner that has it keeps a lease. */
+  readonly pidNamespace?: string | undefined
+  readonly hostName?: string | undefined
+}
+
+export interface LockReader extends FileDependencies {
+  readonly process: Pick<Process, 'isRunning'> & Partial<Pick<Process, 'identity' | 'pidNamespace'>>
+}
+
+export const LOCK_NAME = 'lock'
+
+/** Linux reuses no pid below this, so a node that has one was started in a container. */
+const CONTAINER_PID_LIMIT = 300
+
+export function holdName({ id }: LockOwner): string {
+  return `${LOCK_NAME}.${id}`
+}
+
+export function probeName({ id }: LockOwner): string {
+  return `${LOCK_NAME}.probe-${id}`
+}
+
+export function successorName({ id }: LockOwner): string {
+  return `${LOCK_NAME}.after-${id}`
+}
+
+export function isLockName(name: string): boolean {
+  return name === LOCK_NAME || /^lock\.[A-Za-z0-9_-]+(\.tmp)?$/.test(name)
+}
+
+export function parseLockOwner(json: string): LockOwner | null {
+  let content: unknown
+  try {
+    content = JSON.parse(json)
+  } catch {
+    return null
+  }
+  if (!isObject(content)) return null
+  const { id, bootId, pid, startTime, directory, pidNamespace, hostName } = content
+  if (typeof id !== 'string' || !/^[A-Za-z0-9_-]+$/.test(id)) return null
+  if (typeof bootId !== 'string' || typeof pid !== 'number' || typeof startTime !== 'string') return null
+  return {
+    id,
+    bootId,
+    pid,
+    startTime,
+    directory: typeof directory === 'string' ? directory : null,
+    ...(typeof pidNamespace === 'string' && { pidNamespace }),
+    ...(typeof hostName === 'string' && { hostName }),
+  }
+}
+
+/** Resolves to null if the lock is missing or damaged. */
+export async function readLockOwner(
+  { fileSystem, cpu }: FileDependencies,
+  directory: string,
+): Promise<LockOwner | null> {
+  const bytes = await readSmallFile(fileSystem, joinPath(directory, LOCK_NAME))
+  return bytes === null ? null : parseLockOwner(cpu.decodeUtf8(bytes))
+}
+
+/** @returns the pid of the lock's owner if that is known to run on this machine, or null. */
+export async function readLockOwnerPid(reader: LockReader, directory: string): Promise<number | null> {
+  const owner = await readLockOwner(reader, directory)
+  return owner !== null && ownerLiveness(reader, directory, owner) === 'alive' ? owner.pid : null
+}
+
+/** Whether the owner's pid is known to mean nothing to this process. */
+export function isInOtherPidNamespace({ process }: LockReader, { pidNamespace }: LockOwner): boolean {
+  return pidNamespace !== undefined && pidNamespace !== (process.pidNamespace ?? pidNamespace)
+}
+
+/** A frozen process is alive. With `unknown`, only the lease can decide. */
+export function ownerLiveness(
+  reader: LockReader,
+  directory: string,
+  owner: LockOwner,
+): 'alive' | 'dead' | 'unknown' {
+  const { process } = reader
+  if (isInOtherPidNamespace(reader, owner)) {
+    // A shared volume may not carry holds from one machine to another.
+    const isSameKernel = owner.bootId !== '' && owner.bootId === process.identity?.bootId
+    const isHeld = isSameKernel ? isHeldByOwner(reader, directory, owner) : null
+    if (isHeld === null) return 'unknown'
+    return isHeld ? 'alive' : 'dead'
+  }
+  if (process.isRunning(owner)) {
+    const mayPidBeReused = owner.bootId === '' || owner.startTime === ''
+    return mayPidBeReused && isHeldByOwner(reader, directory, owner) === false ? 'dead' : 'alive'
+  }
+  if (process.pidNamespace === undefined) return 'dead'
+  if (owner.pidNamespace === undefined) return owner.pid < CONTAINER_PID_LIMIT ? 'unknown' : 'dead'
+  // The owner may be hidden in /proc, or still exiting. On Windows, any program may have the file open.
+  return isHeldByOwner(reader, directory, owner) === true ? 'unknown' : 'dead'
+}
+
+function isHeldByOwner(
+  { fileSystem: { holds } }: LockReader,
+  directory: string,
+  owner: LockOwner,
+): boolean | null {
+  if (holds === undefined) return null
+  const isHeld = holds.isHeld(joinPath(directory, holdName(owner)))
+  const original = owner.directory ?? directory
+  if (isHeld === true || original === directory) return isHeld
+  // Nobody holds the file in a copy of the directory, but a copy must not start unnoticed beside its original.
+  return holds.isHeld(joinPath(original, holdName(owner))) === true ? true : isHeld
+}

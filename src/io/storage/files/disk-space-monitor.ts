@@ -1,0 +1,283 @@
+// Rejects appends before the disk is completely full. The remaining space is needed to free more: leader epochs, checkpoints and
+// the metadata log must stay writable so that retention and deletion can run (STO-16).
+import type { Clock, Timer } from '../../../base/clock.ts'
+import type { Log } from '../../../base/log.ts'
+import { fixedByteSize } from '../../../base/number-text.ts'
+import { untilNextTickMs } from '../../../base/ticks.ts'
+import { VltavaError } from '../../../model/errors.ts'
+import { type DiskSpace, type FileSystem, isNotFound, isOutOfSpace } from './file-system.ts'
+import type { StorageFailure } from './storage-failure.ts'
+
+export interface DiskSpaceSettings {
+  /** `log.disk.usage.warn.percent`: disk usage at which a warning is logged. 1 to 100, default 85. */
+  readonly warnPercent: number
+  /** `log.disk.usage.max.percent`: disk usage at which appends are rejected. 1 to 100, default 95; 100 is no limit. */
+  readonly maxPercent: number
+  /** `log.disk.reserve.bytes`: on a large disk this much free space is enough, whatever the percentage. Default 10 GiB. */
+  readonly reserveBytes: number
+  /** How often the free space is measured. 1 or more, default 1,000. */
+  readonly checkIntervalMs: number
+}
+
+export const DISK_SPACE_SETTINGS_DEFAULT: DiskSpaceSettings = {
+  warnPercent: 85,
+  maxPercent: 95,
+  reserveBytes: 10 * 2 ** 30,
+  checkIntervalMs: 1_000,
+}
+
+/**
+ * The writes that a queue needs to drain a full disk, and the share of the reserve that each must leave free. Dead letters and
+ * results stop first, so that they cannot crowd out acknowledgements.
+ */
+const RESERVE_KEPT_FREE = { 'job-outcomes': 1 / 2, coordinator: 1 / 4 } as const
+
+export type ReserveUser = keyof typeof RESERVE_KEPT_FREE
+
+export interface DiskSpaceLimit {
+  /** Why appends are rejected; null while they are accepted. */
+  readonly rejectionReason: string | null
+  /** As of the last check; null if unknown. */
+  readonly space: DiskSpace | null
+  /** Counts the bytes as used. Throws DISK_FULL (definite, retriable) if the disk is too full. */
+  reserve(bytes: number, user?: ReserveUser): void
+  /** Like `reserve`, for records. Unlike background work that can wait, records that do not fit make the disk count as full. */
+  reserveAppend(bytes: number, user?: ReserveUser): void
+  /** Reports a failed write. Only ENOSPC and EDQUOT have an effect. */
+  writeFailed(thrown: unknown): void
+}
+
+export const NO_SPACE_LIMIT: DiskSpaceLimit = {
+  rejectionReason: null,
+  space: null,
+  reserve() {},
+  reserveAppend() {},
+  writeFailed() {},
+}
+
+interface DiskSpaceMonitorOptions {
+  readonly fileSystem: Pick<FileSystem, 'space'>
+  readonly path: string
+  readonly clock: Clock
+  readonly log: Log
+  /**
+   * The data directory's failure state. The monitor marks it as failed if the directory is removed: writes to its open files
+   * would be acknowledged and then lost.
+   */
+  readonly failure: StorageFailure
+  readonly settings: DiskSpaceSettings
+  readonly onFull?: () => void
+}
+
+type UsageLevel = 'low' | 'high' | 'full'
+
+/** On a large disk, warn when free space falls below this multiple of the reserve (the ratio of the default percentages). */
+const WARN_FREE_SPACE_RESERVE_FACTOR = 3
+/**
+ * Extra free space needed to end a low-space warning or a write block: the smaller of these fractions of the disk size and of
+ * `log.disk.reserve.bytes`.
+ */
+const HYSTERESIS_FRACTIONS = { disk: 1 / 100, reserve: 1 / 4 } as const
+/** After an out-of-space write error, appends are rejected for this many check intervals: statfs does not show quotas. */
+const WRITE_BLOCK_CHECK_INTERVALS = 5
+
+export class DiskSpaceMonitor implements DiskSpaceLimit {
+  readonly #options: DiskSpaceMonitorOptions
+  #currentUsageLevel: UsageLevel = 'low'
+  /** The result of the last check; null before the first one, or if it failed. */
+  #space: DiskSpace | null = null
+  #bytesReservedSinceCheck = 0
+  /** The largest refused append. The disk counts as full until a check finds space for it. */
+  #refusedAppendBytes = 0
+  #writesBlockedUntilMs = Number.NEGATIVE_INFINITY
+  #isSpaceUnknown = false
+  #isChecking = false
+  #isStopped = false
+  #timer: Timer | null = null
+
+  constructor(options: DiskSpaceMonitorOptions) {
+    this.#options = options
+  }
+
+  async start(): Promise<void> {
+    await this.#check()
+  }
+
+  stop(): void {
+    this.#isStopped = true
+    this.#timer?.cancel()
+  }
+
+  get space(): DiskSpace | null {
+    return this.#space
+  }
+
+  /** How much can be appended before appends are rejected; null if the free space is unknown. */
+  get spareBytes(): number | null {
+    if (this.#currentUsageLevel === 'full') return 0
+    if (this.#space === null) return null
+    const { availableBytes, totalBytes } = this.#space
+    const freeBytes = availableBytes - this.#bytesReservedSinceCheck
+    return Math.max(0, Math.floor(freeBytes - this.#minFreeBytesForWrites(totalBytes)))
+  }
+
+  get isAboveWarningLevel(): boolean {
+    return this.#currentUsageLevel !== 'low'
+  }
+
+  get rejectionReason(): string | null {
+    return this.#currentUsageLevel === 'full' ? this.#rejectionMessage() : null
+  }
+
+  reserve(bytes: number, user?: ReserveUser): void {
+    const bytesReservedSinceCheck = this.#bytesReservedSinceCheck + bytes
+    const space = this.#space
+    // Between checks, estimate the free space from the bytes reserved since the last one.
+    const isUsedUp =
+      space !== null &&
+      space.availableBytes - bytesReservedSinceCheck < this.#minFreeBytesForWrites(space.totalBytes)
+    if (isUsedUp && this.#currentUsageLevel !== 'full') this.#checkSoon()
+    if ((this.#currentUsageLevel === 'full' || isUsedUp) && !this.#fitsReserve(bytesReservedSinceCheck, user))
+      throw new VltavaError('DISK_FULL', this.#rejectionMessage())
+    this.#bytesReservedSinceCheck = bytesReservedSinceCheck
+  }
+
+  reserveAppend(bytes: number, user?: ReserveUser): void {
+    try {
+      this.reserve(bytes, user)
+    } catch (error) {
+      // The check that `reserve` has started decides, because the estimate may be too high. An append that would not even fit on
+      // the empty disk must not block the others for ever.
+      const totalBytes = this.#space?.totalBytes ?? 0
+      if (bytes < totalBytes - this.#minFreeBytesForWrites(totalBytes))
+        this.#refusedAppendBytes = Math.max(this.#refusedAppendBytes, bytes)
+      throw error
+    }
+  }
+
+  writeFailed(thrown: unknown): void {
+    if (!isOutOfSpace(thrown)) return
+    const { clock, settings } = this.#options
+    this.#writesBlockedUntilMs = clock.monotonicMs() + WRITE_BLOCK_CHECK_INTERVALS * settings.checkIntervalMs
+    this.#setUsageLevel('full')
+    this.#checkSoon()
+  }
+
+  #fitsReserve(bytes: number, user: ReserveUser | undefined): boolean {
+    if (user === undefined || this.#space === null || this.#areWritesBlocked()) return false
+    const { availableBytes, totalBytes } = this.#space
+    return availableBytes - bytes >= RESERVE_KEPT_FREE[user] * this.#minFreeBytesForWrites(totalBytes)
+  }
+
+  #checkSoon(): void {
+    if (this.#isChecking) return
+    this.#check().catch((error: unknown) => this.#options.failure.markFailed(error))
+  }
+
+  /** Measures the free disk space. Rejects only on a bug, not on file system errors. */
+  async #check(): Promise<void> {
+    const { fileSystem, path, clock, settings } = this.#options
+    if (this.#isStopped) return
+    this.#isChecking = true
+    this.#timer?.cancel()
+    const reservedBefore = this.#bytesReservedSinceCheck
+    try {
+      this.#space = await fileSystem.space(path)
+      // The new measurement may not include the bytes reserved during the check.
+      this.#bytesReservedSinceCheck -= reservedBefore
+      this.#isSpaceUnknown = false
+      this.#setUsageLevel(this.#usageLevel(this.#space))
+      if (this.#currentUsageLevel !== 'full') this.#refusedAppendBytes = 0
+    } catch (error) {
+      this.#onSpaceCheckFailed(error)
+    }
+    this.#isChecking = false
+    const delayMs = untilNextTickMs(clock.monotonicMs(), settings.checkIntervalMs)
+    if (!this.#isStopped) this.#timer = clock.setTimer(delayMs, () => this.#checkSoon())
+  }
+
+  #onSpaceCheckFailed(error: unknown): void {
+    const { path, log, failure } = this.#options
+    if (isNotFound(error)) {
+      failure.markFailed(
+        new VltavaError(
+          'STORAGE_ERROR',
+          `The data directory ${path} was removed while it was in use. Restart the node: it copies the data from other replicas.`,
+          { cause: error },
+        ),
+      )
+      return
+    }
+    // Without a measurement, only a failed write can reveal a full disk.
+    this.#space = null
+    this.#setUsageLevel(this.#areWritesBlocked() ? 'full' : 'low')
+    if (this.#isSpaceUnknown) return
+    this.#isSpaceUnknown = true
+    log.warn('disk-space-unknown', { path, error })
+  }
+
+  #usageLevel({ totalBytes, availableBytes }: DiskSpace): UsageLevel {
+    const marginFor = (level: UsageLevel): number =>
+      this.#currentUsageLevel === level ? this.#hysteresisBytes(totalBytes) : 0
+    if (this.#areWritesBlocked()) return 'full'
+    const neededBytes = this.#minFreeBytesForWrites(totalBytes) + this.#refusedAppendBytes
+    if (availableBytes < neededBytes + marginFor('full')) return 'full'
+    const isHigh = availableBytes < this.#minFreeBytesWithoutWarning(totalBytes) + marginFor('high')
+    return isHigh ? 'high' : 'low'
+  }
+
+  #areWritesBlocked(): boolean {
+    return this.#options.clock.monotonicMs() < this.#writesBlockedUntilMs
+  }
+
+  #minFreeBytesForWrites(totalBytes: number): number {
+    const { maxPercent, reserveBytes } = this.#options.settings
+    return Math.min((totalBytes * (100 - maxPercent)) / 100, reserveBytes)
+  }
+
+  #minFreeBytesWithoutWarning(totalBytes: number): number {
+    const { warnPercent, reserveBytes } = this.#options.settings
+    return Math.min((totalBytes * (100 - warnPercent)) / 100, WARN_FREE_SPACE_RESERVE_FACTOR * reserveBytes)
+  }
+
+  #hysteresisBytes(totalBytes: number): number {
+    return Math.min(
+      totalBytes * HYSTERESIS_FRACTIONS.disk,
+      this.#options.settings.reserveBytes * HYSTERESIS_FRACTIONS.reserve,
+    )
+  }
+
+  #setUsageLevel(currentUsageLevel: UsageLevel): void {
+    const before = this.#currentUsageLevel
+    if (currentUsageLevel === before) return
+    this.#currentUsageLevel = currentUsageLevel
+    const { path, log } = this.#options
+    const fields = { path, ...this.#space, reason: this.#describeDiskUsage() }
+    if (currentUsageLevel === 'full') {
+      log.error('disk-full', fields)
+      this.#options.onFull?.()
+    } else if (currentUsageLevel === 'high' && before === 'low') log.warn('disk-filling', fields)
+    else log.info('disk-has-room', fields)
+  }
+
+  #rejectionMessage(): string {
+    return `This broker takes no records at the moment: ${this.#describeDiskUsage()}. Free space or delete records; it goes on by itself.`
+  }
+
+  #describeDiskUsage(): string {
+    const space = this.#space
+    if (space === null) return 'a write found no room on its disk'
+    const { totalBytes, availableBytes } = space
+    const usedPercent = totalBytes === 0 ? 100 : Math.floor(100 - (100 * availableBytes) / totalBytes)
+    const found = `its disk is ${usedPercent} % full and has ${formatBytes(availableBytes)} left`
+    if (this.#areWritesBlocked()) return `${found}, but a write found no room`
+    const needed = formatBytes(this.#minFreeBytesForWrites(totalBytes))
+    const refused =
+      this.#refusedAppendBytes > 0 ? ` after a write of ${formatBytes(this.#refusedAppendBytes)}` : ''
+    return `${found}, and ${needed} must stay free${refused} (log.disk.usage.max.percent, log.disk.reserve.bytes)`
+  }
+}
+
+function formatBytes(bytes: number): string {
+  return bytes < 1024 ? `${Math.floor(bytes)} bytes` : fixedByteSize(bytes)
+}

@@ -1,0 +1,48 @@
+// The memory of a broker's key indexes: half for the tails, and half for the filters of runs.
+import { type KeyTail, TAIL_BYTES_PER_ENTRY } from '../../../core/keys/key-tail.ts'
+
+/** Sorting this many entries blocks the event loop for a few milliseconds. */
+const TAIL_ENTRIES_MAX = 128 * 1024
+/** Every tail may have these, so that each index makes progress whatever the others hold. They are part of a replica's memory. */
+const GUARANTEED_ENTRIES = 32
+
+export class KeyIndexBudget {
+  readonly limitBytes: number
+  /** The size at which a tail becomes a run. It leaves space for the records that arrive during the write. */
+  readonly runEntries: number
+  tailBytes = 0
+  filterBytes = 0
+  readonly #tailEntriesMax: number
+
+  constructor(limitBytes: number) {
+    this.limitBytes = limitBytes
+    this.#tailEntriesMax = Math.min(TAIL_ENTRIES_MAX, capacityWithin(limitBytes / 4))
+    this.runEntries = (3 * this.#tailEntriesMax) / 8
+  }
+
+  get usedBytes(): number {
+    return this.tailBytes + this.filterBytes
+  }
+
+  /** Whether the largest tails must become runs, whatever their size. */
+  get isLow(): boolean {
+    return this.tailBytes > (3 * this.limitBytes) / 8
+  }
+
+  /** A filter gets at most half of what is left, because those of smaller runs save as many reads. */
+  admitsFilter(sizeBytes: number): boolean {
+    return 2 * sizeBytes <= this.limitBytes / 2 - this.filterBytes
+  }
+
+  entriesMaxOf({ sizeBytes }: KeyTail): number {
+    return Math.min(
+      this.#tailEntriesMax,
+      capacityWithin(sizeBytes + Math.max(0, this.limitBytes / 2 - this.tailBytes)),
+    )
+  }
+}
+
+/** A tail grows by doubling. */
+function capacityWithin(sizeBytes: number): number {
+  return 1 << (31 - Math.clz32(Math.max(GUARANTEED_ENTRIES, sizeBytes / TAIL_BYTES_PER_ENTRY)))
+}

@@ -1,0 +1,353 @@
+// The key index of one log: runs on disk, followed by a tail in memory (ADR 88). It knows nothing of roles, commits or
+// transactions. It follows the log's appends and truncations, including appends that are still queued. Where it cannot, it stays
+// behind, and index-upkeep.ts reads the rest from the log.
+import { assert } from '../../../base/assert.ts'
+import type { Log } from '../../../base/log.ts'
+import { hasSpace, indexBatches } from '../../../core/keys/index-batches.ts'
+import {
+  ANY_ERASURE,
+  erasureHash,
+  type KeyEntry,
+  type KeyHash,
+  type KeyHasher,
+  type OffsetRange,
+  sliceOf,
+} from '../../../core/keys/key-entry.ts'
+import { KeyTail } from '../../../core/keys/key-tail.ts'
+import { baseOffsetOf, batchSizeOf } from '../../../formats/record/batch-format.ts'
+import { isErasureMarker } from '../../../formats/record/erasure-marker.ts'
+import { VltavaError } from '../../../model/errors.ts'
+import type { Offset } from '../../../model/ids.ts'
+import type { Append } from '../append/append-queue.ts'
+import type { AppendListener } from '../append/log-writer.ts'
+import { storageError } from '../files/storage-failure.ts'
+import type { PartitionLog } from '../partition-log/partition-log.ts'
+import { type RunContext, type RunFile, UnreadableRunError } from './run-file.ts'
+
+export interface KeyHistoryQuery extends OffsetRange {
+  readonly keys: readonly Uint8Array[]
+  readonly limit: number
+}
+
+export interface KeyHistoryPage {
+  /** Ascending. These are candidates: a record may be aborted, removed by compaction, or have another key with the same hash. */
+  readonly offsets: readonly Offset[]
+  /** No other record of the keys lies between the query's start and this offset. */
+  readonly endOffset: Offset
+}
+
+export interface KeyIndexOptions {
+  readonly log: PartitionLog
+  readonly context: RunContext
+  readonly events: Log
+  /** Called when the index has grown, or has fallen behind the log. */
+  readonly onChange: () => void
+  readonly onRunsDropped: (runs: readonly RunFile[]) => void
+  readonly onDamage: () => void
+}
+
+export class KeyIndex implements AppendListener {
+  readonly log: PartitionLog
+  readonly context: RunContext
+  /** Why the index cannot follow the log; null unless the last attempt failed. */
+  problem: string | null = null
+  /** About how much of the log a restart must read to get the tail back. */
+  tailLogBytes = 0
+  /** The part of the log that was there at the start, and was not truncated since. Only runs within it can be loaded. */
+  unchangedBelow: Offset
+  /** No record from this offset on is erased. It holds even while the index is behind. */
+  unerasedFrom: Offset
+  readonly #options: KeyIndexOptions
+  #hasher: KeyHasher | null = null
+  /** Oldest first and without gaps, up to the start of the tail. A change replaces the array. */
+  #runs: readonly RunFile[] = []
+  #tail = new KeyTail(0)
+  #chargedBytes = 0
+  #revision = 0
+  /** Appends that the tail has missed, until they can be read from the log. */
+  #queued: Append[] = []
+
+  constructor(options: KeyIndexOptions) {
+    this.log = options.log
+    this.context = options.context
+    this.unchangedBelow = options.log.logEndOffset
+    this.unerasedFrom = options.log.endOffsetWithQueued
+    this.#options = options
+  }
+
+  get isOpen(): boolean {
+    return this.#hasher !== null
+  }
+
+  get hasher(): KeyHasher {
+    assert(this.#hasher !== null, 'the key index is open')
+    return this.#hasher
+  }
+
+  get runs(): readonly RunFile[] {
+    return this.#runs
+  }
+
+  get tail(): KeyTail {
+    return this.#tail
+  }
+
+  /** Rises when entries are withdrawn. Whatever was looked up or read before is void then. */
+  get revision(): number {
+    return this.#revision
+  }
+
+  /** The index has every record from the log start up to this offset; -1 if it has not even the start. */
+  get coveredBelow(): Offset {
+    const startOffset = (this.#runs[0]?.header ?? this.#tail).startOffset
+    return this.isOpen && startOffset <= this.log.logStartOffset ? this.#tail.endOffset : -1
+  }
+
+  get isCurrent(): boolean {
+    return this.coveredBelow >= this.log.endOffsetWithQueued
+  }
+
+  /** The offsets of the log that the index has not reached. */
+  get lag(): number {
+    return Math.max(0, this.log.logEndOffset - Math.max(this.coveredBelow, this.log.logStartOffset))
+  }
+
+  /** Whether the batch at the end of the tail is at hand. */
+  get canContinue(): boolean {
+    const { endOffset } = this.#tail
+    return (
+      endOffset < this.log.logEndOffset ||
+      this.#queued.some((append) => append.baseOffset <= endOffset && endOffset < append.endOffset)
+    )
+  }
+
+  get hasSpace(): boolean {
+    return hasSpace({ tail: this.#tail, entriesMax: this.context.budget.entriesMaxOf(this.#tail) })
+  }
+
+  open(runs: readonly RunFile[], hasher: KeyHasher): void {
+    this.#hasher = hasher
+    this.#runs = runs
+    this.#tail = new KeyTail(runs.at(-1)?.header.endOffset ?? this.log.logStartOffset)
+  }
+
+  /** Returns the runs, for the caller to close. */
+  close(): readonly RunFile[] {
+    const runs = this.#runs
+    this.#hasher = null
+    this.#runs = []
+    this.#queued = []
+    this.#restartTail(0)
+    return runs
+  }
+
+  onAppend(append: Append): void {
+    const { bytes } = append
+    for (let at = 0; at < bytes.length; at += batchSizeOf(bytes, at))
+      if (isErasureMarker(bytes, at)) this.unerasedFrom = baseOffsetOf(bytes, at)
+    try {
+      if (this.coveredBelow >= append.baseOffset) this.add(append.bytes)
+    } catch (error) {
+      // The upkeep meets the same error when it reads the batch, and reports it.
+      if (!(error instanceof VltavaError)) throw error
+    }
+    if (!this.isCurrent) this.#queued.push(append)
+    this.#options.onChange()
+  }
+
+  onReadable(endOffset: Offset): void {
+    while (this.#queued.length > 0 && this.#queued[0]!.endOffset <= endOffset) this.#queued.shift()
+    this.#options.onChange()
+  }
+
+  onTruncate(endOffset: Offset): void {
+    this.unchangedBelow = Math.min(this.unchangedBelow, endOffset)
+    this.unerasedFrom = Math.min(this.unerasedFrom, endOffset)
+    this.#queued = this.#queued.filter((append) => append.endOffset <= endOffset)
+    this.#dropFrom(endOffset)
+  }
+
+  add(batches: Uint8Array): void {
+    const tail = this.#tail
+    const { hasher, context } = this
+    this.tailLogBytes += batches.length
+    try {
+      indexBatches(batches, {
+        tail,
+        hasher,
+        cpu: context.cpu,
+        entriesMax: this.context.budget.entriesMaxOf(tail),
+      })
+    } finally {
+      this.#charge()
+    }
+  }
+
+  /** Call once the tail has every readable record. */
+  addQueued(): void {
+    for (const { bytes } of this.#queued) this.add(bytes)
+  }
+
+  /** Drops the runs of deleted records, and starts over if the log begins outside the index. */
+  followLogStart(): void {
+    const { logStartOffset } = this.log
+    const startsOver = this.coveredBelow < logStartOffset
+    this.#keepRuns(({ header }) => !startsOver && header.endOffset > logStartOffset)
+    if (startsOver) this.#restartTail(logStartOffset)
+  }
+
+  /** The run holds the first entries of the tail. */
+  addRun(run: RunFile): void {
+    this.#runs = [...this.#runs, run]
+    this.#tail.removeBelow(run.header.endOffset)
+    this.tailLogBytes = 0
+    this.#charge()
+  }
+
+  /** Drops the new runs instead if one of the old ones has left the index meanwhile. */
+  replaceRuns(old: readonly RunFile[], replacements: readonly RunFile[]): void {
+    const isValid = old.every((run) => this.#runs.includes(run))
+    if (isValid)
+      this.#runs = this.#runs.flatMap((run) =>
+        run === old[0] ? replacements : old.includes(run) ? [] : [run],
+      )
+    this.#options.onRunsDropped(isValid ? old : replacements)
+  }
+
+  /**
+   * The newest entry of the hash in the range. The caller must check that `revision` has not changed when it uses the result.
+   * @throws VltavaError KEY_INDEX_LOADING, STORAGE_ERROR
+   */
+  async latest(hash: KeyHash, range: OffsetRange): Promise<KeyEntry | null> {
+    const { startOffset, endOffset } = range
+    for (;;) {
+      if (this.coveredBelow < endOffset) throw this.loadingError()
+      const runs = this.#runs
+      let entry = this.#tail.latest(hash, range)
+      try {
+        for (let i = runs.length - 1; entry === null && i >= 0; i--)
+          if (mayHave(runs[i]!, hash, range)) entry = (await runs[i]!.search(hash, endOffset)).predecessor
+        return entry !== null && entry.offset >= startOffset ? entry : null
+      } catch (error) {
+        this.onReadError(error)
+      }
+    }
+  }
+
+  /** The offset of the newest erasure marker of the key, or with null of any key. Otherwise like `latest`. */
+  async latestErasure(key: Uint8Array | null, range: OffsetRange): Promise<Offset | null> {
+    if (!this.isOpen) throw this.loadingError()
+    const hash = key === null ? ANY_ERASURE : erasureHash(this.hasher.ofKey(sliceOf(key)))
+    return (await this.latest(hash, range))?.offset ?? null
+  }
+
+  /** The offsets of the first erasure markers in the range, ascending. Otherwise like `latest`. */
+  async erasures(range: OffsetRange, limit: number): Promise<readonly Offset[]> {
+    for (;;) {
+      if (this.coveredBelow < range.endOffset) throw this.loadingError()
+      try {
+        return await this.#offsetsOf(ANY_ERASURE, range, limit)
+      } catch (error) {
+        this.onReadError(error)
+      }
+    }
+  }
+
+  /** Resolves to null if the index cannot cover the start of the range now, so that the caller must scan the log. */
+  async history({
+    keys,
+    startOffset,
+    endOffset: queryEnd,
+    limit,
+  }: KeyHistoryQuery): Promise<KeyHistoryPage | null> {
+    let endOffset = Math.min(queryEnd, this.coveredBelow)
+    if (endOffset <= startOffset) return null
+    const { revision, hasher } = this
+    let offsets: Offset[] = []
+    try {
+      for (const key of keys) {
+        const found = await this.#offsetsOf(hasher.ofKey(sliceOf(key)), { startOffset, endOffset }, limit + 1)
+        offsets = [...new Set([...offsets, ...found])].sort((a, b) => a - b)
+        endOffset = offsets.splice(limit)[0] ?? endOffset
+      }
+    } catch (error) {
+      this.onReadError(error)
+      // A merge has replaced the run, or else the index has lost it.
+      return await this.history({ keys, startOffset, endOffset: queryEnd, limit })
+    }
+    return revision === this.#revision && startOffset >= this.log.logStartOffset
+      ? { offsets, endOffset }
+      : null
+  }
+
+  /** Drops a damaged run with everything after it. Rethrows errors that are not about a run. */
+  onReadError(error: unknown): void {
+    if (!(error instanceof UnreadableRunError)) throw storageError(error)
+    const { run, cause } = error
+    if (!this.#runs.includes(run)) return
+    this.#options.events.warn('key-index-damaged', {
+      path: run.path,
+      error: cause ?? 'a block is missing or fails its checksum',
+      advice: 'It is rebuilt from the log.',
+    })
+    this.#options.onDamage()
+    this.#dropFrom(run.header.startOffset)
+  }
+
+  loadingError(): VltavaError {
+    const { partition, endOffsetWithQueued, localLogStartOffset, logStartOffset } = this.log
+    const cause =
+      localLogStartOffset > logStartOffset
+        ? 'It waits for the restore to download the records.'
+        : this.problem
+    const progress = `has reached offset ${Math.max(0, this.coveredBelow)} of ${endOffsetWithQueued}`
+    return new VltavaError(
+      'KEY_INDEX_LOADING',
+      `The key index of partition ${partition} ${progress}. ${cause ?? 'Try again.'}`,
+    )
+  }
+
+  async #offsetsOf(hash: KeyHash, range: OffsetRange, limit: number): Promise<Offset[]> {
+    const newest = this.#tail.offsetsOf(hash, range)
+    let offsets: Offset[] = []
+    for (const run of this.#runs)
+      if (offsets.length < limit && mayHave(run, hash, range))
+        offsets = offsets.concat(await run.offsetsOf(hash, range, limit - offsets.length))
+    return offsets.concat(newest.slice(0, limit - offsets.length))
+  }
+
+  #dropFrom(offset: Offset): void {
+    this.#revision++
+    if (offset < this.#tail.startOffset) {
+      this.#keepRuns(({ header }) => header.endOffset <= offset)
+      this.#restartTail(this.#runs.at(-1)?.header.endOffset ?? Math.min(offset, this.log.logStartOffset))
+    } else if (offset < this.#tail.endOffset) {
+      this.#tail.truncateTo(offset)
+      this.#charge()
+    }
+    this.#options.onChange()
+  }
+
+  #keepRuns(keeps: (run: RunFile) => boolean): void {
+    const dropped = this.#runs.filter((run) => !keeps(run))
+    if (dropped.length === 0) return
+    this.#runs = this.#runs.filter(keeps)
+    this.#options.onRunsDropped(dropped)
+  }
+
+  #restartTail(offset: Offset): void {
+    this.#revision++
+    this.#tail = new KeyTail(offset)
+    this.tailLogBytes = 0
+    this.#charge()
+  }
+
+  #charge(): void {
+    this.context.budget.tailBytes += this.#tail.sizeBytes - this.#chargedBytes
+    this.#chargedBytes = this.#tail.sizeBytes
+  }
+}
+
+function mayHave(run: RunFile, hash: KeyHash, { startOffset, endOffset }: OffsetRange): boolean {
+  return run.header.startOffset < endOffset && startOffset < run.header.endOffset && run.mayContain(hash)
+}

@@ -1,0 +1,318 @@
+// The key indexes of a broker, and the background tasks that serve them all. Each task does one step at a time, which bounds the
+// memory and the threads in use however many partitions there are. Large rewrites have their own task, so that small runs do not
+// pile up meanwhile.
+import { AssertionError } from '../../../base/assert.ts'
+import { forEachConcurrently } from '../../../base/async/for-each-concurrently.ts'
+import { NEVER, type TaskLoop, type TaskScope } from '../../../base/async/task-scope.ts'
+import { ThresholdWaiters } from '../../../base/async/threshold-waiters.ts'
+import type { Clock } from '../../../base/clock.ts'
+import type { Log } from '../../../base/log.ts'
+import type { Random } from '../../../base/random.ts'
+import { isMostlyDeleted, planMerge, planReindex } from '../../../core/keys/run-plan.ts'
+import { ERRORS } from '../../../model/error-codes.ts'
+import { VltavaError } from '../../../model/errors.ts'
+import type { Offset } from '../../../model/ids.ts'
+import { fileErrorCodeOf } from '../files/file-system.ts'
+import type { PartitionLog } from '../partition-log/partition-log.ts'
+import { loadIndex, merge, readLog, reindex, writeTail } from './index-upkeep.ts'
+import { KeyIndex } from './key-index.ts'
+import { KeyIndexBudget } from './key-index-budget.ts'
+import { type RunFile, UnreadableRunError } from './run-file.ts'
+import { SpareBlocks } from './spare-blocks.ts'
+
+/** How soon the tasks notice retention, compaction and commits, and retry a failed step. */
+const CHECK_INTERVAL_MS = 1_000
+/** A single failure is usually a read that retention has overtaken. */
+const STALLED_FAILURES = 2
+/** A rewrite that fails late has wasted much work. */
+const REWRITE_RETRY_MS = 30_000
+/** A tail that covers this much of the log becomes a run, so that a restart is quick even with large records. */
+const TAIL_LOG_MAX_BYTES = 64 * 1024 * 1024
+/** Below what the budget guarantees to each tail. */
+const RUN_ENTRIES_MIN = 16
+/** A run of up to this many tails counts as small. */
+const SMALL_RUN_TAILS = 16
+
+type TaskName =
+  | 'key-index-read'
+  | 'key-index-write'
+  | 'key-index-merge'
+  | 'key-index-rewrite'
+  | 'key-index-filter'
+type Step = () => Promise<void>
+
+interface HostedIndex {
+  readonly index: KeyIndex
+  readonly highWatermark: () => Offset
+  /** File work that must end before the log's directory is closed or deleted. */
+  readonly inFlight: Set<Promise<void>>
+  /** The inputs of the merges in progress. */
+  readonly busyRuns: Set<RunFile>
+  readonly failures: Map<TaskName, IndexFailure>
+  readonly steps: ThresholdWaiters
+  stepCount: number
+}
+
+interface IndexFailure {
+  readonly reason: string
+  readonly count: number
+  readonly retryAtMs: number
+}
+
+export interface KeyIndexesOptions {
+  readonly environment: { readonly clock: Clock; readonly random: Random; readonly log: Log }
+  readonly tasks: TaskScope
+  readonly maxBytes: number
+}
+
+export class KeyIndexes {
+  readonly budget: KeyIndexBudget
+  /** The runs that were found damaged since the start. */
+  damageCount = 0
+  readonly #options: KeyIndexesOptions
+  readonly #hosted = new Map<KeyIndex, HostedIndex>()
+  readonly #spareBlocks = new SpareBlocks()
+  /** Started with the first index. */
+  #loops: readonly TaskLoop[] = []
+
+  constructor(options: KeyIndexesOptions) {
+    this.#options = options
+    this.budget = new KeyIndexBudget(options.maxBytes)
+  }
+
+  get all(): Iterable<KeyIndex> {
+    return this.#hosted.keys()
+  }
+
+  /** Why a step of the index has failed repeatedly; null if none has. */
+  stallOf(index: KeyIndex): string | null {
+    const failures = [...(this.#hosted.get(index)?.failures.values() ?? [])]
+    return failures.find(({ count }) => count >= STALLED_FAILURES)?.reason ?? null
+  }
+
+  /** The index is loaded in the background. It reads the appends that are queued now once they are in the log. */
+  open(log: PartitionLog, highWatermark: () => Offset): KeyIndex {
+    const { clock, random, log: events } = this.#options.environment
+    const { fileSystem, directory, cpu } = log.files.segments.context
+    const index: KeyIndex = new KeyIndex({
+      log,
+      context: {
+        fileSystem,
+        directory,
+        cpu,
+        random,
+        diskSpace: log.files.diskSpace,
+        budget: this.budget,
+        spareBlocks: this.#spareBlocks,
+      },
+      events,
+      onChange: () => {
+        if (!index.isCurrent || this.#isTailDue(index)) this.#wake()
+      },
+      onRunsDropped: (runs) => {
+        // The next start removes a file that is left behind.
+        for (const run of runs) track(hosted, run.remove()).catch(() => {})
+      },
+      onDamage: () => this.damageCount++,
+    })
+    const hosted: HostedIndex = {
+      index,
+      highWatermark,
+      inFlight: new Set(),
+      busyRuns: new Set(),
+      failures: new Map(),
+      steps: new ThresholdWaiters(clock, 0),
+      stepCount: 0,
+    }
+    this.#hosted.set(index, hosted)
+    log.setAppendListener(index)
+    if (this.#loops.length === 0) this.#startLoops()
+    this.#wake()
+    return index
+  }
+
+  async close(index: KeyIndex): Promise<void> {
+    const hosted = this.#hosted.get(index)
+    if (hosted === undefined) return
+    this.#hosted.delete(index)
+    index.log.setAppendListener(null)
+    hosted.steps.close()
+    // Closing its inputs ends a merge. A load in flight opens the index once more.
+    do await Promise.allSettled([...index.close().map((run) => run.close()), ...hosted.inFlight])
+    while (hosted.inFlight.size > 0 || index.isOpen)
+  }
+
+  /**
+   * Resolves after the next background step of the index, or at the deadline.
+   * @throws VltavaError KEY_INDEX_LOADING if the deadline has passed
+   */
+  async whenAdvanced(index: KeyIndex, deadlineMs: number): Promise<void> {
+    const { clock } = this.#options.environment
+    const hosted = this.#hosted.get(index)
+    const waitMs = deadlineMs - clock.monotonicMs()
+    if (hosted === undefined || waitMs <= 0) throw index.loadingError()
+    await hosted.steps.waitUntilReached(hosted.stepCount + 1, waitMs)
+  }
+
+  #startLoops(): void {
+    this.#loops = [
+      this.#loop('key-index-read', 2, (hosted) => this.#nextRead(hosted)),
+      this.#loop('key-index-write', 2, ({ index }) =>
+        this.#isTailDue(index) && hasWrittenTail(index) ? () => writeTail(index) : null,
+      ),
+      this.#loop('key-index-merge', 1, (hosted) =>
+        this.#nextMerge(hosted, SMALL_RUN_TAILS * this.budget.runEntries),
+      ),
+      this.#loop('key-index-rewrite', 1, (hosted) => this.#nextRewrite(hosted)),
+      this.#loop('key-index-filter', 1, nextFilter),
+    ]
+  }
+
+  #wake(): void {
+    for (const loop of this.#loops) loop.wake()
+  }
+
+  #loop(name: TaskName, concurrency: number, nextStep: (hosted: HostedIndex) => Step | null): TaskLoop {
+    const { tasks, environment } = this.#options
+    const dueStep = (hosted: HostedIndex): Step | null => {
+      const failure = hosted.failures.get(name)
+      if (tasks.isStopped || !this.#hosted.has(hosted.index)) return null
+      if (failure !== undefined && failure.retryAtMs > environment.clock.monotonicMs()) return null
+      const step = nextStep(hosted)
+      if (step === null && failure !== undefined) setFailure(hosted, name, null)
+      return step
+    }
+    return tasks.whenWoken({ name, onError: 'fatal' }, async () => {
+      // A wake comes from within an append or a truncation, which must end first.
+      await this.#pause()
+      const due = [...this.#hosted.values()].filter((hosted) => dueStep(hosted) !== null)
+      await forEachConcurrently(due, concurrency, async (hosted) => {
+        const step = dueStep(hosted)
+        if (step !== null) await track(hosted, this.#runStep(hosted, name, step))
+      })
+      return this.#hosted.size === 0 ? NEVER : CHECK_INTERVAL_MS
+    })
+  }
+
+  async #runStep(hosted: HostedIndex, name: TaskName, step: Step): Promise<void> {
+    const { index } = hosted
+    const { revision } = index
+    try {
+      await step()
+      setFailure(hosted, name, null)
+    } catch (error) {
+      if (error instanceof AssertionError) throw error
+      if (error instanceof UnreadableRunError && (error.run.isClosed || index.runs.includes(error.run)))
+        index.onReadError(error)
+      else if (revision === index.revision) this.#onFailure(hosted, name, error)
+    }
+    hosted.steps.advanceTo(++hosted.stepCount)
+    this.#wake()
+    // Reads from the tail cache would otherwise never yield.
+    if (name === 'key-index-read') await this.#pause()
+  }
+
+  #onFailure(hosted: HostedIndex, name: TaskName, error: unknown): void {
+    const { clock, log } = this.#options.environment
+    const { topicId, partition } = hosted.index.log
+    const count = (hosted.failures.get(name)?.count ?? 0) + 1
+    if (count === STALLED_FAILURES) log.warn('key-index-stalled', { topicId, partition, task: name, error })
+    // Clients see the reason, so it must not contain file paths.
+    const reason =
+      error instanceof VltavaError
+        ? `${error.code}: ${ERRORS[error.code].message}`
+        : `A file operation failed with ${fileErrorCodeOf(error) ?? 'an error'}.`
+    const delayMs = name === 'key-index-rewrite' ? REWRITE_RETRY_MS : CHECK_INTERVAL_MS / 2
+    setFailure(hosted, name, {
+      reason,
+      count,
+      retryAtMs: clock.monotonicMs() + delayMs,
+    })
+  }
+
+  #nextRead({ index }: HostedIndex): Step | null {
+    const { localLogStartOffset, logStartOffset } = index.log
+    if (!index.isOpen) return () => loadIndex(index)
+    index.followLogStart()
+    if (localLogStartOffset > logStartOffset || index.isCurrent || !index.hasSpace || !index.canContinue)
+      return null
+    return () => readLog(index)
+  }
+
+  #isTailDue(index: KeyIndex): boolean {
+    const { budget } = this
+    const { count, sizeBytes } = index.tail
+    if (count >= budget.runEntries || index.tailLogBytes >= TAIL_LOG_MAX_BYTES) return true
+    // A small tail waits for the memory of larger ones, because a file costs as much as thousands of entries.
+    return budget.isLow && count >= RUN_ENTRIES_MIN && sizeBytes * this.#hosted.size >= budget.tailBytes
+  }
+
+  #nextMerge(hosted: HostedIndex, entriesMax: number): Step | null {
+    if (hosted.index.runs.length < 2) return null
+    const runs = committedRuns(hosted)
+    const inputs = planMerge(
+      runs.slice(runs.findLastIndex((run) => hosted.busyRuns.has(run)) + 1),
+      entriesMax,
+    )
+    return withBusyRuns(hosted, inputs, () => merge(hosted.index, inputs))
+  }
+
+  #nextRewrite(hosted: HostedIndex): Step | null {
+    const { index, busyRuns } = hosted
+    const { log } = index
+    if (index.runs.length === 0) return null
+    const committed = committedRuns(hosted)
+    const firstBusy = committed.findIndex((run) => busyRuns.has(run))
+    const runs = firstBusy < 0 ? committed : committed.slice(0, firstBusy)
+    const compacted = planReindex(runs, log.compaction.level.cleanedBelow)
+    const pace = { entriesMax: this.budget.runEntries, pause: () => this.#pause() }
+    if (compacted.length > 0 && index.isCurrent)
+      return withBusyRuns(hosted, compacted, () => reindex(index, compacted, pace))
+    const deleted = runs
+      .slice(0, 1)
+      .filter((run) => run.header.endOffset > log.logStartOffset && isMostlyDeleted(run, log.logStartOffset))
+    const inputs = deleted.length > 0 ? deleted : planMerge(runs, Number.POSITIVE_INFINITY)
+    return withBusyRuns(hosted, inputs, () => merge(index, inputs))
+  }
+
+  #pause(): Promise<void> {
+    return new Promise((resolve) => this.#options.environment.clock.afterPendingIo(resolve))
+  }
+}
+
+function nextFilter({ index }: HostedIndex): Step | null {
+  const run = index.runs.findLast(({ wantsFilter }) => wantsFilter)
+  return run === undefined ? null : () => run.loadFilter()
+}
+
+/** Only these are merged, so that an ordinary truncation never costs a large run. */
+function committedRuns({ index, highWatermark }: HostedIndex): readonly RunFile[] {
+  const committedBelow = highWatermark()
+  return index.runs.filter(({ header }) => header.endOffset <= committedBelow)
+}
+
+function hasWrittenTail({ tail, log }: KeyIndex): boolean {
+  return Math.min(tail.endOffset, log.logEndOffset) > tail.startOffset
+}
+
+function withBusyRuns({ busyRuns }: HostedIndex, runs: readonly RunFile[], step: Step): Step | null {
+  if (runs.length === 0) return null
+  return () => {
+    for (const run of runs) busyRuns.add(run)
+    return step().finally(() => {
+      for (const run of runs) busyRuns.delete(run)
+    })
+  }
+}
+
+function setFailure({ index, failures }: HostedIndex, name: TaskName, failure: IndexFailure | null): void {
+  if (failure === null) failures.delete(name)
+  else failures.set(name, failure)
+  index.problem = (failures.get('key-index-read') ?? failures.get('key-index-write'))?.reason ?? null
+}
+
+function track({ inFlight }: HostedIndex, work: Promise<void>): Promise<void> {
+  const tracked = work.finally(() => inFlight.delete(tracked))
+  inFlight.add(tracked)
+  return tracked
+}

@@ -1,0 +1,233 @@
+// Writes a run, from a tail or by merging other runs. A run gets its name only when it is complete.
+import { compareEntries, copyEntry, ENTRY_WORDS, offsetAt } from '../../../core/keys/key-entry.ts'
+import {
+  BLOCK_ENTRIES,
+  BLOCK_WORDS,
+  BlockChecksums,
+  blockCountOf,
+  blockPosition,
+  bytesOfWords,
+  encodeRunHeader,
+  FENCES_MAX,
+  HEADER_BLOCK,
+  type RunDescription,
+  runFileName,
+  UNFINISHED_RUN_SUFFIX,
+} from '../../../core/keys/run-format.ts'
+import { entryCountOf } from '../../../core/keys/run-plan.ts'
+import { VltavaError } from '../../../model/errors.ts'
+import type { Offset } from '../../../model/ids.ts'
+import type { ReserveUser } from '../files/disk-space-monitor.ts'
+import { removeIfPresent, writeFully } from '../files/file-io.ts'
+import { type FileHandle, joinPath } from '../files/file-system.ts'
+import { type RunContext, RunFile, SCAN_BLOCKS } from './run-file.ts'
+
+const WRITE_BLOCKS = 128
+/** One large fsync would stall those of the logs. */
+const BLOCKS_PER_SYNC = 16 * WRITE_BLOCKS
+
+/** Without an fsync: if a power loss damages the run, little of the log has to be read again. */
+export function writeSortedRun(
+  context: RunContext,
+  description: RunDescription,
+  sorted: Int32Array,
+): Promise<RunFile> {
+  return writeRun(
+    context,
+    { description, countMax: sorted.length / ENTRY_WORDS, syncs: false, reserveUser: 'job-outcomes' },
+    async (output) => {
+      for (let at = 0; at < sorted.length; at += ENTRY_WORDS) {
+        output.add(sorted, at)
+        if (output.isFull) await output.write()
+      }
+    },
+  )
+}
+
+/** Leaves out the entries below the log start. A result larger than a tail is fsynced, because it may cover the whole log. */
+export function mergeRuns(
+  context: RunContext,
+  runs: readonly RunFile[],
+  logStartOffset: Offset,
+): Promise<RunFile> {
+  const { seed, cleanedBelow, startOffset: firstOffset } = runs[0]!.header
+  const { endOffset, leaderEpoch } = runs.at(-1)!.header
+  const startOffset = Math.max(firstOffset, Math.min(logStartOffset, endOffset - 1))
+  const description = { startOffset, endOffset, leaderEpoch, cleanedBelow, seed }
+  const countMax = entryCountOf(runs)
+  return writeRun(
+    context,
+    { description, countMax, syncs: countMax > context.budget.runEntries },
+    async (output) => {
+      const inputs: RunInput[] = []
+      for (const run of runs) {
+        const input = new RunInput(run)
+        if (await input.read()) inputs.push(input)
+      }
+      while (inputs.length > 0) {
+        const exhausted = mergeBuffered(inputs, output, startOffset)
+        if (output.isFull) await output.write()
+        if (exhausted !== null && !(await exhausted.read())) inputs.splice(inputs.indexOf(exhausted), 1)
+      }
+    },
+  )
+}
+
+/** Stops when the output is full, or returns the input whose buffer is used up. */
+function mergeBuffered(inputs: readonly RunInput[], output: RunOutput, startOffset: Offset): RunInput | null {
+  while (!output.isFull) {
+    let lowest = inputs[0]!
+    for (let i = 1; i < inputs.length; i++) {
+      const input = inputs[i]!
+      if (
+        input.head < lowest.head ||
+        (input.head === lowest.head && compareEntries(input.words, input.at, lowest.words, lowest.at) < 0)
+      )
+        lowest = input
+    }
+    if (offsetAt(lowest.words, lowest.at) >= startOffset) output.add(lowest.words, lowest.at)
+    if (!lowest.advance()) return lowest
+  }
+  return null
+}
+
+interface RunPlan {
+  readonly description: RunDescription
+  readonly countMax: number
+  readonly syncs: boolean
+  /** A log takes no appends while its tail cannot be written, not even the results that drain a queue. Merges can wait. */
+  readonly reserveUser?: ReserveUser
+}
+
+async function writeRun(
+  context: RunContext,
+  plan: RunPlan,
+  fill: (output: RunOutput) => Promise<void>,
+): Promise<RunFile> {
+  const { fileSystem, directory, diskSpace, random, cpu } = context
+  diskSpace.reserve(blockPosition(blockCountOf(plan.countMax)), plan.reserveUser)
+  const runId = random.u32()
+  const path = joinPath(directory, runFileName(plan.description.startOffset, runId))
+  const unfinishedPath = path + UNFINISHED_RUN_SUFFIX
+  const handle = await fileSystem.open(unfinishedPath, 'create')
+  try {
+    try {
+      const output = new RunOutput(handle, new BlockChecksums(runId, cpu), plan)
+      await fill(output)
+      await output.finish()
+    } finally {
+      await handle.close()
+    }
+    await fileSystem.rename(unfinishedPath, path)
+    const run = await RunFile.open(context, path, runId)
+    if (run === null) throw new VltavaError('STORAGE_ERROR', 'A new file of the key index cannot be read.')
+    return run
+  } catch (error) {
+    await removeIfPresent(fileSystem, unfinishedPath)
+    await removeIfPresent(fileSystem, path)
+    throw error
+  }
+}
+
+/** The position of the entry after this one, in consecutive blocks. */
+function nextEntryAt(at: number): number {
+  const isLastInBlock = (at & (BLOCK_WORDS - 1)) === (BLOCK_ENTRIES - 1) * ENTRY_WORDS
+  return isLastInBlock ? (at | (BLOCK_WORDS - 1)) + 1 : at + ENTRY_WORDS
+}
+
+class RunInput {
+  readonly words: Int32Array
+  at = 0
+  /** The first word of the current entry. */
+  head = 0
+  readonly #run: RunFile
+  #readCount = 0
+  #bufferedCount = 0
+
+  constructor(run: RunFile) {
+    this.#run = run
+    this.words = new Int32Array(Math.min(SCAN_BLOCKS, blockCountOf(run.header.count)) * BLOCK_WORDS)
+  }
+
+  /** Resolves to false at the end of the run. */
+  async read(): Promise<boolean> {
+    const count = Math.min(SCAN_BLOCKS * BLOCK_ENTRIES, this.#run.header.count - this.#readCount)
+    if (count === 0) return false
+    await this.#run.readBlocks(
+      this.#readCount / BLOCK_ENTRIES,
+      this.words.subarray(0, blockCountOf(count) * BLOCK_WORDS),
+      false,
+    )
+    this.#readCount += count
+    this.#bufferedCount = count
+    this.at = 0
+    this.head = this.words[0]!
+    return true
+  }
+
+  advance(): boolean {
+    if (--this.#bufferedCount === 0) return false
+    this.at = nextEntryAt(this.at)
+    this.head = this.words[this.at]!
+    return true
+  }
+}
+
+class RunOutput {
+  readonly #handle: FileHandle
+  readonly #checksums: BlockChecksums
+  readonly #plan: RunPlan
+  readonly #words: Int32Array
+  readonly #fenceStride: number
+  readonly #fences: number[] = []
+  #at = 0
+  #count = 0
+  #writtenBlocks = 0
+
+  constructor(handle: FileHandle, checksums: BlockChecksums, plan: RunPlan) {
+    const blocksMax = Math.max(1, blockCountOf(plan.countMax))
+    this.#handle = handle
+    this.#checksums = checksums
+    this.#plan = plan
+    this.#words = new Int32Array(Math.min(WRITE_BLOCKS, blocksMax) * BLOCK_WORDS)
+    this.#fenceStride = Math.ceil(blocksMax / FENCES_MAX)
+  }
+
+  get isFull(): boolean {
+    return this.#at === this.#words.length
+  }
+
+  add(source: Int32Array, at: number): void {
+    copyEntry(source, at, this.#words, this.#at)
+    this.#at = nextEntryAt(this.#at)
+    this.#count++
+  }
+
+  async write(): Promise<void> {
+    const firstBlock = this.#writtenBlocks
+    const blockCount = Math.ceil(this.#at / BLOCK_WORDS)
+    for (let i = 0; i < blockCount; i++)
+      if ((firstBlock + i) % this.#fenceStride === 0) this.#fences.push(this.#words[i * BLOCK_WORDS]!)
+    await this.#writeBlocks(firstBlock, this.#words.subarray(0, blockCount * BLOCK_WORDS))
+    this.#writtenBlocks += blockCount
+    this.#at = 0
+    if (this.#writtenBlocks % BLOCKS_PER_SYNC === 0) await this.#handle.sync()
+  }
+
+  async finish(): Promise<void> {
+    if (this.#at > 0) await this.write()
+    const header = {
+      ...this.#plan.description,
+      count: this.#count,
+      fenceStride: this.#fenceStride,
+      fences: Int32Array.from(this.#fences),
+    }
+    await this.#writeBlocks(HEADER_BLOCK, encodeRunHeader(header))
+    if (this.#plan.syncs) await this.#handle.sync()
+  }
+
+  #writeBlocks(firstBlock: number, blocks: Int32Array): Promise<void> {
+    this.#checksums.seal(blocks, firstBlock)
+    return writeFully(this.#handle, [bytesOfWords(blocks)], blockPosition(firstBlock))
+  }
+}

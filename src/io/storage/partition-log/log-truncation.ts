@@ -1,0 +1,250 @@
+// Truncates a log when a follower has records that its leader does not have. The order of the steps makes a crash between any two
+// of them harmless:
+//
+//   1. Fsync the journaled records in their segment and fence their entries, or a replay would bring truncated records back.
+//   2. Lower the stored recovery point, or the shorter log would look corrupt.
+//   3. Delete whole segments, newest first, so that the rest is always a prefix of the log.
+//   4. Truncate the segment that holds the new log end offset.
+//   5. Truncate the leader epochs; recovery drops epochs beyond the log end offset.
+//   6. If the log was emptied, remove its compaction state.
+
+import { assert } from '../../../base/assert.ts'
+import type { EpochEntry } from '../../../core/log/epoch-history.ts'
+import { VltavaError } from '../../../model/errors.ts'
+import type { Offset } from '../../../model/ids.ts'
+import type { LogProducers } from '../append/log-producers.ts'
+import type { LogComponents, LogWriter } from '../append/log-writer.ts'
+import { storageError } from '../files/storage-failure.ts'
+import { CorruptLogError, scanBatches } from '../segment/batch-scan.ts'
+import type { SegmentView } from '../segment/log-segment.ts'
+import type { OffsetPosition } from '../segment/offset-index.ts'
+import type { CompactionState } from '../upkeep/compaction-state.ts'
+import type { LogCorruptionTracker } from '../upkeep/log-corruption-tracker.ts'
+import type { LogStartTrimmer } from '../upkeep/log-start-trimmer.ts'
+
+/** What a log that starts at the end of an object would have derived from the batches before. */
+export interface LocalStart {
+  readonly offset: Offset
+  /** Those that start at or beyond `offset` are ignored. */
+  readonly epochs: readonly EpochEntry[]
+  /** Valid data of a `producer-state` file, or null. */
+  readonly producerSnapshot: unknown
+}
+
+interface LogTruncationOptions extends LogComponents {
+  readonly producers: LogProducers
+  readonly compactionState: CompactionState
+  readonly writer: LogWriter
+  readonly trimmer: LogStartTrimmer
+  readonly corruptionTracker: LogCorruptionTracker
+  readonly lowerRecoveryPoint: (offset: Offset) => Promise<void>
+}
+
+export class LogTruncation {
+  readonly #options: LogTruncationOptions
+  #isRunning = false
+
+  constructor(options: LogTruncationOptions) {
+    this.#options = options
+  }
+
+  get isRunning(): boolean {
+    return this.#isRunning
+  }
+
+  /**
+   * Removes every batch with an offset at or beyond `offset`, including one that spans it. Empties the log if the log start
+   * offset lies inside that batch, because a log cannot end before it starts. Also empties it if it was compacted beyond
+   * `offset`: earlier records may have been removed in favour of ones that would be truncated now.
+   */
+  truncateTo(offset: Offset): Promise<void> {
+    return this.#runWithWritesPaused(async () => {
+      const { epochs, compactionState, trimmer, writer } = this.#options
+      if (offset < writer.endOffset) {
+        const boundary =
+          offset < compactionState.compactedBelow ? null : await this.#findBatchBoundary(offset)
+        if (boundary === null || boundary.offset < trimmer.startOffset) {
+          await this.#emptyLog(trimmer.startOffset)
+          return
+        }
+        await this.#truncateAt(boundary, offset)
+      }
+      await epochs.truncateFromEnd(Math.min(offset, writer.endOffset))
+      writer.onEpochsChanged()
+    })
+  }
+
+  /** Empties the log, which then ends at `offset`. `keepsStart` durably keeps a log start offset that is above `offset`. */
+  truncateFully(offset: Offset, { keepsStart }: { readonly keepsStart: boolean }): Promise<void> {
+    return this.#runWithWritesPaused(async () => {
+      const { trimmer } = this.#options
+      if (keepsStart) await trimmer.checkpointLogStartOffset()
+      await this.#emptyLog(offset, keepsStart)
+    })
+  }
+
+  /**
+   * Empties the log at offset 0, writes the state, and only then creates the segment at the new start. A crash before that leaves a
+   * log that ends at 0, whose recovery drops the state. So no log ever starts there without its epochs and producers.
+   */
+  startAfterObjects(start: LocalStart): Promise<void> {
+    return this.#runWithWritesPaused(async () => {
+      const { localLog, trimmer, writer, flusher } = this.#options
+      await this.#emptyLog(0)
+      await this.#installState(start)
+      writer.resetEndOffset(start.offset)
+      await localLog.truncateFully(start.offset, () => trimmer.resetStartOffsetTo(start.offset))
+      flusher.reset(start.offset)
+      writer.onEpochsChanged()
+    })
+  }
+
+  /** If this fails, such as on a full disk, the log is still a valid empty one. */
+  async #installState({ offset, epochs: entries, producerSnapshot }: LocalStart): Promise<void> {
+    const { epochs, derived, producers } = this.#options
+    try {
+      await epochs.prepend(entries, offset, offset)
+      if (!(await derived.install(producerSnapshot, offset)))
+        throw new VltavaError(
+          'STORAGE_ERROR',
+          'The producer state could not be saved; check the free disk space.',
+        )
+      if (producers.state.transactions !== null) await producers.transactionsFlag.set()
+    } catch (error) {
+      epochs.discardBeyond(-1)
+      await derived.truncateFully(0)
+      throw error
+    }
+  }
+
+  /** Runs a truncation with writes and fsyncs paused. */
+  async #runWithWritesPaused(truncate: () => Promise<void>): Promise<void> {
+    const { failure, flusher, writer } = this.#options
+    assert(!this.#isRunning, 'a truncation during another')
+    failure.throwIfFailed()
+    this.#isRunning = true
+    try {
+      await writer.runBetweenWrites(async () => {
+        try {
+          await writer.journalAppender.syncAndFence()
+          await flusher.pause()
+          await truncate()
+        } catch (error) {
+          throw storageError(error)
+        } finally {
+          flusher.resume()
+        }
+      })
+    } finally {
+      this.#isRunning = false
+    }
+  }
+
+  /** @param boundary the start of the batch that contains the requested `offset`. */
+  async #truncateAt(boundary: OffsetPosition, offset: Offset): Promise<void> {
+    const { localLog, derived, corruptionTracker, flusher } = this.#options
+    const lastKept = localLog.floor(offset)!
+    // Wait for producer snapshot writes: one could take the last file descriptor, and a truncation that fails midway takes the
+    // data directory offline.
+    await derived.waitForSnapshotSaves()
+    await this.#lowerRecoveryPoint(boundary.offset)
+    corruptionTracker.truncateTo(boundary.offset)
+    this.#lowerEndOffset(boundary.offset)
+    derived.truncateTo(boundary.offset)
+    await localLog.truncateTo(lastKept, boundary)
+    flusher.reset(boundary.offset)
+    await derived.checkpoint()
+  }
+
+  async #emptyLog(endOffset: Offset, keepsStart = false): Promise<void> {
+    const { localLog, epochs, derived, compactionState, tailCache } = this.#options
+    const { writer, flusher, trimmer, corruptionTracker, failure } = this.#options
+    await this.#lowerRecoveryPoint(0)
+    corruptionTracker.truncateTo(0)
+    this.#lowerEndOffset(endOffset)
+    tailCache.truncate(0)
+    flusher.lowerOffsets(0)
+    await localLog.truncateFully(endOffset, async () => {
+      await derived.truncateFully(endOffset)
+      if (!keepsStart) await trimmer.resetStartOffsetTo(endOffset)
+    })
+    try {
+      await epochs.truncateFromEnd(0)
+    } catch (error) {
+      // The leader epochs no longer match the segments, so mark the data directory as failed.
+      failure.markFailed(error)
+      throw error
+    }
+    flusher.reset(endOffset)
+    writer.onEpochsChanged()
+    await compactionState.reset()
+  }
+
+  /** If this fails, such as on a full disk, the log is unchanged and the truncation can be retried. */
+  async #lowerRecoveryPoint(offset: Offset): Promise<void> {
+    const { flusher, lowerRecoveryPoint } = this.#options
+    const before = flusher.offsets
+    // Lower it in memory first: every checkpoint stores it, including one that another log triggers concurrently.
+    flusher.lowerOffsets(offset)
+    try {
+      await lowerRecoveryPoint(offset)
+    } catch (error) {
+      flusher.restoreOffsets(before)
+      throw error
+    }
+  }
+
+  #lowerEndOffset(endOffset: Offset): void {
+    const { writer, flusher, tailCache } = this.#options
+    writer.resetEndOffset(endOffset)
+    flusher.lowerOffsets(endOffset)
+    tailCache.truncate(endOffset)
+  }
+
+  /** Finds the start of the batch that contains the offset. A corrupt range counts as one batch. */
+  async #findBatchBoundary(offset: Offset): Promise<OffsetPosition> {
+    const { localLog, corruptionTracker } = this.#options
+    const segment = localLog.floor(offset)
+    assert(segment !== undefined, `offset ${offset} is below the start of the log`)
+    for (let isChecked = false; ; isChecked = true) {
+      const corrupt = corruptionTracker.corruptRangeAt(offset)
+      if (corrupt !== undefined && corrupt.segmentBaseOffset === segment.baseOffset) return corrupt
+      const resume = corruptionTracker.positionAfterCorruption(segment, offset)
+      try {
+        const boundary = await segment.use((open) => findBatchStart(open, offset, resume))
+        // A leader only requests truncation at a batch boundary, so a batch that spans the offset probably has a corrupt header.
+        // Verify the segment and retry once.
+        if (boundary.offset === offset || isChecked) return boundary
+      } catch (error) {
+        if (isChecked || !(error instanceof CorruptLogError)) throw error
+      }
+      await corruptionTracker.verifySegment(segment)
+    }
+  }
+}
+
+/** @param resume the first valid batch after the last corrupt range below `offset`, if any. */
+async function findBatchStart(
+  open: SegmentView,
+  offset: Offset,
+  resume: OffsetPosition | null,
+): Promise<OffsetPosition> {
+  const scan = (start: OffsetPosition) =>
+    scanBatches({
+      handle: open.handle,
+      start: { ...start, leaderEpoch: -1 },
+      endPosition: open.sizeBytes,
+      readsWholeBatches: false,
+      visit: (batch) => (batch.nextOffset > offset ? 'stop' : undefined),
+    })
+  const floor = open.offsetIndex.floor(offset)
+  const start = resume !== null && resume.offset > floor.offset ? resume : floor
+  let { end, corruption } = await scan(start)
+  if (corruption !== null && end.position === start.position && start === floor) {
+    // The index entry does not point at a batch; scan again without the index.
+    await open.dropOffsetIndex()
+    ;({ end, corruption } = await scan(resume ?? { position: 0, offset: open.baseOffset }))
+  }
+  if (corruption === null) return end
+  throw new CorruptLogError(open.path, end, corruption)
+}

@@ -1,0 +1,308 @@
+// A segment whose log file is open, with its size and both indexes in memory. The index files lag behind until `writeIndexes`,
+// and the log file lags behind by the write buffer.
+import { assert } from '../../../base/assert.ts'
+import { concatBytes } from '../../../base/bytes.ts'
+import type { ChecksumsAndCodecs } from '../../../base/cpu.ts'
+import { crc32c } from '../../../base/crc32c.ts'
+import {
+  baseOffsetOf,
+  batchSizeOf,
+  HEADER_BYTES,
+  maxTimestampOf,
+} from '../../../formats/record/batch-format.ts'
+import type { Offset } from '../../../model/ids.ts'
+import { readSmallFile, writeFully } from '../files/file-io.ts'
+import { directoryOf, type FileSystem, type ReadableFile } from '../files/file-system.ts'
+import { hasValidCrc, type ScannedBatch } from './batch-scan.ts'
+import type { SegmentView } from './log-segment.ts'
+import { OFFSET_INDEX_ENTRY_BYTES, OffsetIndex, type OffsetPosition } from './offset-index.ts'
+import type { PooledFile } from './pooled-file.ts'
+import { removeIndexFiles, type SegmentFilePaths } from './segment-files.ts'
+import { TIME_INDEX_ENTRY_BYTES, TimeIndex, timeIndexTrailer, UNKNOWN_MAX_TIMESTAMP } from './time-index.ts'
+import { WriteBuffer, type WriteBufferUsage } from './write-buffer.ts'
+
+interface OpenSegmentOptions {
+  readonly fileSystem: FileSystem
+  readonly files: SegmentFilePaths
+  readonly baseOffset: Offset
+  readonly file: PooledFile
+  readonly writeBuffers?: WriteBufferUsage | undefined
+  readonly sizeBytes: number
+  readonly indexIntervalBytes: number
+}
+
+type IndexedBatch = Pick<ScannedBatch, 'baseOffset' | 'position' | 'sizeBytes' | 'maxTimestampMs'>
+
+export class OpenSegment implements SegmentView, ReadableFile {
+  readonly files: SegmentFilePaths
+  readonly baseOffset: Offset
+  readonly file: PooledFile
+  readonly writeBuffer: WriteBuffer
+  readonly #fileSystem: FileSystem
+  readonly #indexIntervalBytes: number
+  #offsetIndex: OffsetIndex
+  #timeIndex: TimeIndex
+  #sizeBytes: number
+  #maxTimestampMs = -1
+  #lastIndexEntryPosition = 0
+  #offsetEntriesWritten = 0
+  #timeEntriesWritten = 0
+  /** The checksum of the time entries already in the file; null if it must be recomputed. */
+  #writtenTimeIndexCrc: number | null = 0
+  /** The offset below which the index files describe batches; Infinity if they have content that could not be loaded. */
+  #indexFilesEndOffset: Offset = 0
+  #areIndexesDownsampled = false
+
+  constructor(options: OpenSegmentOptions) {
+    this.files = options.files
+    this.baseOffset = options.baseOffset
+    this.file = options.file
+    this.writeBuffer = new WriteBuffer(options.writeBuffers ?? { usedBytes: 0 })
+    this.#fileSystem = options.fileSystem
+    this.#indexIntervalBytes = options.indexIntervalBytes
+    this.#sizeBytes = options.sizeBytes
+    this.#offsetIndex = new OffsetIndex(options.baseOffset)
+    this.#timeIndex = new TimeIndex(options.baseOffset)
+  }
+
+  get path(): string {
+    return this.files.log
+  }
+
+  get sizeBytes(): number {
+    return this.#sizeBytes
+  }
+
+  get fileSizeBytes(): number {
+    return this.#sizeBytes - this.writeBuffer.length
+  }
+
+  get handle(): ReadableFile {
+    return this
+  }
+
+  /** Reads from the file or from the write buffer; a read that spans both is short. */
+  read(target: Uint8Array, position: number, isLookup?: boolean): Promise<number> {
+    if (this.writeBuffer.length === 0) return this.file.read(target, position, isLookup)
+    const at = position - this.fileSizeBytes
+    if (at < 0) return this.file.read(target.subarray(0, -at), position, isLookup)
+    const buffered = this.writeBuffer.bytes.subarray(at, at + target.length)
+    target.set(buffered)
+    return Promise.resolve(buffered.length)
+  }
+
+  get offsetIndex(): OffsetIndex {
+    return this.#offsetIndex
+  }
+
+  get timeIndex(): TimeIndex {
+    return this.#timeIndex
+  }
+
+  get indexBytes(): number {
+    return this.#offsetIndex.memoryBytes + this.#timeIndex.memoryBytes
+  }
+
+  /** An estimate, from the index entries that are not in the file. */
+  get bytesSinceIndexWrite(): number {
+    return (
+      (this.#offsetIndex.count - this.#offsetEntriesWritten) *
+      Math.max(this.#indexIntervalBytes, HEADER_BYTES)
+    )
+  }
+
+  get maxTimestampMs(): number {
+    return this.#maxTimestampMs
+  }
+
+  /** Indexes a written or verified batch. Must be called in file order. */
+  indexBatch(batch: IndexedBatch): void {
+    // Only the batch with the base offset of the segment may have an entry for position 0.
+    const isIndexable = batch.position > 0 || batch.baseOffset === this.baseOffset
+    if (isIndexable && batch.position - this.#lastIndexEntryPosition >= this.#indexIntervalBytes) {
+      this.#lastIndexEntryPosition = batch.position
+      this.#offsetIndex.append(batch.baseOffset, batch.position)
+      this.#timeIndex.append({ timestampMs: this.#maxTimestampMs, offset: batch.baseOffset })
+    }
+    this.#maxTimestampMs = Math.max(this.#maxTimestampMs, batch.maxTimestampMs)
+    this.#sizeBytes = Math.max(this.#sizeBytes, batch.position + batch.sizeBytes)
+  }
+
+  /** Indexes a whole batch from the file. Its timestamp counts only if its checksum is right. */
+  indexUnverifiedBatch(batch: ScannedBatch, cpu: ChecksumsAndCodecs): void {
+    this.indexBatch(batch)
+    if (!hasValidCrc(batch, cpu)) this.markTimestampsUnknownFrom(batch.baseOffset)
+  }
+
+  markTimestampsUnknownFrom(offset: Offset): void {
+    this.#timeIndex.truncate(offset)
+    this.#setValidTimeEntriesOnDisk(Math.min(this.#timeEntriesWritten, this.#timeIndex.count))
+    this.#timeIndex.append({ timestampMs: UNKNOWN_MAX_TIMESTAMP, offset: offset + 1 })
+    this.#maxTimestampMs = UNKNOWN_MAX_TIMESTAMP
+  }
+
+  indexAppendedBatches(bytes: Uint8Array): void {
+    for (let at = 0; at < bytes.length; ) {
+      const sizeBytes = batchSizeOf(bytes, at)
+      this.indexBatch({
+        baseOffset: baseOffsetOf(bytes, at),
+        position: this.#sizeBytes,
+        sizeBytes,
+        maxTimestampMs: maxTimestampOf(bytes, at),
+      })
+      at += sizeBytes
+    }
+  }
+
+  /**
+   * Loads the index files. If either is missing or the time index is invalid, the in-memory indexes stay unchanged.
+   * @param endOffset an upper bound of the offsets in the segment.
+   */
+  async loadIndexes(endOffset: Offset): Promise<void> {
+    const { baseOffset } = this
+    const offsetBytes = await readSmallFile(this.#fileSystem, this.files.offsetIndex)
+    const timeBytes = await readSmallFile(this.#fileSystem, this.files.timeIndex)
+    const timeIndex = timeBytes && TimeIndex.fromBytes(timeBytes, { baseOffset, endOffset })
+    if (offsetBytes !== null || timeBytes !== null) this.#indexFilesEndOffset = Number.POSITIVE_INFINITY
+    if (offsetBytes === null || timeIndex === null) return
+    this.#offsetIndex = OffsetIndex.fromBytes(offsetBytes, { baseOffset, sizeBytes: this.#sizeBytes })
+    const { coveredOffset } = timeIndex
+    if (this.#offsetIndex.count * OFFSET_INDEX_ENTRY_BYTES === offsetBytes.length)
+      this.#indexFilesEndOffset = Math.max(coveredOffset, this.#offsetIndex.last.offset)
+    // Indexing resumes at the last offset entry, and takes the max timestamp below it from the time index. A power loss may have
+    // kept a newer offset index than time index.
+    this.#offsetIndex.truncate(coveredOffset + 1)
+    this.#timeIndex = timeIndex
+    this.#lastIndexEntryPosition = this.#offsetIndex.last.position
+    this.#maxTimestampMs = this.#timeIndex.last?.timestampMs ?? -1
+    this.#offsetEntriesWritten = this.#offsetIndex.count
+    this.#setValidTimeEntriesOnDisk(this.#timeIndex.count)
+  }
+
+  /** Whether the loaded index files may describe batches at or after the offset. */
+  indexFilesExceed(endOffset: Offset): boolean {
+    return this.#indexFilesEndOffset > endOffset
+  }
+
+  /** Drops the entries at or beyond `offset`. Returns the last remaining one, from which the caller must re-index the batches. */
+  truncateIndexes(offset: Offset): OffsetPosition {
+    assert(
+      !this.#areIndexesDownsampled,
+      'a thinned time index does not know the largest time below each offset entry',
+    )
+    this.#offsetIndex.truncate(offset)
+    const timeEntries = this.#timeIndex.count
+    this.#timeIndex.truncate(this.#offsetIndex.last.offset)
+    // Sealing moves the last time entry to the end of the segment, so its record may be anywhere after the previous entry.
+    if (this.#timeIndex.count === timeEntries - 1)
+      this.#offsetIndex.truncate((this.#timeIndex.last?.offset ?? this.baseOffset) + 1)
+    const last = this.#offsetIndex.last
+    this.#timeIndex.truncate(last.offset)
+    this.#lastIndexEntryPosition = last.position
+    this.#maxTimestampMs = this.#timeIndex.last?.timestampMs ?? -1
+    this.#offsetEntriesWritten = Math.min(this.#offsetEntriesWritten, this.#offsetIndex.count)
+    this.#setValidTimeEntriesOnDisk(Math.min(this.#timeEntriesWritten, this.#timeIndex.count))
+    return last
+  }
+
+  /** Drops every second entry in memory. The indexes still serve lookups, but must no longer be truncated or written. */
+  downsampleIndexes(): void {
+    this.#areIndexesDownsampled = true
+    this.#offsetIndex = this.#offsetIndex.downsampled()
+    this.#timeIndex = this.#timeIndex.downsampled()
+  }
+
+  async dropOffsetIndex(): Promise<void> {
+    this.#offsetIndex = new OffsetIndex(this.baseOffset)
+    await this.removeIndexFiles()
+  }
+
+  /** Truncates the log file durably. The caller truncates the indexes before, and rebuilds their end afterwards. */
+  async truncate(position: number): Promise<void> {
+    await this.file.truncate(position)
+    await this.file.sync()
+    const leftBytes = await this.file.size()
+    assert(
+      leftBytes === position,
+      `${this.files.log} has ${leftBytes} bytes after a truncation to ${position}`,
+    )
+    this.#sizeBytes = position + this.writeBuffer.length
+  }
+
+  discardWriteBuffer(): void {
+    this.#sizeBytes = this.fileSizeBytes
+    this.writeBuffer.consume(this.writeBuffer.length)
+  }
+
+  /** Appends the new entries to the index files. No fsync is needed, because `loadIndexes` validates them. */
+  async writeIndexes(): Promise<void> {
+    assert(!this.#areIndexesDownsampled, 'thinned indexes do not match their files')
+    const offsetEntries = this.#offsetIndex.count
+    const added = this.#offsetIndex.toBytes(this.#offsetEntriesWritten)
+    const position = this.#offsetEntriesWritten * OFFSET_INDEX_ENTRY_BYTES
+    // The time index goes first, because `loadIndexes` ignores the offset entries that it does not reach.
+    if (added.length > 0 || this.#timeIndex.count !== this.#timeEntriesWritten) await this.#writeTimeIndex()
+    await this.#write(this.files.offsetIndex, added, position)
+    this.#offsetEntriesWritten = offsetEntries
+  }
+
+  async #writeTimeIndex(): Promise<void> {
+    const written = this.#timeEntriesWritten
+    const count = this.#timeIndex.count
+    if (count === 0) return
+    const added = this.#timeIndex.toBytes(written)
+    const crc =
+      this.#writtenTimeIndexCrc === null
+        ? crc32c(this.#timeIndex.toBytes(0))
+        : crc32c(added, this.#writtenTimeIndexCrc)
+    const repeated = this.#timeIndex.repeatedEntryBytes(this.#offsetIndex.last.offset)
+    const bytes = concatBytes([added, repeated, timeIndexTrailer(crc32c(repeated, crc))])
+    await this.#write(this.files.timeIndex, bytes, written * TIME_INDEX_ENTRY_BYTES)
+    this.#timeEntriesWritten = count
+    this.#writtenTimeIndexCrc = crc
+  }
+
+  /** Records that only the first `count` entries of the time index file are valid; the next write overwrites the rest. */
+  #setValidTimeEntriesOnDisk(count: number): void {
+    if (count !== this.#timeEntriesWritten) this.#writtenTimeIndexCrc = count === 0 ? 0 : null
+    this.#timeEntriesWritten = count
+  }
+
+  /** Completes the index files after the last append. */
+  async sealIndexes(endOffset: Offset): Promise<void> {
+    if (endOffset > this.baseOffset) {
+      this.#timeIndex.seal({ timestampMs: this.#maxTimestampMs, offset: endOffset })
+      // Rewrite the whole time index file, because sealing may have changed an entry that it already holds.
+      this.#setValidTimeEntriesOnDisk(0)
+    }
+    await this.writeIndexes()
+  }
+
+  /** Whether `sealIndexes` has completed the index files, so that `maxTimestampMs` covers all batches. */
+  isSealed(endOffset: Offset): boolean {
+    return endOffset === this.baseOffset || this.#timeIndex.last?.offset === endOffset
+  }
+
+  async removeIndexFiles(): Promise<void> {
+    this.#offsetEntriesWritten = 0
+    this.#setValidTimeEntriesOnDisk(0)
+    await removeIndexFiles(this.#fileSystem, this.files)
+  }
+
+  /** For before offsets are reused: files that a power loss brought back would pass as indexes of the new batches. */
+  async removeIndexFilesDurably(): Promise<void> {
+    await this.removeIndexFiles()
+    await this.#fileSystem.syncDirectory(directoryOf(this.files.log))
+  }
+
+  async #write(path: string, bytes: Uint8Array, position: number): Promise<void> {
+    if (bytes.length === 0) return
+    const handle = await this.#fileSystem.open(path, 'create')
+    try {
+      await writeFully(handle, [bytes], position)
+      await handle.truncate(position + bytes.length)
+    } finally {
+      await handle.close()
+    }
+  }
+}

@@ -1,0 +1,190 @@
+// Recovers the active segment after any kind of shutdown, so that it holds whole batches only:
+//
+// - Below the recovery point everything was flushed, so invalid bytes are corruption.
+// - Above it, valid batches are kept. They are rewritten and fsynced, because the page cache may show bytes that never reached
+//   the disk.
+// - A torn tail after them was never acknowledged, and is truncated.
+import type { Offset } from '../../../model/ids.ts'
+import { type FileRange, readFully, writeFully } from '../files/file-io.ts'
+import {
+  type BatchScanPosition,
+  CorruptLogError,
+  type ScanResult,
+  scanBatches,
+  type ValidationContext,
+  validateStoredBatch,
+} from './batch-scan.ts'
+import { type Corruption, type VerifyResult, verifyBatches } from './batch-verifier.ts'
+import { RELATIVE_OFFSET_MAX } from './offset-index.ts'
+import type { OpenSegment } from './open-segment.ts'
+import { findBatchAfterCorruption, wasNeverWritten } from './torn-tail.ts'
+
+export interface RecoveryOptions extends ValidationContext {
+  readonly open: OpenSegment
+  /** All records below this offset were flushed. */
+  readonly recoveryPoint: Offset
+  readonly toleratesCorruption: boolean
+  /** Called before truncating bytes that may have been acknowledged, so that the caller can record that durably. */
+  readonly beforeTruncate: () => Promise<void>
+}
+
+export interface RecoveryTruncation {
+  /** The log end offset after the truncation. */
+  readonly offset: Offset
+  readonly bytes: number
+  /** Why the first truncated bytes were not a valid batch. */
+  readonly reason: string
+}
+
+export interface RecoveredSegment {
+  readonly endOffset: Offset
+  readonly recoveryTruncation: RecoveryTruncation | null
+  readonly corruptions: readonly Corruption[]
+  /** Whether the corruption extends to the end of the file. `endOffset` is then the recovery point; the real end is unknown. */
+  readonly isCorruptToEndOfFile: boolean
+}
+
+/** @throws CorruptLogError, with nothing changed, unless corruption is tolerated. */
+export async function recoverSegment(options: RecoveryOptions): Promise<RecoveredSegment> {
+  const { open, toleratesCorruption } = options
+  const recoveryPoint = Math.max(options.recoveryPoint, open.baseOffset)
+  await open.loadIndexes(open.baseOffset + RELATIVE_OFFSET_MAX + 1)
+  const flushed = await scanFlushedRange(options, recoveryPoint)
+  const verified = flushed.end === null ? null : await verifyUnflushedRange(options, flushed.end)
+  const corruptions = [...flushed.corruptions, ...(verified?.corruptions ?? [])]
+  if (corruptions.length > 0 && !toleratesCorruption)
+    throw new CorruptLogError(open.files.log, corruptions[0]!, corruptions[0]!.reason)
+  if (corruptions.length > 0) open.markTimestampsUnknownFrom(corruptions[0]!.offset)
+  if (flushed.end === null || verified === null) {
+    return { endOffset: recoveryPoint, recoveryTruncation: null, corruptions, isCorruptToEndOfFile: true }
+  }
+  const validEnd = verified.end
+  if (validEnd.position > flushed.end.position) {
+    await rewriteInPlace(open, { position: flushed.end.position, endPosition: validEnd.position })
+    await open.file.sync()
+  }
+  const recovered = { endOffset: validEnd.offset, corruptions, isCorruptToEndOfFile: false }
+  const bytes = open.sizeBytes - validEnd.position
+  // The index files are written before the batches are fsynced, so they may have entries for lost ones, whose offsets will be reused.
+  if (open.indexFilesExceed(validEnd.offset)) await open.removeIndexFilesDurably()
+  if (bytes === 0) return { ...recovered, recoveryTruncation: null }
+  if (!(await wasNeverWritten(open.handle, { position: validEnd.position, sizeBytes: open.sizeBytes }))) {
+    await options.beforeTruncate()
+  }
+  await open.truncate(validEnd.position)
+  return {
+    ...recovered,
+    recoveryTruncation: { offset: validEnd.offset, bytes, reason: verified.tornWriteReason! },
+  }
+}
+
+/** Indexes the batches from the last index entry to the recovery point. Reports corruption only if their headers are inconsistent. */
+async function scanFlushedRange(options: RecoveryOptions, recoveryPoint: Offset): Promise<VerifyResult> {
+  const { open } = options
+  const start = { ...open.truncateIndexes(recoveryPoint), leaderEpoch: -1 }
+  const scanned = await scanToRecoveryPoint(options, start, recoveryPoint)
+  if (scanned.corruption === null && scanned.end.offset === recoveryPoint)
+    return { corruptions: [], end: scanned.end }
+  if (
+    scanned.corruption !== null &&
+    scanned.end.position === start.position &&
+    start.offset > open.baseOffset
+  ) {
+    // The index entry is wrong, or the batch that it points to is corrupt.
+    await open.dropOffsetIndex()
+    const again = await scanToRecoveryPoint(
+      options,
+      { ...open.truncateIndexes(open.baseOffset), leaderEpoch: -1 },
+      recoveryPoint,
+    )
+    if (again.corruption === null && again.end.offset === recoveryPoint)
+      return { corruptions: [], end: again.end }
+  }
+  // A corrupt header may only be noticed at the next batch, so use the checksums to locate it.
+  const { corruptions, end } = await verifyBatches({
+    ...options,
+    start: { ...open.truncateIndexes(recoveryPoint), leaderEpoch: -1 },
+    endOffset: recoveryPoint,
+    isSegmentEnd: false,
+    endPosition: open.sizeBytes,
+    visit: (batch) => open.indexBatch(batch),
+  })
+  const reason = (found: string): string => `${found}, but all below offset ${recoveryPoint} had been flushed`
+  return {
+    corruptions: corruptions.map((corruption) => ({ ...corruption, reason: reason(corruption.reason) })),
+    end,
+  }
+}
+
+function scanToRecoveryPoint(
+  { open, cpu }: RecoveryOptions,
+  start: BatchScanPosition,
+  recoveryPoint: Offset,
+): Promise<ScanResult> {
+  return scanBatches({
+    handle: open.handle,
+    start,
+    endPosition: open.sizeBytes,
+    readsWholeBatches: true,
+    visit(batch) {
+      if (batch.nextOffset > recoveryPoint) return 'stop'
+      open.indexUnverifiedBatch(batch, cpu)
+      return undefined
+    },
+  })
+}
+
+interface UnflushedRangeScanResult extends VerifyResult {
+  readonly end: BatchScanPosition
+  /** Why the bytes after `end` are not a valid batch; null if the file ends at `end`. */
+  readonly tornWriteReason: string | null
+}
+
+async function verifyUnflushedRange(
+  options: RecoveryOptions,
+  start: BatchScanPosition,
+): Promise<UnflushedRangeScanResult> {
+  const { open } = options
+  const corruptions: Corruption[] = []
+  for (let at = start; ; ) {
+    const { end, corruption } = await scanBatches({
+      handle: open.handle,
+      start: at,
+      endPosition: open.sizeBytes,
+      readsWholeBatches: true,
+      visit(batch) {
+        const problem = validateStoredBatch(batch, options)
+        if (problem !== null) return { corruption: problem }
+        open.indexBatch(batch)
+        return undefined
+      },
+    })
+    if (corruption === null) return { corruptions, end, tornWriteReason: null }
+    const later = await findBatchAfterCorruption({
+      handle: open.handle,
+      sizeBytes: open.sizeBytes,
+      segmentBaseOffset: open.baseOffset,
+      corruption: end,
+      validation: options,
+    })
+    if (later === null) return { corruptions, end, tornWriteReason: corruption }
+    corruptions.push({
+      position: end.position,
+      endPosition: later.position,
+      offset: end.offset,
+      endOffset: later.baseOffset,
+      reason: `${corruption}, but the log goes on behind it at offset ${later.baseOffset}`,
+    })
+    at = { position: later.position, offset: later.baseOffset, leaderEpoch: end.leaderEpoch }
+  }
+}
+
+/** Rewrites the bytes in place to make their pages dirty, so that the next fsync really writes them. */
+async function rewriteInPlace(open: OpenSegment, range: FileRange): Promise<void> {
+  const chunk = new Uint8Array(Math.min(1024 * 1024, range.endPosition - range.position))
+  for (let position = range.position; position < range.endPosition; position += chunk.length) {
+    const bytes = chunk.subarray(0, Math.min(chunk.length, range.endPosition - position))
+    await readFully(open.handle, bytes, position)
+    await writeFully(open.file, [bytes], position)
+  }
+}

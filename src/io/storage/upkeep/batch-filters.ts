@@ -1,0 +1,62 @@
+// What a rewrite of segments keeps of each batch, for a compaction and for an erasure.
+import type { ChecksumsAndCodecs } from '../../../base/cpu.ts'
+import {
+  type CompactionRecordFilter,
+  hasCompactableKey,
+  keySlice,
+} from '../../../core/log/compaction-record-filter.ts'
+import type { KeyMap } from '../../../core/log/key-map.ts'
+import { asNonTransactional, filterRecords } from '../../../formats/record/batch-compaction.ts'
+import { baseOffsetOf, nextOffsetOf } from '../../../formats/record/batch-format.ts'
+import { isErasureMarker } from '../../../formats/record/erasure-marker.ts'
+import type { RecordCursor } from '../../../formats/record/record-cursor.ts'
+import type { Offset } from '../../../model/ids.ts'
+import type { LogDerivedState } from '../append/log-derived-state.ts'
+import type { ScannedRecords } from './compaction-scan.ts'
+
+/** Returns the batch itself if it stays as it is; null if none of its records stays. */
+export type BatchFilter = (batch: Uint8Array, records: ScannedRecords) => Uint8Array | null
+
+export function compactionFilter(
+  filter: CompactionRecordFilter,
+  producerState: Pick<LogDerivedState, 'dependsOn'>,
+  cpu: ChecksumsAndCodecs,
+): BatchFilter {
+  return (batch, { kind, decompressed }) => {
+    switch (kind) {
+      case 'aborted':
+        return null
+      case 'marker':
+        // A replica that copies this log learns from a producer's last marker which epochs are fenced.
+        return filter.keepsExpiring(baseOffsetOf(batch, 0)) || producerState.dependsOn(batch) ? batch : null
+      case 'unreadable':
+        filter.markUnreadableBatch()
+        return asNonTransactional(batch, cpu)
+      case 'records': {
+        // A newer value must not replace an erasure marker that a replica has yet to fetch.
+        if (isErasureMarker(batch, 0) && filter.keepsExpiring(baseOffsetOf(batch, 0))) return batch
+        const kept = filterRecords(batch, { cpu, decompressed, keeps: (record) => filter.keeps(record) })
+        return kept === null ? null : asNonTransactional(kept, cpu)
+      }
+    }
+  }
+}
+
+/**
+ * Drops the records below the log start offset, and those before an erasure marker of their key. Transactions stay as they are.
+ * @param keys the offset of each key's last marker
+ */
+export function erasureFilter(
+  keys: KeyMap | null,
+  logStartOffset: Offset,
+  cpu: ChecksumsAndCodecs,
+): BatchFilter {
+  const keeps = (record: RecordCursor): boolean =>
+    record.offset >= logStartOffset &&
+    (keys === null || !hasCompactableKey(record) || keys.latestOffset(keySlice(record)) <= record.offset)
+  return (batch, { kind, decompressed }) => {
+    if (kind === 'marker') return batch
+    if (kind === 'unreadable') return nextOffsetOf(batch, 0) <= logStartOffset ? null : batch
+    return filterRecords(batch, { cpu, decompressed, keeps })
+  }
+}

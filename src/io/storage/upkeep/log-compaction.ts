@@ -1,0 +1,544 @@
+// Compacts one log (Kafka: Cleaner): keeps the latest record of each key, with its offset, and removes older ones.
+//
+// The first pass maps each key in the dirty segments to its latest offset. The second copies the retained records, from the log
+// start on, and merges small segments. Each new segment replaces the old ones before the next is written, so the log always has
+// the latest record of each key. Only sealed segments below the last stable offset are compacted. Appends continue meanwhile:
+// the swap runs in the LogWriter's queue, exclusively of appends and truncations, and only if the old segments still exist.
+//
+// Aborted batches are dropped, and committed ones become plain batches. A marker then expires like a tombstone (ADR 58).
+//
+// An erasure is the same rewrite with another filter, and also runs on logs that are not compacted (ADR 100).
+import { AbortedBatches } from '../../../core/log/aborted-batches.ts'
+import { type CompactionLevel, removedBelowForAppend } from '../../../core/log/compaction-mixing.ts'
+import {
+  type CleanableSegment,
+  type CompactionPlan,
+  groupSegments,
+  planCompaction,
+  planRemoval,
+} from '../../../core/log/compaction-plan.ts'
+import {
+  CompactionRecordFilter,
+  expiredTombstonesEndOffset,
+} from '../../../core/log/compaction-record-filter.ts'
+import { KeyMap } from '../../../core/log/key-map.ts'
+import { VltavaError } from '../../../model/errors.ts'
+import type { Offset } from '../../../model/ids.ts'
+import type { LogDerivedState } from '../append/log-derived-state.ts'
+import type { LogComponents, LogWriter } from '../append/log-writer.ts'
+import { CorruptLogError, scanBatches } from '../segment/batch-scan.ts'
+import type { LogSegment } from '../segment/log-segment.ts'
+import { RELATIVE_OFFSET_MAX } from '../segment/offset-index.ts'
+import { SegmentRemovedError } from '../segment/pooled-file.ts'
+import { UNKNOWN_MAX_TIMESTAMP } from '../segment/time-index.ts'
+import { type BatchFilter, compactionFilter, erasureFilter } from './batch-filters.ts'
+import {
+  type AbortedRange,
+  buildKeyOffsetMap,
+  type CompactionScanContext,
+  scanSegment,
+} from './compaction-scan.ts'
+import type { CompactionState } from './compaction-state.ts'
+import type { LogCorruptionTracker } from './log-corruption-tracker.ts'
+import type { LogTransactions } from './log-transactions.ts'
+import { SegmentRewrite } from './segment-rewrite.ts'
+
+/** The offsets whose aborted transactions are in memory at once. */
+const ABORTED_RANGE_OFFSETS = 50_000
+/** Small, because the next erasure of any key in a merged segment rewrites all of it. */
+const ERASURE_MERGE_MAX_BYTES = 64 * 1024 * 1024
+
+interface LogCompactionOptions extends Pick<LogComponents, 'localLog' | 'tailCache' | 'failure'> {
+  readonly compactionState: CompactionState
+  readonly producers: Pick<LogDerivedState, 'dependsOn'>
+  readonly transactions: LogTransactions
+  readonly writer: LogWriter
+  readonly corruptionTracker: LogCorruptionTracker
+}
+
+interface RewriteOptions extends Pick<CompactionScanContext, 'pause'> {
+  /** Returns true to abort. Segments that are already replaced stay replaced. */
+  readonly isStopped: () => boolean
+}
+
+export interface ErasedKeys {
+  /** The offset of each key's last marker, for all markers from `erasedBelow` up to `endOffset`. */
+  readonly keys: KeyMap
+  /** The offset after the last of them; at most the last stable offset. */
+  readonly endOffset: Offset
+}
+
+export interface ErasureRunOptions extends RewriteOptions {
+  readonly highWatermark: () => Offset
+  /** Resolves to null if no marker is due. */
+  readonly findKeys: () => Promise<ErasedKeys | null>
+}
+
+export interface CompactionRunOptions extends RewriteOptions {
+  /** Compaction stops at the last stable offset that follows from it. */
+  readonly highWatermark: Offset
+  /** The offset that all other replicas have compacted up to. Without it, no tombstone or marker is removed. */
+  readonly cleanedByAllBelow?: Offset
+  /** Dirty records from this offset on stay dirty. Default: no limit. */
+  readonly dirtyEndOffset?: Offset
+  /** The wall time; null while the clock is not trusted, so that no record counts as old. */
+  readonly nowMs: () => number | null
+  /** Memory for the KeyMap, 1 MiB or more. Keys that do not fit are left for the next run. */
+  readonly keyMapBytes: number
+  readonly seed: readonly [number, number]
+}
+
+export interface CompactionOutcome {
+  readonly bytesBefore: number
+  readonly bytesAfter: number
+  readonly keys: number
+  readonly cleanedBelow: Offset
+}
+
+interface SealedSegment extends CleanableSegment {
+  readonly segment: LogSegment
+}
+
+interface LogCompactionPlan extends CompactionPlan<SealedSegment> {
+  readonly dirtyEndOffset: Offset
+  /** Tombstones and markers below this offset have expired, and no replica needs them. */
+  readonly removableBelow: Offset
+}
+
+/** What a fetch response says about the leader's log. */
+export interface LeaderCompaction {
+  readonly compactedBelow: Offset
+  /** Default 0. */
+  readonly removedBelow?: Offset
+}
+
+/** Aborts a compaction whose segments were truncated, deleted, repaired, closed or found corrupt meanwhile. */
+class CompactionAbortedError extends Error {
+  override readonly name = 'CompactionAbortedError'
+}
+
+export class LogCompaction {
+  readonly #options: LogCompactionOptions
+  readonly #segmentStatsCache = new WeakMap<LogSegment, SealedSegment>()
+  #isRunning = false
+  #segmentsInUse: readonly SealedSegment[] = []
+  /** A change to the corrupt ranges after this count was taken aborts the compaction, because a repair can move batches. */
+  #corruptRangeChangesAtStart = 0
+  #resetsAtStart = 0
+  #requestedBelow: Offset = 0
+
+  constructor(options: LogCompactionOptions) {
+    this.#options = options
+  }
+
+  /** Compaction may have removed records below this offset, here or on the leader that this log was replicated from. */
+  get compactedBelow(): Offset {
+    return this.#options.compactionState.compactedBelow
+  }
+
+  /** Tombstones and markers below this offset may be missing. */
+  get removedBelow(): Offset {
+    return this.#options.compactionState.removedBelow
+  }
+
+  /** The erasure markers below this offset have been applied. */
+  get erasedBelow(): Offset {
+    return this.#options.compactionState.erasedBelow
+  }
+
+  /** The segments have no record below this offset. Those from here to the log start offset are deleted, but still on disk. */
+  get purgedBelow(): Offset {
+    return Math.max(this.#options.compactionState.purgedBelow, this.#options.localLog.first.baseOffset)
+  }
+
+  get level(): CompactionLevel {
+    return this.#options.compactionState.level
+  }
+
+  /** Other replicas may remove tombstones and markers below this offset. It stops at corruption, whose repair may add records. */
+  get reportedCleanedBelow(): Offset {
+    const [corrupt] = this.#options.corruptionTracker.corruptRanges
+    return Math.min(this.#firstDirtyOffset, corrupt?.offset ?? Number.POSITIVE_INFINITY)
+  }
+
+  get #firstDirtyOffset(): Offset {
+    const { compactionState, corruptionTracker } = this.#options
+    return Math.max(compactionState.cleanedBelow, corruptionTracker.firstReadableOffset)
+  }
+
+  get isEnabled(): boolean {
+    return this.#options.writer.settings.cleanupCompacts
+  }
+
+  /** Whether a follower must call `recordLeaderCompaction` before it appends the leader's batches. */
+  mustRecordLeaderCompaction({ compactedBelow, removedBelow = 0 }: LeaderCompaction): boolean {
+    return (
+      compactedBelow > this.compactedBelow || this.#removedBelowForAppend(removedBelow) !== this.removedBelow
+    )
+  }
+
+  /** The change is durable once this resolves. */
+  async recordLeaderCompaction({ compactedBelow, removedBelow = 0 }: LeaderCompaction): Promise<void> {
+    const { writer, compactionState } = this.#options
+    await writer.runBetweenWrites(() =>
+      compactionState.update({ compactedBelow, removedBelow: this.#removedBelowForAppend(removedBelow) }),
+    )
+  }
+
+  #removedBelowForAppend(leaderRemovedBelow: Offset): Offset {
+    const follower = { removedBelow: this.removedBelow, logEndOffset: this.#options.writer.endOffset }
+    return removedBelowForAppend(follower, leaderRemovedBelow)
+  }
+
+  /** The offset below which tombstones and markers have expired; null if the log has none there. */
+  awaitsRemovalBelow(nowMs: number | null): Offset | null {
+    if (!this.isEnabled) return null
+    const expiredBelow = this.#expiredBelow(nowMs)
+    return this.#hasExpiringBelow(expiredBelow) ? expiredBelow : null
+  }
+
+  /** Notes that another replica waits for this one to compact up to the offset. It repeats the request while it waits. */
+  requestCleaningBelow(offset: Offset): void {
+    this.#requestedBelow = Math.max(this.#requestedBelow, offset)
+  }
+
+  #expiredBelow(nowMs: number | null): Offset {
+    const { cleanings, cleanedBelow } = this.#options.compactionState
+    const { deleteRetentionMs } = this.#options.writer.settings
+    return Math.min(cleanedBelow, expiredTombstonesEndOffset(cleanings, { nowMs, deleteRetentionMs }))
+  }
+
+  #hasExpiringBelow(offset: Offset): boolean {
+    const { compactionState, corruptionTracker } = this.#options
+    const first = compactionState.firstExpiringOffset
+    return first !== null && Math.max(first, corruptionTracker.firstReadableOffset) < offset
+  }
+
+  /**
+   * Plans the next compaction. The plan ends before the first corrupt segment, which can be neither copied nor skipped: a later
+   * tombstone may be all that hides an older record in it.
+   * @throws if a segment cannot be read.
+   */
+  async plan(
+    at: Pick<CompactionRunOptions, 'highWatermark' | 'cleanedByAllBelow'> & { readonly nowMs: number | null },
+  ): Promise<LogCompactionPlan> {
+    const { localLog, compactionState, writer, corruptionTracker, transactions } = this.#options
+    const lastStableOffset = transactions.lastStableOffset(at.highWatermark)
+    const sealed: SealedSegment[] = []
+    for (const segment of localLog.all.slice(0, -1)) {
+      if (segment.endOffset > lastStableOffset || !localLog.active.isActive) break
+      if (corruptionTracker.isSegmentCorrupt(segment)) break
+      const known = this.#segmentStatsCache.get(segment) ?? (await this.#loadSegmentStats(segment))
+      // The segment was just removed from the log; the next plan covers the rest.
+      if (known === null) break
+      sealed.push(known)
+    }
+    // Segments may have been removed during the awaits above.
+    const present = new Set(localLog.all)
+    const plan = planCompaction({
+      lastStableOffset,
+      nowMs: at.nowMs,
+      segments: sealed.filter(({ segment }) => present.has(segment)),
+      cleanedBelow: compactionState.cleanedBelow,
+      settings: writer.settings,
+    })
+    const expiredBelow = this.#expiredBelow(at.nowMs)
+    const removableBelow = Math.min(expiredBelow, at.cleanedByAllBelow ?? 0)
+    if (plan.isDue) return { ...plan, removableBelow, dirtyEndOffset: Number.POSITIVE_INFINITY }
+    const { cleanedBelow, cleanings } = compactionState
+    const dirtyEndOffset = planRemoval(plan, {
+      cleanedBelow: this.#firstDirtyOffset,
+      isQuiet: cleanings.every(({ below }) => below <= expiredBelow),
+      canRemove: this.#hasExpiringBelow(removableBelow),
+      mustStartExpiry:
+        at.nowMs !== null && expiredBelow < cleanedBelow && this.#hasExpiringBelow(cleanedBelow),
+      requestedBelow: this.#requestedBelow,
+    })
+    return { ...plan, removableBelow, isDue: dirtyEndOffset !== null, dirtyEndOffset: dirtyEndOffset ?? 0 }
+  }
+
+  /**
+   * Compacts everything that can be compacted, whether due or not.
+   * @returns null if there was nothing to do, another run is in progress, or the log was truncated or closed meanwhile.
+   * @throws CorruptLogError, VltavaError STORAGE_ERROR, file system errors.
+   */
+  run(run: CompactionRunOptions): Promise<CompactionOutcome | null> {
+    return this.#runAlone(run, async () => {
+      const plan = await this.plan({ ...run, nowMs: run.nowMs() })
+      this.#segmentsInUse = plan.segments
+      return plan.dirtyBytes === 0 && !plan.isDue ? null : await this.#compact(plan, run)
+    })
+  }
+
+  /**
+   * Removes the bytes of erased keys, and of the records below the log start offset. Throws like `run`.
+   * @returns the size of the segments that it rewrote; null if it must be tried again later.
+   */
+  erase(run: ErasureRunOptions): Promise<{ readonly rewrittenBytes: number } | null> {
+    const { compactionState, corruptionTracker, localLog } = this.#options
+    return this.#runAlone(run, async () => {
+      const erased = await run.findKeys()
+      // Read after the markers: one that was deleted meanwhile is covered by this offset instead.
+      const purgedBelow = corruptionTracker.firstReadableOffset
+      const erasedBelow = erased?.endOffset ?? this.erasedBelow
+      this.#segmentsInUse = await this.#sealBelow(Math.max(erased?.endOffset ?? 0, purgedBelow), run)
+      await this.#runBetweenWrites(run, () => compactionState.update({ compactedBelow: erasedBelow }))
+      const filter = erasureFilter(erased?.keys ?? null, purgedBelow, localLog.context.cpu)
+      const scan: CompactionScanContext = {
+        ...this.#createScanContext(run),
+        // Aborted batches are filtered like all others.
+        loadAborted: async (_, endOffset) => ({ fromOffset: 0, endOffset, batches: new AbortedBatches() }),
+      }
+      let rewrittenBytes = 0
+      for (const group of this.#groupForErasure(this.#segmentsInUse))
+        if (await changesAnyBatch(group, filter, scan))
+          rewrittenBytes += (await this.#rewriteSegmentGroup(group, filter, { scan, run })).bytesBefore
+      await this.#runBetweenWrites(run, () => compactionState.recordErasure({ erasedBelow, purgedBelow }))
+      return { rewrittenBytes }
+    })
+  }
+
+  /** The segments with offsets below this one. Rolls the active segment if it is among them. */
+  async #sealBelow(offset: Offset, run: ErasureRunOptions): Promise<SealedSegment[]> {
+    const { localLog, writer, corruptionTracker } = this.#options
+    await this.#runBetweenWrites(run, async () => {
+      if (localLog.active.baseOffset < offset) await writer.roll()
+    })
+    const sealed: SealedSegment[] = []
+    for (const segment of localLog.all.filter(({ baseOffset }) => baseOffset < offset)) {
+      const isReady =
+        this.#isSealedInLog(segment) &&
+        segment.endOffset <= run.highWatermark() &&
+        !corruptionTracker.isSegmentCorrupt(segment)
+      const stats = isReady ? await this.#loadSegmentStats(segment) : null
+      if (stats === null) throw new CompactionAbortedError('a segment is uncommitted, corrupt or gone')
+      sealed.push(stats)
+    }
+    return sealed
+  }
+
+  /** Merges the small segments that earlier erasures have rolled, unless that would make retention keep records longer. */
+  #groupForErasure(segments: readonly SealedSegment[]): SealedSegment[][] {
+    const { retentionMs, retentionBytes, segmentBytes } = this.#options.writer.settings
+    if (retentionMs !== null || retentionBytes !== null) return segments.map((segment) => [segment])
+    return groupSegments(segments, {
+      segmentBytes: Math.min(segmentBytes, ERASURE_MERGE_MAX_BYTES),
+      offsetsMax: RELATIVE_OFFSET_MAX,
+    })
+  }
+
+  async #runAlone<T>(run: RewriteOptions, work: () => Promise<T | null>): Promise<T | null> {
+    if (this.#isRunning) return null
+    this.#isRunning = true
+    this.#corruptRangeChangesAtStart = this.#options.corruptionTracker.corruptRangeChangeCount
+    this.#resetsAtStart = this.#options.compactionState.resetCount
+    try {
+      return await work()
+    } catch (error) {
+      // Reading a segment that was removed meanwhile fails with a file system error.
+      const isRemoved = this.#segmentsInUse.some(({ segment }) => !this.#isSealedInLog(segment))
+      if (error instanceof CompactionAbortedError || error instanceof SegmentRemovedError || run.isStopped())
+        return null
+      if (isRemoved && !this.#options.failure.hasFailed) return null
+      if (error instanceof CorruptLogError) await this.#reportCorruption(error)
+      throw error
+    } finally {
+      this.#isRunning = false
+      this.#segmentsInUse = []
+    }
+  }
+
+  /** Triggers a verification of the corrupt segment, which records its corrupt ranges for repair. */
+  async #reportCorruption({ corruption }: CorruptLogError): Promise<void> {
+    const { localLog, corruptionTracker } = this.#options
+    const corrupt = localLog.all.find((segment) => segment.path === corruption.path)
+    if (corrupt !== undefined) await corruptionTracker.verifySegment(corrupt)
+  }
+
+  async #compact(plan: LogCompactionPlan, run: CompactionRunOptions): Promise<CompactionOutcome | null> {
+    const { compactionState, writer, producers, localLog } = this.#options
+    const scan = this.#createScanContext(run)
+    const { deleteRetentionMs, segmentBytes } = writer.settings
+    const keys = new KeyMap({
+      maxBytes: run.keyMapBytes,
+      // Bound the number of keys by the number of offsets; the byte size is no bound, because of compression.
+      keysMax: plan.dirtySegments.reduce((sum, { baseOffset, endOffset }) => sum + endOffset - baseOffset, 0),
+      seed: run.seed,
+    })
+    const keyMapEndOffset = await buildKeyOffsetMap(keys, {
+      segments: plan.dirtySegments,
+      cleanedBelow: compactionState.cleanedBelow,
+      endOffset: run.dirtyEndOffset ?? Number.POSITIVE_INFINITY,
+      scan,
+    })
+    const { removableBelow } = plan
+    const filter = new CompactionRecordFilter({ keys, keyMapEndOffset, removableBelow })
+    const mapped = plan.segments.filter(({ baseOffset }) => baseOffset < keyMapEndOffset)
+    const last = mapped.at(-1)
+    if (last === undefined) return null
+    const groups = groupSegments(mapped, { segmentBytes, offsetsMax: RELATIVE_OFFSET_MAX })
+    await this.#runBetweenWrites(run, () =>
+      compactionState.update({
+        compactedBelow: last.endOffset,
+        removedBelow: Math.max(this.removedBelow, removableBelow),
+      }),
+    )
+    const outcome = { bytesBefore: 0, bytesAfter: 0, keys: keys.count, cleanedBelow: keyMapEndOffset }
+    const batchFilter = compactionFilter(filter, producers, localLog.context.cpu)
+    for (const group of groups) {
+      const sizes = await this.#rewriteSegmentGroup(group, batchFilter, { scan, run })
+      outcome.bytesBefore += sizes.bytesBefore
+      outcome.bytesAfter += sizes.bytesAfter
+    }
+    await this.#runBetweenWrites(run, () =>
+      compactionState.recordFinishedCompaction(
+        { below: keyMapEndOffset, atMs: run.nowMs(), firstExpiringOffset: filter.firstExpiringOffset },
+        deleteRetentionMs,
+      ),
+    )
+    // `cleanedBelow` is 0 if the log has just been emptied.
+    this.#options.transactions.forgetAbortedBelow(Math.min(removableBelow, compactionState.cleanedBelow))
+    return outcome
+  }
+
+  async #rewriteSegmentGroup(
+    group: readonly SealedSegment[],
+    filter: BatchFilter,
+    { scan: scanContext, run }: { readonly scan: CompactionScanContext; readonly run: RewriteOptions },
+  ): Promise<{ readonly bytesBefore: number; readonly bytesAfter: number }> {
+    const { localLog, producers: producerState, failure } = this.#options
+    const oldSegments = group.map(({ segment }) => segment)
+    const bytesBefore = group.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0)
+    const { context } = localLog
+    const rewrite = new SegmentRewrite({
+      context,
+      producerState,
+      oldSegments,
+      filter,
+      scanContext,
+    })
+    let isSwapped = false
+    try {
+      const cleaned = await rewrite.write()
+      const sizes = { bytesBefore, bytesAfter: cleaned.sizeBytes }
+      // Keep the old segment if it is the only one and no batch was changed. Equal size alone does not show that: fewer records
+      // may compress to as many bytes.
+      if (oldSegments.length === 1 && !rewrite.hasChangedBatches && cleaned.sizeBytes === bytesBefore)
+        return sizes
+      const deleteOldFiles = await this.#runBetweenWrites(run, async () => {
+        this.#abortIfSegmentsChanged(oldSegments, run)
+        const deleteFiles = await localLog.replace(oldSegments, cleaned)
+        isSwapped = true
+        // Evict the compacted offsets from the cache of recent batches, which still has the removed records.
+        this.#options.tailCache.dropBelow(oldSegments.at(-1)!.endOffset)
+        return deleteFiles
+      })
+      await deleteOldFiles()
+      return sizes
+    } finally {
+      await rewrite.close(!isSwapped && !failure.hasFailed)
+    }
+  }
+
+  /** Changes files while no write is in flight. Throws CompactionAbortedError if the log was closed, emptied or repaired. */
+  async #runBetweenWrites<T>(run: RewriteOptions, change: () => Promise<T>): Promise<T> {
+    return await this.#options.writer.runBetweenWrites(async () => {
+      if (run.isStopped() || !this.#options.localLog.active.isActive)
+        throw new CompactionAbortedError('the log is closed')
+      this.#options.failure.throwIfFailed()
+      this.#abortIfSegmentsChanged([], run)
+      return await change()
+    })
+  }
+
+  #abortIfSegmentsChanged(oldSegments: readonly LogSegment[], run: RewriteOptions): void {
+    const isSame =
+      this.#options.corruptionTracker.corruptRangeChangeCount === this.#corruptRangeChangesAtStart &&
+      this.#options.compactionState.resetCount === this.#resetsAtStart
+    if (run.isStopped() || !isSame || !oldSegments.every((segment) => this.#isSealedInLog(segment))) {
+      throw new CompactionAbortedError('its segments are gone')
+    }
+  }
+
+  #isSealedInLog(segment: LogSegment): boolean {
+    const { all, active } = this.#options.localLog
+    return active.isActive && segment !== active && all.includes(segment)
+  }
+
+  #createScanContext(run: RewriteOptions): CompactionScanContext {
+    return {
+      validation: this.#options.corruptionTracker.validationContext,
+      pause: run.pause,
+      loadAborted: (fromOffset, endOffset) => this.#loadAborted(fromOffset, endOffset),
+      throwIfAborted: (segment) => this.#abortIfSegmentsChanged([segment], run),
+    }
+  }
+
+  async #loadAborted(offset: Offset, limit: Offset): Promise<AbortedRange> {
+    const { transactions, corruptionTracker } = this.#options
+    const fromOffset = Math.max(offset, corruptionTracker.firstReadableOffset)
+    const endOffset = Math.min(limit, fromOffset + ABORTED_RANGE_OFFSETS)
+    try {
+      const batches = new AbortedBatches(await transactions.abortedIn(fromOffset, endOffset))
+      return { fromOffset, endOffset, batches }
+    } catch (error) {
+      const code = error instanceof VltavaError ? error.code : null
+      if (code !== 'OFFSET_OUT_OF_RANGE' && code !== 'OFFSET_NOT_AVAILABLE') throw error
+      throw new CompactionAbortedError('its transactions were deleted, or are being rebuilt')
+    }
+  }
+
+  async #loadSegmentStats(segment: LogSegment): Promise<SealedSegment | null> {
+    try {
+      const { baseOffset, endOffset } = segment
+      const stats = { ...(await this.#readSegmentStats(segment)), baseOffset, endOffset, segment }
+      // An unknown timestamp changes when the segment is repaired.
+      if (stats.maxTimestampMs !== UNKNOWN_MAX_TIMESTAMP) this.#segmentStatsCache.set(segment, stats)
+      return stats
+    } catch (error) {
+      if (error instanceof SegmentRemovedError) return null
+      throw error
+    }
+  }
+
+  #readSegmentStats(
+    segment: LogSegment,
+  ): Promise<Omit<SealedSegment, 'baseOffset' | 'endOffset' | 'segment'>> {
+    return segment.use(async (open) => {
+      let firstTimestampMs = -1
+      await scanBatches({
+        handle: open.handle,
+        start: { position: 0, offset: segment.baseOffset, leaderEpoch: -1 },
+        endPosition: open.sizeBytes,
+        readsWholeBatches: false,
+        visit(batch) {
+          firstTimestampMs = batch.maxTimestampMs
+          // Skip empty batches left by an earlier compaction: they have no timestamp.
+          return firstTimestampMs < 0 ? undefined : 'stop'
+        },
+      })
+      return { firstTimestampMs, maxTimestampMs: open.maxTimestampMs, sizeBytes: open.sizeBytes }
+    })
+  }
+}
+
+/** Most segments have no erased record, and reading is much cheaper than copying. */
+async function changesAnyBatch(
+  group: readonly SealedSegment[],
+  filter: BatchFilter,
+  scan: CompactionScanContext,
+): Promise<boolean> {
+  let isSame = true
+  for (const { segment } of group) {
+    await scanSegment(segment, {
+      scan,
+      visit: (batch, _, records) => {
+        isSame = filter(batch, records) === batch
+        return isSame
+      },
+      afterChunk: async () => {},
+    })
+    if (!isSame) return true
+  }
+  return false
+}

@@ -1,0 +1,351 @@
+// The transactions of one log, for readers, the leader and compaction. This is the shell of TransactionState: it reads the index
+// files, and rebuilds from the batches what the state cannot know (ADR 57). Until then the last stable offset waits.
+import { AssertionError } from '../../../base/assert.ts'
+import type { Clock } from '../../../base/clock.ts'
+import type { AbortedIndexFile, AbortedTransaction } from '../../../core/log/aborted-index.ts'
+import {
+  type OpenTransaction,
+  type PendingRebuild,
+  TransactionScan,
+  type TransactionState,
+} from '../../../core/log/transaction-state.ts'
+import { baseOffsetOf, isTransactional, nextOffsetOf } from '../../../formats/record/batch-format.ts'
+import { forEachBatch } from '../../../formats/record/batch-reader.ts'
+import { VltavaError } from '../../../model/errors.ts'
+import type { Offset } from '../../../model/ids.ts'
+import type { LogProducers, TransactionUpkeep } from '../append/log-producers.ts'
+import type { LogObserver } from '../append/log-settings.ts'
+import type { LogWriter } from '../append/log-writer.ts'
+import { baseOffsetOfAbortedIndexFile } from '../append/transaction-snapshot.ts'
+import { storageError } from '../files/storage-failure.ts'
+import type { LocalLog } from '../segment/local-log.ts'
+import type { ReadRange } from '../segment/tail-cache.ts'
+import { AbortedIndexFiles } from './aborted-index-files.ts'
+import type { LogCorruptionTracker } from './log-corruption-tracker.ts'
+
+/** The part of PartitionLog that is needed here. */
+interface ReadableLog {
+  readonly firstReadableOffset: Offset
+  readonly logEndOffset: Offset
+  readonly producers: LogProducers
+  readonly health: LogCorruptionTracker
+  readonly compaction: { readonly compactedBelow: Offset }
+  read(range: ReadRange): Uint8Array[] | Promise<Uint8Array[]>
+}
+
+interface LogTransactionsOptions {
+  readonly localLog: LocalLog
+  readonly writer: LogWriter
+  readonly observer: LogObserver
+  readonly clock: Clock
+}
+
+const SCAN_READ_BYTES = 1024 * 1024
+/** A rebuild catches up with the appends this often before it makes them wait for the rest. */
+const CATCH_UP_PASSES = 3
+const NO_ABORTS: readonly AbortedTransaction[] = Object.freeze([])
+
+export class LogTransactions implements TransactionUpkeep {
+  readonly #log: ReadableLog
+  readonly #options: LogTransactionsOptions
+  /** Created on first use; most logs never have an index file. */
+  #indexFiles: AbortedIndexFiles | null = null
+  /** Index entries below this offset were removed with their records, which a read in flight may still hold. */
+  #indexStartOffset: Offset = 0
+  #abortedRevision = 0
+  #runningRebuild: Promise<void> | null = null
+  #isClosed = false
+
+  constructor(log: ReadableLog, options: LogTransactionsOptions) {
+    this.#log = log
+    this.#options = options
+  }
+
+  /** False if the log has no transactional batch. */
+  get isUsed(): boolean {
+    return this.#state !== null
+  }
+
+  /** No marker is beyond this offset; -1 if the log has none. */
+  get lastMarkerOffset(): Offset {
+    return this.#state?.lastMarkerOffset ?? -1
+  }
+
+  /** Rises when the index may have lost entries for records that compaction removed. Batches read before must be read again. */
+  get abortedRevision(): number {
+    return this.#abortedRevision
+  }
+
+  /** Every transaction that starts below the result has its marker below the high watermark. Never above the high watermark. */
+  lastStableOffset(highWatermark: Offset): Offset {
+    const state = this.#state
+    if (state === null) return highWatermark
+    return Math.min(
+      highWatermark,
+      Math.max(state.lastStableOffset(highWatermark), this.#log.firstReadableOffset),
+    )
+  }
+
+  /**
+   * The limit for retention and DeleteRecords: the last stable offset, or the end of the corrupt segment for which it waits.
+   * Deleting a corrupt range is the only way on if no replica can repair it. Each remaining record still has its own marker.
+   */
+  deletableBelow(highWatermark: Offset): Offset {
+    const stableOffset = this.lastStableOffset(highWatermark)
+    const corrupt = this.#state?.pendingRebuild ? this.#log.health.corruptRanges.at(-1) : undefined
+    if (corrupt === undefined || corrupt.endOffset <= stableOffset) return stableOffset
+    return Math.min(
+      highWatermark,
+      this.#options.localLog.floor(corrupt.endOffset - 1)?.endOffset ?? stableOffset,
+    )
+  }
+
+  /** Counts queued appends. Finds none while a rebuild is pending, so that no transaction is taken for a hanging one. */
+  openTransactionOf(producerId: number): OpenTransaction | undefined {
+    const state = this.#state
+    return state?.pendingRebuild === null ? state.openOf(producerId) : undefined
+  }
+
+  get oldestOpenTransaction(): OpenTransaction | undefined {
+    return this.#state?.open.values().next().value
+  }
+
+  /** Oldest first, without queued appends. A first offset may be below the log start offset. */
+  openTransactions(): readonly OpenTransaction[] {
+    return [...(this.#state?.open.values() ?? [])]
+  }
+
+  /**
+   * The aborted transactions that overlap a range, in the order of their markers. Compaction may have removed their batches.
+   * Synchronous unless it has to read a file.
+   * @param endOffset exclusive. The result is final only up to the last stable offset.
+   * @throws VltavaError OFFSET_OUT_OF_RANGE if the range was deleted, OFFSET_NOT_AVAILABLE while its transactions are being
+   * rebuilt, and the errors of `PartitionLog.read` if an index file is lost and cannot be rebuilt.
+   */
+  abortedIn(
+    fromOffset: Offset,
+    endOffset: Offset,
+  ): readonly AbortedTransaction[] | Promise<readonly AbortedTransaction[]> {
+    const state = this.#state
+    if (state === null || fromOffset >= endOffset) return NO_ABORTS
+    if (fromOffset < this.#indexStartOffset) throw deletedError(fromOffset)
+    if (endOffset > (state.pendingRebuild?.fromOffset ?? endOffset)) throw rebuildingError()
+    const recent = state.aborted.recentIn(fromOffset, endOffset)
+    const files = state.aborted.filesIn(fromOffset, endOffset)
+    if (files.length === 0) return recent
+    return this.#readIndexFiles(files, fromOffset, endOffset).then((older) => older.concat(recent))
+  }
+
+  /** Lets the index drop the entries whose marker is below `offset`. No replica may still have their records. */
+  forgetAbortedBelow(offset: Offset): void {
+    if ((this.#state?.aborted.removeBelow(offset) ?? 0) === 0) return
+    this.#abortedRevision++
+    this.#log.producers.snapshotManager.markSnapshotStale()
+    this.#indexFiles?.startUpdate()
+  }
+
+  /** Call after the replay at startup, with the names of the log's files. */
+  async onLoaded(names: readonly string[]): Promise<void> {
+    if (this.isUsed) await this.#log.producers.transactionsFlag.set()
+    for (const name of names) {
+      const baseOffset = baseOffsetOfAbortedIndexFile(name)
+      if (baseOffset !== null) this.#files.onFoundAtStartup(baseOffset)
+    }
+    this.onLogStartAdvanced(this.#log.firstReadableOffset)
+    await this.maintain()
+  }
+
+  onLogStartAdvanced(startOffset: Offset): void {
+    const removedBelow = this.#state?.onLogStartAdvanced(startOffset) ?? 0
+    this.#indexStartOffset = Math.max(this.#indexStartOffset, removedBelow)
+  }
+
+  /** The records that were put in front of the log have no transactions, so the index is complete for them. */
+  onLogExtended(startOffset: Offset): void {
+    this.#indexStartOffset = Math.min(this.#indexStartOffset, startOffset)
+    const aborted = this.#state?.aborted
+    if (aborted === undefined || aborted.startOffset <= startOffset) return
+    // With the later start in its snapshot, the next startup would scan the whole log.
+    aborted.startOffset = startOffset
+    this.#log.producers.snapshotManager.markSnapshotStale()
+  }
+
+  onCleared(): void {
+    this.#indexStartOffset = 0
+  }
+
+  onIndexFileDue(): void {
+    this.#files.startUpdate()
+  }
+
+  /** Await this between the reads of a long scan, which could otherwise fill the memory faster than files are written. */
+  async writeDueIndexFiles(): Promise<void> {
+    if (this.#state?.aborted.isFileDue) await this.#files.update()
+  }
+
+  /**
+   * Call before a repair writes into a compacted part of the log. The other replica may still have aborted records that were
+   * already gone here when the index was built.
+   * @throws VltavaError STORAGE_ERROR if the need for a rebuild cannot be made durable.
+   */
+  async beforeRepairOfCompacted(batches: readonly Uint8Array[]): Promise<void> {
+    const first = batches.find((batch) => isTransactional(batch, 0))
+    if (first === undefined) return
+    const { state, transactionsFlag, snapshotManager } = this.#log.producers
+    state.useTransactions().invalidateFrom(baseOffsetOf(first, 0))
+    await transactionsFlag.set()
+    if (!(await snapshotManager.saveNow()))
+      throw new VltavaError(
+        'STORAGE_ERROR',
+        'The producer state could not be saved, so the repair has to wait.',
+      )
+  }
+
+  /** Runs a pending rebuild and updates the index files. After a failure the next call retries. Not for the writer's queue. */
+  async maintain(): Promise<void> {
+    while (this.#runningRebuild !== null) await this.#runningRebuild
+    const state = this.#state
+    if (state?.pendingRebuild) {
+      this.#runningRebuild = this.#rebuild(state, state.pendingRebuild).finally(() => {
+        this.#runningRebuild = null
+      })
+      await this.#runningRebuild
+    }
+    await this.#indexFiles?.update()
+  }
+
+  /** For callers that serve all logs in turn, and so must not wait for a long rebuild. */
+  maintainInBackground(): void {
+    if (this.#runningRebuild !== null || (!this.#state?.pendingRebuild && this.#indexFiles === null)) return
+    this.maintain().catch((error: unknown) => this.#options.localLog.context.failure.markFailed(error))
+  }
+
+  async close(): Promise<void> {
+    this.#isClosed = true
+    await this.#indexFiles?.close()
+  }
+
+  get #state(): TransactionState | null {
+    return this.#log.producers.state.transactions
+  }
+
+  get #files(): AbortedIndexFiles {
+    this.#indexFiles ??= new AbortedIndexFiles({
+      context: this.#options.localLog.context,
+      producers: this.#log.producers,
+      scan: (file) => this.#scanIndexFile(file),
+    })
+    return this.#indexFiles
+  }
+
+  async #readIndexFiles(
+    files: readonly AbortedIndexFile[],
+    fromOffset: Offset,
+    endOffset: Offset,
+  ): Promise<AbortedTransaction[]> {
+    const startBefore = this.#log.firstReadableOffset
+    const found: AbortedTransaction[] = []
+    try {
+      for (const file of files) {
+        for (const entry of await this.#files.read(file))
+          if (entry.lastOffset >= fromOffset && entry.firstOffset < endOffset) found.push(entry)
+      }
+    } catch (error) {
+      throw storageError(error)
+    }
+    if (this.#log.firstReadableOffset > Math.max(startBefore, fromOffset)) throw deletedError(fromOffset)
+    return found
+  }
+
+  async #scanIndexFile(file: AbortedIndexFile): Promise<AbortedTransaction[]> {
+    const { localLog } = this.#options
+    const { generation } = localLog
+    const entries: AbortedTransaction[] = []
+    const scan = new TransactionScan(({ producerId, firstOffset, lastOffset }, isAborted) => {
+      if (isAborted && lastOffset >= file.baseOffset && lastOffset < file.endOffset)
+        entries.push({ producerId, firstOffset, lastOffset })
+    })
+    const range = {
+      offset: Math.max(file.firstOffset, this.#log.firstReadableOffset),
+      endOffset: file.endOffset,
+    }
+    // Retention alone does not end the scan, which could otherwise never finish in a long log with few aborts.
+    const isCurrent = (): boolean =>
+      localLog.generation === generation ||
+      (this.#log.compaction.compactedBelow === 0 && this.#state?.aborted.files.includes(file) === true)
+    await this.#scan(scan, range, isCurrent)
+    this.#abortedRevision++
+    return entries
+  }
+
+  async #rebuild(state: TransactionState, pending: PendingRebuild): Promise<void> {
+    const { localLog, writer, observer } = this.#options
+    const { producers, health, firstReadableOffset } = this.#log
+    const { generation, context } = localLog
+    const fromOffset = Math.max(pending.fromOffset, firstReadableOffset)
+    if (this.#isClosed || health.corruptRanges.some(({ endOffset }) => endOffset > fromOffset)) return
+    const isCurrent = (): boolean => state.pendingRebuild === pending && localLog.generation === generation
+    const scan = state.beginRebuild(pending)
+    let offset = fromOffset
+    const catchUp = async (): Promise<void> => {
+      offset = await this.#scan(scan, { offset, endOffset: this.#log.logEndOffset }, isCurrent)
+    }
+    try {
+      for (let pass = 0; pass < CATCH_UP_PASSES; pass++) await catchUp()
+      await writer.runBetweenWrites(async () => {
+        await catchUp()
+        if (!isCurrent()) throw rebuildingError()
+        this.#abortedRevision++
+        producers.finishTransactionRebuild(scan)
+      })
+    } catch (error) {
+      if (error instanceof AssertionError) throw error
+      if (!this.#isClosed) context.log.warn('transactions-not-rebuilt', { fromOffset, error })
+      return
+    }
+    context.log.info('transactions-rebuilt', { fromOffset, endOffset: offset })
+    observer.onCorruptionChanged?.()
+  }
+
+  /**
+   * @param isCurrent false once batches were removed or replaced: the scan might then join two transactions of a producer.
+   * @returns the offset after the last batch, which may be beyond the range.
+   */
+  async #scan(
+    scan: TransactionScan,
+    range: Pick<ReadRange, 'offset' | 'endOffset'>,
+    isCurrent: () => boolean,
+  ): Promise<Offset> {
+    const log = this.#log
+    let { offset } = range
+    while (offset < range.endOffset) {
+      if (offset < log.firstReadableOffset || offset >= log.logEndOffset) throw rebuildingError()
+      const parts = await log.read({
+        offset,
+        endOffset: log.logEndOffset,
+        maxBytes: SCAN_READ_BYTES,
+        atLeastOneBatch: true,
+      })
+      if (parts.length === 0 || this.#isClosed || !isCurrent()) throw rebuildingError()
+      for (const bytes of parts) {
+        scan.applyAll(bytes, this.#options.clock.wallMs())
+        forEachBatch(bytes, (position) => {
+          offset = nextOffsetOf(bytes, position)
+        })
+      }
+      await this.writeDueIndexFiles()
+    }
+    return offset
+  }
+}
+
+function deletedError(offset: Offset): VltavaError {
+  return new VltavaError('OFFSET_OUT_OF_RANGE', `Offset ${offset} was deleted during the read.`)
+}
+
+function rebuildingError(): VltavaError {
+  return new VltavaError(
+    'OFFSET_NOT_AVAILABLE',
+    'This replica has yet to rebuild its transactions from the log; try again.',
+  )
+}

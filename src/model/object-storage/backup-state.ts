@@ -1,0 +1,158 @@
+// What the cluster metadata holds about one backup. Its topics and their objects are listed in the store.
+
+import type { Random } from '../../base/random.ts'
+import {
+  boolean,
+  type Infer,
+  integer,
+  nullable,
+  oneOf,
+  optional,
+  struct,
+  text,
+  union,
+} from '../../base/schema.ts'
+import { utcText } from '../../base/utc-text.ts'
+import { clusterIdSchema, metadataOffsetSchema } from '../id-schemas.ts'
+import { affectedPartitionsSchema, backupDamageSchema } from './backup-damage.ts'
+
+/** Backups per cluster. Each takes about 300 bytes of metadata, and the collector reads the contents of all. */
+export const BACKUPS_MAX = 1_000
+export const BACKUP_PROBLEM_MAX_CHARACTERS = 1_000
+
+const count = integer(0, Number.MAX_SAFE_INTEGER)
+
+/** Ids and file names become parts of keys. */
+export const BACKUP_NAME_FORMAT = { regex: /^[\w-]+$/, meaning: 'letters, digits, - and _' } as const
+
+export const backupIdSchema = text(100, BACKUP_NAME_FORMAT)
+const fileNameSchema = text(100, BACKUP_NAME_FORMAT)
+
+/** The last object that is written for a backup. */
+export const backupManifestSchema = struct({
+  /** The cluster that was backed up. */
+  clusterId: clusterIdSchema,
+  /** Unique in that cluster. */
+  backupId: backupIdSchema,
+  /** The wall time of the cut. */
+  cutAtMs: count,
+  /** The metadata offset at the cut. It orders the backups of one cluster. */
+  metadataOffset: metadataOffsetSchema,
+  /** Without internal topics. */
+  topicCount: count,
+  /** With those of internal topics. */
+  partitionCount: count,
+  /** The size of all record batches, including those shared with other backups and with tiered topics. */
+  sizeBytes: count,
+  /** The file in the backup's directory that has the metadata and the partitions. */
+  contents: fileNameSchema,
+  /** Makes it a partial backup: the offsets that it lacks because they could not be read. */
+  omissions: optional(affectedPartitionsSchema),
+})
+
+export type BackupManifest = Infer<typeof backupManifestSchema>
+
+export const backupProgressSchema = struct({
+  /** 0 before the cut. */
+  partitionCount: count,
+  /** The partitions that are in the store up to the cut. */
+  finishedPartitionCount: count,
+  /** The size of the record batches that were uploaded for this backup. */
+  uploadedBytes: count,
+  /** What the backup is waiting for, or why it failed. */
+  problem: nullable(text(BACKUP_PROBLEM_MAX_CHARACTERS)),
+  /** Whether no broker starts a compaction, because compacted logs have yet to be uploaded. */
+  pausesCompaction: boolean(),
+  /** The file in the backup's directory from which another broker can resume the uploads. */
+  checkpoint: nullable(fileNameSchema),
+})
+
+export type BackupProgress = Infer<typeof backupProgressSchema>
+
+export const backupStateSchema = struct({
+  /** Unique in its cluster. */
+  backupId: backupIdSchema,
+  /** No object is collected while a backup is running. A backup keeps its objects until it is removed from the metadata. A partial one is `complete` here. */
+  status: oneOf(['running', 'complete', 'failed', 'deleting']),
+  /** Only scheduled backups are deleted automatically. */
+  isScheduled: boolean(),
+  /** Whether it reuses nothing of earlier backups. */
+  isFull: boolean(),
+  /** By the clock of the broker that requested it. */
+  startedAtMs: count,
+  /** The last report of the broker that runs it. */
+  progress: backupProgressSchema,
+  /** Set once, when everything else is in the store. Without it, the backup names no objects. */
+  manifest: nullable(backupManifestSchema),
+  /** Its objects that were found missing or corrupt after it had ended. */
+  damage: optional(backupDamageSchema),
+})
+
+export type BackupState = Infer<typeof backupStateSchema>
+
+export const backupChangeSchema = union({
+  /** Adds the backup, unless one is running. */
+  begin: struct({
+    /** Whether the schedule requests it. */
+    isScheduled: boolean(),
+    /** Whether it reuses nothing of earlier backups. */
+    isFull: boolean(),
+    /** By the clock of the broker that requests it. */
+    startedAtMs: count,
+  }),
+  /** A report of the broker that runs it. */
+  progress: struct({
+    /** Replaces the last report. */
+    progress: backupProgressSchema,
+  }),
+  /** Fixes the manifest, which is then written to the store. */
+  seal: struct({
+    /** The final report. */
+    progress: backupProgressSchema,
+    manifest: backupManifestSchema,
+  }),
+  /** The manifest is in the store. */
+  complete: struct({}),
+  /** Gives up the backup. */
+  fail: struct({
+    /** The final report, with the reason. */
+    progress: backupProgressSchema,
+  }),
+  /** Starts its deletion. */
+  delete: struct({}),
+  /** The deletion mark is in the store, and no restore has pinned the backup; or the deletion is forced. */
+  remove: struct({}),
+})
+
+export type BackupChange = Infer<typeof backupChangeSchema>
+
+export function isUploading(backup: BackupState | undefined): boolean {
+  return backup?.status === 'running' && backup.manifest === null
+}
+
+/** Whether it can be restored, and lacked nothing when it was made. */
+export function isWhole({ status, manifest }: BackupState): boolean {
+  return status === 'complete' && manifest?.omissions === undefined
+}
+
+export function isIntact(backup: BackupState): boolean {
+  return isWhole(backup) && backup.damage === undefined
+}
+
+export function newBackupToken(random: Random): string {
+  const half = (): string =>
+    random
+      .below(36 ** 5)
+      .toString(36)
+      .padStart(5, '0')
+  return half() + half()
+}
+
+/** Such as `20260131T235900Z-0k3j9x1b7q`. */
+export function backupIdOf(startedAtMs: number, token: string): string {
+  return `${utcText(startedAtMs).replace(/[-:]|\.\d+/g, '')}-${token}`
+}
+
+export function tokenOfBackupId(backupId: string): string {
+  return backupId.slice(backupId.indexOf('-') + 1)
+}

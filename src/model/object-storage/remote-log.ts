@@ -1,0 +1,105 @@
+// What the cluster metadata holds about the part of a partition that is in an object store. It is a pointer to a manifest, so its
+// size does not depend on the number of objects.
+
+import {
+  boolean,
+  type Infer,
+  integer,
+  list,
+  nullable,
+  oneOf,
+  optional,
+  struct,
+  text,
+} from '../../base/schema.ts'
+import { leaderEpochOrNoneSchema, leaderEpochSchema, offsetSchema } from '../id-schemas.ts'
+import type { LeaderEpoch, Offset } from '../ids.ts'
+import { logDamageSchema } from './log-damage.ts'
+
+const count = integer(0, Number.MAX_SAFE_INTEGER)
+
+export const storeUrlSchema = text(1_000)
+
+/** A contiguous range of whole batches in objects. Every transaction that has a record in it has a known outcome. */
+export const remoteRangeSchema = struct({
+  /** The name of the root manifest in the partition's directory; null if the range has no objects. */
+  manifest: nullable(text(200)),
+  /** The first retained offset, which may lie inside the first object. */
+  startOffset: offsetSchema,
+  /** The offset after the last object; equal to startOffset if there is none. */
+  endOffset: offsetSchema,
+  /** The size of the batches of all objects. */
+  sizeBytes: count,
+  /** The number of data objects. */
+  objectCount: count,
+  /** The leader epoch of the last batch; -1 if there is none. A new leader checks its log against it. */
+  lastEpoch: leaderEpochOrNoneSchema,
+})
+
+export type RemoteRange = Infer<typeof remoteRangeSchema>
+
+export function emptyRange(offset: Offset): RemoteRange {
+  return {
+    manifest: null,
+    startOffset: offset,
+    endOffset: offset,
+    sizeBytes: 0,
+    objectCount: 0,
+    lastEpoch: -1,
+  }
+}
+
+/** Where the history of a restored partition is, until it has been copied or downloaded. */
+export const remoteSourceSchema = struct({
+  /** The id of the restore, whose state has the URL of the store. */
+  restoreId: text(100),
+  /** The key prefix of the original partition in that store. */
+  directory: text(200),
+  /** The first leader epoch of the restored partition. Objects with an earlier epoch in their name are in the source. */
+  leaderEpoch: leaderEpochSchema,
+  /** Whether the replicas download the history before they serve the partition, instead of reading it in place. */
+  download: boolean(),
+})
+
+export type RemoteSource = Infer<typeof remoteSourceSchema>
+
+/** The leaderships that a remote log remembers. Each adds about 10 bytes to every commit. */
+export const REMEMBERED_WRITERS_MAX = 8
+export const WRITER_ID_DIGITS = 6
+
+/** Random for each leadership. Its hexadecimal digits begin the random part of the names that the leader writes. */
+export const writerIdSchema = integer(0, 16 ** WRITER_ID_DIGITS - 1)
+
+export const remoteLogSchema = struct({
+  /** Incremented by every change, from 1. A commit names the version that it replaces. */
+  version: count,
+  /** The offsets that are in the store. */
+  range: remoteRangeSchema,
+  /** null unless the partition is being restored. */
+  source: nullable(remoteSourceSchema),
+  /** Known damage within `range`. Only `remote-damage-changed` sets it, without a new version. */
+  damage: optional(logDamageSchema),
+  /** The first leader epoch after a restore. Batches of earlier epochs come from the backup. */
+  restoredEpoch: optional(leaderEpochSchema),
+  /** What the operator chose for restored records that are read in place: `kept` there, or `downloading` to the replicas. */
+  inPlace: optional(oneOf(['kept', 'downloading'])),
+  /** Who committed the latest versions, oldest first. It identifies the objects of a lost manifest. Release 0.4.0 drops the whole list. */
+  writers: optional(
+    list(
+      struct({
+        /** The first version that it committed. */
+        fromVersion: count,
+        /** null for a leader of release 0.4.0 or older. */
+        writerId: nullable(writerIdSchema),
+      }),
+      REMEMBERED_WRITERS_MAX,
+    ),
+  ),
+})
+
+export type RemoteLog = Infer<typeof remoteLogSchema>
+
+/** Release 0.3.0 knows the epoch only while the partition has its source. */
+export function restoredEpochOf(remoteLog: RemoteLog | undefined): LeaderEpoch | undefined {
+  return remoteLog?.restoredEpoch ?? remoteLog?.source?.leaderEpoch
+}

@@ -1,0 +1,17 @@
+// A restore reads any topic of a backup with the brokers' access to the store, and can add users and ACLs. So it needs `alter` on
+// the cluster, with which a user could grant itself any other permission. So does the list, which names topics and stores.
+import {
+  cancelRestore,
+  downloadHistory,
+  listRestores,
+  startRestore,
+} from '../../formats/protocol/object-storage/restore-apis.ts'
+import { ACTIONS } from './actions.ts'
+import { type Policy, policiesWithoutTarget } from './native-policy.ts'
+
+export const RESTORE_POLICIES: readonly Policy[] = policiesWithoutTarget(ACTIONS.alterCluster, [
+  startRestore,
+  listRestores,
+  cancelRestore,
+  downloadHistory,
+])

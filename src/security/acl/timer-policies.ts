@@ -1,0 +1,23 @@
+// A timer belongs to its target topic: `write` schedules, replaces and cancels it, `read` lists it, and `describe` counts it.
+
+import { countTimers, listTimers, prepareTimers } from '../../formats/protocol/timers/timers.ts'
+import { TIMERS_TOPIC } from '../../model/topic-name.ts'
+import { ACTIONS } from './actions.ts'
+import { authorizeRequest, type Policy, policy, throwIfDenied } from './native-policy.ts'
+
+export const TIMER_POLICIES: readonly Policy[] = [
+  authorizeRequest(prepareTimers, ACTIONS.prepareTimers, () => TIMERS_TOPIC),
+  policy(listTimers, ACTIONS.readTopic, ({ body, check, serve }) => {
+    if (body.topic !== null) throwIfDenied(check(body.topic))
+    return serve()
+  }),
+  policy(countTimers, ACTIONS.anyone, async ({ permissions, serve }) => {
+    const targets = (await serve()).body.targets
+      .filter(({ topic }) => permissions.mayDescribe(topic))
+      // The reason may name a timer.
+      .map((target) =>
+        permissions.may('read', 'topic', target.topic) ? target : { ...target, blockedReason: null },
+      )
+    return { body: { targets } }
+  }),
+]

@@ -1,0 +1,129 @@
+import { toBase64Url } from '../../base/bytes.ts'
+import type { Clock } from '../../base/clock.ts'
+import type { Random } from '../../base/random.ts'
+import {
+  authenticationFailed,
+  checkAuthzid,
+  readClientFirst,
+  readOAuthBearerMessage,
+  readPlain,
+  SCRAM_NONCE_BYTES,
+} from '../../core/security/sasl-messages.ts'
+import type { TlsInfo } from '../../io/net/tls.ts'
+import { VltavaError } from '../../model/errors.ts'
+import { userNameOf } from '../../model/login.ts'
+import type { ScramMechanism } from '../../model/users.ts'
+import type { AuditEvent, AuditLog } from '../common/audit-log.ts'
+import { type FetchCommitOffset, MetadataCatchUp } from './catch-up.ts'
+import type { SaslStepResult } from './grant.ts'
+import { LoginExpiryMonitor } from './login-expiry-monitor.ts'
+import { PasswordVerifier, type PasswordVerifierOptions } from './password-verifier.ts'
+import { unverifiedSubject } from './token-signer.ts'
+import { Tokens, type TokensOptions } from './tokens.ts'
+
+export type LoginMode = 'off' | 'optional' | 'required'
+
+export interface AuthenticatorOptions extends Omit<TokensOptions, 'environment' | 'catchUp'> {
+  readonly environment: PasswordVerifierOptions['environment'] & {
+    readonly clock: Clock
+    readonly random: Random
+  }
+  readonly mode: LoginMode
+  readonly mechanisms: readonly string[]
+  /** The names of the Kafka listeners that offer PLAIN without TLS; null is the unnamed one. */
+  readonly cleartextListeners?: readonly (string | null)[]
+  readonly audit: AuditLog
+  readonly fetchCommitOffset: FetchCommitOffset
+}
+
+/** What decides the mechanisms of a connection. */
+export interface LoginChannel {
+  readonly tls: TlsInfo | null
+  /** Absent for the native protocol and HTTP. */
+  readonly kafkaListener?: string | null | undefined
+}
+
+export interface LoginAttempt extends AuditEvent, LoginChannel {
+  readonly mechanism: string
+  user: string | null
+}
+
+export class Authenticator {
+  readonly mode: LoginMode
+  readonly clock: Clock
+  readonly tokens: Tokens
+  readonly expiryMonitor: LoginExpiryMonitor
+  readonly #options: AuthenticatorOptions
+  readonly #passwordVerifier: PasswordVerifier
+  readonly #metadataCatchUp: MetadataCatchUp
+
+  constructor(options: AuthenticatorOptions) {
+    const { environment, metadata, fetchCommitOffset } = options
+    this.mode = options.mode
+    this.clock = environment.clock
+    this.#options = options
+    this.#metadataCatchUp = new MetadataCatchUp(environment.clock, metadata, fetchCommitOffset)
+    const shared = { ...options, catchUp: () => this.#metadataCatchUp.run() }
+    this.#passwordVerifier = new PasswordVerifier(shared)
+    this.tokens = new Tokens(shared)
+    this.expiryMonitor = new LoginExpiryMonitor(environment.clock, metadata)
+  }
+
+  /** PLAIN sends the password in clear text, so it needs TLS unless the operator has decided otherwise. */
+  mechanisms({ tls, kafkaListener }: LoginChannel): readonly string[] {
+    const offersPlain =
+      tls !== null || this.#options.cleartextListeners?.some((name) => name === kafkaListener)
+    return this.mode === 'off'
+      ? []
+      : this.#options.mechanisms.filter((name) => name !== 'PLAIN' || offersPlain)
+  }
+
+  /** Returns null if the connection can use the mechanism. */
+  mechanismRejectionReason(mechanism: string, channel: LoginChannel): string | null {
+    const offered = this.mechanisms(channel)
+    if (offered.includes(mechanism)) return null
+    if (this.mode === 'off')
+      return 'This node has login=off. Connect without a login, or set login to optional or required.'
+    const cause = this.#options.mechanisms.includes(mechanism)
+      ? `PLAIN needs TLS${channel.kafkaListener === undefined ? '' : ', or a SASL_PLAINTEXT listener and an explicit sasl.enabled.mechanisms'}`
+      : 'The mechanism is not in sasl.enabled.mechanisms'
+    return `${cause}. This connection can use ${offered.join(', ') || 'none'}.`
+  }
+
+  /** Handles the first SASL message. Throws SASL_AUTHENTICATION_FAILED or a retriable error. */
+  async beginSaslExchange(attempt: LoginAttempt, message: string): Promise<SaslStepResult> {
+    const { mechanism } = attempt
+    const bearer = mechanism === 'OAUTHBEARER' ? readOAuthBearerMessage(message) : null
+    const problem = this.mechanismRejectionReason(mechanism, attempt)
+    if (problem !== null && !(bearer !== null && this.tokens.isOperatorToken(bearer.token)))
+      throw authenticationFailed(problem)
+    if (bearer !== null) {
+      const claimed = unverifiedSubject(bearer.token, this.#options.environment.cpu)
+      attempt.user = claimed === null ? null : userNameOf(claimed)
+      const grant = await this.tokens.check(bearer.token)
+      attempt.user = userNameOf(grant.login.principal)
+      checkAuthzid(bearer.authzid, attempt.user)
+      return { reply: '', grant }
+    }
+    if (mechanism === 'PLAIN') {
+      const { user, password } = readPlain(message)
+      attempt.user = user
+      return { reply: '', grant: await this.#passwordVerifier.check(user, password) }
+    }
+    const first = readClientFirst(message)
+    attempt.user = first.user
+    const nonce = new Uint8Array(SCRAM_NONCE_BYTES)
+    this.#options.environment.random.fill(nonce)
+    return this.#passwordVerifier.startScramExchange(mechanism as ScramMechanism, first, toBase64Url(nonce))
+  }
+
+  /** Writes a failed login to the audit log, even a retriable one, which may be a password guess. */
+  auditFailure({ protocol, remoteAddress, user, mechanism }: LoginAttempt, error: unknown): void {
+    if (error instanceof VltavaError)
+      this.#options.audit.loginFailed({ protocol, remoteAddress, user, mechanism, reason: error.message })
+  }
+
+  stop(): void {
+    this.#metadataCatchUp.stop()
+  }
+}

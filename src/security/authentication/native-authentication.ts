@@ -1,0 +1,88 @@
+import type { ResponseOf } from '../../formats/protocol/api.ts'
+import { alterUser } from '../../formats/protocol/security/access-admin.ts'
+import { createToken } from '../../formats/protocol/security/create-token.ts'
+import { logIn } from '../../formats/protocol/security/login.ts'
+import type { Connection } from '../../io/net/connection.ts'
+import type { ClientAdmission } from '../../io/net/handshake.ts'
+import type { Call, Router } from '../../io/net/router.ts'
+import { VltavaError } from '../../model/errors.ts'
+import type { AuditLog } from '../common/audit-log.ts'
+import { remoteIp } from '../common/remote-ip.ts'
+import type { Authenticator } from './authenticator.ts'
+import { LoginSession } from './login-session.ts'
+
+export class NativeAuthentication implements ClientAdmission {
+  readonly #authenticator: Authenticator
+  readonly #audit: AuditLog
+  readonly #sessions = new WeakMap<Connection, LoginSession>()
+
+  constructor(
+    guard: { readonly authenticator: Authenticator; readonly audit: AuditLog },
+    router: Pick<Router, 'handle'>,
+  ) {
+    this.#authenticator = guard.authenticator
+    this.#audit = guard.audit
+    router.handle(logIn, async (call) => ({ body: await this.#logIn(call) }), { closeAfterError: 'REFUSED' })
+    router.handle(createToken, (call) => ({ body: this.#createToken(call) }))
+  }
+
+  get needsLogin(): boolean {
+    return this.#authenticator.mode === 'required'
+  }
+
+  /** Wraps the router so that a user who changes their own password still gets the response. */
+  wrap<P>(router: Pick<Router<P>, 'handle'>): Pick<Router<P>, 'handle'> {
+    return {
+      handle: (api, handler, options) => {
+        const changing: typeof handler = (call, permissions) => {
+          const session = this.#sessions.get(call.connection)
+          const result = handler(call, permissions)
+          return session === undefined ? result : session.whileChangingUsers(result)
+        }
+        router.handle(api, api.key === alterUser.key ? changing : handler, options)
+      },
+    }
+  }
+
+  checkHello(connection: Connection, logsIn: boolean): void {
+    const hasCertificate = (connection.tls?.expiresAtMs ?? connection.tls?.subject ?? null) !== null
+    if (!logsIn && !this.needsLogin && !hasCertificate) return
+    const session = new LoginSession(this.#authenticator, {
+      protocol: 'native',
+      remoteAddress: remoteIp(connection),
+      connection,
+      closeConnection: (reason) => connection.close('LOGIN_ENDED', reason),
+    })
+    this.#sessions.set(connection, session)
+    if (!logsIn) session.authenticateWithoutSasl()
+  }
+
+  async #logIn({ connection, body }: Call<typeof logIn>): Promise<ResponseOf<typeof logIn>> {
+    const session = this.#sessions.get(connection)
+    if (session === undefined)
+      throw new VltavaError('SASL_AUTHENTICATION_FAILED', 'The hello of this connection announced no login.')
+    const reply = await session.handleSaslMessage(body.mechanism, body.message)
+    if (reply.isComplete && connection.handshakeStage === 'greeted') connection.admit()
+    return reply
+  }
+
+  #createToken({ connection, body }: Call<typeof createToken>): ResponseOf<typeof createToken> {
+    if (!this.#authenticator.mechanisms(connection).includes('OAUTHBEARER')) {
+      const detail =
+        'This node takes no tokens. Set login to optional or required, and keep OAUTHBEARER in sasl.enabled.mechanisms.'
+      throw new VltavaError('INVALID_REQUEST', detail)
+    }
+    const creator = this.#sessions.get(connection)?.grant
+    if (creator?.login.scopes === null) return this.#authenticator.tokens.create(creator, body)
+    const { login } = connection
+    const denied = { api: createToken.name, operation: 'create', resource: 'token', resourceName: '' }
+    this.#audit.operationDenied({
+      protocol: 'native',
+      remoteAddress: remoteIp(connection),
+      principal: login.principal,
+      ...denied,
+    })
+    const caller = creator ? 'The holder of a scoped token' : 'An anonymous client'
+    throw new VltavaError('CLUSTER_AUTHORIZATION_FAILED', `${caller} cannot make tokens. Log in as a user.`)
+  }
+}

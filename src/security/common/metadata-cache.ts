@@ -1,0 +1,21 @@
+import type { ClusterImage } from '../../core/metadata/cluster-image.ts'
+
+/** The metadata used to authenticate and authorize clients: the broker's, or on a controller-only node the controller's. */
+export class MetadataCache {
+  readonly #listeners: ((image: ClusterImage) => void)[] = []
+  #image: ClusterImage | null = null
+
+  /** null until loaded. Until then, requests that need users or ACLs fail with a retriable error (SEC-38). */
+  get image(): ClusterImage | null {
+    return this.#image
+  }
+
+  onImage(listener: (image: ClusterImage) => void): void {
+    this.#listeners.push(listener)
+  }
+
+  update(image: ClusterImage): void {
+    this.#image = image
+    for (const listener of this.#listeners) listener(image)
+  }
+}

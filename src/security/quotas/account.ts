@@ -1,0 +1,136 @@
+import type { Clock } from '../../base/clock.ts'
+import type { QuotaBudgets } from '../../core/security/quota-budgets.ts'
+import { type ResolvedQuota, resolveQuota } from '../../core/security/quota-shares.ts'
+import type { QuotaUserNameResolver } from '../../core/security/quota-user-name-resolver.ts'
+import { PRINCIPAL_MAX_CHARACTERS } from '../../model/limits.ts'
+import { userNameOf } from '../../model/login.ts'
+import type { Quota } from '../../model/quotas.ts'
+import type { QuotaClass } from '../acl/actions.ts'
+import type { MetadataCache } from '../common/metadata-cache.ts'
+
+/** Every request counts against `request_percentage`; produces and fetches also against their byte rate. */
+export type QuotaUsage = 'produce' | 'fetch' | 'request'
+
+export function quotaUsage(quotaClass: QuotaClass): QuotaUsage {
+  if (quotaClass === 'produce') return 'produce'
+  return quotaClass === 'fetch' || quotaClass === 'read' ? 'fetch' : 'request'
+}
+
+export interface FetchRequestLimits {
+  readonly maxBytes: number
+  readonly minBytes: number
+  readonly maxWaitMs: number
+}
+
+/** The event loop time per second that one point of `request_percentage` allows. */
+const MICROSECONDS_PER_PERCENT = 10_000
+/** A flat charge for unmeasured work: socket I/O, decoding, and everything after a handler's first `await`. */
+const REQUEST_BASE_COST_MICROSECONDS = 50
+/** As in Kafka, throttling for request time is capped, because a GC pause is charged to whichever request it interrupts. */
+const REQUEST_TIME_THROTTLE_MAX_MS = 1_000
+
+export interface QuotaAccountOptions {
+  readonly clock: Clock
+  readonly metadata: MetadataCache
+  readonly budgets: QuotaBudgets
+  readonly users: QuotaUserNameResolver
+}
+
+type ResolvedQuotas = Readonly<Record<QuotaUsage, ResolvedQuota | null>>
+
+/** The quotas of one (user, client id) pair, kept current with the metadata. */
+export class QuotaAccount {
+  readonly principal: string
+  readonly clientId: string
+  readonly #options: QuotaAccountOptions
+  #quotaConfigsOfCache: ReadonlyMap<string, Quota> | null = null
+  #cachedQuotas: ResolvedQuotas = { produce: null, fetch: null, request: null }
+
+  constructor(options: QuotaAccountOptions, principal: string, clientId: string) {
+    this.#options = options
+    this.principal = principal
+    this.clientId = clientId
+  }
+
+  quotasFor(usage: QuotaUsage): readonly ResolvedQuota[] {
+    const quotas = this.#currentQuotas
+    return [quotas.request, usage === 'request' ? null : quotas[usage]].filter((quota) => quota !== null)
+  }
+
+  bytesPerSecond(usage: 'produce' | 'fetch'): number {
+    return Math.ceil(this.#currentQuotas[usage]?.value ?? Number.POSITIVE_INFINITY)
+  }
+
+  throttleMs(usage: QuotaUsage): number {
+    const quotas = this.#currentQuotas
+    return Math.max(this.msUntilWithinQuota(quotas.request), this.msUntilWithinQuota(quotas[usage]))
+  }
+
+  msUntilWithinQuota(quota: ResolvedQuota | null): number {
+    if (quota === null) return 0
+    const nowMs = this.#options.clock.monotonicMs()
+    return this.#options.budgets.bucketFor(quota, nowMs).waitMs(nowMs)
+  }
+
+  charge(usage: QuotaUsage, amount: number): void {
+    const quota = this.#currentQuotas[usage]
+    if (quota === null) return
+    const nowMs = this.#options.clock.monotonicMs()
+    this.#options.budgets.bucketFor(quota, nowMs).charge(amount, nowMs)
+  }
+
+  /** Runs a request of either protocol and charges its time and, for a produce, `sizeBytes`. */
+  runAndChargeRequest<T>(
+    quotaClass: QuotaClass,
+    request: unknown,
+    sizeBytes: number,
+    waitedMs: number,
+    handler: (request: unknown) => T,
+  ): T {
+    if (quotaClass === 'produce') this.charge('produce', sizeBytes)
+    const limited =
+      quotaClass === 'fetch' ? this.#limitFetch(request as FetchRequestLimits, waitedMs) : request
+    return this.runAndChargeTime(() => handler(limited))
+  }
+
+  /** Limits a fetch response to one second's byte quota (or one batch); a larger one would cause a long throttle. */
+  #limitFetch(request: FetchRequestLimits, waitedMs: number): FetchRequestLimits {
+    const maxBytes = Math.min(request.maxBytes, this.bytesPerSecond('fetch'))
+    if (maxBytes === request.maxBytes && waitedMs === 0) return request
+    const maxWaitMs = Math.max(0, Math.ceil(request.maxWaitMs - waitedMs))
+    // Cap minBytes at half of maxBytes, since whole batches rarely fill maxBytes exactly.
+    return { ...request, maxBytes, minBytes: Math.min(request.minBytes, Math.ceil(maxBytes / 2)), maxWaitMs }
+  }
+
+  runAndChargeTime<T>(work: () => T): T {
+    const quota = this.#currentQuotas.request
+    if (quota === null) return work()
+    const { clock } = this.#options
+    const startMs = clock.monotonicMs()
+    try {
+      return work()
+    } finally {
+      const microseconds = REQUEST_BASE_COST_MICROSECONDS + 1_000 * (clock.monotonicMs() - startMs)
+      if (this.msUntilWithinQuota(quota) < REQUEST_TIME_THROTTLE_MAX_MS)
+        this.charge('request', Math.min(microseconds, quota.value))
+    }
+  }
+
+  get #currentQuotas(): ResolvedQuotas {
+    const quotaConfigsOfCache = this.#options.metadata.image?.quotas ?? null
+    if (quotaConfigsOfCache === null || quotaConfigsOfCache === this.#quotaConfigsOfCache)
+      return this.#cachedQuotas
+    // Kafka allows 32 KiB client ids. Truncate to one character over the longest quota name, so that it cannot match by accident.
+    const clientId = this.clientId.slice(0, PRINCIPAL_MAX_CHARACTERS + 1)
+    const client = { user: userNameOf(this.principal), clientId, ip: null }
+    const names = this.#options.users.userNameSpellings(client.user, quotaConfigsOfCache)
+    const time = resolveQuota(quotaConfigsOfCache, 'request_percentage', client, names)
+    this.#quotaConfigsOfCache = quotaConfigsOfCache
+    this.#cachedQuotas = {
+      produce: resolveQuota(quotaConfigsOfCache, 'producer_byte_rate', client, names),
+      fetch: resolveQuota(quotaConfigsOfCache, 'consumer_byte_rate', client, names),
+      request: time === null ? null : { ...time, value: time.value * MICROSECONDS_PER_PERCENT },
+    }
+    return this.#cachedQuotas
+  }
+}

@@ -1,0 +1,109 @@
+// Connection limits for native and Kafka clients. Cluster nodes share the port and often an IP address with clients, so a
+// connection is counted only once it is known to be a client's.
+
+import type { Log } from '../../base/log.ts'
+import { RateLimitedLog } from '../../base/rate-limited-log.ts'
+import { ThrottleBudget } from '../../base/throttle-budget.ts'
+import type { ComponentSettings } from '../../core/metadata/settings/node-settings.ts'
+import { resolveQuota } from '../../core/security/quota-shares.ts'
+import { VltavaError } from '../../model/errors.ts'
+import { ANONYMOUS_PRINCIPAL, type Login, OPERATOR_PRINCIPAL } from '../../model/login.ts'
+import type { QuotaAccountOptions } from './account.ts'
+
+export interface ConnectionLimitsOptions extends QuotaAccountOptions {
+  readonly log: Log
+  readonly settings: ComponentSettings<'connections'>
+}
+
+interface Closable {
+  onClose(callback: () => void): unknown
+}
+
+type LimitSettingName = keyof ConnectionLimits['rejections']
+
+export class ConnectionLimits {
+  /** Connections rejected since startup, by limit. */
+  readonly rejections = {
+    'max.connections.per.ip': 0,
+    'max.connections.per.user': 0,
+    'max.connection.creation.rate': 0,
+    connection_creation_rate: 0,
+  }
+  readonly #options: ConnectionLimitsOptions
+  readonly #warningLog: RateLimitedLog
+  readonly #openCountByAddress = new Map<string, number>()
+  readonly #openCountByUser = new Map<string, number>()
+  readonly #nodeCreationRateBudget = new ThrottleBudget()
+
+  constructor(options: ConnectionLimitsOptions) {
+    this.#options = options
+    this.#warningLog = new RateLimitedLog(options)
+  }
+
+  isUnderCreationRate(ip: string): boolean {
+    const nowMs = this.#options.clock.monotonicMs()
+    return this.#creationRateLimits(ip, nowMs).every(([, budget]) => budget.waitMs(nowMs) === 0)
+  }
+
+  /** Counts a connection until it closes and charges it to the creation rates, or returns an error if it is over a limit. */
+  add(connection: Closable, ip: string): VltavaError | null {
+    const { clock, settings } = this.#options
+    const open = this.#openCountByAddress.get(ip) ?? 0
+    if (open >= (settings.perAddressMax ?? Number.POSITIVE_INFINITY))
+      return this.#reject(
+        'max.connections.per.ip',
+        ip,
+        `This node has ${open} connections from ${ip} already`,
+      )
+    const nowMs = clock.monotonicMs()
+    const rates = this.#creationRateLimits(ip, nowMs)
+    for (const [limit, budget] of rates) {
+      if (budget.waitMs(nowMs) > 0) return this.#reject(limit, ip, 'New connections come too fast')
+    }
+    for (const [, budget] of rates) budget.charge(1, nowMs)
+    countWhileOpen(this.#openCountByAddress, ip, connection)
+    return null
+  }
+
+  /** Returns an error if over the per-user connection limit. Anonymous clients and the operator are exempt. */
+  addForUser(connection: Closable, ip: string, { principal, scopes }: Login): VltavaError | null {
+    if (principal === ANONYMOUS_PRINCIPAL || (principal === OPERATOR_PRINCIPAL && scopes === null))
+      return null
+    const open = this.#openCountByUser.get(principal) ?? 0
+    if (open >= (this.#options.settings.perUserMax ?? Number.POSITIVE_INFINITY))
+      return this.#reject(
+        'max.connections.per.user',
+        ip,
+        `This node has ${open} connections of ${principal} already`,
+      )
+    countWhileOpen(this.#openCountByUser, principal, connection)
+    return null
+  }
+
+  #creationRateLimits(ip: string, nowMs: number): readonly (readonly [LimitSettingName, ThrottleBudget])[] {
+    const { settings, metadata, budgets } = this.#options
+    this.#nodeCreationRateBudget.setRate(settings.perSecondMax, nowMs)
+    const nodeRate = ['max.connection.creation.rate', this.#nodeCreationRateBudget] as const
+    const client = { user: null, clientId: null, ip }
+    const quota = metadata.image && resolveQuota(metadata.image.quotas, 'connection_creation_rate', client)
+    return quota === null
+      ? [nodeRate]
+      : [['connection_creation_rate', budgets.bucketFor(quota, nowMs)], nodeRate]
+  }
+
+  #reject(limit: LimitSettingName, remoteAddress: string, cause: string): VltavaError {
+    const reason = `${cause}. Share one client and keep it open, or raise ${limit}.`
+    this.rejections[limit]++
+    this.#warningLog.warn('connection-refused', { remoteAddress, reason }, limit)
+    return new VltavaError('SERVER_BUSY', reason)
+  }
+}
+
+function countWhileOpen(counts: Map<string, number>, key: string, connection: Closable): void {
+  counts.set(key, (counts.get(key) ?? 0) + 1)
+  connection.onClose(() => {
+    const left = counts.get(key)! - 1
+    if (left === 0) counts.delete(key)
+    else counts.set(key, left)
+  })
+}

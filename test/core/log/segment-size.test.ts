@@ -1,0 +1,20 @@
+import { expect, it } from 'vitest'
+import { segmentRollBytes } from '../../../src/core/log/segment-size.ts'
+import { LOG_SETTINGS_DEFAULT } from '../../../src/io/storage/append/log-settings.ts'
+
+const MIB = 2 ** 20
+const GIB = 2 ** 30
+
+it.each([
+  [{}, GIB, GIB],
+  [{ retentionBytes: MIB, cleanupDeletes: false }, GIB, GIB],
+  [{ retentionBytes: MIB }, undefined, GIB],
+  [{ retentionBytes: MIB }, 32 * MIB, MIB / 4],
+  [{ retentionBytes: MIB }, 100 * GIB, 100 * MIB],
+  [{ retentionBytes: 8 * GIB }, 100 * GIB, 512 * MIB],
+  [{ retentionBytes: 100 * GIB }, GIB, 64 * MIB],
+  [{ retentionBytes: MIB, segmentBytes: 20_000 }, GIB, 20_000],
+  [{ retentionWaitsForQueues: true }, 10 * GIB, 10 * MIB],
+])('JOB-04: %o on a disk of %s bytes -> segments roll at %i', (settings, diskBytes, expected) => {
+  expect(segmentRollBytes({ ...LOG_SETTINGS_DEFAULT, ...settings }, diskBytes)).toBe(expected)
+})

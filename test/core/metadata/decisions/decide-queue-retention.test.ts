@@ -1,0 +1,70 @@
+import { describe, expect, it } from 'vitest'
+import { seededRandom } from '../../../../src/base/random.ts'
+import type { ClusterImage } from '../../../../src/core/metadata/cluster-image.ts'
+import { decideAlterBrokerConfigs } from '../../../../src/core/metadata/decisions/decide-alter-broker-configs.ts'
+import { decideAlterTopicConfigs } from '../../../../src/core/metadata/decisions/decide-alter-configs.ts'
+import { decideCreateTopic } from '../../../../src/core/metadata/decisions/decide-create-topic.ts'
+import type { ConfigEntry } from '../../../../src/core/metadata/settings/topic-configs.ts'
+import { JOB_CONTROLS_METADATA_VERSION } from '../../../../src/model/metadata-format-changes.ts'
+import { clusterOf, contextOf, decided } from '../cluster-fixture.ts'
+
+const EMPTY = clusterOf([1, 2])
+const WAITS = { name: 'retention.wait.for.queues', value: 'true' }
+const COMPACT = { name: 'cleanup.policy', value: 'compact,delete' }
+
+function contextWith(image: ClusterImage, outdated: readonly number[]) {
+  const nodesBelowVersion = (version: number) => (version === JOB_CONTROLS_METADATA_VERSION ? outdated : [])
+  return { ...contextOf(image), random: seededRandom(1), nodesBelowVersion }
+}
+
+function create(image: ClusterImage, configs: readonly ConfigEntry[], outdated: readonly number[] = []) {
+  return decided(
+    image,
+    decideCreateTopic(contextWith(image, outdated), {
+      name: 'jobs',
+      partitions: 1,
+      replicationFactor: null,
+      configs,
+    }),
+  )
+}
+
+function alter(image: ClusterImage, change: ConfigEntry, outdated: readonly number[] = []) {
+  return decided(
+    image,
+    decideAlterTopicConfigs(contextWith(image, outdated), {
+      topic: 'jobs',
+      changes: [change],
+      validateOnly: false,
+    }),
+  )
+}
+
+function compactByDefault(image: ClusterImage) {
+  const changes = [{ name: 'log.cleanup.policy', value: 'compact' }]
+  return decided(
+    image,
+    decideAlterBrokerConfigs(contextWith(image, []), { name: '', changes, validateOnly: false }),
+  )
+}
+
+describe('retention.wait.for.queues', () => {
+  it.each([
+    ['at creation', () => create(EMPTY, [WAITS, COMPACT])],
+    ['that is set later', () => alter(create(EMPTY, [WAITS]), COMPACT)],
+    ['that was set before', () => alter(create(EMPTY, [COMPACT]), WAITS)],
+    ['as an earlier default', () => create(compactByDefault(EMPTY), [WAITS])],
+    ['as a later default', () => compactByDefault(create(EMPTY, [WAITS]))],
+  ])('compaction %s -> refused', (_name, change) => {
+    expect(change).toThrow('Topic jobs cannot both wait for queues and be compacted')
+  })
+
+  it.each([
+    ['created', (config: ConfigEntry, outdated: number[]) => create(EMPTY, [config], outdated)],
+    ['altered', (config: ConfigEntry, outdated: number[]) => alter(create(EMPTY, []), config, outdated)],
+  ])('a topic is %s -> true waits for older nodes, and then locks them out', (_name, set) => {
+    expect(() => set(WAITS, [2])).toThrow(/queues=true needs a newer release .* first: 2/)
+    expect(set(WAITS, []).metadataVersion).toBe(JOB_CONTROLS_METADATA_VERSION)
+    expect(set({ ...WAITS, value: 'false' }, [2]).metadataVersion).toBe(EMPTY.metadataVersion)
+  })
+})

@@ -1,0 +1,139 @@
+// The ranges of a share partition against one entry for each record.
+import fc from 'fast-check'
+import { expect, it } from 'vitest'
+import type { AcknowledgeType } from '../../../src/model/queues/share-state.ts'
+import { offsetsOf, Queue } from './partitions.ts'
+
+const RECORDS = 40
+const POLICY = {
+  deliveryCountLimit: 3,
+  lockDurationMs: 1_000,
+  backoffMs: 100,
+  backoffMaxMs: 100,
+  locksMax: 12,
+}
+
+interface Entry {
+  state: 'available' | 'acquired' | 'backoff' | 'archiving' | 'done'
+  count: number
+  member?: string
+  dueMs?: number
+}
+
+/** Each step goes to both the share partition and the model. */
+class Pair {
+  readonly #queue = new Queue(RECORDS, POLICY)
+  readonly #model: Entry[] = Array.from({ length: RECORDS }, () => ({ state: 'available', count: 0 }))
+
+  constructor() {
+    this.#queue.nowMs = 0
+  }
+
+  acquire(member: string, count: number): void {
+    const heldCount = this.#in('acquired').length
+    const acquired = this.#queue.acquire(member, count)
+    expect(offsetsOf(acquired).length).toBeLessThanOrEqual(Math.min(count, POLICY.locksMax - heldCount))
+    if (heldCount === 0) expect(acquired.length > 0).toBe(this.#in('available').length > 0)
+    const dueMs = this.#queue.nowMs + POLICY.lockDurationMs
+    for (const range of acquired)
+      for (const offset of offsetsOf([range])) {
+        expect(this.#model[offset]).toEqual(
+          expect.objectContaining({ state: 'available', count: range.deliveryCount - 1 }),
+        )
+        this.#model[offset] = { state: 'acquired', count: range.deliveryCount, member, dueMs }
+      }
+  }
+
+  acknowledge(pick: number, length: number, type: AcknowledgeType): void {
+    const held = this.#in('acquired')
+    if (held.length === 0) return
+    const first = this.#model.indexOf(held[pick % held.length]!)
+    const entries = this.#model.slice(first, first + length)
+    const owner = entries[0]!.member!
+    const isHeld = entries.every(({ state, member }) => state === 'acquired' && member === owner)
+    expect(this.#queue.ack(owner, type, first, first + entries.length - 1) === null).toBe(isHeld)
+    for (const entry of isHeld ? entries : []) {
+      if (type === 'release') this.#endAttempt(entry, 'backoff')
+      else if (type === 'renew') entry.dueMs = this.#queue.nowMs + POLICY.lockDurationMs
+      else if (type === 'return') takeBack(entry)
+      else entry.state = type === 'accept' ? 'done' : 'archiving'
+    }
+  }
+
+  pass(ms: number): void {
+    this.#queue.pass(ms)
+    for (const entry of [...this.#in('acquired'), ...this.#in('backoff')])
+      if (entry.dueMs! <= this.#queue.nowMs) this.#endAttempt(entry, 'available')
+  }
+
+  close(member: string): void {
+    this.#queue.core.releaseMember(member, 'release')
+    for (const entry of this.#in('acquired'))
+      if (entry.member === member) this.#endAttempt(entry, 'available')
+  }
+
+  failOver(): void {
+    this.#queue.failOver()
+    for (const entry of this.#in('acquired')) takeBack(entry)
+  }
+
+  writeLetters(): void {
+    this.#queue.core.onDeadLettersWritten(0, RECORDS - 1)
+    for (const entry of this.#in('archiving')) entry.state = 'done'
+  }
+
+  expectEqual(): void {
+    const { state, summary } = this.#queue.core
+    const actual = this.#model.map((_, offset): string => (offset < state.endOffset ? 'done' : 'available 0'))
+    for (const range of state.ranges)
+      for (const offset of offsetsOf([range])) actual[offset] = `${range.state} ${range.deliveryCount}`
+    expect(actual.join()).toBe(
+      this.#model.map(({ state, count }) => (state === 'done' ? state : `${state} ${count}`)).join(),
+    )
+    expect(summary.acquiredCount).toBe(this.#in('acquired').length)
+  }
+
+  #in(state: Entry['state']): Entry[] {
+    return this.#model.filter((entry) => entry.state === state)
+  }
+
+  #endAttempt(entry: Entry, state: Entry['state']): void {
+    entry.state = entry.count >= POLICY.deliveryCountLimit ? 'archiving' : state
+    entry.dueMs = this.#queue.nowMs + POLICY.backoffMs
+  }
+}
+
+function takeBack(entry: Entry): void {
+  entry.state = 'available'
+  entry.count--
+}
+
+const member = fc.constantFrom('a', 'b', 'c')
+const acquire = fc.tuple(member, fc.integer({ min: 1, max: 8 }))
+const acknowledge = fc.tuple(
+  fc.nat(),
+  fc.integer({ min: 1, max: 3 }),
+  fc.constantFrom('accept', 'release', 'reject', 'renew', 'return'),
+)
+const step = fc.oneof(
+  { weight: 3, arbitrary: acquire.map((args) => (pair: Pair) => pair.acquire(...args)) },
+  { weight: 6, arbitrary: acknowledge.map((args) => (pair: Pair) => pair.acknowledge(...args)) },
+  // Whole multiples of the backoff's step, so that rounding moves no due time.
+  fc.constantFrom(100, 600).map((ms) => (pair: Pair) => pair.pass(ms)),
+  member.map((name) => (pair: Pair) => pair.close(name)),
+  fc.constantFrom(
+    (pair: Pair) => pair.failOver(),
+    (pair: Pair) => pair.writeLetters(),
+  ),
+)
+
+it('Q-11: any deliveries, acknowledgements, expiries and failovers -> each record is in the state of the model', () => {
+  const property = fc.property(fc.array(step, { minLength: 30, maxLength: 120 }), (steps) => {
+    const pair = new Pair()
+    for (const apply of steps) {
+      apply(pair)
+      pair.expectEqual()
+    }
+  })
+  fc.assert(property, { seed: 932, numRuns: 100 })
+})

@@ -1,0 +1,33 @@
+import { afterEach, beforeEach, expect, test, vi } from 'vitest'
+import { keepHeapHeadroom } from '../../../src/io/platform/node/node-heap.ts'
+
+const MIB = 2 ** 20
+
+beforeEach(() => void vi.useFakeTimers())
+afterEach(() => void vi.useRealTimers())
+
+/** The percentages that V8 gets while its heap has these sizes in turn, and after the end. */
+function percentages(memoryMiB: number, heapsMiB: readonly number[], flags: string[] = []): number[] {
+  const set: number[] = []
+  const headroom = keepHeapHeadroom(memoryMiB * MIB, {
+    flags,
+    heapBytes: () => heapsMiB[set.length]! * MIB,
+    setFlag: (flag) => void set.push(Number(flag.replace('--heap-growing-percent=', ''))),
+  })
+  vi.advanceTimersByTime(heapsMiB.length * 1_000)
+  headroom.cancel()
+  expect(vi.getTimerCount()).toBe(0)
+  return set
+}
+
+test('heap headroom: the heap grows -> never more than 128 MiB; V8 decides for a large heap and after the end', () => {
+  expect(percentages(16_384, [16, 60, 500, 32])).toEqual([800, 200, 0, 400, 0])
+})
+
+test('heap headroom: a small container -> a sixteenth of its memory', () => {
+  expect(percentages(512, [16, 40])).toEqual([200, 0, 0])
+})
+
+test('heap headroom: the process began with the flag -> it stays', () => {
+  expect(percentages(16_384, [16], ['--heap_growing_percent=0'])).toEqual([])
+})

@@ -1,0 +1,386 @@
+// Uploads, retention and deletions of a tiered partition, with faults of the store and of its leaders, on virtual time.
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
+import { deferred } from '../../../src/base/async/deferred.ts'
+import { ControllerChannel } from '../../../src/broker/cluster/controller-channel.ts'
+import { VltavaError } from '../../../src/model/errors.ts'
+import { emptyRange } from '../../../src/model/object-storage/remote-log.ts'
+import { abort, data } from '../../io/storage/transactions/transaction-fixtures.ts'
+import { VirtualCluster } from '../virtual-cluster.ts'
+import { lines, VirtualTopic } from '../virtual-topic.ts'
+
+const SETTINGS = {
+  'remote.storage.url': 'memory://store',
+  'remote.log.upload.interval.ms': 1_000,
+  'remote.log.manager.task.interval.ms': 100,
+  'log.retention.check.interval.ms': 500,
+  'log.cleaner.backoff.ms': 500,
+  'remote.storage.cleanup.interval.ms': 500,
+  'remote.storage.delete.delay.ms': 1_000,
+}
+
+const CONFIGS = {
+  'remote.storage.enable': 'true',
+  'segment.bytes': '16384',
+  'local.retention.bytes': '0',
+  'min.insync.replicas': '1',
+}
+
+const ONLY_BY_SIZE = { 'remote.log.upload.interval.ms': 3_600_000 }
+const PAUSED = { 'remote.log.copy.disable': 'true' }
+const RESUMED = { 'remote.log.copy.disable': 'false' }
+
+/** Three of these fit into a segment, and four fill an object. */
+const large = (name: string, count: number): string[] => lines(name, count).map((line) => line.padEnd(5_000))
+
+/** Node 1 is the only controller, and the replicas are on the nodes 2 and 3. */
+async function started(configs: Record<string, string> = {}, settings: Record<string, number> = {}) {
+  const virtual = new VirtualCluster({
+    seed: 62,
+    nodes: 3,
+    voters: 1,
+    settings: { ...SETTINGS, ...settings },
+  })
+  onTestFinished(() => expect(virtual.failures).toEqual([]))
+  for (const node of virtual.cluster.nodes) node.start()
+  await virtual.untilAllReady()
+  const { client } = virtual.cluster.client()
+  const { admin } = client
+  await virtual.done(admin.createTopic({ name: 't', configs: { ...CONFIGS, ...configs } }))
+  const topic = await VirtualTopic.find(virtual, 't')
+  await virtual.done(admin.reassignPartitions([{ topic: 't', partition: 0, replicas: [2, 3] }]))
+  await virtual.until(() => topic.image.reassignment === null)
+  await virtual.done(admin.electLeaders({ topic: 't' }))
+  const bucket = virtual.cluster.buckets.get('store')
+  const replicas = [virtual.cluster.node(2), virtual.cluster.node(3)] as const
+  const range = () => topic.image.remoteLog?.range ?? emptyRange(0)
+  const localStarts = () => replicas.map((node) => topic.replicaOn(node)?.log.localLogStartOffset)
+  return {
+    virtual,
+    client,
+    topic,
+    bucket,
+    replicas,
+    range,
+    localStarts,
+    leader: () => topic.replicaOn(topic.leaders[0]!)!.requireLeader(),
+    stats: () => topic.leaders[0]!.server!.broker!.remote.tiering.stats,
+    keys: (suffix = '') => bucket.keys().filter((key) => key.includes('/logs/') && key.endsWith(suffix)),
+    configure: (set: Record<string, string>) => virtual.done(admin.alterConfigs({ topic: 't', set })),
+    deleteBefore: (before: number) =>
+      virtual.done(admin.deleteRecords({ topic: 't', partition: 0, before, timeoutMs: 5_000 })),
+    untilUploaded: (offset: number) => virtual.until(() => range().endOffset === offset, 60_000),
+    untilLocalStart: (offset: number) =>
+      virtual.until(() => localStarts().every((start) => start === offset), 60_000),
+    elect: async (replica: number) => {
+      await virtual.done(admin.electLeaders({ topic: 't', election: { kind: 'replica', replica } }))
+      await virtual.until(() => topic.leaders[0]?.id === replica)
+    },
+    /** Waits for the next PUT of such a key, and holds it until the result is called. */
+    holdPut: async (suffix: string): Promise<() => void> => {
+      const release = deferred<void>()
+      let isHeld = false
+      bucket.intercept = ({ operation, key }) => {
+        if (isHeld || operation !== 'put' || !key.endsWith(suffix)) return undefined
+        isHeld = true
+        return { until: release.promise }
+      }
+      await virtual.until(() => isHeld)
+      return () => release.resolve()
+    },
+  }
+}
+
+describe('uploads', () => {
+  it('OBJ-06: by size, across an election -> objects ignore segment borders, and only uploaded segments go', async () => {
+    const { virtual, topic, range, untilLocalStart, elect, untilUploaded } = await started({}, ONLY_BY_SIZE)
+    await topic.send(large('a', 10))
+    await untilLocalStart(6)
+    await virtual.pass(2_000)
+    expect(range()).toMatchObject({ startOffset: 0, endOffset: 8, objectCount: 2 })
+    await elect(3)
+    await untilUploaded(10)
+    await untilLocalStart(10)
+    expect(await topic.readAll()).toEqual(large('a', 10))
+  })
+
+  it('steady writes, no upload interval and a sparse index -> one small object per check', async () => {
+    const { virtual, topic, range } = await started(
+      { 'segment.bytes': '1000000', 'index.interval.bytes': '1000000', 'local.retention.bytes': '-1' },
+      { 'remote.log.upload.interval.ms': 0, 'remote.log.object.bytes': 15_000 },
+    )
+    const startMs = virtual.kernel.nowMs
+    await topic.send([...large('a', 3), ...lines('b', 150)])
+    expect(range().objectCount).toBeGreaterThan(1)
+    expect(range().objectCount).toBeLessThanOrEqual(2 + (virtual.kernel.nowMs - startMs) / 100)
+  })
+
+  it('an open transaction -> nothing from it on is uploaded until it ends', async () => {
+    const { virtual, topic, range, leader, untilLocalStart } = await started()
+    await topic.send(['before'])
+    await virtual.done(leader().appendValidated(data(1), -1, false).written)
+    await topic.send(large('a', 9))
+    await virtual.pass(3_000)
+    expect(range().endOffset).toBe(1)
+    await virtual.done(leader().appendValidated(abort(1), -1, false).written)
+    await untilLocalStart(12)
+    expect(await topic.send(['after']).then(() => topic.readAll())).toEqual([
+      'before',
+      ...large('a', 9),
+      'after',
+    ])
+  })
+
+  it('OBJ-01: leaders A, B, A, and the first PUT lands last -> it has its own key, and is collected', async () => {
+    const { virtual, topic, keys, holdPut, elect, untilLocalStart } = await started()
+    await topic.send(['a'])
+    const release = await holdPut('.log')
+    await topic.send(['b'])
+    await elect(3)
+    await elect(2)
+    await untilLocalStart(2)
+    const committed = keys('.log')
+    release()
+    await virtual.until(() => keys('.log').length > committed.length)
+    await virtual.until(() => keys().length === 3)
+    expect(committed).toContain(keys('.log')[0])
+    expect(await topic.readAll()).toEqual(['a', 'b'])
+  })
+
+  it('OBJ-02: a commit is lost, and then the response to its retry -> one upload and one entry', async () => {
+    const { virtual, topic, bucket, keys, untilLocalStart } = await started()
+    const request = Reflect.get(ControllerChannel.prototype, 'request')
+    let attempts = 0
+    const spy = vi.spyOn(ControllerChannel.prototype, 'request')
+    onTestFinished(() => spy.mockRestore())
+    spy.mockImplementation(async function (this: ControllerChannel, ...call) {
+      if (call[0].name !== 'commit-remote-log') return await request.apply(this, call)
+      if (++attempts > 1) await request.apply(this, call)
+      throw new VltavaError('CONNECTION_LOST')
+    })
+    await topic.send(['a'])
+    await virtual.until(() => attempts === 1)
+    const { put } = bucket.requests
+    await untilLocalStart(1)
+    await virtual.pass(5_000)
+    expect([attempts, bucket.requests.put, keys().length]).toEqual([2, put, 3])
+    expect(topic.image.remoteLog).toMatchObject({ version: 1, range: { objectCount: 1 } })
+    expect(await topic.readAll()).toEqual(['a'])
+  })
+
+  it.each(['.log', '.index', '.manifest'])(
+    'OBJ-03: both replicas crash at the PUT of the %s, then silence -> uploaded',
+    async (suffix) => {
+      const { virtual, topic, replicas, keys, holdPut, untilLocalStart } = await started()
+      await topic.send(['a'])
+      const release = await holdPut(suffix)
+      for (const node of replicas) node.losePower()
+      release()
+      for (const node of replicas) node.start()
+      await untilLocalStart(1)
+      await virtual.until(() => keys().length === 3)
+      expect(await topic.readAll()).toEqual(['a'])
+    },
+  )
+
+  it('OBJ-10: paused during an upload -> its objects are collected; resumed -> no gap', async () => {
+    const { virtual, topic, keys, stats, holdPut, configure, localStarts, untilLocalStart } = await started()
+    await topic.send(['a'])
+    const release = await holdPut('.manifest')
+    await configure(PAUSED)
+    release()
+    await virtual.until(() => keys().length === 0)
+    expect(localStarts()).toEqual([0, 0])
+    expect(stats()).toMatchObject({ uploadedObjects: 0, overdueMs: 0 })
+    await configure(RESUMED)
+    await untilLocalStart(1)
+    expect(await topic.readAll()).toEqual(['a'])
+  })
+
+  it('OBJ-18: a topic that was compacted -> its removed offsets go along; compacted again only without objects', async () => {
+    const compacted = { 'cleanup.policy': 'compact', 'remote.storage.enable': 'false' }
+    const { virtual, topic, client, leader, range, configure, untilLocalStart } = await started(compacted)
+    const producer = client.producer()
+    for (const [i, value] of large('a', 20).entries())
+      await virtual.done(producer.send({ topic: 't', key: i % 3 === 1 ? `${i}` : 'same', value }))
+    await virtual.until(() => leader().log.compaction.compactedBelow > 0)
+    await configure({ 'cleanup.policy': 'delete' })
+    await virtual.pass(1_000)
+    const kept = await topic.readAll()
+    expect(kept.length).toBeLessThan(20)
+    await configure({ 'remote.storage.enable': 'true' })
+    await untilLocalStart(20)
+    expect(await topic.readAll()).toEqual(kept)
+    await expect(configure({ 'cleanup.policy': 'compact' })).rejects.toThrow(/both tiered and compacted/)
+    await configure({ ...compacted, 'remote.log.delete.on.disable': 'true' })
+    expect(range().manifest).toBeNull()
+  })
+
+  it("OBJ-20: a flipped bit on the leader's disk -> not uploaded until a replica has repaired it", async () => {
+    const { virtual, topic, replicas, leader, keys, configure, untilLocalStart } = await started(PAUSED, {
+      'log.tail.cache.bytes': 0,
+    })
+    await topic.send(large('a', 7))
+    await virtual.done(leader().log.syncSegments())
+    replicas[1].kill()
+    expect(
+      replicas[0].disk.fileSystem.flip(`/data/topics/${topic.id}/0/${'0'.repeat(20)}.log`, 7_000, 1),
+    ).toBe(true)
+    await configure(RESUMED)
+    await virtual.pass(3_000)
+    expect(virtual.events).toContain('remote-upload-failed')
+    expect(keys()).toEqual([])
+    replicas[1].start()
+    await untilLocalStart(7)
+    expect(await topic.readAll()).toEqual(large('a', 7))
+  })
+
+  it('the index of the last object is lost -> reported, and uploads go on', async () => {
+    const { virtual, topic, bucket, keys, untilUploaded } = await started()
+    await topic.send(['a'])
+    await untilUploaded(1)
+    bucket.remove(keys('.index')[0]!)
+    await topic.send(['b'])
+    await untilUploaded(2)
+    expect(virtual.events).toContain('remote-producer-state-lost')
+  })
+
+  it('OBJ-21: a long outage with small disks -> DISK_FULL and a visible lag, and then no gap', async () => {
+    const { virtual, topic, client, bucket, replicas, stats, localStarts, untilLocalStart } = await started()
+    await topic.send(['a'])
+    await untilLocalStart(1)
+    const uploadProblems = () =>
+      replicas.map((node) =>
+        node.server!.broker!.featureProblems.filter(({ code }) => code === 'uploads-failing'),
+      )
+    expect(uploadProblems()).toEqual([[], []])
+    bucket.faults.outage = 'down'
+    await topic.send(large('b', 40))
+    for (const {
+      disk: { fileSystem },
+    } of replicas) {
+      const { totalBytes, availableBytes } = await virtual.done(fileSystem.space('/data'))
+      fileSystem.capacityBytes = Math.ceil((totalBytes - availableBytes) / 0.97)
+    }
+    await virtual.pass(31_000)
+    const { errors } = await topic.send(['refused'], { deliveryTimeoutMs: 2_000 })
+    expect(errors[0]?.message).toContain('DISK_FULL')
+    expect(localStarts()).toEqual([1, 1])
+    // If the leader notices its full disk first, it hands the partition over.
+    const problem = { topics: ['t'], message: expect.stringContaining('memory://store') }
+    expect(uploadProblems()).toMatchObject(
+      replicas.map(({ id }) => (id === topic.image.leader ? [problem] : [])),
+    )
+    expect(stats().lagBytes).toBeGreaterThan(200_000)
+    expect(stats().overdueMs).toBeGreaterThan(0)
+    const create = (name: string) => virtual.done(client.admin.createTopic({ name, configs: CONFIGS }))
+    await expect(create('new')).rejects.toThrow(/needs a working object store/)
+    await expect(create('t')).rejects.toMatchObject({ code: 'TOPIC_ALREADY_EXISTS' })
+
+    bucket.heal()
+    await untilLocalStart(41)
+    expect(uploadProblems()).toEqual([[], []])
+    expect(stats()).toMatchObject({ lagBytes: 0, lagMs: 0 })
+    await topic.send(['c'])
+    expect(await topic.readAll()).toEqual(['a', ...large('b', 40), 'c'])
+  })
+
+  it('OBJ-21: off and on again -> the log goes on from its local start, without a gap', async () => {
+    const { virtual, topic, range, keys, configure, untilLocalStart } = await started({}, ONLY_BY_SIZE)
+    await topic.send(large('a', 10))
+    await untilLocalStart(6)
+    await configure({ 'remote.storage.enable': 'false', 'remote.log.delete.on.disable': 'true' })
+    await topic.send(large('b', 4))
+    await virtual.until(() => keys().length === 0)
+    await configure({ 'remote.storage.enable': 'true' })
+    await untilLocalStart(14)
+    expect(range()).toMatchObject({ startOffset: 6, endOffset: 14 })
+    expect(await topic.readAll()).toEqual([...large('a', 10).slice(6), ...large('b', 4)])
+  })
+
+  it('OBJ-27: a backlog and a rate limit -> uploaded at that rate', async () => {
+    const { virtual, topic, range, configure } = await started(PAUSED, {
+      'remote.log.manager.copy.max.bytes.per.second': 20_000,
+    })
+    await topic.send(large('a', 20))
+    await configure(RESUMED)
+    await virtual.pass(3_700)
+    expect(range().objectCount).toBe(3)
+  })
+})
+
+describe('retention over both tiers', () => {
+  it('OBJ-07: by size, after an election, with records in both tiers -> each offset counts once', async () => {
+    const configs = { 'local.retention.bytes': '-2', 'index.interval.bytes': '100000' }
+    const { virtual, topic, range, configure, elect, untilUploaded } = await started(configs)
+    await topic.send(large('a', 16))
+    await untilUploaded(16)
+    await configure(PAUSED)
+    await topic.send(large('b', 7))
+    const batchBytes = range().sizeBytes / 16
+    await elect(3)
+    for (const [bytes, startOffset] of [
+      [15 * batchBytes + 1, 4],
+      [15 * batchBytes, 8],
+      [5 * batchBytes, 18],
+    ]) {
+      await configure({ 'retention.bytes': String(bytes) })
+      await virtual.pass(1_500)
+      expect(range().startOffset).toBe(startOffset)
+      expect(await topic.readAll()).toEqual([...large('a', 16), ...large('b', 7)].slice(startOffset))
+    }
+  })
+
+  it('by time -> records leave the disks, and later the log and the store', async () => {
+    const configs = { 'local.retention.bytes': '-2', 'local.retention.ms': '3000', 'retention.ms': '8000' }
+    const { virtual, topic, range, keys, localStarts, untilUploaded, untilLocalStart } =
+      await started(configs)
+    await topic.send(['a'])
+    await untilUploaded(1)
+    await virtual.pass(500)
+    expect(localStarts()).toEqual([0, 0])
+    await untilLocalStart(1)
+    await topic.send(['b'])
+    expect(await topic.readAll()).toEqual(['a', 'b'])
+    await virtual.until(() => range().startOffset === 1)
+    expect(await topic.readAll()).toEqual(['b'])
+    await virtual.until(() => keys().length === 0)
+    expect(range()).toEqual(emptyRange(2))
+  })
+})
+
+describe('DeleteRecords', () => {
+  it('inside a batch that is being uploaded -> does not wait, and the records do not come back', async () => {
+    const { virtual, topic, client, holdPut, deleteBefore, untilLocalStart, elect } = await started()
+    const producer = client.producer({ lingerMs: 50 })
+    await virtual.done(Promise.all(lines('a', 3).map((value) => producer.send({ topic: 't', value }))))
+    const release = await holdPut('.manifest')
+    expect(await deleteBefore(2)).toEqual({ logStartOffset: 2 })
+    release()
+    await untilLocalStart(3)
+    await elect(3)
+    expect(await topic.readAll()).toEqual(['a 2'])
+  })
+
+  it('while the store is down -> refused with the reason if objects stay, and done if none does', async () => {
+    const { topic, bucket, deleteBefore, untilLocalStart } = await started()
+    await topic.send(large('a', 8))
+    await untilLocalStart(8)
+    bucket.faults.outage = 'down'
+    await topic.send(['b', 'c'])
+    await expect(deleteBefore(5)).rejects.toThrow(/memory:\/\/store/)
+    expect(await deleteBefore(9)).toEqual({ logStartOffset: 9 })
+    expect(await topic.readAll()).toEqual(['c'])
+  })
+
+  it('more often than an upload takes -> uploads still finish', async () => {
+    const { virtual, topic, bucket, stats, deleteBefore } = await started({ 'segment.bytes': '1000000' })
+    bucket.faults.delayMs = 300
+    await topic.send(lines('a', 20))
+    for (let offset = 1; offset <= 12; offset++) {
+      await virtual.pass(300)
+      await deleteBefore(offset)
+    }
+    expect(stats().uploadedObjects).toBe(1)
+    expect(await topic.readAll()).toEqual(lines('a', 20).slice(12))
+  })
+})

@@ -1,6 +1,0 @@
-import { MemoryFileSystem, type MemoryFileSystemOptions } from '../../src/storage/files/memory-file-system.ts'
-
-/** The disk of the storage tests. Windows's rules only add refusals to those of POSIX, so one run covers both. */
-export function memoryDisk(options: MemoryFileSystemOptions = {}): MemoryFileSystem {
-  return new MemoryFileSystem({ rules: 'windows', ...options })
-}
