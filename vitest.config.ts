@@ -2,6 +2,7 @@
 // A file is named `*.slow.test.ts` if it takes over two seconds, needs more than Node, or tests the simulation.
 import { availableParallelism } from 'node:os'
 import { defineConfig, type TestProjectInlineConfiguration } from 'vitest/config'
+import { GENERATOR_TESTS } from './scripts/generator-tests.mjs'
 
 interface Group {
   readonly name: string
@@ -18,8 +19,13 @@ interface Group {
 }
 
 const GROUPS: readonly Group[] = [
+  // `npm run check` runs the first two groups, so the slow tests do not repeat them.
   {
-    // `npm run check` runs these.
+    name: 'generated',
+    files: GENERATOR_TESTS.flatMap((path) => /(.*)\.slow\.test\.ts$/.exec(path)?.[1] ?? []),
+    slowName: 'slow-generated',
+  },
+  {
     name: 'structure',
     files: ['tidy', 'browser/*-size', 'console/serving', 'end-to-end/loaded-modules'],
     slowName: 'slow-structure',

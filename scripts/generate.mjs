@@ -1,8 +1,8 @@
 // Rewrites every generated file, or with --check fails if one is stale. Apart from the codecs, they are written by the tests that
-// verify them. Those tests are found by their calls, so that there is no list to keep.
+// verify them.
 import { spawnSync } from 'node:child_process'
-import { readdirSync, readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
+import { GENERATOR_TESTS } from './generator-tests.mjs'
 
 process.chdir(fileURLToPath(new URL('..', import.meta.url)))
 const isCheck = process.argv.includes('--check')
@@ -14,10 +14,6 @@ function run(...args) {
   process.exit(1)
 }
 
-const generators = readdirSync('test', { recursive: true })
-  .map((path) => `test/${path.replaceAll('\\', '/')}`)
-  .filter((path) => path.endsWith('.test.ts') && /\bexpectGenerated\w*\(/.test(readFileSync(path, 'utf8')))
-
 // First, because the tests import the codecs.
 run('scripts/write-codecs.mjs', ...(isCheck ? ['--check'] : []))
-run('node_modules/vitest/vitest.mjs', 'run', ...generators)
+run('node_modules/vitest/vitest.mjs', 'run', ...GENERATOR_TESTS.map((path) => `test/${path}`))

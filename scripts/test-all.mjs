@@ -109,7 +109,12 @@ async function runPart(name, niceness) {
   const startMs = performance.now()
   const script = `{ ${command}; } 3>&-; status=$?; times >&3; exit $status`
   const child = spawn('nice', ['-n', String(niceness), 'sh', '-c', script, 'sh', ...args], {
-    env: { ...process.env, ...TOOL_ENV, ...(onThisNode ? {} : node24Env) },
+    env: {
+      ...process.env,
+      ...TOOL_ENV,
+      ...(options.landing && { SHORT_SWEEPS: '1' }),
+      ...(onThisNode ? {} : node24Env),
+    },
     stdio: ['inherit', 'inherit', 'inherit', 'pipe'],
   })
   const [code, times] = await Promise.all([

@@ -6,6 +6,7 @@ import { append, getKeys } from '../../../src/formats/protocol/keys/key-apis.ts'
 import { text, UNCHANGED } from '../../../src/index.ts'
 import { startCluster } from '../../../src/testing/index.ts'
 import { failureOf, forged } from '../../scenarios/reads/stage.ts'
+import { sweepSeeds } from '../../support/sweeps.ts'
 import { errorOf, never } from '../groups/stage.ts'
 import { toArray } from '../typed/stage.ts'
 import {
@@ -158,7 +159,7 @@ describe('append under faults', () => {
       })
     }))
 
-  it.each([1, 2, 3])(
+  it.each(sweepSeeds([1, 2, 3]))(
     'seed %i: an async codec, lost messages and a paused leader -> each key in order, once',
     (seed) =>
       playKeys({ seed, partitions: 3 }, async ({ client, numbers, sleep, virtual, leader }) => {

@@ -9,6 +9,7 @@ import type { Call, HandlerResult } from '../../../src/io/net/router.ts'
 import type { ErrorName } from '../../../src/model/error-codes.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
 import { batchOf } from '../../io/storage/fixtures.ts'
+import { sweepCount } from '../../support/sweeps.ts'
 import { never, producedError } from '../fake-cluster.ts'
 import { makeHarness, numbers, type Watched, watch } from '../harness.ts'
 
@@ -210,8 +211,8 @@ describe('producer: idempotence', () => {
     expect(broker.callsOf(produce)).toEqual([])
   })
 
-  it('TXN-01: 1,000 seeds of lost answers, late requests, refusals and new leaders -> once, in order, as told', async () => {
-    for (let seed = 1; seed <= 1_000; seed++) await runFaults(seed)
+  it('TXN-01: random lost answers, late requests, refusals and new leaders -> once, in order, as told', async () => {
+    for (let seed = 1; seed <= sweepCount(1_000); seed++) await runFaults(seed)
   }, 600_000)
 })
 

@@ -11,6 +11,7 @@ import {
   type WorkerOptions,
 } from '../../../src/index.ts'
 import { simulate } from '../../../src/testing/index.ts'
+import { sweepSeeds } from '../../support/sweeps.ts'
 import { errorOf, never } from '../groups/stage.ts'
 import {
   loseRequest,
@@ -374,7 +375,7 @@ describe('changes of the owner', () => {
   )
 })
 
-it.each([1, 2])(
+it.each(sweepSeeds([1, 2]))(
   'seed %i: concurrency, retries, dead letters, replays and a small buffer under faults -> each output once, in key order',
   async (seed) => {
     const topics = ['orders', 'refunds'].map((name) => ({ name, partitions: 3 }))

@@ -1,13 +1,14 @@
 import { expect, it } from 'vitest'
 import { PermanentError } from '../../../src/index.ts'
 import { simulate } from '../../../src/testing/index.ts'
+import { sweepSeeds } from '../../support/sweeps.ts'
 import { errorOf } from '../groups/stage.ts'
 import { ordersOf } from './stage.ts'
 
 const BILLING = { topic: 'orders', group: 'billing' } as const
 const ORDERS_COUNT = 120
 
-it.each([1, 2, 3])(
+it.each(sweepSeeds([1, 2, 3]))(
   'seed %i: workers, dead letters and replays under faults -> every acknowledged order is processed',
   async (seed) => {
     const options = {

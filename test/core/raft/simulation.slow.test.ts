@@ -1,7 +1,8 @@
 import { describe, expect, it } from 'vitest'
+import { sweepCount } from '../../support/sweeps.ts'
 import { type Coverage, NO_COVERAGE, simulate } from './simulation.ts'
 
-const RUNS = 100
+const RUNS = sweepCount(100)
 const STEPS = 6_000
 /** With changes of the voters: longer, since a node has to catch up before it is given a vote. */
 const CHANGE_RUNS = 50

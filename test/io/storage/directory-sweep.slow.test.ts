@@ -4,6 +4,7 @@ import { LOG_SETTINGS_DEFAULT } from '../../../src/io/storage/append/log-setting
 import type { MemoryFileSystem } from '../../../src/io/storage/files/memory-file-system.ts'
 import type { LogDirectory } from '../../../src/io/storage/log-directory.ts'
 import type { PartitionLog } from '../../../src/io/storage/partition-log/partition-log.ts'
+import { sweepSeeds } from '../../support/sweeps.ts'
 import { sweepCrashes } from './crash-sweep.ts'
 import { KEY0, openDirectory, P0, P1 } from './directory-fixtures.ts'
 import { batchOf, between, readAll, seededRandom } from './fixtures.ts'
@@ -157,7 +158,7 @@ async function examine(disk: MemoryFileSystem, model: Model): Promise<void> {
 }
 
 describe('a life of a data directory, cut off at every operation', () => {
-  it.each([1, 2, 3])(
+  it.each(sweepSeeds([1, 2, 3]))(
     'SIM-22, STO-14, STO-15, STO-20, STO-21, STO-28, STO-32, STO-36: life %i -> nothing flushed is lost, nothing that was cut off is back, it goes on',
     async (seed) => {
       const operations = await sweepCrashes<Model>({

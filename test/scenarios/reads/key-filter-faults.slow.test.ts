@@ -3,11 +3,12 @@ import { type Random, seededRandom } from '../../../src/base/random.ts'
 import type { Client } from '../../../src/client/client.ts'
 import type { ConsumerRecord } from '../../../src/client/common/records.ts'
 import type { ReadOptions } from '../../../src/client/session/read-options.ts'
+import { sweepCount } from '../../support/sweeps.ts'
 import { countersOf, filteredReadsOf, follow, history, typed } from './key-stage.ts'
 import { failureOf, play, type Stage, take, textOf, topic } from './stage.ts'
 
 const KEYS = ['u1', 'u10', 'u2', 'é', '', 'other']
-const SEEDS = Number(process.env['FILTER_SEEDS'] ?? 2)
+const SEEDS = Number(process.env['FILTER_SEEDS'] ?? sweepCount(2))
 const INDEXED = { 'key.index': 'true' }
 const TIERED = { 'remote.storage.enable': 'true', 'segment.bytes': '16384', 'local.retention.bytes': '0' }
 const SETTINGS = {

@@ -9,6 +9,7 @@ import {
 } from '../../../../src/io/storage/files/memory-file-system.ts'
 import { RING_POSITION } from '../../../../src/io/storage/journal/journal-format.ts'
 import type { PartitionLog } from '../../../../src/io/storage/partition-log/partition-log.ts'
+import { sweepSeeds } from '../../../support/sweeps.ts'
 import { settled } from '../append/gated-disk.ts'
 import { sweepCrashes } from '../crash-sweep.ts'
 import { P0, P1 } from '../directory-fixtures.ts'
@@ -134,7 +135,7 @@ async function examine(disk: MemoryFileSystem, model: Model, isKill: boolean): P
 }
 
 describe('a directory with a journal', () => {
-  it.each([1, 2, 3])(
+  it.each(sweepSeeds([1, 2, 3]))(
     'life %i, cut off at every operation -> nothing acknowledged is lost, nothing truncated is back',
     async (seed) => {
       const operations = await sweepCrashes<Model>({
@@ -147,7 +148,7 @@ describe('a directory with a journal', () => {
     },
   )
 
-  it.each([4, 6])(
+  it.each(sweepSeeds([4, 6]))(
     'life %i, with a disk that is full from each operation on -> the same after a restart',
     async (seed) => {
       for (let fullFrom = 1, isEnded = false; !isEnded; fullFrom++) {
