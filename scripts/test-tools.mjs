@@ -35,10 +35,10 @@ function hasPostgres() {
 /** Without `isFound`, the name is that of a program on PATH. */
 const TOOLS = {
   chromium: {
-    debian: 'chromium',
+    debian: 'chromium-headless-shell',
     isFound: () =>
       'CHROMIUM_PATH' in process.env ||
-      ['chromium', 'chromium-browser', 'google-chrome'].some((name) => has(name)),
+      ['chromium-headless-shell', 'chromium', 'chromium-browser', 'google-chrome'].some((name) => has(name)),
   },
   go: { debian: 'golang-go' },
   ip: { debian: 'iproute2' },

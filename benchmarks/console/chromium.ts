@@ -7,7 +7,8 @@ export const NO_CHROMIUM = 'Chromium was not found: install it, or name its prog
 
 export function findChromium(): string | null {
   const folders = (process.env['PATH'] ?? '').split(delimiter)
-  const paths = ['chromium', 'chromium-browser', 'google-chrome'].flatMap((name) =>
+  // The headless shell needs less CPU time, because it builds no browser window around each page.
+  const paths = ['chromium-headless-shell', 'chromium', 'chromium-browser', 'google-chrome'].flatMap((name) =>
     folders.map((folder) => join(folder, name)),
   )
   return process.env['CHROMIUM_PATH'] ?? paths.find((path) => existsSync(path)) ?? null
