@@ -1,3 +1,6 @@
+// The requests of a drain. It has no state of its own: every round plans again from the metadata, so any page or
+// `vltava broker drain` can continue it.
+
 import { followMoves, type MoveRound } from '../../src/client/admin/follow-moves.ts'
 import type { Admin, DrainPlan, NodeId } from '../../src/client/browser.ts'
 import { SHORT_TIMEOUT } from '../app/client.ts'

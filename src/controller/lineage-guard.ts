@@ -1,3 +1,6 @@
+// Stands between the other controllers and Raft, which assumes that no disk ever goes back in time. It keeps a leader of another
+// history away from this node's log, and withholds the vote from a candidate that lacks committed entries.
+
 import type { Task, TaskScope } from '../base/async/task-scope.ts'
 import type { Message } from '../core/raft/messages.ts'
 import { isLeaderMessage } from '../core/raft/step-message.ts'
