@@ -284,6 +284,17 @@ export type {
   WorkerTransaction,
 } from './transactions/transaction.ts'
 export type { TransactionOptions } from './transactions/transaction-options.ts'
+export type {
+  BatchContext,
+  BatchHandler,
+  ExactlyOnceBatchContext,
+  ExactlyOnceBatchHandler,
+} from './typed/batch-handler.ts'
+export type {
+  BatchWorkerOptions,
+  ExactlyOnceBatchWorkerOptions,
+  FailedBatchAttempt,
+} from './typed/batch-options.ts'
 export { bytes, type Codec } from './typed/codec.ts'
 export {
   type ContextualCodecFunctions,

@@ -1,6 +1,7 @@
 // Delivers the batches that the Fetcher has buffered, record by record or whole, round-robin over the topics.
 
 import { decompressRecords } from '../../formats/record/batch-compression.ts'
+import { recordsCountOf } from '../../formats/record/batch-format.ts'
 import { isEmptyBatch } from '../../formats/record/empty-batch.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
@@ -23,6 +24,16 @@ export interface ReaderOptions extends Pick<TopicFetchOptions, 'context' | 'opti
   /** Called when a wait for a causal dependency may have timed out. */
   readonly onDue: () => void
 }
+
+export interface BatchLimits {
+  readonly maxRecords: number
+  readonly maxBytes: number
+}
+
+/** Bounds the objects that `pollRecords` creates for a stored batch, which may hold millions of tiny records. */
+const POLL_MAX_RECORDS = 10_000
+
+type PartitionFilter = (topic: string, state: PartitionState) => boolean
 
 interface CurrentBatch {
   readonly topic: TopicFetch
@@ -109,6 +120,24 @@ export class Reader {
     }
   }
 
+  /**
+   * Returns the records of the next stored batch, and of its partition's following ones while they fit the limits. The first may
+   * exceed them, because stopping inside it means decompressing it again. Needs `readsAhead`, and ignores causal order.
+   */
+  pollRecords(limits: BatchLimits, accepts: PartitionFilter): readonly ConsumerRecord[] | null {
+    const records: ConsumerRecord[] = []
+    const maxCount = Math.max(limits.maxRecords, POLL_MAX_RECORDS)
+    while (records.length === 0) {
+      let current = this.#nextBatch(accepts)
+      if (current === null) return null
+      for (let freeBytes = limits.maxBytes; current !== null; ) {
+        freeBytes -= this.#readRecords(current, records, maxCount)
+        current = this.#followingBatch(limits.maxRecords - records.length, freeBytes)
+      }
+    }
+    return records
+  }
+
   returnBatchToBuffer(): void {
     if (this.#currentBatch === null) return
     const { topic, dequeued } = this.#currentBatch
@@ -126,7 +155,44 @@ export class Reader {
     this.#causalSplitter?.close()
   }
 
-  #nextBatch(): CurrentBatch | null {
+  /** Appends the batch's records, and moves the position past them. Returns its uncompressed size. */
+  #readRecords(current: CurrentBatch, records: ConsumerRecord[], maxCount: number): number {
+    const { batch } = current.dequeued
+    if (batch.isControlOrEmpty) {
+      current.topic.subscription.advance(current.dequeued, batch.nextOffset)
+      return 0
+    }
+    const countBefore = records.length
+    try {
+      const slice = this.#decompress(current)
+      const cursor = new BatchCursor(slice, this.#options.context.environment.cpu)
+      while (records.length < maxCount && cursor.next()) records.push(cursor.record())
+      this.#advancePosition(current, records.length < maxCount ? batch.nextOffset : cursor.offset + 1)
+      return cursor.bytes.length
+    } catch (thrown) {
+      if (records.length > countBefore) this.#advancePosition(current, records.at(-1)!.offset + 1)
+      this.#failPartition(current, thrown)
+      return 0
+    }
+  }
+
+  /** Moves on to the next buffered batch of the same partition, if it fits. */
+  #followingBatch(freeRecords: number, freeBytes: number): CurrentBatch | null {
+    if (this.#currentBatch === null || freeRecords <= 0) return null
+    const { topic, dequeued } = this.#currentBatch
+    const bytes = dequeued.state.batches[0]?.bytes
+    if (bytes === undefined || bytes.length > freeBytes || recordsCountOf(bytes, 0) > freeRecords) return null
+    this.returnBatchToBuffer()
+    return this.#beginBatch(topic, topic.subscription.takeFrom(dequeued.state))
+  }
+
+  #beginBatch(topic: TopicFetch, dequeued: DequeuedBatch): CurrentBatch {
+    if (this.readsAhead) dequeued.batch.responseBuffer.preventRecycling()
+    this.#currentBatch = { topic, dequeued, recordCursor: null, nextOffset: dequeued.batch.nextOffset }
+    return this.#currentBatch
+  }
+
+  #nextBatch(accepts?: PartitionFilter): CurrentBatch | null {
     const previous = this.#currentBatch?.dequeued.batch.responseBuffer
     this.returnBatchToBuffer()
     // Only here is the application known to be done with the batch: after a seek, a close or a `break` it may still use it.
@@ -134,17 +200,10 @@ export class Reader {
     const { topics } = this.#fetcher
     do {
       for (const topic of topics) {
-        const dequeued = this.#dequeueBatch(topic)
+        const dequeued = this.#dequeueBatch(topic, accepts)
         if (dequeued !== null) {
           this.#fetcher.moveTopicToBackOfQueue(topic)
-          if (this.readsAhead) dequeued.batch.responseBuffer.preventRecycling()
-          this.#currentBatch = {
-            topic,
-            dequeued,
-            recordCursor: null,
-            nextOffset: dequeued.batch.nextOffset,
-          }
-          return this.#currentBatch
+          return this.#beginBatch(topic, dequeued)
         }
         const failure = topic.subscription.takeFailure(() =>
           [...topics].some((one) => one.subscription.hasReadablePartition),
@@ -156,11 +215,11 @@ export class Reader {
     return null
   }
 
-  #dequeueBatch({ subscription }: TopicFetch): DequeuedBatch | null {
+  #dequeueBatch({ name, subscription }: TopicFetch, accepts?: PartitionFilter): DequeuedBatch | null {
     const causal = this.#causalSplitter
     for (;;) {
       const hasUnblocked = causal?.recheckBlockedPartitions()
-      const taken = subscription.take()
+      const taken = subscription.take(accepts && ((state) => accepts(name, state)))
       if (causal !== null && taken === null)
         causal.evictBlockedBatches(
           subscription,

@@ -109,12 +109,22 @@ export class SubscriptionState {
   }
 
   /** Takes the next batch, round-robin over the partitions; null if only paused or blocked partitions have any. */
-  take(): DequeuedBatch | null {
-    const index = this.#partitionsWithBatches.findIndex(isDeliverable)
+  take(accepts?: (state: PartitionState) => boolean): DequeuedBatch | null {
+    const index = this.#partitionsWithBatches.findIndex(
+      accepts === undefined ? isDeliverable : (one) => isDeliverable(one) && accepts(one),
+    )
     if (index === -1) return null
     const state = this.#partitionsWithBatches.splice(index, 1)[0]!
     const batch = state.batches.shift()!
     if (state.batches.length > 0) this.#partitionsWithBatches.push(state)
+    return { state, batch, positionRevision: state.position.revision }
+  }
+
+  /** Takes the next batch of a partition that has one, out of turn. */
+  takeFrom(state: PartitionState): DequeuedBatch {
+    const batch = state.batches.shift()!
+    if (state.batches.length === 0)
+      this.#partitionsWithBatches.splice(this.#partitionsWithBatches.lastIndexOf(state), 1)
     return { state, batch, positionRevision: state.position.revision }
   }
 

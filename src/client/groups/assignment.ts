@@ -10,7 +10,7 @@ import type { TokenPosition, TopicIdentity } from '../common/token.ts'
 import type { TopicPartition } from '../common/topic-partition.ts'
 import { ConsumerBatch } from '../consumer/consumer-batch.ts'
 import { Fetcher } from '../consumer/fetcher.ts'
-import { Reader } from '../consumer/reader.ts'
+import { type BatchLimits, Reader } from '../consumer/reader.ts'
 import type { SubscriptionState } from '../consumer/subscription-state.ts'
 import type { TopicFetch } from '../consumer/topic-fetch.ts'
 import { TokenPositions } from '../reads/token-positions.ts'
@@ -242,6 +242,16 @@ export class Assignment {
     // Discard a deferred seek (one that waits until a certain record is read), because batches are not read record by record.
     owned.deferredSeek = null
     return owned.beginDelivery(batch, ConsumerBatch.startOf(batch), this.#nextDeliverySequence++)
+  }
+
+  /** Takes consecutive records of a partition that has no unfinished ones. */
+  takeRecords(limits: BatchLimits): RecordDelivery<readonly ConsumerRecord[]> | null {
+    const records = this.#reader.pollRecords(
+      limits,
+      (topic, { partition }) => this.find({ topic, partition })!.oldestUnfinished === null,
+    )
+    if (records === null) return null
+    return this.find(records[0]!)!.beginDelivery(records, records[0]!, this.#nextDeliverySequence++)
   }
 
   startDelivery(delivery: RecordDelivery, nowMs: number): void {

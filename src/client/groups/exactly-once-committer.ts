@@ -3,7 +3,8 @@
 //
 // - Aborted: the output is still queued, and is written again.
 // - Unknown outcome, or refused offsets: the worker drops its output, and reads on from the offsets that the group has.
-// - Output that is refused for a fault of its own: its record's dead letter takes its place.
+// - Output that is refused for a fault of its own: its record's dead letter takes its place. A batch is first read again,
+//   and handled record by record.
 // - Any other refusal: smaller transactions commit what they can, and then the worker stops.
 import type { Timer } from '../../base/clock.ts'
 import type { ErrorName } from '../../model/error-codes.ts'
@@ -167,8 +168,11 @@ export class ExactlyOnceCommitter {
   }
 
   async #deadLetter(refused: OutputWriter['refused']): Promise<void> {
+    const isolators = [...refused.keys()].flatMap(({ fallback }) => fallback?.isolate ?? [])
+    for (const isolate of isolators) isolate()
     try {
-      for (const [output, error] of refused) await this.outputs.replaceByDeadLetter(output, error)
+      if (isolators.length > 0) this.#options.reloadPartitions()
+      else for (const [output, error] of refused) await this.outputs.replaceByDeadLetter(output, error)
       this.#retryState = null
     } catch (thrown) {
       this.#stop(toVltavaError(thrown))
@@ -178,7 +182,8 @@ export class ExactlyOnceCommitter {
   #stop(cause: VltavaError): void {
     if (this.#isStopped) return
     this.#isStopped = true
-    const detail = `consume: the exactlyOnce worker cannot commit, and stops at its committed offsets. ${cause.message}`
+    const call = this.#context.options.batchLimits === null ? 'consume' : 'consumeBatches'
+    const detail = `${call}: the exactlyOnce worker cannot commit, and stops at its committed offsets. ${cause.message}`
     this.#context.fail(new VltavaError(cause.code, detail, { cause }))
     // Nothing that the handlers still finish can be committed.
     this.#options.reloadPartitions()

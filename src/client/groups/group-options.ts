@@ -17,6 +17,7 @@ import {
 } from '../common/options.ts'
 import type { TopicPartition } from '../common/topic-partition.ts'
 import { CONSUMER_OPTIONS, callbackOption } from '../consumer/consumer-options.ts'
+import type { BatchLimits } from '../consumer/reader.ts'
 import type { TransactionOptions } from '../transactions/transaction-options.ts'
 import type { TopicPosition } from './owned-partition.ts'
 
@@ -130,6 +131,8 @@ export type ResolvedGroupOptions = ResolvedOptions<typeof GROUP_OPTIONS> & {
   readonly isWorker: boolean
   /** Not a public option: the transactions of a worker with `exactlyOnce`. */
   readonly exactlyOnce: TransactionOptions | null
+  /** Not a public option: set if the worker's handler takes batches. */
+  readonly batchLimits: BatchLimits | null
 }
 
 export function resolveGroupOptions(given: GroupConsumerOptions): ResolvedGroupOptions {
@@ -162,6 +165,7 @@ export function resolveGroupOptions(given: GroupConsumerOptions): ResolvedGroupO
     topicsFromBeginning: [],
     isWorker: false,
     exactlyOnce: null,
+    batchLimits: null,
   }
 }
 

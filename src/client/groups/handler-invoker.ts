@@ -1,4 +1,4 @@
-// Calls the user's handler for a record, and decides what follows if it throws: a retry, a dead letter, or failing `run`.
+// Calls the user's handler for a record, and decides what follows if it throws: a retry, a smaller batch, a dead letter, or failing `run`.
 
 import { isError } from '../../base/type-checks.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
@@ -24,7 +24,7 @@ export interface HandlerFailure {
 }
 
 /** `unfinished`: the record is abandoned and will be delivered again. `postponed`: a retry that costs no attempt. */
-export type HandlerOutcome = 'processed' | 'postponed' | 'unfinished' | 'retry' | HandlerFailure
+export type HandlerOutcome = 'processed' | 'postponed' | 'unfinished' | 'retry' | 'split' | HandlerFailure
 
 type OnOutcome = (job: HandlerJob, outcome: HandlerOutcome) => void
 
@@ -64,7 +64,8 @@ export class HandlerInvoker {
   invoke(job: HandlerJob, onOutcome: OnOutcome): boolean {
     const handler = this.#handler
     const call = new HandlerCall(job)
-    const context = this.#context.options.isWorker ? call : toApplicationContext(call)
+    const context: WorkerHandlerContext = this.#context.options.isWorker ? call : toApplicationContext(call)
+    if (job.batch !== null) context.batch = job.batch
     if (this.#outputs !== null) this.#enableOutput(job, context, this.#outputs)
     try {
       const result = handler(job.value!, context)
@@ -140,7 +141,11 @@ export class HandlerInvoker {
       attempt: job.attempt,
       deadLetter: this.#deadLetterRefused,
     }
-    context.collectOutput = (attempt) => outputs.collect(job, attempt, fallback)
+    context.collectOutput = (attempt) => {
+      const { batch } = job
+      const isShared = fallback !== null && batch !== null && batch.count > 1
+      return outputs.collect(job, attempt, isShared ? { ...fallback, isolate: batch.isolator() } : fallback)
+    }
   }
 
   #awaitResult(job: HandlerJob, context: WorkerHandlerContext, result: unknown, onOutcome: OnOutcome): void {
@@ -164,7 +169,7 @@ export class HandlerInvoker {
       return 'postponed'
     }
     job.codecOutage = undefined
-    const { owned: ownedPartition, pending: pendingOffset, attempt } = job
+    const { owned: ownedPartition, pending: pendingOffset, attempt, batch } = job
     const record = job.value!
     const { options, log } = this.#context
     const error = describeThrown(cause)
@@ -173,10 +178,14 @@ export class HandlerInvoker {
       ...ownedPartition.topicPartition,
       offset: pendingOffset.offset,
       attempt,
+      ...(batch && { recordsCount: batch.count }),
     }
     log.warn('handler-failed', { ...fields, reason: error, error: isError(cause) ? cause : error })
     if (pendingOffset.status !== 'open') return 'unfinished'
-    if (isRetried(cause, attempt, this.#retryOptions.attempts)) return 'retry'
+    const step = stepAfterFailure(cause, { attempt, batch }, this.#retryOptions.attempts)
+    // A record that cannot be decoded says nothing about the handler, so the batches keep their size.
+    if (step === 'split' || (step === 'give-up' && context.decoded !== undefined)) batch?.failCall()
+    if (step !== 'give-up') return step
     if (this.#deadLetterProducer === null)
       return { ownedPartition, pendingOffset, attempt, cause, deadLetterError: null }
     const outputs = this.#outputs
@@ -204,6 +213,16 @@ export class HandlerInvoker {
 
 export function isRetried(thrown: unknown, attempt: number, attempts: number): boolean {
   return attempt < attempts && !isPermanentFailure(thrown)
+}
+
+/** Only a record that has failed alone is given up. */
+export function stepAfterFailure(
+  thrown: unknown,
+  { attempt, batch }: Pick<HandlerJob, 'attempt' | 'batch'>,
+  attempts: number,
+): 'retry' | 'split' | 'give-up' {
+  if (isRetried(thrown, attempt, attempts) && batch?.mayRetry !== false) return 'retry'
+  return batch !== null && batch.count > 1 ? 'split' : 'give-up'
 }
 
 /** @param position the offset at which consumption resumes; null if the consumer no longer owns the partition. */

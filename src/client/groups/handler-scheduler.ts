@@ -29,7 +29,7 @@ export class HandlerScheduler {
   #hasFinished = false
 
   constructor(context: GroupContext, assignment: Assignment, options: HandlerSchedulerOptions) {
-    const { maxBufferedBytes, causal } = context.options
+    const { maxBufferedBytes, causal, batchLimits } = context.options
     const { handler, retry, concurrency, maxAheadRecords } = options
     const isConcurrent = concurrency > 1
     this.#context = context
@@ -39,6 +39,7 @@ export class HandlerScheduler {
     this.#readAheadLimiter = new ReadAheadLimiter(assignment, {
       maxBufferedBytes,
       maxAheadRecords,
+      batchLimits,
       isConcurrent,
       mayEvictRecords: !causal,
     })
@@ -147,6 +148,8 @@ export class HandlerScheduler {
     } else if (outcome === 'retry') {
       const { baseMs, jitterMs } = this.#invoker.backoff(job.attempt++)
       this.#queue.retry(job, baseMs, jitterMs)
+    } else if (outcome === 'split') {
+      this.#queue.split(job)
     } else if (outcome === 'postponed') {
       this.#queue.retry(job, codecPauseMs(job.codecOutage!, this.#context.clock.monotonicMs()))
     } else {

@@ -5,10 +5,12 @@ import { timeSkipsOf } from '../../base/time-skips.ts'
 import { murmur2 } from '../../formats/record/key-partition.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
+import type { ConsumerRecord } from '../common/records.ts'
 import { parseDependencies } from '../consumer/causal-order.ts'
 import type { Assignment } from './assignment.ts'
 import type { GroupContext } from './group-context.ts'
-import type { OwnedPartition } from './owned-partition.ts'
+import { BatchSizing, JobBatch } from './job-batch.ts'
+import { type OwnedPartition, partitionKeyOf, type RecordDelivery } from './owned-partition.ts'
 import type { HandlerJob, ReadAheadLimiter } from './read-ahead-limiter.ts'
 
 export class JobQueue {
@@ -18,8 +20,9 @@ export class JobQueue {
   readonly #isConcurrent: boolean
   /** False if each record needs a job of its own: for its key order, its dependencies or its output. */
   readonly #mayReuseJobs: boolean
-  /** Per key hash: the jobs in order. Only the first can be ready, running or backing off. */
-  readonly #jobsByKey = new Map<number, HandlerJob[]>()
+  readonly #batchSizing: BatchSizing | null
+  /** Per order key: the jobs in order. Only the first can be ready, running or backing off. */
+  readonly #jobsByKey = new Map<HandlerJob['orderKey'], HandlerJob[]>()
   readonly #readyJobs: HandlerJob[] = []
   readonly #retryTimers = new Map<HandlerJob, Timer>()
   /** Jobs whose causal dependencies are unprocessed. Each is the newest of its partition, and is not in `#jobsByKey` yet. */
@@ -43,7 +46,9 @@ export class JobQueue {
     this.#assignment = assignment
     this.#readAhead = readAhead
     this.#isConcurrent = isConcurrent
-    this.#mayReuseJobs = !isConcurrent && !context.options.causal && context.options.exactlyOnce === null
+    const { causal, exactlyOnce, batchLimits } = context.options
+    this.#mayReuseJobs = !isConcurrent && !causal && exactlyOnce === null && batchLimits === null
+    this.#batchSizing = batchLimits && new BatchSizing(batchLimits)
     this.#seenAssignmentRevision = assignment.revision
   }
 
@@ -58,6 +63,14 @@ export class JobQueue {
       if (job === undefined) {
         if (this.#isDraining || !this.#queueNextRecord()) return null
       } else if (this.#isObsolete(job)) {
+        this.end(job, false)
+      } else if (
+        job.batch !== null &&
+        job.pending.startedAtMs === null &&
+        this.#assignment.isPaused(job.owned)
+      ) {
+        // The rest of a stored batch could take hundreds of calls.
+        this.#assignment.rewindToRefetch(job)
         this.end(job, false)
       } else if (job.value !== null) {
         if (job.pending === job.owned.oldestUnfinished || !this.#readAhead.holdsTooMuchOutput(job.owned))
@@ -104,15 +117,34 @@ export class JobQueue {
     changeNotifier.notify()
   }
 
+  /** Requeues a failed batch at once. Its next call has fewer records. */
+  split(job: HandlerJob): void {
+    job.attempt = 1
+    if (this.#isDraining || this.#isObsolete(job)) this.end(job, false)
+    else this.#readyJobs.push(job)
+    this.#context.changeNotifier.notify()
+  }
+
   /** Removes the job. The committed offset does not move past an unprocessed record, unless a seek has skipped it. */
   end(job: HandlerJob, isProcessed: boolean): void {
+    const { batch, owned, pending } = job
+    const hasRest = isProcessed && batch !== null && pending.status === 'open' && batch.finishCall()
+    // The rest must be pending before the job ends, or a commit could skip it.
+    const rest = hasRest ? owned.beginDelivery(batch.first, batch.first, pending.readOrder) : null
+    this.#remove(job, isProcessed)
+    if (rest === null) return
+    if (this.#isDraining || owned.phase !== 'reading') this.#assignment.endDelivery(rest, false)
+    else this.#add(rest, job.orderKey, batch)
+  }
+
+  #remove(job: HandlerJob, isProcessed: boolean): void {
     this.#assignment.endDelivery(job, isProcessed)
     this.#readAhead.remove(job)
     if (this.#jobsAwaitingOutputSpace.size > 0) this.#recheckOutputSpace(job.owned)
-    const sameKey = job.keyHash === null ? undefined : this.#jobsByKey.get(job.keyHash)
+    const sameKey = job.orderKey === null ? undefined : this.#jobsByKey.get(job.orderKey)
     if (sameKey?.[0] !== job) return
     sameKey.shift()
-    if (sameKey.length === 0) this.#jobsByKey.delete(job.keyHash!)
+    if (sameKey.length === 0) this.#jobsByKey.delete(job.orderKey)
     else this.#readyJobs.push(sameKey[0]!)
   }
 
@@ -142,7 +174,7 @@ export class JobQueue {
   }
 
   #markDelayed(job: HandlerJob): void {
-    for (const delayed of job.keyHash === null ? [job] : this.#jobsByKey.get(job.keyHash)!)
+    for (const delayed of job.orderKey === null ? [job] : this.#jobsByKey.get(job.orderKey)!)
       this.#readAhead.markDelayedByRetry(delayed)
   }
 
@@ -174,8 +206,8 @@ export class JobQueue {
     const { value, owned, pending } = job
     // The job's record was dropped to save memory. The job stays valid as long as that record is the next to be read.
     if (value === null) return owned.phase !== 'reading' || owned.readOffset !== pending.offset
-    // A retry must not delay a rebalance or a shutdown.
-    return pending.status !== 'open' || (isRetry(job) && owned.phase !== 'reading')
+    // A retry or the rest of a batch must not delay a rebalance or a shutdown.
+    return pending.status !== 'open' || ((isRetry(job) || job.batch !== null) && owned.phase !== 'reading')
   }
 
   /** @returns false if no record is available, or reading must wait for memory or a causal dependency. */
@@ -186,24 +218,50 @@ export class JobQueue {
       (this.#jobsAwaitingDependencies.size > 0 && this.#retryTimers.size === 0)
     )
       return false
+    if (this.#batchSizing !== null) return this.#queueNextBatch(this.#batchSizing)
     const delivery = this.#assignment.takeRecord()
     if (delivery === null) return false
+    const { key } = delivery.value
+    this.#add(delivery, this.#isConcurrent && key !== null ? murmur2(key) : null, null)
+    return true
+  }
+
+  #queueNextBatch(sizing: BatchSizing): boolean {
+    const delivery = this.#assignment.takeRecords(sizing.limits)
+    if (delivery === null) {
+      // What has arrived may be for partitions whose handlers still run.
+      for (const { owned } of this.#assignment.inFlightDeliveries) this.#readAhead.updateThrottle(owned)
+      return false
+    }
     const { value, owned, pending } = delivery
-    const keyHash = this.#isConcurrent && value.key !== null ? murmur2(value.key) : null
-    const attempt = this.#initialAttemptNumber(owned, pending.offset)
+    const batch = new JobBatch(value, owned, sizing)
+    // A handler may still be running from before the partition was lost and assigned again.
+    this.#add(
+      { value: batch.first, owned, pending },
+      this.#isConcurrent ? partitionKeyOf(owned) : null,
+      batch,
+    )
+    return true
+  }
+
+  #add(
+    { value, owned, pending }: RecordDelivery<ConsumerRecord>,
+    orderKey: HandlerJob['orderKey'],
+    batch: JobBatch | null,
+  ): void {
     const job: HandlerJob = {
       value,
+      batch,
       owned,
       pending,
-      keyHash,
-      attempt,
+      orderKey,
+      attempt: this.#initialAttemptNumber(owned, pending.offset),
       recordCopyBytes: 0,
       isDelayedByRetry: false,
     }
     this.#readAhead.add(job)
     if (this.#hasUnfinishedDependency(job)) this.#jobsAwaitingDependencies.add(job)
     else this.#enqueue(job)
-    return true
   }
 
   #initialAttemptNumber(owned: OwnedPartition, offset: Offset): number {
@@ -214,9 +272,9 @@ export class JobQueue {
   }
 
   #enqueue(job: HandlerJob): void {
-    const sameKey = job.keyHash === null ? undefined : this.#jobsByKey.get(job.keyHash)
+    const sameKey = job.orderKey === null ? undefined : this.#jobsByKey.get(job.orderKey)
     if (sameKey === undefined) {
-      if (job.keyHash !== null) this.#jobsByKey.set(job.keyHash, [job])
+      if (job.orderKey !== null) this.#jobsByKey.set(job.orderKey, [job])
       this.#readyJobs.push(job)
       return
     }

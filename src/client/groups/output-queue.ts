@@ -11,7 +11,7 @@ import { OutputChecker } from '../transactions/output-checker.ts'
 import type { WorkerTransaction } from '../transactions/transaction.ts'
 import type { GroupContext } from './group-context.ts'
 import type { OwnedPartition, RecordDelivery } from './owned-partition.ts'
-import { copyRecord, recordMemoryBytes } from './read-ahead-limiter.ts'
+import { copyRecord, recordMemoryBytes } from './record-memory.ts'
 import type { Positions } from './transactional-offsets.ts'
 
 /** An attempt may send this much however small `maxBuffered` is, so that any record fits. */
@@ -23,6 +23,8 @@ export interface OutputFallback {
   readonly attempt: number
   /** Reports the failure, and passes the dead letter to `write`. */
   readonly deadLetter: (failed: OutputFallback, error: VltavaError, write: LetterWriter) => Promise<void>
+  /** Set if several records share the output. After this call they are handled one by one, which shows the one at fault. */
+  readonly isolate?: () => void
 }
 
 export type LetterWriter = (letter: ProducerRecord) => Promise<unknown>

@@ -3,19 +3,23 @@
 // Unfinished records get half of `maxBufferedBytes`. Jobs delayed by a retry may stay for hours, so they are counted separately,
 // and active jobs get half of what remains. Once delayed jobs exceed a quarter of the buffer, the partitions with the most
 // delayed bytes are throttled and their newest record is evicted. So retries never block other partitions.
-import type { ConsumerRecord } from '../common/records.ts'
-import { copyBytes } from '../consumer/fetched-batches.ts'
-import type { Assignment } from './assignment.ts'
-import type { OwnedPartition, RecordDelivery } from './owned-partition.ts'
 
-const RECORD_OVERHEAD_BYTES = 512
+import type { PartitionKey } from '../../model/ids.ts'
+import type { ConsumerRecord } from '../common/records.ts'
+import type { BatchLimits } from '../consumer/reader.ts'
+import type { Assignment } from './assignment.ts'
+import type { JobBatch } from './job-batch.ts'
+import type { OwnedPartition, RecordDelivery } from './owned-partition.ts'
+import { copyRecord, recordMemoryBytes } from './record-memory.ts'
 
 /** A record that is queued for, or being processed by, the handler of `consumer.run()`. */
 export interface HandlerJob extends RecordDelivery<ConsumerRecord | null> {
   /** null if the record was dropped to save memory: the job keeps its place in the queue, and the record is refetched for it. */
   value: ConsumerRecord | null
-  /** The hash of the record key, for per-key ordering; null if unordered. A collision only reduces concurrency. */
-  readonly keyHash: number | null
+  /** With `batchLimits`: the records that begin with `value`. They are dropped with it. */
+  batch: JobBatch | null
+  /** Jobs that share it run in order: a batch's partition, or the hash of a record's key, whose collisions only reduce concurrency. */
+  readonly orderKey: PartitionKey | number | null
   /** The number of the current or next attempt, from 1. */
   attempt: number
   /** The size of the job's own copy of the record; 0 if it has none. */
@@ -27,6 +31,7 @@ export interface HandlerJob extends RecordDelivery<ConsumerRecord | null> {
 export interface ReadAheadLimiterOptions {
   readonly maxBufferedBytes: number
   readonly maxAheadRecords: number
+  readonly batchLimits: BatchLimits | null
   readonly isConcurrent: boolean
   /** Whether records awaiting a retry may be dropped and refetched. False with `causal`: dependents would overtake them. */
   readonly mayEvictRecords: boolean
@@ -90,6 +95,7 @@ export class ReadAheadLimiter {
       delayed.jobPausingPartition = job
       job.recordCopyBytes = 0
       job.value = null
+      job.batch = null
     }
     this.updateThrottle(owned)
   }
@@ -121,16 +127,16 @@ export class ReadAheadLimiter {
   }
 
   updateThrottle(owned: OwnedPartition): void {
-    const { isConcurrent, maxAheadRecords } = this.#options
+    const { isConcurrent, batchLimits } = this.#options
     const delayed = this.#retryDelayedByPartition.get(owned)
     const isDelayed =
       delayed !== undefined &&
-      (!isConcurrent || delayed.jobPausingPartition !== null || this.#exceedsDelayedBytesLimit(delayed))
-    // Resume only at half of `maxAheadRecords`, because each pause makes the reader decode its current batch again.
-    const isTooFar = owned.isThrottled
-      ? owned.pendingOffsetCount > maxAheadRecords / 2
-      : owned.pendingOffsetCount >= maxAheadRecords
-    const isThrottled = isDelayed || (isConcurrent && isTooFar) || this.holdsTooMuchOutput(owned)
+      (!isConcurrent ||
+        batchLimits !== null ||
+        delayed.jobPausingPartition !== null ||
+        this.#exceedsDelayedBytesLimit(delayed))
+    const isThrottled =
+      isDelayed || (isConcurrent && this.#isTooFarAhead(owned)) || this.holdsTooMuchOutput(owned)
     if (isThrottled !== owned.isThrottled) this.#assignment.setThrottled(owned, isThrottled)
   }
 
@@ -140,6 +146,16 @@ export class ReadAheadLimiter {
       heldOutputBytes > 0 &&
       heldOutputBytes * this.#assignment.partitionCount > this.#options.maxBufferedBytes
     )
+  }
+
+  #isTooFarAhead(owned: OwnedPartition): boolean {
+    const { maxAheadRecords, batchLimits } = this.#options
+    const { pendingOffsetCount, isThrottled } = owned
+    // Fetching goes on during a call until the next batch is full. More would take the buffer from the other partitions.
+    if (batchLimits !== null)
+      return pendingOffsetCount > 0 && (isThrottled || hasFullBatchBuffered(owned, batchLimits))
+    // Resume only at half of `maxAheadRecords`, because each pause makes the reader decode its current batch again.
+    return isThrottled ? pendingOffsetCount > maxAheadRecords / 2 : pendingOffsetCount >= maxAheadRecords
   }
 
   #exceedsDelayedBytesLimit({ bytes }: RetryDelayedJobs): boolean {
@@ -165,24 +181,14 @@ export class ReadAheadLimiter {
   }
 
   #copyAndCountRecord(job: HandlerJob): void {
-    job.value = copyRecord(job.value!)
-    job.recordCopyBytes = recordMemoryBytes(job.value)
+    job.recordCopyBytes = job.batch?.copyRecords() ?? recordMemoryBytes(job.value!)
+    job.value = job.batch?.first ?? copyRecord(job.value!)
     this.#activeJobBytes += job.recordCopyBytes
   }
 }
 
-/** Copies the bytes, so that a slow record does not keep its whole fetch response in memory. */
-export function copyRecord(record: ConsumerRecord): ConsumerRecord {
-  const headers = record.headers.map(({ key, value }) => ({ key, value: copyNullable(value) }))
-  return { ...record, key: copyNullable(record.key), value: copyNullable(record.value), headers }
-}
-
-const copyNullable = (bytes: Uint8Array | null): Uint8Array | null => bytes && copyBytes(bytes)
-
-export function recordMemoryBytes({ key, value, headers }: ConsumerRecord): number {
-  const headersBytes = headers.reduce(
-    (sum, header) => sum + header.key.length + (header.value?.length ?? 0),
-    0,
-  )
-  return RECORD_OVERHEAD_BYTES + (key?.length ?? 0) + (value?.length ?? 0) + headersBytes
+function hasFullBatchBuffered({ state }: OwnedPartition, { maxRecords, maxBytes }: BatchLimits): boolean {
+  const { position, batches } = state
+  if (position.fetchOffset - position.offset >= maxRecords) return true
+  return batches.reduce((sum, { bytes }) => sum + bytes.length, 0) >= maxBytes
 }

@@ -9,6 +9,7 @@ import {
 } from '../common/options.ts'
 import type { ConsumerRecord } from '../common/records.ts'
 import type { WorkerTransaction } from '../transactions/transaction.ts'
+import type { JobBatch } from './job-batch.ts'
 
 /** The second argument of the handler of `consumer.run()`. */
 export interface HandlerContext {
@@ -24,6 +25,8 @@ export interface WorkerHandlerContext extends HandlerContext {
   decoded?: { readonly key: unknown; readonly value: unknown } | undefined
   /** With `exactlyOnce`: runs the attempt, and makes its sends the record's output. Rejects if one of them fails. */
   collectOutput?: (attempt: (tx: WorkerTransaction) => unknown) => Promise<void>
+  /** With `batchLimits`: the records, of which the handler's first argument is the first. */
+  batch?: JobBatch
   /** Whether no retry follows if this call fails. */
   readonly isFinal?: boolean
 }

@@ -25,6 +25,12 @@ import type { Delayed, DelayOptions, NotDelayed, WithOptionalDelay } from '../pr
 import { loadTable, type Table } from '../table/table.ts'
 import type { TableOptions } from '../table/table-options.ts'
 import type { AnyTransaction, WorkerTransaction } from '../transactions/transaction.ts'
+import { type BatchHandler, createBatchDeliver, type ExactlyOnceBatchHandler } from './batch-handler.ts'
+import {
+  type BatchWorkerOptions,
+  type ExactlyOnceBatchWorkerOptions,
+  resolveBatchOptions,
+} from './batch-options.ts'
 import { withKeyWarning } from './codec-definition.ts'
 import { type TopicCreateOptions, toCreateTopicOptions } from './create-options.ts'
 import { createFailureTopics } from './failure-topics.ts'
@@ -51,13 +57,17 @@ import type { Unchanged, UnchangedResult } from './unchanged.ts'
 import { type RecordVersions, withVersions } from './versioned-stream.ts'
 import { Worker } from './worker.ts'
 import {
+  createDeliver,
+  type Deliver,
   type ExactlyOnceHandler,
   requireHandler,
   toRecordHandler,
   type WorkerHandler,
+  type WorkerHandlerParts,
 } from './worker-handler.ts'
 import {
   type ExactlyOnceWorkerOptions,
+  type ResolvedWorkerOptions,
   requireGroupName,
   resolveWorkerOptions,
   type WorkerOptions,
@@ -425,22 +435,48 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key> {
     handler: ExactlyOnceHandler<Value, Key>,
     options: WorkerOptions<Value, Key> = {},
   ): Worker {
-    const client = this.#client
-    const { context, tracing } = client
     const resolved = resolveWorkerOptions(this.name, group, options as WorkerOptions)
     const checked = requireHandler(handler, 'consume')
+    return this.#startWorker(resolved, (parts) => createDeliver({ ...parts, handler: checked }))
+  }
+
+  /** Starts a batch worker that commits what its handler sends with `tx` together with the offsets of the batch. */
+  consumeBatches(
+    group: string,
+    handler: ExactlyOnceBatchHandler<Value, Key>,
+    options: ExactlyOnceBatchWorkerOptions<Value, Key>,
+  ): Worker
+  /**
+   * Starts a worker, which calls the handler with arrays of consecutive records of one partition. A batch that fails its last attempt
+   * is split, so only a record that fails alone becomes a dead letter or stops the worker.
+   * @throws VltavaError INVALID_ARGUMENT, INVALID_GROUP_ID, INVALID_TOPIC, CLOSED. Later errors reject `worker.done`.
+   */
+  consumeBatches(
+    group: string,
+    handler: BatchHandler<Value, Key>,
+    options?: BatchWorkerOptions<Value, Key>,
+  ): Worker
+  consumeBatches(
+    group: string,
+    handler: ExactlyOnceBatchHandler<Value, Key>,
+    options: BatchWorkerOptions<Value, Key> = {},
+  ): Worker {
+    const resolved = resolveBatchOptions(this.name, group, options)
+    const checked = requireHandler(handler, 'consumeBatches')
+    return this.#startWorker(resolved, (parts) => createBatchDeliver({ ...parts, handler: checked }))
+  }
+
+  #startWorker(resolved: ResolvedWorkerOptions, toDeliver: (parts: WorkerHandlerParts) => Deliver): Worker {
+    const client = this.#client
+    const { context, tracing } = client
+    const decoder = new RecordDecoder(this.#format)
+    const parts = { options: resolved, decoder, tracing, log: context.environment.log }
     const { requestTimeoutMs, waitForTopics } = resolved.consumer
     return new Worker({
       createConsumer: (onClosed) => client.createGroupConsumer(resolved.consumer, onClosed),
       createTopics: (signal) =>
         createFailureTopics(context, resolved.failureTopics, { signal, requestTimeoutMs, waitForTopics }),
-      handler: toRecordHandler({
-        handler: checked,
-        options: resolved,
-        decoder: new RecordDecoder(this.#format),
-        tracing,
-        log: context.environment.log,
-      }),
+      handler: toRecordHandler(parts, toDeliver(parts)),
       runOptions: resolved.run,
       abortListeners: context.abortListeners,
     })
@@ -449,7 +485,7 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key> {
   /** Waits until the group has committed past every record that is in the topic now. */
   waitForGroup(group: string, options?: WaitForGroupOptions): Promise<void>
   /**
-   * Waits until a group of `consume()`, in any process, has committed past the records. A worker commits as soon as it has finished
+   * Waits until a consumer group, in any process, has committed past the records. A worker commits as soon as it has finished
    * them, without waiting for its commit interval. A record that was skipped or became a dead letter also counts as passed.
    * @param receipts what `send` or `sendAll` returned, also after JSON, or a receipt's `token`. With undefined, it waits for the end.
    * @throws VltavaError REQUEST_TIMED_OUT, with the committed offset and the likely cause; INCONSISTENT_GROUP_PROTOCOL for a queue;

@@ -12,6 +12,15 @@ import type { UnchangedResult } from './unchanged.ts'
 const SPAN_KIND_PRODUCER = 3
 const SPAN_KIND_CONSUMER = 4
 const STATUS_ERROR = 2
+/** By default, the SDK keeps no more links of a span. */
+const LINKS_MAX = 128
+
+type TracedRecord = Pick<ConsumerRecord, 'topic' | 'partition' | 'offset'> & { readonly headers: unknown }
+
+interface TracedAttempt {
+  readonly group: string
+  readonly attempt: number
+}
 
 export interface TracingOptions {
   /** The client's option `tracing`. */
@@ -59,31 +68,53 @@ export class Tracing {
 
   /** Runs one attempt of a handler in a span that continues the trace of the record's producer. Requires `isEnabled`. */
   async process(
-    record: Pick<ConsumerRecord, 'topic' | 'partition' | 'offset'> & { readonly headers: unknown },
-    {
-      group,
-      attempt,
-      isQueue,
-    }: { readonly group: string; readonly attempt: number; readonly isQueue: boolean },
+    record: TracedRecord,
+    attempt: TracedAttempt & { readonly isQueue: boolean },
     run: () => unknown,
   ): Promise<void> {
     const api = this.#api!
     // Start from the root: the active context belongs to whichever code happened to wake the worker.
     const parent = api.propagation.extract(api.ROOT_CONTEXT, record.headers)
     const creation = api.trace.getSpanContext(parent)
-    const attributes = {
-      ...this.#attributes('process', record.topic),
-      ...locationAttributes(record),
-      'messaging.consumer.group.name': group,
-      'messaging.vltava.attempt': attempt,
-    }
+    const attributes = this.#processAttributes(record, attempt)
     const links = creation === undefined ? [] : [{ context: creation }]
     const span = tracerOf(api).startSpan(
       `process ${record.topic}`,
       { kind: SPAN_KIND_CONSUMER, attributes, links },
       parent,
     )
-    await endAfter(span, () => api.context.with(api.trace.setSpan(parent, span), run), isQueue)
+    await endAfter(span, () => api.context.with(api.trace.setSpan(parent, span), run), attempt.isQueue)
+  }
+
+  /** A span has only one parent, so that of a batch starts a trace and links to the records' sends. Requires `isEnabled`. */
+  async processBatch(
+    records: readonly TracedRecord[],
+    attempt: TracedAttempt,
+    run: () => unknown,
+  ): Promise<void> {
+    const api = this.#api!
+    const root = api.ROOT_CONTEXT
+    const links = new Map<string, { readonly context: unknown }>()
+    for (const { headers } of records) {
+      const context = api.trace.getSpanContext(api.propagation.extract(root, headers))
+      if (context !== undefined) links.set((context as { readonly spanId: string }).spanId, { context })
+      if (links.size === LINKS_MAX) break
+    }
+    const first = records[0]!
+    const attributes = this.#processAttributes(first, attempt)
+    attributes['messaging.batch.message_count'] = records.length
+    const options = { kind: SPAN_KIND_CONSUMER, attributes, links: [...links.values()] }
+    const span = tracerOf(api).startSpan(`process ${first.topic}`, options, root)
+    await endAfter(span, () => api.context.with(api.trace.setSpan(root, span), run))
+  }
+
+  #processAttributes(record: TracedRecord, { group, attempt }: TracedAttempt): SpanAttributes {
+    return {
+      ...this.#attributes('process', record.topic),
+      ...locationAttributes(record),
+      'messaging.consumer.group.name': group,
+      'messaging.vltava.attempt': attempt,
+    }
   }
 
   #startSend(api: OpenTelemetryApi, topic: string, batchCount: number | null): SendSpan {

@@ -9,10 +9,11 @@ import { showValue } from '../common/options.ts'
 import type { ConsumerRecord } from '../common/records.ts'
 import { costsNoAttempt } from '../groups/codec-outage.ts'
 import { describeThrown } from '../groups/failure-reason.ts'
-import { isRetried } from '../groups/handler-invoker.ts'
+import { stepAfterFailure } from '../groups/handler-invoker.ts'
 import { PermanentError } from '../groups/permanent-error.ts'
 import type { HandlerContext, RecordHandler, WorkerHandlerContext } from '../groups/run-options.ts'
 import type { WorkerTransaction } from '../transactions/transaction.ts'
+import type { FailedBatchAttempt } from './batch-options.ts'
 import type { RecordDecoder, TypedRecord } from './record-decoder.ts'
 import type { Tracing } from './tracing.ts'
 import type { FailedAttempt, ResolvedWorkerOptions } from './worker-options.ts'
@@ -46,13 +47,13 @@ export interface DeliveryParts {
   readonly tracing: Tracing
 }
 
-export interface WorkerHandlerParts extends DeliveryParts {
+export interface WorkerHandlerParts extends Omit<DeliveryParts, 'handler'> {
   readonly options: ResolvedWorkerOptions
   readonly log: Log
 }
 
-export function requireHandler(handler: unknown, call: string): WorkerHandler<unknown, unknown> {
-  if (typeof handler === 'function') return handler as WorkerHandler<unknown, unknown>
+export function requireHandler(handler: unknown, call: string): (...args: unknown[]) => unknown {
+  if (typeof handler === 'function') return handler as (...args: unknown[]) => unknown
   throw new VltavaError(
     'INVALID_ARGUMENT',
     `${call}: the handler must be a function, got ${showValue(handler)}.`,
@@ -94,7 +95,7 @@ export function createDeliver(
   return (source, raw, context) => (tracing.isEnabled ? deliverTraced : deliver)(source, raw, context)
 }
 
-function decodeRetriably(
+export function decodeRetriably(
   decoder: RecordDecoder,
   source: ConsumerRecord,
 ): MaybeAsync<TypedRecord<unknown, unknown>> {
@@ -142,10 +143,10 @@ export function decodedFields(
   return decoded === undefined ? {} : { key: decoded.key, value: decoded.value }
 }
 
-export function toRecordHandler(parts: WorkerHandlerParts): RecordHandler {
+export function toRecordHandler(parts: WorkerHandlerParts, deliverTyped: Deliver): RecordHandler {
   const { options } = parts
   const { topic, onDecodeError, onError } = options
-  const deliver = withDecodeErrorCallback(createDeliver(parts), onDecodeError)
+  const deliver = withDecodeErrorCallback(deliverTyped, onDecodeError)
   const reportAndThrow = async (
     thrown: unknown,
     source: ConsumerRecord,
@@ -154,7 +155,8 @@ export function toRecordHandler(parts: WorkerHandlerParts): RecordHandler {
   ): Promise<never> => {
     if (!context.isFinal && costsNoAttempt(thrown, context)) throw thrown
     const { partition, offset } = source
-    const action = actionAfter(thrown, context, options)
+    // Only a batch is split, and the `onError` of its worker takes a FailedBatchAttempt.
+    const action = actionAfter(thrown, context, options) as FailedAttempt['action']
     await reportFailure<FailedAttempt>(parts, thrown, {
       topic: source.topic,
       partition,
@@ -163,6 +165,7 @@ export function toRecordHandler(parts: WorkerHandlerParts): RecordHandler {
       action,
       raw,
       ...decodedFields(context.decoded),
+      ...(options.consumer.batchLimits && { recordsCount: context.batch?.count ?? 1 }),
     })
     throw thrown
   }
@@ -198,10 +201,12 @@ export function originalRecord(raw: ConsumerRecord, workerTopic: string): Consum
 
 function actionAfter(
   thrown: unknown,
-  { attempt, signal, isFinal = false }: WorkerHandlerContext,
+  { attempt, signal, batch, isFinal = false }: WorkerHandlerContext,
   { attempts, failureTopics }: ResolvedWorkerOptions,
-): FailedAttempt['action'] {
-  if (signal.aborted || (!isFinal && isRetried(thrown, attempt, attempts))) return 'retry'
+): FailedBatchAttempt['action'] {
+  if (signal.aborted) return 'retry'
+  const step = isFinal ? 'give-up' : stepAfterFailure(thrown, { attempt, batch: batch ?? null }, attempts)
+  if (step !== 'give-up') return step
   return failureTopics === null ? 'stop' : 'dead-letter'
 }
 

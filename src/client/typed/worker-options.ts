@@ -12,6 +12,7 @@ import {
   customOption,
   nestedOptions,
   type OptionsInput,
+  type ResolvedOptions,
   resolveOptions,
   showValue,
 } from '../common/options.ts'
@@ -186,20 +187,26 @@ export function resolveWorkerOptions(
 ): ResolvedWorkerOptions {
   requireGroupName(group, 'consume')
   const options = resolveOptions(WORKER_OPTIONS, given, 'consume')
+  return translateWorkerOptions({ call: 'consume', topic, group }, options)
+}
+
+export function translateWorkerOptions(
+  { call, topic, group }: { readonly call: string; readonly topic: string; readonly group: string },
+  options: ResolvedOptions<typeof WORKER_OPTIONS>,
+): ResolvedWorkerOptions {
   const { from, concurrency, maxAheadRecords, onDecodeError, onError, signal } = options
   if (onDecodeError !== null && options.retryDecodeErrors) {
-    const detail =
-      'consume: onDecodeError skips the records that retryDecodeErrors would retry. Leave one of the two out.'
+    const detail = `${call}: onDecodeError skips the records that retryDecodeErrors would retry. Leave one of the two out.`
     throw new VltavaError('INVALID_ARGUMENT', detail)
   }
   const { attempts, backoff, maxBackoff } = resolveOptions(
     WORKER_RETRY_OPTIONS,
     options.retry,
-    'consume: retry',
+    `${call}: retry`,
   )
-  const failureTopics = resolveFailureTopics({ call: 'consume', topic, group }, options.deadLetter)
+  const failureTopics = resolveFailureTopics({ call, topic, group }, options.deadLetter)
   const retryTopics = failureTopics === null ? [] : [failureTopics.retry]
-  const exactlyOnce = resolveExactlyOnce(options.exactlyOnce, options.consumer)
+  const exactlyOnce = resolveExactlyOnce(options.exactlyOnce, options.consumer, call)
   const consumerTable = exactlyOnce === null ? GROUP_OPTIONS : EXACTLY_ONCE_GROUP_OPTIONS
   const consumer = resolveGroupOptions({
     ...resolveWithDurations(consumerTable, options.consumer, 'consumer'),
@@ -232,17 +239,17 @@ export function resolveWorkerOptions(
 function resolveExactlyOnce(
   option: boolean | ExactlyOnceOptions,
   { isolation }: Pick<GroupConsumerOptions, 'isolation'>,
+  call: string,
 ): TransactionOptions | null {
   if (option === false) return null
   if (isolation === 'read_uncommitted') {
-    const detail =
-      'consume: exactlyOnce cannot read with isolation "read_uncommitted", which delivers aborted records. Leave one of the two out.'
+    const detail = `${call}: exactlyOnce cannot read with isolation "read_uncommitted", which delivers aborted records. Leave one of the two out.`
     throw new VltavaError('INVALID_ARGUMENT', detail)
   }
   const { timeout, compression, transactionalId } = resolveOptions(
     EXACTLY_ONCE_OPTIONS,
     option === true ? {} : option,
-    'consume: exactlyOnce',
+    `${call}: exactlyOnce`,
   )
   // Only the default may grow.
   const isTimeoutSet = option !== true && option.timeout !== undefined

@@ -15,8 +15,8 @@ export interface WorkerParts {
 }
 
 /**
- * A running member of a consumer group, created by `topic.consume()`. It calls its handler for each record, at least once, and
- * commits the offsets of processed records.
+ * A running member of a consumer group, created by `topic.consume()` or `topic.consumeBatches()`. It passes each record to its
+ * handler at least once, and commits the offsets of processed records.
  * @example
  * ```ts
  * import { createClient, json } from 'vltava/client'

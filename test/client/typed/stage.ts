@@ -1,5 +1,6 @@
 import { z } from 'zod'
-import { json, type RecordStream, type TypedRecord } from '../../../src/index.ts'
+import { bytes, json, type RecordStream, type TypedRecord } from '../../../src/index.ts'
+import { parseDeadLetter } from '../../../src/model/queues/dead-letter-format.ts'
 import type { Stage } from '../groups/stage.ts'
 
 export const Order = z.object({ id: z.number() })
@@ -14,6 +15,13 @@ export async function toArray<Value, Key>(
   const records: TypedRecord<Value, Key>[] = []
   for await (const record of stream) records.push(record)
   return records
+}
+
+export async function lettersIn({ client }: Pick<Stage, 'client'>, topic = 'dlq.orders.billing') {
+  const records = await toArray(
+    client.topic(topic, { value: bytes(), tombstones: true }).records({ follow: false }),
+  )
+  return records.map(({ raw }) => parseDeadLetter(raw))
 }
 
 export async function storedIds(stage: Pick<Stage, 'client'>): Promise<number[]> {

@@ -49,6 +49,31 @@ describe('tracing', () => {
     )
   })
 
+  it('a batch -> one span that links to each send, and another for an undecodable record', async () => {
+    const { client, orders } = await start()
+    const spans = startSdk()
+    await orders.sendAll(withIds(0, 1))
+    await orders.send({ id: 2 })
+    await client.producer().send({ topic: 'orders', value: 'no JSON' })
+    const handler = (): void => api.trace.getTracer('sink').startSpan('insert').end()
+    await expect(orders.consumeBatches('billing', handler, { from: 'beginning' }).done).rejects.toThrow(
+      'offset 3',
+    )
+    const [batch, undecodable] = spans('process orders')
+    expect(batch!.attributes).toMatchObject({
+      'messaging.batch.message_count': 3,
+      'messaging.vltava.offset': 0,
+    })
+    expect(batch!.links.map(({ context }) => context.spanId)).toEqual(
+      spans('send orders').map((span) => span.spanContext().spanId),
+    )
+    expect(spans('insert')[0]!.spanContext().traceId).toBe(batch!.spanContext().traceId)
+    expect(undecodable!.attributes).toMatchObject({
+      'error.type': 'DECODE_FAILED',
+      'messaging.vltava.offset': 3,
+    })
+  })
+
   it('appends, ids and updates -> a span for each call, whose context is in its records', async () => {
     const { client } = await start()
     const notes = client.topic('notes', { value: text() })

@@ -1,17 +1,9 @@
 import { describe, expect, it } from 'vitest'
 import { bytes, type FailedAttempt, PermanentError, type WorkerRecord } from '../../../src/index.ts'
-import { parseDeadLetter } from '../../../src/model/queues/dead-letter-format.ts'
 import { errorOf, logOfWarnings, type Stage, staged } from '../groups/stage.ts'
-import { ordersOf, toArray, withIds } from './stage.ts'
+import { lettersIn, ordersOf, withIds } from './stage.ts'
 
 const FROM_START = { from: 'beginning' } as const
-
-async function lettersIn({ client }: Stage, topic = 'dlq.orders.billing') {
-  const records = await toArray(
-    client.topic(topic, { value: bytes(), tombstones: true }).records({ follow: false }),
-  )
-  return records.map(({ raw }) => parseDeadLetter(raw))
-}
 
 const topicNames = async ({ client }: Stage) =>
   (await client.admin.listTopics()).map(({ name }) => name).toSorted()

@@ -1,0 +1,121 @@
+// Consecutive records of one partition that a batch worker has taken. A job passes the first of them to the handler, and leaves the
+// rest to a new job. So each successful call has its own pending offset, signal and output.
+import type { Offset, PartitionKey } from '../../model/ids.ts'
+import type { ConsumerRecord } from '../common/records.ts'
+import type { BatchLimits } from '../consumer/reader.ts'
+import { BatchSizer } from './batch-sizer.ts'
+import { type OwnedPartition, partitionKeyOf } from './owned-partition.ts'
+import { copyRecord, recordDataBytes, recordMemoryBytes } from './record-memory.ts'
+
+/** What outlasts a batch, whose records may be evicted and fetched again. */
+export class BatchSizing {
+  readonly limits: BatchLimits
+  readonly #sizers = new WeakMap<OwnedPartition, BatchSizer>()
+  /** Records up to these offsets go to the handler alone. Unlike a sizer, this must survive a reload of the partitions. */
+  readonly #isolatedOffsets = new Map<PartitionKey, Offset>()
+
+  constructor(limits: BatchLimits) {
+    this.limits = limits
+  }
+
+  sizerOf(owned: OwnedPartition): BatchSizer {
+    const sizer = this.#sizers.get(owned) ?? new BatchSizer(this.limits.maxRecords)
+    this.#sizers.set(owned, sizer)
+    return sizer
+  }
+
+  isIsolated(owned: OwnedPartition, offset: Offset): boolean {
+    return (
+      this.#isolatedOffsets.size > 0 && offset <= (this.#isolatedOffsets.get(partitionKeyOf(owned)) ?? -1)
+    )
+  }
+
+  /** Returns a function that isolates the records up to the offset. It keeps none of them in memory. */
+  isolator(owned: OwnedPartition, offset: Offset): () => void {
+    return () => {
+      if (!this.isIsolated(owned, offset)) this.#isolatedOffsets.set(partitionKeyOf(owned), offset)
+    }
+  }
+}
+
+export class JobBatch {
+  readonly #owned: OwnedPartition
+  readonly #sizing: BatchSizing
+  readonly #sizer: BatchSizer
+  #records: readonly ConsumerRecord[]
+  #startIndex = 0
+  #count = 0
+  #hasFailed = false
+  #copyBytes = 0
+
+  constructor(records: readonly ConsumerRecord[], owned: OwnedPartition, sizing: BatchSizing) {
+    this.#records = records
+    this.#owned = owned
+    this.#sizing = sizing
+    this.#sizer = sizing.sizerOf(owned)
+  }
+
+  /** The oldest unprocessed record. */
+  get first(): ConsumerRecord {
+    return this.#records[this.#startIndex]!
+  }
+
+  /** The number of records in the current call. */
+  get count(): number {
+    return this.#count
+  }
+
+  /** Whether the current call may be retried as it is. The steps of a bisection may not, or each would wait out every backoff. */
+  get mayRetry(): boolean {
+    return this.#count === 1 || !this.#sizer.isReduced
+  }
+
+  /** Returns the records of the next call: at least one. */
+  beginCall(): readonly ConsumerRecord[] {
+    const records = this.#records
+    const start = this.#startIndex
+    const limit = this.#sizing.isIsolated(this.#owned, this.first.offset) ? 1 : this.#sizer.limit
+    const maxEnd = Math.min(records.length, start + limit)
+    let freeBytes = this.#sizing.limits.maxBytes - recordDataBytes(this.first)
+    let end = start + 1
+    for (; end < maxEnd; end++) {
+      freeBytes -= recordDataBytes(records[end]!)
+      if (freeBytes < 0) break
+    }
+    this.#count = end - start
+    this.#hasFailed = false
+    return records.slice(start, end)
+  }
+
+  /** Leaves all but the first `count` records of the current call to later calls. */
+  shortenCall(count: number): void {
+    this.#count = count
+  }
+
+  /** Call when the handler has failed, and will not get the same records again. */
+  failCall(): void {
+    this.#hasFailed = true
+    this.#sizer.onFailed(this.#count)
+  }
+
+  /** Moves past the records of the current call, which are processed or dead-lettered. Returns whether any are left. */
+  finishCall(): boolean {
+    if (!this.#hasFailed) this.#sizer.onSucceeded(this.#count)
+    this.#startIndex += this.#count
+    return this.#startIndex < this.#records.length
+  }
+
+  /** Returns a function after which the records of the current call go to the handler alone, if they are read again. */
+  isolator(): () => void {
+    return this.#sizing.isolator(this.#owned, this.#records[this.#startIndex + this.#count - 1]!.offset)
+  }
+
+  /** Copies the unprocessed records out of their fetch responses, once. Returns the memory of the copies. */
+  copyRecords(): number {
+    if (this.#copyBytes > 0) return this.#copyBytes
+    this.#records = this.#records.slice(this.#startIndex).map(copyRecord)
+    this.#startIndex = 0
+    for (const record of this.#records) this.#copyBytes += recordMemoryBytes(record)
+    return this.#copyBytes
+  }
+}
