@@ -2,8 +2,9 @@ import type { TaskScope } from '../../base/async/task-scope.ts'
 import { hasTransactionalBatch } from '../../core/log/aborted-batches.ts'
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
 import type { fetch } from '../../formats/protocol/fetch.ts'
+import { leaderEpochOf, nextOffsetOf } from '../../formats/record/batch-format.ts'
 import type { PendingResponse } from '../../io/net/pending-response.ts'
-import { offsetAfter } from '../../io/storage/partition-log/read-ahead.ts'
+import { lastBatchOf, offsetAfter } from '../../io/storage/partition-log/read-ahead.ts'
 import type { ReadBuffers } from '../../io/storage/segment/read-buffers.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
@@ -267,6 +268,12 @@ class ConsumerStrategy implements FetchStrategy<Request, ConsumerPosition> {
 
   hasMoreAfter({ batches, bounds }: PartitionData, { isolation }: ConsumerPosition): boolean {
     return offsetAfter(batches) < bounds[consumerBound(isolation)]
+  }
+
+  positionAfter(data: PartitionData, position: ConsumerPosition): ConsumerPosition | null {
+    if (this.hasMoreAfter(data, position)) return null
+    const last = lastBatchOf(data.batches)
+    return { ...position, fetchOffset: nextOffsetOf(last, 0), lastFetchedEpoch: leaderEpochOf(last, 0) }
   }
 
   toResponse(

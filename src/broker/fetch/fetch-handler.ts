@@ -5,6 +5,7 @@
 //    are all caught up skips this step.
 // 3. If there is too little data, park, and read again after partitions change, until `maxWaitMs` is over.
 // 4. Build the response.
+// 5. If the request has granted a window, repeat steps 2 to 4 and push the results, until the next request arrives.
 //
 // These are not async functions: a fetch served from memory completes synchronously, and memory that the budget grants must be
 // taken within its callback.
@@ -12,13 +13,24 @@ import type { Clock } from '../../base/clock.ts'
 import { pendingUpdates, type SessionPartition } from '../../core/replication/fetch-session.ts'
 import { needsNewFetchOffset } from '../../formats/protocol/fetch-session.ts'
 import type { PendingResponse } from '../../io/net/pending-response.ts'
+import type { SendPush } from '../../io/net/pushes.ts'
 import { READ_MIN_BYTES } from '../../io/storage/segment/segment-reader.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { TopicPartition } from '../../model/ids.ts'
 import { DelayedFetch } from './delayed-fetch.ts'
-import { type FetchContext, FetchSessions, SessionlessFetchContext } from './fetch-sessions.ts'
+import {
+  type BrokerFetchSession,
+  type FetchContext,
+  FetchSessions,
+  SessionlessFetchContext,
+} from './fetch-sessions.ts'
 import type { FetchRequest, FetchStrategy, HighWatermarkUpdate, ReadPosition } from './fetch-strategy.ts'
-import { type PartitionData, type PartitionResponse, toPartitionResponse } from './partition-data.ts'
+import {
+  type PartitionData,
+  type PartitionResponse,
+  toPartitionResponse,
+  totalBytes,
+} from './partition-data.ts'
 import { ReaderMemoryPriority } from './reader-memory-priority.ts'
 import type { FetchConnection, ResponseMemoryBudget } from './response-memory-budget.ts'
 import { type ResponseMemoryReservation, retainedBytes } from './response-memory-reservation.ts'
@@ -34,6 +46,8 @@ export interface FetchResult {
   readonly data: readonly PartitionData[]
   /** As in `MeteredResponse`. */
   readonly scannedBytes?: number
+  /** As in `HandlerResponse`. */
+  readonly push?: (send: SendPush<FetchResult>) => Promise<void>
 }
 
 export interface FetchHandlerOptions<Request extends FetchRequest, Position, Connection> {
@@ -85,11 +99,18 @@ export class FetchHandler<
         const position = strategy.createReadPosition(partition, request, connection)
         context.add(partition, position, strategy.waitListsFor(position))
       }
-      const call = { request, connection, response, context, closeSource: connection }
+      const call = { request, connection, response, context, closeSource: connection, window: null }
       return new FetchOperation(this.#options, call, clock.monotonicMs()).run()
     }
+    const arrivedAtMs = clock.monotonicMs()
+    const hasWindow = (request.windowBytes ?? 0) > 0
+    const requestNumber = session.window.onRequest(
+      hasWindow ? (request.fetchesInFlight ?? 0) : null,
+      arrivedAtMs,
+    )
+    const isQueued = session.isServing
     return session.enqueue(() => {
-      const nowMs = clock.monotonicMs()
+      const nowMs = isQueued ? clock.monotonicMs() : arrivedAtMs
       session.beginRequest(request, nowMs)
       for (const partition of request.partitions) {
         const position = strategy.createReadPosition(partition, request, connection)
@@ -97,10 +118,25 @@ export class FetchHandler<
       }
       for (const { request: position } of session.takeChangedNotInRequest())
         strategy.confirm?.(position, request)
-      const call = { request, connection, response, context: session, closeSource: session }
+      const bounded = withoutPushedBytes(request, session.pushedBytes)
+      session.pushedBytes = 0
+      const window = { session, requestNumber }
+      const call = { request: bounded, connection, response, context: session, closeSource: session, window }
       return new FetchOperation(this.#options, call, nowMs).run()
     })
   }
+}
+
+/** The fetcher sent the request before it had the pushes, so they take a part of the buffer space that it has reserved. */
+function withoutPushedBytes(request: FetchRequest, pushedBytes: number): FetchRequest {
+  if (pushedBytes === 0 || request.maxBytes === 0) return request
+  return { ...request, maxBytes: Math.max(1, request.maxBytes - pushedBytes) }
+}
+
+interface CallWindow<Position> {
+  readonly session: BrokerFetchSession<Position>
+  /** null for a push. */
+  readonly requestNumber: number | null
 }
 
 interface FetchCall<Position, Connection> {
@@ -110,6 +146,8 @@ interface FetchCall<Position, Connection> {
   readonly context: FetchContext<Position>
   /** Reports the end of the connection to a parked fetch. */
   readonly closeSource: Pick<FetchConnection, 'onClose'>
+  /** null without a session. */
+  readonly window: CallWindow<Position> | null
 }
 
 /** The outcome of reading the partitions once. The caller must release its memory reservation or send it as the response. */
@@ -270,18 +308,18 @@ class FetchOperation<
     isSatisfied ||= bytes >= request.minBytes || (isCapped && bytes > 0)
     const lacksMemory = isCapped && reservation.maxBytes === 0
     // If this attempt becomes the response, only the records that it leaves out need another read.
-    context.requeue(isSatisfied && !lacksMemory ? unread : this.#pushHighWatermarks(read, results))
+    context.requeue(isSatisfied && !lacksMemory ? unread : this.#notifyHighWatermarks(read, results))
     return { partitions, data, reservation, isSatisfied, hasUnreadRecords, lacksMemory }
   }
 
   /** For a fetch that keeps waiting: sends the high watermarks that are due, and returns the partitions with more to report. */
-  #pushHighWatermarks(
+  #notifyHighWatermarks(
     read: readonly SessionPartition<Position>[],
     results: readonly PartitionData[],
   ): readonly SessionPartition<Position>[] {
     const { strategy } = this.#options
     const { connection, context } = this.#call
-    const canPush = strategy.sendHighWatermarks !== undefined
+    const canNotify = strategy.sendHighWatermarks !== undefined
     const unreported: SessionPartition<Position>[] = []
     const updates: HighWatermarkUpdate<Position>[] = []
     for (let i = 0; i < read.length; i++) {
@@ -291,14 +329,14 @@ class FetchOperation<
       const position = partition.request
       const { mustRespond, isHighWatermarkNew } = pendingUpdates(partition, result.bounds)
       const needsNewPosition = needsNewFetchOffset(result)
-      const isPushed =
-        canPush && isHighWatermarkNew && !needsNewPosition && !context.delayHighWatermark(partition)
-      if (isPushed) {
+      const isNotified =
+        canNotify && isHighWatermarkNew && !needsNewPosition && !context.delayHighWatermark(partition)
+      if (isNotified) {
         const { highWatermark } = result.bounds
         updates.push({ position, highWatermark })
         context.highWatermarkSent(partition, highWatermark)
       }
-      const mustReport = needsNewPosition || mustRespond || (isHighWatermarkNew && !isPushed)
+      const mustReport = needsNewPosition || mustRespond || (isHighWatermarkNew && !isNotified)
       if (mustReport || strategy.hasRecordsToRead(position)) unreported.push(partition)
     }
     if (updates.length > 0) strategy.sendHighWatermarks?.(updates, connection)
@@ -360,7 +398,66 @@ class FetchOperation<
     if (this.#wasWokenDuringRead) delayed.tryNow()
   }
 
-  #respond({ partitions, data, reservation, hasUnreadRecords }: ReadAttempt<Position>): FetchResult {
+  #respond(attempt: ReadAttempt<Position>): FetchResult {
+    const { request, window } = this.#call
+    if (window === null) return this.#buildResult(attempt, attempt.data)
+    const { session, requestNumber } = window
+    const mayPush = requestNumber !== null && session.window.onResponse(requestNumber)
+    const windowBytes = Math.min(request.windowBytes ?? 0, request.maxBytes)
+    if (windowBytes === 0 || !session.window.isUseful) return this.#buildResult(attempt, attempt.data)
+    const result = this.#buildResult(attempt, this.#advance(session, attempt))
+    const leftBytes = windowBytes - totalBytes(result.payload)
+    if (!mayPush || leftBytes <= 0) return result
+    return {
+      ...result,
+      push: (send) =>
+        session.window.run(requestNumber, (maxWaitMs) => this.#push(session, send, { leftBytes, maxWaitMs })),
+    }
+  }
+
+  /** Moves the session past the records that reach the end of their log, and returns the data that says so. */
+  #advance(
+    session: BrokerFetchSession<Position>,
+    { partitions, data }: ReadAttempt<Position>,
+  ): readonly PartitionData[] {
+    return data.map((one, i) => {
+      const partition = partitions[i]!
+      const next =
+        one.batchesBytes > 0 ? this.#options.strategy.positionAfter?.(one, partition.request) : null
+      if (!next) return one
+      session.advance(partition, next)
+      return { ...one, continuesAt: next.fetchOffset }
+    })
+  }
+
+  /** Takes its turn in the session until it is sent, so that the response to the next request cannot overtake it. */
+  async #push(
+    session: BrokerFetchSession<Position>,
+    send: SendPush<FetchResult>,
+    { leftBytes, maxWaitMs }: { readonly leftBytes: number; readonly maxWaitMs: number },
+  ): Promise<boolean> {
+    const request = { ...this.#call.request, maxBytes: leftBytes - session.pushedBytes, maxWaitMs }
+    const read = async (response: PendingResponse): Promise<FetchResult | null> => {
+      const nowMs = this.#options.clock.monotonicMs()
+      session.beginRead(request, nowMs)
+      const call = { ...this.#call, request, response, window: { session, requestNumber: null } }
+      const result = await new FetchOperation(this.#options, call, nowMs).run()
+      session.pushedBytes += totalBytes(result.payload)
+      return result.data.length === 0 ? null : result
+    }
+    const sendOrEndSession = (): Promise<boolean> =>
+      send(read).catch((error: unknown) => {
+        // The session may have moved past records that were not sent. The next request fails, and the fetcher starts another.
+        session.end()
+        throw error
+      })
+    return (await session.enqueue(sendOrEndSession)) && session.pushedBytes < leftBytes
+  }
+
+  #buildResult(
+    { partitions, reservation, hasUnreadRecords }: ReadAttempt<Position>,
+    data: readonly PartitionData[],
+  ): FetchResult {
     const { strategy } = this.#options
     const { response, context } = this.#call
     const payload: Uint8Array[] = []

@@ -12,6 +12,7 @@ import {
 import { MEMORY_BYTES_PER_ITEM, type MemoryUse } from '../../model/memory-budgets.ts'
 import { ParkedFetches, type PartitionWatcher } from '../partition/delayed-requests.ts'
 import type { FetchRequest } from './fetch-strategy.ts'
+import { FetchWindow } from './fetch-window.ts'
 import { HighWatermarkDelay } from './high-watermark-delay.ts'
 import type { PartitionData } from './partition-data.ts'
 import { ReaderMemoryPriority } from './reader-memory-priority.ts'
@@ -32,9 +33,9 @@ export interface FetchContext<Position> {
    */
   takePartition(index: number): SessionPartition<Position> | null
   requeue(partitions: readonly SessionPartition<Position>[]): void
-  /** Returns whether the push of the partition's new high watermark is delayed. A parked fetch is then woken when it is due. */
+  /** Returns whether the notification of the partition's new high watermark is delayed. A parked fetch is then woken when it is due. */
   delayHighWatermark(partition: SessionPartition<Position>): boolean
-  /** Records a high watermark that was pushed to the client outside of a response. */
+  /** Records a high watermark that was sent to the client outside of a response. */
   highWatermarkSent(partition: SessionPartition<Position>, highWatermark: number): void
   onPartitionResponse(partition: SessionPartition<Position>, data: PartitionData): void
 }
@@ -231,6 +232,9 @@ class PartitionSubscription<Position> implements PartitionWatcher {
 export class BrokerFetchSession<Position> implements FetchContext<Position> {
   readonly id: number
   readonly memoryPriority: ReaderMemoryPriority
+  readonly window: FetchWindow
+  /** The bytes of batches that were pushed since the last response. */
+  pushedBytes = 0
   readonly #options: FetchSessionsOptions<Position>
   readonly #quota: SessionCacheQuota
   readonly #state = new FetchSession<Position>({ partitionsMax: FETCH_SESSION_PARTITIONS_MAX })
@@ -251,6 +255,7 @@ export class BrokerFetchSession<Position> implements FetchContext<Position> {
     this.memoryPriority = new ReaderMemoryPriority(options.servesFollowers)
     this.#options = options
     this.#quota = quota
+    this.window = new FetchWindow(options.clock)
     this.#highWatermarkDelay = options.servesFollowers
       ? new HighWatermarkDelay(options.clock, () => this.#parkedFetches.wakeAll())
       : null
@@ -262,6 +267,10 @@ export class BrokerFetchSession<Position> implements FetchContext<Position> {
 
   get parkedFetchCount(): number {
     return this.#parkedFetches.size
+  }
+
+  get isServing(): boolean {
+    return this.#lastRequestDone !== null
   }
 
   get mustComplete(): boolean {
@@ -299,8 +308,17 @@ export class BrokerFetchSession<Position> implements FetchContext<Position> {
       if (partition !== null) this.#unwatch(partition)
     }
     this.#updateQuotaUsage()
-    this.#highWatermarkDelay?.onRequest(request.allowsLateHighWatermarks === true, nowMs)
     this.#reportsLogStartMoves = request.reportsLogStartMoves === true
+    this.beginRead(request, nowMs)
+  }
+
+  /** Call before reading for a response or a push. */
+  beginRead({ allowsLateHighWatermarks }: FetchRequest, nowMs: number): void {
+    this.#highWatermarkDelay?.onRequest(allowsLateHighWatermarks === true, nowMs)
+  }
+
+  advance(partition: SessionPartition<Position>, position: Position): void {
+    this.#state.advance(partition, position)
   }
 
   update(
@@ -382,6 +400,7 @@ export class BrokerFetchSession<Position> implements FetchContext<Position> {
   end(): void {
     if (this.#isEnded) return
     this.#isEnded = true
+    this.window.close()
     this.#highWatermarkDelay?.stop()
     this.#updateQuotaUsage()
     for (const partition of this.#subscriptions.keys()) this.#unwatch(partition)

@@ -1,5 +1,5 @@
 import type { PendingResponse } from '../../io/net/pending-response.ts'
-import type { TopicPartition } from '../../model/ids.ts'
+import type { Offset, TopicPartition } from '../../model/ids.ts'
 import type { ParkedFetches } from '../partition/delayed-requests.ts'
 import type { ReadLimit } from '../partition/replica-read.ts'
 import type { PartitionData, PartitionResponse } from './partition-data.ts'
@@ -19,6 +19,9 @@ export interface FetchRequest {
   readonly reportsAllPartitions?: boolean
   /** Whether a session reports a new log start offset of an otherwise idle partition. Default false. */
   readonly reportsLogStartMoves?: boolean
+  /** Default 0, which allows no pushes. */
+  readonly windowBytes?: number | undefined
+  readonly fetchesInFlight?: number | undefined
 }
 
 /** The fetch position of a client in one partition. A session keeps it between requests. */
@@ -49,11 +52,16 @@ export interface FetchStrategy<Request extends FetchRequest, Position, Connectio
   hasRecordsToRead(position: Position): boolean
   /** Whether readable records remain after these batches. Only needed to prioritize tailing consumers. */
   hasMoreAfter?(data: PartitionData, position: Position): boolean
+  /** The position after these batches; null if the fetcher must list the partition again, as with a backlog. */
+  positionAfter?(
+    data: PartitionData,
+    position: Position,
+  ): (Position & { readonly fetchOffset: Offset }) | null
   /** Replaces `toPartitionResponse`. */
   toResponse?(data: PartitionData, position: Position): PartitionResponse
-  /** Pushes new high watermarks to the client without completing its long-polling fetch. */
+  /** Sends new high watermarks to the client without completing its long-polling fetch. */
   sendHighWatermarks?(updates: readonly HighWatermarkUpdate<Position>[], connection: Connection): void
-  /** Whether the push of the partition's high watermark may wait briefly for a response to carry it. */
+  /** Whether the notification of the partition's high watermark may wait briefly for a response to carry it. */
   canDelayHighWatermark?(position: Position): boolean
   /** Called with the batches of a response, just before it is sent. */
   onPayload?(payload: readonly Uint8Array[], response: PendingResponse): void

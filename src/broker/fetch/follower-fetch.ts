@@ -9,6 +9,7 @@ import {
 } from '../../formats/protocol/replica-fetch.ts'
 import type { Connection } from '../../io/net/connection.ts'
 import type { PendingResponse } from '../../io/net/pending-response.ts'
+import { offsetAfter } from '../../io/storage/partition-log/read-ahead.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, NodeId, Offset, TopicPartition } from '../../model/ids.ts'
 import type { FollowerLivenessTracker } from '../cluster/follower-liveness-tracker.ts'
@@ -33,6 +34,8 @@ type PartitionRequest = Request['partitions'][number]
 interface FollowerPosition extends TopicPartition, ReadPosition {
   readonly replicaId: NodeId
   readonly brokerEpoch: number
+  /** The next offset to send. With a window, it runs ahead of the request's, and says nothing about the follower's log. */
+  readonly fetchOffset: Offset
   readonly request: PartitionRequest
   readonly hosted: Partition | null
   /** null if this broker is not the leader or rejected the fetch position; `rejection` is then the response. */
@@ -83,6 +86,8 @@ export class FollowerFetch {
       session: request.session,
       forgotten: request.forgotten,
       allowsLateHighWatermarks: request.allowsLateHighWatermarks,
+      windowBytes: request.windowBytes,
+      fetchesInFlight: request.fetchesInFlight,
       receivedAtMs,
     }
     return this.#handler.handle(received, connection, response)
@@ -93,9 +98,9 @@ export class FollowerFetch {
     const { brokerEpoch } = message
     const nowMs = environment.clock.monotonicMs()
     followerLiveness.recordHeardFrom(replicaId, message.diskFull)
-    for (const { topicId, partition, leaderEpoch, flushedOffset } of message.partitions) {
+    for (const { topicId, partition, leaderEpoch, flushedOffset, logEndOffset } of message.partitions) {
       const role = registry.find(registry.keyOf(topicId, partition))?.leader ?? null
-      role?.followerFlushed({ replicaId, brokerEpoch, leaderEpoch, flushedOffset, nowMs })
+      role?.followerFlushed({ replicaId, brokerEpoch, leaderEpoch, flushedOffset, logEndOffset, nowMs })
     }
   }
 }
@@ -158,6 +163,7 @@ class FollowerStrategy implements FetchStrategy<Request, FollowerPosition, Conne
     return {
       topicId,
       partition,
+      fetchOffset: request.fetchOffset,
       maxBytes,
       replicaId,
       brokerEpoch,
@@ -185,16 +191,15 @@ class FollowerStrategy implements FetchStrategy<Request, FollowerPosition, Conne
   }
 
   read(position: FollowerPosition, limit: ReadLimit): PartitionData | Promise<PartitionData> {
-    const { role, rejection, request } = position
+    const { role, rejection, request, fetchOffset: offset } = position
     if (role === null) return rejection!
     if (role.hasEnded)
       return errorResult({ error: toPartitionError(new VltavaError('NOT_LEADER_OR_FOLLOWER')) })
-    if (isOnlyInStore(role, request.fetchOffset)) return movedResult(role)
+    if (isOnlyInStore(role, offset)) return movedResult(role)
     if (request.damaged && mustRefill(position, role))
       return movedResult(role, role.log.remoteRange!.endOffset)
     const maxBytes = this.#maxBytesUnderThrottle(position, role, limit.maxBytes)
     const { atLeastOneBatch } = limit
-    const offset = request.fetchOffset
     try {
       const result = role.read({ offset, isolation: 'logEndOffset', maxBytes, atLeastOneBatch })
       return result instanceof Promise ? whenRead(position, role, result) : readResult(position, role, result)
@@ -203,13 +208,26 @@ class FollowerStrategy implements FetchStrategy<Request, FollowerPosition, Conne
     }
   }
 
-  isCaughtUp({ role, request, isFirstFetchInEpoch }: FollowerPosition): boolean {
+  isCaughtUp({ role, request, fetchOffset, isFirstFetchInEpoch }: FollowerPosition): boolean {
     if (role === null || role.hasEnded || isFirstFetchInEpoch || request.damaged) return false
-    return request.fetchOffset === role.log.logEndOffset && request.logStartOffset >= role.log.logStartOffset
+    return fetchOffset === role.log.logEndOffset && request.logStartOffset >= role.log.logStartOffset
   }
 
-  hasRecordsToRead({ role, request }: FollowerPosition): boolean {
-    return role !== null && request.fetchOffset < role.log.logEndOffset
+  hasRecordsToRead({ role, fetchOffset }: FollowerPosition): boolean {
+    return role !== null && fetchOffset < role.log.logEndOffset
+  }
+
+  /** Only a fetch reports a follower's log start offset and its repair, and only by not fetching can it apply its own throttle. */
+  positionAfter({ batches, bounds }: PartitionData, position: FollowerPosition): FollowerPosition | null {
+    const { request, role } = position
+    if (
+      request.damaged ||
+      request.logStartOffset < bounds.logStartOffset ||
+      this.#mayThrottle(position, role!)
+    )
+      return null
+    const fetchOffset = offsetAfter(batches)
+    return fetchOffset < bounds.logEndOffset ? null : { ...position, fetchOffset, isFirstFetchInEpoch: false }
   }
 
   sendHighWatermarks(
@@ -246,11 +264,15 @@ class FollowerStrategy implements FetchStrategy<Request, FollowerPosition, Conne
   /** Caps `maxBytes` for a replica that a reassignment adds. If the result is 0, the throttle wakes the fetch later. */
   #maxBytesUnderThrottle(position: FollowerPosition, role: LeaderRole, maxBytes: number): number {
     const { throttle } = this.#options
-    // Do not throttle a replica that is joining the ISR: produce requests already wait for it.
-    if (!throttle.isOn || role.stateMachine.isr.maximalIsr.includes(position.replicaId)) return maxBytes
+    if (!this.#mayThrottle(position, role)) return maxBytes
     if (throttle.waitMs(position) === 0) return throttle.limitBytes(position, maxBytes)
     throttle.wakeLater(position.hosted!.logEndWaiters)
     return 0
+  }
+
+  /** A replica that is joining the ISR is not throttled: produce requests already wait for it. */
+  #mayThrottle({ replicaId }: FollowerPosition, { stateMachine }: LeaderRole): boolean {
+    return this.#options.throttle.isOn && !stateMachine.isr.maximalIsr.includes(replicaId)
   }
 }
 
@@ -266,7 +288,7 @@ function readResult(position: FollowerPosition, role: LeaderRole, read: ReadResu
   const mustDelete = position.request.logStartOffset < read.bounds.logStartOffset
   const { compactedBelow, removedBelow } = role.log.compaction
   const data = dataResult(read, compactedBelow, mustDelete || position.isFirstFetchInEpoch)
-  return position.request.fetchOffset < removedBelow ? { ...data, removedBelow } : data
+  return position.fetchOffset < removedBelow ? { ...data, removedBelow } : data
 }
 
 function whenRead(
@@ -278,7 +300,7 @@ function whenRead(
     // Take the log's offsets after the read, because retention or compaction may have removed records during it.
     ({ batches }) => readResult(position, role, { batches, bounds: role.bounds }),
     (thrown: unknown) =>
-      !role.hasEnded && isOnlyInStore(role, position.request.fetchOffset)
+      !role.hasEnded && isOnlyInStore(role, position.fetchOffset)
         ? movedResult(role)
         : readErrorResult(role, thrown),
   )

@@ -18,6 +18,8 @@ export interface PartitionData extends ReadResult, ErrorOrDivergence {
   readonly mustCompleteNow: boolean
   /** The size of the batches in the log, if `batches` is a smaller view of them. It counts for `minBytes` and `maxBytes`. */
   readonly storedBytes?: number
+  /** Set in a response after which the session reads on by itself. */
+  readonly continuesAt?: Offset
 }
 
 export const ZERO_REPLICA_BOUNDS: ReplicaBounds = {
@@ -56,9 +58,18 @@ export function errorResult(
 }
 
 export function toPartitionResponse(data: PartitionData): PartitionResponse {
-  const { error, diverging, batchesBytes, compactedBelow, removedBelow = 0 } = data
+  const { error, diverging, batchesBytes, compactedBelow, removedBelow = 0, continuesAt } = data
   const { highWatermark, logStartOffset } = data.bounds
-  return { error, diverging, highWatermark, logStartOffset, batchesBytes, compactedBelow, removedBelow }
+  return {
+    error,
+    diverging,
+    highWatermark,
+    logStartOffset,
+    batchesBytes,
+    compactedBelow,
+    removedBelow,
+    continuesAt,
+  }
 }
 
 export function totalBytes(batches: readonly Uint8Array[]): number {

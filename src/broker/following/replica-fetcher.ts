@@ -3,8 +3,7 @@ import { CoalescedTask } from '../../base/async/coalesced-task.ts'
 import { type Deferred, deferred } from '../../base/async/deferred.ts'
 import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
 import type { Timer } from '../../base/clock.ts'
-import type { FetchRequest, FetchResponse } from '../../core/replication/partition-follower.ts'
-import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
+import type { ResponseOf } from '../../formats/protocol/api.ts'
 import { needsNewFetchOffset } from '../../formats/protocol/fetch-session.ts'
 import { FetchSessionReader, type SessionRequest } from '../../formats/protocol/fetch-session-reader.ts'
 import {
@@ -13,15 +12,16 @@ import {
   replicaFetch,
 } from '../../formats/protocol/replica-fetch.ts'
 import type { Connection, ReceivedMessage } from '../../io/net/connection.ts'
-import { errorNameForCode } from '../../model/error-codes.ts'
 import { toVltavaError } from '../../model/errors.ts'
 import type { BrokerEpoch, NodeId, Offset, PartitionKey } from '../../model/ids.ts'
 import { PARTITIONS_PER_REQUEST_MAX } from '../../model/limits.ts'
 import type { BrokerCounters } from '../common/broker-counters.ts'
 import type { BrokerEnvironment, BrokerSettings } from '../common/broker-environment.ts'
-import type { FollowerRole, LeaderBatches } from '../partition/follower-role.ts'
+import type { FollowerRole } from '../partition/follower-role.ts'
 import type { Partition } from '../partition/partition.ts'
-import { WriteWatcher } from '../partition/write-watcher.ts'
+import { ContinuedFetches } from './continued-fetches.ts'
+import { buildFetchState, type FetchState, isSameFetchState, toFetchResponse } from './fetch-state.ts'
+import { type LogOperation, LogOperations } from './log-operations.ts'
 import type { PartitionReplica, ReassignmentThrottle } from './reassignment-throttle.ts'
 
 /** The timeout of a fetch, on top of its `maxWaitMs`. */
@@ -41,16 +41,6 @@ const KEEPALIVE_MARGIN_MS = 250
 const RESPONSE_OVERDUE_AFTER_MS = 500
 /** After a consumer has read from one of the followers, the leader is asked for this long not to delay high watermarks. */
 const PROMPT_HIGH_WATERMARKS_MS = 60_000
-
-/** A log operation of a response, such as a write, and the partitions that wait for it. */
-interface LogOperation {
-  readonly done: Promise<void>
-  readonly partitions: {
-    readonly key: PartitionKey
-    readonly role: FollowerRole
-    readonly truncatedBefore: number
-  }[]
-}
 
 interface FetchInFlight {
   readonly connection: Connection
@@ -76,12 +66,20 @@ export interface ReplicaFetcherOptions {
 /**
  * Fetches all partitions that follow one leader, in one fetch session, and passes the responses to their FollowerRoles. Usually
  * one fetch is in flight. If a partition's fetch state changes while that fetch waits on the leader, a second fetch is sent,
- * which makes the leader respond to the first.
+ * which makes the leader respond to the first. A distant leader pushes further responses between two fetches.
  */
 export class ReplicaFetcher {
   readonly #options: ReplicaFetcherOptions
   readonly #sessionReader = new FetchSessionReader<FetchState>({ id: FETCH_SESSION_ID, isSameFetchState })
   readonly #followerRoles = new Map<PartitionKey, FollowerRole>()
+  readonly #continued = new ContinuedFetches({
+    waitingMaxBytes: () => this.#options.settings.replicaFetchResponseMaxBytes,
+    onAbandoned: (key) => {
+      this.#sessionReader.remove(key)
+      this.#sessionReader.add(key)
+    },
+    onAppended: (key, flushedOffset) => this.reportFlush({ key }, flushedOffset),
+  })
   /** At most two, oldest first. */
   readonly #fetchesInFlight: FetchInFlight[] = []
   readonly #sleeper: InterruptibleSleep
@@ -147,10 +145,12 @@ export class ReplicaFetcher {
   remove(partition: Partition): void {
     this.#followerRoles.delete(partition.key)
     this.#sessionReader.remove(partition.key)
+    this.#continued.delete(partition.key)
     this.#unreportedFlushes.delete(partition.key)
   }
 
   stop(): void {
+    for (const key of this.#followerRoles.keys()) this.#continued.delete(key)
     this.#followerRoles.clear()
     this.#unreportedFlushes.clear()
     this.#backoffTimer?.cancel()
@@ -160,6 +160,9 @@ export class ReplicaFetcher {
 
   markChanged(partition: Partition): void {
     this.#sessionReader.markMaybeChanged(partition.key)
+    if (!this.#continued.has(partition.key)) return
+    this.#continued.check(partition.key)
+    this.#maybeSendFetch()
   }
 
   wake(): void {
@@ -214,17 +217,18 @@ export class ReplicaFetcher {
   }
 
   /** Reports an fsync to the leader: at once if the partition is in the session, otherwise with the next fetch. */
-  reportFlush({ key }: Partition, flushedOffset: Offset): void {
+  reportFlush({ key }: Pick<Partition, 'key'>, flushedOffset: Offset): void {
     this.#sessionReader.markMaybeChanged(key)
-    if (!this.#sessionReader.isFetchOffsetSent(key)) return
+    if (!this.#sessionReader.isFetchOffsetSent(key) && !this.#continued.has(key)) return
     this.#unreportedFlushes.set(key, { role: this.#followerRoles.get(key)!, flushedOffset })
     this.#flushReport.schedule()
   }
 
   #sendFlushReport(): void {
-    const partitions = Array.from(this.#unreportedFlushes.values(), ({ role, flushedOffset }) => {
+    const partitions = Array.from(this.#unreportedFlushes, ([key, { role, flushedOffset }]) => {
       const { topicId, partition, leaderEpoch } = role
-      return { topicId, partition, leaderEpoch, flushedOffset }
+      const logEndOffset = this.#continued.takeEndOffsetToReport(key)
+      return { topicId, partition, leaderEpoch, flushedOffset, logEndOffset }
     })
     this.#unreportedFlushes.clear()
     if (this.#session === null) return
@@ -265,6 +269,11 @@ export class ReplicaFetcher {
     const maxBytes = Math.min(settings.replicaFetchMaxBytes, settings.replicaFetchResponseMaxBytes)
     const isThrottleOn = throttle.isOn
     return (key) => {
+      if (this.#continued.has(key)) {
+        if (this.#continued.isApplying(key)) return null
+        // Listing the partition again would discard the pushes in transit.
+        if (this.#sessionReader.isFetchOffsetSent(key)) return this.#continued.listed(key)
+      }
       const role = this.#followerRoles.get(key)!
       if (!isThrottleOn) return buildFetchState(role, maxBytes)
       const replica = this.#toPartitionReplica(role)
@@ -331,9 +340,10 @@ export class ReplicaFetcher {
       this.#maybeSendFetch()
       let operations: readonly LogOperation[]
       try {
-        const { body, payload } = await this.#sendFetch(prepared)
+        const { body, payload, pushes } = await this.#sendFetch(prepared)
         this.#lastResponseAtMs = this.#options.environment.clock.monotonicMs()
         operations = this.#handleResponse(prepared.request, body, payload)
+        pushes?.listen((push) => this.#handlePush(prepared.request, push))
       } catch (error) {
         this.#sessionReader.requestFailed(prepared.request)
         throw error
@@ -362,6 +372,7 @@ export class ReplicaFetcher {
       this.#session = { connection, brokerEpoch }
     }
     const request = this.#sessionReader.nextRequest(this.#fetchStateLookup())
+    for (const { key } of request.updates) this.#continued.delete(key)
     this.#mustRevokeDelay = false
     // An empty fetch outside a session would return at once and cause a busy loop.
     if (request.updates.length === 0 && (request.session === null || request.session.epoch === 0)) {
@@ -383,10 +394,10 @@ export class ReplicaFetcher {
 
   #sendFetch(prepared: FetchInFlight): Promise<ReceivedMessage<ResponseOf<typeof replicaFetch>>> {
     const { connection, request, brokerEpoch, maxWaitMs } = prepared
-    const windowBytes = Math.ceil(
+    const linkBytes = Math.ceil(
       FETCH_SIZE_LIMIT_FRACTION * (connection.transferMonitor?.nextFetchMaxBytes ?? Number.POSITIVE_INFINITY),
     )
-    const maxBytes = Math.min(this.#options.settings.replicaFetchResponseMaxBytes, windowBytes)
+    const maxBytes = Math.min(this.#options.settings.replicaFetchResponseMaxBytes, linkBytes)
     const { session, forgotten } = request
     const diskFull = this.#options.isDiskFull()
     const allowsLateHighWatermarks = this.#consumerReadAtMs === null
@@ -402,6 +413,8 @@ export class ReplicaFetcher {
         forgotten,
         diskFull,
         allowsLateHighWatermarks,
+        windowBytes: maxBytes,
+        fetchesInFlight: this.#fetchesInFlight.length - 1,
       },
       { timeoutMs: maxWaitMs + FETCH_TIMEOUT_MARGIN_MS },
     )
@@ -420,8 +433,7 @@ export class ReplicaFetcher {
       about,
       needsNewOffset: partitions.map(needsNewFetchOffset),
     })
-    const operations: LogOperation[] = []
-    const writes = new WriteWatcher()
+    const operations = new LogOperations()
     const isThrottleOn = throttle.isOn
     let end = 0
     for (let i = 0; i < partitions.length; i++) {
@@ -437,13 +449,34 @@ export class ReplicaFetcher {
         counters.topic(role.topicId).replicationBytesIn += batches.length
         if (isThrottleOn) throttle.charge(this.#toPartitionReplica(role), batches.length)
       }
-      const truncatedBefore = role.truncatedRecords
-      const done = role.handleResponse(fetchState.request, toFetchResponse(response, batches), writes)
-      if (done === null) continue
-      if (operations.at(-1)?.done !== done) operations.push({ done, partitions: [] })
-      operations.at(-1)!.partitions.push({ key, role, truncatedBefore })
+      if (response.continuesAt !== undefined || this.#continued.has(key))
+        this.#continued.receive(key, fetchState, { response, batches }, operations)
+      else operations.apply(key, fetchState, toFetchResponse(response, batches))
     }
-    return operations
+    this.#continued.enforceLimit()
+    return operations.started
+  }
+
+  #handlePush(
+    request: SessionRequest<FetchState>,
+    { body, payload }: ReceivedMessage<ResponseOf<typeof replicaFetch>>,
+  ): void {
+    if (this.#sleeper.isStopped) return
+    try {
+      this.#continueAfter(this.#handleResponse(request, body, payload))
+    } catch (error) {
+      this.#failProcess(error)
+    }
+  }
+
+  /** For operations that no fetch waits for. */
+  #continueAfter(operations: readonly LogOperation[]): void {
+    for (const operation of operations)
+      operation.done
+        .then(() => this.#fetchAfterLogOperation(operation))
+        .catch((error: unknown) => this.#failProcess(error))
+    // Do not fetch while a response is still being written to the logs: the fetch that follows it will include these partitions.
+    if (this.#responsesBeingApplied === 0) this.#maybeSendFetch()
   }
 
   /** Resolves when all operations have finished, or after LOG_WRITE_WAIT_MAX_MS. */
@@ -464,73 +497,17 @@ export class ReplicaFetcher {
   }
 
   #fetchAfterLogOperation({ partitions }: LogOperation): void {
+    const next = new LogOperations()
     for (const { key, role, truncatedBefore } of partitions) {
       const records = role.truncatedRecords - truncatedBefore
       if (records > 0) this.#options.counters.topic(role.topicId).truncatedRecords += records
-      this.#sessionReader.markForSending(key)
+      if (this.#continued.has(key)) this.#continued.onApplied(key, role, next)
+      else this.#sessionReader.markForSending(key)
     }
-    // Do not fetch while a response is still being written to the logs: the fetch that follows it will include this partition.
-    if (this.#responsesBeingApplied === 0) this.#maybeSendFetch()
+    this.#continueAfter(next.started)
   }
 
   #failProcess(error: unknown): void {
     this.#options.environment.process.fail('a replica fetch could not be carried out', error)
   }
-}
-
-/** A follower's fetch position in one partition. The fetch session remembers it, so requests list only the changed ones. */
-export interface FetchState {
-  readonly role: FollowerRole
-  readonly request: FetchRequest
-  readonly body: RequestOf<typeof replicaFetch>['partitions'][number]
-}
-
-/** Returns null while the partition cannot fetch: it is truncating, appending or backing off. */
-function buildFetchState(role: FollowerRole, maxBytes: number): FetchState | null {
-  const request = role.nextFetch()
-  if (request === null) return null
-  const { topicId, partition, log } = role
-  // The leader waits for deletions on this disk. Those of objects are committed in the metadata.
-  const logStartOffset = log.localLogStartOffset
-  const damaged = log.health.corruptRanges.length > 0 || role.hasGap
-  const { fetchOffset, flushedOffset, lastFetchedEpoch, currentLeaderEpoch } = request
-  const body = {
-    topicId,
-    partition,
-    currentLeaderEpoch,
-    fetchOffset,
-    flushedOffset,
-    lastFetchedEpoch,
-    maxBytes,
-    logStartOffset,
-    damaged,
-  }
-  return { role, request, body }
-}
-
-function isSameFetchState(a: FetchState, b: FetchState): boolean {
-  return (
-    a.role === b.role &&
-    a.body.fetchOffset === b.body.fetchOffset &&
-    a.body.flushedOffset === b.body.flushedOffset &&
-    a.body.lastFetchedEpoch === b.body.lastFetchedEpoch &&
-    a.body.currentLeaderEpoch === b.body.currentLeaderEpoch &&
-    a.body.logStartOffset === b.body.logStartOffset &&
-    a.body.damaged === b.body.damaged
-  )
-}
-
-function toFetchResponse(
-  response: ResponseOf<typeof replicaFetch>['partitions'][number],
-  batches: Uint8Array,
-): FetchResponse<LeaderBatches> {
-  const { error, diverging, highWatermark, logStartOffset, compactedBelow, removedBelow } = response
-  if (error !== null) {
-    const code = errorNameForCode(error.code)
-    const hasStart = code === 'OFFSET_OUT_OF_RANGE' || code === 'OFFSET_MOVED_TO_TIERED_STORAGE'
-    return { kind: 'error', code, logStartOffset: hasStart ? logStartOffset : null }
-  }
-  if (diverging !== null) return { kind: 'diverging', ...diverging, logStartOffset }
-  const received = batches.length === 0 ? [] : [{ bytes: batches, compactedBelow, removedBelow }]
-  return { kind: 'records', batches: received, highWatermark, logStartOffset }
 }

@@ -183,6 +183,13 @@ export class FetchSessionHandler {
     return matched
   }
 
+  /** Call when the broker continues at the partition's new position, so that a repeated request does not go back. */
+  advance(key: PartitionKey): void {
+    const pending = this.#pendingFetches.get(key)!
+    const { fetchOffset, lastFetchedEpoch } = pending.state.position
+    this.#pendingFetches.set(key, { ...pending, body: { ...pending.body, fetchOffset, lastFetchedEpoch } })
+  }
+
   trackResponseSizes(partitions: readonly { readonly batchesBytes: number }[], payloadBytes: number): void {
     this.expectsLargeResponse = payloadBytes >= LARGE_TRANSFER_BYTES / 2
     if (payloadBytes === 0) return

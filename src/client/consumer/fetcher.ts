@@ -5,7 +5,7 @@ import type { Timer } from '../../base/clock.ts'
 import type { ResponseOf } from '../../formats/protocol/api.ts'
 import { fetch } from '../../formats/protocol/fetch.ts'
 import { needsNewFetchOffset } from '../../formats/protocol/fetch-session.ts'
-import type { SessionRequest } from '../../formats/protocol/fetch-session-reader.ts'
+import type { RespondedFetchState, SessionRequest } from '../../formats/protocol/fetch-session-reader.ts'
 import type { Connection, ReceivedMessage } from '../../io/net/connection.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { NodeId, TopicId } from '../../model/ids.ts'
@@ -57,6 +57,8 @@ interface FetchInFlight {
   readonly sentAtMs: number
 }
 
+type FetchResponse = ReceivedMessage<ResponseOf<typeof fetch>>
+type MatchedRequests = readonly RespondedFetchState<PendingFetch>[]
 type AddedPartitions = ReadonlyMap<TopicFetch, readonly PartitionState[]>
 
 export class Fetcher {
@@ -302,6 +304,10 @@ export class Fetcher {
   #send(inFlight: FetchInFlight, maxWaitMs: number): void {
     const { session, request, maxBytes } = inFlight
     const { minBytes, requestTimeoutMs } = this.#options.options
+    let fetchesInFlight = 0
+    for (const other of this.#fetchesInFlight) if (other.session === session) fetchesInFlight++
+    // A consumer that waits for `minBytes` has asked for fewer responses, not for earlier ones.
+    const hasWindow = request.session !== null && minBytes === 1
     this.#fetchesInFlight.add(inFlight)
     const body = {
       // Do not long-poll in a session's first fetch: partitions can be added only after its response.
@@ -312,6 +318,8 @@ export class Fetcher {
       session: request.session,
       forgotten: request.forgotten,
       keys: this.#options.keys,
+      windowBytes: hasWindow ? maxBytes : undefined,
+      fetchesInFlight: hasWindow ? fetchesInFlight : undefined,
     }
     const graceMs = session.hasOnlyFollowerReads
       ? Math.min(requestTimeoutMs, FOLLOWER_FETCH_TIMEOUT_MS)
@@ -362,13 +370,9 @@ export class Fetcher {
     })
   }
 
-  #handleResponse(
-    inFlight: FetchInFlight,
-    response: ReceivedMessage<ResponseOf<typeof fetch>>,
-    maxWaitMs: number,
-  ): void {
-    const { session, request, sentAtMs } = inFlight
-    const { body, payload } = response
+  /** Returns the request of each partition in the response. If the response does not fit, it fails the fetch and returns null. */
+  #match(inFlight: FetchInFlight, { body, payload }: FetchResponse): MatchedRequests | null {
+    const { session, request } = inFlight
     const { partitions, sessionId, about } = body
     const payloadBytes = sum(partitions.map(({ batchesBytes }) => batchesBytes))
     const ends = partitions.map(needsNewFetchOffset)
@@ -379,8 +383,16 @@ export class Fetcher {
     if (matched === null) {
       const detail = `The answer is about ${partitions.length} partitions and ${payloadBytes} bytes; asked were ${request.updates.length}, sent ${payload.length} bytes.`
       this.#handleFailure(inFlight, new VltavaError('PROTOCOL_VIOLATION', detail))
-      return
     }
+    return matched
+  }
+
+  #handleResponse(inFlight: FetchInFlight, response: FetchResponse, maxWaitMs: number): void {
+    const { session, sentAtMs } = inFlight
+    const { body, payload } = response
+    const { partitions, sessionId } = body
+    const matched = this.#match(inFlight, response)
+    if (matched === null) return
     session.trackResponseSizes(partitions, payload.length)
     const nowMs = this.#nowMs()
     const cameEarly = payload.length === 0 && nowMs - sentAtMs < this.#options.options.maxWaitMs
@@ -393,6 +405,37 @@ export class Fetcher {
         ? session.pollBackoff.afterResponse(partitions, payload, maxWaitMs, nowMs - sentAtMs)
         : 0,
     )
+    this.#deliver(session, matched, response, pauseMs > 0 ? nowMs + pauseMs : null)
+    response.pushes?.listen((push) => this.#handlePush(inFlight, push))
+  }
+
+  #handlePush(inFlight: FetchInFlight, push: FetchResponse): void {
+    const { session } = inFlight
+    if (this.#loop === null) return
+    const matched = this.#match(inFlight, push) ?? []
+    session.isIdle = false
+    if (this.#hasSpaceForPush(session, push.payload.length)) this.#deliver(session, matched, push, null)
+    else
+      for (const one of matched)
+        if (one !== null && isRequestStillValid(one.fetchState)) one.fetchState.state.fetch.endRequest()
+    this.#notifyProgress()
+  }
+
+  /** The session's own fetch does not count, because the broker takes the pushed bytes from its limit. */
+  #hasSpaceForPush(session: FetchSessionHandler, bytes: number): boolean {
+    let neededBytes = bytes
+    for (const one of this.#fetchesInFlight)
+      if (one.session !== session && isResponseStillNeeded(one)) neededBytes += one.maxBytes
+    return bytes === 0 || neededBytes <= this.topicBufferBudgets().freeBytes
+  }
+
+  #deliver(
+    session: FetchSessionHandler,
+    matched: MatchedRequests,
+    { body, payload }: FetchResponse,
+    pauseUntilMs: number | null,
+  ): void {
+    const { partitions, sessionId } = body
     const bytesByTopic = new Map<TopicId, number>()
     for (const [i, one] of matched.entries()) {
       const { batchesBytes } = partitions[i]!
@@ -419,15 +462,24 @@ export class Fetcher {
       if (!topic || !isRequestStillValid(one.fetchState)) continue
       const { state } = one.fetchState
       // In a fetch session, the broker keeps polling a partition until it returns records or an error for it.
-      const hasEnded = sessionId === null || ends[i] === true
+      const hasEnded = sessionId === null || needsNewFetchOffset(result)
       if (hasEnded) state.fetch.endRequest()
       const succeeded = topic.handleResponse(one.fetchState, result, {
         batches:
           topicFrames === null ? payload.subarray(start, position) : copyBytes(payload, start, position),
         frame: topicFrames?.get(topic.topicId!) ?? wholeFrame,
       })
-      if (succeeded && pauseMs > 0 && hasEnded) state.fetch.retry.backOffUntil(nowMs + pauseMs)
+      if (succeeded && pauseUntilMs !== null && hasEnded) state.fetch.retry.backOffUntil(pauseUntilMs)
+      if (result.continuesAt === undefined || !isRequestStillValid(one.fetchState)) continue
+      const isInStep = state.position.fetchOffset === result.continuesAt
+      if (isInStep && !this.#mayChangeReplica(one.fetchState)) session.advance(one.key)
+      else state.fetch.endRequest()
     }
+  }
+
+  /** Only a new request chooses the replica, so a partition must not continue for ever at one that was the second choice. */
+  #mayChangeReplica({ state }: PendingFetch): boolean {
+    return this.#options.options.readFrom !== 'leader' && state.replicaSelector.isChoiceOld(this.#nowMs())
   }
 
   #handleFailure({ session, request }: FetchInFlight, error: VltavaError): void {

@@ -232,6 +232,8 @@ class FetchReplicaSelector {
   #failedReplicaId: NodeId | null = null
   /** Fetch from the leader until this monotonic time, because a follower failed or none was in sync. */
   #useLeaderUntilMs = 0
+  /** When `choose` may decide differently, although no request has failed. */
+  #reviewAtMs = 0
   lag = UNKNOWN_LAG
 
   constructor(partition: PartitionIndex) {
@@ -246,6 +248,8 @@ class FetchReplicaSelector {
   choose(context: ReplicaSelectionContext): BrokerView | null {
     const { view, topic, nowMs, readFrom, random } = context
     const leader = leaderOf(view, topic, this.#partition)
+    this.#reviewAtMs =
+      nowMs < this.#useLeaderUntilMs ? this.#useLeaderUntilMs : nowMs + LEADER_FALLBACK_MIN_MS
     if (leader === null || readFrom === 'leader' || nowMs < this.#useLeaderUntilMs) return leader
     const readable = preferredReplicas(this.#partition, context)
     if (typeof readFrom === 'number') return readable[0] ?? leader
@@ -257,6 +261,10 @@ class FetchReplicaSelector {
     const broker = candidates[random.below(candidates.length)]!
     this.#chosenReplicaId = broker.brokerId
     return broker
+  }
+
+  isChoiceOld(nowMs: number): boolean {
+    return nowMs >= this.#reviewAtMs
   }
 
   /** Whether a metadata refresh is due because no preferred replica is in sync. False during a fallback to the leader. */

@@ -10,7 +10,7 @@ export class TopicBufferBudgets {
   readonly usedBytes: number
   readonly #equalBytesPerTopic: number
   readonly #leftoverBytesPerTopic: number
-  readonly #freeBytes: number
+  readonly freeBytes: number
   readonly #busyTopicsHeadroomBytes: number
 
   /** @param bufferedBytes one entry per topic. */
@@ -19,7 +19,7 @@ export class TopicBufferBudgets {
     this.#equalBytesPerTopic = Math.floor(maxBytes / bufferedBytes.length)
     const above = bufferedBytes.filter((bytes) => bytes > this.#equalBytesPerTopic)
     this.#leftoverBytesPerTopic = Math.floor((maxBytes - sum(above)) / (bufferedBytes.length - above.length))
-    this.#freeBytes = maxBytes - this.usedBytes
+    this.freeBytes = maxBytes - this.usedBytes
     this.#busyTopicsHeadroomBytes = Math.floor(maxBytes / 2) - sum(above)
   }
 
@@ -33,7 +33,7 @@ export class TopicBufferBudgets {
   }
 
   topicLimitBytes(ownBytes: number): number {
-    const limitBytes = Math.min(this.#equalBytesPerTopic, this.#freeBytes + ownBytes)
+    const limitBytes = Math.min(this.#equalBytesPerTopic, this.freeBytes + ownBytes)
     return this.exceedsEqualBudget(ownBytes) ? limitBytes : Math.min(limitBytes, this.#leftoverBytesPerTopic)
   }
 
@@ -45,6 +45,6 @@ export class TopicBufferBudgets {
   fetchLimitBytes(allowedBytes: readonly number[], inFlightBytes: number): number {
     if (allowedBytes.length === 0) return 0
     const pooledBytes = Math.min(sum(allowedBytes), this.#busyTopicsHeadroomBytes - inFlightBytes)
-    return Math.min(Math.max(Math.min(...allowedBytes), pooledBytes), this.#freeBytes - inFlightBytes)
+    return Math.min(Math.max(Math.min(...allowedBytes), pooledBytes), this.freeBytes - inFlightBytes)
   }
 }

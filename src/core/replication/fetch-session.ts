@@ -152,6 +152,12 @@ export class FetchSession<S> {
     this.#dequeue(entry)
   }
 
+  /** Moves a partition past the records of a response, without a request. */
+  advance(partition: SessionPartition<S>, request: S): void {
+    const entry = partition as SessionPartitionEntry<S>
+    entry.request = request
+  }
+
   #dequeue(entry: SessionPartitionEntry<S>): void {
     this.#dirtyPartitions.delete(entry.dirtyNode)
     this.#changedSinceRequest.delete(entry.changedNode)

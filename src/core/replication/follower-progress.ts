@@ -51,7 +51,7 @@ export class FollowerProgress {
     return this.#brokerEpoch
   }
 
-  /** The follower's log end offset at its last accepted fetch. */
+  /** The follower's log end offset, from its last accepted fetch or a later notification. */
   get logEndOffset(): Offset {
     return this.#fetchOffset
   }
@@ -133,9 +133,10 @@ export class FollowerProgress {
     this.#updateCaughtUp(leader)
   }
 
-  /** Records an fsync reported between fetches. Ignored before the first non-diverging fetch. */
-  recordFlush(flushedOffset: Offset, leader: LeaderLogEnd): void {
+  /** Records an fsync or an append reported between fetches. Ignored before the first non-diverging fetch. */
+  recordFlush(flushedOffset: Offset, leader: LeaderLogEnd, logEndOffset: Offset = UNKNOWN): void {
     if (this.#fetchOffset === UNKNOWN) return
+    this.#fetchOffset = Math.max(this.#fetchOffset, logEndOffset)
     this.#mustFetchToRejoin = false
     this.#flushedOffset = Math.max(this.#flushedOffset, flushedOffset)
     this.#updateCaughtUp(leader)

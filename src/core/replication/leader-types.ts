@@ -45,6 +45,8 @@ export interface FollowerFlush {
   readonly brokerEpoch: BrokerEpoch
   readonly leaderEpoch: LeaderEpoch
   readonly flushedOffset: Offset
+  /** Set if the follower has appended batches since its fetch, and need not fetch again. */
+  readonly logEndOffset?: Offset | undefined
   readonly nowMs: number
 }
 

@@ -168,7 +168,7 @@ export class PartitionLeader {
       flush.brokerEpoch === follower.brokerEpoch
     if (!isCurrent) return this.#advanceHighWatermark(null)
     this.#advanceTime(flush.nowMs)
-    follower.recordFlush(flush.flushedOffset, this)
+    follower.recordFlush(flush.flushedOffset, this, flush.logEndOffset)
     return this.#advanceHighWatermark(this.#isrManager.proposeExpand(follower, this))
   }
 

@@ -1,9 +1,14 @@
 // Incremental fetch sessions (KIP-227). The fetcher lists a partition again only when its position changes, and the broker
 // responds only for partitions with changes. A session is bound to one ordered connection, so both ends agree on its state.
 
-import { integer, list, nullable, struct, withFallback } from '../../base/schema.ts'
-import { partitionIndexSchema, topicIdSchema } from '../../model/id-schemas.ts'
-import { FETCH_SESSIONS_PER_CONNECTION_MAX, PARTITIONS_PER_REQUEST_MAX } from '../../model/limits.ts'
+import { integer, list, nullable, optional, struct, withFallback } from '../../base/schema.ts'
+import { offsetSchema, partitionIndexSchema, topicIdSchema } from '../../model/id-schemas.ts'
+import {
+  FETCH_RESPONSE_MAX_BYTES,
+  FETCH_SESSIONS_PER_CONNECTION_MAX,
+  PARTITIONS_PER_REQUEST_MAX,
+  REQUESTS_IN_FLIGHT_MAX,
+} from '../../model/limits.ts'
 
 const sessionIdSchema = integer(1, FETCH_SESSIONS_PER_CONNECTION_MAX)
 
@@ -30,6 +35,26 @@ export const sessionRequestFields = {
   forgotten: withFallback(partitionsSchema, []),
 } as const
 
+export const fetchesInFlightField = {
+  /** With a window: the earlier fetches of the session that still await their response. The broker measures the round trip by it. */
+  fetchesInFlight: optional(integer(0, REQUESTS_IN_FLIGHT_MAX)),
+} as const
+
+/** The fields by which a fetch grants a window (ADR 105). */
+export const windowRequestFields = {
+  /**
+   * In a session: until the next fetch arrives, the broker may push further responses, up to this many bytes of batches together
+   * with the first. `maxBytes` caps it, and the last batch may exceed it.
+   */
+  windowBytes: optional(integer(0, FETCH_RESPONSE_MAX_BYTES)),
+  ...fetchesInFlightField,
+} as const
+
+export const continuesAtField = {
+  /** Only with a window: the session has moved on to this offset after the batches, so the partition need not be listed again. */
+  continuesAt: optional(offsetSchema),
+} as const
+
 /** Fields of every fetch response. */
 export const sessionResponseFields = {
   /** The session id; null if the request was sessionless or the broker has no capacity for the session. */
@@ -46,6 +71,8 @@ export function needsNewFetchOffset(response: {
   readonly error: unknown
   readonly diverging: unknown
   readonly batchesBytes: number
+  readonly continuesAt?: number | undefined
 }): boolean {
+  if (response.continuesAt !== undefined) return false
   return response.error !== null || response.diverging !== null || response.batchesBytes > 0
 }

@@ -29,7 +29,12 @@ import {
 import { ISOLATION_LEVELS } from '../../model/transactions/transaction.ts'
 import { defineApi } from './api.ts'
 import { errorOrNoneSchema } from './error-schema.ts'
-import { sessionRequestFields, sessionResponseFields } from './fetch-session.ts'
+import {
+  continuesAtField,
+  sessionRequestFields,
+  sessionResponseFields,
+  windowRequestFields,
+} from './fetch-session.ts'
 
 /** Absent means read_committed, so that clients from before transactions never see an aborted record. */
 export const isolationSchema = optional(oneOf(ISOLATION_LEVELS))
@@ -85,6 +90,7 @@ export const fetch = defineApi({
     ...sessionRequestFields,
     /** From version 1: only records with one of these keys are returned, in every partition. It needs `session` to be null. */
     keys: filterKeysSchema,
+    ...windowRequestFields,
   }),
   response: struct({
     /** The results in request order; in a fetch session, the field `about` names their partitions. */
@@ -105,6 +111,7 @@ export const fetch = defineApi({
         unstableEndOffset: optional(offsetSchema),
         /** With read_committed: the transaction that holds the last stable offset back. */
         openTransaction: optional(openTransactionSchema),
+        ...continuesAtField,
       }),
       PARTITIONS_PER_REQUEST_MAX,
     ),

@@ -3,6 +3,7 @@ import {
   integer,
   list,
   nullable,
+  optional,
   struct,
   withFallback,
   withOmittedFallback,
@@ -18,7 +19,12 @@ import {
 import { FETCH_RESPONSE_MAX_BYTES, PARTITIONS_PER_REQUEST_MAX } from '../../model/limits.ts'
 import { defineApi } from './api.ts'
 import { errorOrNoneSchema } from './error-schema.ts'
-import { sessionRequestFields, sessionResponseFields } from './fetch-session.ts'
+import {
+  continuesAtField,
+  sessionRequestFields,
+  sessionResponseFields,
+  windowRequestFields,
+} from './fetch-session.ts'
 
 /** The longest time that `allowsLateHighWatermarks` lets a leader hold a high watermark back from a parked fetch. */
 export const HIGH_WATERMARK_DELAY_MAX_MS = 100
@@ -65,6 +71,7 @@ export const replicaFetch = defineApi({
      * 100 ms, so that its next response carries it instead of a notification.
      */
     allowsLateHighWatermarks: withOmittedFallback(boolean(), false),
+    ...windowRequestFields,
   }),
   response: struct({
     /**
@@ -84,6 +91,7 @@ export const replicaFetch = defineApi({
         compactedBelow: offsetSchema,
         /** Tombstones and markers below this offset may be missing. A follower that may need them copies the log again. */
         removedBelow: withOmittedFallback(offsetSchema, 0),
+        ...continuesAtField,
       }),
       PARTITIONS_PER_REQUEST_MAX,
     ),
@@ -122,7 +130,13 @@ export const flushNotification = defineApi({
   request: struct({
     brokerEpoch: brokerEpochSchema,
     partitions: list(
-      struct({ ...partitionFields, leaderEpoch: leaderEpochSchema, flushedOffset: offsetSchema }),
+      struct({
+        ...partitionFields,
+        leaderEpoch: leaderEpochSchema,
+        flushedOffset: offsetSchema,
+        /** The follower's log end offset, after a response with `continuesAt`. No fetch reports it then. */
+        logEndOffset: optional(offsetSchema),
+      }),
       PARTITIONS_PER_REQUEST_MAX,
     ),
     /** Whether the follower's disk is full. */

@@ -14,7 +14,9 @@ import {
   encodeFrame,
   FRAME_KIND,
   type Frame,
+  isResponseKind,
   type OutgoingFrame,
+  type ResponseKind,
 } from '../../formats/protocol/wire/frame.ts'
 import type { GeneratedCodecs } from '../../formats/protocol/wire/generated-codecs.ts'
 import { ERRORS, errorNameForCode } from '../../model/error-codes.ts'
@@ -34,6 +36,7 @@ import { CLOSE_CODES, type CloseCodeName, describeClose, type SentCloseCodeName 
 import { ControlMessageHandler } from './control-message-handler.ts'
 import { InboundRequestTracker } from './inbound-request-tracker.ts'
 import type { TransferMonitor } from './link/transfer-monitor.ts'
+import { Pushes } from './pushes.ts'
 import { RequestTable } from './request-table.ts'
 import type { TlsInfo } from './tls.ts'
 import type { Channel, CloseReason, LivenessSignals } from './transport.ts'
@@ -59,6 +62,8 @@ export interface ReceivedMessage<T> {
   readonly payload: Uint8Array
   /** Only in the response to a client that is over a quota. */
   readonly throttleMs?: number
+  /** Set if further responses may follow. */
+  readonly pushes?: Pick<Pushes<ReceivedMessage<T>>, 'listen'>
 }
 
 export interface RequestOptions {
@@ -80,6 +85,11 @@ export interface RequestChannel {
     options: Pick<RequestOptions, 'timeoutMs'>,
   ): Promise<ReceivedMessage<ResponseOf<A>>>
   onClose(callback: (reason: CloseReason) => void): void
+}
+
+interface OpenResponse {
+  readonly api: AnyApi
+  readonly pushes: { add(message: ReceivedMessage<unknown>): void; end(): void }
 }
 
 export interface Dispatcher {
@@ -129,6 +139,8 @@ export class Connection {
   readonly #closeCallbacks = new Set<(reason: CloseReason) => void>()
   readonly #drainCallbacks = new Set<() => void>()
   readonly #throttleCallbacks = new Set<(apiKey: number, throttleMs: number) => void>()
+  /** The requests that may get further responses, by correlation id. Created on demand, since a broker has many connections. */
+  #openResponses: Map<number, OpenResponse> | null = null
   #isOpen = true
   #handshakeStage: HandshakeStage
   #peerIdentity: PeerIdentity | null = null
@@ -348,19 +360,19 @@ export class Connection {
     request: Frame,
     response: OutgoingMessage<ResponseOf<A>>,
     throttleMs = 0,
+    kind: ResponseKind = FRAME_KIND.response,
   ): void {
     const { apiKey, apiVersion, correlationId } = request
     const { body, payload } = response
-    const header = {
-      kind: FRAME_KIND.response,
-      apiKey,
-      apiVersion,
-      correlationId,
-      errorCode: 0,
-      body,
-      throttleMs,
-    }
+    const header = { kind, apiKey, apiVersion, correlationId, errorCode: 0, body, throttleMs }
     this.#encodeAndSend(api.response, header, payload)
+  }
+
+  /** Announces that the request gets no further response. */
+  endPushes({ apiKey, apiVersion, correlationId }: Frame): void {
+    this.#send(
+      encodeFrame({ kind: FRAME_KIND.response, apiKey, apiVersion, correlationId, errorCode: 0, body: null }),
+    )
   }
 
   /** Sends an error response. Does nothing on a closed connection. */
@@ -448,7 +460,7 @@ export class Connection {
       return
     }
     if (frame === null) return
-    if (frame.kind === FRAME_KIND.response) this.#receiveResponse(frame)
+    if (isResponseKind(frame.kind)) this.#receiveResponse(frame)
     else this.#router.dispatch(this, frame)
   }
 
@@ -458,7 +470,7 @@ export class Connection {
     if (message === null) return null
     const frame = decodeFrame(message, this.#headerMaxBytes)
     const isControl = frame.apiKey === CONTROL_MESSAGE_API_KEY && this.isAdmitted
-    this.transferMonitor?.recordReceived(message.length, frame.kind === FRAME_KIND.response && !isControl)
+    this.transferMonitor?.recordReceived(message.length, isResponseKind(frame.kind) && !isControl)
     if (!isControl) return frame
     this.#controlMessages.handle(frame)
     this.#requests.failOverdueRequests()
@@ -472,9 +484,41 @@ export class Connection {
         callback(frame.apiKey, Math.min(frame.throttleMs, THROTTLE_MAX_MS))
     }
     const request = this.#requests.take(frame.correlationId)
-    if (request === undefined) this.#lateResponseCount++
+    if (request === undefined) this.#receivePush(frame)
     else request.onResponse(frame)
     this.#requests.failOverdueRequests()
+  }
+
+  #receivePush(frame: Frame): void {
+    const open = this.#openResponses?.get(frame.correlationId)
+    if (open === undefined) this.#lateResponseCount++
+    else if (frame.kind === FRAME_KIND.response) {
+      this.#openResponses!.delete(frame.correlationId)
+      open.pushes.end()
+    } else {
+      let message: ReceivedMessage<unknown>
+      try {
+        message = this.#decodeResponse(open.api, frame)
+      } catch (error) {
+        this.#closeForProtocolViolation(error)
+        return
+      }
+      open.pushes.add(message)
+    }
+  }
+
+  #decodeResponse<A extends AnyApi>(api: A, response: Frame): ReceivedMessage<ResponseOf<A>> {
+    const body =
+      this.codecs?.decodeBody(api.response, response.body) ?? decodeResponseBody(api, response.body)
+    const { payload, throttleMs } = response
+    return throttleMs === undefined ? { body, payload } : { body, payload, throttleMs }
+  }
+
+  #expectPushes<A extends AnyApi>(api: A, { correlationId }: Frame): Pushes<ReceivedMessage<ResponseOf<A>>> {
+    const pushes = new Pushes<ReceivedMessage<ResponseOf<A>>>()
+    this.#openResponses ??= new Map()
+    this.#openResponses.set(correlationId, { api, pushes })
+    return pushes
   }
 
   #resolveWithResponse<A extends AnyApi>(
@@ -488,10 +532,12 @@ export class Connection {
         throw new VltavaError('PROTOCOL_VIOLATION', `A response of API ${response.apiKey} to ${api.name}.`)
       }
       if (response.errorCode === 0) {
-        const body =
-          this.codecs?.decodeBody(api.response, response.body) ?? decodeResponseBody(api, response.body)
-        const { payload, throttleMs } = response
-        resolve(throttleMs === undefined ? { body, payload } : { body, payload, throttleMs })
+        const message = this.#decodeResponse(api, response)
+        resolve(
+          response.kind === FRAME_KIND.response
+            ? message
+            : { ...message, pushes: this.#expectPushes(api, response) },
+        )
         return
       }
       const detail = decodeErrorMessage(response.body)
@@ -518,6 +564,8 @@ export class Connection {
     this.#closeReason = reason
     this.#requests.failAll(({ api }) => connectionLostError(api, this.remoteAddress, reason))
     this.transferMonitor?.wakeUploaders()
+    for (const { pushes } of this.#openResponses?.values() ?? []) pushes.end()
+    this.#openResponses = null
   }
 
   #onChannelClosed(channelReason: CloseReason): void {

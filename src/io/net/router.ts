@@ -11,6 +11,7 @@ import { REQUESTS_IN_FLIGHT_MAX } from '../../model/limits.ts'
 import type { SentCloseCodeName } from './close-codes.ts'
 import type { Connection, Dispatcher, OutgoingMessage, ReceivedMessage } from './connection.ts'
 import { PendingResponse } from './pending-response.ts'
+import type { SendPush } from './pushes.ts'
 import type { MeteredCall, QuotaEnforcer } from './quota-enforcer.ts'
 
 /** A request as passed to its handler. Take the caller's identity from the connection, never from the body. */
@@ -21,8 +22,13 @@ export interface Call<A extends AnyApi> extends ReceivedMessage<RequestOf<A>> {
   readonly response: PendingResponse
 }
 
+export interface HandlerResponse<Body> extends OutgoingMessage<Body> {
+  /** Only for a request that has granted a window. Called once the response is sent; the window ends when it resolves. */
+  readonly push?: (send: SendPush<OutgoingMessage<Body>>) => Promise<void>
+}
+
 /** null means no response, which is allowed only for one-way calls. */
-export type HandlerResult<A extends AnyApi> = OutgoingMessage<ResponseOf<A>> | null
+export type HandlerResult<A extends AnyApi> = HandlerResponse<ResponseOf<A>> | null
 
 /**
  * Handles one API, synchronously or not. The result of a one-way call is dropped. A VltavaError is sent to the caller. Any other
@@ -178,8 +184,38 @@ export class Router<Permissions = unknown> implements Dispatcher {
       if (frame.kind !== FRAME_KIND.request) return
       throw new VltavaError('INVALID_REQUEST', `This ${api.name} has no response; send it one-way.`)
     }
-    const throttleMs = connection.identity === null ? this.#quotas?.recordResponse(call, result) : 0
-    if (frame.kind === FRAME_KIND.request) connection.respond(api, frame, result, throttleMs)
+    const throttleMs = this.#chargeQuota(call, result)
+    if (frame.kind !== FRAME_KIND.request) return
+    if (result.push === undefined || throttleMs > 0) {
+      connection.respond(api, frame, result, throttleMs)
+      return
+    }
+    connection.respond(api, frame, result, 0, FRAME_KIND.openResponse)
+    result.push(this.#pushSender(call)).then(
+      () => connection.endPushes(frame),
+      (error: unknown) => this.#fail({ ...call, error }),
+    )
+  }
+
+  #pushSender(call: RoutedCall): SendPush<OutgoingMessage<unknown>> {
+    const { connection, frame, api } = call
+    return async (build) => {
+      const response = new PendingResponse(connection.inboundRequests)
+      try {
+        const message = await build(response)
+        if (message === null) return false
+        const throttleMs = this.#chargeQuota(call, message)
+        connection.respond(api, frame, message, throttleMs, FRAME_KIND.openResponse)
+        return throttleMs === 0
+      } finally {
+        response.finish()
+      }
+    }
+  }
+
+  /** Returns the throttle time. */
+  #chargeQuota(call: RoutedCall, response: OutgoingMessage<unknown>): number {
+    return call.connection.identity === null ? (this.#quotas?.recordResponse(call, response) ?? 0) : 0
   }
 
   #rejectForbiddenFrame(connection: Connection, frame: Frame): void {

@@ -6,6 +6,8 @@
 // kind is 0 for a request, 1 for a response, 2 for one-way. The API's schema defines the body; an error response has a string
 // instead. Each side numbers its own requests; a response echoes the correlation id, and a one-way message has 0. Integers have
 // at most 32 bits. Readers ignore unknown trailing header fields.
+//
+// A fetch that grants a window may get several responses of kind 3, and then one of kind 1 with a nil body (ADR 105).
 import { viewOf } from '../../../base/bytes.ts'
 import type { Wire } from '../../../base/schema.ts'
 import { VltavaError } from '../../../model/errors.ts'
@@ -13,9 +15,15 @@ import { HEADER_MAX_BYTES, MESSAGE_MAX_BYTES } from '../../../model/limits.ts'
 import { pack } from './codec.ts'
 import { scanStructure, scanValue } from './structure-scan.ts'
 
-export const FRAME_KIND = { request: 0, response: 1, oneWay: 2 } as const
+export const FRAME_KIND = { request: 0, response: 1, oneWay: 2, openResponse: 3 } as const
 
 type FrameKind = (typeof FRAME_KIND)[keyof typeof FRAME_KIND]
+
+export type ResponseKind = (typeof FRAME_KIND)['response' | 'openResponse']
+
+export function isResponseKind(kind: number): kind is ResponseKind {
+  return kind === FRAME_KIND.response || kind === FRAME_KIND.openResponse
+}
 
 interface FrameFields {
   readonly kind: FrameKind
@@ -122,8 +130,8 @@ function parseHeader(header: Uint8Array, payload: Uint8Array): Frame {
   position += msgpackIntegerSize(header, position)
   const errorCode = integerAt(header, position)
   position += msgpackIntegerSize(header, position)
-  if (kind !== FRAME_KIND.request && kind !== FRAME_KIND.response && kind !== FRAME_KIND.oneWay) {
-    throw protocolViolationError(`kind ${kind} is none of 0, 1 and 2`)
+  if (kind !== FRAME_KIND.request && kind !== FRAME_KIND.oneWay && !isResponseKind(kind)) {
+    throw protocolViolationError(`kind ${kind} is none of 0 to 3`)
   }
   if (apiKey < 0 || apiVersion < 0 || correlationId < 0) {
     throw protocolViolationError('apiKey, apiVersion and correlationId must not be negative')
@@ -141,7 +149,7 @@ function parseHeader(header: Uint8Array, payload: Uint8Array): Frame {
     body: header.subarray(position, bodyEnd),
     payload,
   }
-  const hasThrottle = kind === FRAME_KIND.response && marker !== FIXARRAY_OF_6
+  const hasThrottle = isResponseKind(kind) && marker !== FIXARRAY_OF_6
   return hasThrottle ? { ...frame, throttleMs: integerAt(header, bodyEnd) } : frame
 }
 

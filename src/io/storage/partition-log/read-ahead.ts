@@ -102,8 +102,12 @@ export class ReadAhead {
 
 /** The offset after the last of these verified batches. */
 export function offsetAfter(batches: readonly Uint8Array[]): Offset {
+  return nextOffsetOf(lastBatchOf(batches), 0)
+}
+
+export function lastBatchOf(batches: readonly Uint8Array[]): Uint8Array {
   const last = batches.at(-1)!
   let at = 0
   while (at + batchSizeOf(last, at) < last.length) at += batchSizeOf(last, at)
-  return nextOffsetOf(last, at)
+  return at === 0 ? last : last.subarray(at)
 }

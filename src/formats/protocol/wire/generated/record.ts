@@ -316,6 +316,8 @@ type FetchRequest = Infer<typeof fetch.request>
 function writeFetchRequest(writer: MsgpackWriter, value: FetchRequest): void {
   let length = 6
   if (value.keys !== undefined) length = 7
+  if (value.windowBytes !== 0) length = 8
+  if (value.fetchesInFlight !== 0) length = 9
   writer.arrayLength(length)
   writer.integer(value.maxWaitMs)
   writer.integer(value.minBytes)
@@ -327,6 +329,10 @@ function writeFetchRequest(writer: MsgpackWriter, value: FetchRequest): void {
   if (length === 6) return
   if (value.keys === undefined) writer.nil()
   else writeFetchRequestKeys(writer, value.keys)
+  if (length === 7) return
+  writer.integer(value.windowBytes)
+  if (length === 8) return
+  writer.integer(value.fetchesInFlight)
 }
 function readFetchRequest(reader: MsgpackReader): FetchRequest {
   const length = reader.arrayLength(4, Infinity)
@@ -338,8 +344,10 @@ function readFetchRequest(reader: MsgpackReader): FetchRequest {
     session: length <= 4 ? null : reader.takeNil() ? null : readFetchRequestSession(reader),
     forgotten: length <= 5 ? [] : readFetchRequestForgotten(reader),
     keys: length <= 6 ? undefined : reader.takeNil() ? undefined : readFetchRequestKeys(reader),
+    windowBytes: length <= 7 ? 0 : reader.integer(0, 16777216),
+    fetchesInFlight: length <= 8 ? 0 : reader.integer(0, 1024),
   }
-  if (length > 7) reader.skip(length - 7)
+  if (length > 9) reader.skip(length - 9)
   return value
 }
 
@@ -382,6 +390,7 @@ function writeFetchResponsePartitionsItem(writer: MsgpackWriter, value: FetchRes
   let length = 5
   if (value.unstableEndOffset !== undefined) length = 6
   if (value.openTransaction !== undefined) length = 7
+  if (value.continuesAt !== undefined) length = 8
   writer.arrayLength(length)
   if (value.error === null) writer.nil()
   else writeProduceResponsePartitionsItemError(writer, value.error)
@@ -396,6 +405,9 @@ function writeFetchResponsePartitionsItem(writer: MsgpackWriter, value: FetchRes
   if (length === 6) return
   if (value.openTransaction === undefined) writer.nil()
   else writeFetchResponsePartitionsItemOpenTransaction(writer, value.openTransaction)
+  if (length === 7) return
+  if (value.continuesAt === undefined) writer.nil()
+  else writer.integer(value.continuesAt)
 }
 function readFetchResponsePartitionsItem(reader: MsgpackReader): FetchResponsePartitionsItem {
   const length = reader.arrayLength(5, Infinity)
@@ -407,8 +419,9 @@ function readFetchResponsePartitionsItem(reader: MsgpackReader): FetchResponsePa
     diverging: reader.takeNil() ? null : readFetchResponsePartitionsItemDiverging(reader),
     unstableEndOffset: length <= 5 ? undefined : reader.takeNil() ? undefined : reader.integer(0, 9007199254740991),
     openTransaction: length <= 6 ? undefined : reader.takeNil() ? undefined : readFetchResponsePartitionsItemOpenTransaction(reader),
+    continuesAt: length <= 7 ? undefined : reader.takeNil() ? undefined : reader.integer(0, 9007199254740991),
   }
-  if (length > 7) reader.skip(length - 7)
+  if (length > 8) reader.skip(length - 8)
   return value
 }
 

@@ -111,6 +111,8 @@ type ReplicaFetchRequest = Infer<typeof replicaFetch.request>
 function writeReplicaFetchRequest(writer: MsgpackWriter, value: ReplicaFetchRequest): void {
   let length = 7
   if (value.allowsLateHighWatermarks !== false) length = 8
+  if (value.windowBytes !== 0) length = 9
+  if (value.fetchesInFlight !== 0) length = 10
   writer.arrayLength(length)
   writer.integer(value.brokerEpoch)
   writer.integer(value.maxWaitMs)
@@ -122,6 +124,10 @@ function writeReplicaFetchRequest(writer: MsgpackWriter, value: ReplicaFetchRequ
   writer.boolean(value.diskFull)
   if (length === 7) return
   writer.boolean(value.allowsLateHighWatermarks)
+  if (length === 8) return
+  writer.integer(value.windowBytes)
+  if (length === 9) return
+  writer.integer(value.fetchesInFlight)
 }
 function readReplicaFetchRequest(reader: MsgpackReader): ReplicaFetchRequest {
   const length = reader.arrayLength(4, Infinity)
@@ -134,8 +140,10 @@ function readReplicaFetchRequest(reader: MsgpackReader): ReplicaFetchRequest {
     forgotten: length <= 5 ? [] : readReplicaFetchRequestForgotten(reader),
     diskFull: length <= 6 ? false : reader.boolean(),
     allowsLateHighWatermarks: length <= 7 ? false : reader.boolean(),
+    windowBytes: length <= 8 ? 0 : reader.integer(0, 16777216),
+    fetchesInFlight: length <= 9 ? 0 : reader.integer(0, 1024),
   }
-  if (length > 8) reader.skip(length - 8)
+  if (length > 10) reader.skip(length - 10)
   return value
 }
 
@@ -175,6 +183,7 @@ type ReplicaFetchResponsePartitionsItem = NonNullable<ReplicaFetchResponsePartit
 function writeReplicaFetchResponsePartitionsItem(writer: MsgpackWriter, value: ReplicaFetchResponsePartitionsItem): void {
   let length = 6
   if (value.removedBelow !== 0) length = 7
+  if (value.continuesAt !== undefined) length = 8
   writer.arrayLength(length)
   if (value.error === null) writer.nil()
   else writeReplicaFetchResponsePartitionsItemError(writer, value.error)
@@ -186,6 +195,9 @@ function writeReplicaFetchResponsePartitionsItem(writer: MsgpackWriter, value: R
   writer.integer(value.compactedBelow)
   if (length === 6) return
   writer.integer(value.removedBelow)
+  if (length === 7) return
+  if (value.continuesAt === undefined) writer.nil()
+  else writer.integer(value.continuesAt)
 }
 function readReplicaFetchResponsePartitionsItem(reader: MsgpackReader): ReplicaFetchResponsePartitionsItem {
   const length = reader.arrayLength(6, Infinity)
@@ -197,8 +209,9 @@ function readReplicaFetchResponsePartitionsItem(reader: MsgpackReader): ReplicaF
     batchesBytes: reader.integer(0, 16777216),
     compactedBelow: reader.integer(0, 9007199254740991),
     removedBelow: length <= 6 ? 0 : reader.integer(0, 9007199254740991),
+    continuesAt: length <= 7 ? undefined : reader.takeNil() ? undefined : reader.integer(0, 9007199254740991),
   }
-  if (length > 7) reader.skip(length - 7)
+  if (length > 8) reader.skip(length - 8)
   return value
 }
 
@@ -239,11 +252,16 @@ function readReplicaFetchResponse(reader: MsgpackReader): ReplicaFetchResponse {
 
 type FlushNotificationRequestPartitionsItem = NonNullable<FlushNotificationRequestPartitions[number]>
 function writeFlushNotificationRequestPartitionsItem(writer: MsgpackWriter, value: FlushNotificationRequestPartitionsItem): void {
-  writer.arrayLength(4)
+  let length = 4
+  if (value.logEndOffset !== undefined) length = 5
+  writer.arrayLength(length)
   writer.text(value.topicId)
   writer.integer(value.partition)
   writer.integer(value.leaderEpoch)
   writer.integer(value.flushedOffset)
+  if (length === 4) return
+  if (value.logEndOffset === undefined) writer.nil()
+  else writer.integer(value.logEndOffset)
 }
 function readFlushNotificationRequestPartitionsItem(reader: MsgpackReader): FlushNotificationRequestPartitionsItem {
   const length = reader.arrayLength(4, Infinity)
@@ -252,8 +270,9 @@ function readFlushNotificationRequestPartitionsItem(reader: MsgpackReader): Flus
     partition: reader.integer(0, 2147483647),
     leaderEpoch: reader.integer(0, 2147483647),
     flushedOffset: reader.integer(0, 9007199254740991),
+    logEndOffset: length <= 4 ? undefined : reader.takeNil() ? undefined : reader.integer(0, 9007199254740991),
   }
-  if (length > 4) reader.skip(length - 4)
+  if (length > 5) reader.skip(length - 5)
   return value
 }
 

@@ -1,0 +1,52 @@
+import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
+import type { Clock } from '../../base/clock.ts'
+import { PushPacing } from '../../core/replication/push-pacing.ts'
+
+/** The time in which a session may get pushes: from the response to its latest request until the next request (ADR 105). */
+export class FetchWindow {
+  readonly #clock: Clock
+  readonly #pacing = new PushPacing()
+  #gap: InterruptibleSleep | null = null
+  #latestRequest = 0
+
+  constructor(clock: Clock) {
+    this.#clock = clock
+  }
+
+  get isUseful(): boolean {
+    return this.#pacing.isUseful
+  }
+
+  /**
+   * Call when a request arrives. Returns its number.
+   * @param fetchesInFlight null if the request grants no window
+   */
+  onRequest(fetchesInFlight: number | null, nowMs: number): number {
+    this.#pacing.onRequest(fetchesInFlight, nowMs)
+    this.close()
+    return this.#latestRequest
+  }
+
+  /** Call when a request completes. Returns whether pushes should follow its response. */
+  onResponse(requestNumber: number): boolean {
+    this.#pacing.onResponse(this.#clock.monotonicMs())
+    return requestNumber === this.#latestRequest && this.isUseful
+  }
+
+  /** Calls `pushNext` after each gap, until it resolves to false or the window ends. The caller ends a push that is parked by then. */
+  async run(requestNumber: number, pushNext: (maxWaitMs: number) => Promise<boolean>): Promise<void> {
+    const { gapMs, windowMs } = this.#pacing
+    const endMs = this.#clock.monotonicMs() + windowMs
+    this.#gap ??= new InterruptibleSleep(this.#clock)
+    while (requestNumber === this.#latestRequest) {
+      await this.#gap.sleep(gapMs)
+      const leftMs = Math.ceil(endMs - this.#clock.monotonicMs())
+      if (requestNumber !== this.#latestRequest || leftMs <= 0 || !(await pushNext(leftMs))) return
+    }
+  }
+
+  close(): void {
+    this.#latestRequest++
+    if (this.#gap !== null && this.#gap.pendingSleepCount > 0) this.#gap.wake()
+  }
+}

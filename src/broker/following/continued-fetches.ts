@@ -1,0 +1,183 @@
+// The partitions whose leader reads on without a new fetch offset (ADR 105). A log applies one response at a time, so those that
+// arrive meanwhile wait here, and then share an append.
+import { concatBytes } from '../../base/bytes.ts'
+import { needsNewFetchOffset } from '../../formats/protocol/fetch-session.ts'
+import type { Offset, PartitionKey } from '../../model/ids.ts'
+import type { FollowerRole } from '../partition/follower-role.ts'
+import { buildFetchState, type FetchState, type PartitionResponse, toFetchResponse } from './fetch-state.ts'
+import type { LogOperations } from './log-operations.ts'
+
+/** The objects of a waiting response. */
+const RESPONSE_OVERHEAD_BYTES = 512
+
+export interface ReceivedPartition {
+  readonly response: PartitionResponse
+  readonly batches: Uint8Array
+}
+
+interface ContinuedFetch {
+  readonly key: PartitionKey
+  /** As the partition was last listed in a request. */
+  readonly listed: FetchState
+  /** Where the first waiting response begins, or else the next one to arrive. */
+  nextOffset: Offset
+  readonly waiting: ReceivedPartition[]
+  isApplying: boolean
+  /** Whether the last applied response has asked for a new fetch offset anyway. */
+  hasEnded: boolean
+  reportedEndOffset: Offset
+}
+
+export interface ContinuedFetchesOptions {
+  readonly waitingMaxBytes: () => number
+  /** The partition's responses must be ignored until a request has listed it again. */
+  readonly onAbandoned: (key: PartitionKey) => void
+  readonly onAppended: (key: PartitionKey, flushedOffset: Offset) => void
+}
+
+export class ContinuedFetches {
+  readonly #options: ContinuedFetchesOptions
+  readonly #fetches = new Map<PartitionKey, ContinuedFetch>()
+  #waitingBytes = 0
+
+  constructor(options: ContinuedFetchesOptions) {
+    this.#options = options
+  }
+
+  has(key: PartitionKey): boolean {
+    return this.#fetches.size > 0 && this.#fetches.has(key)
+  }
+
+  isApplying(key: PartitionKey): boolean {
+    return this.#fetches.get(key)!.isApplying
+  }
+
+  listed(key: PartitionKey): FetchState {
+    return this.#fetches.get(key)!.listed
+  }
+
+  /** Abandons the partition if the leader's position no longer fits its log, as after a failed write. */
+  check(key: PartitionKey): void {
+    const fetch = this.#fetches.get(key)
+    if (fetch?.isApplying === false && !fetch.hasEnded && stateIfValid(fetch) === null) this.#abandon(key)
+  }
+
+  /** The log end offset for a notification that is about to be sent; undefined if a fetch reports it. */
+  takeEndOffsetToReport(key: PartitionKey): Offset | undefined {
+    const fetch = this.#fetches.get(key)
+    if (fetch === undefined) return undefined
+    fetch.reportedEndOffset = fetch.listed.role.stateMachine.logEndOffset
+    return fetch.reportedEndOffset
+  }
+
+  /** Takes a response with `continuesAt`, and every later one until the partition is listed again. */
+  receive(
+    key: PartitionKey,
+    listed: FetchState,
+    received: ReceivedPartition,
+    operations: LogOperations,
+  ): void {
+    const fetch = this.#fetches.get(key) ?? this.#add(key, listed)
+    if (!fetch.isApplying) {
+      this.#apply(fetch, received, operations)
+      return
+    }
+    // A view would keep the whole message, with the batches of other partitions.
+    fetch.waiting.push({ response: received.response, batches: new Uint8Array(received.batches) })
+    this.#waitingBytes += sizeOf(received)
+  }
+
+  /** Call after each message. A slow log that is abandoned gets nothing more until its write has finished. */
+  enforceLimit(): void {
+    if (this.#waitingBytes === 0 || this.#waitingBytes <= this.#options.waitingMaxBytes()) return
+    for (const { key, waiting } of this.#fetches.values()) if (waiting.length > 0) this.#abandon(key)
+  }
+
+  /** Call when a log operation of the partition has finished. */
+  onApplied(key: PartitionKey, role: FollowerRole, operations: LogOperations): void {
+    const fetch = this.#fetches.get(key)
+    if (fetch?.listed.role !== role) return
+    fetch.isApplying = false
+    const position = role.nextFetch()
+    if (position !== null && position.fetchOffset > fetch.reportedEndOffset)
+      this.#options.onAppended(key, position.flushedOffset)
+    while (!fetch.isApplying && fetch.waiting.length > 0)
+      this.#apply(fetch, this.#takeMerged(fetch), operations)
+    this.check(key)
+  }
+
+  delete(key: PartitionKey): void {
+    if (!this.has(key)) return
+    for (const dropped of this.#fetches.get(key)!.waiting.splice(0)) this.#waitingBytes -= sizeOf(dropped)
+    this.#fetches.delete(key)
+  }
+
+  #add(key: PartitionKey, listed: FetchState): ContinuedFetch {
+    const nextOffset = listed.request.fetchOffset
+    const fetch = {
+      key,
+      listed,
+      nextOffset,
+      waiting: [],
+      isApplying: false,
+      hasEnded: false,
+      reportedEndOffset: nextOffset,
+    }
+    this.#fetches.set(key, fetch)
+    return fetch
+  }
+
+  #apply(fetch: ContinuedFetch, { response, batches }: ReceivedPartition, operations: LogOperations): void {
+    const state = stateIfValid(fetch)
+    if (state === null) {
+      this.#abandon(fetch.key)
+      return
+    }
+    fetch.nextOffset = response.continuesAt ?? fetch.nextOffset
+    fetch.hasEnded = needsNewFetchOffset(response)
+    fetch.isApplying = operations.apply(fetch.key, state, toFetchResponse(response, batches))
+    this.check(fetch.key)
+  }
+
+  #takeMerged({ waiting }: ContinuedFetch): ReceivedPartition {
+    let count = 1
+    while (count < waiting.length && canMerge(waiting[0]!.response, waiting[count]!.response)) count++
+    const taken = waiting.splice(0, count)
+    for (const one of taken) this.#waitingBytes -= sizeOf(one)
+    if (count === 1) return taken[0]!
+    const continuesAt = taken.findLast(({ batches }) => batches.length > 0)?.response.continuesAt
+    return {
+      response: { ...taken.at(-1)!.response, continuesAt },
+      batches: concatBytes(taken.map(({ batches }) => batches)),
+    }
+  }
+
+  #abandon(key: PartitionKey): void {
+    this.delete(key)
+    this.#options.onAbandoned(key)
+  }
+}
+
+/** The partition's fetch state, if its log ends where the next response begins, and it has nothing to report that needs a fetch. */
+function stateIfValid({ listed: { role, body }, nextOffset }: ContinuedFetch): FetchState | null {
+  const state = buildFetchState(role, body.maxBytes)
+  if (state === null || state.body.fetchOffset !== nextOffset) return null
+  return state.body.logStartOffset === body.logStartOffset && state.body.damaged === body.damaged
+    ? state
+    : null
+}
+
+/** Nothing follows an error or a divergence, so `first` has neither. */
+function canMerge(first: PartitionResponse, later: PartitionResponse): boolean {
+  return (
+    later.error === null &&
+    later.diverging === null &&
+    later.logStartOffset === first.logStartOffset &&
+    later.compactedBelow === first.compactedBelow &&
+    later.removedBelow === first.removedBelow
+  )
+}
+
+function sizeOf({ batches }: ReceivedPartition): number {
+  return RESPONSE_OVERHEAD_BYTES + batches.length
+}

@@ -1,0 +1,47 @@
+// Decides whether pushes help the fetcher of one session, and how far apart they are (ADR 105). Its only input is the fetch
+// cycle: the time from a response to the request that follows it.
+import { ResponseTimes } from '../../base/response-times.ts'
+
+/** Timers are no finer, so on a shorter link the next fetch arrives before a push could be sent. */
+const DISTANCE_MIN_MS = 1
+const PUSHES_PER_ROUND_TRIP_MAX = 32
+/** A fetcher that stays away for this many cycles has no use for more records. */
+const WINDOW_CYCLES = 4
+
+export class PushPacing {
+  #requestCount = 0
+  #responseCount = 0
+  /** The number of the last response whose cycle is measured. */
+  #measuredResponse = 0
+  /** When the last two responses were sent, by the parity of their number. */
+  readonly #sentAtMs = [0, 0]
+  readonly #cycles = new ResponseTimes()
+
+  get isUseful(): boolean {
+    return this.#cycles.isDistant(DISTANCE_MIN_MS)
+  }
+
+  get gapMs(): number {
+    return this.#cycles.gapMs(PUSHES_PER_ROUND_TRIP_MAX)
+  }
+
+  get windowMs(): number {
+    return Math.ceil(WINDOW_CYCLES * this.#cycles.usualMs)
+  }
+
+  /** @param fetchesInFlight as in the request; null if it does not say */
+  onRequest(fetchesInFlight: number | null, nowMs: number): void {
+    const earlierCount = this.#requestCount++
+    if (fetchesInFlight === null) return
+    // A request that crossed a response says nothing about that one, however soon after it it arrives.
+    const received = earlierCount - fetchesInFlight
+    const age = this.#responseCount - received
+    if (received <= this.#measuredResponse || age < 0 || age > 1) return
+    this.#measuredResponse = received
+    this.#cycles.add(nowMs - this.#sentAtMs[received % 2]!)
+  }
+
+  onResponse(nowMs: number): void {
+    this.#sentAtMs[++this.#responseCount % 2] = nowMs
+  }
+}
