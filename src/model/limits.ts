@@ -390,3 +390,6 @@ export const TIMER_PUBLISHERS_MAX = 32
 
 /** With fewer voters or replicas than this, the loss of one stops the quorum or the writes, whatever is configured. */
 export const FAULT_TOLERANT_COUNT = 3
+
+/** A client spaces its writes to a broker that never responds faster than this. Below it, the time may be a local fsync. */
+export const DISTANT_BROKER_MIN_MS = 20

@@ -4,11 +4,13 @@
 // or a check of its token is in flight. That keeps the calls of a key in order.
 import { settledWithin } from '../../base/async/settled-within.ts'
 import { LinkedQueue } from '../../base/linked-queue.ts'
+import { ResponseTimes } from '../../base/response-times.ts'
 import type { Connection } from '../../io/net/connection.ts'
 import type { ErrorName } from '../../model/error-codes.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
 import { KEYS_PER_REQUEST_MAX } from '../../model/keys.ts'
+import { DISTANT_BROKER_MIN_MS } from '../../model/limits.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import {
   type BrokerView,
@@ -28,6 +30,8 @@ const REQUESTS_IN_FLIGHT = 4
 /** A stalled partition must not block its broker's others, so one more request may follow after each such time. */
 const EXTRA_REQUEST_AFTER_MS = 250
 const REQUESTS_IN_FLIGHT_MAX = 64
+/** A distant broker gets extra requests sooner, or calls would wait for most of a round trip. */
+const REQUESTS_PER_ROUND_TRIP_MAX = 16
 
 /**
  * A replicated write costs the brokers as much as dozens of items in it. So after requests with many items, small ones wait for
@@ -70,6 +74,7 @@ interface Request<Call, Result> {
 interface BrokerState<Call, Result> {
   readonly queues: LinkedQueue<KeyQueue<Call, Result>>
   readonly requests: Set<Request<Call, Result>>
+  readonly responseTimes: ResponseTimes
   lastSentAtMs: number
 }
 
@@ -232,7 +237,12 @@ export class KeyDispatcher<Call extends KeyCall, Result> {
   #stateOf({ brokerId }: BrokerView): BrokerState<Call, Result> {
     let state = this.#brokers.get(brokerId)
     if (state === undefined) {
-      state = { queues: new LinkedQueue(), requests: new Set(), lastSentAtMs: 0 }
+      state = {
+        queues: new LinkedQueue(),
+        requests: new Set(),
+        responseTimes: new ResponseTimes(),
+        lastSentAtMs: 0,
+      }
       this.#brokers.set(brokerId, state)
     }
     return state
@@ -259,7 +269,8 @@ export class KeyDispatcher<Call extends KeyCall, Result> {
         return
       }
       let notBeforeMs = hasAtLeast(state.queues, UNSPLIT_CALLS_MAX) ? nowMs : lingerEndMs
-      if (state.requests.size >= REQUESTS_IN_FLIGHT) notBeforeMs = state.lastSentAtMs + EXTRA_REQUEST_AFTER_MS
+      if (state.requests.size >= REQUESTS_IN_FLIGHT)
+        notBeforeMs = state.lastSentAtMs + extraRequestAfterMs(state.responseTimes)
       if (this.#throttles?.allowedInFlightBytes(connection, nowMs) === 0)
         notBeforeMs = this.#throttles.nextThrottleEndMs(nowMs)
       if (notBeforeMs > nowMs) {
@@ -347,6 +358,9 @@ export class KeyDispatcher<Call extends KeyCall, Result> {
       (reportOutcomes) => {
         if (!state.requests.delete(request)) return
         reportOutcomes()
+        // A retriable error comes back without a write, and so faster than any success can.
+        if (request.queues.every(({ lastError }) => lastError === null))
+          state.responseTimes.add(this.#context.environment.clock.monotonicMs() - nowMs)
         this.#release(request.queues)
       },
       (thrown: unknown) => this.#failRequest(state, request, toVltavaError(thrown)),
@@ -433,4 +447,10 @@ function hasRoom<Call extends KeyCall, Result>(
       sizeBytes + call.sizeBytes <= REQUEST_MAX_BYTES &&
       call.isErasure === calls[0]!.call.isErasure)
   )
+}
+
+function extraRequestAfterMs(responseTimes: ResponseTimes): number {
+  return responseTimes.isDistant(DISTANT_BROKER_MIN_MS)
+    ? Math.min(EXTRA_REQUEST_AFTER_MS, responseTimes.gapMs(REQUESTS_PER_ROUND_TRIP_MAX))
+    : EXTRA_REQUEST_AFTER_MS
 }

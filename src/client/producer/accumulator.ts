@@ -167,7 +167,7 @@ export class Accumulator {
   #startAttempt(queue: PartitionQueue, leaderEpoch: LeaderEpoch): SendAttempt {
     const { batches, attempts } = queue
     const batch = batches[attempts.length]!
-    const attempt = { queue, batch, isPipelined: attempts.length > 0, outcome: null }
+    const attempt = { queue, batch, isPipelined: attempts.length > 0, sentAtMs: 0, outcome: null }
     attempts.push(attempt)
     queue.retryState.recordAttempt(leaderEpoch)
     queue.lastBatchBytes = batch.sizeBytes

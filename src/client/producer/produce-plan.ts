@@ -1,7 +1,12 @@
+import { ResponseTimes } from '../../base/response-times.ts'
 import type { RequestOf } from '../../formats/protocol/api.ts'
 import type { produce } from '../../formats/protocol/produce.ts'
 import type { LeaderEpoch, NodeId, TopicId } from '../../model/ids.ts'
-import { PARTITIONS_PER_REQUEST_MAX } from '../../model/limits.ts'
+import {
+  BATCHES_IN_FLIGHT_MAX,
+  DISTANT_BROKER_MIN_MS,
+  PARTITIONS_PER_REQUEST_MAX,
+} from '../../model/limits.ts'
 import { brokerTimeoutMs } from '../cluster/retry.ts'
 import type { PartitionQueue, SendAttempt } from './topic-queue.ts'
 
@@ -105,6 +110,7 @@ interface BrokerInFlightTotals {
   requestCount: number
   /** The request that was sent last; null once it has ended. */
   latest: InFlightRequest | null
+  readonly responseTimes: ResponseTimes
 }
 
 export class InFlightRequests {
@@ -129,23 +135,36 @@ export class InFlightRequests {
     // Full batches, flushed batches and retries do not wait.
     if (next !== batches.at(-1) || next.isSealed || retryState.notBeforeMs !== 0) return 0
     if (leader === null || next.sizeBytes >= OWN_REQUEST_MIN_BATCH_BYTES) return 0
-    const latest = this.#totalsByBroker.get(leader)?.latest ?? null
-    if (latest === null) return 0
+    const totals = this.#totalsByBroker.get(leader)
+    if (!totals?.latest) return 0
+    const { latest, responseTimes } = totals
     const { first, perFurtherPartition, max } = REQUEST_SHARING_WAIT_MS
     const waitMs = Math.min(max, first + perFurtherPartition * (latest.partitionCount - 1))
-    return Math.min(latest.sentAtMs, next.createdAtMs) + waitMs
+    return Math.max(
+      Math.min(latest.sentAtMs, next.createdAtMs) + waitMs,
+      spacedSendAtMs(attempts, responseTimes),
+    )
   }
 
   onRequestSent(request: InFlightRequest): void {
     const { brokerId, bytes } = request
     const totals = this.#totalsByBroker.get(brokerId)
     if (totals === undefined) {
-      this.#totalsByBroker.set(brokerId, { bytes, requestCount: 1, latest: request })
+      this.#totalsByBroker.set(brokerId, {
+        bytes,
+        requestCount: 1,
+        latest: request,
+        responseTimes: new ResponseTimes(),
+      })
     } else {
       totals.bytes += bytes
       totals.requestCount++
       totals.latest = request
     }
+  }
+
+  onRequestSucceeded({ brokerId, sentAtMs }: InFlightRequest, nowMs: number): void {
+    this.#totalsByBroker.get(brokerId)!.responseTimes.add(nowMs - sentAtMs)
   }
 
   onRequestEnded(request: InFlightRequest): void {
@@ -154,4 +173,15 @@ export class InFlightRequests {
     totals.requestCount--
     if (totals.latest === request) totals.latest = null
   }
+}
+
+/**
+ * Spreads a partition's last batches in flight over the time until its oldest is acknowledged. If all left at once, records would
+ * wait for most of a round trip.
+ */
+function spacedSendAtMs(attempts: readonly SendAttempt[], responseTimes: ResponseTimes): number {
+  const freeCount = BATCHES_IN_FLIGHT_MAX - attempts.length
+  if (freeCount >= attempts.length || !responseTimes.isDistant(DISTANT_BROKER_MIN_MS)) return 0
+  const lastSentAtMs = attempts.at(-1)!.sentAtMs
+  return lastSentAtMs + (attempts[0]!.sentAtMs + responseTimes.shortestMs - lastSentAtMs) / (freeCount + 1)
 }

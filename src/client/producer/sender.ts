@@ -299,6 +299,7 @@ export class Sender {
       let bytes = 0
       let remainingMs = 0
       for (const sent of batches) {
+        sent.attempt.sentAtMs = nowMs
         bytes += sent.sizeBytes
         const last = sent.backlog.at(-1) ?? sent.attempt
         remainingMs = Math.max(remainingMs, last.batch.deadlineMs - nowMs)
@@ -322,6 +323,8 @@ export class Sender {
       }
       connection.request(produce, body, { payload, timeoutMs, onUploadProgress }).then(
         ({ body: response }) => {
+          if (response.partitions[0]?.error === null)
+            this.#inFlight.onRequestSucceeded(request, this.#options.environment.clock.monotonicMs())
           this.#resultHandler.handleResponse(batches, response.partitions)
           ended()
         },

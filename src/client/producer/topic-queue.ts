@@ -34,6 +34,7 @@ export interface SendAttempt {
   readonly queue: PartitionQueue
   readonly batch: ProducerBatch
   readonly isPipelined: boolean
+  sentAtMs: number
   /** The broker's acknowledgement or the error; null while the request is in flight. */
   outcome: BatchAck | VltavaError | null
 }
