@@ -5,6 +5,7 @@
 import { AdaptiveTimeout } from '../../base/async/adaptive-timeout.ts'
 import { type Deferred, deferred } from '../../base/async/deferred.ts'
 import { WakeTimer } from '../../base/async/wake-timer.ts'
+import { ResponseTimes } from '../../base/response-times.ts'
 import { type AssignedBatchHeaderFields, BatchBuilder } from '../../formats/record/batch-builder.ts'
 import { writeBaseOffsetAndEpoch } from '../../formats/record/batch-format.ts'
 import type { AppendResult } from '../../io/storage/append/append-queue.ts'
@@ -23,6 +24,11 @@ import type { LeaderRole } from '../partition/leader-role.ts'
 const APPEND_RETRY_MS = 100
 /** How long a lazy write waits for an append that it can share. */
 const LAZY_WRITE_DELAY_MS = 20
+/** If replication never takes less, a write need not wait for the commit of the previous one. */
+const DISTANT_REPLICAS_MIN_MS = 2
+const WRITES_IN_FLIGHT_MAX = 16
+/** A write with more records is worth waiting for, which also bounds the records in flight. */
+const OVERLAPPED_RECORDS_MAX = 1_000
 
 export interface EncodedRecord {
   readonly key: Uint8Array
@@ -36,7 +42,7 @@ type WriteKey = string | number
 /** Appends one batch. It is called again after a failure. */
 type Append = () => AppendResult
 
-/** Records that are appended and replicated together. One is in flight while the next one fills. */
+/** Records that are appended and replicated together. The next write fills while earlier ones are in flight. */
 interface BufferedWrite<R> {
   readonly appends: Append[]
   batchedRecordCount: number
@@ -69,7 +75,12 @@ export class ShardWriter<R> {
   #lazyRecords: R[] = []
   #isStopped = false
   #pendingWrite: BufferedWrite<R> | null = null
-  #inFlightWrite: BufferedWrite<R> | null = null
+  /** Oldest first. Only the last may not be in the log yet, so that a retry keeps the order. */
+  readonly #inFlightWrites: BufferedWrite<R>[] = []
+  readonly #replicationTimes = new ResponseTimes()
+  readonly #overlapTimer: WakeTimer
+  /** From when the next append may overlap the writes in flight; null while an append is scheduled or in progress. */
+  #overlapAtMs: number | null = Number.POSITIVE_INFINITY
   #writesBlockedReason: string | null = null
 
   constructor(options: ShardWriterOptions<R>) {
@@ -77,6 +88,7 @@ export class ShardWriter<R> {
     this.#commitTimeout = new AdaptiveTimeout(options.environment.clock)
     this.#writeTimeoutTimer = new WakeTimer(options.environment.clock, () => this.#failOverdueWrites())
     this.#lazyWriteTimer = new WakeTimer(options.environment.clock, () => this.#newBufferedWrite())
+    this.#overlapTimer = new WakeTimer(options.environment.clock, () => this.#appendWhenDue())
     options.tasks.own({ cancel: () => this.stop() })
   }
 
@@ -153,7 +165,8 @@ export class ShardWriter<R> {
    * @throws VltavaError NOT_COORDINATOR, COORDINATOR_NOT_AVAILABLE; the records may still be committed later
    */
   whenStored(key: WriteKey | null): Promise<void> {
-    const round = key === null ? (this.#pendingWrite ?? this.#inFlightWrite) : this.#lastWriteByKey.get(key)
+    const round =
+      key === null ? (this.#pendingWrite ?? this.#inFlightWrites.at(-1)) : this.#lastWriteByKey.get(key)
     return round?.stored.promise ?? Promise.resolve()
   }
 
@@ -165,10 +178,11 @@ export class ShardWriter<R> {
 
   stop(): void {
     this.#lazyWriteTimer.cancel()
+    this.#overlapTimer.cancel()
     this.#isStopped = true
     this.#writeTimeoutTimer.cancel()
     const error = replacedError()
-    for (const write of [this.#inFlightWrite, this.#pendingWrite]) {
+    for (const write of [...this.#inFlightWrites, this.#pendingWrite]) {
       write?.stored.reject(error)
       write?.committed.resolve(false)
     }
@@ -204,13 +218,23 @@ export class ShardWriter<R> {
     write.stored.promise.catch(() => {})
     this.#pendingWrite = write
     this.#writeTimeoutTimer.arm(deadlineMs)
-    if (this.#inFlightWrite === null) this.#scheduleAppend()
+    this.#appendWhenDue()
     return write
+  }
+
+  #appendWhenDue(): void {
+    const inFlightCount = this.#inFlightWrites.length
+    if (this.#pendingWrite === null || this.#overlapAtMs === null || inFlightCount >= WRITES_IN_FLIGHT_MAX)
+      return
+    if (inFlightCount === 0 || this.#overlapAtMs <= this.#options.environment.clock.monotonicMs())
+      this.#scheduleAppend()
+    else if (!this.#isStopped) this.#overlapTimer.arm(this.#overlapAtMs)
   }
 
   /** Appends the buffered records after pending I/O, so that requests already received share the append. */
   #scheduleAppend(): void {
     const { environment, tasks, topic } = this.#options
+    this.#overlapAtMs = null
     environment.clock.afterPendingIo(() => {
       if (tasks.isStopped) this.stop()
       else
@@ -219,20 +243,32 @@ export class ShardWriter<R> {
   }
 
   async #commitPendingWrite(): Promise<void> {
-    const { role } = this.#options
+    const { role, environment } = this.#options
     const write = this.#pendingWrite!
-    this.#inFlightWrite = write
+    this.#inFlightWrites.push(write)
     this.#pendingWrite = null
     this.#batchPlainRecords(write)
     const endOffset = await this.#appendAll(write.appends)
-    if (endOffset === null || !(await whenOffsetCommitted(role, endOffset))) return this.stop()
+    if (endOffset === null) return this.stop()
+    const writtenAtMs = environment.clock.monotonicMs()
+    this.#overlapAtMs = writtenAtMs + this.#gapAfter(write)
+    this.#appendWhenDue()
+    if (!(await whenOffsetCommitted(role, endOffset))) return this.stop()
+    this.#replicationTimes.add(environment.clock.monotonicMs() - writtenAtMs)
     this.#commitTimeout.recordSince(write.createdAtMs)
-    this.#inFlightWrite = null
+    this.#inFlightWrites.shift()
     this.#writesBlockedReason = null
     for (const [key, last] of this.#lastWriteByKey) if (last === write) this.#lastWriteByKey.delete(key)
     write.stored.resolve()
     write.committed.resolve(true)
-    if (this.#pendingWrite !== null) this.#scheduleAppend()
+    this.#appendWhenDue()
+  }
+
+  #gapAfter({ batchedRecordCount }: BufferedWrite<R>): number {
+    const times = this.#replicationTimes
+    const mayOverlap =
+      batchedRecordCount <= OVERLAPPED_RECORDS_MAX && times.isDistant(DISTANT_REPLICAS_MIN_MS)
+    return mayOverlap ? times.gapMs(WRITES_IN_FLIGHT_MAX) : Number.POSITIVE_INFINITY
   }
 
   #batchPlainRecords(write: BufferedWrite<R>): void {
@@ -280,7 +316,7 @@ export class ShardWriter<R> {
 
   #failOverdueWrites(): void {
     const { environment, role } = this.#options
-    for (const write of [this.#inFlightWrite, this.#pendingWrite]) {
+    for (const write of [...this.#inFlightWrites, this.#pendingWrite]) {
       if (write === null) continue
       if (write.deadlineMs > environment.clock.monotonicMs()) this.#writeTimeoutTimer.arm(write.deadlineMs)
       else {
