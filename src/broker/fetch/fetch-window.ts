@@ -21,7 +21,7 @@ export class FetchWindow {
    * Call when a request arrives. Returns its number.
    * @param fetchesInFlight null if the request grants no window
    */
-  onRequest(fetchesInFlight: number | null, nowMs: number): number {
+  onRequest(fetchesInFlight: number | null, nowMs: number = this.#clock.monotonicMs()): number {
     this.#pacing.onRequest(fetchesInFlight, nowMs)
     this.close()
     return this.#latestRequest

@@ -7,6 +7,7 @@ import { PartitionMap, type TopicPartition } from '../../model/ids.ts'
 import { SHARE_FETCHES_PER_SESSION_MAX } from '../../model/limits.ts'
 import { MEMORY_BYTES_PER_ITEM } from '../../model/memory-budgets.ts'
 import { toPartitionError } from '../common/partition-error.ts'
+import { FetchWindow } from '../fetch/fetch-window.ts'
 import type { FetchConnection, ResponseMemoryBudget } from '../fetch/response-memory-budget.ts'
 import { MemberDemand } from './fair-share.ts'
 import { type FetchTarget, failedPartition, ShareFetch } from './share-fetch.ts'
@@ -35,6 +36,7 @@ type Attachment = Pick<FetchTarget, 'host' | 'sessionWrite'>
 
 export class MemberSession implements ShareSession {
   readonly connection: FetchConnection
+  readonly window: FetchWindow
   readonly #options: MemberSessionOptions
   readonly #attachments = new PartitionMap<Attachment>()
   readonly #hosts = new Set<SharePartitionHost>()
@@ -47,6 +49,7 @@ export class MemberSession implements ShareSession {
   constructor(options: MemberSessionOptions) {
     this.#options = options
     this.connection = options.connection
+    this.window = new FetchWindow(options.clock)
   }
 
   get isClosed(): boolean {
@@ -64,6 +67,7 @@ export class MemberSession implements ShareSession {
 
   fetch(request: ShareFetchRequest, response: PendingResponse | null): Promise<ShareFetchResult> {
     if (this.#isClosed) return Promise.resolve({ partitions: [], hasMore: false })
+    for (const earlier of this.#fetches) if (earlier.isPush) earlier.complete()
     // The oldest fetch makes room. It has no records, or it would not be parked.
     for (const oldest of this.#fetches)
       if (this.#fetches.size >= SHARE_FETCHES_PER_SESSION_MAX) oldest.complete()
@@ -138,6 +142,7 @@ export class MemberSession implements ShareSession {
   /** null leaves the locks to the member's next session. */
   #end(how: 'release' | 'return' | null): void {
     this.#isClosed = true
+    this.window.close()
     this.#removeCloseListener()
     for (const fetch of this.#fetches) fetch.complete()
     for (const host of this.#hosts) this.#detach(host, how)

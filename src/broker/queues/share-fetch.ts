@@ -50,6 +50,7 @@ export interface ShareFetchOptions {
 
 export class ShareFetch implements ParkedShareFetch {
   readonly isWatching: boolean
+  readonly isPush: boolean
   readonly yieldsToNotified: boolean
   isExpired: boolean
   readonly #options: ShareFetchOptions
@@ -72,8 +73,10 @@ export class ShareFetch implements ParkedShareFetch {
     this.#arrivedAtMs = clock.monotonicMs()
     this.isExpired = request.maxWaitMs <= 0
     this.isWatching = request.maxRecords <= 0
+    this.isPush = request.isPush === true
     // A native worker with spare slots watches with a fetch for one record.
-    this.yieldsToNotified = this.isWatching || (request.mode === 'cut' && request.maxRecords === 1)
+    this.yieldsToNotified =
+      this.isWatching || this.isPush || (request.mode === 'cut' && request.maxRecords === 1)
   }
 
   start(): void {

@@ -14,6 +14,7 @@ import type {
   SharePauseReason,
   ShareSummary,
 } from '../../model/queues/share-state.ts'
+import type { FetchWindow } from '../fetch/fetch-window.ts'
 import type { FetchConnection } from '../fetch/response-memory-budget.ts'
 
 export interface ShareFetchPartition extends TopicPartition {
@@ -33,6 +34,8 @@ export interface ShareFetchRequest {
   readonly mode: AcquireMode
   /** Default: all. */
   readonly abandoned?: AbandonedFilter | undefined
+  /** Whether the broker fetches on the member's behalf, within a window. The member's next fetch completes it. */
+  readonly isPush?: boolean
 }
 
 export interface ShareFetchPartitionResult extends TopicPartition {
@@ -59,6 +62,7 @@ export interface ShareFetchResult {
 /** One member of one group at this broker. */
 export interface ShareSession {
   readonly isClosed: boolean
+  readonly window: FetchWindow
   /** Resolves with no partitions at the timeout, or when the session closes. */
   fetch(request: ShareFetchRequest, response: PendingResponse | null): Promise<ShareFetchResult>
   /**

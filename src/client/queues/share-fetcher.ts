@@ -5,6 +5,8 @@
 // While there are more free slots than leaders, a watch acquires one record, which saves that job a round trip. The other fetches
 // leave a slot for it, unless waiting records need that slot. The watch's record may then find none, and is returned uncounted.
 //
+// A fetch that acquires also grants a window: a part of the free slots, which a distant leader fills until the next fetch arrives.
+//
 // With priorities, each has its own fetches at each leader, and PriorityTurns divides the slots. Watches then acquire nothing.
 //
 // A new or failed partition first gets a probe, which neither acquires nor waits. So it fixes the start offset and shows a recovery
@@ -50,14 +52,23 @@ const FETCHES_MAX = 16
 /** A fetch that is this late loses its slots, so that an unresponsive broker does not idle the consumer. */
 const RESERVATION_MS = 1_000
 
+type FetchResponse = ReceivedMessage<ResponseOf<typeof shareFetch>>
+
 interface Fetch {
   readonly target: FetchTarget
   readonly maxRecords: number
+  readonly windowRecords: number
   readonly maxWaitMs: number
   readonly abandoned: AbandonedFilter
   readonly sentAtMs: number
   reservedSlots: number
   turn: PriorityTurn | null
+}
+
+/** The slots that a leader may still fill with pushes. */
+interface OpenWindow {
+  readonly openedAtMs: number
+  slots: number
 }
 
 /** A broker as the leader of one target. The priorities share its session. */
@@ -99,6 +110,7 @@ export class ShareFetcher {
   readonly #sessions = new Map<NodeId, ShareSession>()
   /** By the id of the target. */
   readonly #leaders = new Map<number, Leader>()
+  readonly #windows = new Set<OpenWindow>()
   /** null with one topic. */
   readonly #priorities: PriorityTurns | null
   readonly #gateMember: GateMember
@@ -300,6 +312,11 @@ export class ShareFetcher {
   #reservedSlots(nowMs: number): number {
     const { targets, hasSingleLeader } = this.#parts.partitions
     let reservedSlots = 0
+    for (const { openedAtMs, slots } of this.#windows) {
+      if (nowMs >= openedAtMs + RESERVATION_MS) continue
+      this.#context.wakeAt(openedAtMs + RESERVATION_MS)
+      reservedSlots += slots
+    }
     for (const { fetches } of this.#leaders.values()) {
       for (const fetch of fetches) {
         if (fetch.reservedSlots === 0) continue
@@ -375,6 +392,14 @@ export class ShareFetcher {
     return nowMs >= notBeforeMs && fetches.size < FETCHES_MAX && !session.acknowledger.isBacklogged
   }
 
+  /** The windows of all leaders leave enough slots for the next fetches, which end them. */
+  #windowRecords(): number {
+    const { pool, partitions } = this.#parts
+    return this.#priorities === null
+      ? Math.max(0, Math.floor(pool.freeSlots / (partitions.targets.length + 1)))
+      : 0
+  }
+
   #send(
     leader: Leader,
     target: FetchTarget,
@@ -384,9 +409,11 @@ export class ShareFetcher {
   ): Fetch {
     const { client, clock, wake, wakeAt, fail } = this.#context
     const { groupId, memberId } = this.#parts.membership.member
+    const windowRecords = maxRecords === 0 || abandoned === 'last-attempt' ? 0 : this.#windowRecords()
     const fetch = {
       target,
       maxRecords,
+      windowRecords,
       maxWaitMs,
       abandoned,
       sentAtMs: clock.monotonicMs(),
@@ -405,6 +432,8 @@ export class ShareFetcher {
       abandoned,
       extraWaitMs,
       priority: target.priority || undefined,
+      windowRecords: windowRecords || undefined,
+      fetchesInFlight: this.#priorities === null ? leader.fetches.size : undefined,
     }
     leader.fetches.add(fetch)
     if (maxRecords > 0) wakeAt(fetch.sentAtMs + maxWaitMs + RESERVATION_MS)
@@ -428,21 +457,64 @@ export class ShareFetcher {
     return fetch
   }
 
-  #handleResponse(
-    leader: Leader,
-    fetch: Fetch,
-    response: ReceivedMessage<ResponseOf<typeof shareFetch>>,
-  ): void {
+  #handleResponse(leader: Leader, fetch: Fetch, response: FetchResponse): void {
     const { body, payload } = response
     const { partitions } = this.#parts
     const { session } = leader
     const { target, maxRecords, maxWaitMs, sentAtMs } = fetch
     leader.fetches.delete(fetch)
     leader.extraWait.recordSince(sentAtMs + maxWaitMs)
+    if (this.#discardIfClosed(session, payload)) return
+    const nowMs = this.#context.clock.monotonicMs()
+    const { failed, recordCount } = this.#takeRecords(leader, fetch, response, nowMs)
+    fetch.turn?.settle(recordCount)
+    if (target.needsProbe) partitions.recordProbe(target, failed, body.hasMore)
+    if (body.hasMore || target.key === leader.targetKey) leader.hasMore = body.hasMore
+    leader.hasBacklog = leader.hasMore && (leader.hasBacklog || (maxRecords > 0 && maxWaitMs === 0))
+    if (body.hasLastAttempts || target.key === leader.targetKey)
+      leader.hasLastAttempts = body.hasLastAttempts ?? false
+    if (target.key === leader.targetKey) leader.blockage = toWait(body, target, nowMs)
+    // A fetch that finds a leader drained is followed by a watch, which must not miss the next record.
+    const isInVain = body.hasMore || fetch.abandoned === 'last-attempt' ? maxRecords > 0 : maxWaitMs > 0
+    if (isInVain && payload.length === 0 && nowMs - sentAtMs < PARKED_WAIT_MS)
+      leader.notBeforeMs = nowMs + emptyResponsePauseMs(response, nowMs - sentAtMs)
+    if (response.pushes === undefined) return
+    const window = { openedAtMs: nowMs, slots: fetch.windowRecords - recordCount }
+    this.#windows.add(window)
+    response.pushes.listen(
+      (push) => this.#handlePush(leader, fetch, window, push),
+      () => {
+        this.#windows.delete(window)
+        this.#context.wake()
+      },
+    )
+  }
+
+  #handlePush(leader: Leader, fetch: Fetch, window: OpenWindow, push: FetchResponse): void {
+    const { clock, wake, fail } = this.#context
+    if (this.#discardIfClosed(leader.session, push.payload)) return
+    try {
+      window.slots -= this.#takeRecords(leader, fetch, push, clock.monotonicMs()).recordCount
+      wake()
+    } catch (error) {
+      fail(error)
+    }
+  }
+
+  #discardIfClosed(session: ShareSession, payload: Uint8Array): boolean {
     // A fetch that a quota delayed may have opened the session again.
     if (this.#isClosed && payload.length > 0) session.close().catch(this.#context.fail)
-    if (this.#isClosed || !session.connection.isOpen) return
-    const nowMs = this.#context.clock.monotonicMs()
+    return this.#isClosed || !session.connection.isOpen
+  }
+
+  #takeRecords(
+    leader: Leader,
+    fetch: Fetch,
+    { body, payload }: FetchResponse,
+    nowMs: number,
+  ): { readonly failed: ReadonlySet<QueuePartition>; readonly recordCount: number } {
+    const { session } = leader
+    const { target, maxWaitMs, sentAtMs } = fetch
     const failed = new Set<QueuePartition>()
     const { supportsDelays = false } = body
     let position = 0
@@ -464,17 +536,7 @@ export class ShareFetcher {
         this.#recordFailure(leader, [partition], thrown, sentAtMs + maxWaitMs)
       }
     }
-    fetch.turn?.settle(recordCount)
-    if (target.needsProbe) partitions.recordProbe(target, failed, body.hasMore)
-    if (body.hasMore || target.key === leader.targetKey) leader.hasMore = body.hasMore
-    leader.hasBacklog = leader.hasMore && (leader.hasBacklog || (maxRecords > 0 && maxWaitMs === 0))
-    if (body.hasLastAttempts || target.key === leader.targetKey)
-      leader.hasLastAttempts = body.hasLastAttempts ?? false
-    if (target.key === leader.targetKey) leader.blockage = toWait(body, target, nowMs)
-    // A fetch that finds a leader drained is followed by a watch, which must not miss the next record.
-    const isInVain = body.hasMore || fetch.abandoned === 'last-attempt' ? maxRecords > 0 : maxWaitMs > 0
-    if (isInVain && payload.length === 0 && nowMs - sentAtMs < PARKED_WAIT_MS)
-      leader.notBeforeMs = nowMs + emptyResponsePauseMs(response, nowMs - sentAtMs)
+    return { failed, recordCount }
   }
 
   #offer(fetch: Fetch, deliveries: readonly Delivery[]): void {

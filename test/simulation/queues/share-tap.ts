@@ -72,13 +72,15 @@ class ConnectionTap implements ChannelTap {
   readonly #awaited = new Map<number, (response: Frame) => void>()
   /** The groups of the awaited fetches that may acquire records, by correlation id. */
   readonly #acquiring = new Map<number, string>()
+  /** The requests whose last response only ends their window. */
+  readonly #withWindow = new Set<number>()
 
   constructor(options: ConnectionTapOptions) {
     this.#options = options
   }
 
   onReceived(message: Uint8Array): void {
-    this.#read(message, FRAME_KIND.request, ({ apiKey, correlationId, body }) => {
+    this.#read(message, [FRAME_KIND.request], ({ apiKey, correlationId, body }) => {
       if (apiKey === shareFetch.key) {
         const request = decodeRequestBody(shareFetch, body)
         this.#awaited.set(correlationId, this.#onFetch(request))
@@ -92,11 +94,16 @@ class ConnectionTap implements ChannelTap {
 
   onSent(message: Uint8Array): void {
     if (this.#awaited.size === 0) return
-    this.#read(message, FRAME_KIND.response, (frame) => {
+    this.#read(message, [FRAME_KIND.response, FRAME_KIND.openResponse], (frame) => {
       const onResponse = this.#awaited.get(frame.correlationId)
+      if (frame.kind === FRAME_KIND.openResponse) {
+        this.#withWindow.add(frame.correlationId)
+        onResponse?.(frame)
+        return
+      }
       this.#awaited.delete(frame.correlationId)
       this.#acquiring.delete(frame.correlationId)
-      if (frame.errorCode === 0) onResponse?.(frame)
+      if (!this.#withWindow.delete(frame.correlationId) && frame.errorCode === 0) onResponse?.(frame)
     })
   }
 
@@ -110,10 +117,10 @@ class ConnectionTap implements ChannelTap {
     if (member.connection === this) member.closes++
   }
 
-  #read(message: Uint8Array, kind: Frame['kind'], onFrame: (frame: Frame) => void): void {
+  #read(message: Uint8Array, kinds: readonly Frame['kind'][], onFrame: (frame: Frame) => void): void {
     try {
       const frame = decodeFrame(message, HEADER_MAX_BYTES)
-      if (frame.kind === kind) onFrame(frame)
+      if (kinds.includes(frame.kind)) onFrame(frame)
     } catch (thrown) {
       this.#options.onFailure(thrown)
     }

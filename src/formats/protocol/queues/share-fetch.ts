@@ -27,6 +27,7 @@ import {
 import { ABANDONED_FILTERS, ACKNOWLEDGE_TYPES } from '../../../model/queues/share-state.ts'
 import { defineApi } from '../api.ts'
 import { errorOrNoneSchema } from '../error-schema.ts'
+import { fetchesInFlightField } from '../fetch-session.ts'
 import { groupIdSchema, memberIdSchema, partitionSetSchema } from '../groups/group-schemas.ts'
 import { blockageFields, countSchema, deliveryCountSchema } from './queue-schemas.ts'
 
@@ -62,6 +63,12 @@ export const shareFetch = defineApi({
     extraWaitMs: withFallback(integer(0, SHARE_FETCH_EXTRA_WAIT_MAX_MS), 0),
     /** The place of these topics among the member's, from 0 or absent. Under a limit of the group, the lowest is served first. */
     priority: optional(countSchema),
+    /**
+     * Until the member's next fetch arrives, the broker may push further responses, up to this many records and `maxBytes` together
+     * with the first.
+     */
+    windowRecords: optional(integer(0, SHARE_LOCKS_MAX)),
+    ...fetchesInFlightField,
   }),
   response: struct({
     /** Only the partitions with records or an error. */

@@ -68,6 +68,8 @@ type ShareFetchRequest = Infer<typeof shareFetch.request>
 function writeShareFetchRequest(writer: MsgpackWriter, value: ShareFetchRequest): void {
   let length = 8
   if (value.priority !== undefined) length = 9
+  if (value.windowRecords !== undefined) length = 10
+  if (value.fetchesInFlight !== undefined) length = 11
   writer.arrayLength(length)
   writer.text(value.groupId)
   writer.text(value.memberId)
@@ -81,6 +83,12 @@ function writeShareFetchRequest(writer: MsgpackWriter, value: ShareFetchRequest)
   if (length === 8) return
   if (value.priority === undefined) writer.nil()
   else writer.integer(value.priority)
+  if (length === 9) return
+  if (value.windowRecords === undefined) writer.nil()
+  else writer.integer(value.windowRecords)
+  if (length === 10) return
+  if (value.fetchesInFlight === undefined) writer.nil()
+  else writer.integer(value.fetchesInFlight)
 }
 function readShareFetchRequest(reader: MsgpackReader): ShareFetchRequest {
   const length = reader.arrayLength(6, Infinity)
@@ -94,8 +102,10 @@ function readShareFetchRequest(reader: MsgpackReader): ShareFetchRequest {
     abandoned: length <= 6 ? undefined : reader.takeNil() ? undefined : NAMES_1[reader.integer<number>(0, 3)]!,
     extraWaitMs: length <= 7 ? 0 : reader.integer(0, 60000),
     priority: length <= 8 ? undefined : reader.takeNil() ? undefined : reader.integer(0, 9007199254740991),
+    windowRecords: length <= 9 ? undefined : reader.takeNil() ? undefined : reader.integer(0, 10000),
+    fetchesInFlight: length <= 10 ? undefined : reader.takeNil() ? undefined : reader.integer(0, 1024),
   }
-  if (length > 9) reader.skip(length - 9)
+  if (length > 11) reader.skip(length - 11)
   return value
 }
 

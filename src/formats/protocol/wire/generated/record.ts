@@ -316,8 +316,8 @@ type FetchRequest = Infer<typeof fetch.request>
 function writeFetchRequest(writer: MsgpackWriter, value: FetchRequest): void {
   let length = 6
   if (value.keys !== undefined) length = 7
-  if (value.windowBytes !== 0) length = 8
-  if (value.fetchesInFlight !== 0) length = 9
+  if (value.windowBytes !== undefined) length = 8
+  if (value.fetchesInFlight !== undefined) length = 9
   writer.arrayLength(length)
   writer.integer(value.maxWaitMs)
   writer.integer(value.minBytes)
@@ -330,9 +330,11 @@ function writeFetchRequest(writer: MsgpackWriter, value: FetchRequest): void {
   if (value.keys === undefined) writer.nil()
   else writeFetchRequestKeys(writer, value.keys)
   if (length === 7) return
-  writer.integer(value.windowBytes)
+  if (value.windowBytes === undefined) writer.nil()
+  else writer.integer(value.windowBytes)
   if (length === 8) return
-  writer.integer(value.fetchesInFlight)
+  if (value.fetchesInFlight === undefined) writer.nil()
+  else writer.integer(value.fetchesInFlight)
 }
 function readFetchRequest(reader: MsgpackReader): FetchRequest {
   const length = reader.arrayLength(4, Infinity)
@@ -344,8 +346,8 @@ function readFetchRequest(reader: MsgpackReader): FetchRequest {
     session: length <= 4 ? null : reader.takeNil() ? null : readFetchRequestSession(reader),
     forgotten: length <= 5 ? [] : readFetchRequestForgotten(reader),
     keys: length <= 6 ? undefined : reader.takeNil() ? undefined : readFetchRequestKeys(reader),
-    windowBytes: length <= 7 ? 0 : reader.integer(0, 16777216),
-    fetchesInFlight: length <= 8 ? 0 : reader.integer(0, 1024),
+    windowBytes: length <= 7 ? undefined : reader.takeNil() ? undefined : reader.integer(0, 16777216),
+    fetchesInFlight: length <= 8 ? undefined : reader.takeNil() ? undefined : reader.integer(0, 1024),
   }
   if (length > 9) reader.skip(length - 9)
   return value

@@ -111,8 +111,8 @@ type ReplicaFetchRequest = Infer<typeof replicaFetch.request>
 function writeReplicaFetchRequest(writer: MsgpackWriter, value: ReplicaFetchRequest): void {
   let length = 7
   if (value.allowsLateHighWatermarks !== false) length = 8
-  if (value.windowBytes !== 0) length = 9
-  if (value.fetchesInFlight !== 0) length = 10
+  if (value.windowBytes !== undefined) length = 9
+  if (value.fetchesInFlight !== undefined) length = 10
   writer.arrayLength(length)
   writer.integer(value.brokerEpoch)
   writer.integer(value.maxWaitMs)
@@ -125,9 +125,11 @@ function writeReplicaFetchRequest(writer: MsgpackWriter, value: ReplicaFetchRequ
   if (length === 7) return
   writer.boolean(value.allowsLateHighWatermarks)
   if (length === 8) return
-  writer.integer(value.windowBytes)
+  if (value.windowBytes === undefined) writer.nil()
+  else writer.integer(value.windowBytes)
   if (length === 9) return
-  writer.integer(value.fetchesInFlight)
+  if (value.fetchesInFlight === undefined) writer.nil()
+  else writer.integer(value.fetchesInFlight)
 }
 function readReplicaFetchRequest(reader: MsgpackReader): ReplicaFetchRequest {
   const length = reader.arrayLength(4, Infinity)
@@ -140,8 +142,8 @@ function readReplicaFetchRequest(reader: MsgpackReader): ReplicaFetchRequest {
     forgotten: length <= 5 ? [] : readReplicaFetchRequestForgotten(reader),
     diskFull: length <= 6 ? false : reader.boolean(),
     allowsLateHighWatermarks: length <= 7 ? false : reader.boolean(),
-    windowBytes: length <= 8 ? 0 : reader.integer(0, 16777216),
-    fetchesInFlight: length <= 9 ? 0 : reader.integer(0, 1024),
+    windowBytes: length <= 8 ? undefined : reader.takeNil() ? undefined : reader.integer(0, 16777216),
+    fetchesInFlight: length <= 9 ? undefined : reader.takeNil() ? undefined : reader.integer(0, 1024),
   }
   if (length > 10) reader.skip(length - 10)
   return value
