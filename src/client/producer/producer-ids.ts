@@ -27,6 +27,7 @@ export class ProducerIds {
   /** The producer id with its next unused epoch; null until an id is obtained. */
   #nextIdAndEpoch: ProducerIdAndEpoch | null = null
   #idReceivedAtMs = 0
+  #hasRequestedId = false
   #hasWarnedNoIdempotence = false
 
   constructor(
@@ -67,6 +68,15 @@ export class ProducerIds {
     return idAndEpoch
   }
 
+  get needsFirstId(): boolean {
+    return this.#options.idempotence && !this.#hasRequestedId
+  }
+
+  /** Requests the id before it is needed. If that fails or hangs, `nextEpoch` asks the leader. */
+  requestFirstId(broker: BrokerView, connection: Connection): void {
+    if (this.needsFirstId && connection.supports(initProducerId)) this.#requestProducerId(broker, connection)
+  }
+
   /** Forgets the producer id, so that the next call of `nextEpoch` requests a new one. */
   discard(): void {
     this.#nextIdAndEpoch = null
@@ -82,6 +92,7 @@ export class ProducerIds {
   #requestProducerId(broker: BrokerView, connection: Connection): void {
     if (this.#connectionsAwaitingId.has(connection)) return
     this.#connectionsAwaitingId.add(connection)
+    this.#hasRequestedId = true
     const { requestTimeoutMs, deliveryTimeoutMs } = this.#options
     connection.request(initProducerId, {}, { timeoutMs: Math.min(requestTimeoutMs, deliveryTimeoutMs) }).then(
       ({ body: { producerId, expirationMs } }) => {

@@ -158,7 +158,7 @@ export class Sender {
     if (brokerBatches === undefined) {
       const connection = connections.connectedTo(broker)
       if (connection === null) {
-        if (queue.attempts.length === 0) this.loop.dial(broker)
+        if (queue.attempts.length === 0) this.#dialLeader(broker)
         return false
       }
       const uploadCapacityBytes = connection.transferMonitor?.uploadCapacityBytes ?? Number.POSITIVE_INFINITY
@@ -181,6 +181,17 @@ export class Sender {
     if (!this.#assignSequence(queue, brokerBatches, nowMs)) return false
     this.#startAttempts(queue, brokerBatches, quotaBytes)
     return true
+  }
+
+  /** Any broker can assign a producer id, so one that is connected does so meanwhile. */
+  #dialLeader(leader: BrokerView): void {
+    const { connections, metadata, transactional } = this.#options
+    this.loop.dial(leader)
+    if (transactional !== null || !this.#producerIds.needsFirstId) return
+    for (const broker of metadata.view.brokers()) {
+      const connection = connections.connectedTo(broker)
+      if (connection !== null) this.#producerIds.requestFirstId(broker, connection)
+    }
   }
 
   #startAttempts(queue: PartitionQueue, brokerBatches: BrokerBatches, quotaBytes: number): void {

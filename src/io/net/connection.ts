@@ -305,6 +305,11 @@ export class Connection {
     return () => this.#drainCallbacks.delete(callback)
   }
 
+  /** Handshake step: serves the hello that came with the upgrade request, like any first message. */
+  receiveEarlyHello(): void {
+    if (this.#channel.earlyHello !== undefined) this.#receive(this.#channel.earlyHello)
+  }
+
   /** Handshake step: the remote end must still authenticate as a client or peer. Until then only small messages are accepted. */
   awaitAuthentication(): void {
     assert(this.#handshakeStage === 'new', 'a connection says hello once')

@@ -11,6 +11,7 @@ import {
 import { encodeFrame, FRAME_KIND, type Frame } from '../../formats/protocol/wire/frame.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { KEEPALIVE_INTERVAL_MS } from '../../model/limits.ts'
+import { EARLY_HELLO_SUBPROTOCOL } from './early-hello.ts'
 import { CHUNKING_THRESHOLD_BYTES, ChunkedMessage, splitIntoChunks } from './link/message-chunks.ts'
 import { MIN_PROGRESS_BYTES, TransferMonitor } from './link/transfer-monitor.ts'
 import type { Channel, LivenessSignals } from './transport.ts'
@@ -87,7 +88,8 @@ export class ControlMessageHandler implements LivenessSignals {
     if (this.#sendsChunks && messageBytes >= CHUNKING_THRESHOLD_BYTES) {
       this.send(controlFrame(FRAME_KIND.oneWay, 0, encodeBody(chunksFollowSchema, { messageBytes })))
       for (const chunk of splitIntoChunks(parts, messageBytes)) channel.send(chunk)
-    } else {
+    } else if (this.monitor.sentBytes > 0 || channel.subprotocol !== EARLY_HELLO_SUBPROTOCOL) {
+      // An early hello is not sent again, but both ends count its bytes.
       channel.send(parts)
     }
     this.monitor.recordSent(messageBytes)

@@ -111,6 +111,7 @@ export function registerHandshake(options: AcceptorOptions): Acceptor {
       if (claim !== undefined && reason === WRONG_SECRET_CLOSE_REASON)
         logFailure(connection, claim.dialer.nodeId, wrongSecretError(claim.dialer.nodeId, nodeId))
     })
+    connection.receiveEarlyHello()
     return connection
   }
 }

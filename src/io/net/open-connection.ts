@@ -6,10 +6,13 @@ import type { Random } from '../../base/random.ts'
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
 import { authenticate, CLIENT_ID_DEFAULT, hello } from '../../formats/protocol/hello.ts'
 import { logIn } from '../../formats/protocol/security/login.ts'
+import { encodeBody } from '../../formats/protocol/wire/codec.ts'
+import { encodeFrame, FRAME_KIND } from '../../formats/protocol/wire/frame.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { ClusterId, NodeId } from '../../model/ids.ts'
 import { checkClusterId } from './cluster-id-check.ts'
 import { Connection, type PeerIdentity, type RequestChannel } from './connection.ts'
+import { subprotocolsOffering } from './early-hello.ts'
 import type { HistoryGate } from './history-gate.ts'
 import {
   checkClusterSecret,
@@ -18,6 +21,7 @@ import {
   type ProofTranscript,
   WRONG_SECRET_CLOSE_REASON,
 } from './peer-proof.ts'
+import { FIRST_CORRELATION_ID } from './request-table.ts'
 import type { Router } from './router.ts'
 import type { Transport } from './transport.ts'
 
@@ -76,6 +80,7 @@ export async function openConnection(options: OpenOptions): Promise<OpenedConnec
   const channel = await transport.connect(url, {
     timeoutMs,
     isPeer: asPeer !== null,
+    subprotocols: asPeer === null ? subprotocolsOffering(encodeClientHello(options)) : undefined,
     ...(signal === undefined ? {} : { signal }),
   })
   // A peer's handshake takes as many round trips again as connecting did, and no setting raises its timeout.
@@ -98,15 +103,32 @@ export async function openConnection(options: OpenOptions): Promise<OpenedConnec
   }
 }
 
+function helloRequest(options: OpenOptions, peer: PeerIdentityClaim | null): RequestOf<typeof hello> {
+  const { software, clusterId, clientId = CLIENT_ID_DEFAULT } = options
+  return { software, clusterId, peer, logsIn: options.logIn !== undefined, clientId }
+}
+
+/** The message that the connection would send first. */
+function encodeClientHello(options: OpenOptions): Uint8Array {
+  return encodeFrame({
+    kind: FRAME_KIND.request,
+    apiKey: hello.key,
+    apiVersion: hello.version,
+    correlationId: FIRST_CORRELATION_ID,
+    errorCode: 0,
+    body: encodeBody(hello.request, helloRequest(options, null)),
+  })[0]!
+}
+
 async function performHandshake(
   options: OpenOptions,
   connection: Connection,
   deadlineMs: number,
 ): Promise<HelloResponse> {
-  const { clock, software, clusterId, asPeer, url, clientId = CLIENT_ID_DEFAULT } = options
+  const { clock, clusterId, asPeer, url } = options
   const remainingMs = (): number => Math.max(0, deadlineMs - clock.monotonicMs())
   const claim = asPeer === null ? null : createPeerIdentityClaim(asPeer)
-  const request = { software, clusterId, peer: claim, logsIn: options.logIn !== undefined, clientId }
+  const request = helloRequest(options, claim)
   const { body: server } = await connection.request(hello, request, { timeoutMs: remainingMs() })
   const caller = asPeer === null ? 'This client' : `Node ${asPeer.nodeId}`
   const remote = `node ${server.nodeId} at ${url}`

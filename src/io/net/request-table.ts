@@ -39,6 +39,7 @@ interface RequestEntry {
   wasExtendedForPause: boolean
 }
 
+export const FIRST_CORRELATION_ID = 1
 const CORRELATION_ID_COUNT = 2 ** 32
 
 const PROGRESS_POLLS_PER_TIMEOUT = 4
@@ -54,7 +55,7 @@ export class RequestTable {
   readonly #clock: Clock
   readonly #transferMonitor: TransferMonitor | null
   readonly #entries = new Map<number, RequestEntry>()
-  #nextId = 1
+  #nextId = FIRST_CORRELATION_ID
   #timer: Timer | null = null
   #timerDueMs = Number.POSITIVE_INFINITY
   /** Overdue requests need no check until the remote end has acknowledged more bytes than this. */

@@ -56,6 +56,10 @@ export interface Channel {
   readonly remoteAddress: string
   /** The URL that the remote end says it connected to; only its syntax is validated. Absent or null if unknown. */
   readonly dialedUrl?: string | null
+  /** On the dialing side, the subprotocol that the remote end has selected. Default: SUBPROTOCOL. */
+  readonly subprotocol?: string | undefined
+  /** On the accepting side, the hello that came with the upgrade request. */
+  readonly earlyHello?: Uint8Array | undefined
   /** True for a network channel that cannot observe partly received messages, as in a browser. */
   readonly hidesPartialMessages?: boolean
   /** Set on the accepting side of a channel with TLS. */
@@ -108,6 +112,8 @@ export interface ConnectOptions {
   readonly timeoutMs: number
   /** Whether both ends are nodes of one cluster, which may skip the masking of WebSocket frames. */
   readonly isPeer: boolean
+  /** The subprotocols to offer. Default: SUBPROTOCOL. */
+  readonly subprotocols?: string[] | undefined
   /** For wss:// addresses in Node. Default: the platform's CAs and no client certificate. */
   readonly credentials?: TlsCredentials
   /** Cancels the attempt; the promise rejects immediately. */

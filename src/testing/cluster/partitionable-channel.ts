@@ -50,6 +50,14 @@ export class PartitionableChannel implements Channel {
     return this.#channel.remoteAddress
   }
 
+  get subprotocol(): string | undefined {
+    return this.#channel.subprotocol
+  }
+
+  get earlyHello(): Uint8Array | undefined {
+    return this.#channel.earlyHello
+  }
+
   get bufferedBytes(): number {
     return this.#state === 'open' ? this.#channel.bufferedBytes + this.#unsentBytes : 0
   }

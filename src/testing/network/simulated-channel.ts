@@ -36,6 +36,8 @@ export class SimulatedChannel implements Channel, LivenessSignals, PipeEnd {
   readonly process: NetworkProcess
   readonly remoteAddress: string
   tap: ChannelTap | null = null
+  subprotocol: string | undefined
+  earlyHello: Uint8Array | undefined
   readonly #context: NetworkContext
   readonly #onOpened: ((channel: SimulatedChannel) => void) | undefined
   readonly #onClosed: (channel: SimulatedChannel) => void

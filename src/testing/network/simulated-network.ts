@@ -3,6 +3,7 @@ import type { Clock } from '../../base/clock.ts'
 import { crc32c as tableCrc32c } from '../../base/crc32c.ts'
 import type { Random } from '../../base/random.ts'
 import { GeneratedCodecs } from '../../formats/protocol/wire/generated-codecs.ts'
+import { EARLY_HELLO_SUBPROTOCOL, earlyHelloIn } from '../../io/net/early-hello.ts'
 import { formatHostPort, type HostPort, parseServerUrl } from '../../io/net/server-address.ts'
 import type {
   Channel,
@@ -247,7 +248,14 @@ export class SimulatedNetwork {
         traceLabel: `${process.name}>${formatHostPort(address)} #${connectionNumber}`,
         route: () => this.#route(process, address),
         accept: (listener, onOpened) =>
-          this.#createConnection({ connectionNumber, process, address, listener, onOpened }),
+          this.#createConnection({
+            connectionNumber,
+            process,
+            address,
+            listener,
+            onOpened,
+            earlyHello: earlyHelloIn(options.subprotocols ?? []),
+          }),
         onFinished: () => this.#connectAttempts.delete(attempt),
         resolve,
         reject,
@@ -274,6 +282,7 @@ export class SimulatedNetwork {
     readonly process: NetworkProcess
     readonly address: HostPort
     readonly listener: SimulatedListener
+    readonly earlyHello: Uint8Array | undefined
     readonly onOpened: (channel: SimulatedChannel) => void
   }): SimulatedChannel {
     const { connectionNumber, process, address, listener } = ends
@@ -290,6 +299,8 @@ export class SimulatedNetwork {
     })
     this.#connections.add(pair)
     pair.acceptedChannel.tap = this.tapAccepted?.(listener.process.name) ?? null
+    pair.acceptedChannel.earlyHello = ends.earlyHello
+    if (ends.earlyHello !== undefined) pair.dialerChannel.subprotocol = EARLY_HELLO_SUBPROTOCOL
     listener.accept(pair.acceptedChannel)
     return pair.dialerChannel
   }

@@ -129,6 +129,7 @@ function asInBrowser(channel: SimulatedChannel): Channel {
   channel.ping = () => {}
   return {
     remoteAddress: channel.remoteAddress,
+    subprotocol: channel.subprotocol,
     hidesPartialMessages: true,
     get bufferedBytes() {
       return channel.bufferedBytes

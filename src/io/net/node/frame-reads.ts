@@ -24,6 +24,7 @@ export class FrameReadBuffers {
   /** The partly received frame payload. The buffer is uninitialized, so it is passed on only when full. */
   #partialPayload: Buffer | null = null
   #nextReadBuffer: Buffer = this.#scratch
+  #lastReadBytes = 0
   /** The buffers that hold one frame's payload and nothing else. */
   readonly #payloadBuffers = new WeakSet<ArrayBufferLike>()
   /** Oldest first. */
@@ -34,8 +35,12 @@ export class FrameReadBuffers {
     return this.#nextReadBuffer
   }
 
-  startParsingFrames(): void {
-    this.#headerParser = new FrameHeaderParser()
+  /** `unreadBytes` came with the HTTP response. If they end within a frame, reassembly is left to ws. */
+  startParsingFrames(unreadBytes = 0): void {
+    if (unreadBytes > this.#lastReadBytes) return
+    const headers = new FrameHeaderParser()
+    headers.read(this.#scratch.subarray(this.#lastReadBytes - unreadBytes, this.#lastReadBytes))
+    if (headers.isBetweenMessages) this.#headerParser = headers
   }
 
   /** Uses the buffer of this view for a later frame. Ignores buffers that are not the payload of a large frame. */
@@ -48,6 +53,7 @@ export class FrameReadBuffers {
   /** Call this after a read into `nextReadBuffer`. Returns the bytes for ws, or null while a frame's payload is incomplete. */
   takeBytesToForward(readBytes: number): Buffer | null {
     const headers = this.#headerParser
+    this.#lastReadBytes = readBytes
     headers?.read(this.#nextReadBuffer, readBytes)
     const payload = this.#partialPayload
     if (payload !== null) {

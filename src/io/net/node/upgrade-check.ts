@@ -20,7 +20,7 @@ export function checkUpgrade(
   if (requestPath(request) !== '/') {
     return { status: 404, problem: 'WebSockets are served at / and at the path of the advertised URL only' }
   }
-  if (!offersSubprotocol(request)) {
+  if (!offeredSubprotocols(request).includes(SUBPROTOCOL)) {
     return { status: 400, problem: `the WebSocket subprotocol must be ${SUBPROTOCOL}` }
   }
   const { host, origin } = request.headers
@@ -69,9 +69,9 @@ export function dialedUrlFromHeaders({ headers, socket }: IncomingMessage): stri
   return url === null || isWildcardUrl(url) ? null : url
 }
 
-function offersSubprotocol(request: IncomingMessage): boolean {
+export function offeredSubprotocols(request: IncomingMessage): readonly string[] {
   const offered = request.headers['sec-websocket-protocol'] ?? ''
-  return offered.split(',').some((name) => name.trim() === SUBPROTOCOL)
+  return offered.split(',').map((name) => name.trim())
 }
 
 /**

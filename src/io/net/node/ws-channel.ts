@@ -38,6 +38,7 @@ export interface WsChannelOptions {
   readonly corkMode: CorkMode
   readonly remoteAddress: string
   readonly dialedUrl?: string | null
+  readonly earlyHello?: Uint8Array | undefined
   readonly clock: Clock
   readonly codecs: GeneratedCodecs
   /** The limit on request memory, shared by all connections. Set only on the server side. */
@@ -59,6 +60,7 @@ const READ_MAX_BYTES = 64 * 1024
 export class WsChannel implements Channel, LivenessSignals {
   readonly remoteAddress: string
   readonly dialedUrl: string | null
+  readonly earlyHello: Uint8Array | undefined
   readonly tls: TlsInfo | null
   readonly sendQueue: SocketSendQueue
   readonly codecs: GeneratedCodecs
@@ -97,6 +99,7 @@ export class WsChannel implements Channel, LivenessSignals {
     this.codecs = options.codecs
     this.remoteAddress = options.remoteAddress
     this.dialedUrl = options.dialedUrl ?? null
+    this.earlyHello = options.earlyHello
     this.#reserveConnectionSlot = options.admit
     this.#onClosed = options.onClosed
     this.#memoryPool = options.memoryPool
@@ -134,6 +137,10 @@ export class WsChannel implements Channel, LivenessSignals {
     socket.on('drain', () => {
       if (this.#isDeliveringEvents) this.#handlers?.onDrain?.()
     })
+  }
+
+  get subprotocol(): string {
+    return this.#ws.protocol
   }
 
   get bufferedBytes(): number {

@@ -15,6 +15,7 @@ import {
   HTTP_REQUEST_TIMEOUT_MS,
 } from '../../../model/limits.ts'
 import { CLOSE_CODES } from '../close-codes.ts'
+import { EARLY_HELLO_SUBPROTOCOL, earlyHelloIn } from '../early-hello.ts'
 import { guessProtocol } from '../protocol-guess.ts'
 import { type ListenerTls, TLS_PROBLEM_HEADER } from '../tls.ts'
 import { type Listener, type ListenerFactory, type ListenOptions, SUBPROTOCOL } from '../transport.ts'
@@ -27,6 +28,7 @@ import { type AcceptedSocket, TlsTerminator } from './tls-terminator.ts'
 import {
   checkUpgrade,
   dialedUrlFromHeaders,
+  offeredSubprotocols,
   requestPath,
   stripPathPrefix,
   type UpgradeRejection,
@@ -74,7 +76,8 @@ class WsListener implements Listener {
       ...WS_OPTIONS,
       noServer: true,
       clientTracking: false,
-      handleProtocols: () => SUBPROTOCOL,
+      handleProtocols: (_, request) =>
+        earlyHelloIn(offeredSubprotocols(request)) === undefined ? SUBPROTOCOL : EARLY_HELLO_SUBPROTOCOL,
     })
     const { httpRequestTimeoutMs = HTTP_REQUEST_TIMEOUT_MS } = settings
     this.#server = createServer({
@@ -227,6 +230,7 @@ class WsListener implements Listener {
       codecs: this.#codecs,
       remoteAddress: `${socket.remoteAddress}:${socket.remotePort}`,
       dialedUrl: dialedUrlFromHeaders(request),
+      earlyHello: earlyHelloIn(offeredSubprotocols(request)),
       clock: this.#clock,
       memoryPool: this.#memoryPool,
       outputBuffers: this.#outputBuffers,

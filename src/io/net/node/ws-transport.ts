@@ -40,7 +40,11 @@ export class WsTransport implements Transport {
           plain === null ? this.#tls.dial(address, options.credentials) : { socket: plain, tcp: plain }
         return sockets.socket
       }
-      const ws = new this.#ws.WebSocket(url, SUBPROTOCOL, clientOptions(masking === 'zero-key', dial))
+      const ws = new this.#ws.WebSocket(
+        url,
+        options.subprotocols ?? SUBPROTOCOL,
+        clientOptions(masking === 'zero-key', dial),
+      )
       const settle = (): void => {
         timer.cancel()
         signal?.removeEventListener('abort', onAbort)
@@ -84,8 +88,7 @@ export class WsTransport implements Transport {
         settle()
         // Nothing is read before the channel is started.
         ws.pause()
-        // Bytes that arrived with the HTTP response may end mid-frame; in that case leave reassembly to ws.
-        if (sockets.socket.readableLength === 0) readBuffers?.startParsingFrames()
+        readBuffers?.startParsingFrames(sockets.socket.readableLength)
         const corkMode = options.isPeer ? 'turn' : 'microtask'
         const framing = { masking, corkMode, readBuffers, codecs: this.#codecs } as const
         const remoteAddress = formatHostPort(address)

@@ -25,6 +25,7 @@ import {
 /** The subset of the browser WebSocket API in use (https://websockets.spec.whatwg.org). */
 export interface BrowserWebSocket {
   binaryType: string
+  readonly protocol?: string
   readonly bufferedAmount: number
   readonly readyState: number
   onopen: ((event: never) => void) | null
@@ -35,7 +36,7 @@ export interface BrowserWebSocket {
   close(code?: number, reason?: string): void
 }
 
-export type BrowserWebSocketConstructor = new (url: string, protocol: string) => BrowserWebSocket
+export type BrowserWebSocketConstructor = new (url: string, protocols: string | string[]) => BrowserWebSocket
 
 export interface WebTransportOptions {
   readonly clock: Clock
@@ -61,7 +62,7 @@ export class WebTransport implements Transport {
       const { signal, timeoutMs } = options
       if (signal?.aborted === true) throw new VltavaError('CONNECTION_FAILED', `${url}: the caller gave up.`)
       const deadlineMs = clock.monotonicMs() + timeoutMs
-      const ws = new WebSocket(url, SUBPROTOCOL)
+      const ws = new WebSocket(url, options.subprotocols ?? SUBPROTOCOL)
       ws.binaryType = 'arraybuffer'
       // A close event follows every error, but outside browsers an error without a listener is thrown.
       ws.onerror = () => {}
@@ -118,6 +119,10 @@ class WebChannel implements Channel {
     this.remoteAddress = remoteAddress
     this.#ws.onmessage = (event) => this.#onMessage(event.data)
     this.#ws.onclose = ({ code, reason }) => this.#onClosed({ code, reason: sanitizeCloseReason(reason) })
+  }
+
+  get subprotocol(): string | undefined {
+    return this.#ws.protocol
   }
 
   get bufferedBytes(): number {
