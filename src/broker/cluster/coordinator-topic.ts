@@ -4,10 +4,11 @@ import type { ClusterImage, TopicImage } from '../../core/metadata/cluster-image
 import { createOffsetsTopic } from '../../formats/protocol/groups/group-admin.ts'
 import { createTimersTopic } from '../../formats/protocol/timers/timers.ts'
 import { createTransactionsTopic } from '../../formats/protocol/transactions/create-transactions-topic.ts'
+import { partitionForCoordinatorKey } from '../../model/coordinator-partition.ts'
 import type { ErrorName } from '../../model/error-codes.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { checkGroupId, OFFSETS_TOPIC } from '../../model/group-names.ts'
-import type { LeaderEpoch, NodeId, PartitionIndex, TopicName, TopicPartition } from '../../model/ids.ts'
+import type { LeaderEpoch, NodeId, TopicName, TopicPartition } from '../../model/ids.ts'
 import { TIMERS_TOPIC, TRANSACTIONS_TOPIC } from '../../model/topic-name.ts'
 import { checkTransactionalId } from '../../model/transactions/transaction.ts'
 
@@ -82,11 +83,4 @@ export function coordinatorIn(image: ClusterImage, topic: CoordinatorTopic, key:
     'COORDINATOR_NOT_AVAILABLE',
     `Partition ${partition} of ${topic.name} stores ${topic.keyNoun} ${key} and has no leader. Start its brokers: ${replicas.join(', ')}.`,
   )
-}
-
-/** As in Kafka: abs(key.hashCode()) % partitions, where abs(Integer.MIN_VALUE) is 0. */
-export function partitionForCoordinatorKey(key: string, partitions: number): PartitionIndex {
-  let hash = 0
-  for (let i = 0; i < key.length; i++) hash = (Math.imul(hash, 31) + key.charCodeAt(i)) | 0
-  return (Math.abs(hash) % 2 ** 31) % partitions
 }

@@ -1,6 +1,7 @@
 // Implements FindCoordinator, and creates the coordinator's topic on first use.
 
 import type { TopicImage } from '../../core/metadata/cluster-image.ts'
+import { partitionForCoordinatorKey } from '../../model/coordinator-partition.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { TopicPartition } from '../../model/ids.ts'
 import {
@@ -8,7 +9,6 @@ import {
   coordinatorIn,
   type FoundCoordinator,
   findCoordinatorTopic,
-  partitionForCoordinatorKey,
 } from '../cluster/coordinator-topic.ts'
 import type { BrokerContext } from '../feature/broker-feature.ts'
 

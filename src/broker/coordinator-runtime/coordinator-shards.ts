@@ -3,13 +3,10 @@
 
 import type { TaskScope } from '../../base/async/task-scope.ts'
 import type { TopicImage } from '../../core/metadata/cluster-image.ts'
+import { partitionForCoordinatorKey } from '../../model/coordinator-partition.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { type PartitionIndex, partitionKey } from '../../model/ids.ts'
-import {
-  type CoordinatorTopic,
-  findCoordinatorTopic,
-  partitionForCoordinatorKey,
-} from '../cluster/coordinator-topic.ts'
+import { type CoordinatorTopic, findCoordinatorTopic } from '../cluster/coordinator-topic.ts'
 import type { BrokerContext } from '../feature/broker-feature.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
 import { ShardLoader } from './shard-loader.ts'

@@ -17,7 +17,7 @@ export function addTransactionHandlers(
   markers: MarkerWriter,
 ): void {
   router.handle(findTransactionCoordinator, async ({ body }) => ({
-    body: await coordinator.find(body.transactionalId, body),
+    body: { ...(await coordinator.find(body.transactionalId, body)), leaders: coordinator.partitionLeaders },
   }))
   router.handle(initTransactions, async ({ body }) => ({ body: await coordinator.initProducer(body) }))
   router.handle(endTransaction, async ({ body }) => {

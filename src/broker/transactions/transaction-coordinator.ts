@@ -20,10 +20,15 @@ import {
   initProducer,
 } from '../../core/transactions/transitions.ts'
 import { VltavaError } from '../../model/errors.ts'
-import type { LeaderEpoch, PartitionIndex, PartitionKey, TopicPartition } from '../../model/ids.ts'
+import type { LeaderEpoch, NodeId, PartitionIndex, PartitionKey, TopicPartition } from '../../model/ids.ts'
+import { PARTITIONS_PER_REQUEST_MAX } from '../../model/limits.ts'
 import { TRANSACTIONS_TOPIC } from '../../model/topic-name.ts'
 import type { ProducerIdAndEpoch } from '../../model/transactions/transaction.ts'
-import { type FoundCoordinator, TRANSACTION_COORDINATOR_TOPIC } from '../cluster/coordinator-topic.ts'
+import {
+  type FoundCoordinator,
+  findCoordinatorTopic,
+  TRANSACTION_COORDINATOR_TOPIC,
+} from '../cluster/coordinator-topic.ts'
 import type { TransactionSettings } from '../common/broker-environment.ts'
 import { CoordinatorFinder } from '../coordinator-runtime/coordinator-finder.ts'
 import { CoordinatorShards } from '../coordinator-runtime/coordinator-shards.ts'
@@ -88,6 +93,13 @@ export class TransactionCoordinator {
 
   get idCount(): number {
     return [...this.#shards.active()].reduce((sum, { idCount }) => sum + idCount, 0)
+  }
+
+  /** The leader of each partition of `__transaction_state`, if they fit into a response. */
+  get partitionLeaders(): readonly (NodeId | null)[] | undefined {
+    const topic = findCoordinatorTopic(this.#options.registry.appliedImage, TRANSACTION_COORDINATOR_TOPIC)
+    if (topic === null || topic.partitions.length > PARTITIONS_PER_REQUEST_MAX) return undefined
+    return topic.partitions.map(({ leader }) => leader)
   }
 
   /** Call after the local partitions have taken their roles from a new metadata image. */

@@ -21,7 +21,7 @@ export const COORDINATOR_TIMEOUT_MS = 5_000
 /** The backoff stops growing at this attempt (200 ms by default), because a coordinator soon removes a disconnected member. */
 const BACKOFF_GROWTH_STEPS_MAX = 3
 
-type CoordinatorInfo = ResponseOf<typeof findCoordinator>
+type CoordinatorInfo = ResponseOf<typeof findTransactionCoordinator>
 
 interface CoordinatorOptions {
   /** Whether to create a missing internal topic, instead of failing with GROUP_ID_NOT_FOUND or TRANSACTIONAL_ID_NOT_FOUND. */
@@ -53,6 +53,11 @@ export class Coordinator implements Route {
 
   get brokerId(): NodeId | null {
     return this.#currentCoordinator?.brokerId ?? null
+  }
+
+  /** For a transactional id: the leaders of the coordinators' partitions, as of its lookup. Empty if they are unknown. */
+  get partitionLeaders(): readonly (NodeId | null)[] {
+    return this.#currentCoordinator?.leaders ?? []
   }
 
   async attempt<T>(

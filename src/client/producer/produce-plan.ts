@@ -176,12 +176,10 @@ export class InFlightRequests {
 }
 
 /**
- * Spreads a partition's last batches in flight over the time until its oldest is acknowledged. If all left at once, records would
- * wait for most of a round trip.
+ * The last batch that a partition may have in flight leaves midway between the previous one and the oldest one's acknowledgement.
+ * Under load that spaces them evenly. If all left at once, records would wait for most of a round trip.
  */
 function spacedSendAtMs(attempts: readonly SendAttempt[], responseTimes: ResponseTimes): number {
-  const freeCount = BATCHES_IN_FLIGHT_MAX - attempts.length
-  if (freeCount >= attempts.length || !responseTimes.isDistant(DISTANT_BROKER_MIN_MS)) return 0
-  const lastSentAtMs = attempts.at(-1)!.sentAtMs
-  return lastSentAtMs + (attempts[0]!.sentAtMs + responseTimes.shortestMs - lastSentAtMs) / (freeCount + 1)
+  if (attempts.length < BATCHES_IN_FLIGHT_MAX - 1 || !responseTimes.isDistant(DISTANT_BROKER_MIN_MS)) return 0
+  return (attempts.at(-1)!.sentAtMs + attempts[0]!.sentAtMs + responseTimes.shortestMs) / 2
 }

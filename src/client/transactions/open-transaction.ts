@@ -34,11 +34,14 @@ export interface TransactionListener {
   onEnd?(isCommitted: boolean): void
 }
 
+type ChooseOwner = (firstRecord: ProducerRecord) => TransactionalProducer
+
 export class OpenTransaction implements Transaction, TransactionWriter {
-  readonly transactionalId: string
   readonly writes: PendingWrites
   readonly #context: ClientContext
-  readonly #owner: TransactionalProducer
+  #owner: TransactionalProducer
+  /** null once the application has seen the id. */
+  #chooseOwner: ChooseOwner | null
   readonly #options: ResolvedTransactionOptions
   readonly #listeners: TransactionListener[] = []
   /** Resolves when the callback has ended or a write has failed. */
@@ -53,12 +56,26 @@ export class OpenTransaction implements Transaction, TransactionWriter {
   #timeout: Timer | null = null
   #isCommitting = false
 
-  constructor(context: ClientContext, owner: TransactionalProducer, options: ResolvedTransactionOptions) {
-    this.transactionalId = owner.transactionalId
+  constructor(
+    context: ClientContext,
+    owner: TransactionalProducer,
+    options: ResolvedTransactionOptions,
+    chooseOwner: ChooseOwner,
+  ) {
+    this.#chooseOwner = chooseOwner
     this.writes = new PendingWrites(this.#mayEnd.resolve)
     this.#context = context
     this.#owner = owner
     this.#options = options
+  }
+
+  get transactionalId(): string {
+    this.#chooseOwner = null
+    return this.#owner.transactionalId
+  }
+
+  get producerId(): number | null {
+    return this.#owner.producerId
   }
 
   send(record: ProducerRecord, options: Delayed): Promise<string>
@@ -81,7 +98,7 @@ export class OpenTransaction implements Transaction, TransactionWriter {
   enqueue(record: ProducerRecord, onSettled: OnSettled): boolean {
     this.writes.checkOpen()
     try {
-      const isAccepted = this.#beginSending().enqueue(record, this.#trackedCallback(onSettled))
+      const isAccepted = this.#beginSending(record).enqueue(record, this.#trackedCallback(onSettled))
       if (isAccepted) this.writes.begin()
       return isAccepted
     } catch (thrown) {
@@ -103,7 +120,7 @@ export class OpenTransaction implements Transaction, TransactionWriter {
   }
 
   write(record: ProducerRecord): Promise<Receipt> {
-    const sending = this.#beginSending().send(record)
+    const sending = this.#beginSending(record).send(record)
     return this.#listeners.length === 0 ? sending : sending.then((receipt) => this.#reportReceipt(receipt))
   }
 
@@ -215,9 +232,10 @@ export class OpenTransaction implements Transaction, TransactionWriter {
   }
 
   /** After a failure, the id and its Producer may already serve another transaction. */
-  #beginSending(): Producer {
+  #beginSending(record: ProducerRecord): Producer {
     this.writes.throwIfFailed()
     if (this.#producer === null) {
+      if (this.#identity === null) this.#owner = this.#chooseOwner?.(record) ?? this.#owner
       this.#producer = this.#owner.producerWith(this.#options.producer)
       this.#identity = this.#begin()
     }

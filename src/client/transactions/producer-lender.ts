@@ -2,30 +2,47 @@
 
 import type { Timer } from '../../base/clock.ts'
 import { VltavaError } from '../../model/errors.ts'
+import type { NodeId } from '../../model/ids.ts'
 import { AUTOMATIC_TRANSACTIONAL_IDS_MAX } from '../../model/limits.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import { abortedError } from '../common/abort.ts'
+import type { ProducerRecord } from '../common/records.ts'
+import { generateIdAt, leaderOfRecord } from './coordinator-placement.ts'
 import type { ResolvedTransactionOptions } from './transaction-options.ts'
 import type { TransactionalProducer } from './transactional-producer.ts'
+
+/** Each id costs its coordinator memory, so none is added beyond this many only to be near a partition. */
+const PLACED_IDS_MAX = 16
+/** With faster commits, the brokers are too close for a further id to pay. */
+const PLACEMENT_COMMIT_MIN_MS = 6
+
+/** Such ids are prepared one at a time, and this long after one that has failed. */
+const PLACEMENT_RETRY_MS = 60_000
+
+export interface ProducerFactory {
+  generateId(): string
+  create(transactionalId: string): TransactionalProducer
+}
 
 type Waiter = (outcome: TransactionalProducer | VltavaError) => void
 
 export class ProducerLender {
   readonly #context: ClientContext
   readonly #explicitId: string | null
-  readonly #create: () => TransactionalProducer
+  readonly #factory: ProducerFactory
   readonly #all = new Set<TransactionalProducer>()
   /** Most recently used last. */
   #idle: TransactionalProducer[] = []
-  /** Automatic ids that may be blocked. They are not in `#all`, so that new ids can take their places. */
-  readonly #recovering = new Set<TransactionalProducer>()
+  /** Automatic ids that are new or may be blocked. They are not in `#all`, so that new ids can take their places. */
+  readonly #initializing = new Set<TransactionalProducer>()
   readonly #waiters = new Set<Waiter>()
   #lastReturnAtMs = Number.NEGATIVE_INFINITY
+  #noPlacementUntilMs = Number.NEGATIVE_INFINITY
 
-  constructor(context: ClientContext, explicitId: string | null, create: () => TransactionalProducer) {
+  constructor(context: ClientContext, explicitId: string | null, factory: ProducerFactory) {
     this.#context = context
     this.#explicitId = explicitId
-    this.#create = create
+    this.#factory = factory
   }
 
   /** Rejects with CONCURRENT_TRANSACTIONS, ABORTED or CLOSED. */
@@ -38,6 +55,46 @@ export class ProducerLender {
     if (this.#all.size >= (this.#explicitId === null ? AUTOMATIC_TRANSACTIONAL_IDS_MAX : 1))
       return this.#idle.length > 0 ? Promise.resolve(this.#idle.shift()!) : this.#wait(options)
     return Promise.resolve(this.#add())
+  }
+
+  /** Exchanges a borrowed id that is still unused for one whose coordinator leads the record's partition, if one is idle. */
+  exchangeFor(
+    record: ProducerRecord,
+    borrowed: TransactionalProducer,
+    options: ResolvedTransactionOptions,
+  ): TransactionalProducer {
+    if (this.#explicitId !== null || (borrowed.shortestCommitMs ?? 0) < PLACEMENT_COMMIT_MIN_MS)
+      return borrowed
+    const leader = leaderOfRecord(this.#context, record)
+    if (leader === null || leader === borrowed.coordinator.brokerId) return borrowed
+    const index = this.#idle.findLastIndex(
+      (one) => one.coordinator.brokerId === leader && one.isSetUpFor(options),
+    )
+    if (index < 0) {
+      this.#prepareIdAt(leader, borrowed, options)
+      return borrowed
+    }
+    const placed = this.#idle.splice(index, 1)[0]!
+    this.giveBack(borrowed)
+    return placed
+  }
+
+  /** In the background, so that no transaction waits or fails for an id that it does not need. */
+  #prepareIdAt(
+    brokerId: NodeId,
+    { coordinator }: TransactionalProducer,
+    { timeoutMs }: ResolvedTransactionOptions,
+  ): void {
+    const nowMs = this.#context.environment.clock.monotonicMs()
+    if (this.#all.size >= PLACED_IDS_MAX || nowMs < this.#noPlacementUntilMs) return
+    const id = generateIdAt(brokerId, coordinator.partitionLeaders, () => this.#factory.generateId())
+    if (id === null) return
+    this.#noPlacementUntilMs = nowMs + PLACEMENT_RETRY_MS
+    const producer = this.#factory.create(id)
+    const initialized = producer.begin(timeoutMs).then(() => {
+      this.#noPlacementUntilMs = nowMs
+    })
+    this.#addWhenReady(producer, initialized)
   }
 
   giveBack(producer: TransactionalProducer): void {
@@ -66,33 +123,36 @@ export class ProducerLender {
   }
 
   close(): void {
-    for (const producer of [...this.#all, ...this.#recovering]) producer.close()
+    for (const producer of [...this.#all, ...this.#initializing]) producer.close()
   }
 
   #add(): TransactionalProducer {
-    const created = this.#create()
+    const created = this.#factory.create(this.#explicitId ?? this.#factory.generateId())
     this.#all.add(created)
     return created
   }
 
   /** Dropping an id is safe: its coordinator completes or times out its transaction, and then expires it. */
   #setAside(producer: TransactionalProducer): void {
-    const mayRecover = producer.wasInitialized && this.#recovering.size < AUTOMATIC_TRANSACTIONAL_IDS_MAX
+    const mayRecover = producer.wasInitialized && this.#initializing.size < AUTOMATIC_TRANSACTIONAL_IDS_MAX
     this.#all.delete(producer)
-    this.#recovering.add(producer)
+    if (mayRecover) this.#addWhenReady(producer, producer.recover())
+    else producer.suspend()
+  }
+
+  #addWhenReady(producer: TransactionalProducer, ready: Promise<void>): void {
+    this.#initializing.add(producer)
     const finish = (isUsable: boolean): void => {
-      this.#recovering.delete(producer)
+      this.#initializing.delete(producer)
       if (isUsable && this.#all.size < AUTOMATIC_TRANSACTIONAL_IDS_MAX) {
         this.#all.add(producer)
         this.giveBack(producer)
       } else producer.suspend()
     }
-    if (mayRecover)
-      producer.recover().then(
-        () => finish(true),
-        () => finish(false),
-      )
-    else finish(false)
+    ready.then(
+      () => finish(true),
+      () => finish(false),
+    )
   }
 
   /** A long queue is fine while it moves. One that stands still may be a transaction that waits for the one around it. */

@@ -97,14 +97,17 @@ export class TransactionPool {
     listener: TransactionListener | undefined,
   ): Promise<T> {
     const { signal } = options
-    const producer = await this.#borrow(options)
+    let producer = await this.#borrow(options)
     try {
       this.#checkMayBegin(producer, options)
     } catch (thrown) {
       this.#giveBack(producer, options)
       throw thrown
     }
-    const tx = new OpenTransaction(this.#context, producer, options)
+    const tx = new OpenTransaction(this.#context, producer, options, (record) => {
+      producer = this.#lenders.get(options.transactionalId)!.exchangeFor(record, producer, options)
+      return producer
+    })
     const stopListening =
       signal &&
       this.#context.abortListeners.add(signal, () =>
@@ -117,7 +120,7 @@ export class TransactionPool {
     const scope =
       this.#options.writeTimeoutMs === undefined ? this.#context.environment.transactionScope : null
     try {
-      return await (scope?.run(producer, run) ?? run())
+      return await (scope?.run(tx, run) ?? run())
     } finally {
       this.#running.delete(tx)
       stopListening?.()
@@ -183,13 +186,14 @@ export class TransactionPool {
       throw new VltavaError('INVALID_ARGUMENT', detail)
     }
     const { compressToFit = false } = this.#options
-    const lender = new ProducerLender(this.#context, explicitId, () => {
-      const transactionalId = explicitId ?? this.#generateId()
-      return new TransactionalProducer(this.#context, {
-        transactionalId,
-        isAutomatic: explicitId === null,
-        compressToFit,
-      })
+    const lender = new ProducerLender(this.#context, explicitId, {
+      generateId: () => this.#generateId(),
+      create: (transactionalId) =>
+        new TransactionalProducer(this.#context, {
+          transactionalId,
+          isAutomatic: explicitId === null,
+          compressToFit,
+        }),
     })
     this.#lenders.set(explicitId, lender)
     return lender

@@ -57,6 +57,7 @@ export class TransactionalProducer implements TransactionalEpochs {
   #onAssigned: (() => void) | null = null
   #assignedAtMs: number
   #timeoutMs = 0
+  #shortestCommitMs: number | null = null
   #mayBeBlocked = false
   #fencedError: VltavaError | null = null
 
@@ -76,6 +77,10 @@ export class TransactionalProducer implements TransactionalEpochs {
     return this.#fencedError
   }
 
+  get coordinator(): Pick<Coordinator, 'brokerId' | 'partitionLeaders'> {
+    return this.#coordinator
+  }
+
   get wasInitialized(): boolean {
     return this.#lastAssigned !== null
   }
@@ -92,6 +97,11 @@ export class TransactionalProducer implements TransactionalEpochs {
   /** Whether its coordinator, or a partition of its last transaction, may be unavailable. The next transaction would wait for that. */
   get mayBeBlocked(): boolean {
     return this.#mayBeBlocked
+  }
+
+  /** How long the fastest commit took; null before the first. */
+  get shortestCommitMs(): number | null {
+    return this.#shortestCommitMs
   }
 
   get isStale(): boolean {
@@ -150,12 +160,17 @@ export class TransactionalProducer implements TransactionalEpochs {
 
   /** Throws TRANSACTION_OUTCOME_UNKNOWN, or any other error if the transaction certainly did not commit. */
   async commit(identity: TransactionalProducerIdentity): Promise<void> {
+    const startedAtMs = this.#context.environment.clock.monotonicMs()
     let sentCount = 0
     try {
       await this.#requestEpoch(transactionStep(this.#context), ({ send }) => {
         sentCount++
         return send(endTransaction, { ...identity, commit: true })
       })
+      this.#shortestCommitMs = Math.min(
+        this.#shortestCommitMs ?? Number.POSITIVE_INFINITY,
+        this.#assignedAtMs - startedAtMs,
+      )
     } catch (thrown) {
       const error = toVltavaError(thrown)
       // Only INVALID_TXN_STATE speaks for earlier attempts too: the id may have been fenced or expired after one had succeeded.

@@ -1,8 +1,8 @@
 // The expected bytes and partitions come from the classes of Kafka 4.4.0 (org.apache.kafka.coordinator.group.generated).
 import { expect, it } from 'vitest'
-import { partitionForCoordinatorKey } from '../../../src/broker/cluster/coordinator-topic.ts'
 import type { GroupRecord } from '../../../src/core/groups/group-records.ts'
 import { decodeRecord, encodeRecord, type RecordBytes } from '../../../src/core/groups/record-format.ts'
+import { partitionForCoordinatorKey } from '../../../src/model/coordinator-partition.ts'
 import { PROFILE } from './test-group.ts'
 
 const groupId = 'úl'

@@ -37,10 +37,12 @@ export class Stage {
       readonly voters?: number
       readonly partitions?: number
       readonly settings?: Readonly<Record<string, number>>
+      readonly beforeStart?: (virtual: VirtualCluster) => void
     } = {},
   ): Promise<Stage> {
     const { nodes = 1, voters = 1, partitions = 1, settings = {} } = options
     const virtual = new VirtualCluster({ seed: 1, nodes, voters, settings })
+    options.beforeStart?.(virtual)
     for (const node of virtual.cluster.nodes) node.start()
     await virtual.untilAllReady()
     const { client } = virtual.cluster.client()

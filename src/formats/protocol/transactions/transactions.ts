@@ -1,6 +1,6 @@
 // The requests of a transactional producer. They always have the semantics of transaction version 2.
 
-import { boolean, integer, nullable, struct } from '../../../base/schema.ts'
+import { boolean, integer, list, nullable, optional, struct } from '../../../base/schema.ts'
 import {
   INT32_MAX,
   leaderEpochSchema,
@@ -8,6 +8,7 @@ import {
   partitionIndexSchema,
   topicIdSchema,
 } from '../../../model/id-schemas.ts'
+import { PARTITIONS_PER_REQUEST_MAX } from '../../../model/limits.ts'
 import { defineApi } from '../api.ts'
 import {
   producerEpochSchema,
@@ -36,6 +37,8 @@ export const findTransactionCoordinator = defineApi({
     topicId: topicIdSchema,
     partition: partitionIndexSchema,
     leaderEpoch: leaderEpochSchema,
+    /** The leader of each partition of the topic, by which a client can choose an id for a coordinator. Absent if they are too many. */
+    leaders: optional(list(nullable(nodeIdSchema), PARTITIONS_PER_REQUEST_MAX)),
   }),
   errors: [
     'INVALID_REQUEST',
