@@ -392,4 +392,4 @@ export const TIMER_PUBLISHERS_MAX = 32
 export const FAULT_TOLERANT_COUNT = 3
 
 /** A client spaces its writes to a broker that never responds faster than this. Below it, the time may be a local fsync. */
-export const DISTANT_BROKER_MIN_MS = 20
+export const DISTANT_BROKER_MIN_MS = 8

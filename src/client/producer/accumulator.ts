@@ -125,14 +125,20 @@ export class Accumulator {
     return batches.at(-1) === this.#keylessSpilloverBatch && this.#keylessSpilloverBatch?.isSealed === false
   }
 
-  /** When the partition may send its next batch, in monotonic milliseconds; a past time means now. */
-  nextSendAtMs({ batches, attempts, retryState }: PartitionQueue): number {
+  /**
+   * When the partition may send its next batch, in monotonic milliseconds; a past time means now.
+   * @param pipelinedLingerMaxMs limits the wait for the acknowledgement of an earlier batch
+   */
+  nextSendAtMs(
+    { batches, attempts, retryState }: PartitionQueue,
+    pipelinedLingerMaxMs: number = PIPELINED_LINGER_MS,
+  ): number {
     const next = batches[attempts.length]!
     // Full batches and retries do not linger.
     if (next !== batches.at(-1) || next.isSealed || retryState.notBeforeMs !== 0)
       return retryState.notBeforeMs
     const lingerEndMs = next.createdAtMs + (this.waitingFlushes > 0 ? 0 : this.#options.lingerMs)
-    const pipelinedLingerEndMs = next.createdAtMs + PIPELINED_LINGER_MS
+    const pipelinedLingerEndMs = next.createdAtMs + Math.min(PIPELINED_LINGER_MS, pipelinedLingerMaxMs)
     if (attempts.length > 0) return Math.max(lingerEndMs, pipelinedLingerEndMs)
     // While keyless records are filling batch after batch, linger briefly: this one will be full soon too.
     if (next !== this.#keylessSpilloverBatch || this.#inFlightRecords === 0) return lingerEndMs

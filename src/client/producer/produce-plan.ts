@@ -128,6 +128,15 @@ export class InFlightRequests {
     return (this.#totalsByBroker.get(brokerId)?.requestCount ?? 0) === 0
   }
 
+  /** A distant leader's acknowledgement is not worth waiting for, unless the leader is busy too. */
+  pipelinedLingerMaxMs({ attempts, view }: PartitionQueue): number {
+    const times =
+      attempts.length === 0 ? undefined : this.#totalsByBroker.get(view?.leader ?? -1)?.responseTimes
+    return times?.isDistant(DISTANT_BROKER_MIN_MS)
+      ? times.gapMs(IN_FLIGHT_MAX_REQUESTS)
+      : Number.POSITIVE_INFINITY
+  }
+
   /** Until when the partition's next batch waits to share a request with others; a past time means that it does not wait. */
   sharingWaitEndMs({ batches, attempts, retryState, view }: PartitionQueue): number {
     const next = batches[attempts.length]!

@@ -116,10 +116,14 @@ export class Sender {
     let earliestMs = Number.POSITIVE_INFINITY
     for (const queue of accumulator.sendableQueues) {
       // A batch that is already due needs no timer: a new connection or freed in-flight capacity wakes the sender.
-      const dueMs = Math.max(accumulator.nextSendAtMs(queue), this.#inFlight.sharingWaitEndMs(queue))
+      const dueMs = Math.max(this.#nextSendAtMs(queue), this.#inFlight.sharingWaitEndMs(queue))
       if (dueMs > nowMs) earliestMs = Math.min(earliestMs, dueMs)
     }
     return earliestMs
+  }
+
+  #nextSendAtMs(queue: PartitionQueue): number {
+    return this.#options.accumulator.nextSendAtMs(queue, this.#inFlight.pipelinedLingerMaxMs(queue))
   }
 
   /** Sends the next batch of each partition, if it is due. Returns the partitions that sent one and have more. */
@@ -130,7 +134,7 @@ export class Sender {
     const sending: PartitionQueue[] = []
     for (const queue of queues) {
       // The callback of a failed record may have closed the producer, which empties the queues.
-      if (!accumulator.sendableQueues.has(queue) || accumulator.nextSendAtMs(queue) > nowMs) continue
+      if (!accumulator.sendableQueues.has(queue) || this.#nextSendAtMs(queue) > nowMs) continue
       if (this.#inFlight.sharingWaitEndMs(queue) > nowMs) waitingToShare.push(queue)
       else if (this.#addToLeaderBatches(queue, byBroker, nowMs)) sending.push(queue)
     }
