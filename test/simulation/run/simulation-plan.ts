@@ -190,9 +190,17 @@ export function planOf(
   const failing = withGrayFailure(growing, streams.stream('gray'))
   const timed = withWrongClocks(failing, streams.stream('clocks'))
   const journaled = withJournal(timed, streams.stream('journal'))
-  const locked = withAccess(journaled, streams.stream('access'))
+  const locked = withAccess(withSteadyLinks(journaled, streams.stream('links')), streams.stream('access'))
   if (randomChance(streams.stream('sessions'), 25)) return withSideTopic(locked, 'sessions')
   return withGroup(locked, streams.stream('groups'))
+}
+
+/** Brokers push records only over links whose latency is mostly distance. */
+function withSteadyLinks(plan: SimulationPlan, random: Random): SimulationPlan {
+  const { meanMs } = plan.latency
+  return meanMs > 1 && randomChance(random, 60)
+    ? { ...plan, latency: { minMs: 0.75 * meanMs, meanMs } }
+    : plan
 }
 
 /** Journals that wrap, fill up and are bypassed within a run, and sometimes none. */
