@@ -120,13 +120,8 @@ class BatchCall {
   #callHandler(): unknown {
     const { handler } = this.#parts
     const call = this.#context
-    const context: BatchContext = {
-      attempt: call.attempt,
-      isReplay: this.#isReplay,
-      get signal(): AbortSignal {
-        return call.signal
-      },
-    }
+    // No getter for `signal`: V8 puts a literal's accessors in the old generation, where one would keep the whole batch alive.
+    const context: BatchContext = { attempt: call.attempt, signal: call.signal, isReplay: this.#isReplay }
     call.decoded = this.#records[0]
     return call.collectOutput === undefined
       ? handler(this.#records, context)

@@ -15,8 +15,9 @@ function startWorkers(sim: Simulation, exactlyOnce: boolean, inserted: Set<numbe
   for (const name of ['first', 'second'])
     sim.process(
       name,
-      async ({ client: connect, random, sleep }) => {
-        const client = connect()
+      async (process) => {
+        const { random } = process
+        const client = process.client()
         for (;;) {
           const worker = client.topic('orders', FORMAT).consumeBatches(
             'billing',
@@ -28,7 +29,7 @@ function startWorkers(sim: Simulation, exactlyOnce: boolean, inserted: Set<numbe
                   .topic('invoices', FORMAT)
                   .sendAll(output, { tx: (context as ExactlyOnceBatchContext).tx })
               }
-              await sleep(random.below(100))
+              await process.sleep(random.below(100))
               if (ids.some(isPoison) || (context.attempt === 1 && random.below(8) === 0))
                 throw new Error('refused')
               for (const id of ids) inserted.add(id)
@@ -45,7 +46,7 @@ function startWorkers(sim: Simulation, exactlyOnce: boolean, inserted: Set<numbe
             },
           )
           for (const step of ['pause', 'resume', 'close'] as const) {
-            await Promise.race([worker.done, sleep(random.below(step === 'resume' ? 300 : 4_000))])
+            await Promise.race([worker.done, process.sleep(random.below(step === 'resume' ? 300 : 4_000))])
             await worker[step]()
           }
         }

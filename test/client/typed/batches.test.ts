@@ -281,9 +281,10 @@ describe('a batch worker', () => {
     'pause, then close, inside a stored batch -> each takes effect after the current call',
     staged({}, async (stage, sim) => {
       await stage.fill(8)
-      const { worker, stored } = sink(stage, { maxRecords: 2 }, ([first]): void => {
+      const closing = new AbortController()
+      const { worker, stored } = sink(stage, { maxRecords: 2, signal: closing.signal }, ([first]): void => {
         if (first === 0) worker.pause()
-        else void worker.close()
+        else closing.abort()
       })
       await sim.sleep(2_000)
       expect(stored).toEqual([[0, 1]])
