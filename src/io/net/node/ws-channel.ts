@@ -139,8 +139,8 @@ export class WsChannel implements Channel, LivenessSignals {
     })
   }
 
-  get subprotocol(): string {
-    return this.#ws.protocol
+  get subprotocol(): string | undefined {
+    return this.earlyHello === undefined ? this.#ws.protocol : undefined
   }
 
   get bufferedBytes(): number {
