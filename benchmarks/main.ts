@@ -30,6 +30,7 @@ import { benchmarkReads } from './reads.js'
 import { benchmarkRecompression } from './recompression.js'
 import { benchmarkReplication } from './replication.js'
 import { publish } from './report/publish.js'
+import { benchmarkRoundTrips } from './round-trips/round-trips.js'
 import { benchmarkRules } from './rules.js'
 import { benchmarkStart } from './start.js'
 import { benchmarkAppend } from './storage-append.js'
@@ -96,7 +97,9 @@ async function main(args: readonly string[]): Promise<void> {
   }
   const { small } = values
   // Validate the flags before running any benchmark.
-  if (!['kafka', 'keys', 'queues', 'transactions', 'work'].some((name) => names.includes(name)))
+  if (
+    !['kafka', 'keys', 'queues', 'round-trips', 'transactions', 'work'].some((name) => names.includes(name))
+  )
     planOf(values)
   const all: typeof BENCHMARKS = {
     ...BENCHMARKS,
@@ -104,6 +107,8 @@ async function main(args: readonly string[]): Promise<void> {
     keys: ({ print }) => benchmarkKeys(names.includes('keys') ? values : { small }, print),
     peers: ({ print }) => benchmarkPeers(planOf(values), print),
     queues: ({ print }) => benchmarkQueues(names.includes('queues') ? values : { small }, print),
+    'round-trips': ({ print }) =>
+      benchmarkRoundTrips(names.includes('round-trips') ? values : { small }, print),
     transactions: ({ print }) =>
       benchmarkTransactions(names.includes('transactions') ? values : { small }, print),
     work: ({ print }) => benchmarkWork(names.includes('work') ? values : { small }, print),

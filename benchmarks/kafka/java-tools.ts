@@ -4,7 +4,7 @@ import { clientSource } from '../peers/downloads.js'
 import type { Processes } from '../peers/processes.js'
 import { javaWithKafka } from '../peers/servers/kafka.js'
 
-/** A cold Kafka on busy cores takes minutes to fill the topic for the consumer. */
+/** A cold Kafka on busy cores can take minutes for one run of a tool. */
 const REQUEST_MS = 240_000
 
 interface ToolRequest {

@@ -1,7 +1,7 @@
-// kafka-producer-perf-test and kafka-consumer-perf-test with their defaults, against each system in turn.
+// kafka-producer-perf-test with its defaults, against each system in turn.
 import { stopwatch } from '../cpu-time.js'
 import type { Figures } from './figures.js'
-import { consumerPerfTest, type JavaTools } from './java-tools.js'
+import type { JavaTools } from './java-tools.js'
 import { createTopic, deleteTopic, type System } from './systems.js'
 
 export const LOADS = {
@@ -9,15 +9,13 @@ export const LOADS = {
   'produce-1k': { title: 'perf-test: produce 1 kB, fsync', sizeBytes: 1_000, fsync: true },
   'produce-no-fsync': { title: 'perf-test: produce 100 B, no fsync', sizeBytes: 100, fsync: false },
   'produce-1k-no-fsync': { title: 'perf-test: produce 1 kB, no fsync', sizeBytes: 1_000, fsync: false },
-  consume: { title: 'perf-test: consume 100 B', sizeBytes: 100, fsync: false },
 } as const
 
 export type LoadName = keyof typeof LOADS
 
 const FIRST_TURN_BYTES = 30_000_000
-const CONSUMED_RECORDS = 3_000_000
-/** One pass takes under a second, and the first two of a broker cost up to twice the processor time of later ones. */
-const CONSUMED_PASSES = 3
+/** A topic is replaced at this size of a replica, or a long warm-up would fill the disk. */
+const TOPIC_MAX_BYTES = 4e9
 
 /** The turns of one system under one load. */
 export class Turns {
@@ -27,8 +25,9 @@ export class Turns {
   readonly #javaPids: readonly number[]
   /** Of the last turn. The tools take a number of records and no time. */
   #recordsPerSecond: number | null = null
-  /** All turns share it, because a new topic makes the JVMs compile again. */
+  /** Turns share it, because a new topic makes the JVMs compile again. */
   #topic: string | null = null
+  #topicBytes = 0
 
   constructor(system: System, name: LoadName, java: JavaTools, javaPids: readonly number[]) {
     this.system = system
@@ -44,17 +43,16 @@ export class Turns {
   async take(turnMs: number, figures: Figures | null): Promise<number> {
     const { system } = this
     const { title, sizeBytes, fsync } = LOADS[this.#name]
-    const isConsuming = this.#name === 'consume'
-    const topic = this.#topic ?? (await createTopic(system, fsync))
-    if (isConsuming && this.#topic === null) await this.#produce(topic, CONSUMED_RECORDS)
-    this.#topic = topic
+    if (this.#topicBytes > TOPIC_MAX_BYTES) await this.close()
+    this.#topic ??= await createTopic(system, fsync)
     const fitting =
       this.#recordsPerSecond === null
         ? FIRST_TURN_BYTES / sizeBytes
         : (this.#recordsPerSecond * turnMs) / 1_000
-    const records = isConsuming ? CONSUMED_PASSES * CONSUMED_RECORDS : Math.ceil(fitting)
+    const records = Math.ceil(fitting)
+    this.#topicBytes += records * sizeBytes
     const [ofBrokers, ofTool] = [stopwatch(system.pids()), stopwatch(this.#javaPids)]
-    this.#recordsPerSecond = await (isConsuming ? this.#consume(topic) : this.#produce(topic, records))
+    this.#recordsPerSecond = await this.#produce(this.#topic, records)
     const [brokers, tool] = [ofBrokers(), ofTool()]
     const compilingShare = (brokers.compiling + tool.compiling) / (brokers.all + tool.all)
     const turn = { seconds: records / this.#recordsPerSecond, compilingShare }
@@ -66,6 +64,8 @@ export class Turns {
 
   async close(): Promise<void> {
     if (this.#topic !== null) await deleteTopic(this.system, this.#topic)
+    this.#topic = null
+    this.#topicBytes = 0
   }
 
   async #produce(topic: string, records: number): Promise<number> {
@@ -75,13 +75,5 @@ export class Turns {
     if (Number(sent) !== records)
       throw new Error(`${this.system.name} did not take ${records} records: ${line}`)
     return Number(rate)
-  }
-
-  async #consume(topic: string): Promise<number> {
-    let secondsPerRecord = 0
-    for (let pass = 0; pass < CONSUMED_PASSES; pass++)
-      secondsPerRecord +=
-        1 / (await consumerPerfTest(this.#java, this.system, { topic, records: CONSUMED_RECORDS }))
-    return CONSUMED_PASSES / secondsPerRecord
   }
 }

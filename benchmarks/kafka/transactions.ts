@@ -136,31 +136,23 @@ async function measureThroughput(stage: Stage): Promise<readonly Row[]> {
       return { figure: perSecond, seconds: ms / 1_000 }
     },
   })
-  const [committing, flushing, plain, committingLarge, plainLarge] = await takeTurns(
-    stage,
-    { scenario: 'throughput', unit: '/s' },
-    [
-      contender('records, with a commit every 100 ms', (topic, ms) =>
-        transactionalRecordsPerSecond(client, topic, ms, {}),
-      ),
-      contender('records, with only a `flush()` every 100 ms', (topic, ms) =>
-        plainRecordsPerSecond(producer, topic, ms, COMMIT_INTERVAL_MS),
-      ),
-      contender('a plain producer', (topic, ms) => plainRecordsPerSecond(producer, topic, ms)),
-      contender('records, with a commit every 100 ms, large batches', (topic, ms) =>
-        transactionalRecordsPerSecond(client, topic, ms, LARGE_BATCHES),
-      ),
-      contender('a plain producer, large batches', (topic, ms) =>
-        plainRecordsPerSecond(largeProducer, topic, ms),
-      ),
-    ],
-  )
+  const series = await takeTurns(stage, { scenario: 'throughput', unit: '/s' }, [
+    contender('records, with a commit every 100 ms', (topic, ms) =>
+      transactionalRecordsPerSecond(client, topic, ms, {}),
+    ),
+    contender('records, with only a `flush()` every 100 ms', (topic, ms) =>
+      plainRecordsPerSecond(producer, topic, ms, COMMIT_INTERVAL_MS),
+    ),
+    contender('records of a plain producer', (topic, ms) => plainRecordsPerSecond(producer, topic, ms)),
+    contender('records, with a commit every 100 ms, large batches', (topic, ms) =>
+      transactionalRecordsPerSecond(client, topic, ms, LARGE_BATCHES),
+    ),
+    contender('records of a plain producer, large batches', (topic, ms) =>
+      plainRecordsPerSecond(largeProducer, topic, ms),
+    ),
+  ])
   await Promise.all([producer.close(), largeProducer.close()])
-  return [
-    { measure: committing!.title, own: committing!, peer: plain! },
-    { measure: flushing!.title, own: flushing!, peer: plain! },
-    { measure: committingLarge!.title, own: committingLarge!, peer: plainLarge! },
-  ]
+  return series.map((one) => soleRow(one.title, one))
 }
 
 async function measureFailover({ vltava, client, pace, print }: Stage): Promise<readonly Row[]> {

@@ -4,9 +4,19 @@ import { type JavaTools, startJavaTools } from '../kafka/java-tools.js'
 import { ClientProcess } from './client-process.js'
 import type { ClientRequest } from './clients/protocol.js'
 import { clientSource, installPackages } from './downloads.js'
-import { CONTENDERS, type ContenderName, JAVA_CLIENTS, type Plan, type SystemName } from './plan.js'
+import {
+  CONTENDERS,
+  type ContenderName,
+  JAVA_CLIENTS,
+  type Pair,
+  type Plan,
+  SCENARIOS,
+  type SystemName,
+} from './plan.js'
 import { type CommandLine, type Processes, versionOf } from './processes.js'
+import { createCredentials } from './servers/credentials.js'
 import { javaWithKafka, startKafka } from './servers/kafka.js'
+import { Link } from './servers/link.js'
 import { startNats } from './servers/nats.js'
 import { startPipeline } from './servers/pipeline.js'
 import { startRedis } from './servers/redis.js'
@@ -23,7 +33,15 @@ const START: Readonly<Record<SystemName, (options: ServerOptions) => Promise<Ser
 }
 /** These systems get one cluster with fsync and one without. */
 const FSYNC_BY_SERVER: readonly SystemName[] = ['nats', 'redis']
-const DOWNLOADED_CLIENTS: readonly ContenderName[] = ['platformatic', 'nats', 'redis']
+const DOWNLOADED_CLIENTS: readonly ContenderName[] = ['kafkajs', 'platformatic', 'nats', 'redis']
+/** As between the zones of one region. */
+const PRODUCTION_ROUND_TRIP_MS = 2
+
+interface Cluster {
+  readonly servers: Servers
+  readonly processes: Processes
+  readonly loginFile: string | undefined
+}
 
 export interface Setup {
   readonly servers: Servers
@@ -46,7 +64,7 @@ export class Arena {
   readonly #newGroup: () => Processes
   readonly #groups: Processes[] = []
   /** A failed start stays here, so it costs its time only once. */
-  readonly #servers = new Map<string, Promise<{ readonly servers: Servers; readonly processes: Processes }>>()
+  readonly #servers = new Map<string, Promise<Cluster>>()
   readonly #clients = new Map<string, ClientProcess>()
   #tools: Promise<Tools> | null = null
 
@@ -57,14 +75,15 @@ export class Arena {
   }
 
   /** @throws Missing, or Error when a server does not start or has ended. */
-  async setUp(contender: ContenderName, fsync: boolean): Promise<Setup> {
+  async setUp({ scenario, contender }: Pair, fsync: boolean): Promise<Setup> {
     const { system } = CONTENDERS[contender]
-    const key = FSYNC_BY_SERVER.includes(system) ? `${system} ${fsync}` : system
-    if (!this.#servers.has(key)) this.#servers.set(key, this.#start(system, fsync))
-    const { servers, processes } = await this.#servers.get(key)!
-    processes.check()
-    const client = await this.#client(JAVA_CLIENTS.includes(contender) ? 'kafka' : contender, servers)
-    return { servers, client, admin: await this.#client(system, servers) }
+    const isProduction = SCENARIOS[scenario].verb === 'production'
+    const key = `${system} ${FSYNC_BY_SERVER.includes(system) && fsync} ${isProduction}`
+    if (!this.#servers.has(key)) this.#servers.set(key, this.#start(system, fsync, isProduction))
+    const cluster = await this.#servers.get(key)!
+    cluster.processes.check()
+    const client = await this.#client(JAVA_CLIENTS.includes(contender) ? 'kafka' : contender, cluster)
+    return { servers: cluster.servers, client, admin: await this.#client(system, cluster) }
   }
 
   /** Kafka's own tools, in one JVM for all systems. @throws Missing */
@@ -83,24 +102,26 @@ export class Arena {
     this.#tools = null
   }
 
-  async #start(system: SystemName, fsync: boolean): Promise<{ servers: Servers; processes: Processes }> {
+  async #start(system: SystemName, fsync: boolean, isProduction: boolean): Promise<Cluster> {
     const processes = this.#group()
     try {
+      const options = isProduction ? productionOptions(processes) : {}
       const servers = await START[system]({
+        ...options,
         processes,
         fsync,
         mayDownload: this.#mayDownload,
         execPath: this.#execPathOf(system),
       })
       if (servers.version !== undefined) this.versions.add(servers.version)
-      return { servers, processes }
+      return { servers, processes, loginFile: options.credentials?.loginFile }
     } catch (error) {
       processes.end()
       throw error
     }
   }
 
-  async #client(name: ContenderName, { ports }: Servers): Promise<ClientProcess> {
+  async #client(name: ContenderName, { servers: { ports }, loginFile }: Cluster): Promise<ClientProcess> {
     const key = `${name} ${ports[0]}`
     const known = this.#clients.get(key)
     if (known?.isUsable) return known
@@ -110,7 +131,11 @@ export class Arena {
       name === 'kafka'
         ? [...(await javaWithKafka(this.#mayDownload)), clientSource('kafka-client.java')]
         : [this.#execPathOf(name), fileURLToPath(new URL('clients/node-client.js', import.meta.url)), driver]
-    const client = new ClientProcess(this.#group(), [...command, ...ports.map(String)])
+    const client = new ClientProcess(this.#group(), [
+      ...command,
+      ports.join(','),
+      ...(loginFile === undefined ? [] : [loginFile]),
+    ])
     this.#clients.set(key, client)
     return client
   }
@@ -124,4 +149,10 @@ export class Arena {
     this.#groups.push(processes)
     return processes
   }
+}
+
+function productionOptions(processes: Processes): Pick<ServerOptions, 'links' | 'credentials'> {
+  const brokers = new Link(PRODUCTION_ROUND_TRIP_MS)
+  processes.atEnd(() => brokers.close())
+  return { links: { brokers }, credentials: createCredentials(processes.directory) }
 }

@@ -1,6 +1,6 @@
 // Compares Vltava with every peer of a scenario, in every measure. Nothing selects the rows, so none can be forgotten.
 import { leadOver, type Row, rowsTable, type Series, seriesOfTurns, type Unit } from '../report/rows.js'
-import { CONTENDERS, familyOf, isHeadline, SCENARIOS, type Scenario } from './plan.js'
+import { CONTENDERS, familyOf, hasFixedRate, isHeadline, SCENARIOS, type Scenario } from './plan.js'
 import { isOverloaded, type Measure, type Result } from './results.js'
 import { figuresTable, MEASURE_TITLES } from './tables.js'
 
@@ -45,14 +45,14 @@ export function gapsOf(results: readonly Result[]): string {
 }
 
 function rowsOf(own: Result, measured: readonly Result[]): readonly Row[] {
-  const { title, verb, isCold } = SCENARIOS[own.scenario]
+  const { title, isCold } = SCENARIOS[own.scenario]
   const soleRow = (measure: Measure): Row => ({
     measure: measure === 'recordsPerSecond' ? title : `${title}: ${MEASURE_TITLES[measure]}`,
     own: seriesOf(own, measure),
     isHeadline: isHeadline(own),
   })
   if (isCold) return [soleRow('p50Ms'), soleRow('p99Ms')]
-  const main = verb === 'keyed' || verb === 'latency' ? 'p50Ms' : 'recordsPerSecond'
+  const main = hasFixedRate(own.scenario) ? 'p50Ms' : 'recordsPerSecond'
   const peers = measured.filter(
     ({ scenario, contender }) => scenario === familyOf(own.scenario) && !contender.startsWith('vltava'),
   )

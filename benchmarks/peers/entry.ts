@@ -10,8 +10,10 @@ import {
   CONTENDERS,
   type ContenderName,
   FIXED_RATE,
+  hasFixedRate,
   type Pair,
   type Plan,
+  PRODUCTION_RATE,
   SCENARIOS,
   type ScenarioName,
 } from './plan.js'
@@ -70,7 +72,7 @@ export class Entry implements Result {
   async open(): Promise<Setup> {
     if (this.#writing !== null) return this.#writing
     const request = this.#request(0)
-    const setup = await this.#arena.setUp(this.contender, request.fsync)
+    const setup = await this.#arena.setUp(this, request.fsync)
     const filled = this.#arena.filledTopics.get(setup.servers)
     if (request.verb === 'consume') {
       if (filled === undefined) await this.#fill(setup, request)
@@ -102,27 +104,28 @@ export class Entry implements Result {
       seconds: (verb === 'produce' ? Math.min(turnMs, elapsedMs) : turnMs) / 1_000,
       recordsPerSecond: (records * 1_000) / elapsedMs,
       ...figures,
-      ...(verb === 'keyed' || verb === 'latency'
-        ? { isOverloaded: elapsedMs > dueMs + OVERLOADED_AFTER_MS }
-        : {}),
+      ...(hasFixedRate(this.scenario) ? { isOverloaded: elapsedMs > dueMs + OVERLOADED_AFTER_MS } : {}),
     }
   }
 
   async close(): Promise<void> {
+    // No other heat uses these servers.
+    if (SCENARIOS[this.scenario].verb === 'production') return this.#arena.end()
     if (this.#writing === null) return
     this.#writing = null
     const request = this.#request(0)
     // After a failed turn, this starts a new client.
-    await this.#remove(await this.#arena.setUp(this.contender, request.fsync), request)
+    await this.#remove(await this.#arena.setUp(this, request.fsync), request)
   }
 
   #request(turnMs: number): ClientRequest {
-    const { verb, fsync, sizeBytes, partitions, producers, readApi, isCold } = SCENARIOS[this.scenario]
+    const { verb, sizeBytes, partitions, producers, readApi, isCold } = SCENARIOS[this.scenario]
     const { small } = this.#plan
+    const isTuned = this.contender === 'kafka-default-tuned'
     const request = {
       verb,
       sizeBytes,
-      fsync: fsync && !this.contender.startsWith('kafka-default'),
+      fsync: hasFsync(this),
       topic: `${this.scenario}-${this.contender}`,
       partitions: small ? Math.min(partitions, SMALL.partitions) : partitions,
       producers: small ? Math.min(producers, SMALL.producers) : producers,
@@ -130,9 +133,13 @@ export class Entry implements Result {
       durationMs: turnMs,
       records: small ? SMALL.records : TURN_MAX_BYTES / sizeBytes,
       leadInRecords: 0,
-      rate: FIXED_RATE,
-      lingerMs: this.contender.endsWith('no-linger') ? 0 : 5,
-      batchBytes: verb === 'keyed' || verb === 'awaited' ? KAFKA_BATCH_BYTES : BATCH_BYTES,
+      rate: verb === 'production' ? PRODUCTION_RATE : FIXED_RATE,
+      lingerMs: this.contender.endsWith('no-linger') || isTuned ? 0 : 5,
+      requestsInFlight: isTuned ? 1 : 5,
+      batchBytes:
+        verb === 'keyed' || verb === 'awaited' || (verb === 'production' && !isTuned)
+          ? KAFKA_BATCH_BYTES
+          : BATCH_BYTES,
     }
     if (verb !== 'keyed') return request
     const leadInRecords = small || isCold ? 0 : (FIXED_RATE * LEAD_IN_MS) / 1_000
@@ -221,9 +228,15 @@ export class Entry implements Result {
 
 function contenderTitle({ scenario, contender }: Pair, { secondNode }: Plan): string {
   if (contender === 'vltava-second-node') return `Vltava on Node ${Number.parseInt(secondNode!.version, 10)}`
-  return contender === 'kafka' && SCENARIOS[scenario].fsync
-    ? 'Kafka, set to fsync'
-    : CONTENDERS[contender].title
+  const { title } = CONTENDERS[contender]
+  if (!['kafka', 'kafkajs', 'platformatic'].includes(contender) || !SCENARIOS[scenario].fsync) return title
+  return `${title}, ${hasFsync({ scenario, contender }) ? 'set to fsync' : 'no fsync'}`
+}
+
+function hasFsync({ scenario, contender }: Pair): boolean {
+  const { verb, fsync } = SCENARIOS[scenario]
+  if (verb === 'production' && CONTENDERS[contender].system === 'kafka') return false
+  return fsync && !contender.startsWith('kafka-default')
 }
 
 /** The time until this many records are due. */

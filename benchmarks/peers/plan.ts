@@ -13,6 +13,7 @@ export const CONTENDERS = {
   'kafka-no-linger': { title: 'Kafka, fsync, linger.ms=0', system: 'kafka' },
   'kafka-default': { title: 'Kafka, default: no fsync', system: 'kafka' },
   'kafka-default-no-linger': { title: 'Kafka, no fsync, linger.ms=0', system: 'kafka' },
+  'kafka-default-tuned': { title: 'Kafka, no fsync, one request in flight', system: 'kafka' },
   kafkajs: { title: 'kafkajs on Kafka', system: 'kafka' },
   platformatic: { title: '@platformatic/kafka on Kafka', system: 'kafka' },
   nats: { title: 'NATS JetStream', system: 'nats' },
@@ -25,7 +26,7 @@ export type SystemName = (typeof CONTENDERS)[ContenderName]['system']
 
 export interface Scenario {
   readonly title: string
-  readonly verb: 'produce' | 'consume' | 'latency' | 'keyed' | 'awaited'
+  readonly verb: 'produce' | 'consume' | 'latency' | 'keyed' | 'awaited' | 'production'
   readonly sizeBytes: number
   readonly fsync: boolean
   readonly partitions: number
@@ -38,8 +39,10 @@ export interface Scenario {
   readonly headline: readonly ContenderName[]
 }
 
-/** Records per second of the scenarios with a fixed rate. */
+/** Records per second of `latency` and the keyed scenarios. */
 export const FIXED_RATE = 10_000
+/** Records per second. Each is also read three times. */
+export const PRODUCTION_RATE = 2_000
 export const HEADLINE_SECONDS = 20
 const SHORT_SECONDS = 3
 const WARM_SECONDS_MAX = 180
@@ -50,6 +53,7 @@ export const JAVA_CLIENTS: readonly ContenderName[] = [
   'kafka-no-linger',
   'kafka-default',
   'kafka-default-no-linger',
+  'kafka-default-tuned',
 ]
 const VLTAVAS = ['vltava', 'vltava-second-node'] as const
 const USUAL = {
@@ -63,13 +67,14 @@ const USUAL = {
   contenders: [...VLTAVAS, 'kafka', 'nats', 'redis'],
   headline: [],
 } as const
-const KEYED = { ...USUAL, verb: 'keyed', contenders: [...VLTAVAS, 'kafka-default', 'kafka'] } as const
+const KEYED = { ...USUAL, verb: 'keyed', contenders: [...VLTAVAS, 'kafka-default'] } as const
 const AWAITED = {
   ...USUAL,
   verb: 'awaited',
-  contenders: [...VLTAVAS, 'kafka-default-no-linger', 'kafka-no-linger'],
+  contenders: [...VLTAVAS, 'kafka-default-no-linger'],
 } as const
 const CONSUME = { ...USUAL, verb: 'consume', fsync: false, contenders: VLTAVAS } as const
+const IN_PRODUCTION = [...VLTAVAS, 'kafka-default-tuned', 'kafka-default', 'kafkajs', 'platformatic'] as const
 
 /** In the order of a run. Many small appends warm up servers sooner than large batches, so the keyed load comes before the bulk. */
 export const SCENARIOS = {
@@ -81,11 +86,20 @@ export const SCENARIOS = {
     contenders: VLTAVAS,
     headline: VLTAVAS,
   },
+  production: {
+    ...USUAL,
+    title: 'as in production, from a send to three groups',
+    verb: 'production',
+    sizeBytes: 1_000,
+    contenders: IN_PRODUCTION,
+    headline: IN_PRODUCTION,
+  },
   'keyed-100': {
     ...KEYED,
     title: 'keyed, 100 partitions',
     partitions: 100,
-    headline: [...VLTAVAS, 'kafka-default'],
+    contenders: [...KEYED.contenders, 'kafka'],
+    headline: KEYED.contenders,
   },
   produce: {
     ...USUAL,
@@ -102,10 +116,17 @@ export const SCENARIOS = {
     ],
     headline: ['pipeline', ...VLTAVAS, 'kafka-default', 'kafka'],
   },
+  'produce-1k': {
+    ...USUAL,
+    title: 'produce 1 kB',
+    sizeBytes: 1_000,
+    contenders: [...VLTAVAS, 'kafka-default', 'nats', 'redis'],
+    headline: [...VLTAVAS, 'kafka-default'],
+  },
   'awaited-1': {
     ...AWAITED,
     title: 'one awaited send at a time',
-    contenders: ['pipeline', ...AWAITED.contenders],
+    contenders: ['pipeline', ...AWAITED.contenders, 'kafka-no-linger'],
     headline: ['pipeline', ...VLTAVAS],
   },
   'consume-group': {
@@ -121,7 +142,13 @@ export const SCENARIOS = {
     readApi: 'handler',
     headline: VLTAVAS,
   },
-  'consume-run': { ...CONSUME, title: 'consume in a group, `run()`', readApi: 'run', headline: VLTAVAS },
+  'consume-batch-handler': {
+    ...CONSUME,
+    title: 'consume in a group, `consumeBatches()`',
+    readApi: 'batch-handler',
+    headline: VLTAVAS,
+  },
+  'consume-run': { ...CONSUME, title: 'consume in a group, `run()`', readApi: 'run' },
   consume: { ...CONSUME, title: 'consume batch by batch', contenders: USUAL.contenders },
   'consume-records': { ...CONSUME, title: 'consume record by record', readApi: 'records' },
   'consume-cursor': { ...CONSUME, title: 'consume with a cursor', readApi: 'cursor' },
@@ -135,23 +162,9 @@ export const SCENARIOS = {
     ...USUAL,
     title: 'end to end at 10,000 records/s',
     verb: 'latency',
-    contenders: [
-      ...VLTAVAS,
-      'kafka-default-no-linger',
-      'nats',
-      'redis',
-      'kafka-default',
-      'kafka-no-linger',
-      'kafka',
-    ],
+    contenders: [...VLTAVAS, 'kafka-default-no-linger', 'nats', 'redis', 'kafka-default'],
   },
   'keyed-1': { ...KEYED, title: 'keyed, 1 partition', partitions: 1 },
-  'produce-1k': {
-    ...USUAL,
-    title: 'produce 1 kB',
-    sizeBytes: 1_000,
-    contenders: [...VLTAVAS, 'kafka-default', 'nats', 'redis', 'kafka'],
-  },
   'produce-no-fsync': { ...USUAL, title: 'produce 100 B, all without fsync', fsync: false },
   'keyed-6': { ...KEYED, title: 'keyed, 6 partitions' },
   'awaited-200': { ...AWAITED, title: '200 producers await their sends', producers: 200 },
@@ -168,6 +181,7 @@ export interface Pair {
 /** The ways to read that only Vltava has, and the scenario that has their peers. */
 const FAMILIES: Partial<Record<ScenarioName, ScenarioName>> = {
   'consume-handler': 'consume-group',
+  'consume-batch-handler': 'consume-group',
   'consume-run': 'consume-group',
   'consume-records': 'consume',
   'consume-cursor': 'consume',
@@ -176,6 +190,11 @@ const FAMILIES: Partial<Record<ScenarioName, ScenarioName>> = {
 /** The scenarios of one family always run together. */
 export function familyOf(scenario: ScenarioName): ScenarioName {
   return FAMILIES[scenario] ?? scenario
+}
+
+/** Such a scenario is judged by its latency. */
+export function hasFixedRate(scenario: ScenarioName): boolean {
+  return ['keyed', 'latency', 'production'].includes(SCENARIOS[scenario].verb)
 }
 
 export function isHeadline({ scenario, contender }: Pair): boolean {

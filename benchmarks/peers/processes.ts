@@ -92,7 +92,7 @@ export class Processes {
     }
   }
 
-  /** For a process that other code has started in the directory. */
+  /** For a process or a proxy that other code has started for this group. */
   atEnd(kill: () => void): void {
     this.#kills.push(kill)
   }

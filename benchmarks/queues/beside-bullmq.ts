@@ -78,7 +78,7 @@ function contender(
     title,
     // The first backlog is small, and only finds the rate.
     warmTurns: load === 'drain' ? 4 : 3,
-    isHeadline: load === 'drain' ? partitions === PARTITIONS : load === 'lone' && fsync,
+    isHeadline: load === 'drain' ? partitions === PARTITIONS && keys === 0 : load === 'lone' && fsync,
     async turn(turnMs, isWarmUp) {
       const durationMs = turnMs / (stage.pace.small ? 3 : 1)
       // With its pauses, `lone` would take minutes to reach the number of calls at which V8 optimizes.

@@ -10,7 +10,7 @@ import { comparedRows, type Row } from '../report/rows.js'
 import { type Contender, takeTurns } from '../turns.js'
 import { backlogFor, GRACE_MS, ifInstalled, processorNote, type Stage } from './stage.js'
 
-const KAFKA_CONFIG = [
+export const SHARE_GROUP_CONFIG = [
   'share.coordinator.state.topic.num.partitions=16',
   // A new member gets its partitions with its second heartbeat. That wait is not measured, but would make a run much longer.
   'group.share.min.heartbeat.interval.ms=500',
@@ -41,7 +41,7 @@ export async function measureShareConsumer(stage: Stage): Promise<readonly Row[]
   })
   if (java === null) return []
   const vltava = await stage.vltava()
-  const kafka = stage.peers.includes('kafka') ? await startApacheKafka(brokers, KAFKA_CONFIG) : null
+  const kafka = stage.peers.includes('kafka') ? await startApacheKafka(brokers, SHARE_GROUP_CONFIG) : null
   if (kafka !== null) stage.versions.add(kafka.version)
   const rows: Row[] = []
   for (const [name, config] of Object.entries(CONSUMERS)) {

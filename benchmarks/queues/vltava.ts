@@ -11,7 +11,7 @@ export function jobTopic(client: Client, name: string): Topic<Job> {
 export async function createJobTopic(client: Client, name: string, partitions: number): Promise<Topic<Job>> {
   // A deleted topic leaves the disk at once, and not in the turn of another contender.
   const configs = { 'file.delete.delay.ms': '0' }
-  await client.admin.createTopic({ name, partitions, replicationFactor: 3, configs })
+  await client.admin.createTopic({ name, partitions, replicationFactor: 3, queue: true, configs })
   return jobTopic(client, name)
 }
 

@@ -6,7 +6,7 @@ import { KEYED_TITLE, keyedPlot } from '../peers/keyed-plot.js'
 import { SCENARIOS, type ScenarioName } from '../peers/plan.js'
 import { plot } from '../peers/plot.js'
 import { keyedResults, type Result } from '../peers/results.js'
-import { mayPeerBeAhead, type Row, rowsTable } from './rows.js'
+import { mayPeerBeAhead, type Row, rowsTable, sideBySideTable } from './rows.js'
 import {
   BENCHMARKS_DIRECTORY,
   conditionsText,
@@ -25,6 +25,7 @@ const ROW_PAGES = [
   ['kafka', 'kafka/README.md'],
   ['transactions', 'kafka/README.md'],
 ] as const
+const ROUND_TRIPS_TITLE = '**[Round trips](round-trips/README.md)**: fewer are better. Only Vltava fsyncs.'
 const NO_RESULTS = 'No results are saved. Run the benchmark with `--write` to fill in this table.'
 
 /** What `--write` does after each scenario. */
@@ -66,16 +67,25 @@ export function publish(directory: string = BENCHMARKS_DIRECTORY): void {
     return runs
   })
   const rows = [...comparisonsOf(results), ...ofOthers.flatMap((run) => run.results)]
-  write('README.md', 'summary', [...ofPeers, ...ofOthers], [...summaryOf(rows), gaps])
+  const ofRoundTrips = Object.values(loadRuns(directory, 'round-trips'))
+  const roundTrips = ofRoundTrips.flatMap((run) => run.results)
+  write('round-trips/README.md', 'round-trips', ofRoundTrips, [rowsTable(roundTrips)])
+  write(
+    'README.md',
+    'summary',
+    [...ofPeers, ...ofOthers, ...ofRoundTrips],
+    [...summaryOf(rows, roundTrips), gaps],
+  )
 }
 
-function summaryOf(rows: readonly Row[]): readonly string[] {
+function summaryOf(rows: readonly Row[], roundTrips: readonly Row[]): readonly string[] {
   const table = (title: string, some: readonly Row[]): readonly string[] =>
     some.length === 0 ? [] : [title, rowsTable(some, { hasRanges: false })]
   const headlines = rows.filter((row) => row.isHeadline)
   const losses = rows.filter((row) => !row.isHeadline && mayPeerBeAhead(row))
   return [
     ...table('**Main results**', headlines),
+    ...(roundTrips.length === 0 ? [] : [ROUND_TRIPS_TITLE, sideBySideTable(roundTrips)]),
     ...table('**Every other result in which a peer is ahead**', losses),
   ]
 }

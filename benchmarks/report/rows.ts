@@ -94,6 +94,17 @@ export function rowsTable(rows: readonly Row[], { hasRanges = true } = {}): stri
   ])
 }
 
+/** A line for each measure, and a column for each peer. */
+export function sideBySideTable(rows: readonly Row[]): string {
+  const titles = [...new Set(rows.flatMap(({ peer }) => peer?.title ?? []))]
+  const lines = [...new Set(rows.map(({ measure }) => measure))].map((measure) => {
+    const same = rows.filter((row) => row.measure === measure)
+    const peers = titles.map((title) => same.find(({ peer }) => peer?.title === title)?.peer)
+    return [measure, ...[same[0]!.own, ...peers].map((series) => (series ? seriesText(series, false) : '-'))]
+  })
+  return markdown([['Measure', 'Vltava', ...titles], ...lines])
+}
+
 export function amountText(figure: number, unit: Unit = ''): string {
   return Number.isFinite(figure)
     ? `${figure.toLocaleString('en', { maximumSignificantDigits: 3 })}${unit}`

@@ -16,6 +16,7 @@ export interface ResultTypes {
   readonly keys: Row
   readonly kafka: Row
   readonly transactions: Row
+  readonly 'round-trips': Row
 }
 
 export interface Conditions {

@@ -1,13 +1,16 @@
+import { once } from 'node:events'
+import { type AddressInfo, connect, createServer } from 'node:net'
 import { tmpdir } from 'node:os'
-import { describe, expect, it, onTestFinished } from 'vitest'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { ClientProcess } from '../../benchmarks/peers/client-process.ts'
-import { gatheringWriter } from '../../benchmarks/peers/clients/gathering-writer.ts'
+import { gatheringSender, gatheringWriter } from '../../benchmarks/peers/clients/gathering-writer.ts'
 import { sendKeyed } from '../../benchmarks/peers/clients/keyed-load.ts'
 import type { ClientRequest } from '../../benchmarks/peers/clients/protocol.ts'
 import type { Entry } from '../../benchmarks/peers/entry.ts'
 import { type Flags, paceOf, planOf } from '../../benchmarks/peers/plan.ts'
 import { Missing, Processes, versionOf } from '../../benchmarks/peers/processes.ts'
 import { heatsOf, Rounds } from '../../benchmarks/peers/rounds.ts'
+import { Link } from '../../benchmarks/peers/servers/link.ts'
 
 /** @param kafkaShares the compile shares of Kafka's turns; an error fails the turn */
 async function stepsOf(flags: Flags, kafkaShares: (number | Error)[]): Promise<readonly string[]> {
@@ -90,11 +93,17 @@ describe('a run beside the peers', () => {
   })
 
   it("heats -> headlines first, a way to read with its peer, and Kafka's settings apart", () => {
-    const { pairs } = planOf({ with: 'kafka', scenarios: 'keyed-1,consume-handler' })
+    const { pairs } = planOf({ with: 'kafka', scenarios: 'latency,consume-handler' })
     expect(heatsOf(pairs).map((heat) => heat.map((pair) => `${pair.scenario} ${pair.contender}`))).toEqual([
-      ['consume-group vltava', 'consume-group kafka', 'consume-handler vltava', 'consume-run vltava'],
-      ['keyed-1 vltava', 'keyed-1 kafka-default'],
-      ['keyed-1 kafka'],
+      [
+        'consume-group vltava',
+        'consume-group kafka',
+        'consume-handler vltava',
+        'consume-batch-handler vltava',
+      ],
+      ['consume-run vltava'],
+      ['latency vltava', 'latency kafka-default-no-linger'],
+      ['latency kafka-default'],
     ])
   })
 
@@ -144,6 +153,39 @@ describe('a run beside the peers', () => {
     const client = new ClientProcess(scratch(), [process.execPath, '-e', script])
     await expect(client.send({ verb: 'produce' } as ClientRequest, timeoutMs)).rejects.toThrow(message)
     expect(client.isUsable).toBe(false)
+  })
+
+  it('a sender that gathers: messages during a call -> they share the next one, in order', async () => {
+    const calls: number[][] = []
+    await new Promise<void>((resolve) => {
+      const send = gatheringSender<number>(async (messages) => {
+        if (calls.push(messages) === 2) return resolve()
+        send(3)
+        await new Promise(setImmediate)
+        send(4)
+      })
+      send(1)
+      send(2)
+    })
+    expect(calls).toEqual([
+      [1, 2],
+      [3, 4],
+    ])
+  })
+
+  it('a link whose delay shrinks -> the bytes keep their order, and arrive before the end', async () => {
+    const link = new Link(40)
+    const sent = Buffer.from(Uint32Array.from({ length: 100_000 }, (_, i) => i).buffer)
+    const server = createServer((socket) => socket.end(sent)).listen(0, '127.0.0.1')
+    onTestFinished(() => {
+      link.close()
+      server.close()
+    })
+    const delaysMs = [40, 40, 10, 10]
+    vi.spyOn(link, 'roundTripMs', 'get').mockImplementation(() => delaysMs.shift() ?? 0)
+    await once(server, 'listening')
+    const [port] = await link.proxy([(server.address() as AddressInfo).port])
+    expect(Buffer.concat(await connect(port!, '127.0.0.1').toArray()).equals(sent)).toBe(true)
   })
 
   it('a writer that gathers: more batches than fit in flight -> ends only when all are acknowledged', async () => {

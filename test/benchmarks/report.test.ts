@@ -8,7 +8,14 @@ import { keyedResults, type Result, type Sample } from '../../benchmarks/peers/r
 import { publish } from '../../benchmarks/report/publish.ts'
 import { BENCHMARKS_DIRECTORY, saveRuns } from '../../benchmarks/report/saved-runs.ts'
 
-const PAGES = ['README.md', 'peers/README.md', 'queues/README.md', 'keys/README.md', 'kafka/README.md']
+const PAGES = [
+  'README.md',
+  'peers/README.md',
+  'queues/README.md',
+  'keys/README.md',
+  'kafka/README.md',
+  'round-trips/README.md',
+]
 const CONDITIONS = { commit: 'abc', cores: 2, versions: ['Node 24.0.0'] }
 
 function result(scenario: ScenarioName, contender: ContenderName, ...turns: Partial<Sample>[]): Result {
@@ -89,6 +96,20 @@ describe('the published figures', () => {
     expect(summaryAfter([own, result('consume-group', 'kafka', {})])).toContain(
       '`consume()`|200/s|Kafka|100/s|2.00|',
     )
+  })
+
+  it('round trips -> a line for each measure, with a dash where a peer lacks the operation', () => {
+    const directory = copyOf(PAGES)
+    const series = (title: string, figure: number) => ({ title, unit: '', samples: [figure] }) as const
+    const results = [
+      { measure: 'send', own: series('Vltava', 1.2), peer: series('Kafka', 1.6) },
+      { measure: 'send', own: series('Vltava', 1.2), peer: series('NATS', 1) },
+      { measure: 'append', own: series('Vltava', 1.3), peer: series('NATS', 1.1) },
+    ]
+    saveRuns(directory, 'round-trips', { send: { ...CONDITIONS, commit: 'def', results } })
+    const summary = summaryAfter([result('produce', 'vltava', {})], directory)
+    for (const text of ['|Vltava|Kafka|NATS|', '|send|1.2|1.6|1|\n|append|1.3|-|1.1|', 'abc, def'])
+      expect(summary).toContain(text)
   })
 
   it('partial runs -> they add up, a scenario is replaced whole, and gaps and mixed commits are named', () => {

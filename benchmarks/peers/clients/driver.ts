@@ -9,6 +9,8 @@ export const PARTITIONS: readonly number[] = [0, 1, 2, 3, 4, 5]
 export const BATCH_BYTES = 256 * 1024
 /** Disk space is freed in whole segments. With the default of 1 GiB, each topic could keep 18 GiB. */
 export const SEGMENT_BYTES = 256 * 1024 * 1024
+/** The default of Kafka's Java consumer. */
+export const COMMIT_INTERVAL_MS = 5_000
 
 export interface Writer {
   /** Resolves when the writer accepts more. */
@@ -32,6 +34,13 @@ export interface AwaitedProducer {
   close(): Promise<void>
 }
 
+/** Writes and reads JSON in lz4 batches, until the process ends. */
+export interface JsonTopic {
+  send(key: string, value: unknown): void
+  /** Reads from the beginning, and commits its offsets in the background. */
+  consume(group: string, onValue: (value: unknown) => void): Promise<void>
+}
+
 /** A driver has only the parts that its scenarios use. Any error ends the process. */
 export interface Driver {
   /** Makes a topic with one byte in each partition, which proves that its replicas work. */
@@ -41,6 +50,7 @@ export interface Driver {
   remove?(topic: string): Promise<void>
   writer(topic: string, fsync: boolean): Writer
   keyedWriter?(topic: string): KeyedWriter
+  jsonTopic?(topic: string): Promise<JsonTopic>
   /** Each has its own connections. */
   producer?(topic: string): AwaitedProducer
   /** Reads from the beginning, until the function that it returns is called. */

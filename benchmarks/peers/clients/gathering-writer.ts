@@ -3,6 +3,8 @@ import { BATCH_BYTES, fail, PARTITIONS, type Writer } from './driver.js'
 
 /** About the bytes that a record adds to its value in a batch of Kafka. */
 const RECORD_OVERHEAD_BYTES = 10
+/** Keeps a backlog of 1 kB records below Kafka's limit for a batch. */
+const GATHERED_MESSAGES_MAX = 1_000
 
 export function gatheringWriter(
   {
@@ -44,5 +46,21 @@ export function gatheringWriter(
       return until(() => waiting.length <= lanes)
     },
     end: () => until(() => idle.length === lanes),
+  }
+}
+
+/** One call is in flight at a time, which keeps the records of a key in order. */
+export function gatheringSender<T>(send: (messages: T[]) => Promise<unknown>): (message: T) => void {
+  const waiting: T[] = []
+  let isSending = false
+  const drain = async (): Promise<void> => {
+    while (waiting.length > 0) await send(waiting.splice(0, GATHERED_MESSAGES_MAX))
+    isSending = false
+  }
+  return (message) => {
+    waiting.push(message)
+    if (isSending) return
+    isSending = true
+    queueMicrotask(() => void drain().catch(fail))
   }
 }

@@ -1,6 +1,7 @@
 // Kafka's own client, with the requests of protocol.ts and the loops of node-client.ts. Kafka's perf tools start a cold JVM for each
 // run, and measure latency in a closed loop.
 import com.fasterxml.jackson.databind.ObjectMapper;
+import java.io.File;
 import java.nio.ByteBuffer;
 import java.time.Duration;
 import java.util.*;
@@ -19,9 +20,17 @@ import org.HdrHistogram.Histogram;
 class KafkaClient {
   record ClientRequest(
       String verb, String topic, int partitions, boolean fsync, int sizeBytes, long durationMs, long records, int leadInRecords,
-      int rate, int producers, String readApi, int lingerMs, int batchBytes) {}
+      int rate, int producers, String readApi, int lingerMs, int batchBytes, int requestsInFlight) {}
+  record Login(String user, String password, String ca) {}
+  record Item(String sku, String name, int quantity, int cents) {}
+  record Order(double dueMs, String customer, List<Item> items) {}
+  /** The groups of one topic, with the number of records that each has yet to read. */
+  record Groups(List<AtomicLong> unread, Histogram micros) {}
 
+  static final ObjectMapper JSON = new ObjectMapper();
   static final int PARTITIONS = 6;
+  /** Both as in production-load.ts. */
+  static final int GROUPS = 3, ITEMS = 11;
   /** As in driver.ts. */
   static final int SEGMENT_BYTES = 256 * 1024 * 1024;
   static final Duration POLL = Duration.ofMillis(50);
@@ -31,31 +40,37 @@ class KafkaClient {
     if (error != null) fail(error);
   };
 
-  final String bootstrap;
+  final Map<String, Object> connection = new HashMap<>();
   final Admin admin;
   /** Each topic has its own, because a producer keeps requesting the metadata of deleted topics. */
   final Map<String, Producer<byte[], byte[]>> producers = new HashMap<>();
   /** These stay open from turn to turn, because new connections and new groups make the JVMs compile again. */
   final Map<String, List<Producer<byte[], byte[]>>> awaitedProducers = new HashMap<>();
+  final Map<String, Groups> groupsByTopic = new HashMap<>();
   Consumer<byte[], byte[]> consumer;
   /** The topic and the API that `consumer` was opened for. */
   String consumerKey;
 
-  KafkaClient(String bootstrap) {
-    this.bootstrap = bootstrap;
-    admin = Admin.create(Map.of("bootstrap.servers", bootstrap));
+  KafkaClient(String ports, Login login) {
+    connection.put("bootstrap.servers", "127.0.0.1:" + ports.replace(",", ",127.0.0.1:"));
+    if (login != null) {
+      var jaas = "org.apache.kafka.common.security.scram.ScramLoginModule required username=\"%s\" password=\"%s\";";
+      connection.putAll(Map.of(
+          "security.protocol", "SASL_SSL", "ssl.truststore.type", "PEM", "ssl.truststore.certificates", login.ca,
+          "sasl.mechanism", "SCRAM-SHA-256", "sasl.jaas.config", jaas.formatted(login.user, login.password)));
+    }
+    admin = Admin.create(connection);
   }
 
-  public static void main(String[] ports) {
+  public static void main(String[] args) {
     var responses = System.out;
     // Log4j would write between the responses.
     System.setOut(System.err);
     System.setProperty("org.slf4j.simpleLogger.defaultLogLevel", "error");
     try {
-      var client = new KafkaClient("127.0.0.1:" + String.join(",127.0.0.1:", ports));
-      var json = new ObjectMapper();
+      var client = new KafkaClient(args[0], args.length > 1 ? JSON.readValue(new File(args[1]), Login.class) : null);
       for (var lines = new Scanner(System.in); lines.hasNextLine(); )
-        responses.println(json.writeValueAsString(client.execute(json.readValue(lines.nextLine(), ClientRequest.class))));
+        responses.println(JSON.writeValueAsString(client.execute(JSON.readValue(lines.nextLine(), ClientRequest.class))));
     } catch (Exception error) {
       fail(error);
     }
@@ -97,13 +112,21 @@ class KafkaClient {
       case "latency" -> latency(request);
       case "keyed" -> keyed(request);
       case "awaited" -> awaited(request);
+      case "production" -> production(request);
       default -> throw new IllegalArgumentException(request.verb);
     };
   }
 
+  Map<String, Object> configWith(Map<String, Object> own) {
+    var config = new HashMap<>(connection);
+    config.putAll(own);
+    return config;
+  }
+
   Producer<byte[], byte[]> producerOf(ClientRequest request) {
-    Map<String, Object> config = Map.of(
-        "bootstrap.servers", bootstrap, "acks", "all", "batch.size", request.batchBytes, "linger.ms", request.lingerMs, "send.buffer.bytes", -1);
+    var config = configWith(Map.of(
+        "acks", "all", "batch.size", request.batchBytes, "linger.ms", request.lingerMs, "send.buffer.bytes", -1,
+        "max.in.flight.requests.per.connection", request.requestsInFlight, "compression.type", request.verb.equals("production") ? "lz4" : "none"));
     return new KafkaProducer<>(config, new ByteArraySerializer(), new ByteArraySerializer());
   }
 
@@ -115,7 +138,7 @@ class KafkaClient {
     var producer = producerOf(request);
     producers.put(request.topic, producer);
     for (int partition = 0; partition < request.partitions; partition++)
-      producer.send(new ProducerRecord<>(request.topic, partition, null, new byte[1]), SETTLED);
+      producer.send(new ProducerRecord<>(request.topic, partition, null, new byte[] {'0'}), SETTLED);
     producer.flush();
     return response(0, System.nanoTime());
   }
@@ -229,8 +252,7 @@ class KafkaClient {
     if (key.equals(consumerKey)) return false;
     closeConsumer();
     consumerKey = key;
-    Map<String, Object> config = new HashMap<>(
-        Map.of("bootstrap.servers", bootstrap, "max.poll.records", 5_000, "receive.buffer.bytes", -1, "fetch.max.wait.ms", fetchWaitMs));
+    var config = configWith(Map.of("max.poll.records", 5_000, "receive.buffer.bytes", -1, "fetch.max.wait.ms", fetchWaitMs));
     boolean isMember = request.readApi.equals("group");
     // A member does not poll during the turns of the other contenders.
     if (isMember) config.putAll(Map.of("group.id", UUID.randomUUID().toString(), "max.poll.interval.ms", 3_600_000));
@@ -270,6 +292,73 @@ class KafkaClient {
     while (!sent.isDone() || micros.getTotalCount() < sent.get().get("records").longValue())
       for (var record : consumer.poll(POLL)) micros.recordValue((System.nanoTime() - ByteBuffer.wrap(record.value()).getLong()) / 1_000);
     return withPercentiles(sent.get(), micros);
+  }
+
+  /** As production-load.ts. */
+  Map<String, Number> production(ClientRequest request) throws Exception {
+    if (!groupsByTopic.containsKey(request.topic)) {
+      // The producer of `create` does not compress.
+      producers.put(request.topic, producerOf(request)).close();
+      groupsByTopic.put(request.topic, startGroups(request.topic));
+    }
+    var groups = groupsByTopic.get(request.topic);
+    var producer = producers.get(request.topic);
+    groups.micros.reset();
+    long gapNs = 1_000_000_000L / request.rate;
+    long startNs = System.nanoTime();
+    long sent = 0;
+    do {
+      for (long due = Math.min(request.records, (System.nanoTime() - startNs) / gapNs + 1); sent < due; sent++) {
+        var order = randomOrder((startNs + sent * gapNs) / 1e6);
+        producer.send(new ProducerRecord<>(request.topic, order.customer.getBytes(), JSON.writeValueAsBytes(order)), SETTLED);
+      }
+      LockSupport.parkNanos(TIMER_TICK_NS);
+    } while (sent < request.records && hasTime(request, startNs));
+    awaitRead(groups, sent);
+    return withPercentiles(response(sent, startNs), groups.micros);
+  }
+
+  Groups startGroups(String topic) throws Exception {
+    var groups = new Groups(new ArrayList<>(), new ConcurrentHistogram(3));
+    for (int i = 0; i < GROUPS; i++) {
+      var unread = new AtomicLong();
+      groups.unread.add(unread);
+      var config = configWith(Map.of("group.id", topic + "-" + i, "auto.offset.reset", "earliest", "receive.buffer.bytes", -1));
+      new Thread(() -> {
+        try (var member = new KafkaConsumer<>(config, new ByteArrayDeserializer(), new ByteArrayDeserializer())) {
+          member.subscribe(List.of(topic));
+          while (true)
+            for (var record : member.poll(Duration.ofSeconds(1))) {
+              if (record.offset() > 0) {
+                double dueMs = JSON.readValue(record.value(), Order.class).dueMs;
+                groups.micros.recordValue((long) (System.nanoTime() / 1e3 - dueMs * 1e3));
+              }
+              unread.decrementAndGet();
+            }
+        } catch (Exception error) {
+          fail(error);
+        }
+      }).start();
+    }
+    awaitRead(groups, PARTITIONS);
+    return groups;
+  }
+
+  static void awaitRead(Groups groups, long newRecords) throws Exception {
+    for (var unread : groups.unread) {
+      for (unread.addAndGet(newRecords); unread.get() > 0; ) Thread.sleep(5);
+      if (unread.get() < 0) throw new IllegalStateException("a group has read a record twice");
+    }
+  }
+
+  static Order randomOrder(double dueMs) {
+    var items = new ArrayList<Item>();
+    for (int i = 0; i < ITEMS; i++) items.add(new Item("S" + digits(7), "Article " + digits(4) + " of the catalogue", digits(1), digits(5)));
+    return new Order(dueMs, "customer-" + digits(6), items);
+  }
+
+  static int digits(int count) {
+    return (int) ((1 + 9 * Math.random()) * Math.pow(10, count - 1));
   }
 
   Map<String, Number> sendAtRate(ClientRequest request) {

@@ -1,4 +1,6 @@
-// The client process of every contender in Node: node-client.js DRIVER PORT... Keep its loops equal to those of kafka-client.java.
+// The client process of every contender in Node: node-client.js DRIVER PORT,... [LOGIN_FILE].
+// Keep its loops equal to those of kafka-client.java.
+import { readFileSync } from 'node:fs'
 import { createInterface } from 'node:readline'
 import { setTimeout as delay } from 'node:timers/promises'
 import { deferred } from '../../../dist/base/async/deferred.js'
@@ -7,14 +9,19 @@ import { Latencies } from '../../../dist/cli/bench/latencies.js'
 import { scheduleSends } from '../../../dist/cli/bench/load.js'
 import { type AwaitedProducer, type Driver, PARTITIONS } from './driver.js'
 import { sendKeyed } from './keyed-load.js'
-import type { ClientRequest, ClientResponse } from './protocol.js'
+import { openProduction } from './production-load.js'
+import type { ClientRequest, ClientResponse, Login } from './protocol.js'
 
-const [name, ...ports] = process.argv.slice(2)
-const library: { connect(ports: readonly number[]): Promise<Driver> } = await import(`./${name}.js`)
-const driver = await library.connect(ports.map(Number))
-/** By topic. Both stay open from turn to turn, until their topic is removed. */
+const [name, ports, loginFile] = process.argv.slice(2)
+const library: { connect(ports: readonly number[], login?: Login): Promise<Driver> } = await import(
+  `./${name}.js`
+)
+const login = loginFile === undefined ? undefined : JSON.parse(readFileSync(loginFile, 'utf8'))
+const driver = await library.connect(ports!.split(',').map(Number), login)
+/** By topic. These stay open from turn to turn, until their topic is removed. */
 const tails = new Map<string, Tail>()
 const awaitedProducers = new Map<string, readonly AwaitedProducer[]>()
+const productions = new Map<string, (request: ClientRequest) => Promise<ClientResponse>>()
 
 interface Tail {
   onValue: (value: Uint8Array) => void
@@ -130,6 +137,13 @@ async function awaited(request: ClientRequest, values: BenchValues): Promise<Cli
   return { records, elapsedMs, p50Ms, p99Ms }
 }
 
+async function production(request: ClientRequest): Promise<ClientResponse> {
+  const { topic } = request
+  if (!productions.has(topic))
+    productions.set(topic, await openProduction(await driver.jsonTopic!(topic), topic))
+  return productions.get(topic)!(request)
+}
+
 function create({ topic, fsync, partitions }: ClientRequest): Promise<void> {
   return driver.create!(topic, fsync, partitions)
 }
@@ -153,6 +167,7 @@ async function execute(request: ClientRequest): Promise<ClientResponse> {
   if (request.verb === 'keyed')
     return sendKeyed(driver.keyedWriter!(request.topic), request, AbortSignal.timeout(request.durationMs))
   if (request.verb === 'consume') return consume(request)
+  if (request.verb === 'production') return production(request)
   await { create, trim, remove }[request.verb](request)
   return { records: 0, elapsedMs: 0 }
 }

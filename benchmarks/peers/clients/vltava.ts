@@ -2,17 +2,28 @@ import { randomUUID } from 'node:crypto'
 import {
   bytes,
   type Consumer,
+  type CreateClientOptions,
   createClient,
   type GroupConsumer,
+  json,
   type Producer,
 } from '../../../dist/client/node.js'
-import { type Driver, fail, type KeyedWriter, PARTITIONS, SEGMENT_BYTES, type Writer } from './driver.js'
+import {
+  type Driver,
+  fail,
+  type JsonTopic,
+  type KeyedWriter,
+  PARTITIONS,
+  SEGMENT_BYTES,
+  type Writer,
+} from './driver.js'
+import type { Login } from './protocol.js'
 
 type OnValue = (value: Uint8Array) => void
 
-export async function connect(ports: readonly number[]): Promise<Driver> {
-  const bootstrap = ports.map((port) => `ws://127.0.0.1:${port}`).join(',')
-  const client = createClient({ bootstrap })
+export async function connect(ports: readonly number[], login?: Login): Promise<Driver> {
+  const options = clientOptions(ports, login)
+  const client = createClient(options)
   /** Each topic has its own, as in the Java client, so that no scenario carries the partitions of an earlier one. */
   const producers = new Map<string, Producer>()
   return {
@@ -27,7 +38,7 @@ export async function connect(ports: readonly number[]): Promise<Driver> {
       const producer = client.producer()
       producers.set(topic, producer)
       await Promise.all(
-        Array.from({ length: partitions }, (_, partition) => producer.send({ topic, partition, value: '.' })),
+        Array.from({ length: partitions }, (_, partition) => producer.send({ topic, partition, value: '0' })),
       )
     },
     trim: async (topic) => {
@@ -43,16 +54,22 @@ export async function connect(ports: readonly number[]): Promise<Driver> {
     writer: (topic) => writer(producers.get(topic)!, topic),
     keyedWriter: (topic) =>
       keyedWriter(producers.get(topic)!, topic, () => producers.set(topic, client.producer())),
+    jsonTopic: async (topic) => jsonTopic(options, topic),
     producer: (topic) => {
-      const own = createClient({ bootstrap })
+      const own = createClient(options)
       const producer = own.producer()
       return { send: (value) => producer.send({ topic, value }), close: () => own.close() }
     },
     read: async (topic, onValue, api) => {
-      if (api === 'handler') {
-        const worker = client
-          .topic(topic, { value: bytes() })
-          .consume(randomUUID(), ({ value }) => onValue(value), { from: 'beginning' })
+      if (api === 'handler' || api === 'batch-handler') {
+        const typed = client.topic(topic, { value: bytes() })
+        const onBatch = (records: readonly { readonly value: Uint8Array }[]): void => {
+          for (const { value } of records) onValue(value)
+        }
+        const worker =
+          api === 'handler'
+            ? typed.consume(randomUUID(), ({ value }) => onValue(value), { from: 'beginning' })
+            : typed.consumeBatches(randomUUID(), onBatch, { from: 'beginning' })
         worker.done.catch(fail)
         await worker.ready()
         return () => worker.close()
@@ -77,6 +94,31 @@ export async function connect(ports: readonly number[]): Promise<Driver> {
       await consumer.ready()
       walkBatches(consumer, onValueLength).catch(fail)
       return () => consumer.close()
+    },
+  }
+}
+
+function clientOptions(ports: readonly number[], login: Login | undefined): CreateClientOptions {
+  const bootstrap = ports.map((port) => `${login ? 'wss' : 'ws'}://127.0.0.1:${port}`).join(',')
+  if (login === undefined) return { bootstrap }
+  return { bootstrap, tls: { ca: login.ca }, auth: { user: login.user, password: login.password } }
+}
+
+/** The producer and each group have their own connections, as separate services and Kafka's clients do. */
+function jsonTopic(options: CreateClientOptions, name: string): JsonTopic {
+  const client = createClient(options)
+  const topic = client.topic(name, {
+    value: json<unknown>(),
+    producer: client.producer({ compression: 'lz4' }),
+  })
+  return {
+    send: (key, value) => void topic.send(value, { key }).catch(fail),
+    consume: async (group, onValue) => {
+      const worker = createClient(options)
+        .topic(name, { value: json<unknown>() })
+        .consume(group, ({ value }) => onValue(value), { from: 'beginning' })
+      worker.done.catch(fail)
+      await worker.ready()
     },
   }
 }

@@ -3,6 +3,8 @@ import { join } from 'node:path'
 import { freePorts } from '../../../dist/cli/local/free-ports.js'
 import { kafkaClassPath } from '../downloads.js'
 import { type CommandLine, Missing, outputOf, versionOf } from '../processes.js'
+import type { Credentials } from './credentials.js'
+import { linkedListeners } from './listeners.js'
 import { RETENTION_CHECK_MS, type ServerOptions, type Servers } from './servers.js'
 
 /** The heap and the collector that Kafka's own start scripts choose. */
@@ -50,9 +52,27 @@ export async function javaWithKafka(mayDownload: boolean): Promise<CommandLine> 
   ]
 }
 
+function listenerConfig(credentials: Credentials | undefined): readonly string[] {
+  const protocols = (map: string): readonly string[] => [
+    'inter.broker.listener.name=BROKERS',
+    `listener.security.protocol.map=CONTROLLER:PLAINTEXT,${map}`,
+  ]
+  if (credentials === undefined) return protocols('BROKERS:PLAINTEXT,CLIENTS:PLAINTEXT')
+  return [
+    ...protocols('BROKERS:SSL,CLIENTS:SASL_SSL'),
+    'ssl.keystore.type=PEM',
+    `ssl.keystore.location=${credentials.keyStoreFile}`,
+    'ssl.truststore.type=PEM',
+    `ssl.truststore.location=${credentials.caFile}`,
+    'listener.name.brokers.ssl.client.auth=required',
+    'sasl.enabled.mechanisms=SCRAM-SHA-256',
+    'listener.name.clients.scram-sha-256.sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required;',
+  ]
+}
+
 /** @param config lines that override those above */
 export async function startKafka(
-  { processes, mayDownload }: ServerOptions,
+  { processes, mayDownload, links, credentials }: ServerOptions,
   config: readonly string[] = [],
 ): Promise<Servers> {
   const javaVersion = await versionOf('java', '17')
@@ -60,20 +80,31 @@ export async function startKafka(
   const version = /kafka-clients-(4[\d.]+)\.jar/.exec(java.join(' '))?.[1]
   if (version === undefined) throw new Missing('KAFKA_HOME holds no Kafka 4; set it to an unpacked release')
   const all = await freePorts(6)
-  const [ports, controllers] = [all.slice(0, 3), all.slice(3)]
-  const files = ports.map((port, id) => {
+  const [bound, controllers] = [all.slice(0, 3), all.slice(3)]
+  const listeners = links && (await linkedListeners(bound, links))
+  const ports = listeners?.clientPorts ?? bound
+  const files = bound.map((port, id) => {
     const file = join(processes.directory, `${id}.properties`)
+    const addresses = listeners?.bound[id] ?? `PLAINTEXT://127.0.0.1:${port}`
     const own = [
       `node.id=${id}`,
       `log.dirs=${join(processes.directory, String(id))}`,
-      `listeners=PLAINTEXT://127.0.0.1:${port},CONTROLLER://127.0.0.1:${controllers[id]}`,
+      `listeners=${addresses},CONTROLLER://127.0.0.1:${controllers[id]}`,
       `controller.quorum.voters=${controllers.map((other, voter) => `${voter}@127.0.0.1:${other}`).join(',')}`,
+      ...(listeners
+        ? [`advertised.listeners=${listeners.advertised[id]}`, ...listenerConfig(credentials)]
+        : []),
     ]
     writeFileSync(file, [...own, ...CONFIG, ...config].join('\n'))
     return file
   })
-  const format = ['-XX:TieredStopAtLevel=1', 'kafka.tools.StorageTool', 'format', '-t', CLUSTER_ID, '-c']
-  await Promise.all(files.map((file) => outputOf([...java, ...format, file], 'install a JDK')))
+  const format = ['-XX:TieredStopAtLevel=1', 'kafka.tools.StorageTool', 'format', '-t', CLUSTER_ID]
+  if (credentials !== undefined)
+    format.push(
+      '--add-scram',
+      `SCRAM-SHA-256=[name=${credentials.login.user},password=${credentials.login.password}]`,
+    )
+  await Promise.all(files.map((file) => outputOf([...java, ...format, '-c', file], 'install a JDK')))
   // A release logs through Log4j, which shows only errors without a level.
   for (const file of files) processes.start([...java, '-Dlog4j2.level=INFO', 'kafka.Kafka', file])
   await processes.whenLogged(/Kafka Server started/)

@@ -1,7 +1,15 @@
 import type { Processes } from '../processes.js'
+import type { Credentials } from './credentials.js'
+import type { Link } from './link.js'
 
 /** Kafka frees the disk space of deleted records at its next retention check. */
 export const RETENTION_CHECK_MS = 1_000
+
+/** What lies between the servers, and between them and their clients. */
+export interface Links {
+  readonly brokers: Link
+  readonly clients?: Link
+}
 
 export interface ServerOptions {
   readonly processes: Processes
@@ -10,6 +18,10 @@ export interface ServerOptions {
   readonly mayDownload: boolean
   /** The Node binary for Vltava's brokers. */
   readonly execPath?: string
+  /** For Vltava, Kafka and NATS. */
+  readonly links?: Links
+  /** For Vltava and Kafka, with `links`: TLS, also between brokers, and SCRAM-SHA-256 for clients. */
+  readonly credentials?: Credentials
 }
 
 /** Three servers on loopback that are ready. */

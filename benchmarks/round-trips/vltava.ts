@@ -1,0 +1,39 @@
+import { createClient, json } from '../../dist/client/node.js'
+import { addresses, fail } from '../peers/clients/driver.js'
+import type { Driver, Session, SessionOptions } from './driver.js'
+
+export function vltavaDriver(ports: readonly number[]): Driver {
+  return { title: 'Vltava', lacks: [], open: (options) => open(addresses(ports)[0]!, options) }
+}
+
+async function open(bootstrap: string, { operation, name, onHandled }: SessionOptions): Promise<Session> {
+  const client = createClient({ bootstrap })
+  const codecs = { value: json<number>() }
+  const topic = client.topic(name, codecs)
+  const orderByKey = operation === 'ordered-key'
+  const queue = operation === 'queue' || orderByKey
+  await topic.create({ partitions: 3, replicationFactor: 3, keyIndex: operation === 'append', queue })
+  const handler = ({ value }: { readonly value: number }): void => onHandled(value)
+  if (queue || operation === 'group') {
+    const worker = queue
+      ? topic.work(name, handler, { concurrency: 100, orderByKey })
+      : topic.consume(name, handler, { from: 'beginning' })
+    worker.done.catch(fail)
+    await worker.ready()
+  }
+  const closing: Promise<void>[] = []
+  return {
+    write(id) {
+      const key = orderByKey ? 'k' : `k${id}`
+      if (operation === 'append') return topic.append(key, [id], { ifVersion: null })
+      if (operation === 'transaction') return client.transaction((tx) => topic.send(id, { key, tx }))
+      if (operation !== 'first-send') return topic.send(id, { key })
+      const fresh = createClient({ bootstrap })
+      return fresh
+        .topic(name, codecs)
+        .send(id, { key })
+        .finally(() => closing.push(fresh.close()))
+    },
+    close: () => Promise.all([...closing, client.close()]),
+  }
+}
