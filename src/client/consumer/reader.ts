@@ -30,6 +30,12 @@ export interface BatchLimits {
   readonly maxBytes: number
 }
 
+export interface PolledRecords {
+  readonly records: readonly ConsumerRecord[]
+  /** The uncompressed size of the stored batches that they are from. */
+  readonly sizeBytes: number
+}
+
 /** Bounds the objects that `pollRecords` creates for a stored batch, which may hold millions of tiny records. */
 const POLL_MAX_RECORDS = 10_000
 
@@ -124,18 +130,19 @@ export class Reader {
    * Returns the records of the next stored batch, and of its partition's following ones while they fit the limits. The first may
    * exceed them, because stopping inside it means decompressing it again. Needs `readsAhead`, and ignores causal order.
    */
-  pollRecords(limits: BatchLimits, accepts: PartitionFilter): readonly ConsumerRecord[] | null {
+  pollRecords(limits: BatchLimits, accepts: PartitionFilter): PolledRecords | null {
     const records: ConsumerRecord[] = []
     const maxCount = Math.max(limits.maxRecords, POLL_MAX_RECORDS)
-    while (records.length === 0) {
+    for (;;) {
       let current = this.#nextBatch(accepts)
       if (current === null) return null
-      for (let freeBytes = limits.maxBytes; current !== null; ) {
-        freeBytes -= this.#readRecords(current, records, maxCount)
-        current = this.#followingBatch(limits.maxRecords - records.length, freeBytes)
+      let sizeBytes = 0
+      while (current !== null) {
+        sizeBytes += this.#readRecords(current, records, maxCount)
+        current = this.#followingBatch(limits.maxRecords - records.length, limits.maxBytes - sizeBytes)
       }
+      if (records.length > 0) return { records, sizeBytes }
     }
-    return records
   }
 
   returnBatchToBuffer(): void {
@@ -166,7 +173,7 @@ export class Reader {
     try {
       const slice = this.#decompress(current)
       const cursor = new BatchCursor(slice, this.#options.context.environment.cpu)
-      while (records.length < maxCount && cursor.next()) records.push(cursor.record())
+      appendRecords(cursor, records, maxCount)
       this.#advancePosition(current, records.length < maxCount ? batch.nextOffset : cursor.offset + 1)
       return cursor.bytes.length
     } catch (thrown) {
@@ -299,6 +306,11 @@ export class Reader {
 /** Such a batch is delivered, because a loop may be waiting for one that reaches the end of the partition. */
 function isEmptyBatchAtEnd({ state, batch }: DequeuedBatch): boolean {
   return isEmptyBatch(batch.bytes, 0) && batch.nextOffset >= (state.fetch.highWatermark ?? 0)
+}
+
+/** A function of its own, so that V8 spends its whole inlining budget on this loop. */
+function appendRecords(cursor: BatchCursor, records: ConsumerRecord[], maxCount: number): void {
+  while (records.length < maxCount && cursor.next()) records.push(cursor.record())
 }
 
 function cursorOver(records: readonly ConsumerRecord[]): RecordSource {

@@ -10,7 +10,7 @@ import type { TokenPosition, TopicIdentity } from '../common/token.ts'
 import type { TopicPartition } from '../common/topic-partition.ts'
 import { ConsumerBatch } from '../consumer/consumer-batch.ts'
 import { Fetcher } from '../consumer/fetcher.ts'
-import { type BatchLimits, Reader } from '../consumer/reader.ts'
+import { type BatchLimits, type PolledRecords, Reader } from '../consumer/reader.ts'
 import type { SubscriptionState } from '../consumer/subscription-state.ts'
 import type { TopicFetch } from '../consumer/topic-fetch.ts'
 import { TokenPositions } from '../reads/token-positions.ts'
@@ -245,13 +245,14 @@ export class Assignment {
   }
 
   /** Takes consecutive records of a partition that has no unfinished ones. */
-  takeRecords(limits: BatchLimits): RecordDelivery<readonly ConsumerRecord[]> | null {
-    const records = this.#reader.pollRecords(
+  takeRecords(limits: BatchLimits): RecordDelivery<PolledRecords> | null {
+    const polled = this.#reader.pollRecords(
       limits,
       (topic, { partition }) => this.find({ topic, partition })!.oldestUnfinished === null,
     )
-    if (records === null) return null
-    return this.find(records[0]!)!.beginDelivery(records, records[0]!, this.#nextDeliverySequence++)
+    if (polled === null) return null
+    const first = polled.records[0]!
+    return this.find(first)!.beginDelivery(polled, first, this.#nextDeliverySequence++)
   }
 
   startDelivery(delivery: RecordDelivery, nowMs: number): void {

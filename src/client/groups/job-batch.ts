@@ -2,7 +2,7 @@
 // rest to a new job. So each successful call has its own pending offset, signal and output.
 import type { Offset, PartitionKey } from '../../model/ids.ts'
 import type { ConsumerRecord } from '../common/records.ts'
-import type { BatchLimits } from '../consumer/reader.ts'
+import type { BatchLimits, PolledRecords } from '../consumer/reader.ts'
 import { BatchSizer } from './batch-sizer.ts'
 import { type OwnedPartition, partitionKeyOf } from './owned-partition.ts'
 import { copyRecord, recordDataBytes, recordMemoryBytes } from './record-memory.ts'
@@ -42,14 +42,16 @@ export class JobBatch {
   readonly #owned: OwnedPartition
   readonly #sizing: BatchSizing
   readonly #sizer: BatchSizer
+  readonly #fitsMaxBytes: boolean
   #records: readonly ConsumerRecord[]
   #startIndex = 0
   #count = 0
   #hasFailed = false
   #copyBytes = 0
 
-  constructor(records: readonly ConsumerRecord[], owned: OwnedPartition, sizing: BatchSizing) {
+  constructor({ records, sizeBytes }: PolledRecords, owned: OwnedPartition, sizing: BatchSizing) {
     this.#records = records
+    this.#fitsMaxBytes = sizeBytes <= sizing.limits.maxBytes
     this.#owned = owned
     this.#sizing = sizing
     this.#sizer = sizing.sizerOf(owned)
@@ -77,7 +79,7 @@ export class JobBatch {
     const limit = this.#sizing.isIsolated(this.#owned, this.first.offset) ? 1 : this.#sizer.limit
     const maxEnd = Math.min(records.length, start + limit)
     let freeBytes = this.#sizing.limits.maxBytes - recordDataBytes(this.first)
-    let end = start + 1
+    let end = this.#fitsMaxBytes ? maxEnd : start + 1
     for (; end < maxEnd; end++) {
       freeBytes -= recordDataBytes(records[end]!)
       if (freeBytes < 0) break

@@ -1,5 +1,5 @@
 // Decodes the records of one call of a batch handler. A call ends before an undecodable record, which then fails alone in the next.
-import { andThen, isPromiseLike, type MaybeAsync } from '../../base/async/maybe-async.ts'
+import { andThen, type MaybeAsync } from '../../base/async/maybe-async.ts'
 import type { ConsumerRecord } from '../common/records.ts'
 import type { WorkerHandlerContext } from '../groups/run-options.ts'
 import type { WorkerTransaction } from '../transactions/transaction.ts'
@@ -74,7 +74,8 @@ class BatchCall {
         const raw = stored[index]!
         if (decoder.skips(raw)) continue
         const decoded = this.#isReplay ? this.#decodeReplayed(raw) : this.#decode(raw)
-        if (isPromiseLike(decoded)) return this.#awaitRecord(decoded, index)
+        // Cheaper than `isPromiseLike`, whose many callers make it megamorphic.
+        if ('then' in decoded) return this.#awaitRecord(decoded, index)
         this.#records.push(decoded)
       }
       return undefined

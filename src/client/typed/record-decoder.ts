@@ -48,9 +48,8 @@ export class RecordDecoder {
 
   /** Throws or rejects with DECODE_FAILED or CODEC_UNAVAILABLE. */
   decode(raw: ConsumerRecord): MaybeAsync<TypedRecord<unknown, unknown>> {
-    const key = this.#decodePart(raw, 'key')
-    if (isPromiseLike(key)) return key.then((decoded) => this.#decodeValue(raw, decoded))
-    return this.#decodeValue(raw, key)
+    const key = raw.key === null ? null : this.#decodePart(raw, raw.key, this.#format.key, 'key')
+    return isPromiseLike(key) ? this.#awaitKey(raw, key) : this.#decodeValue(raw, key)
   }
 
   decodeHeaders({ headers }: ConsumerRecord): TypedRecord<unknown>['headers'] {
@@ -66,33 +65,53 @@ export class RecordDecoder {
   }
 
   #decodeValue(raw: ConsumerRecord, key: unknown): MaybeAsync<TypedRecord<unknown, unknown>> {
-    if (raw.value === null && !this.#format.tombstones)
-      throw decodeError(
-        raw,
-        'value',
-        'it is a tombstone. Define the topic with tombstones: true to read it as null',
-      )
-    const value = this.#decodePart(raw, 'value')
-    if (isPromiseLike(value)) return value.then((decoded) => this.#toRecord(raw, key, decoded))
-    return this.#toRecord(raw, key, value)
+    const value =
+      raw.value === null
+        ? this.#decodeTombstone(raw)
+        : this.#decodePart(raw, raw.value, this.#format.value, 'value')
+    return isPromiseLike(value) ? this.#awaitValue(raw, key, value) : this.#toRecord(raw, key, value)
   }
 
-  #decodePart(raw: ConsumerRecord, part: 'key' | 'value'): unknown {
-    const bytes = part === 'key' ? raw.key : raw.value
-    if (bytes === null) return null
+  // The next two methods are separate from their callers, which would otherwise allocate a closure's context for every record.
+  #awaitKey(raw: ConsumerRecord, key: PromiseLike<unknown>): Promise<TypedRecord<unknown, unknown>> {
+    return withDecodeError(key, raw, 'key').then((decoded) => this.#decodeValue(raw, decoded))
+  }
+
+  #awaitValue(
+    raw: ConsumerRecord,
+    key: unknown,
+    value: PromiseLike<unknown>,
+  ): Promise<TypedRecord<unknown, unknown>> {
+    return withDecodeError(value, raw, 'value').then((decoded) => this.#toRecord(raw, key, decoded))
+  }
+
+  #decodeTombstone(raw: ConsumerRecord): null {
+    if (this.#format.tombstones) return null
+    throw decodeError(
+      raw,
+      'value',
+      'it is a tombstone. Define the topic with tombstones: true to read it as null',
+    )
+  }
+
+  #decodePart(
+    raw: ConsumerRecord,
+    bytes: Uint8Array,
+    codec: TopicFormat['key'],
+    part: 'key' | 'value',
+  ): unknown {
     try {
-      const codec = part === 'key' ? this.#format.key : this.#format.value
-      const decoded = codec['~contextual']
+      return codec['~contextual']
         ? codec.decode(bytes, { topic: raw.topic, part, headers: this.decodeHeaders(raw), raw })
         : codec.decode(bytes)
-      return isPromiseLike(decoded) ? withDecodeError(decoded, raw, part) : decoded
     } catch (cause) {
       throw decodeError(raw, part, messageWithCauses(cause), cause)
     }
   }
 
   #toRecord(raw: ConsumerRecord, key: unknown, value: unknown): TypedRecord<unknown, unknown> {
-    return new DecodedRecord(raw, key, value, this.decodeHeaders(raw))
+    // `decodeHeaders` is too large for V8 to inline.
+    return new DecodedRecord(raw, key, value, raw.headers.length === 0 ? NO_HEADERS : this.decodeHeaders(raw))
   }
 }
 

@@ -94,6 +94,18 @@ describe('the size of a batch', () => {
   )
 
   it(
+    'minBytes and maxWait -> records that trickle in share a call',
+    staged({}, async (stage, sim) => {
+      const { worker, stored, caughtUp } = sink(stage, { consumer: { minBytes: 100_000, maxWait: '5s' } })
+      await worker.ready()
+      await sim.sleep(1_000)
+      for (const _ of range(4)) await stage.fill(1).then(() => sim.sleep(100))
+      await caughtUp()
+      expect(stored).toEqual([range(4)])
+    }),
+  )
+
+  it(
     'a backlog in two partitions -> they take turns',
     staged({ partitions: 2 }, async (stage) => {
       for (const i of range(8)) await stage.fill(2, { partition: i % 2 })
