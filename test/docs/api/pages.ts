@@ -63,8 +63,8 @@ export const PAGES: readonly Page[] = [
     file: 'worker.md',
     title: 'Worker',
     purpose: 'Process each record in a consumer group, with concurrency, retries and dead letters.',
-    intro: `[\`topic.consume()\`](topic.md#topicconsume) starts a worker, and takes [these options](#workeroptions). For a walkthrough, see ${guide('Consuming', 'consuming')}.`,
-    sources: /^src\/client\/typed\/worker/,
+    intro: `[\`topic.consume()\`](topic.md#topicconsume) starts a worker, and takes [these options](#workeroptions). [\`topic.consumeBatches()\`](topic.md#topicconsumebatches) takes [these](#batchworkeroptions). For a walkthrough, see ${guide('Consuming', 'consuming')}.`,
+    sources: /^src\/client\/typed\/(?:worker|batch-)/,
     main: ['Worker', 'WorkerOptions'],
   },
   {

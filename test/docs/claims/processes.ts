@@ -59,6 +59,16 @@ const CONSUMING: Readonly<Record<string, Check>> = {
     expect(await worker.terminate()).toMatchObject({ code: 0, stdout: 'billed ada 100 cents\n' })
     expect(await client.admin.groups.describe('billing')).toMatchObject({ lag: 0, members: [] })
   },
+  'Process records in batches': async ({ client, start, text }) => {
+    await fill(client, 'orders', ['no JSON', ...ORDERS])
+    const worker = start(
+      `globalThis.insertOrders = (rows) => console.log(rows.map(({ id }) => id).join())\n${text}`,
+    )
+    await worker.printed(/o-2/)
+    await expect.poll(() => stored(client, 'dlq.orders.warehouse'), POLL).toEqual(['no JSON'])
+    expect(await worker.terminate()).toMatchObject({ code: 0, stdout: 'o-1,o-2\n' })
+    expect(await client.admin.groups.describe('warehouse')).toMatchObject({ lag: 0, members: [] })
+  },
   'Notice when a worker stops': async ({ client, start }) => {
     await fill(client, 'orders', ORDERS)
     const { code, stderr } = await start().ended
