@@ -6,7 +6,9 @@ import type { ChecksumsAndCodecs } from '../dist/base/cpu.js'
 import { seededRandom } from '../dist/base/random.js'
 import { BatchBuilder } from '../dist/formats/record/batch-builder.js'
 import { compressBatch, decompressRecords } from '../dist/formats/record/batch-compression.js'
-import { createNodeCpu } from '../dist/io/platform/node/node-cpu.js'
+import { validateBatches } from '../dist/formats/record/batch-validation.js'
+import { createNodeClientCpu } from '../dist/io/platform/node/node-cpu.js'
+import { createWebCpu } from '../dist/io/platform/web/web-cpu.js'
 import type { BenchmarkOptions } from './benchmark.js'
 import { median } from './cluster.js'
 
@@ -59,7 +61,8 @@ export function benchmarkCompression({
   small,
   print,
 }: BenchmarkOptions): Promise<Readonly<Record<string, unknown>>> {
-  const cpu = createNodeCpu()
+  const cpu = createNodeClientCpu()
+  const webCpu = createWebCpu()
   const plain = buildBatches(readLines(process.env['BENCH_LOGS']), cpu)
   const plainBytes = totalBytes(plain)
   const results: Record<string, unknown> = { plainBytes }
@@ -72,15 +75,24 @@ export function benchmarkCompression({
     const compressed = compress()
     const sizePercent = Math.round((100 * totalBytes(compressed)) / plainBytes)
     const writeRate = megabytesPerCpuSecond(compress, plainBytes, small)
-    const readRate = megabytesPerCpuSecond(
-      () => compressed.map((batch) => decompressRecords(batch, cpu)),
-      plainBytes,
-      small,
+    const measure = (read: (batch: Uint8Array) => unknown): number =>
+      megabytesPerCpuSecond(() => compressed.map(read), plainBytes, small)
+    const validateRate = measure((batch) =>
+      validateBatches(batch, { cpu, maxBytes: BATCH_BYTES, origin: 'producer' }),
     )
+    const readRate = measure((batch) => decompressRecords(batch, cpu))
+    const portableRate = measure((batch) => decompressRecords(batch, webCpu))
     print(
-      `compression: ${name} leaves ${sizePercent} % of the bytes; a core writes ${writeRate} MB/s and reads ${readRate} MB/s`,
+      `compression: ${name} leaves ${sizePercent} % of the bytes; a core writes ${writeRate} MB/s, validates ${validateRate} MB/s, ` +
+        `and reads ${readRate} MB/s, or ${portableRate} MB/s with the decoder for browsers`,
     )
-    results[name] = { sizePercent, writeMegabytesPerSecond: writeRate, readMegabytesPerSecond: readRate }
+    results[name] = {
+      sizePercent,
+      writeMegabytesPerSecond: writeRate,
+      validateMegabytesPerSecond: validateRate,
+      readMegabytesPerSecond: readRate,
+      portableReadMegabytesPerSecond: portableRate,
+    }
   }
   return Promise.resolve(results)
 }

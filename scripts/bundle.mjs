@@ -26,6 +26,7 @@ await build({
     alias: {
       ws: pathOf('scripts/bundle-shims/ws.mjs'),
       '../../../formats/compression/portable-codecs.js': pathOf('scripts/bundle-shims/portable-codecs.mjs'),
+      '../../../formats/compression/wasm-decoder.js': pathOf('scripts/bundle-shims/portable-codecs.mjs'),
       '../../../formats/compression/strict-codecs.js': pathOf('scripts/bundle-shims/portable-codecs.mjs'),
     },
   },

@@ -1,5 +1,5 @@
-// Rewrites every generated file, or with --check fails if one is stale. Apart from the codecs, they are written by the tests that
-// verify them.
+// Rewrites every generated file, or with --check fails if one is stale. Apart from the codecs and the WebAssembly, they are written
+// by the tests that verify them.
 import { spawnSync } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { GENERATOR_TESTS } from './generator-tests.mjs'
@@ -16,4 +16,5 @@ function run(...args) {
 
 // First, because the tests import the codecs.
 run('scripts/write-codecs.mjs', ...(isCheck ? ['--check'] : []))
+run('scripts/write-wasm.mjs', ...(isCheck ? ['--check'] : []))
 run('node_modules/vitest/vitest.mjs', 'run', ...GENERATOR_TESTS.map((path) => `test/${path}`))

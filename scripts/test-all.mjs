@@ -23,7 +23,7 @@ const PARTS = {
   quick: { command: 'npm test', onThisNode: true },
   'package-lint': { command: 'npm run --silent lint:package' },
   // Node 20 has no zstd.
-  zstd: { command: 'vitest run node-zstd.test node-compressors.test', landing: {} },
+  zstd: { command: 'vitest run node-zstd.test node-codecs.test node-compressors.test', landing: {} },
   slow: { vitest: '--project "slow:*"', needs: ['chromium', 'minio', 'postgres'], landing: {} },
   'end-to-end': {
     vitest: '--project slow-end-to-end',

@@ -9,7 +9,10 @@ export interface ChecksumsAndCodecs {
   decodeUtf8(bytes: Uint8Array): string
   /** Loads the codec on first use. */
   codec(name: CodecName): Codec
-  /** Decoders that also refuse what Kafka's Java client cannot read. Absent in browsers, where no broker runs. */
+  /**
+   * Decoders that also refuse what Kafka's Java client cannot read. Absent in browsers, where no broker runs. Their result is only
+   * borrowed: the next decompression by any codec of this object may overwrite it.
+   */
   readonly strict?: Pick<ChecksumsAndCodecs, 'codec'>
 }
 

@@ -13,7 +13,7 @@ const VERSION_1_FLAG = 0x40
 export const INDEPENDENT_BLOCKS_FLAG = 0x20
 export const BLOCK_CHECKSUMS_FLAG = 0x10
 export const CONTENT_SIZE_FLAG = 0x08
-const CONTENT_CHECKSUM_FLAG = 0x04
+export const CONTENT_CHECKSUM_FLAG = 0x04
 /** The smallest of the four block size codes in a frame header. Each larger code adds 0x10. */
 const BLOCK_SIZE_CODE_64_KIB = 0x40
 /** This bit of a block's size field marks the block as uncompressed. */
@@ -25,7 +25,14 @@ export function decompressLz4(input: CodecInput, output: CodecOutput): void {
   forEachFrame(input, MAGIC, () => decompressFrame(input, output))
 }
 
-function decompressFrame(input: CodecInput, output: CodecOutput): void {
+interface Lz4Header {
+  readonly flags: number
+  readonly declaredBytes: number
+  readonly blockMaxBytes: number
+}
+
+/** Reads what follows a frame's magic number. */
+export function readLz4Header(input: CodecInput): Lz4Header {
   const headerStart = input.position
   const flags = input.byte()
   const sizeCode = input.byte()
@@ -34,7 +41,11 @@ function decompressFrame(input: CodecInput, output: CodecOutput): void {
   }
   const declaredBytes = flags & CONTENT_SIZE_FLAG ? input.uint(8) : 0
   requireChecksum(headerChecksum(input.view, headerStart, input.position), input.byte())
-  const blockMaxBytes = 256 * 4 ** (sizeCode >> 4)
+  return { flags, declaredBytes, blockMaxBytes: 256 * 4 ** (sizeCode >> 4) }
+}
+
+function decompressFrame(input: CodecInput, output: CodecOutput): void {
+  const { flags, declaredBytes, blockMaxBytes } = readLz4Header(input)
   const start = output.length
   for (let size = input.uint(4); size !== 0; size = input.uint(4)) {
     const block = input.readSlice(size & ~UNCOMPRESSED_FLAG)

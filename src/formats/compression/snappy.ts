@@ -50,7 +50,7 @@ function decompressBlock(block: CodecInput, output: CodecOutput): void {
     throw malformedDataError(`a block states ${declaredBytes} bytes and holds ${foundBytes}`)
 }
 
-function readUncompressedLength(block: CodecInput): number {
+export function readUncompressedLength(block: CodecInput): number {
   for (let shift = 0, length = 0; shift < 32; shift += 7) {
     const byte = block.byte()
     length += (byte & 0x7f) * 2 ** shift

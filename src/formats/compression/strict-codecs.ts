@@ -1,5 +1,6 @@
 // Decoders for the batches of producers. They refuse what Kafka's Java client cannot read although our decoders can, because one
 // such batch stops every Java consumer of its partition. Stored batches may be older than these rules, so readers never apply them.
+// A leader tries wasm-decoder.ts first, so a new rule must be added there too.
 import type { Codec, CodecName } from '../../base/codec.ts'
 import { CodecInput } from './codec-input.ts'
 import { CodecOutput } from './codec-output.ts'

@@ -24,6 +24,7 @@ const FOUR_STREAMS_MIN_LITERALS = 6
 interface Frame {
   /** Where its content begins in the output. */
   readonly start: number
+  readonly declaredBytes: number | null
   readonly windowBytes: number
   readonly hasChecksum: boolean
 }
@@ -34,7 +35,7 @@ export function decompressZstdStrictly(input: CodecInput, output: CodecOutput): 
   let frame: Frame | null = null
   let blockStart = 0
   decompressZstd(input, output, (huffmanTable) => {
-    frame ??= readFrameHeader(decoded, blockStart)
+    frame ??= findFrame(decoded, blockStart)
     const header = decoded.uint(3)
     const type = (header >> 1) & 3
     const block = decoded.readSlice(type === RLE_BLOCK ? 1 : header >> 3)
@@ -51,16 +52,21 @@ export function decompressZstdStrictly(input: CodecInput, output: CodecOutput): 
   })
 }
 
-function readFrameHeader(input: CodecInput, start: number): Frame {
+function findFrame(input: CodecInput, start: number): Frame {
   // Any other magic number is that of a skippable frame.
   while (input.uint(4) !== MAGIC) input.skip(input.uint(4))
+  return readFrameHeader(input, start)
+}
+
+/** Reads what follows a frame's magic number. */
+export function readFrameHeader(input: CodecInput, start: number): Frame {
   const flags = input.byte()
   const descriptor = input.bytes[input.position]!
   const declaredBytes = readHeader(input, flags)
   const windowBytes =
     flags & SINGLE_SEGMENT_FLAG ? declaredBytes! : (8 + (descriptor & 7)) * 2 ** (7 + (descriptor >> 3))
   if (windowBytes > WINDOW_MAX_BYTES) throw unreadableByJavaError('a frame has a window of more than 128 MiB')
-  return { start, windowBytes, hasChecksum: (flags & CHECKSUM_FLAG) !== 0 }
+  return { start, declaredBytes, windowBytes, hasChecksum: (flags & CHECKSUM_FLAG) !== 0 }
 }
 
 function checkLiterals(block: CodecInput, huffmanTable: EntropyDecodingTable | null): void {

@@ -11,7 +11,7 @@ export const SINGLE_SEGMENT_FLAG = 0x20
 const RESERVED_FLAG = 0x08
 export const CHECKSUM_FLAG = 0x04
 
-const RAW_BLOCK = 0
+export const RAW_BLOCK = 0
 export const RLE_BLOCK = 1
 export const COMPRESSED_BLOCK = 2
 
@@ -31,12 +31,13 @@ export function decompressZstd(unpadded: CodecInput, output: CodecOutput, onBloc
   padded.skip(PADDING_BYTES)
   const input = padded.readSlice(unpadded.bytes.length)
   let blocksCount = 0
-  const countBlock = (): void => {
-    if (++blocksCount > BLOCKS_BEFORE_MIN_SIZE_CHECK + output.length / BYTES_PER_BLOCK_MIN) {
-      throw malformedDataError(`the compressed blocks hold less than ${BYTES_PER_BLOCK_MIN} bytes on average`)
-    }
-  }
+  const countBlock = (): void => requireFewBlocks(++blocksCount, output.length)
   forEachFrame(input, MAGIC, () => decompressFrame(input, output, countBlock, onBlock))
+}
+
+export function requireFewBlocks(compressedBlocksCount: number, outputBytes: number): void {
+  if (compressedBlocksCount > BLOCKS_BEFORE_MIN_SIZE_CHECK + outputBytes / BYTES_PER_BLOCK_MIN)
+    throw malformedDataError(`the compressed blocks hold less than ${BYTES_PER_BLOCK_MIN} bytes on average`)
 }
 
 function decompressFrame(

@@ -181,7 +181,8 @@ export function validateBatches(
     if (needsKeys || timestampBounds !== null || options.keyPartition)
       checkRecordRules(new RecordCursor(batch, decompressed), options)
     if (options.origin === 'producer') correctMaxTimestamp(batch, maxTimestampMs, cpu)
-    options.onValidBatch?.(batch, decompressed)
+    // The listener may keep the records, which a strict decoder only lends.
+    options.onValidBatch?.(batch, decompressed && new Uint8Array(decompressed))
   }
 }
 

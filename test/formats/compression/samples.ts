@@ -3,6 +3,7 @@
 // tool.*, zeros.zstd  `gzip -9`, `zstd -19`; 9 MiB of zeros
 // dependent.lz4       `lz4 -9 -B4 -BD -BX --content-size`
 // stream.zstd         python-zstandard, nine blocks without a content size
+// shapes.zstd         Node's zlib on `shapedBytes`, without checksums and sizes; a 16-bit length precedes each frame
 // raw.snappy          python-snappy
 // the others          kafka-python
 import { readFileSync } from 'node:fs'

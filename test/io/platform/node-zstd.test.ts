@@ -1,4 +1,4 @@
-// Node has zstd from 22.15 on. Older versions run these tests on the portable decoder alone.
+// Node has zstd from 22.15 on. Older versions run these tests on our own decoders alone.
 import zlib from 'node:zlib'
 import { describe, expect, it } from 'vitest'
 import { concatBytes, equalBytes } from '../../../src/base/bytes.ts'
@@ -27,7 +27,7 @@ describe('zstd in the Node client', () => {
     ['a second frame', concatBytes([FRAME, FRAME]), concatBytes([PLAIN, PLAIN])],
     ['a skippable frame first', concatBytes([fromHex('502a4d18 01000000 00'), FRAME]), PLAIN],
     ['600 empty blocks', fromHex(`28b52ffd 0058 ${'000000'.repeat(600)} 09000061`), fromHex('61')],
-  ])('%s -> read by the portable decoder', (_what, bytes, plain) => {
+  ])('%s -> read by our own decoders', (_what, bytes, plain) => {
     expect(tryNativeZstd(bytes, MIB)).toBeNull()
     expect(equalBytes(client.expand(bytes, MIB), plain)).toBe(true)
   })

@@ -3,34 +3,82 @@ import {
   type Codec,
   CodecError,
   type CodecName,
+  createLazyCodecCache,
   EMPTY_STREAMS_MAX,
   unreadableByJavaError,
 } from '../../../base/codec.ts'
+import type { ChecksumsAndCodecs } from '../../../base/cpu.ts'
 import { createPortableCodec } from '../../../formats/compression/portable-codecs.ts'
 import { createStrictCodec } from '../../../formats/compression/strict-codecs.ts'
+import { createWasmDecoder, type WasmDecoder } from '../../../formats/compression/wasm-decoder.ts'
+import type { Crc32 } from '../../../formats/compression/wasm-frames.ts'
 import { nodeZlib } from './builtins.ts'
 import { compressGzip, loadZstdCompressor } from './node-compressors.ts'
 import { tryNativeZstd } from './node-zstd.ts'
+import { requireOptional } from './optional-package.ts'
 
 /** The checksum and the size of an empty gzip member, and the magic number of the next member. */
 const AFTER_EMPTY_MEMBER = Uint8Array.of(0, 0, 0, 0, 0, 0, 0, 0, 0x1f, 0x8b, 8)
 
-export function createNodeCodec(name: CodecName): Codec {
-  if (name === 'snappy' || name === 'lz4') return createPortableCodec(name)
-  if (name === 'gzip') return { compress: compressGzip, expand: decompressGzip }
-  return { ...createPortableCodec(name), compress: loadZstdCompressor() }
-}
-
-export function createNodeStrictCodec(name: CodecName): Codec {
-  return name === 'gzip' ? { compress: null, expand: decompressGzipStrictly } : createStrictCodec(name)
-}
-
-export function createNodeClientCodec(name: CodecName): Codec {
-  const codec = createNodeCodec(name)
-  if (name !== 'zstd') return codec
+/** Both kinds of codec try one WebAssembly decoder first, which is loaded with the first batch that needs it. */
+export function createNodeCodecs(): Required<Pick<ChecksumsAndCodecs, 'codec' | 'strict'>> {
+  let loaded: WasmDecoder | undefined
+  const tryWasm: WasmDecoder = (name, bytes, maxBytes) => {
+    loaded ??= createWasmDecoder(createCrc32()) ?? (() => null)
+    return loaded(name, bytes, maxBytes)
+  }
   return {
-    ...codec,
-    expand: (bytes, maxBytes) => tryNativeZstd(bytes, maxBytes) ?? codec.expand(bytes, maxBytes),
+    codec: createLazyCodecCache((name) => createNodeCodec(name, tryWasm)),
+    strict: { codec: createLazyCodecCache((name) => createNodeStrictCodec(name, tryWasm)) },
+  }
+}
+
+function createNodeCodec(name: CodecName, tryWasm: WasmDecoder): Codec {
+  const fallback =
+    name === 'gzip' ? { compress: compressGzip, expand: decompressGzip } : createPortableCodec(name)
+  // Keys and values take the class of the result, so it must not depend on the decoder: zlib returns Buffers.
+  const copy = (lent: Uint8Array): Uint8Array => (name === 'gzip' ? Buffer.from(lent) : lent.slice())
+  return {
+    compress: name === 'zstd' ? loadZstdCompressor() : fallback.compress,
+    expand(bytes, maxBytes) {
+      const lent = tryWasm(name, bytes, maxBytes)
+      return lent === null ? fallback.expand(bytes, maxBytes) : copy(lent)
+    },
+  }
+}
+
+function createNodeStrictCodec(name: CodecName, tryWasm: WasmDecoder): Codec {
+  const fallback = name === 'gzip' ? { expand: decompressGzip } : createStrictCodec(name)
+  return {
+    compress: null,
+    expand(bytes, maxBytes) {
+      if (name === 'gzip') requireFewEmptyMembers(bytes)
+      return tryWasm(name, bytes, maxBytes) ?? fallback.expand(bytes, maxBytes)
+    },
+  }
+}
+
+function createCrc32(): Crc32 {
+  let loaded: Crc32 | undefined
+  return (bytes) => {
+    loaded ??= loadCrc32()
+    return loaded(bytes)
+  }
+}
+
+/** The optional package is about six times as fast as Node's zlib. */
+function loadCrc32(): Crc32 {
+  try {
+    return (requireOptional('@node-rs/crc32') as { readonly crc32: Crc32 }).crc32
+  } catch {
+    return nodeZlib().crc32
+  }
+}
+
+export function withNativeZstd(zstd: Codec): Codec {
+  return {
+    ...zstd,
+    expand: (bytes, maxBytes) => tryNativeZstd(bytes, maxBytes) ?? zstd.expand(bytes, maxBytes),
   }
 }
 
@@ -54,11 +102,11 @@ function decompressGzip(bytes: Uint8Array, maxBytes: number): Uint8Array {
 }
 
 /** zlib does not report where members end, so this counts by their bytes. Compressed data never has thousands by chance. */
-function decompressGzipStrictly(bytes: Uint8Array, maxBytes: number): Uint8Array {
+function requireFewEmptyMembers(bytes: Uint8Array): void {
   const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
   for (let at = -1, count = 0; count <= EMPTY_STREAMS_MAX; count++) {
     at = buffer.indexOf(AFTER_EMPTY_MEMBER, at + 1)
-    if (at < 0) return decompressGzip(bytes, maxBytes)
+    if (at < 0) return
   }
   throw unreadableByJavaError(`it has more than ${EMPTY_STREAMS_MAX} empty members`)
 }

@@ -2,7 +2,7 @@ import { createLazyCodecCache } from '../../../base/codec.ts'
 import type { ChecksumsAndCodecs } from '../../../base/cpu.ts'
 import { crc32c as crc32cByTable } from '../../../base/crc32c.ts'
 import { nodeUtil } from './builtins.ts'
-import { createNodeClientCodec, createNodeCodec, createNodeStrictCodec } from './node-codecs.ts'
+import { createNodeCodecs, withNativeZstd } from './node-codecs.ts'
 import { requireOptional } from './optional-package.ts'
 
 type Crc32c = (bytes: Uint8Array, previous?: number) => number
@@ -38,12 +38,15 @@ export function createNodeCpu(native?: Crc32c | null): ChecksumsAndCodecs {
     // For short strings, Buffer encodes five times faster than TextEncoder, but decodes at half TextDecoder's speed.
     encodeUtf8: (text) => Buffer.from(text, 'utf8'),
     decodeUtf8: (bytes) => decoder.decode(bytes),
-    codec: createLazyCodecCache(createNodeCodec),
-    strict: { codec: createLazyCodecCache(createNodeStrictCodec) },
+    ...createNodeCodecs(),
   }
 }
 
 /** Like `createNodeCpu`, but decompresses zstd natively, which only clients may do (see node-zstd.ts). */
 export function createNodeClientCpu(): ChecksumsAndCodecs {
-  return { ...createNodeCpu(), codec: createLazyCodecCache(createNodeClientCodec) }
+  const cpu = createNodeCpu()
+  const codec = createLazyCodecCache((name) =>
+    name === 'zstd' ? withNativeZstd(cpu.codec(name)) : cpu.codec(name),
+  )
+  return { ...cpu, codec }
 }

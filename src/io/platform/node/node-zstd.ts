@@ -7,7 +7,7 @@ type NativeDecompress = (bytes: Uint8Array, options: object) => Uint8Array
 /** ZSTD_d_windowLogMax: libzstd allocates the window that a frame declares, so allow 8 MiB at most. */
 const ZSTD_DECOMPRESS_PARAMS = { 100: 23 } as const
 
-/** @returns null if Node has no zstd or rejects the input; the portable decoder then reads it or reports the error. */
+/** @returns null if Node has no zstd or rejects the input; our own decoders then read it or report the error. */
 export function tryNativeZstd(bytes: Uint8Array, maxBytes: number): Uint8Array | null {
   const { zstdDecompressSync } = nodeZlib() as { readonly zstdDecompressSync?: NativeDecompress }
   if (zstdDecompressSync === undefined || !isOneFrame(bytes)) return null
