@@ -62,6 +62,8 @@ export const REQUIRED_MARKS: readonly string[] = [
   'broker setting changed',
   'partitions added',
   'read from a follower',
+  'pushed to a follower',
+  'pushed to a consumer',
   'OFFSET_NOT_AVAILABLE redirected',
   'session read',
   'session REPLICA_BEHIND',
@@ -107,6 +109,7 @@ const TRANSACTION_MARKS: readonly string[] = [
 
 const QUEUE_MARKS: readonly string[] = [
   'job accepted',
+  'pushed to a worker',
   'job dead-lettered',
   'job removed',
   'finished job expired',

@@ -44,6 +44,12 @@ export class BrokerCounters {
   isrExpands = 0
   /** ISR proposals that the controller rejected or did not respond to. */
   failedIsrUpdates = 0
+  /** The responses that were sent within the window of a fetch, by the kind of fetcher. */
+  readonly pushes: Record<'follower' | 'consumer' | 'worker', number> = {
+    follower: 0,
+    consumer: 0,
+    worker: 0,
+  }
 
   /** Creates the counters on first use, so call it only for hosted topics. */
   topic(topicId: TopicId): TopicCounters {

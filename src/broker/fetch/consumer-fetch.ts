@@ -91,6 +91,7 @@ export class ConsumerFetch {
       strategy: new ConsumerStrategy(options, this.filteredReads),
       budget,
       servesFollowers: false,
+      onPush: () => options.counters.pushes.consumer++,
       sessionsMaxBytes: budgetBytes('fetch_sessions', environment.process.memoryMaxBytes),
     })
     this.sessions = this.#handler.sessions

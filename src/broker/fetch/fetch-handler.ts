@@ -56,6 +56,7 @@ export interface FetchHandlerOptions<Request extends FetchRequest, Position, Con
   readonly budget: ResponseMemoryBudget
   readonly servesFollowers: boolean
   readonly sessionsMaxBytes: number
+  readonly onPush?: () => void
 }
 
 export class FetchHandler<
@@ -443,7 +444,9 @@ class FetchOperation<
       const call = { ...this.#call, request, response, window: { session, requestNumber: null } }
       const result = await new FetchOperation(this.#options, call, nowMs).run()
       session.pushedBytes += totalBytes(result.payload)
-      return result.data.length === 0 ? null : result
+      if (result.data.length === 0) return null
+      this.#options.onPush?.()
+      return result
     }
     const sendOrEndSession = (): Promise<boolean> =>
       send(read).catch((error: unknown) => {

@@ -64,6 +64,7 @@ export class FollowerFetch {
       strategy: new FollowerStrategy(options),
       budget: options.budget,
       servesFollowers: true,
+      onPush: () => options.counters.pushes.follower++,
       // No memory limit: followers are few and trusted, and each has one session.
       sessionsMaxBytes: Number.POSITIVE_INFINITY,
     })

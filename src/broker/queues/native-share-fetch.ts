@@ -9,6 +9,7 @@ import { VltavaError } from '../../model/errors.ts'
 import { PARTITIONS_PER_REQUEST_MAX } from '../../model/limits.ts'
 import type { Permissions } from '../../security/acl/permissions.ts'
 import { checkShareFetch } from '../../security/acl/share-policies.ts'
+import type { BrokerCounters } from '../common/broker-counters.ts'
 import { totalBytes } from '../fetch/partition-data.ts'
 import type { ShareManager } from './share-manager.ts'
 import type {
@@ -22,7 +23,7 @@ type Response = HandlerResponse<ResponseOf<typeof shareFetch>>
 type Limits = Pick<ShareFetchRequest, 'maxRecords' | 'maxBytes'>
 
 export async function handleShareFetch(
-  shares: ShareManager,
+  { shares, counters }: { readonly shares: ShareManager; readonly counters: BrokerCounters },
   { body, connection, response }: Call<typeof shareFetch>,
   permissions: Permissions,
 ): Promise<Response> {
@@ -51,7 +52,9 @@ export async function handleShareFetch(
     const repeated = { ...request, ...left!, maxWaitMs: waitMs, extraWaitMs: 0, isPush: true }
     const next = toResponse(session, await session.fetch(repeated, pending))
     left = limitsAfter(next, repeated)
-    return next.payload?.length ? next : null
+    if (next.body.partitions.length === 0) return null
+    counters.pushes.worker++
+    return next
   }
   return {
     ...first,

@@ -8,6 +8,7 @@ import type { TopicId } from '../../model/ids.ts'
 import { SHARE_REASON_MAX_CHARACTERS } from '../../model/limits.ts'
 import type { AuthorizingRouter } from '../../security/acl/native-authorization.ts'
 import type { Permissions } from '../../security/acl/permissions.ts'
+import type { BrokerCounters } from '../common/broker-counters.ts'
 import { JobInspector } from './job-inspector.ts'
 import { retryJobs } from './job-retry.ts'
 import { handleShareFetch } from './native-share-fetch.ts'
@@ -15,8 +16,12 @@ import type { ShareManager } from './share-manager.ts'
 import { noLocksError } from './share-partition-host.ts'
 import type { JobsContext } from './share-partition-view.ts'
 
-export function addShareHandlers(router: AuthorizingRouter, shares: ShareManager): void {
-  router.handle(shareFetch, (call, permissions) => handleShareFetch(shares, call, permissions))
+export function addShareHandlers(
+  router: AuthorizingRouter,
+  shares: ShareManager,
+  counters: BrokerCounters,
+): void {
+  router.handle(shareFetch, (call, permissions) => handleShareFetch({ shares, counters }, call, permissions))
   router.handle(shareAcknowledge, async ({ body, connection }) => {
     const session = shares.find(body)
     if (body.acknowledgements.length === 0) shares.startDelayedWrites(body.groupId)

@@ -24,7 +24,7 @@ export function queuesFeature(
     addHandlers(router) {
       addQueueHandlers(router, parts.groups, context.tasks)
       addJobHandlers(router, { ...context, listOffsets: parts.listOffsets, shares })
-      addShareHandlers(router, shares)
+      addShareHandlers(router, shares, parts.counters)
       router.handle(offerPermits, ({ body }) => {
         shares.onPermitsOffered(body)
         return null

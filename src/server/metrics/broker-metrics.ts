@@ -124,6 +124,17 @@ export const BROKER_METRICS: readonly MetricDefinition[] = [
     maxFollowerLagRecords,
   ),
   {
+    name: 'vltava_fetch_pushes_total',
+    help: 'Responses that a distant follower, consumer or worker got without a new fetch.',
+    type: 'counter',
+    labels: ['fetcher'],
+    *samples({ broker }) {
+      if (broker === null) return
+      for (const [fetcher, value] of Object.entries(broker.counters.pushes))
+        yield { labels: { fetcher }, value }
+    },
+  },
+  {
     name: 'kafka_server_delayedoperationpurgatory_purgatorysize',
     help: 'Requests that wait for a partition to move.',
     type: 'gauge',

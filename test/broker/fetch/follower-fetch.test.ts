@@ -10,7 +10,9 @@ import {
   HIGH_WATERMARK_DELAY_MAX_MS,
   type replicaFetch,
 } from '../../../src/formats/protocol/replica-fetch.ts'
+import { baseOffsetOf } from '../../../src/formats/record/batch-format.ts'
 import type { Connection } from '../../../src/io/net/connection.ts'
+import { PendingResponse } from '../../../src/io/net/pending-response.ts'
 import { settled } from '../../io/storage/append/gated-disk.ts'
 import { batchOf, TOPIC_ID } from '../../io/storage/fixtures.ts'
 import { hostedPartition } from '../hosted-partition.ts'
@@ -321,5 +323,73 @@ describe.each([
     const { fetch } = await leading({ image: movingTo2([1, 2]), bytesPerSecond: 10 })
     expect(bytesIn(await fetch(0, sessionOf(0)))).toBeGreaterThan(100)
     expect(bytesIn(await fetch(1, sessionOf(1)))).toBeGreaterThan(100)
+  })
+})
+
+describe('a follower at a distance of 100 ms grants a window', () => {
+  /** The response with the record 5 is on its way. */
+  async function withOpenWindow(windowBytes = 10_000) {
+    const hosted = await leading()
+    const { flow, connection, clock, partition } = hosted
+    const append = async () => {
+      await partition.requireLeader().append(batchOf({ text: 'x'.repeat(100) }), 1).written
+      partition.written(partition.log.logEndOffset)
+      clock.advance(5)
+      await settled()
+    }
+    const fetchAgain = (epoch: number, maxBytes = 10_000) =>
+      flow.handle({ ...EMPTY_FETCH, maxBytes, session: { id: 1, epoch }, windowBytes }, connection)
+    await hosted.fetch(5, { id: 1, epoch: 0 })
+    clock.advance(100)
+    const parked = fetchAgain(1)
+    await append()
+    const first = await parked
+    const pushed: unknown[] = []
+    const ended = first.push!(async (build) => {
+      const push = await build(new PendingResponse({ remoteAddress: '', sendQueue: null, disconnect() {} }))
+      pushed.push(...(push?.body.partitions ?? []))
+      return push !== null
+    })
+    return { ...hosted, append, fetchAgain, pushed, ended }
+  }
+
+  it('records are pushed -> only the report of its epochs commits them', async () => {
+    const { flow, partition, append, pushed, fetchAgain } = await withOpenWindow()
+    await append()
+    await append()
+    expect(pushed).toMatchObject([{ continuesAt: 7 }, { continuesAt: 8 }])
+    void fetchAgain(2)
+    await settled()
+    const report = (brokerEpoch: number, leaderEpoch: number, flushedOffset: number) => {
+      const partitions = [{ ...TARGET, leaderEpoch, flushedOffset, logEndOffset: 8 }]
+      flow.handleFlushNotification({ brokerEpoch, partitions, diskFull: false }, 2)
+      return partition.requireLeader().highWatermark
+    }
+    partition.flushed(8)
+    expect([report(11, 3, 8), report(12, 2, 8), report(12, 3, 7), report(12, 3, 8)]).toEqual([5, 5, 7, 8])
+  })
+
+  it('its bytes are used up -> the rest waits for the next fetch, whose limit covers the pushes', async () => {
+    const { append, pushed, fetchAgain } = await withOpenWindow(400)
+    for (let i = 0; i < 5; i++) await append()
+    expect(pushed).toMatchObject([{ continuesAt: 7 }, { continuesAt: 8 }])
+    const { payload, body } = await fetchAgain(2, 600)
+    expect(payload.map((batch) => baseOffsetOf(batch, 0))).toEqual([8])
+    expect(body.partitions[0]!.continuesAt).toBeUndefined()
+  })
+
+  it('no fetch follows -> the window ends', async () => {
+    const { clock, append, pushed, ended } = await withOpenWindow()
+    clock.advance(400)
+    await ended
+    await append()
+    expect(pushed).toEqual([])
+  })
+
+  it('the leader epoch ends -> an error is pushed, and no record of the next', async () => {
+    const { update, append, pushed } = await withOpenWindow()
+    await update({ leaderEpoch: 4, partitionEpoch: 5 })
+    await append()
+    expect(pushed).toMatchObject([{ error: { code: 6 }, batchesBytes: 0 }])
   })
 })

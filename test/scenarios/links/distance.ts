@@ -15,7 +15,7 @@ export class DistantStage {
     this.roundTripMs = roundTripMs
   }
 
-  static async start(far: Far, roundTripMs = 100, settings: Record<string, number> = {}) {
+  static async start(far: Far, roundTripMs = 100, settings: Record<string, number | string> = {}) {
     const stage = await Stage.start({
       nodes: 3,
       voters: 3,
@@ -34,6 +34,14 @@ export class DistantStage {
 
   get nowMs() {
     return this.stage.virtual.kernel.nowMs
+  }
+
+  get brokers() {
+    return this.stage.virtual.cluster.nodes.flatMap(({ server }) => server?.broker ?? [])
+  }
+
+  pushesTo(fetcher: 'follower' | 'consumer' | 'worker') {
+    return this.brokers.reduce((sum, { counters }) => sum + counters.pushes[fetcher], 0)
   }
 
   async run<T>(work: () => Promise<T>) {

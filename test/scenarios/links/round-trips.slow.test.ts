@@ -86,7 +86,6 @@ test.each<[Far, number, string, number, Measure]>([
 ])('distant %s, %i ms: %s takes at most %f round trips', async (far, roundTripMs, _, limit, measure) => {
   const stage = await DistantStage.start(far, roundTripMs)
   const roundTrips = await stage.run(() => measure(stage))
-  console.log('RT', far, roundTripMs, _, roundTrips)
   expect(roundTrips).toBeGreaterThanOrEqual(1)
   expect(roundTrips).toBeLessThanOrEqual(limit)
 })

@@ -36,7 +36,7 @@ export class Stage {
       readonly nodes?: number
       readonly voters?: number
       readonly partitions?: number
-      readonly settings?: Readonly<Record<string, number>>
+      readonly settings?: Readonly<Record<string, number | string>>
       readonly beforeStart?: (virtual: VirtualCluster) => void
     } = {},
   ): Promise<Stage> {

@@ -17,6 +17,7 @@ import { REPLICATION_MUTANTS } from './replication-mutants.ts'
 import { SLOW_MUTANTS } from './slow/slow-mutants.ts'
 import { JOURNAL_MUTANTS, STORAGE_MUTANTS } from './storage-mutants.ts'
 import { TRANSACTION_MUTANTS } from './transactions/transaction-mutants.ts'
+import { WINDOW_MUTANTS } from './window-mutants.ts'
 
 export const MUTANTS: readonly Mutant[] = [
   ...REPLICATION_MUTANTS,
@@ -36,6 +37,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...POSITION_MUTANTS,
   ...SLOW_MUTANTS,
   ...KEY_MUTANTS,
+  ...WINDOW_MUTANTS,
   ...CANARIES,
 ]
 

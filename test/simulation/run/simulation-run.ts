@@ -171,11 +171,18 @@ class SimulationRun {
     })
   }
 
+  #markPushes(): void {
+    for (const { server } of this.#cluster.nodes)
+      for (const [fetcher, count] of Object.entries(server?.broker?.counters.pushes ?? {}))
+        this.#mark(`pushed to a ${fetcher}`, count)
+  }
+
   async run(): Promise<SimulationResult> {
     let failure: SimulationResult['failure'] = null
     try {
       this.#world.log(`seed ${this.#options.seed} ${JSON.stringify(this.#plan)}`)
       await this.#safetyPhase()
+      this.#markPushes()
       await this.#cutUnderLoad()
       await this.#livenessPhase()
       await this.#finalPhase()

@@ -21,9 +21,9 @@ class FakeWebSocket implements BrowserWebSocket {
   readonly sent: Uint8Array[] = []
   readonly closes: unknown[][] = []
 
-  constructor(url: string, protocol: string) {
+  constructor(url: string, protocols: string | string[]) {
     this.url = url
-    this.protocol = protocol
+    this.protocol = [protocols].flat()[0]!
     made.push(this)
   }
 
