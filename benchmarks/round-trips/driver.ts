@@ -1,4 +1,6 @@
 // The adapter between the loads and the client of one system.
+import type { Processes } from '../peers/processes.js'
+import { Link } from '../peers/servers/link.js'
 
 export type Operation = 'send' | 'append' | 'group' | 'queue' | 'ordered-key' | 'transaction' | 'first-send'
 
@@ -14,6 +16,7 @@ export interface Session {
 export interface SessionOptions {
   readonly operation: Operation
   readonly distance: Distance
+  readonly roundTripMs: number
   /** Of a topic that the driver creates. */
   readonly name: string
   /** The handler of `group`, `queue` and `ordered-key`. */
@@ -24,4 +27,11 @@ export interface Driver {
   readonly title: string
   readonly lacks: readonly Operation[]
   open(options: SessionOptions): Promise<Session>
+}
+
+/** They have no delay yet, and close with the processes. */
+export function newLinks(processes: Processes): Readonly<Record<Distance, Link>> {
+  const links = { brokers: new Link(0), clients: new Link(0) }
+  for (const link of Object.values(links)) processes.atEnd(() => link.close())
+  return links
 }

@@ -4,15 +4,14 @@ import { chosen, type Flags, type Pace, paceOf } from '../peers/plan.js'
 import { withProcessGroups } from '../peers/process-groups.js'
 import { Missing, type Processes, versionOf } from '../peers/processes.js'
 import { startKafka } from '../peers/servers/kafka.js'
-import { Link } from '../peers/servers/link.js'
+import type { Link } from '../peers/servers/link.js'
 import { startNats } from '../peers/servers/nats.js'
-import { startVltava } from '../peers/servers/vltava.js'
 import { SHARE_GROUP_CONFIG } from '../queues/beside-kafka.js'
 import { withinGrace } from '../queues/stage.js'
 import { rowsReport, saveScenario } from '../report/publish.js'
 import { comparedRows, type Row } from '../report/rows.js'
 import { type Contender, takeTurns } from '../turns.js'
-import type { Distance, Driver, Operation, Session } from './driver.js'
+import { type Distance, type Driver, newLinks, type Operation, type Session } from './driver.js'
 import { kafkaDrivers } from './kafka.js'
 import { backlog, type Call, type Load, lone, steady } from './loads.js'
 import { natsDriver } from './nats.js'
@@ -34,9 +33,9 @@ const SCENARIOS = {
   append: { ...USUAL, operation: 'append', title: 'a conditional append' },
   group: GROUP,
   queue: QUEUE,
-  'queue-300': { ...QUEUE, roundTripMs: 300, title: `${QUEUE.title}, at 300 ms` },
   transaction: { ...USUAL, operation: 'transaction', load: lone, title: 'a transaction with one record' },
   'ordered-key': { ...USUAL, operation: 'ordered-key', load: backlog, title: 'each job of one ordered key' },
+  'queue-300': { ...QUEUE, roundTripMs: 300, title: `${QUEUE.title}, at 300 ms` },
   'client-group': { ...GROUP, distance: 'clients' },
   'client-queue': { ...QUEUE, distance: 'clients' },
   'first-send': {
@@ -59,6 +58,7 @@ const WARM_UP_MS = 300
 
 interface Stage {
   readonly pace: Pace
+  /** Those of the peers. */
   readonly links: Readonly<Record<Distance, Link>>
   readonly versions: Set<string>
   readonly group: () => Processes
@@ -77,13 +77,11 @@ export function benchmarkRoundTrips(
     nats: null,
   })
   return withProcessGroups(async (group) => {
-    const links = { brokers: new Link(0), clients: new Link(0) }
-    for (const link of Object.values(links)) group().atEnd(() => link.close())
-    const stage: Stage = { pace, links, versions: new Set(), group, print }
-    const drivers: Driver[] = []
-    for (const system of new Set(['vltava' as const, ...systems])) {
+    const stage: Stage = { pace, links: newLinks(group()), versions: new Set(), group, print }
+    const drivers: Driver[] = [vltavaDriver(group)]
+    for (const system of systems.filter((name) => name !== 'vltava')) {
       try {
-        drivers.push(...(await start(stage, system)))
+        drivers.push(...(await startPeer(stage, system)))
       } catch (error) {
         if (!(error instanceof Missing)) throw error
         print(`round-trips: ${system} is skipped: ${error.message}`)
@@ -100,12 +98,11 @@ export function benchmarkRoundTrips(
   })
 }
 
-async function start(
+async function startPeer(
   { pace, links, versions, group }: Stage,
-  system: 'vltava' | 'kafka' | 'nats',
+  system: 'kafka' | 'nats',
 ): Promise<readonly Driver[]> {
   const options = { processes: group(), fsync: false, mayDownload: !pace.small, links }
-  if (system === 'vltava') return [vltavaDriver((await startVltava(options)).ports)]
   if (system === 'nats') {
     // Older servers cannot move a leader to a given server.
     await versionOf('nats-server', '2.11')
@@ -142,7 +139,7 @@ async function measure(
   return comparedRows(`${DISTANCE_TITLES[scenario.distance]}: ${scenario.title}`, own!, peers)
 }
 
-/** The links have no delay while the topic is created and the code warms up. */
+/** The peers' links have no delay while the topic is created and the code warms up. */
 async function countRoundTrips(
   { pace, links }: Stage,
   scenario: Scenario,
@@ -152,7 +149,7 @@ async function countRoundTrips(
   const { load, distance } = scenario
   const roundTripMs = pace.small ? SMALL_ROUND_TRIP_MS : scenario.roundTripMs
   const size = pace.turnMs / 1_000
-  const { call, close } = await open(driver, scenario, topic)
+  const { call, close } = await open(driver, { ...scenario, roundTripMs }, topic)
   const warm = (): Promise<unknown> =>
     Promise.all(Array.from({ length: load === steady ? WARM_UP_CALLS_IN_FLIGHT : 1 }, call))
   try {
@@ -171,12 +168,18 @@ async function countRoundTrips(
 /** A call ends when the handler has its record. Without a handler, it ends with the acknowledgement. */
 async function open(
   driver: Driver,
-  { operation, distance }: Scenario,
+  { operation, distance, roundTripMs }: Scenario,
   name: string,
 ): Promise<{ readonly call: Call; readonly close: Session['close'] }> {
   const onHandled: (() => void)[] = []
   const writes: Promise<unknown>[] = []
-  const session = await driver.open({ operation, distance, name, onHandled: (id) => onHandled[id]?.() })
+  const session = await driver.open({
+    operation,
+    distance,
+    roundTripMs,
+    name,
+    onHandled: (id) => onHandled[id]?.(),
+  })
   return {
     call: () =>
       new Promise<void>((resolve, reject) => {

@@ -1,9 +1,32 @@
 import { createClient, json } from '../../dist/client/node.js'
 import { addresses, fail } from '../peers/clients/driver.js'
-import type { Driver, Session, SessionOptions } from './driver.js'
+import type { Processes } from '../peers/processes.js'
+import { startVltava } from '../peers/servers/vltava.js'
+import { type Driver, newLinks, type Session, type SessionOptions } from './driver.js'
 
-export function vltavaDriver(ports: readonly number[]): Driver {
-  return { title: 'Vltava', lacks: [], open: (options) => open(addresses(ports)[0]!, options) }
+/** Vltava estimates distance from its fastest responses, so each network gets a new cluster, whose delay never changes. */
+export function vltavaDriver(group: () => Processes): Driver {
+  let cluster: {
+    readonly network: string
+    readonly processes: Processes
+    readonly bootstrap: string
+  } | null = null
+  return {
+    title: 'Vltava',
+    lacks: [],
+    async open(options) {
+      const network = `${options.distance} ${options.roundTripMs}`
+      if (cluster?.network !== network) {
+        cluster?.processes.end()
+        const processes = group()
+        const links = newLinks(processes)
+        links[options.distance].roundTripMs = options.roundTripMs
+        const { ports } = await startVltava({ processes, fsync: true, mayDownload: false, links })
+        cluster = { network, processes, bootstrap: addresses(ports)[0]! }
+      }
+      return open(cluster.bootstrap, options)
+    },
+  }
 }
 
 async function open(bootstrap: string, { operation, name, onHandled }: SessionOptions): Promise<Session> {
