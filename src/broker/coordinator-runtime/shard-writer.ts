@@ -24,8 +24,8 @@ import type { LeaderRole } from '../partition/leader-role.ts'
 const APPEND_RETRY_MS = 100
 /** How long a lazy write waits for an append that it can share. */
 const LAZY_WRITE_DELAY_MS = 20
-/** If replication never takes less, a write need not wait for the commit of the previous one. */
-const DISTANT_REPLICAS_MIN_MS = 2
+/** If no commit takes less, a write need not wait for that of the previous one. */
+const DISTANT_REPLICAS_MIN_MS = 4
 const WRITES_IN_FLIGHT_MAX = 16
 /** A write with more records is worth waiting for, which also bounds the records in flight. */
 const OVERLAPPED_RECORDS_MAX = 1_000
@@ -77,7 +77,7 @@ export class ShardWriter<R> {
   #pendingWrite: BufferedWrite<R> | null = null
   /** Oldest first. Only the last may not be in the log yet, so that a retry keeps the order. */
   readonly #inFlightWrites: BufferedWrite<R>[] = []
-  readonly #replicationTimes = new ResponseTimes()
+  readonly #commitTimes = new ResponseTimes()
   readonly #overlapTimer: WakeTimer
   /** From when the next append may overlap the writes in flight; null while an append is scheduled or in progress. */
   #overlapAtMs: number | null = Number.POSITIVE_INFINITY
@@ -245,16 +245,16 @@ export class ShardWriter<R> {
   async #commitPendingWrite(): Promise<void> {
     const { role, environment } = this.#options
     const write = this.#pendingWrite!
+    const startedAtMs = environment.clock.monotonicMs()
     this.#inFlightWrites.push(write)
     this.#pendingWrite = null
     this.#batchPlainRecords(write)
     const endOffset = await this.#appendAll(write.appends)
     if (endOffset === null) return this.stop()
-    const writtenAtMs = environment.clock.monotonicMs()
-    this.#overlapAtMs = writtenAtMs + this.#gapAfter(write)
+    this.#overlapAtMs = startedAtMs + this.#gapAfter(write)
     this.#appendWhenDue()
     if (!(await whenOffsetCommitted(role, endOffset))) return this.stop()
-    this.#replicationTimes.add(environment.clock.monotonicMs() - writtenAtMs)
+    this.#commitTimes.add(environment.clock.monotonicMs() - startedAtMs)
     this.#commitTimeout.recordSince(write.createdAtMs)
     this.#inFlightWrites.shift()
     this.#writesBlockedReason = null
@@ -265,7 +265,7 @@ export class ShardWriter<R> {
   }
 
   #gapAfter({ batchedRecordCount }: BufferedWrite<R>): number {
-    const times = this.#replicationTimes
+    const times = this.#commitTimes
     const mayOverlap =
       batchedRecordCount <= OVERLAPPED_RECORDS_MAX && times.isDistant(DISTANT_REPLICAS_MIN_MS)
     return mayOverlap ? times.gapMs(WRITES_IN_FLIGHT_MAX) : Number.POSITIVE_INFINITY

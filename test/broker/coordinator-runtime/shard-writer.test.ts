@@ -48,6 +48,27 @@ describe('ShardWriter', () => {
     expect(await storedBatches(group)).toEqual([[1, 2, 3], [4], [0]])
   })
 
+  it('distant replicas -> writes overlap in order, and each waits for its own commit', async () => {
+    const [group, writer] = await start()
+    const { virtual, others, coordinator } = group
+    for (const { name } of others)
+      virtual.network.setLink(name, coordinator.name, { latency: { minMs: 80, meanMs: 80 } })
+    writer.write('a', [0])
+    await virtual.done(writer.whenCommitted('a'))
+    const committed: number[] = []
+    for (const byte of [1, 2, 3]) {
+      writer.write('a', [byte])
+      void writer.whenCommitted('a').then((isCommitted) => committed.push(isCommitted ? byte : -byte))
+      await virtual.pass(20)
+    }
+    expect([await storedBatches(group), committed]).toEqual([[[0], [1], [2], [3]], []])
+    await virtual.until(() => committed.length > 0)
+    expect(writer.hasUncommitted('a')).toBe(true)
+    writer.stop()
+    await virtual.pass(1)
+    expect(committed).toEqual([1, -2, -3])
+  })
+
   it('a write times out -> whenCommitted still reports its commit, or the end of the leadership', async () => {
     const [{ virtual, others }, writer] = await start()
     for (const isCommitted of [true, false]) {

@@ -217,6 +217,8 @@ describe('a worker', () => {
         },
       )
       await sim.until(() => started.length === 1)
+      // A close first waits for the commit of the start offset.
+      await sim.sleep(500)
       const closing = worker.close()
       expect(await stage.timeUntil(() => started[0]!.aborted)).toBeCloseTo(2_000, -2)
       await closing

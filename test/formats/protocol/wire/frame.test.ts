@@ -160,7 +160,7 @@ describe('frame: what is refused', () => {
     ['no array', 5],
     ['too few fields', [0, 1, 0, 7, 0]],
     ['no fields', []],
-    ['kind 3', [3, 1, 0, 7, 0, null]],
+    ['kind 4', [4, 1, 0, 7, 0, null]],
     ['kind -1', [-1, 1, 0, 7, 0, null]],
     ['kind null', [null, 1, 0, 7, 0, null]],
     ['kind true', [true, 1, 0, 7, 0, null]],
