@@ -257,6 +257,7 @@ export class BrokerNode {
     this.lagMeter = new LagMeter({ environment, registry, peers })
     this.#followerFetchHandler = new FollowerFetch({
       ...fetchOptions,
+      readBuffers: directory.readBuffers,
       throttle: this.#leaderThrottle,
       followerLiveness,
     })

@@ -66,6 +66,7 @@ export const MEMORY_BUDGETS = {
   tail_cache: { relativeTo: 'limit', divisor: 8, maxBytes: 64 * MIB },
   journal: { relativeTo: 'limit', divisor: 32, maxBytes: 16 * MIB },
   requests: { relativeTo: 'limit', divisor: 16, maxBytes: 256 * MIB },
+  receive_buffers: { relativeTo: 'limit', divisor: 64, maxBytes: 16 * MIB },
   throttled_requests: { relativeTo: 'limit', divisor: 16, maxBytes: 256 * MIB },
   fetch_responses: { relativeTo: 'limit', divisor: 16, maxBytes: 256 * MIB },
   output_buffers: { relativeTo: 'limit', divisor: 16, maxBytes: NO_MAXIMUM },

@@ -81,6 +81,7 @@ export function createNodeEnvironment(logger: Logger): Environment {
     connectionsMax: connections,
     peerConnectionsMin: peerConnections,
     requestsMaxBytes: budgetBytes('requests', memoryMaxBytes),
+    receiveBuffersMaxBytes: budgetBytes('receive_buffers', memoryMaxBytes),
     outputBuffersMaxBytes: budgetBytes('output_buffers', memoryMaxBytes),
   })
   return {
@@ -88,7 +89,7 @@ export function createNodeEnvironment(logger: Logger): Environment {
     random,
     openObjectStore: (url, access) => openNodeStore(url, access, { clock, random, ...awsEnvironment() }),
     fileSystem: new NodeFileSystem(),
-    transport: new WsTransport(clock),
+    transport: new WsTransport(clock, capacity.receiveBuffers),
     listeners: new WsListenerFactory({ clock, log, capacity }),
     frameListeners: new TcpListenerFactory({ clock, log, capacity }),
     listenerCapacity: capacity,

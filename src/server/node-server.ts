@@ -175,6 +175,7 @@ export class NodeServer {
     const current = new CurrentSettings(config)
     const directory = await LogDirectory.open({
       ...environment,
+      receiveBuffers: environment.listenerCapacity?.receiveBuffers,
       // Use an absolute path, because processes in other working directories read it from the lock file.
       // On Windows, `resolve` would put a drive letter before the /data of an in-memory disk.
       path: /^\/(?!\/)/.test(path) ? posix.resolve(path) : resolve(path),

@@ -5,6 +5,7 @@ import type { Hashing } from '../../base/hashing.ts'
 import type { Log } from '../../base/log.ts'
 import type { Process } from '../../base/process.ts'
 import type { Random } from '../../base/random.ts'
+import type { ReceiveBuffers } from '../../base/receive-buffers.ts'
 import type { ComponentSettings } from '../../core/metadata/settings/node-settings.ts'
 import type { StoreSettings } from '../../core/metadata/settings/remote-storage-settings.ts'
 import type { ConfigEntry } from '../../core/metadata/settings/topic-configs.ts'
@@ -27,8 +28,11 @@ export interface BrokerEnvironment {
   readonly process: Process
   readonly fileSystem?: Pick<FileSystem, 'identify'>
   readonly openObjectStore?: OpenObjectStore
-  /** The memory budget for requests; absent without real sockets. */
-  readonly listenerCapacity?: { readonly memoryPool: RequestMemoryTracker }
+  /** The memory budget and the buffers for requests; absent without real sockets. */
+  readonly listenerCapacity?: {
+    readonly memoryPool: RequestMemoryTracker
+    readonly receiveBuffers?: ReceiveBuffers
+  }
 }
 
 /** The settings from node-settings.ts, plus derived ones. Some are dynamic, so read them at each use. */

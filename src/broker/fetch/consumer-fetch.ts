@@ -49,6 +49,7 @@ import {
   totalBytes,
   ZERO_REPLICA_BOUNDS,
 } from './partition-data.ts'
+import { recycleWhenSent } from './recycle-when-sent.ts'
 import type { FetchConnection, ResponseMemoryBudget } from './response-memory-budget.ts'
 import { readSkippingEmptyBatches, resultOfEmptyBatches } from './skip-empty-batches.ts'
 import { WaitingFetches } from './waiting-fetches.ts'
@@ -293,10 +294,7 @@ class ConsumerStrategy implements FetchStrategy<Request, ConsumerPosition> {
   }
 
   onPayload(payload: readonly Uint8Array[], response: PendingResponse): void {
-    const buffers = this.#readBuffers
-    // Only a socket copies the bytes and reports when it is done; other channels may pass the views on.
-    if (response.output.sendQueue && buffers !== undefined && payload.some((view) => buffers.isLent(view)))
-      response.whenSent(() => buffers.recycle(payload))
+    recycleWhenSent(this.#readBuffers, payload, response)
   }
 
   onResponse(position: ConsumerPosition, { error, batches, batchesBytes }: PartitionData): void {

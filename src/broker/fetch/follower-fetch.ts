@@ -24,6 +24,7 @@ import { FetchHandler, type FetchResult } from './fetch-handler.ts'
 import type { FetchSessions } from './fetch-sessions.ts'
 import type { FetchStrategy, HighWatermarkUpdate, ReadPosition } from './fetch-strategy.ts'
 import { dataResult, errorResult, type PartitionData } from './partition-data.ts'
+import { recycleWhenSent } from './recycle-when-sent.ts'
 
 type Request = Omit<RequestOf<typeof replicaFetch>, 'diskFull'> & {
   readonly minBytes: number
@@ -251,6 +252,10 @@ class FollowerStrategy implements FetchStrategy<Request, FollowerPosition, Conne
    */
   canDelayHighWatermark({ role, replicaId }: FollowerPosition): boolean {
     return role?.stateMachine.canCommitAfterFailover === true && role.stateMachine.isr.isr.includes(replicaId)
+  }
+
+  onPayload(payload: readonly Uint8Array[], response: PendingResponse): void {
+    recycleWhenSent(this.#options.readBuffers, payload, response)
   }
 
   onResponse(position: FollowerPosition, { batchesBytes }: PartitionData): void {

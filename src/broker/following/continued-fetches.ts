@@ -1,6 +1,6 @@
 // The partitions whose leader reads on without a new fetch offset (ADR 105). A log applies one response at a time, so those that
 // arrive meanwhile wait here, and then share an append.
-import { concatBytes } from '../../base/bytes.ts'
+import type { ReceiveBuffers } from '../../base/receive-buffers.ts'
 import { needsNewFetchOffset } from '../../formats/protocol/fetch-session.ts'
 import type { Offset, PartitionKey } from '../../model/ids.ts'
 import type { FollowerRole } from '../partition/follower-role.ts'
@@ -29,6 +29,7 @@ interface ContinuedFetch {
 }
 
 export interface ContinuedFetchesOptions {
+  readonly move: ReceiveBuffers['move']
   readonly waitingMaxBytes: () => number
   /** The partition's responses must be ignored until a request has listed it again. */
   readonly onAbandoned: (key: PartitionKey) => void
@@ -83,7 +84,10 @@ export class ContinuedFetches {
       return
     }
     // A view would keep the whole message, with the batches of other partitions.
-    fetch.waiting.push({ response: received.response, batches: new Uint8Array(received.batches) })
+    fetch.waiting.push({
+      response: received.response,
+      batches: this.#options.move([received.batches]),
+    })
     this.#waitingBytes += sizeOf(received)
   }
 
@@ -148,7 +152,7 @@ export class ContinuedFetches {
     const continuesAt = taken.findLast(({ batches }) => batches.length > 0)?.response.continuesAt
     return {
       response: { ...taken.at(-1)!.response, continuesAt },
-      batches: concatBytes(taken.map(({ batches }) => batches)),
+      batches: this.#options.move(taken.map(({ batches }) => batches)),
     }
   }
 

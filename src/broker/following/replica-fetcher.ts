@@ -3,6 +3,7 @@ import { CoalescedTask } from '../../base/async/coalesced-task.ts'
 import { type Deferred, deferred } from '../../base/async/deferred.ts'
 import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
 import type { Timer } from '../../base/clock.ts'
+import { type ReceiveBuffers, UNPOOLED_BUFFERS } from '../../base/receive-buffers.ts'
 import type { ResponseOf } from '../../formats/protocol/api.ts'
 import { needsNewFetchOffset } from '../../formats/protocol/fetch-session.ts'
 import { FetchSessionReader, type SessionRequest } from '../../formats/protocol/fetch-session-reader.ts'
@@ -70,9 +71,11 @@ export interface ReplicaFetcherOptions {
  */
 export class ReplicaFetcher {
   readonly #options: ReplicaFetcherOptions
+  readonly #receiveBuffers: ReceiveBuffers
   readonly #sessionReader = new FetchSessionReader<FetchState>({ id: FETCH_SESSION_ID, isSameFetchState })
   readonly #followerRoles = new Map<PartitionKey, FollowerRole>()
   readonly #continued = new ContinuedFetches({
+    move: (parts) => this.#receiveBuffers.move(parts),
     waitingMaxBytes: () => this.#options.settings.replicaFetchResponseMaxBytes,
     onAbandoned: (key) => {
       this.#sessionReader.remove(key)
@@ -109,6 +112,7 @@ export class ReplicaFetcher {
 
   constructor(options: ReplicaFetcherOptions) {
     this.#options = options
+    this.#receiveBuffers = options.environment.listenerCapacity?.receiveBuffers ?? UNPOOLED_BUFFERS
     this.#lastResponseAtMs = options.environment.clock.monotonicMs()
     this.#lastSentAtMs = this.#lastResponseAtMs
     this.#sleeper = new InterruptibleSleep(options.environment.clock)
@@ -454,6 +458,7 @@ export class ReplicaFetcher {
       else operations.apply(key, fetchState, toFetchResponse(response, batches))
     }
     this.#continued.enforceLimit()
+    this.#receiveBuffers.handOver(payload, payload.length)
     return operations.started
   }
 

@@ -115,7 +115,7 @@ export class ProduceHandler {
     return this.append(appends, { acks, timeoutMs, transactionalId, permissions })
   }
 
-  /** The results are in the order of `appends`. */
+  /** The results are in the order of `appends`. Once they are known, the message that holds the batches may be reused. */
   append(appends: readonly PartitionAppend[], options: ProduceOptions): Promise<Response> {
     return new ProduceOperation(this.#context, options).run(appends)
   }
@@ -132,6 +132,7 @@ class ProduceOperation {
   readonly #result = deferred<Response>()
   readonly #writes = new WriteWatcher()
   readonly #appended: AppendedPartition[] = []
+  #appends: readonly PartitionAppend[] = []
   #responses: PartitionResponse[] = []
   #pendingCount = 0
   #recordErrorsLeft = RECORD_ERRORS_MAX
@@ -150,6 +151,7 @@ class ProduceOperation {
   /** Appends in one synchronous loop, so that the partitions can share a write. */
   run(appends: readonly PartitionAppend[]): Promise<Response> {
     if (appends.length === 0) return Promise.resolve({ partitions: [] })
+    this.#appends = appends
     this.#responses = new Array(appends.length)
     this.#pendingCount = appends.length
     this.#options.environment.listenerCapacity?.memoryPool?.hold(this.#objectsBytes)
@@ -164,6 +166,16 @@ class ProduceOperation {
     this.#timer?.cancel()
     this.#options.environment.listenerCapacity?.memoryPool?.free(this.#objectsBytes)
     this.#result.resolve({ partitions: this.#responses })
+    this.#handOverMessage()
+  }
+
+  #handOverMessage(): void {
+    let batchesBytes = 0
+    for (const { batches } of this.#appends) batchesBytes += batches.length
+    this.#options.environment.listenerCapacity?.receiveBuffers?.handOver(
+      this.#appends[0]!.batches,
+      batchesBytes,
+    )
   }
 
   fail(index: number, thrown: unknown): void {

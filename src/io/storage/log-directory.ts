@@ -9,6 +9,7 @@
 //   - partition-log/: PartitionLog, which combines the layers above
 //   - directory/: the lock, the state files, the creation of logs, and the creation and replay of the journal
 //   - inspect/: read-only access for `log dump` and `log verify`
+
 import { assert } from '../../base/assert.ts'
 import { SerialExecutor } from '../../base/async/serial-executor.ts'
 import type { Clock } from '../../base/clock.ts'
@@ -16,6 +17,7 @@ import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import type { Log } from '../../base/log.ts'
 import type { Process } from '../../base/process.ts'
 import type { Random } from '../../base/random.ts'
+import type { ReceiveBuffers } from '../../base/receive-buffers.ts'
 import { ProducerBudget } from '../../core/log/producer-budget.ts'
 import { splitFileDescriptorLimit } from '../../model/file-descriptor-limits.ts'
 import {
@@ -96,6 +98,8 @@ export interface LogDirectoryOptions {
   readonly log: Log
   readonly nodeId: NodeId
   readonly settings: LogDirectorySettings
+  /** The buffers in which appended batches may have arrived. */
+  readonly receiveBuffers?: ReceiveBuffers | undefined
   /** How long to wait for another process to release the directory. Default 0. */
   readonly lockTimeoutMs?: number | undefined
   /** Called once if the directory fails or its lock is lost. The broker must then stop leading and acknowledging. */
@@ -208,7 +212,7 @@ export class LogDirectory {
         settings: settings.disk,
         onFull,
       })
-      const tailCacheBudget = new TailCacheBudget(settings.tailCacheBytes)
+      const tailCacheBudget = new TailCacheBudget(settings.tailCacheBytes, options.receiveBuffers)
       const environment: LogEnvironment = {
         fileSystem,
         cpu,

@@ -37,8 +37,15 @@ export interface KafkaConnectionOptions {
   readonly onReject: (reason: CloseReason) => void
 }
 
+interface FrameSummary {
+  readonly isProduce: boolean
+  readonly sizeBytes: number
+  readonly bytesAgainstMemoryLimit: number
+}
+
 interface InFlightRequest {
-  readonly frame: Uint8Array
+  /** Not the frame itself, whose buffer may be reused while the response waits for earlier ones. */
+  readonly frame: FrameSummary
   readonly response: PendingResponse
   /** The response, or why to close the connection; null while the handler runs. */
   outcome: readonly Uint8Array[] | CloseReason | null
@@ -183,7 +190,7 @@ export class KafkaConnection implements KafkaClientConnection {
     while (this.#queuedFrames.length > 0 && this.#canStart(this.#queuedFrames[0]!)) {
       const frame = this.#queuedFrames.shift()!
       // Still serve produces after a close: with acks=0, the client may close right after sending.
-      if (this.#hasFailed || !(this.#isOpen || isProduce(frame))) this.#releaseFrameMemory(frame)
+      if (this.#hasFailed || !(this.#isOpen || isProduce(frame))) this.#releaseFrameMemory(summarize(frame))
       else this.#startRequest(frame)
       this.#sendCompletedResponses()
     }
@@ -198,11 +205,15 @@ export class KafkaConnection implements KafkaClientConnection {
     if (this.#isMuted || (this.#isOpen && (this.#stream.isCongested || this.#delayTimer !== null)))
       return false
     const first = this.#inFlight[0]
-    return first === undefined || (isProduce(first.frame) && isProduce(frame))
+    return first === undefined || (first.frame.isProduce && isProduce(frame))
   }
 
   #startRequest(frame: Uint8Array): void {
-    const request: InFlightRequest = { frame, response: new PendingResponse(this.#output), outcome: null }
+    const request: InFlightRequest = {
+      frame: summarize(frame),
+      response: new PendingResponse(this.#output),
+      outcome: null,
+    }
     this.#inFlight.push(request)
     const finish = (outcome: InFlightRequest['outcome']): void => {
       request.outcome = outcome
@@ -234,10 +245,10 @@ export class KafkaConnection implements KafkaClientConnection {
     }
   }
 
-  #releaseFrameMemory(frame: Uint8Array): void {
-    this.#pendingRequestBytes -= frame.length
-    this.#bytesAgainstMemoryLimit -= bytesAgainstMemoryLimit(frame)
-    if (!this.#isMuted) this.#stream.requestBytes.free(bytesAgainstMemoryLimit(frame))
+  #releaseFrameMemory(frame: FrameSummary): void {
+    this.#pendingRequestBytes -= frame.sizeBytes
+    this.#bytesAgainstMemoryLimit -= frame.bytesAgainstMemoryLimit
+    if (!this.#isMuted) this.#stream.requestBytes.free(frame.bytesAgainstMemoryLimit)
   }
 
   /** A connection with a request in flight is not idle; one whose client does not read responses is. */
@@ -257,6 +268,14 @@ export class KafkaConnection implements KafkaClientConnection {
     this.#stream.close()
     for (const callback of this.#closeCallbacks) callback()
     this.#closeCallbacks.clear()
+  }
+}
+
+function summarize(frame: Uint8Array): FrameSummary {
+  return {
+    isProduce: isProduce(frame),
+    sizeBytes: frame.length,
+    bytesAgainstMemoryLimit: bytesAgainstMemoryLimit(frame),
   }
 }
 

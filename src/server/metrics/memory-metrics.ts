@@ -24,6 +24,7 @@ export const MEMORY_READERS: Readonly<Partial<Record<MemoryBudgetName, MemoryRea
       usedBytes: guard.quotas.delayedRequests.bytes,
       limitBytes: guard.quotas.delayedRequestsMaxBytes,
     },
+  receive_buffers: ({ capacity }) => capacity?.receiveBuffers.memory,
   output_buffers: ({ capacity }) => capacity?.outputBuffers.memory,
   metadata_log: ({ controller }) => controller?.logMemory,
   replicas: ({ broker }) =>

@@ -76,6 +76,16 @@ class Rig implements FrameStream {
 }
 
 describe('a Kafka connection', () => {
+  it('the buffer of a finished produce is reused before its response is due -> all request memory is freed', async () => {
+    const rig = new Rig([PRODUCE])
+    const frame = new Uint8Array(100)
+    rig.handlers.onFrame(frame)
+    await rig.finish(1)
+    structuredClone(frame.buffer, { transfer: [frame.buffer] })
+    await rig.finish(0)
+    expect([rig.sent, rig.heldBytes, rig.connection.heldBytes]).toEqual([[0, 1], 0, 0])
+  })
+
   it('muted -> its requests leave the memory that all producers share, and return', async () => {
     const rig = new Rig([PRODUCE, PRODUCE])
     const unmute = rig.connection.mute()

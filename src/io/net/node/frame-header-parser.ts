@@ -2,7 +2,7 @@ import { MESSAGE_MAX_BYTES } from '../../../model/limits.ts'
 import { FIN_BIT, frameHeaderBytes, framePayloadBytes, MASK_BIT } from './ws-frame-header.ts'
 import { MASK_BYTES, maskingKey, toggleMask } from './ws-mask.ts'
 
-const HEADER_MAX_BYTES = 14
+export const HEADER_MAX_BYTES = 14
 /** The opcode bit of control frames (ping, pong, close), which may appear between the frames of a message. */
 const CONTROL_OPCODE_BIT = 0x08
 

@@ -19,7 +19,9 @@ export class TcpListenerFactory implements FrameListenerFactory {
 
   async listen(options: FrameListenOptions): Promise<Listener> {
     const { clock, log } = this.#settings
-    const { slots, memoryPool, outputBuffers, connectionsMax } = resolveCapacity(this.#settings)
+    const { slots, memoryPool, outputBuffers, receiveBuffers, connectionsMax } = resolveCapacity(
+      this.#settings,
+    )
     const warnings = new RateLimitedLog(this.#settings)
     const sockets = new Set<Socket>()
     const server = createServer({
@@ -47,6 +49,7 @@ export class TcpListenerFactory implements FrameListenerFactory {
           clock,
           memoryPool,
           outputBuffers,
+          receiveBuffers,
           frameMaxBytes: options.frameMaxBytes,
           tls,
           admit,

@@ -1,12 +1,14 @@
 // Avoids a copy: Node normally reads into new 64 KiB buffers, which ws then concatenates. Here the kernel writes a large frame
 // directly into its own buffer, and ws still validates it. Node supports this (`onread`) only for outgoing sockets (followers,
 // consumers), and not for TLS over a resettable socket (tls-dialer.ts).
+
 import type { Socket } from 'node:net'
 import { connectWithDirectReads } from '../../../base/async/direct-reads.ts'
 import { MESSAGE_MAX_BYTES } from '../../../model/limits.ts'
 import { nodeNet } from '../../platform/node/builtins.ts'
 import type { HostPort } from '../server-address.ts'
 import { FrameHeaderParser } from './frame-header-parser.ts'
+import type { ReceiveBufferPool } from './receive-buffer-pool.ts'
 
 /** The read buffer used between frames is small, because its contents are copied. */
 const SCRATCH_BYTES = 16 * 1024
@@ -30,6 +32,12 @@ export class FrameReadBuffers {
   /** Oldest first. */
   readonly #spares: ArrayBufferLike[] = []
   #readsSinceRecycling = 0
+  readonly #pool: ReceiveBufferPool | undefined
+
+  /** A node passes its pool, which then decides about reuse instead of `recycle`. */
+  constructor(pool?: ReceiveBufferPool) {
+    this.#pool = pool
+  }
 
   get nextReadBuffer(): Buffer {
     return this.#nextReadBuffer
@@ -78,6 +86,7 @@ export class FrameReadBuffers {
   }
 
   #allocatePayload(bytes: number): Buffer {
+    if (this.#pool !== undefined) return this.#pool.take(bytes)
     const index = this.#spares.findIndex(
       ({ byteLength }) => byteLength >= bytes && byteLength <= bytes * SPARE_OVERSIZE_FACTOR,
     )

@@ -7,6 +7,7 @@ import type { TlsInfo } from '../tls.ts'
 import { DRAIN_THRESHOLD_BYTES } from '../transport.ts'
 import { FrameSplitter } from './frame-splitter.ts'
 import type { OutputBuffers } from './output-buffers.ts'
+import type { ReceiveBufferPool } from './receive-buffer-pool.ts'
 import { ConnectionMemoryAccount, type RequestMemoryPool } from './request-memory-pool.ts'
 import { SocketSendQueue } from './socket-send-queue.ts'
 
@@ -14,6 +15,7 @@ export interface FrameSocketOptions {
   readonly clock: Clock
   readonly memoryPool: RequestMemoryPool
   readonly outputBuffers: OutputBuffers
+  readonly receiveBuffers?: ReceiveBufferPool
   readonly frameMaxBytes: number
   readonly admit?: FrameStream['admit']
   readonly tls: TlsInfo | null
@@ -35,7 +37,7 @@ export class FrameSocket implements FrameStream {
 
   constructor(
     socket: Socket,
-    { clock, memoryPool, outputBuffers, frameMaxBytes, admit, tls }: FrameSocketOptions,
+    { clock, memoryPool, outputBuffers, receiveBuffers, frameMaxBytes, admit, tls }: FrameSocketOptions,
   ) {
     this.tls = tls
     this.#socket = socket
@@ -44,7 +46,7 @@ export class FrameSocket implements FrameStream {
     this.#clock = clock
     this.#outputBuffers = outputBuffers
     this.#requestMaxBytes = memoryPool.requestMaxBytes
-    this.#splitter = new FrameSplitter(Math.min(frameMaxBytes, this.#requestMaxBytes))
+    this.#splitter = new FrameSplitter(Math.min(frameMaxBytes, this.#requestMaxBytes), receiveBuffers)
     this.remoteHost = plainAddress(socket.remoteAddress)
     this.localHost = plainAddress(socket.localAddress)
     this.requestBytes = new ConnectionMemoryAccount(memoryPool, {

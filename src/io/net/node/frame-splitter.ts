@@ -1,4 +1,6 @@
 import type { FrameHandlers } from '../frame-stream.ts'
+import { freeSocketRead } from './array-buffers.ts'
+import type { ReceiveBufferPool } from './receive-buffer-pool.ts'
 
 const SIZE_PREFIX_BYTES = 4
 
@@ -12,8 +14,11 @@ export class FrameSplitter {
   #partialFrameBuffer: Buffer | null = null
   #filledBytes = 0
   #isStopped = false
+  readonly #pool: ReceiveBufferPool | undefined
 
-  constructor(maxFrameBytes: number) {
+  /** With a pool, the splitter owns the reads, and frees those that it has copied. */
+  constructor(maxFrameBytes: number, pool?: ReceiveBufferPool) {
+    this.#pool = pool
     this.maxFrameBytes = maxFrameBytes
   }
 
@@ -39,7 +44,10 @@ export class FrameSplitter {
     if (frame !== null) {
       at = bytes.copy(frame, this.#filledBytes)
       this.#filledBytes += at
-      if (this.#filledBytes < frame.length) return false
+      if (this.#filledBytes < frame.length) {
+        if (this.#pool !== undefined) freeSocketRead(read)
+        return false
+      }
       this.#partialFrameBuffer = null
       receiver.onFrame(frame)
     }
@@ -65,7 +73,8 @@ export class FrameSplitter {
     if (partial === null) return read
     this.#partialFrameFirstChunk = null
     if (partial.length < SIZE_PREFIX_BYTES) return Buffer.concat([partial, read])
-    this.#partialFrameBuffer = Buffer.allocUnsafeSlow(partial.readInt32BE(0))
+    const sizeBytes = partial.readInt32BE(0)
+    this.#partialFrameBuffer = this.#pool?.take(sizeBytes) ?? Buffer.allocUnsafeSlow(sizeBytes)
     this.#filledBytes = partial.copy(this.#partialFrameBuffer, 0, SIZE_PREFIX_BYTES)
     return read
   }

@@ -7,6 +7,7 @@ import { CONNECTIONS_MAX } from '../../../model/limits.ts'
 import type { HostPort } from '../server-address.ts'
 import { ConnectionSlots } from './connection-slots.ts'
 import { OutputBuffers } from './output-buffers.ts'
+import { ReceiveBufferPool } from './receive-buffer-pool.ts'
 import { RequestMemoryPool } from './request-memory-pool.ts'
 
 export interface ListenerSettings {
@@ -20,6 +21,8 @@ export interface ListenerSettings {
   readonly requestsMaxBytes?: number
   /** Maximum unsent response bytes, excluding record batches; beyond it connections are closed. Default: no limit. */
   readonly outputBuffersMaxBytes?: number
+  /** Maximum bytes of spare receive buffers. Default 0: none is reused. */
+  readonly receiveBuffersMaxBytes?: number
   /** How long a client has to send an HTTP request. Default HTTP_REQUEST_TIMEOUT_MS. Node times it, not `clock`. */
   readonly httpRequestTimeoutMs?: number
   /** Connection and memory limits shared by several listeners; overrides the individual limit settings. */
@@ -31,6 +34,7 @@ export interface ListenerCapacity {
   readonly slots: ConnectionSlots
   readonly memoryPool: RequestMemoryPool
   readonly outputBuffers: OutputBuffers
+  readonly receiveBuffers: ReceiveBufferPool
 }
 
 export function resolveCapacity(settings: ListenerSettings): ListenerCapacity {
@@ -43,6 +47,7 @@ export function resolveCapacity(settings: ListenerSettings): ListenerCapacity {
       clock,
       maxBytes: settings.requestsMaxBytes ?? Number.POSITIVE_INFINITY,
     }),
+    receiveBuffers: new ReceiveBufferPool(settings.receiveBuffersMaxBytes ?? 0),
     outputBuffers: new OutputBuffers(
       settings.outputBuffersMaxBytes ?? Number.POSITIVE_INFINITY,
       new RateLimitedLog(settings),

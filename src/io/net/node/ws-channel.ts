@@ -17,6 +17,7 @@ import { FrameHeaderParser } from './frame-header-parser.ts'
 import type { FrameReadBuffers } from './frame-reads.ts'
 import { Keepalive } from './keepalive.ts'
 import type { OutputBuffers } from './output-buffers.ts'
+import type { ReceiveBufferPool } from './receive-buffer-pool.ts'
 import {
   ConnectionMemoryAccount,
   PAUSED_KEEPALIVE_INTERVAL_MS,
@@ -26,6 +27,7 @@ import { SocketSendQueue } from './socket-send-queue.ts'
 import { readWholeFramesDirectly } from './ws-frame-reader.ts'
 import { type CorkMode, type Masking, WsFrameWriter } from './ws-frame-writer.ts'
 import { MASK_BYTES } from './ws-mask.ts'
+import { assemblePayloads } from './ws-payload-assembler.ts'
 
 export interface WsChannelOptions {
   /** An open WebSocket, paused until the channel is started. */
@@ -46,6 +48,8 @@ export interface WsChannelOptions {
   readonly outputBuffers?: OutputBuffers
   /** Set if the socket reads into these buffers. */
   readonly readBuffers?: FrameReadBuffers | null
+  /** Set on nodes. Large messages are collected in its buffers, unless the socket has `readBuffers`. */
+  readonly receiveBuffers?: ReceiveBufferPool | undefined
   /** Reserves a connection slot; returns false if none is free. */
   readonly admit?: (caller: 'client' | 'peer') => boolean
   readonly onClosed?: (channel: WsChannel) => void
@@ -126,8 +130,10 @@ export class WsChannel implements Channel, LivenessSignals {
       this.#error ??= error
     })
     ws.on('close', (code, reason) => this.#onSocketClosed(code, reason))
-    // The 'data' listener of `ws` runs before this one, so it has already emitted every message that the chunk completes.
-    socket.on('data', this.#trackPartialMessage)
+    const pool = options.receiveBuffers
+    if (pool === undefined || this.#readBuffers !== null) socket.on('data', this.#onRead)
+    else
+      assemblePayloads(socket, { pool, messageMaxBytes: () => this.#messageMaxBytes, onRead: this.#onRead })
     readWholeFramesDirectly(socket, {
       isMasked: masking === 'none',
       isBetweenMessages: () => ws.readyState === ws.OPEN && this.#frameHeaderParser.isBetweenMessages,
@@ -220,9 +226,6 @@ export class WsChannel implements Channel, LivenessSignals {
   limitMessages(maxBytes: number): void {
     this.#messageMaxBytes = maxBytes
     this.#bytesSinceLastMessage = 0
-    this.#socket.off('data', this.#enforceSizeLimit)
-    // The `ws` library cannot change maxPayload once the socket is open, so a lower limit is enforced here.
-    if (maxBytes < MESSAGE_MAX_BYTES) this.#socket.on('data', this.#enforceSizeLimit)
   }
 
   send(parts: readonly Uint8Array[]): void {
@@ -261,10 +264,13 @@ export class WsChannel implements Channel, LivenessSignals {
     else this.#handlers?.onMessage(data)
   }
 
-  readonly #trackPartialMessage = (chunk: Buffer): void => {
+  /** Runs after the 'data' listener of `ws`, which has emitted every message that the chunk completes. */
+  readonly #onRead = (chunk: Buffer): void => {
     const { completedMessageCount } = this.#frameHeaderParser
     this.#frameHeaderParser.read(chunk)
     this.#accountForRead(this.#frameHeaderParser.completedMessageCount !== completedMessageCount)
+    // The `ws` library cannot change maxPayload once the socket is open, so a lower limit is enforced here.
+    if (this.#messageMaxBytes < MESSAGE_MAX_BYTES) this.#enforceSizeLimit(chunk)
   }
 
   #accountForRead(hasMessageEnded: boolean): void {
@@ -283,7 +289,7 @@ export class WsChannel implements Channel, LivenessSignals {
   }
 
   // Enforces the size limit on partial messages. A chunk may include the previous message's tail, so allow one extra read.
-  readonly #enforceSizeLimit = (chunk: Buffer): void => {
+  #enforceSizeLimit(chunk: Buffer): void {
     this.#bytesSinceLastMessage += chunk.length
     if (this.#isDeliveringEvents && this.#bytesSinceLastMessage > this.#messageMaxBytes + READ_MAX_BYTES) {
       this.#rejectOversizedMessage(this.#bytesSinceLastMessage)

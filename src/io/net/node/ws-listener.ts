@@ -23,6 +23,7 @@ import type { ConnectionSlots } from './connection-slots.ts'
 import { serveHttp } from './http-server.ts'
 import { type ListenerSettings, listenOn, resolveCapacity } from './listening.ts'
 import type { OutputBuffers } from './output-buffers.ts'
+import type { ReceiveBufferPool } from './receive-buffer-pool.ts'
 import type { RequestMemoryPool } from './request-memory-pool.ts'
 import { type AcceptedSocket, TlsTerminator } from './tls-terminator.ts'
 import {
@@ -59,6 +60,7 @@ class WsListener implements Listener {
   readonly #slots: ConnectionSlots
   readonly #memoryPool: RequestMemoryPool
   readonly #outputBuffers: OutputBuffers
+  readonly #receiveBuffers: ReceiveBufferPool
   /** Tracked here because ws's clientTracking is off. Bounded by the connection limit. */
   readonly #channels = new Set<WsChannel>()
   readonly #tlsTerminator: TlsTerminator | null
@@ -89,10 +91,11 @@ class WsListener implements Listener {
     })
     this.#tlsTerminator = options.tls === undefined ? null : this.#terminateTls(options.tls)
     this.#server.maxHeadersCount = HTTP_HEADERS_MAX
-    const { connectionsMax, slots, memoryPool, outputBuffers } = resolveCapacity(settings)
+    const { connectionsMax, slots, memoryPool, outputBuffers, receiveBuffers } = resolveCapacity(settings)
     this.#slots = slots
     this.#memoryPool = memoryPool
     this.#outputBuffers = outputBuffers
+    this.#receiveBuffers = receiveBuffers
     this.#server.maxConnections = connectionsMax
     this.#server.on('connection', (socket) => this.#slots.add(socket))
     this.#server.on('clientError', (error, socket) => this.#onClientError(error, socket))
@@ -234,6 +237,7 @@ class WsListener implements Listener {
       clock: this.#clock,
       memoryPool: this.#memoryPool,
       outputBuffers: this.#outputBuffers,
+      receiveBuffers: this.#receiveBuffers,
       admit: (caller) => {
         const isAdmitted = this.#slots.admit(tcp, caller)
         if (!isAdmitted) this.#warnConnectionsDropped()

@@ -1,4 +1,5 @@
 // Node sockets: WebSocket for the native protocol (ws-*.ts), Kafka framing (frame-*.ts), and TLS for both.
+
 import type { IncomingMessage } from 'node:http'
 import type { Socket } from 'node:net'
 import type { ClientOptions } from 'ws'
@@ -9,6 +10,7 @@ import { formatHostPort, isLoopbackHost, parseServerUrl, type ServerUrl } from '
 import { TLS_PROBLEM_HEADER } from '../tls.ts'
 import { type Channel, type ConnectOptions, SUBPROTOCOL, type Transport } from '../transport.ts'
 import { connectWithReadBuffers, FrameReadBuffers } from './frame-reads.ts'
+import type { ReceiveBufferPool } from './receive-buffer-pool.ts'
 import { TlsDialer } from './tls-dialer.ts'
 import { describeClientHandshakeError } from './tls-problems.ts'
 import { WsChannel } from './ws-channel.ts'
@@ -21,18 +23,21 @@ export class WsTransport implements Transport {
   readonly #codecs = new GeneratedCodecs()
   readonly #tls = new TlsDialer()
   readonly #ws = loadWs()
+  readonly #receiveBuffers: ReceiveBufferPool | undefined
 
-  constructor(clock: Clock) {
+  constructor(clock: Clock, receiveBuffers?: ReceiveBufferPool) {
+    this.#receiveBuffers = receiveBuffers
     this.#clock = clock
   }
 
   connect(url: string, options: ConnectOptions): Promise<Channel> {
     return new Promise((resolve, reject) => {
       const address = parseServerUrl(url)
-      const { signal, timeoutMs } = options
+      const { signal, timeoutMs, subprotocols = SUBPROTOCOL } = options
       const deadlineMs = this.#clock.monotonicMs() + timeoutMs
       const masking = options.isPeer || isZeroMaskSafe(address) ? 'zero-key' : 'random-key'
-      const readBuffers = address.isSecure ? null : new FrameReadBuffers()
+      const receiveBuffers = this.#receiveBuffers
+      const readBuffers = address.isSecure ? null : new FrameReadBuffers(receiveBuffers)
       let sockets: { readonly socket: Socket; readonly tcp: Socket }
       const dial = (): Socket => {
         const plain = readBuffers === null ? null : connectWithReadBuffers(readBuffers, address)
@@ -40,11 +45,7 @@ export class WsTransport implements Transport {
           plain === null ? this.#tls.dial(address, options.credentials) : { socket: plain, tcp: plain }
         return sockets.socket
       }
-      const ws = new this.#ws.WebSocket(
-        url,
-        options.subprotocols ?? SUBPROTOCOL,
-        clientOptions(masking === 'zero-key', dial),
-      )
+      const ws = new this.#ws.WebSocket(url, subprotocols, clientOptions(masking === 'zero-key', dial))
       const settle = (): void => {
         timer.cancel()
         signal?.removeEventListener('abort', onAbort)
@@ -90,7 +91,7 @@ export class WsTransport implements Transport {
         ws.pause()
         readBuffers?.startParsingFrames(sockets.socket.readableLength)
         const corkMode = options.isPeer ? 'turn' : 'microtask'
-        const framing = { masking, corkMode, readBuffers, codecs: this.#codecs } as const
+        const framing = { masking, corkMode, readBuffers, receiveBuffers, codecs: this.#codecs } as const
         const remoteAddress = formatHostPort(address)
         resolve(new WsChannel({ ws, ...sockets, ...framing, remoteAddress, clock: this.#clock }))
       })

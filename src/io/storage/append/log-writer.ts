@@ -52,6 +52,7 @@ interface LogWriterOptions extends LogComponents {
 
 /** Follows the end of a log, including its queued appends. Called synchronously; must not throw. */
 export interface AppendListener {
+  /** The bytes are valid until `onReadable` has passed them. */
   onAppend(append: Append): void
   onReadable(endOffset: Offset): void
   /** A truncation or a failed write has set the end of the log to this offset. */
@@ -309,6 +310,13 @@ export class LogWriter {
     const written = this.journalAppender.append(append)
     derived.apply(append.bytes, append.endOffset)
     tailCache.add(append)
+    // The journal has copied the batches, but the listener may use them until they are readable.
+    const { receiveBuffers } = tailCache
+    if (receiveBuffers.isPooled(append.bytes))
+      written.then(
+        () => receiveBuffers.onWritten(append.bytes),
+        () => {},
+      )
     this.#flushIfDue()
     return written
   }
@@ -328,6 +336,7 @@ export class LogWriter {
     this.#flushIfDue()
     this.#makeReadable(group.endOffset)
     group.written.resolve()
+    for (const { bytes } of group.appends) tailCache.receiveBuffers.onWritten(bytes)
   }
 
   #makeReadable(endOffset: Offset): void {

@@ -109,9 +109,16 @@ export class LogReader {
     const { corruptionTracker, readBuffers } = this.#options
     for (let attempt = 1; ; attempt++) {
       const segment = this.#segmentOf(range)
-      const read = this.#readOnce(segment, range, (sizeBytes) => readBuffers.take(sizeBytes))
+      let buffer: Uint8Array | undefined
+      const read = this.#readOnce(segment, range, (sizeBytes) => {
+        if (buffer !== undefined) readBuffers.discard(buffer)
+        buffer = readBuffers.take(sizeBytes)
+        return buffer
+      })
       try {
-        return await read
+        const batches = await read
+        if (batches.length === 0 && buffer !== undefined) readBuffers.discard(buffer)
+        return batches
       } catch (error) {
         const isCorruption = error instanceof VltavaError && error.code === 'CORRUPT_MESSAGE'
         if (!isCorruption || attempt === READ_ATTEMPTS_MAX) throw error

@@ -26,6 +26,7 @@ export interface PrefetchedRead {
   /** Empty if the read failed. */
   readonly batches: Promise<Uint8Array[]>
   readonly held: HeldBuffer
+  readonly buffer: Uint8Array
 }
 
 /** The read that a reader is expected to make next. */
@@ -53,7 +54,9 @@ export class ReadAhead {
     const index = this.#expectedReads.findIndex((expected) => expected.offset === offset)
     if (index === -1) return null
     const expected = this.#remove(index)
-    return expected.maxBytes === maxBytes ? expected : null
+    if (expected.maxBytes === maxBytes) return expected
+    this.#discard(expected)
+    return null
   }
 
   /** Returns null unless the batches are what a read up to `endOffset` would find now. */
@@ -71,13 +74,11 @@ export class ReadAhead {
     if (this.#isClosed) return
     const { buffers, revision, read } = this.#options
     const { offset, endOffset, maxBytes } = range
-    if (this.#expectedReads.length === READERS_MAX) this.#remove(0)
+    if (this.#expectedReads.length === READERS_MAX) this.#discard(this.#remove(0))
     const expected: ExpectedRead = { offset, maxBytes, prefetched: null }
     this.#expectedReads.push(expected)
     if (!prefetches) return
-    const held = buffers.holdForReadAhead(maxBytes, () => {
-      expected.prefetched = null
-    })
+    const held = buffers.holdForReadAhead(maxBytes, () => this.#discard(expected))
     if (held === null) return
     expected.prefetched = {
       revision: revision(),
@@ -85,12 +86,22 @@ export class ReadAhead {
       // A batch above `maxBytes` is left to the reader, because it would not fit into the buffer.
       batches: read({ offset, endOffset, maxBytes, atLeastOneBatch: false }, held.bytes).catch(() => []),
       held,
+      buffer: held.bytes,
     }
   }
 
   close(): void {
     this.#isClosed = true
     while (this.#expectedReads.length > 0) this.#remove(0)
+  }
+
+  /** For a read-ahead that no reader has claimed. Its file read may still be filling the buffer. */
+  #discard(expected: ExpectedRead): void {
+    const { prefetched } = expected
+    expected.prefetched = null
+    if (prefetched === null) return
+    const discard = (): void => this.#options.buffers.discard(prefetched.buffer)
+    prefetched.batches.then(discard, discard)
   }
 
   #remove(index: number): ExpectedRead {

@@ -33,7 +33,7 @@ export class ReadBuffers {
   /** Oldest first, as are `#readAheads`. */
   readonly #spares = new Set<HeldBuffer>()
   readonly #readAheads = new Set<HeldBuffer>()
-  /** Buffers that belong to exactly one read. Only these are recycled: a response also has views into the tail cache. */
+  /** Buffers that belong to exactly one read. Only these become spares: a response also has views into the tail cache. */
   readonly #lent = new WeakSet<ArrayBufferLike>()
   #heldBytes = 0
   #readCount = 0
@@ -68,9 +68,23 @@ export class ReadBuffers {
 
   /** Takes back the buffers of these views. The caller must be their last user, because the next read overwrites them. */
   recycle(views: readonly Uint8Array[]): void {
-    for (const { buffer } of views)
-      if (this.#lent.delete(buffer) && this.#makeSpace(buffer.byteLength))
-        this.#hold(new Uint8Array(buffer), null)
+    for (const view of views) {
+      const { buffer } = view
+      this.#budget.receiveBuffers.endLoan(view)
+      if (!this.#lent.delete(buffer)) continue
+      if (this.#makeSpace(buffer.byteLength)) this.#hold(new Uint8Array(buffer), null)
+      else this.#budget.receiveBuffers.adopt(buffer)
+    }
+  }
+
+  /** Gives up the buffer of a finished read that nobody has got a view of. Unlike a spare, it evicts no cached batches. */
+  discard({ buffer }: Uint8Array): void {
+    if (this.#lent.delete(buffer)) this.#budget.receiveBuffers.adopt(buffer)
+  }
+
+  /** Whether `recycle` has any use for the view. Unless it `isLent`, other readers share its bytes. */
+  isRecyclable(view: Uint8Array): boolean {
+    return this.isLent(view) || this.#budget.receiveBuffers.isPooled(view)
   }
 
   /** Like `take`, but the buffer counts against the budget until it is released or evicted. Returns null if there is no space. */
@@ -87,6 +101,8 @@ export class ReadBuffers {
 
   /** Evicts a buffer. Called by the budget for its oldest entry. */
   dropFirst(held: HeldBuffer): void {
+    // Only a spare is known to be unused: a file read may still be filling the buffer of a read-ahead.
+    if (this.#spares.has(held)) this.#budget.receiveBuffers.adopt(held.bytes.buffer)
     this.release(held)
     held.onEvicted?.()
   }
@@ -115,7 +131,7 @@ export class ReadBuffers {
     }
     for (const spare of this.#spares) {
       if (this.#heldBytes <= maxHeldBytes) break
-      this.release(spare)
+      this.dropFirst(spare)
     }
     return this.#heldBytes <= maxHeldBytes
   }

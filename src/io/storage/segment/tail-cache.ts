@@ -1,7 +1,10 @@
 // Caches the latest batches of each log, so that followers and tailing consumers need no file read. All logs of a data directory
 // share one budget, and the oldest entry of any log is evicted first. A large append stays in the buffer in which it arrived.
 // Small appends are copied into chunks, because the objects around a small batch take several times its size.
+// Each entry, and each view that a read returns, is a loan that keeps a receive buffer from being reused (ADR 110).
+
 import { assert } from '../../../base/assert.ts'
+import { type ReceiveBuffers, UNPOOLED_BUFFERS } from '../../../base/receive-buffers.ts'
 import { batchSizeOf, nextOffsetOf } from '../../../formats/record/batch-format.ts'
 import type { Offset } from '../../../model/ids.ts'
 
@@ -48,13 +51,15 @@ export interface ReadRange {
 
 export class TailCacheBudget {
   readonly limitBytes: number
+  readonly receiveBuffers: ReceiveBuffers
   /** A linked list, so that any entry can be removed in constant time. */
   #oldestEntry: BudgetEntry | null = null
   #newestEntry: BudgetEntry | null = null
   #usedBytes = 0
   readonly #bufferRefCounts = new Map<ArrayBufferLike, number>()
 
-  constructor(maxBytes: number) {
+  constructor(maxBytes: number, receiveBuffers: ReceiveBuffers = UNPOOLED_BUFFERS) {
+    this.receiveBuffers = receiveBuffers
     this.limitBytes = maxBytes
   }
 
@@ -85,6 +90,7 @@ export class TailCacheBudget {
     if (newerEntry === null) this.#newestEntry = olderEntry
     else newerEntry.olderEntry = olderEntry
     const { buffer } = entry.bytes
+    this.receiveBuffers.endLoan(entry.bytes)
     // The TailCache keeps a dropped entry in its array for a while, so release its references.
     entry.bytes = NO_BYTES
     entry.olderEntry = null
@@ -107,6 +113,10 @@ export class TailCache {
     this.#budget = budget
   }
 
+  get receiveBuffers(): ReceiveBuffers {
+    return this.#budget.receiveBuffers
+  }
+
   /** Caches a written append. Its bytes must not change afterwards. */
   add(appended: {
     readonly bytes: Uint8Array
@@ -123,7 +133,7 @@ export class TailCache {
       return
     }
     const isSmall = bytes.length <= SMALL_APPEND_MAX_BYTES
-    const kept = isSmall ? copyToNewChunk(bytes, previous) : copyIfBufferOversized(bytes)
+    const kept = isSmall ? copyToNewChunk(bytes, previous) : borrowOrCopy(bytes, this.receiveBuffers)
     const freeChunkBytes = isSmall ? kept.buffer.byteLength - kept.length : 0
     const entry: TailCacheEntry = {
       ownerCache: this,
@@ -159,7 +169,7 @@ export class TailCache {
               maxBytes: leftBytes,
               atLeastOneBatch: mayExceed,
             })
-      if (view.length > 0) views.push(view)
+      if (view.length > 0) views.push(this.receiveBuffers.lend(view))
       leftBytes -= view.length
       if (!reachesEntryEnd(entry, view)) break
     }
@@ -224,11 +234,10 @@ function appendToChunk(chunk: TailCacheEntry, bytes: Uint8Array, endOffset: Offs
   chunk.endOffset = endOffset
 }
 
-function copyIfBufferOversized(bytes: Uint8Array): Uint8Array {
-  // Not slice(): sockets give Buffers, whose slice is a view.
+function borrowOrCopy(bytes: Uint8Array, buffers: ReceiveBuffers): Uint8Array {
   return bytes.length < bytes.buffer.byteLength * UNCOPIED_VIEW_MIN_BUFFER_FRACTION
-    ? new Uint8Array(bytes)
-    : bytes
+    ? buffers.lendCopy(bytes)
+    : buffers.lend(bytes)
 }
 
 /** Whether `view` ends where the cache entry ends, so that a read can continue in the next entry. */

@@ -2,10 +2,11 @@ import type { IncomingMessage } from 'node:http'
 import type { Socket } from 'node:net'
 import { Duplex } from 'node:stream'
 import { setImmediate } from 'node:timers/promises'
-import { describe, expect, it, onTestFinished } from 'vitest'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { type WebSocket, WebSocketServer } from 'ws'
 import { seededRandom } from '../../../../src/base/random.ts'
 import { GeneratedCodecs } from '../../../../src/formats/protocol/wire/generated-codecs.ts'
+import { ReceiveBufferPool } from '../../../../src/io/net/node/receive-buffer-pool.ts'
 import { RequestMemoryPool } from '../../../../src/io/net/node/request-memory-pool.ts'
 import { WsChannel } from '../../../../src/io/net/node/ws-channel.ts'
 import { createNodeClock } from '../../../../src/io/platform/node/node-clock.ts'
@@ -21,7 +22,7 @@ const UPGRADE = {
 } as IncomingMessage
 
 /** An accepted channel. Each `socket.push` is one read. */
-async function accepted(withHandshake: Buffer = Buffer.alloc(0)) {
+async function accepted(withHandshake: Buffer = Buffer.alloc(0), receiveBuffers?: ReceiveBufferPool) {
   const written: Buffer[] = []
   const socket = new Duplex({
     read() {},
@@ -44,6 +45,7 @@ async function accepted(withHandshake: Buffer = Buffer.alloc(0)) {
     remoteAddress: 'test',
     clock,
     codecs: new GeneratedCodecs(),
+    receiveBuffers,
     memoryPool: new RequestMemoryPool({ clock, maxBytes: 100_000 }),
   })
   const messages: string[] = []
@@ -162,4 +164,72 @@ describe('whole frames of a channel', () => {
     channel.send([Uint8Array.of(1)])
     expect(await new Promise((resolve) => channel.sendQueue.whenSent(() => resolve(written.length)))).toBe(1)
   })
+})
+
+describe('large frames of a channel with pooled buffers', () => {
+  async function pooled() {
+    const pool = new ReceiveBufferPool(1_000_000)
+    const rig = await accepted(undefined, pool)
+    // Like a real read, each has its own buffer, which the channel may free.
+    const read = (bytes: Uint8Array): boolean => rig.socket.push(Buffer.from(new Uint8Array(bytes).buffer))
+    return { ...rig, pool, read, take: vi.spyOn(pool, 'take') }
+  }
+
+  it.each([1, 2, 3])(
+    'seed %i: masks, fragments and pings, cut anywhere and paused -> every message, in order',
+    async (seed) => {
+      const { pool, read, channel, messages, throughWs } = await pooled()
+      const random = seededRandom(seed)
+      const sent: string[] = []
+      let unread = Buffer.alloc(0)
+      for (let i = 0; i < 60; i++) {
+        const payload = Buffer.alloc([0, 3, 16_383, 16_384, 30_000, 65_536][random.below(6)]!)
+        const key = Uint8Array.of(0, random.below(2), 0, 0)
+        random.fill(payload)
+        sent.push(payload.toString('hex'))
+        const isFragmented = random.below(5) === 0
+        const rest = isFragmented ? [clientFrame(0x89), clientFrame(0x80)] : []
+        unread = Buffer.concat([unread, maskedFrame(isFragmented ? 0x02 : 0x82, payload, key), ...rest])
+        for (const leftBytes = random.below(2) * 20_000; unread.length > leftBytes; ) {
+          const readBytes = 1 + random.below(random.below(2) === 0 ? 14 : 30_000)
+          read(unread.subarray(0, readBytes))
+          unread = unread.subarray(readBytes)
+          channel.setPaused(random.below(10) === 0)
+          if (random.below(2) === 0) await setImmediate()
+        }
+      }
+      read(unread)
+      channel.setPaused(false)
+      await setImmediate()
+      expect(messages).toEqual(sent)
+      expect(throughWs.filter((message) => pool.isPooled(message as Buffer)).length).toBeGreaterThan(10)
+    },
+  )
+
+  it('the socket closes while paused within a frame -> its unread bytes follow the collected ones', async () => {
+    const { socket, read, channel, messages } = await pooled()
+    const payloads = [Buffer.alloc(20_000, 'abc'), Buffer.alloc(20_000, 'xyz')]
+    const bytes = Buffer.concat(payloads.map((payload) => clientFrame(0x82, payload)))
+    read(bytes.subarray(0, 100))
+    read(bytes.subarray(100, 200))
+    channel.setPaused(true)
+    read(bytes.subarray(200))
+    socket.emit('close')
+    await setImmediate()
+    expect(messages).toEqual(payloads.map((payload) => payload.toString('hex')))
+  })
+
+  it.each(['is paused after the header', 'allows only small messages'])(
+    'the channel %s -> no buffer is taken',
+    async (how) => {
+      const { read, channel, take } = await pooled()
+      const frame = clientFrame(0x82, new Uint8Array(90_000))
+      if (how.startsWith('allows')) channel.limitMessages(20_000)
+      read(frame.subarray(0, 100))
+      channel.setPaused(how.startsWith('is paused'))
+      read(frame.subarray(100, 200))
+      await setImmediate()
+      expect(take).not.toHaveBeenCalled()
+    },
+  )
 })

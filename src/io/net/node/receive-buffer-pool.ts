@@ -1,0 +1,169 @@
+// Batches stay in the tail cache long enough that only a full GC frees their buffers, and V8 starts one for every few dozen
+// megabytes of them. Reusing the buffers avoids those collections (ADR 110).
+
+import type { ReceiveBuffers } from '../../../base/receive-buffers.ts'
+import type { MemoryUse } from '../../../model/memory-budgets.ts'
+import { setImmediate } from '../../platform/node/real-timers.ts'
+import { freeMemory, moveMemory } from './array-buffers.ts'
+
+/** Smaller buffers are cheaper to allocate than to track. */
+export const POOLED_MIN_BYTES = 16 * 1024
+/** Rounding up to one of this many sizes wastes at most an eighth. */
+const SIZE_CLASSES_PER_DOUBLING = 8
+/** A spare may be this much larger than its message. The budget for requests counts only the message. */
+const OVERSIZE_FACTOR_MAX = 1.25
+
+/** One use of a buffer. */
+interface Lease {
+  /** null until the message is handed over. */
+  batchesBytes: number | null
+  writtenBytes: number
+  loanCount: number
+}
+
+interface Spare {
+  /** Weak, so that a spare takes memory no longer than it would have as garbage. */
+  readonly buffer: WeakRef<ArrayBufferLike>
+  readonly sizeBytes: number
+}
+
+export class ReceiveBufferPool implements ReceiveBuffers {
+  readonly #limitBytes: number
+  readonly #leases = new WeakMap<ArrayBufferLike, Lease>()
+  readonly #loans = new WeakSet<Uint8Array>()
+  /** These wait until the code that made the last report, and its promise callbacks, have run. */
+  readonly #unused: ArrayBufferLike[] = []
+  /** Oldest first. */
+  readonly #spares: Spare[] = []
+  #spareBytes = 0
+
+  /** @param limitBytes for spare buffers. Those in use count against the budgets of their users. */
+  constructor(limitBytes: number) {
+    this.#limitBytes = limitBytes
+  }
+
+  get memory(): MemoryUse {
+    for (let i = this.#spares.length - 1; i >= 0; i--)
+      if (this.#spares[i]!.buffer.deref() === undefined) this.#removeSpare(i)
+    return { usedBytes: this.#spareBytes, limitBytes: this.#limitBytes }
+  }
+
+  /** The bytes are those of an earlier message, so the caller must overwrite all of them before it passes them on. */
+  take(sizeBytes: number): Buffer {
+    if (sizeBytes < POOLED_MIN_BYTES || sizeBytes > this.#limitBytes) return Buffer.allocUnsafeSlow(sizeBytes)
+    const buffer = this.#takeSpare(sizeBytes) ?? Buffer.allocUnsafeSlow(roundUp(sizeBytes)).buffer
+    this.#leases.set(buffer, { batchesBytes: null, writtenBytes: 0, loanCount: 0 })
+    return Buffer.from(buffer, 0, sizeBytes)
+  }
+
+  isPooled(view: Uint8Array): boolean {
+    return this.#leases.has(view.buffer)
+  }
+
+  handOver({ buffer }: Uint8Array, batchesBytes: number): void {
+    const lease = this.#leases.get(buffer)
+    if (lease === undefined || batchesBytes === 0) return
+    lease.batchesBytes ??= batchesBytes
+    this.#spareIfUnused(buffer, lease)
+  }
+
+  onWritten({ buffer, length }: Uint8Array): void {
+    const lease = this.#leases.get(buffer)
+    if (lease === undefined) return
+    lease.writtenBytes += length
+    this.#spareIfUnused(buffer, lease)
+  }
+
+  move(parts: readonly Uint8Array[]): Uint8Array {
+    const sizeBytes = parts.reduce((sum, { length }) => sum + length, 0)
+    if (parts.length === 1 && parts[0]!.buffer.byteLength <= sizeBytes * OVERSIZE_FACTOR_MAX) return parts[0]!
+    const joined = this.take(sizeBytes)
+    let position = 0
+    for (const part of parts) {
+      joined.set(part, position)
+      position += part.length
+      this.onWritten(part)
+    }
+    this.handOver(joined, sizeBytes)
+    return joined
+  }
+
+  lend(view: Uint8Array): Uint8Array {
+    const lease = this.#leases.get(view.buffer)
+    if (lease === undefined) return view
+    const loan = view.subarray()
+    this.#loans.add(loan)
+    lease.loanCount++
+    return loan
+  }
+
+  lendCopy(view: Uint8Array): Uint8Array {
+    const copy = this.take(view.length)
+    copy.set(view)
+    const loan = this.lend(copy)
+    this.handOver(copy, copy.length)
+    this.onWritten(copy)
+    return loan
+  }
+
+  endLoan(view: Uint8Array): void {
+    if (!this.#loans.delete(view)) return
+    const lease = this.#leases.get(view.buffer)!
+    lease.loanCount--
+    this.#spareIfUnused(view.buffer, lease)
+  }
+
+  #spareIfUnused(buffer: ArrayBufferLike, lease: Lease): void {
+    if (lease.loanCount > 0 || lease.writtenBytes !== lease.batchesBytes) return
+    this.#leases.delete(buffer)
+    this.adopt(buffer)
+  }
+
+  adopt(buffer: ArrayBufferLike): void {
+    if (this.#unused.push(buffer) === 1) setImmediate(this.#addSpares)
+  }
+
+  readonly #addSpares = (): void => {
+    for (const buffer of this.#unused.splice(0)) {
+      this.#spares.push({ buffer: new WeakRef(buffer), sizeBytes: buffer.byteLength })
+      this.#spareBytes += buffer.byteLength
+    }
+    while (this.#spareBytes > this.#limitBytes) {
+      const oldest = this.#removeSpare(0).buffer.deref()
+      if (oldest !== undefined) freeMemory(oldest)
+    }
+  }
+
+  #takeSpare(sizeBytes: number): ArrayBufferLike | null {
+    for (let index = this.#bestFit(sizeBytes); index >= 0; index = this.#bestFit(sizeBytes)) {
+      const buffer = this.#removeSpare(index).buffer.deref()
+      // A view that was kept by mistake becomes empty, and so never shows another message.
+      if (buffer !== undefined) return moveMemory(buffer)
+    }
+    return null
+  }
+
+  #bestFit(sizeBytes: number): number {
+    const idealBytes = roundUp(sizeBytes)
+    let best = -1
+    let bestBytes = sizeBytes * OVERSIZE_FACTOR_MAX
+    for (let i = this.#spares.length - 1; i >= 0 && bestBytes > idealBytes; i--) {
+      const spareBytes = this.#spares[i]!.sizeBytes
+      if (spareBytes < sizeBytes || spareBytes >= bestBytes) continue
+      best = i
+      bestBytes = spareBytes
+    }
+    return best
+  }
+
+  #removeSpare(index: number): Spare {
+    const spare = this.#spares.splice(index, 1)[0]!
+    this.#spareBytes -= spare.sizeBytes
+    return spare
+  }
+}
+
+function roundUp(sizeBytes: number): number {
+  const stepBytes = 2 ** (31 - Math.clz32(sizeBytes)) / SIZE_CLASSES_PER_DOUBLING
+  return Math.ceil(sizeBytes / stepBytes) * stepBytes
+}
