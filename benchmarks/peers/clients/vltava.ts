@@ -1,6 +1,7 @@
 import { randomUUID } from 'node:crypto'
 import {
   bytes,
+  type Client,
   type Consumer,
   type CreateClientOptions,
   createClient,
@@ -17,7 +18,7 @@ import {
   SEGMENT_BYTES,
   type Writer,
 } from './driver.js'
-import type { Login } from './protocol.js'
+import type { Login, ReadApi } from './protocol.js'
 
 type OnValue = (value: Uint8Array) => void
 
@@ -60,35 +61,7 @@ export async function connect(ports: readonly number[], login?: Login): Promise<
       const producer = own.producer()
       return { send: (value) => producer.send({ topic, value }), close: () => own.close() }
     },
-    read: async (topic, onValue, api) => {
-      if (api === 'handler' || api === 'batch-handler') {
-        const typed = client.topic(topic, { value: bytes() })
-        const onBatch = (records: readonly { readonly value: Uint8Array }[]): void => {
-          for (const { value } of records) onValue(value)
-        }
-        const worker =
-          api === 'handler'
-            ? typed.consume(randomUUID(), ({ value }) => onValue(value), { from: 'beginning' })
-            : typed.consumeBatches(randomUUID(), onBatch, { from: 'beginning' })
-        worker.done.catch(fail)
-        await worker.ready()
-        return () => worker.close()
-      }
-      if (api === 'run') {
-        const member = client.consumer({ group: randomUUID(), topics: [topic], from: 'beginning' })
-        member.run(({ value }) => onValue(value!)).catch(fail)
-        await member.ready()
-        return () => member.close()
-      }
-      const consumer =
-        api === 'group'
-          ? client.consumer({ group: randomUUID(), topics: [topic], from: 'beginning' })
-          : client.consumer({ topic, from: 'beginning' })
-      await consumer.ready()
-      const readLoop = api === 'batches' ? readBatches : readRecords
-      readLoop(consumer, onValue).catch(fail)
-      return () => consumer.close()
-    },
+    read: (topic, onValue, api) => read(client, topic, onValue, api),
     walk: async (topic, onValueLength) => {
       const consumer = client.consumer({ topic, from: 'beginning', reuseBuffers: true })
       await consumer.ready()
@@ -96,6 +69,41 @@ export async function connect(ports: readonly number[], login?: Login): Promise<
       return () => consumer.close()
     },
   }
+}
+
+async function read(
+  client: Client,
+  topic: string,
+  onValue: OnValue,
+  api: ReadApi,
+): Promise<() => Promise<void>> {
+  if (api === 'handler' || api === 'batch-handler') {
+    const typed = client.topic(topic, { value: bytes() })
+    const onBatch = (records: readonly { readonly value: Uint8Array }[]): void => {
+      for (const { value } of records) onValue(value)
+    }
+    const worker =
+      api === 'handler'
+        ? typed.consume(randomUUID(), ({ value }) => onValue(value), { from: 'beginning' })
+        : typed.consumeBatches(randomUUID(), onBatch, { from: 'beginning' })
+    worker.done.catch(fail)
+    await worker.ready()
+    return () => worker.close()
+  }
+  if (api === 'run') {
+    const member = client.consumer({ group: randomUUID(), topics: [topic], from: 'beginning' })
+    member.run(({ value }) => onValue(value!)).catch(fail)
+    await member.ready()
+    return () => member.close()
+  }
+  const consumer =
+    api === 'group'
+      ? client.consumer({ group: randomUUID(), topics: [topic], from: 'beginning' })
+      : client.consumer({ topic, from: 'beginning' })
+  await consumer.ready()
+  const readLoop = api === 'batches' ? readBatches : readRecords
+  readLoop(consumer, onValue).catch(fail)
+  return () => consumer.close()
 }
 
 function clientOptions(ports: readonly number[], login: Login | undefined): CreateClientOptions {
