@@ -1,4 +1,4 @@
-// Copies in vectors of 16 bytes. Callers check the bounds.
+// Copies in vectors of 16 bytes. Callers check the bounds. Short copies take a fixed length, which is cheaper than a mispredicted branch.
 
 /** In place of an address: the input is malformed, too large or unusual. The caller then uses another decoder. */
 export const DECLINED: usize = 0
@@ -15,6 +15,7 @@ for (let distance = 1; distance < 16; distance++) {
 
 export function copyLiterals(to: usize, from: usize, count: usize): void {
   v128.store(to, v128.load(from))
+  if (count <= 16) return
   for (let done: usize = 16; done < count; done += 32) inline.always(copy32(to + done, from + done))
 }
 
@@ -23,7 +24,9 @@ export function copyMatch(to: usize, distance: usize, count: usize): void {
   const from = to - distance
   if (distance >= 16) {
     inline.always(copy32(to, from))
-    for (let done: usize = 32; done < count; done += 32) inline.always(copy32(to + done, from + done))
+    inline.always(copy32(to + 32, from + 32))
+    if (count <= 64) return
+    for (let done: usize = 64; done < count; done += 32) inline.always(copy32(to + done, from + done))
   } else {
     const pattern = v128.swizzle(v128.load(from), v128.load(PATTERN_LANES + 16 * distance))
     for (let done: usize = 0; done < count; done += load<u8>(PATTERN_STEPS + distance))

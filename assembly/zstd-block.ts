@@ -1,7 +1,7 @@
 // The compressed blocks of a Zstandard frame (RFC 8878 section 3.1.1.3): literals, then sequences that mix them with matches.
 import { bitsAt, endMarkOf, firstBitOf, lowBits, wordAt } from './bits'
 import { copyLiterals, copyMatch, DECLINED, isOutsideWindow } from './copy'
-import { baseValueOf, nextState, sizeLog2Of, stateAt, stateBitsOf, valueBitsOf } from './zstd-fse'
+import { decodeValue, nextState, sizeLog2Of, stateAt, stateBitsOf, valueBitsOf } from './zstd-fse'
 import { decodeFourStreams, decodeOneStream, readHuffmanTable } from './zstd-huffman'
 import {
   forgetSequenceTables,
@@ -122,18 +122,18 @@ function runSequences(
     // One word holds both lengths and an offset of 25 bits. A longer offset is outside the memory, whatever its bits are.
     bit -= valueBitsOf(offset) + valueBitsOf(match) + valueBitsOf(literal)
     let word = wordAt(bit)
-    const literalBytes = baseValueOf(literal) + lowBits(word, valueBitsOf(literal))
+    const literalBytes = decodeValue(literal, word)
     word >>= valueBitsOf(literal)
-    const matchBytes = baseValueOf(match) + lowBits(word, valueBitsOf(match))
+    const matchBytes = decodeValue(match, word)
     word >>= valueBitsOf(match)
-    const offsetValue = baseValueOf(offset) + lowBits(word, valueBitsOf(offset))
+    const offsetValue = decodeValue(offset, word)
     if (--left > 0) {
       bit -= stateBitsOf(literal) + stateBitsOf(match) + stateBitsOf(offset)
       const offsetWord = wordAt(bit)
       const matchWord = offsetWord >> stateBitsOf(offset)
-      literal = nextState(literal, lowBits(matchWord >> stateBitsOf(match), stateBitsOf(literal)))
-      match = nextState(match, lowBits(matchWord, stateBitsOf(match)))
-      offset = nextState(offset, lowBits(offsetWord, stateBitsOf(offset)))
+      literal = nextState(literal, matchWord >> stateBitsOf(match))
+      match = nextState(match, matchWord)
+      offset = nextState(offset, offsetWord)
     }
 
     const distance = inline.always(resolveOffset(offsetValue, literalBytes))

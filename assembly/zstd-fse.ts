@@ -1,12 +1,12 @@
 // Finite state entropy tables (RFC 8878 section 4.1). A table is its size's logarithm, followed by an entry for each state. A state
 // is the address of its entry, which holds:
 //
-//   u32  the smallest value of its symbol     u8  the bits to add to that value
-//   u8   the bits to add to the next state    i16 the distance to the lowest next state
+//    0  u32  the smallest value of its symbol    4  u8  the number of bits to add to it    8  u32  their mask
+//   12  u32  the lowest next state               5  u8  the number of bits to add to it    6  u16  their mask
 import { bitsAt, firstBitOf, highestBit } from './bits'
 import { DECLINED } from './copy'
 
-const ENTRY_BYTES: i32 = 8
+const ENTRY_BYTES: i32 = 16
 export const FSE_TABLE_BYTES: i32 = ENTRY_BYTES * (1 + 512)
 /** Match lengths have 53 symbols, and a description is declined at most four symbols late. */
 const SYMBOLS_MAX: i32 = 64
@@ -36,19 +36,27 @@ export function stateBitsOf(state: usize): i32 {
   return load<u8>(state, 5)
 }
 
-export function nextState(state: usize, bits: i32): usize {
-  return state + i32(load<i16>(state, 6)) + ENTRY_BYTES * bits
+/** Takes its bits from the low end of the word, as does `nextState`. */
+export function decodeValue(state: usize, word: u64): usize {
+  return baseValueOf(state) + (u32(word) & load<u32>(state, 8))
 }
 
-/** An alphabet has the first two fields of an entry for each symbol. */
+export function nextState(state: usize, word: u64): usize {
+  return load<usize>(state, 12) + ENTRY_BYTES * (i32(word) & i32(load<u16>(state, 6)))
+}
+
+/** An alphabet has an entry for each symbol, without the next state. */
 export function defineSymbol(alphabet: usize, symbol: i32, baseValue: i32, valueBits: i32): void {
   store<u32>(alphabet + ENTRY_BYTES * symbol, baseValue)
   store<u8>(alphabet + ENTRY_BYTES * symbol, valueBits, 4)
+  store<u32>(alphabet + ENTRY_BYTES * symbol, (1 << valueBits) - 1, 8)
 }
 
 export function buildRleTable(table: usize, alphabet: usize, symbol: i32): void {
   store<i32>(table, 0)
-  store<u64>(stateAt(table, 0), load<u64>(alphabet + ENTRY_BYTES * symbol))
+  const state = stateAt(table, 0)
+  v128.store(state, v128.load(alphabet + ENTRY_BYTES * symbol))
+  store<usize>(state, state, 12)
 }
 
 /** @param counts an i16 for each symbol, summing to 2^sizeLog2; -1 means "less than 1" and takes one state. */
@@ -81,9 +89,10 @@ export function buildFseTable(
     const rank = i32(load<i16>(RANKS + 2 * symbol))
     store<i16>(RANKS + 2 * symbol, rank + 1)
     const bits = sizeLog2 - highestBit(rank)
-    store<u64>(state, load<u64>(alphabet + ENTRY_BYTES * symbol))
+    v128.store(state, v128.load(alphabet + ENTRY_BYTES * symbol))
     store<u8>(state, bits, 5)
-    store<i16>(state, ENTRY_BYTES * ((rank << bits) - size - index), 6)
+    store<u16>(state, (i32(1) << bits) - 1, 6)
+    store<usize>(state, stateAt(table, (rank << bits) - size), 12)
   }
 }
 

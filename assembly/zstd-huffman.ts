@@ -66,7 +66,7 @@ function readCompressedWeights(input: usize, inputEnd: usize): i32 {
     store<u8>(WEIGHTS + count++, baseValueOf(state))
     if (bit < firstBitOf(start)) return count
     bit -= stateBitsOf(state)
-    const next = nextState(state, bitsAt(bit, stateBitsOf(state)))
+    const next = nextState(state, wordAt(bit))
     state = other
     other = next
   }
