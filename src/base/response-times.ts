@@ -1,5 +1,7 @@
 /** With responses this many times slower than the fastest, a disk or a CPU is the limit, and more messages would slow it down. */
 const SLOWDOWN_MAX = 3
+/** A queue makes times vary. So this many long samples in a row that are this close together show a longer route. */
+const NEW_ROUTE = { samples: 12, minMs: 10, spread: 1.25 } as const
 
 /**
  * Splits the time of a repeated exchange into distance and work. The shortest sample is the distance, which overlapping exchanges
@@ -12,6 +14,7 @@ export class ResponseTimes {
   usualMs: number = Number.POSITIVE_INFINITY
   #lastMs: number | null = null
   #beforeLastMs: number | null = null
+  readonly #steadyRun = { count: 0, minMs: 0, maxMs: 0 }
 
   /** Whether the distance takes at least `minMs`, and a large part of the time. */
   isDistant(minMs: number): boolean {
@@ -33,5 +36,18 @@ export class ResponseTimes {
     this.shortestMs = Math.min(this.shortestMs, sampleMs)
     this.#beforeLastMs = lastMs
     this.#lastMs = sampleMs
+    this.#followRoute(sampleMs)
+  }
+
+  #followRoute(sampleMs: number): void {
+    const run = this.#steadyRun
+    run.minMs = Math.min(run.minMs, sampleMs)
+    run.maxMs = Math.max(run.maxMs, sampleMs)
+    if (run.maxMs > NEW_ROUTE.spread * run.minMs) {
+      run.count = 0
+      run.minMs = run.maxMs = sampleMs
+    }
+    const isLonger = run.minMs >= Math.max(NEW_ROUTE.minMs, NEW_ROUTE.spread * this.shortestMs)
+    if (++run.count >= NEW_ROUTE.samples && isLonger) this.shortestMs = run.minMs
   }
 }

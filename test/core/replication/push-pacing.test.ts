@@ -23,6 +23,8 @@ test.each([
   ['another region', [96, 97, 97], 3],
   ['another region and a slow disk', [96, 146, 136, 156], 50],
   ['a single pause', [96, 97, 5_000], 3],
+  ['a longer route', [0.25, ...Array(12).fill(96)], 3],
+  ['a lasting overload', [0.25, ...Array(20).fill([40, 60]).flat()], null],
   ['a recovery', [2, 50, 50, 50, 3, 3], 1],
 ])('%s: cycles of %j ms -> a gap of %s ms', (_, cyclesMs, gapMs) => {
   const { pacing } = pacingAfter(cyclesMs)
