@@ -1,4 +1,4 @@
-import { createClient, json } from '../../dist/client/node.js'
+import { type Client, createClient, json } from '../../dist/client/node.js'
 import { addresses, fail } from '../peers/clients/driver.js'
 import type { Processes } from '../peers/processes.js'
 import { startVltava } from '../peers/servers/vltava.js'
@@ -44,10 +44,12 @@ async function open(bootstrap: string, { operation, name, onHandled }: SessionOp
     worker.done.catch(fail)
     await worker.ready()
   }
+  const partition = orderByKey ? await partitionAwayFromCoordinator(client, name) : null
   const closing: Promise<void>[] = []
   return {
     write(id) {
-      const key = orderByKey ? 'k' : `k${id}`
+      if (partition !== null) return topic.send(id, { key: 'k', partition })
+      const key = `k${id}`
       if (operation === 'append') return topic.append(key, [id], { ifVersion: null })
       if (operation === 'transaction') return client.transaction((tx) => topic.send(id, { key, tx }))
       if (operation !== 'first-send') return topic.send(id, { key })
@@ -59,4 +61,10 @@ async function open(bootstrap: string, { operation, name, onHandled }: SessionOp
     },
     close: () => Promise.all([...closing, client.close()]),
   }
+}
+
+/** The usual case, and the slower one. */
+async function partitionAwayFromCoordinator({ admin }: Client, name: string): Promise<number> {
+  const { coordinator } = await admin.queues.describe(name)
+  return (await admin.describeTopic(name)).partitions.findIndex(({ leader }) => leader !== coordinator)
 }
