@@ -162,7 +162,7 @@ describe('reused receive buffers', () => {
     async (_to, sizeBytes) => {
       const { server, state, produce, logOf } = await startAlone(0)
       await produce(0, 10)
-      await vi.waitUntil(() => logOf(0).files.writer.journalAppender.accepts(20_000, false), PATIENT)
+      await server.directory.enableJournal()
       const stall = deferred<void>()
       state.stall = stall.promise
       const kafka = await KafkaSocket.open(server.kafka!)
