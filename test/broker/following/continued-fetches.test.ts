@@ -1,5 +1,7 @@
 // A follower with a real log, whose leader the test plays. The log has the records 0 to 4.
+
 import { expect, test, vi } from 'vitest'
+import { UNPOOLED_BUFFERS } from '../../../src/base/receive-buffers.ts'
 import { ContinuedFetches } from '../../../src/broker/following/continued-fetches.ts'
 import { buildFetchState } from '../../../src/broker/following/fetch-state.ts'
 import { LogOperations } from '../../../src/broker/following/log-operations.ts'
@@ -12,7 +14,12 @@ async function following(waitingMaxBytes = 10_000) {
   const { key, log } = partition
   const role = partition.follower!
   const [onAbandoned, onAppended] = [vi.fn(), vi.fn()]
-  const fetches = new ContinuedFetches({ waitingMaxBytes: () => waitingMaxBytes, onAbandoned, onAppended })
+  const fetches = new ContinuedFetches({
+    move: (parts) => UNPOOLED_BUFFERS.move(parts),
+    waitingMaxBytes: () => waitingMaxBytes,
+    onAbandoned,
+    onAppended,
+  })
   const listed = buildFetchState(role, 1_000)!
   let operations = new LogOperations()
   const push = (offset: number | null, fields = {}) => {
