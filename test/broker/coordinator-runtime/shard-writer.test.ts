@@ -58,7 +58,9 @@ describe('ShardWriter', () => {
     const committed: number[] = []
     for (const byte of [1, 2, 3]) {
       writer.write('a', [byte])
-      void writer.whenCommitted('a').then((isCommitted) => committed.push(isCommitted ? byte : -byte))
+      writer
+        .whenCommitted('a')
+        .then((isCommitted) => committed.push(isCommitted ? byte : -byte), expect.unreachable)
       await virtual.pass(20)
     }
     expect([await storedBatches(group), committed]).toEqual([[[0], [1], [2], [3]], []])

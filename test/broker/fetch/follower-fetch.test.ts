@@ -358,7 +358,7 @@ describe('a follower at a distance of 100 ms grants a window', () => {
     await append()
     await append()
     expect(pushed).toMatchObject([{ continuesAt: 7 }, { continuesAt: 8 }])
-    void fetchAgain(2)
+    expect(fetchAgain(2)).toBeInstanceOf(Promise)
     await settled()
     const report = (brokerEpoch: number, leaderEpoch: number, flushedOffset: number) => {
       const partitions = [{ ...TARGET, leaderEpoch, flushedOffset, logEndOffset: 8 }]
