@@ -191,7 +191,8 @@ describe('append under faults', () => {
     playKeys({ settings: { 'transaction.state.log.num.partitions': 1 } }, async ({ client, numbers }) => {
       const [waiting] = await client.transaction(async (tx) => {
         await numbers.send(10, { key: 'a', tx })
-        const blocked = errorOf(numbers.append('a', [0], { ifVersion: null, timeout: '1s' }))
+        // The timeout must fall between two retries. With one in flight, the outcome would rightly be unknown.
+        const blocked = errorOf(numbers.append('a', [0], { ifVersion: null, timeout: 1_015 }))
         const updating = numbers.update('a', increment)
         expect(await Promise.race([blocked, numbers.update('b', increment)])).toMatchObject({ value: 1 })
         expect(await blocked).toMatchObject({ code: 'KEY_IN_TRANSACTION', definite: true })
