@@ -408,7 +408,8 @@ class FetchOperation<
     if (windowBytes === 0 || !session.window.isUseful) return this.#buildResult(attempt, attempt.data)
     const result = this.#buildResult(attempt, this.#advance(session, attempt))
     const leftBytes = windowBytes - totalBytes(result.payload)
-    if (!mayPush || leftBytes <= 0) return result
+    // With a backlog, the cycle measures bandwidth, and pushes would only lengthen the queue in front of heartbeats.
+    if (!mayPush || leftBytes <= 0 || attempt.hasUnreadRecords) return result
     return {
       ...result,
       push: (send) =>

@@ -178,6 +178,7 @@ export class ShareManager implements ShareSessions {
   }
 
   #countTraffic(request: ShareFetchRequest, result: ShareFetchResult): void {
+    if (request.isPush && result.partitions.length === 0) return
     for (const partition of request.partitions) {
       const counters = this.#countersOf(partition)
       if (counters !== null) counters.fetchRequests++
