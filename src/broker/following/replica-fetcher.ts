@@ -146,7 +146,7 @@ export class ReplicaFetcher {
     this.#maybeSendFetch()
   }
 
-  remove(partition: Partition): void {
+  remove(partition: Pick<Partition, 'key'>): void {
     this.#followerRoles.delete(partition.key)
     this.#sessionReader.remove(partition.key)
     this.#continued.delete(partition.key)
@@ -154,9 +154,8 @@ export class ReplicaFetcher {
   }
 
   stop(): void {
-    for (const key of this.#followerRoles.keys()) this.#continued.delete(key)
-    this.#followerRoles.clear()
-    this.#unreportedFlushes.clear()
+    // The session must forget the partitions too, so that a late response starts no write.
+    for (const key of this.#followerRoles.keys()) this.remove({ key })
     this.#backoffTimer?.cancel()
     this.#sleeper.stop()
     this.#endHighWatermarkWait()
@@ -466,7 +465,6 @@ export class ReplicaFetcher {
     request: SessionRequest<FetchState>,
     { body, payload }: ReceivedMessage<ResponseOf<typeof replicaFetch>>,
   ): void {
-    if (this.#sleeper.isStopped) return
     try {
       this.#continueAfter(this.#handleResponse(request, body, payload))
     } catch (error) {

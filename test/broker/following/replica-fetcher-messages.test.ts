@@ -111,6 +111,13 @@ describe('the partitions of a response share a write', () => {
     ])
   })
 
+  it('the fetcher has stopped before its roles -> nothing is appended', async () => {
+    const { fetcher, partitions, respond } = await following()
+    fetcher.stop()
+    await respond(BATCH)
+    expect(partitions.map(({ follower }) => follower!.nextFetch()?.fetchOffset)).toEqual([5, 5, 5])
+  })
+
   it('it fails -> each backs off, and then fetches the same offset again', async () => {
     const { clock, hosted, write, fetches, respond } = await following()
     await respond(BATCH)
