@@ -15,6 +15,9 @@ export function runKindOfSeed(options: SimulationOptions): Promise<OperationsRes
   return kind === 'operations' ? runOperations(options) : runSimulation(options)
 }
 
+/** A run ends inside an immediate, but need not begin in one. */
+const openHandles = (): string[] => process.getActiveResourcesInfo().filter((name) => name !== 'Immediate')
+
 export async function runSeed(options: Omit<SimulationOptions, 'onTurn'>): Promise<RunReport> {
   const strays: string[] = []
   const poison = new NondeterministicApiGuard((error: PoisonError) =>
@@ -23,7 +26,7 @@ export async function runSeed(options: Omit<SimulationOptions, 'onTurn'>): Promi
   const onRejection = (reason: unknown): void => {
     strays.push(`unhandled rejection: ${reason instanceof Error ? reason.stack : String(reason)}`)
   }
-  const resourcesBefore = process.getActiveResourcesInfo().length
+  const resourcesBefore = openHandles().length
   process.on('unhandledRejection', onRejection)
   const startUs = process.cpuUsage()
   try {
@@ -32,8 +35,8 @@ export async function runSeed(options: Omit<SimulationOptions, 'onTurn'>): Promi
       onTurn: { begin: () => poison.startEnforcing(), end: () => poison.stopEnforcing() },
     })
     const cpu = process.cpuUsage(startUs)
-    if (process.getActiveResourcesInfo().length > resourcesBefore)
-      strays.push(`real handles are left open: ${process.getActiveResourcesInfo().join(', ')}`)
+    if (openHandles().length > resourcesBefore)
+      strays.push(`real handles are left open: ${openHandles().join(', ')}`)
     const { failure, plan, marks } = result
     const stray =
       strays.length === 0
