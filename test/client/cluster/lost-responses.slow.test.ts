@@ -26,7 +26,11 @@ const BACKGROUND_APIS = [
 const OTHER_METHODS = [
   ['client', Client, 'topic producer consumer read session work close'],
   ['producer', Producer, 'health writable flush close'],
-  ['topic', Topic, 'erasureStatus listTimers consume consumeBatches waitForGroup work records get table result resultKey'],
+  [
+    'topic',
+    Topic,
+    'erasureStatus listTimers consume consumeBatches waitForGroup work records get table result resultKey',
+  ],
   [
     'consumer',
     GroupConsumer,

@@ -176,7 +176,8 @@ describe('producer: idempotence', () => {
 
   it('a broker that is too old for ids -> one batch in flight, without numbers, and one warning', async () => {
     const { cluster, broker, clock, send, stamps, warnings, appendSilently } = await setUp()
-    for (const one of cluster.brokers.values()) one.onInitProducerId = () => Promise.reject(new VltavaError('UNSUPPORTED_VERSION'))
+    for (const one of cluster.brokers.values())
+      one.onInitProducerId = () => Promise.reject(new VltavaError('UNSUPPORTED_VERSION'))
     send('a')
     await clock.run(100)
     broker.onProduce = appendSilently
@@ -204,7 +205,8 @@ describe('producer: idempotence', () => {
 
   it('no id until the deadline -> a definite error with the reason', async () => {
     const { cluster, broker, clock, send } = await setUp({ deliveryTimeoutMs: 1_000 })
-    for (const one of cluster.brokers.values()) one.onInitProducerId = () => Promise.reject(new VltavaError('BROKER_FENCED'))
+    for (const one of cluster.brokers.values())
+      one.onInitProducerId = () => Promise.reject(new VltavaError('BROKER_FENCED'))
     const sent = send('a')
     await clock.run(1_100)
     expect(sent.error).toMatchObject({ definite: true, message: expect.stringContaining('BROKER_FENCED') })
