@@ -107,6 +107,9 @@ export const LOG_COMPARISON_METADATA_VERSION = versionOfRecord('upgrade-finalize
 /** From this version on, an existing topic can get the key index. */
 export const KEY_CHECK_METADATA_VERSION = versionOfRecord('key-check-changed')
 
+/** From this version on, every coordinator keeps the permits of a leader with slow writes for longer. */
+export const SLOW_PERMITS_METADATA_VERSION = versionOfRecord('upgrade-finalized')
+
 function versionOfRecord(type: string): number {
   return METADATA_FORMAT_CHANGES.findIndex((change) => 'record' in change && change.record === type) + 1
 }

@@ -6,12 +6,8 @@ import { HeldPermits, type PermitDemand } from '../../core/queues/held-permits.t
 import type { SharePartition } from '../../core/queues/share-partition.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
-import {
-  hasLimits,
-  PERMIT_REPORT_TIMEOUT_MS,
-  type PermitGrant,
-  type PermitReport,
-} from '../../model/queues/permits.ts'
+import { SLOW_PERMITS_METADATA_VERSION } from '../../model/metadata-format-changes.ts'
+import { hasLimits, type PermitGrant, type PermitReport } from '../../model/queues/permits.ts'
 import { QUEUE_PAUSED_CONFIG } from '../../model/queues/queue-config.ts'
 import type { ShareHold } from '../../model/queues/share-state.ts'
 import type { BrokerContext } from '../feature/broker-feature.ts'
@@ -82,7 +78,7 @@ export class QueueControls {
     const nowMs = this.#nowMs
     const expiresAtMs = permits?.expiresAtMs(this.#lockCount) ?? NEVER
     if (nowMs >= expiresAtMs) {
-      const detail = `The leader has had no response from the queue's coordinator for ${PERMIT_REPORT_TIMEOUT_MS} ms, and ends all locks to keep the queue's limits. Check "vltava cluster health".`
+      const detail = `The queue's coordinator has not responded in time, so the leader ends all locks to keep the queue's limits. Check "vltava cluster health".`
       onExpired(new VltavaError('NOT_LEADER_OR_FOLLOWER', detail))
       return
     }
@@ -108,7 +104,8 @@ export class QueueControls {
   onWriteConfirmed(grant: PermitGrant | undefined): void {
     this.#confirmedAtMs = this.#nowMs
     this.#options.core.order?.onWriteConfirmed()
-    if (grant !== undefined) this.#permits?.onGrant(grant, this.#confirmedAtMs)
+    const canExtend = this.#options.image().metadataVersion >= SLOW_PERMITS_METADATA_VERSION
+    if (grant !== undefined) this.#permits?.onGrant(grant, this.#confirmedAtMs, canExtend)
     this.#followPolicy()
   }
 

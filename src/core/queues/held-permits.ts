@@ -1,6 +1,11 @@
 // The permits of one share partition at its leader, and when it must report to the coordinator.
 import type { Random } from '../../base/random.ts'
-import { PERMIT_REPORT_TIMEOUT_MS, type PermitGrant, type PermitReport } from '../../model/queues/permits.ts'
+import {
+  type PermitGrant,
+  type PermitReport,
+  reportTimeoutMs,
+  SLOW_WRITE_MS,
+} from '../../model/queues/permits.ts'
 
 /** Unused permits go back after this time. It doubles while none gets used, because a slow link or read may need longer. */
 const KEEP_MIN_MS = 1_000
@@ -32,13 +37,14 @@ export class HeldPermits {
   #sent: { readonly report: PermitReport; readonly usedCount: number; readonly atMs: number } | null = null
   /** What the coordinator knows; null before the first confirmed report. */
   #known: Omit<PermitReport, 'usedCount'> | null = null
-  #confirmedAtMs: number
+  #expiresAtMs: number
+  #isSlow = false
   #reportAtMs = 0
   #rateDueMs: number | null = null
 
   constructor(random: Random, nowMs: number) {
     this.#random = random
-    this.#confirmedAtMs = nowMs
+    this.#expiresAtMs = nowMs + reportTimeoutMs({ isSlow: false })
   }
 
   get count(): number {
@@ -70,7 +76,7 @@ export class HeldPermits {
 
   /** From this time on, the coordinator may grant the partition's locks and permits to others. */
   expiresAtMs(lockCount: number): number {
-    return lockCount + this.#count === 0 ? NEVER : this.#confirmedAtMs + PERMIT_REPORT_TIMEOUT_MS
+    return lockCount + this.#count === 0 ? NEVER : this.#expiresAtMs
   }
 
   nextReportMs(demand: PermitDemand): number {
@@ -103,26 +109,34 @@ export class HeldPermits {
       // An earlier leader may have used all of its permits.
       usedCount: this.#known === null ? Number.MAX_SAFE_INTEGER : this.#usedCount,
       wantedCount: nowMs >= this.#wantsFromMs ? readyCount - this.#count : 0,
+      isSlow: this.#isSlow,
     }
+    // A shorter timeout holds at the coordinator even if its response is lost.
+    this.#expiresAtMs = Math.min(this.#expiresAtMs, nowMs + reportTimeoutMs(report))
     this.#sent = { report, usedCount: this.#usedCount, atMs: nowMs }
     return report
   }
 
-  /** Takes the response to the last report. */
-  onGrant({ count, reportAfterMs, rateWaitMs }: PermitGrant, nowMs: number): void {
+  /**
+   * Takes the response to the last report.
+   * @param canExtend whether every broker that may become the coordinator knows the longer timeout
+   */
+  onGrant({ count, reportAfterMs, rateWaitMs }: PermitGrant, nowMs: number, canExtend: boolean): void {
     const { report, usedCount, atMs } = this.#sent!
     if (this.#count === 0) {
       this.#heldSinceMs = nowMs
       this.#hasUsedAny = false
     }
-    this.#count += count
+    this.#isSlow = canExtend && nowMs - atMs > SLOW_WRITE_MS
+    // Otherwise the permits might expire before their renewal, so the next report gives them back.
+    if (report.isSlow || !this.#isSlow) this.#count += count
     this.#usedCount -= usedCount
     this.#known = {
       lockCount: report.lockCount,
       unusedCount: report.unusedCount + count,
       wantedCount: report.wantedCount - count,
     }
-    this.#confirmedAtMs = atMs
+    this.#expiresAtMs = atMs + reportTimeoutMs(report)
     this.#rateDueMs = rateWaitMs === 0 ? null : nowMs + rateWaitMs
     this.#reportAtMs = Math.min(atMs + reportAfterMs, this.#rateDueMs ?? NEVER)
   }

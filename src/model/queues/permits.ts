@@ -2,10 +2,10 @@
 // to the state writes of the leaders (docs/adr/0087-the-coordinator-grants-permits.md).
 import type { QueuePolicy, QueueRateLimit } from './queue-policy.ts'
 
-/** A leader gives up its locks and permits this long after the start of its last confirmed report. */
-export const PERMIT_REPORT_TIMEOUT_MS = 30_000
-/** The coordinator then frees them. The margin is for clocks that run up to a tenth too fast or too slow. */
-export const PERMIT_EXPIRY_MS = 40_000
+const REPORT_TIMEOUT_MS = 30_000
+const SLOW_REPORT_TIMEOUT_MS = 120_000
+/** A grant and its renewal take two writes, and both must fit into the timeout. */
+export const SLOW_WRITE_MS = REPORT_TIMEOUT_MS / 3
 /** A permit must be granted, used and reported within this time, or the queue stays below its rate. */
 const BURST_MS = 250
 
@@ -19,6 +19,8 @@ export interface PermitReport {
   readonly wantedCount: number
   /** From the partition's latest fetch. 0, the most urgent, if absent. */
   readonly priority?: number | undefined
+  /** Whether the leader's last write was so slow that it needs the longer timeout. */
+  readonly isSlow?: boolean | undefined
 }
 
 export interface PermitGrant {
@@ -38,4 +40,14 @@ export function hasLimits({ concurrencyLimit, rateLimit }: QueueLimits): boolean
 /** In any span of time, a queue delivers at most that span's share of the limit, and this many records more. */
 export function burstOf({ max, perMs }: QueueRateLimit): number {
   return Math.min(max, Math.ceil((max * BURST_MS) / perMs))
+}
+
+/** A leader gives up its locks and permits this long after the start of its last confirmed report. */
+export function reportTimeoutMs({ isSlow }: Pick<PermitReport, 'isSlow'>): number {
+  return isSlow ? SLOW_REPORT_TIMEOUT_MS : REPORT_TIMEOUT_MS
+}
+
+/** The coordinator then frees them. The margin is for clocks that run up to a tenth too fast or too slow. */
+export function permitExpiryMs(report: Pick<PermitReport, 'isSlow'>): number {
+  return (reportTimeoutMs(report) * 4) / 3
 }

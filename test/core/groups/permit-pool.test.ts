@@ -34,6 +34,19 @@ class Coordinator {
   }
 }
 
+const DEMAND = { lockCount: 0, readyCount: 1, hasLastAttempts: false }
+
+function leaderOfOneLock(canExtend: boolean) {
+  const pool = new Coordinator({ concurrencyLimit: 1 })
+  const permits = new HeldPermits(seededRandom(1), 0)
+  const write = (durationMs: number) => {
+    const grant = pool.report('a', permits.report(DEMAND, pool.nowMs))
+    pool.nowMs += durationMs
+    permits.onGrant(grant, pool.nowMs, canExtend)
+  }
+  return { permits, write }
+}
+
 const TEN_AN_HOUR = { rateLimit: { max: 10, perMs: 3_600_000 } }
 
 describe('JOB-21: permits', () => {
@@ -46,11 +59,38 @@ describe('JOB-21: permits', () => {
     expect(pool.report('c').count).toBe(1)
   })
 
-  it('a silent leader -> its locks count for 40 s, also at a new coordinator', () => {
+  it('writes of 20 s -> the first grant is given back, and the next one outlasts its renewal', () => {
+    const { permits, write } = leaderOfOneLock(true)
+    write(20_000)
+    expect([permits.count, permits.nextReportMs(DEMAND)]).toEqual([0, 0])
+    write(20_000)
+    expect([permits.count, permits.expiresAtMs(0)]).toEqual([1, 140_000])
+  })
+
+  it('writes are fast again -> the short timeout holds before its report is confirmed', () => {
+    const { permits, write } = leaderOfOneLock(true)
+    write(20_000)
+    write(10)
+    permits.report(DEMAND, 20_010)
+    expect(permits.expiresAtMs(0)).toBe(50_010)
+  })
+
+  it('slow writes, and an older broker may become the coordinator -> the short timeout', () => {
+    const { permits, write } = leaderOfOneLock(false)
+    write(12_000)
+    write(12_000)
+    expect([permits.count, permits.expiresAtMs(0)]).toEqual([1, 42_000])
+  })
+
+  it.each([
+    [40_000, false],
+    [160_000, true],
+  ])('a silent leader -> its locks count for %d ms, also at a new coordinator', (expiryMs, isSlow) => {
     const pool = new Coordinator({ concurrencyLimit: 1 })
     pool.report('a')
+    pool.report('a', { unusedCount: 1, isSlow })
     pool.failOver()
-    pool.nowMs += 39_999
+    pool.nowMs += expiryMs - 1
     expect(pool.report('b').count).toBe(0)
     pool.nowMs += 1
     expect(pool.report('b').count).toBe(1)
@@ -99,7 +139,7 @@ describe('JOB-21: permits', () => {
             name,
             permits.report({ lockCount, readyCount: 9, hasLastAttempts: false }, pool.nowMs),
           )
-          if (random.below(5) > 0) permits.onGrant(grant, pool.nowMs)
+          if (random.below(5) > 0) permits.onGrant(grant, pool.nowMs, true)
         } else if (step < 230) leader.lockCount = Math.max(0, lockCount - 1)
         else if (permits.count > 0) {
           leader.lockCount += permits.count

@@ -11,7 +11,7 @@ const CASES: readonly [string, readonly Feature[], Partial<Slowness>, Partial<Sl
   ['reads are slow too', ['tiering'], { nodeIds: [1], readMs: 1_500 }, { nodes: 1, voters: 1 }],
   [
     'busy disks need 5 s',
-    ['group', 'queue', 'replay', 'timers', 'schedules', 'transactions', 'exactlyOnce'],
+    ['group', 'queue', 'limitedQueue', 'replay', 'timers', 'schedules', 'transactions', 'exactlyOnce'],
     {},
     { isBusy: true },
   ],

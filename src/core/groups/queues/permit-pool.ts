@@ -5,9 +5,9 @@
 import type { PartitionKey } from '../../../model/ids.ts'
 import {
   burstOf,
-  PERMIT_EXPIRY_MS,
   type PermitGrant,
   type PermitReport,
+  permitExpiryMs,
   type QueueLimits,
 } from '../../../model/queues/permits.ts'
 import type { QueueRateLimit } from '../../../model/queues/queue-policy.ts'
@@ -33,6 +33,7 @@ interface Account {
   unusedCount: number
   wantedCount: number
   priority: number
+  isSlow: boolean
   reportedAtMs: number
   /** Until when permits are set aside for the partition; null if it has had no offer since its last report. */
   offerEndMs: number | null
@@ -65,11 +66,11 @@ export class PermitPool {
   ) {
     for (const [key, { permits }] of stored) {
       if (permits === undefined) continue
-      const { lockCount, unusedCount, bucketEmptyAtMs } = permits
+      const { lockCount, unusedCount, isSlow, bucketEmptyAtMs } = permits
       const ageMs = Math.max(0, wallMs - bucketEmptyAtMs - CLOCK_SKEW_MS)
       this.#emptyAtMs = Math.max(this.#emptyAtMs, nowMs - ageMs)
       if (lockCount + unusedCount > 0)
-        this.#accounts.set(key, { ...newAccount(nowMs), lockCount, unusedCount })
+        this.#accounts.set(key, { ...newAccount(nowMs), lockCount, unusedCount, isSlow })
     }
   }
 
@@ -80,16 +81,16 @@ export class PermitPool {
     { nowMs, wallMs }: Times,
   ): PermitDecision {
     const { rateLimit } = limits
-    const { lockCount, unusedCount, usedCount, wantedCount, priority = 0 } = report
+    const { lockCount, unusedCount, usedCount, wantedCount, priority = 0, isSlow = false } = report
     let tokens = rateLimit === undefined ? UNLIMITED : this.#tokensAt(nowMs, rateLimit)
-    for (const [other, { reportedAtMs }] of this.#accounts)
-      if (other !== key && nowMs - reportedAtMs >= PERMIT_EXPIRY_MS) this.#accounts.delete(other)
+    for (const [other, each] of this.#accounts)
+      if (other !== key && nowMs - each.reportedAtMs >= permitExpiryMs(each)) this.#accounts.delete(other)
     const before = this.#accounts.get(key) ?? newAccount(nowMs)
     tokens += Math.max(0, before.unusedCount - unusedCount - usedCount)
     const offerMs = hasMissedOffer(before, nowMs)
       ? Math.min(2 * before.offerMs, OFFER_MAX_MS)
       : before.offerMs
-    const account = { ...newAccount(nowMs), lockCount, unusedCount, wantedCount, offerMs, priority }
+    const account = { ...newAccount(nowMs), lockCount, unusedCount, wantedCount, offerMs, priority, isSlow }
     if (before.wantedCount === 0) this.#accounts.delete(key)
     this.#accounts.set(key, account)
 
@@ -97,13 +98,17 @@ export class PermitPool {
     if (count > 0 || lockCount + unusedCount + wantedCount === 0) this.#accounts.delete(key)
     if (count > 0) {
       const counts = { lockCount, unusedCount: unusedCount + count, wantedCount: wantedCount - count }
-      this.#accounts.set(key, { ...newAccount(nowMs), ...counts, priority })
+      this.#accounts.set(key, { ...newAccount(nowMs), ...counts, priority, isSlow })
       this.#priorities.onGranted(priority, count)
     }
     const msPerToken = rateLimit === undefined ? 0 : rateLimit.perMs / rateLimit.max
     if (rateLimit !== undefined) this.#emptyAtMs = nowMs - (tokens - count) * msPerToken
     const bucketEmptyAtMs = Math.max(0, Math.ceil(wallMs - (nowMs - this.#emptyAtMs)))
-    const isChanged = count > 0 || lockCount !== before.lockCount || unusedCount !== before.unusedCount
+    const isChanged =
+      count > 0 ||
+      lockCount !== before.lockCount ||
+      unusedCount !== before.unusedCount ||
+      isSlow !== before.isSlow
     return {
       grant: {
         count,
@@ -111,7 +116,7 @@ export class PermitPool {
           offered.length > 0 && count === 0 && wantedCount > 0 ? 2 * OFFER_MIN_MS : this.#reportIntervalMs,
         rateWaitMs: Math.ceil(missingTokens * msPerToken),
       },
-      stored: isChanged ? { lockCount, unusedCount: unusedCount + count, bucketEmptyAtMs } : null,
+      stored: isChanged ? { lockCount, unusedCount: unusedCount + count, isSlow, bucketEmptyAtMs } : null,
       offered,
     }
   }
@@ -182,6 +187,7 @@ function newAccount(reportedAtMs: number): Account {
     unusedCount: 0,
     wantedCount: 0,
     priority: 0,
+    isSlow: false,
     reportedAtMs,
     offerEndMs: null,
     offerMs: OFFER_MIN_MS,

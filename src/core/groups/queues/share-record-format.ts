@@ -87,7 +87,12 @@ const PARTITION_VALUE = struct({
   loadSequence: INT64,
   writeSequence: INT64,
   state: nullable(STATE),
-  permits: nullable(struct({ lockCount: INT32, unusedCount: INT32, bucketEmptyAtMs: INT64 }, { tag: 0 })),
+  permits: nullable(
+    struct(
+      { lockCount: INT32, unusedCount: INT32, bucketEmptyAtMs: INT64, isSlow: bool({ tag: 0 }) },
+      { tag: 0 },
+    ),
+  ),
 })
 
 export function encodeShareKey(record: ShareRecord | RetryProgressRecord): Uint8Array {

@@ -34,6 +34,8 @@ export interface ShareTopic {
 export interface StoredPermits {
   readonly lockCount: number
   readonly unusedCount: number
+  /** As in `PermitReport`. */
+  readonly isSlow: boolean
   /** By the wall clock. The group's rate limit has the tokens that have accrued since the latest such time of any partition. */
   readonly bucketEmptyAtMs: number
 }

@@ -101,6 +101,8 @@ export const writeShareState = defineApi({
             wantedCount: countSchema,
             /** The `priority` of the partition's latest fetch. */
             priority: optional(countSchema),
+            /** The leader's writes are slow, so it keeps its permits for 120 s instead of 30 s. */
+            isSlow: optional(boolean()),
           }),
         ),
       }),

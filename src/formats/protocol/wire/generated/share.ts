@@ -42,6 +42,7 @@ type WriteShareStateRequestWritesItemPermits = NonNullable<WriteShareStateReques
 function writeWriteShareStateRequestWritesItemPermits(writer: MsgpackWriter, value: WriteShareStateRequestWritesItemPermits): void {
   let length = 4
   if (value.priority !== undefined) length = 5
+  if (value.isSlow !== undefined) length = 6
   writer.arrayLength(length)
   writer.integer(value.lockCount)
   writer.integer(value.unusedCount)
@@ -50,6 +51,9 @@ function writeWriteShareStateRequestWritesItemPermits(writer: MsgpackWriter, val
   if (length === 4) return
   if (value.priority === undefined) writer.nil()
   else writer.integer(value.priority)
+  if (length === 5) return
+  if (value.isSlow === undefined) writer.nil()
+  else writer.boolean(value.isSlow)
 }
 function readWriteShareStateRequestWritesItemPermits(reader: MsgpackReader): WriteShareStateRequestWritesItemPermits {
   const length = reader.arrayLength(4, Infinity)
@@ -59,8 +63,9 @@ function readWriteShareStateRequestWritesItemPermits(reader: MsgpackReader): Wri
     usedCount: reader.integer(0, 9007199254740991),
     wantedCount: reader.integer(0, 9007199254740991),
     priority: length <= 4 ? undefined : reader.takeNil() ? undefined : reader.integer(0, 9007199254740991),
+    isSlow: length <= 5 ? undefined : reader.takeNil() ? undefined : reader.boolean(),
   }
-  if (length > 5) reader.skip(length - 5)
+  if (length > 6) reader.skip(length - 6)
   return value
 }
 
