@@ -119,8 +119,8 @@ export class FetchHandler<
       }
       for (const { request: position } of session.takeChangedNotInRequest())
         strategy.confirm?.(position, request)
-      const bounded = withoutPushedBytes(request, session.pushedBytes)
-      session.pushedBytes = 0
+      const bounded = withoutPushedBytes(request, session.window.pushedBytes)
+      session.window.pushedBytes = 0
       const window = { session, requestNumber }
       const call = { request: bounded, connection, response, context: session, closeSource: session, window }
       return new FetchOperation(this.#options, call, nowMs).run()
@@ -438,13 +438,13 @@ class FetchOperation<
     send: SendPush<FetchResult>,
     { leftBytes, maxWaitMs }: { readonly leftBytes: number; readonly maxWaitMs: number },
   ): Promise<boolean> {
-    const request = { ...this.#call.request, maxBytes: leftBytes - session.pushedBytes, maxWaitMs }
+    const request = { ...this.#call.request, maxBytes: leftBytes - session.window.pushedBytes, maxWaitMs }
     const read = async (response: PendingResponse): Promise<FetchResult | null> => {
       const nowMs = this.#options.clock.monotonicMs()
       session.beginRead(request, nowMs)
       const call = { ...this.#call, request, response, window: { session, requestNumber: null } }
       const result = await new FetchOperation(this.#options, call, nowMs).run()
-      session.pushedBytes += totalBytes(result.payload)
+      session.window.pushedBytes += totalBytes(result.payload)
       if (result.data.length === 0) return null
       this.#options.onPush?.()
       return result
@@ -455,7 +455,7 @@ class FetchOperation<
         session.end()
         throw error
       })
-    return (await session.enqueue(sendOrEndSession)) && session.pushedBytes < leftBytes
+    return (await session.enqueue(sendOrEndSession)) && session.window.pushedBytes < leftBytes
   }
 
   #buildResult(

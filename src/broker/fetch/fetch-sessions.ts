@@ -233,8 +233,6 @@ export class BrokerFetchSession<Position> implements FetchContext<Position> {
   readonly id: number
   readonly memoryPriority: ReaderMemoryPriority
   readonly window: FetchWindow
-  /** The bytes of batches that were pushed since the last response. */
-  pushedBytes = 0
   readonly #options: FetchSessionsOptions<Position>
   readonly #quota: SessionCacheQuota
   readonly #state = new FetchSession<Position>({ partitionsMax: FETCH_SESSION_PARTITIONS_MAX })

@@ -4,6 +4,8 @@ import { PushPacing } from '../../core/replication/push-pacing.ts'
 
 /** The time in which a session may get pushes: from the response to its latest request until the next request (ADR 105). */
 export class FetchWindow {
+  /** The bytes of batches that were pushed since the last response. */
+  pushedBytes = 0
   readonly #clock: Clock
   readonly #pacing = new PushPacing()
   #gap: InterruptibleSleep | null = null

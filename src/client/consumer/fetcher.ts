@@ -208,10 +208,10 @@ export class Fetcher {
     const allowances = this.#fetchLimitsByTopic(session, additions, budgets)
     if (additions.size > 0 && ![...additions.keys()].some((topic) => allowances.has(topic))) return
     const allowedBytes = [...allowances.values()].map(({ maxBytes }) => maxBytes)
-    const inFlightBytes = sum(
-      [...this.#fetchesInFlight].filter(isResponseStillNeeded).map((one) => one.maxBytes),
+    const limitBytes = Math.min(
+      options.maxBytes,
+      budgets.fetchLimitBytes(allowedBytes, this.#inFlightBytes()),
     )
-    const limitBytes = Math.min(options.maxBytes, budgets.fetchLimitBytes(allowedBytes, inFlightBytes))
     if (limitBytes <= 0) return
 
     const fitted = (maxPartitionBytes: number): FetchLimits =>
@@ -423,10 +423,14 @@ export class Fetcher {
 
   /** The session's own fetch does not count, because the broker takes the pushed bytes from its limit. */
   #hasSpaceForPush(session: FetchSessionHandler, bytes: number): boolean {
-    let neededBytes = bytes
+    return bytes === 0 || bytes + this.#inFlightBytes(session) <= this.topicBufferBudgets().freeBytes
+  }
+
+  #inFlightBytes(except?: FetchSessionHandler): number {
+    let bytes = 0
     for (const one of this.#fetchesInFlight)
-      if (one.session !== session && isResponseStillNeeded(one)) neededBytes += one.maxBytes
-    return bytes === 0 || neededBytes <= this.topicBufferBudgets().freeBytes
+      if (one.session !== except && isResponseStillNeeded(one)) bytes += one.maxBytes
+    return bytes
   }
 
   #deliver(

@@ -68,8 +68,8 @@ export const WINDOW_MUTANTS: readonly Mutant[] = [
     item: 'ADR 105',
     edit: {
       file: 'src/broker/fetch/fetch-handler.ts',
-      text: 'session.pushedBytes += totalBytes(result.payload)',
-      replacement: 'session.pushedBytes += 0',
+      text: 'session.window.pushedBytes += totalBytes(result.payload)',
+      replacement: 'session.window.pushedBytes += 0',
     },
     killer: {
       kind: 'tests',
