@@ -258,6 +258,8 @@ class Runner {
     console.log(
       `${this.#totals.describe()}, ${Math.round((performance.now() - this.#startMs) / 1_000)} s in all`,
     )
+    // CI may show only the end of the output, and a fresh seed cannot be found again.
+    for (const text of this.#problems) console.log(text.split('\n', 2).join('\n'))
     console.log(
       this.#problems.length === 0 ? 'simulation: clean' : `simulation: ${this.#problems.length} PROBLEMS`,
     )
