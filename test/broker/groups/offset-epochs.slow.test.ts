@@ -1,5 +1,6 @@
 // Stored positions across elections. Node 1 coordinates, and the topic is on nodes 2 and 3.
 import { describe, expect, it, onTestFinished } from 'vitest'
+import { deferred } from '../../../src/base/async/deferred.ts'
 import { text } from '../../../src/client/typed/text-codecs.ts'
 import {
   encodeAssignment,
@@ -247,4 +248,29 @@ describe('a position beyond the end', () => {
       { offset: 70, storedInEpoch: stage.log.image.leaderEpoch },
     ])
   })
+})
+
+it('an unclean election during a call of a batch worker -> it gets every record of the new leader', async () => {
+  const { virtual, run, topic, elect, send, committed } = await start('unclean')
+  const seen: string[] = []
+  const resumed = deferred<void>()
+  const worker = topic.consumeBatches(
+    'g',
+    async (records) => {
+      seen.push(...records.map(({ value }) => value))
+      if (seen.length > 20) await resumed.promise
+    },
+    { from: 'beginning', maxRecords: 15, consumer: { autoOffsetReset: 'earliest' } },
+  )
+  await virtual.until(() => seen.length > 20)
+  await elect()
+  await send('new', 40)
+  resumed.resolve()
+  await virtual.until(() => seen.includes('new39'))
+  await run(worker.close())
+  expect(seen.filter((value) => !value.startsWith('old'))).toEqual([
+    ...values('kept', 20),
+    ...values('new', 40),
+  ])
+  expect(await committed()).toBe(60)
 })

@@ -105,6 +105,22 @@ describe('erase', () => {
     expect(seen.toSorted((a, b) => String(a).localeCompare(String(b)))).toEqual(['a', 'a', 'b', 'b'])
   })
 
+  it('a batch worker -> one call across the gaps, and its offset passes a marker at the end', async () => {
+    const { cluster, client, topic } = await start({ 'cleanup.policy': 'compact' })
+    await topic.sendAll(['ada', 'bob', 'ada', 'cy', 'ada'].map((key) => ({ key, value: key })))
+    await topic.erase('ada')
+    await cluster.advanceTime('1d')
+    const calls: number[][] = []
+    await using _group = topic.consumeBatches(
+      'g',
+      (records) => calls.push(records.map(({ offset }) => offset)),
+      { from: 'beginning' },
+    )
+    await cluster.whenIdle()
+    expect(calls).toEqual([[1, 3]])
+    expect(await client.admin.groups.describe('g')).toMatchObject({ lag: 0 })
+  })
+
   it('waiting jobs are erased -> the queue and an exactly-once worker get past them', async () => {
     const { cluster, client, topic } = await start({ 'retention.wait.for.queues': 'true' })
     const seen: string[] = []

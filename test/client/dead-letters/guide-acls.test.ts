@@ -32,7 +32,7 @@ const clientOf = (user: string): Client =>
   cluster.client({ auth: { user, password: 'a long password' }, log: null })
 
 /** Each run has its own topic and group, so that it inherits no ACLs, topics or offsets. */
-async function run(rows: readonly (typeof ROWS)[number][]): Promise<readonly string[]> {
+async function run(rows: readonly (typeof ROWS)[number][], method = 'consume'): Promise<readonly string[]> {
   const selection = { topic: `orders${++runs}x`, group: `billing${runs}x` }
   const acls = rows.map(([who, operation, resource, name]) => ({
     ...{
@@ -53,15 +53,17 @@ async function run(rows: readonly (typeof ROWS)[number][]): Promise<readonly str
   await using lister = clientOf('lister')
   const seen: string[] = []
   let onSeen = (): void => {}
-  const worker = workers.topic(selection.topic, { value: text() }).consume(
-    selection.group,
-    ({ value, offset, isReplay }) => {
-      if (offset < 2 && !isReplay) throw new PermanentError('not yet')
-      seen.push(`${value}@${offset}`)
-      onSeen()
-    },
-    { from: 'beginning', deadLetter: true },
-  )
+  const handle = (records: { value: string; offset: number }[], { isReplay }: { isReplay: boolean }) => {
+    if (records[0]!.offset < 2 && !isReplay) throw new PermanentError('not yet')
+    seen.push(...records.map(({ value, offset }) => `${value}@${offset}`))
+    onSeen()
+  }
+  const topic = workers.topic(selection.topic, { value: text() })
+  const options = { from: 'beginning', deadLetter: true } as const
+  const worker =
+    method === 'consume'
+      ? topic.consume(selection.group, (record) => handle([record], record), options)
+      : topic.consumeBatches(selection.group, handle, options)
   const untilSeen = (count: number): Promise<unknown> =>
     Promise.race([
       worker.done,
@@ -89,6 +91,12 @@ it('the listed ACLs -> a failed record returns through the retry topic, another 
       ['lister', 'describe', 'group', 'vltava-replay.dlq.orders.billing*'],
     ]),
   ).toEqual(['end@2', 'a@0', 'b@3'])
+})
+
+it('a batch worker -> needs the same ACLs', async () => {
+  expect(await run(ROWS, 'consumeBatches')).toEqual(['end@2', 'a@0', 'b@3'])
+  const rows = ROWS.filter((row) => !row.join().startsWith('worker,write,topic,dlq'))
+  await expect(run(rows, 'consumeBatches')).rejects.toMatchObject({ code: 'TOPIC_AUTHORIZATION_FAILED' })
 })
 
 it.each(ROWS)('%s without %s on the %s %s -> an error that names it', async (...row) => {
