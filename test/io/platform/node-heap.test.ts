@@ -12,6 +12,7 @@ function percentages(memoryMiB: number, heapsMiB: readonly number[], flags: stri
   const headroom = keepHeapHeadroom(memoryMiB * MIB, {
     flags,
     heapBytes: () => heapsMiB[set.length]! * MIB,
+    residentBytes: () => 0,
     setFlag: (flag) => void set.push(Number(flag.replace('--heap-growing-percent=', ''))),
   })
   vi.advanceTimersByTime(heapsMiB.length * 1_000)
@@ -31,3 +32,24 @@ test('heap headroom: a small container -> a sixteenth of its memory', () => {
 test('heap headroom: the process began with the flag -> it stays', () => {
   expect(percentages(16_384, [16], ['--heap_growing_percent=0'])).toEqual([])
 })
+
+test.each([
+  [256, [], [false, true, false, true, false]],
+  [256, ['--no-optimize-for-size'], []],
+  [512, [], []],
+])(
+  'a limit of %d MiB and the flags %j -> V8 saves memory only near a small limit',
+  (memoryMiB, flags, expected) => {
+    const shares = [0.75, 0.76, 0.5, 0.9]
+    const saving: boolean[] = []
+    const headroom = keepHeapHeadroom(memoryMiB * MIB, {
+      flags,
+      heapBytes: () => 40 * MIB,
+      residentBytes: () => shares.shift()! * memoryMiB * MIB,
+      setFlag: (flag) => flag.endsWith('size') && saving.push(flag === '--optimize-for-size'),
+    })
+    vi.advanceTimersByTime(4_000)
+    headroom.cancel()
+    expect(saving).toEqual(expected)
+  },
+)

@@ -1,5 +1,6 @@
 // V8 counts buffers towards heap growth, and lets a small heap grow by only 8 MB between full GCs. A broker has a small heap and
-// allocates many buffers, so V8 would collect constantly. This file gives the heap a fixed headroom instead.
+// allocates many buffers, so V8 would collect constantly. This file gives the heap a fixed headroom instead. V8 does not
+// know how full a container is, so this file also makes it save memory near a small limit.
 import { getHeapStatistics, setFlagsFromString } from 'node:v8'
 import type { Timer } from '../../../base/clock.ts'
 
@@ -10,36 +11,60 @@ const MEMORY_TO_HEADROOM_RATIO = 16
 const FLAG_UPDATE_INTERVAL_MS = 1_000
 /** This value of --heap-growing-percent restores V8's own heuristic. */
 const V8_DEFAULT_GROWING_PERCENT = 0
+/** Below this limit, the garbage and the free pages that V8 keeps are a large share of the memory. */
+const SMALL_MEMORY_BYTES = 512 * 1024 * 1024
+/** Saving memory costs CPU time, so it begins only at this share of the limit. */
+const SAVING_SHARE = 0.75
 
 export interface JsEngine {
   readonly flags: readonly string[]
   heapBytes(): number
+  residentBytes(): number
   setFlag(flag: string): void
 }
 
 const V8: JsEngine = {
   flags: process.execArgv,
   heapBytes: () => getHeapStatistics().used_heap_size,
+  residentBytes: readResidentBytes,
   // Bun does not use V8, and would throw.
   setFlag: process.versions['bun'] === undefined ? setFlagsFromString : () => {},
 }
 
 /**
- * Makes full GCs rarer by letting a small heap grow by a fixed amount between them, until cancelled. Does nothing for a larger
- * heap, or if the user set --heap-growing-percent.
+ * Makes full GCs rarer by letting a small heap grow by a fixed amount between them, until cancelled. A larger heap grows as V8
+ * decides. Does nothing if the user set --heap-growing-percent.
  */
 export function keepHeapHeadroom(memoryMaxBytes: number, engine: JsEngine = V8): Timer {
   if (engine.flags.some((flag) => /^--heap[-_]growing[-_]percent/.test(flag))) return { cancel: () => {} }
   const headroomBytes = Math.min(HEADROOM_MAX_BYTES, memoryMaxBytes / MEMORY_TO_HEADROOM_RATIO)
-  const set = (percent: number): void => engine.setFlag(`--heap-growing-percent=${percent}`)
-  // Set the V8 flag even if its value is unchanged: another node in this process may have reset it when it stopped.
-  const update = (): void => set(100 * Math.floor(headroomBytes / engine.heapBytes()))
+  const maySave =
+    memoryMaxBytes < SMALL_MEMORY_BYTES && !engine.flags.some((flag) => /optimize[-_]for[-_]size/.test(flag))
+  // Set the V8 flags even if their values are unchanged: another node in this process may have reset them when it stopped.
+  const set = (percent: number, isSaving: boolean): void => {
+    engine.setFlag(`--heap-growing-percent=${percent}`)
+    if (maySave) engine.setFlag(isSaving ? '--optimize-for-size' : '--no-optimize-for-size')
+  }
+  const update = (): void =>
+    set(
+      100 * Math.floor(headroomBytes / engine.heapBytes()),
+      maySave && engine.residentBytes() > SAVING_SHARE * memoryMaxBytes,
+    )
   // Delay the first update: a flag change invalidates Node's code cache, which would slow startup.
   const interval = setInterval(update, FLAG_UPDATE_INTERVAL_MS).unref()
   return {
     cancel() {
       clearInterval(interval)
-      set(V8_DEFAULT_GROWING_PERCENT)
+      set(V8_DEFAULT_GROWING_PERCENT, false)
     },
+  }
+}
+
+function readResidentBytes(): number {
+  try {
+    return process.memoryUsage.rss()
+  } catch {
+    // Linux reads it from /proc, which fails while the process has no free file descriptor.
+    return 0
   }
 }
