@@ -1,6 +1,8 @@
 // Finds the log end offsets that commits are validated against, from a local replica or else from the leader. An
 // unresponsive leader delays a commit only briefly.
 
+import { AdaptiveTimeout } from '../../base/async/adaptive-timeout.ts'
+import { settledWithin } from '../../base/async/settled-within.ts'
 import type { LogEnd, LogEndsByPartition, OffsetToCommit } from '../../core/groups/group.ts'
 import type { EpochReport } from '../../core/groups/offset-epochs.ts'
 import { partitionOf } from '../../core/metadata/cluster-image.ts'
@@ -16,8 +18,10 @@ import { PARTITIONS_PER_REQUEST_MAX } from '../../model/limits.ts'
 import { PeerRequestBatcher } from '../cluster/peer-request-batcher.ts'
 import type { LeaderQueryOptions } from '../requests/lag-meter.ts'
 
-/** The timeout of one lookup. An offset commit waits for at most two: the one already in flight, and its own. */
-const LOOKUP_TIMEOUT_MS = 400
+/** The wait for one lookup at a near leader. An offset commit waits for at most two: the one already in flight, and its own. */
+const LOOKUP_WAIT_MS = 400
+/** A request outlasts that wait, because only a late response tells a distant leader from a dead one. */
+const REQUEST_TIMEOUT_MS = 5_000
 
 interface Query extends TopicPartition {
   readonly endOfEpoch: LeaderEpoch | undefined
@@ -25,8 +29,9 @@ interface Query extends TopicPartition {
 
 export class LogEndLookup {
   readonly #options: LeaderQueryOptions
+  readonly #waitsByLeader = new Map<NodeId, AdaptiveTimeout>()
   readonly #batcher = new PeerRequestBatcher<Query, EpochReport | undefined>({
-    send: (leaderId, queries) => this.#fetchLogEnds(leaderId, queries),
+    send: (leaderId, queries) => this.#fetchInTime(leaderId, queries),
     inFlightMax: 1,
     itemsMax: PARTITIONS_PER_REQUEST_MAX,
   })
@@ -62,6 +67,20 @@ export class LogEndLookup {
     return leaderId === null ? undefined : await this.#batcher.send(leaderId, query).catch(() => undefined)
   }
 
+  async #fetchInTime(leaderId: NodeId, queries: readonly Query[]): Promise<(EpochReport | undefined)[]> {
+    const { clock } = this.#options.environment
+    const wait = this.#waitsByLeader.get(leaderId) ?? new AdaptiveTimeout(clock)
+    this.#waitsByLeader.set(leaderId, wait)
+    const startedAtMs = clock.monotonicMs()
+    let reports: (EpochReport | undefined)[] = queries.map(() => undefined)
+    const fetching = this.#fetchLogEnds(leaderId, queries).then((received) => {
+      wait.recordSince(startedAtMs)
+      reports = received
+    })
+    await settledWithin(clock, [fetching], wait.atLeast(LOOKUP_WAIT_MS))
+    return reports
+  }
+
   async #fetchLogEnds(leaderId: NodeId, queries: readonly Query[]): Promise<(EpochReport | undefined)[]> {
     // Ask for `earliest`: every response includes the log end offset, and a new leader may reject `latest`.
     const partitions = [...new Map(queries.map((query) => [queryKey(query), query])).values()].map(
@@ -72,7 +91,7 @@ export class LogEndLookup {
       }),
     )
     const request = { partitions, isolation: 'read_uncommitted' } as const
-    const timeout = { timeoutMs: LOOKUP_TIMEOUT_MS, limitMs: LOOKUP_TIMEOUT_MS }
+    const timeout = { timeoutMs: REQUEST_TIMEOUT_MS, limitMs: REQUEST_TIMEOUT_MS }
     const { body } = await this.#options.peers.toBroker(leaderId, listOffsets, request, timeout)
     const ends = new Map(
       body.partitions.map((end, i) => [queryKey(partitions[i]!), end.error === null ? end : undefined]),

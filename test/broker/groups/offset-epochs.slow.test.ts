@@ -274,3 +274,15 @@ it('an unclean election during a call of a batch worker -> it gets every record 
   ])
   expect(await committed()).toBe(60)
 })
+
+it('a round trip of 600 ms to the new leader -> the offset is validated, and the next one is committed', async () => {
+  const stage = await start('clean')
+  await commitInTransaction(stage, 40)
+  const link = { latency: { minMs: 300, meanMs: 300 } }
+  stage.virtual.network.setLink('node-1', 'node-3', link)
+  stage.virtual.network.setLink('node-3', 'node-1', link)
+  await stage.elect()
+  await commitInTransaction(stage, 50)
+  await stage.virtual.pass(1_000)
+  expect(await stage.committed()).toBe(50)
+})
