@@ -15,8 +15,10 @@ export function runKindOfSeed(options: SimulationOptions): Promise<OperationsRes
   return kind === 'operations' ? runOperations(options) : runSimulation(options)
 }
 
-/** A run ends inside an immediate, but need not begin in one. */
-const openHandles = (): string[] => process.getActiveResourcesInfo().filter((name) => name !== 'Immediate')
+/** A run ends inside an immediate, but need not begin in one. Node opens its standard streams at their first use. */
+const NOT_LEAKED = new Set(['Immediate', 'PipeWrap', 'TTYWrap'])
+
+const openHandles = (): string[] => process.getActiveResourcesInfo().filter((name) => !NOT_LEAKED.has(name))
 
 export async function runSeed(options: Omit<SimulationOptions, 'onTurn'>): Promise<RunReport> {
   const strays: string[] = []

@@ -7,6 +7,7 @@ import {
   isInIsrOrElr,
   type PartitionImage,
 } from '../../../src/core/metadata/cluster-image.ts'
+import { hasVote } from '../../../src/core/metadata/vote-changes.ts'
 import type { NodeId } from '../../../src/model/ids.ts'
 import type { SimulatedNetwork } from '../../../src/testing/network/simulated-network.ts'
 import { randomElement, shuffled } from '../../../src/testing/process/random-choices.ts'
@@ -89,14 +90,17 @@ async function replaceLeader(
     clock,
   }: { leader: NodeId; running: readonly NodeId[]; partition: () => PartitionImage; clock: SimulatedClock },
 ): Promise<boolean> {
-  const { random, image } = options
+  const { cluster, random, image } = options
   const { isr } = partition()
   const { voters } = image()
+  // A node whose disk was wiped runs, but may not have its vote back yet.
+  const voting = running.filter((nodeId) =>
+    hasVote({ voters }, { nodeId, directoryId: cluster.node(nodeId).server?.directory.directoryId ?? '' }),
+  )
   const sides = [[leader], ...isr.filter((id) => id !== leader).map((id) => [leader, id])].filter(
     (side) =>
       isr.some((id) => !side.includes(id)) &&
-      2 * voters.filter(({ nodeId }) => running.includes(nodeId) && !side.includes(nodeId)).length >
-        voters.length,
+      2 * voting.filter((id) => !side.includes(id)).length > voters.length,
   )
   if (sides.length === 0) return false
   const side = randomElement(random, sides)
