@@ -76,7 +76,8 @@ export async function backup(app: SlowApplication): Promise<void> {
   const { backups, restores } = app.client.admin
   const values = await app.send('record')
   const { backupId } = await app.retry('backs up', async () => {
-    const started = (await backups.list()).find(({ status }) => status !== 'failed')
+    // A backup is partial if the log of a new topic takes over 30 s to create. The next one must be complete.
+    const started = (await backups.list()).find(({ status }) => status !== 'failed' && status !== 'partial')
     return await backups.wait(started?.backupId ?? (await backups.start()))
   })
   await app.retry('restores', async () => {
