@@ -53,7 +53,7 @@ async function start(election: 'clean' | 'unclean') {
   ]
   return {
     ...{ virtual, run, client, admin, topic, log, send, groups, at },
-    async elect(): Promise<void> {
+    elect: async (): Promise<void> => {
       cluster.node(2).kill()
       if (election === 'unclean') {
         cluster.node(3).start()
