@@ -25,6 +25,8 @@ interface Library {
 }
 
 const CREATE_ATTEMPTS = 20
+/** A pull right after a consumer's creation can get no response, and the library notices that only after a turn has timed out. */
+const CONSUMER_SETTLE_MS = 200
 
 export async function connect(ports: readonly number[]): Promise<Driver> {
   const transport = await loadPackage<Transport>('@nats-io/transport-node')
@@ -54,8 +56,10 @@ export async function connect(ports: readonly number[]): Promise<Driver> {
     read: async (topic, onValue) => {
       const callback = ({ data }: { readonly data: Uint8Array }): void => onValue(data)
       // A consumer without a name is an ordered one: like a reader of a log, it acknowledges nothing.
-      const readers = await each(topic, async (name) =>
-        (await stream.consumers.get(name)).consume({ max_messages: 5_000, callback }),
+      const consumers = await each(topic, (name) => stream.consumers.get(name))
+      await delay(CONSUMER_SETTLE_MS)
+      const readers = await Promise.all(
+        consumers.map((consumer) => consumer.consume({ max_messages: 5_000, callback })),
       )
       return async () => {
         await Promise.all(readers.map((reader) => reader.close()))

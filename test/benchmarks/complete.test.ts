@@ -1,0 +1,54 @@
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { describe, expect, it } from 'vitest'
+import { gapsOf } from '../../benchmarks/peers/comparisons.ts'
+import { BENCHMARKS_DIRECTORY, loadRuns } from '../../benchmarks/report/saved-runs.ts'
+
+const SCENARIO_COUNTS = [
+  ['round-trips', 10],
+  ['queues', 11],
+  ['keys', 6],
+  ['kafka', 7],
+  ['transactions', 3],
+] as const
+
+describe('the saved results', () => {
+  it('all benchmarks -> one commit, without uncommitted changes', () => {
+    const commits = ['peers' as const, ...SCENARIO_COUNTS.map(([name]) => name)].flatMap((name) =>
+      Object.values(loadRuns(BENCHMARKS_DIRECTORY, name)).map(({ commit }) => commit),
+    )
+    expect([...new Set(commits)]).toEqual([expect.stringMatching(/^[0-9a-f]+$/)])
+  })
+
+  it('peers -> no contender is missing or has failed', () => {
+    expect(gapsOf(Object.values(loadRuns(BENCHMARKS_DIRECTORY, 'peers')).flatMap((run) => run.results))).toBe(
+      '',
+    )
+  })
+
+  it.each(SCENARIO_COUNTS)('%s -> all %i scenarios', (name, count) => {
+    expect(Object.keys(loadRuns(BENCHMARKS_DIRECTORY, name))).toHaveLength(count)
+  })
+
+  it.each([
+    ['round-trips', 'Kafka'],
+    ['round-trips', 'NATS'],
+    ['queues', 'BullMQ'],
+    ['queues', 'Kafka'],
+    ['keys', 'NATS'],
+    ['kafka', 'Kafka'],
+    ['transactions', 'Kafka'],
+  ] as const)('%s -> %s was not skipped', (name, title) => {
+    const rows = Object.values(loadRuns(BENCHMARKS_DIRECTORY, name)).flatMap((run) => run.results)
+    expect(rows.map(({ peer }) => peer?.title).join()).toContain(title)
+  })
+
+  it.each(['.', 'peers', 'round-trips', 'queues', 'keys', 'kafka'])(
+    '%s/README.md -> no empty table',
+    (page) => {
+      expect(readFileSync(join(BENCHMARKS_DIRECTORY, page, 'README.md'), 'utf8')).not.toMatch(
+        /No results are saved|Not measured/,
+      )
+    },
+  )
+})
