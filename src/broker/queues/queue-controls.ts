@@ -76,7 +76,7 @@ export class QueueControls {
       (this.#configs?.get(QUEUE_PAUSED_CONFIG) === 'true') !== (core.policy.isPaused ?? false)
     if (this.#isStopped || (permits === null && !isPauseOutdated)) return
     const nowMs = this.#nowMs
-    const expiresAtMs = permits?.expiresAtMs(this.#lockCount) ?? NEVER
+    const expiresAtMs = this.#expiresAtMs
     if (nowMs >= expiresAtMs) {
       const detail = `The queue's coordinator has not responded in time, so the leader ends all locks to keep the queue's limits. Check "vltava cluster health".`
       onExpired(new VltavaError('NOT_LEADER_OR_FOLLOWER', detail))
@@ -96,6 +96,8 @@ export class QueueControls {
   onWriteStarted(): PermitReport | undefined {
     this.#options.core.order?.onWriteStarted()
     const report = this.#isStopped ? undefined : this.#permits?.report(this.#demand, this.#nowMs)
+    // A report can shorten the timeout, and nothing calls `update` if its response is lost.
+    if (report !== undefined) this.#timer.arm(this.#expiresAtMs)
     this.#followPolicy()
     return report && { ...report, priority: this.#priority }
   }
@@ -104,8 +106,10 @@ export class QueueControls {
   onWriteConfirmed(grant: PermitGrant | undefined): void {
     this.#confirmedAtMs = this.#nowMs
     this.#options.core.order?.onWriteConfirmed()
-    const canExtend = this.#options.image().metadataVersion >= SLOW_PERMITS_METADATA_VERSION
-    if (grant !== undefined) this.#permits?.onGrant(grant, this.#confirmedAtMs, canExtend)
+    if (grant !== undefined) {
+      const canExtend = this.#options.image().metadataVersion >= SLOW_PERMITS_METADATA_VERSION
+      this.#permits?.onGrant(grant, this.#confirmedAtMs, canExtend)
+    }
     this.#followPolicy()
   }
 
@@ -144,6 +148,10 @@ export class QueueControls {
 
   get #nowMs(): number {
     return this.#options.environment.clock.monotonicMs()
+  }
+
+  get #expiresAtMs(): number {
+    return this.#permits?.expiresAtMs(this.#lockCount) ?? NEVER
   }
 
   get #lockCount(): number {
