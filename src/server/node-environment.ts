@@ -20,7 +20,7 @@ import { createBackgroundCompressors } from '../io/platform/node/node-compressor
 import { createNodeCpu } from '../io/platform/node/node-cpu.ts'
 import { createNodeMac, createNodeRandom } from '../io/platform/node/node-crypto.ts'
 import { createNodeHashing } from '../io/platform/node/node-hashing.ts'
-import { keepHeapHeadroom } from '../io/platform/node/node-heap.ts'
+import { tuneHeap } from '../io/platform/node/node-heap.ts'
 import { createNodeProcess, readProcessIdentity } from '../io/platform/node/node-process.ts'
 import type { FileSystem } from '../io/storage/files/file-system.ts'
 import { NodeFileSystem } from '../io/storage/files/node-file-system.ts'
@@ -99,7 +99,7 @@ export function createNodeEnvironment(logger: Logger): Environment {
     hashing: createNodeHashing(),
     mac: createNodeMac(),
     log,
-    tuneHeap: () => keepHeapHeadroom(process.memoryMaxBytes),
+    tuneHeap: () => tuneHeap(process.memoryMaxBytes),
   }
 }
 

@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
-import { keepHeapHeadroom } from '../../../src/io/platform/node/node-heap.ts'
+import { tuneHeap } from '../../../src/io/platform/node/node-heap.ts'
 
 const MIB = 2 ** 20
 
@@ -9,7 +9,7 @@ afterEach(() => void vi.useRealTimers())
 /** The percentages that V8 gets while its heap has these sizes in turn, and after the end. */
 function percentages(memoryMiB: number, heapsMiB: readonly number[], flags: string[] = []): number[] {
   const set: number[] = []
-  const headroom = keepHeapHeadroom(memoryMiB * MIB, {
+  const headroom = tuneHeap(memoryMiB * MIB, {
     flags,
     heapBytes: () => heapsMiB[set.length]! * MIB,
     residentBytes: () => 0,
@@ -42,7 +42,7 @@ test.each([
   (memoryMiB, flags, expected) => {
     const shares = [0.75, 0.76, 0.5, 0.9]
     const saving: boolean[] = []
-    const headroom = keepHeapHeadroom(memoryMiB * MIB, {
+    const headroom = tuneHeap(memoryMiB * MIB, {
       flags,
       heapBytes: () => 40 * MIB,
       residentBytes: () => shares.shift()! * memoryMiB * MIB,

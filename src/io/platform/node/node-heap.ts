@@ -33,9 +33,9 @@ const V8: JsEngine = {
 
 /**
  * Makes full GCs rarer by letting a small heap grow by a fixed amount between them, until cancelled. A larger heap grows as V8
- * decides. Does nothing if the user set --heap-growing-percent.
+ * decides. Near a small memory limit, V8 saves memory instead of time. Does nothing if the user set --heap-growing-percent.
  */
-export function keepHeapHeadroom(memoryMaxBytes: number, engine: JsEngine = V8): Timer {
+export function tuneHeap(memoryMaxBytes: number, engine: JsEngine = V8): Timer {
   if (engine.flags.some((flag) => /^--heap[-_]growing[-_]percent/.test(flag))) return { cancel: () => {} }
   const headroomBytes = Math.min(HEADROOM_MAX_BYTES, memoryMaxBytes / MEMORY_TO_HEADROOM_RATIO)
   const maySave =
