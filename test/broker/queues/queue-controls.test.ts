@@ -13,10 +13,10 @@ describe('JOB-21: a leader whose coordinator stops responding', () => {
   ])('after %s -> its locks end when its permits expire', (_, writesMs, expiresAtMs) => {
     const clock = new ManualClock()
     const queue = new Queue(1, { concurrencyLimit: 1 })
-    const expiriesMs = []
+    const expiriesMs: number[] = []
     const controls = new QueueControls({
-      environment: { clock, random: seededRandom(1) },
-      image: () => ({ groupConfigs: new Map(), metadataVersion: SLOW_PERMITS_METADATA_VERSION }),
+      environment: { clock, random: seededRandom(1) } as never,
+      image: () => ({ groupConfigs: new Map(), metadataVersion: SLOW_PERMITS_METADATA_VERSION }) as never,
       groupId: 'mail',
       core: queue.core,
       stateWriter: { isIdle: false, requestWrite: () => {} },
@@ -26,7 +26,7 @@ describe('JOB-21: a leader whose coordinator stops responding', () => {
       onExpired: () => expiriesMs.push(clock.monotonicMs()),
     })
     for (const writeMs of writesMs) {
-      const { wantedCount } = controls.onWriteStarted()
+      const { wantedCount } = controls.onWriteStarted()!
       clock.advance(writeMs)
       controls.onWriteConfirmed({ count: wantedCount, reportAfterMs: 5_000, rateWaitMs: 0 })
     }
