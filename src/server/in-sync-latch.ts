@@ -1,11 +1,12 @@
 import type { OwnVote } from '../controller/own-vote.ts'
 import {
   type ClusterImage,
+  isBrokerUnfenced,
   nonObserverReplicas,
   type PartitionImage,
 } from '../core/metadata/cluster-image.ts'
 import { isBeingAdded } from '../core/metadata/reassignment.ts'
-import type { NodeId } from '../model/ids.ts'
+import type { BrokerEpoch, NodeId } from '../model/ids.ts'
 
 /** The roles of a ready node; null for a role that it does not have. */
 export interface InSyncRoles {
@@ -25,7 +26,7 @@ export class InSyncLatch {
   #isVoteSettled = false
   #hasBeenInSync = false
 
-  /** @param options.isNewDisk whether no broker has run on the data directory before */
+  /** @param options.isNewDisk whether no earlier run has caught up on this data directory */
   constructor(brokerId: NodeId, options: { readonly isNewDisk: boolean }) {
     this.#brokerId = brokerId
     this.#isNewDisk = options.isNewDisk
@@ -39,6 +40,12 @@ export class InSyncLatch {
     const reason = this.#isrReason(broker.image) ?? voteReason
     this.#hasBeenInSync = reason === null
     return reason
+  }
+
+  /** @param brokerEpoch the last registration from this disk. An image from before it has the ISRs of the previous disk. */
+  hasCaughtUp(image: Pick<ClusterImage, 'brokers' | 'topics'>, brokerEpoch: BrokerEpoch | null): boolean {
+    const broker = image.brokers.get(this.#brokerId)
+    return broker?.brokerEpoch === brokerEpoch && isBrokerUnfenced(broker) && this.#isrReason(image) === null
   }
 
   #voteReason(vote: OwnVote): string | null {

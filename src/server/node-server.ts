@@ -442,8 +442,9 @@ function listen(
 ): Promise<readonly NativeListener[]> {
   const { roles, directory, accept, tlsFor, warnings } = parts
   const metrics = new MetricsEndpoint(roles)
-  const inSync = new InSyncLatch(config.integers['node.id'], {
-    isNewDisk: directory.lastBrokerEpoch === null,
+  const inSync = new InSyncLatch(config.integers['node.id'], { isNewDisk: directory.isNewDisk })
+  roles.guard.metadata.onImage((image) => {
+    if (directory.isNewDisk && inSync.hasCaughtUp(image, directory.lastBrokerEpoch)) directory.markCaughtUp()
   })
   const health = healthHandler({
     identity: () => ({

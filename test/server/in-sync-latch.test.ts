@@ -35,6 +35,15 @@ describe('in-sync latch of broker 3', () => {
     expect(new InSyncLatch(3, { isNewDisk: true }).outOfSyncReason(imageOf(change)) === null).toBe(isInSync)
   })
 
+  it.each([
+    ['its own registration', { brokerEpoch: 7, fenced: false }, true],
+    ['the registration of the previous disk', { brokerEpoch: 4, fenced: false }, false],
+    ['a fenced registration', { brokerEpoch: 7, fenced: true }, false],
+  ])('a new disk is in the ISR of an image with %s -> %j: caught up is %s', (_, broker, hasCaughtUp) => {
+    const image = { ...imageOf({ isr: [1, 3] }).broker!.image, brokers: new Map([[3, broker as never]]) }
+    expect(new InSyncLatch(3, { isNewDisk: true }).hasCaughtUp(image, 7)).toBe(hasCaughtUp)
+  })
+
   it('a controller -> waits whenever a vote is due, until it has had one', () => {
     const latch = new InSyncLatch(3, { isNewDisk: true })
     const pending: OwnVote = { state: 'pending', reason: 'no vote' }

@@ -295,6 +295,11 @@ export class LogDirectory {
     return this.#files.brokerEpoch
   }
 
+  /** True from the creation of the directory until `markCaughtUp`, also across restarts. */
+  get isNewDisk(): boolean {
+    return this.#files.isNewDisk
+  }
+
   /** Whether the previous run stopped cleanly before other replicas had confirmed the logs of an unclean start. */
   get hadUnconfirmedLogs(): boolean {
     return this.#files.hadUnconfirmedLogs
@@ -378,7 +383,12 @@ export class LogDirectory {
     return this.#journalManager.journal.checkpoint()
   }
 
-  /** Durably stores the broker epoch. Calls must not overlap. */
+  /** Call once the broker has copied all its partitions. The next checkpoint stores this. */
+  markCaughtUp(): void {
+    this.#files.markCaughtUp()
+  }
+
+  /** Durably stores the broker epoch. */
   setBrokerEpoch(brokerEpoch: BrokerEpoch): Promise<void> {
     return this.#files.writeBrokerEpoch(brokerEpoch)
   }

@@ -43,6 +43,7 @@ async function written(): Promise<MemoryFileSystem> {
   const { directory } = await openDirectory(disk)
   await directory.adoptClusterId('CCCCCCCCCCCCCCCCCCCCCC')
   await directory.setBrokerEpoch(17)
+  directory.markCaughtUp()
   const log = await directory.openPartition(P0, { create: true, settings: SETTINGS })
   await log.appendAsLeader(batchOf({ text: 'a', records: 2 }), 3).written
   await log.appendAsLeader(batchOf({ text: 'b', timestampMs: 2_000 }), 3).written

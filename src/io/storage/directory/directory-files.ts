@@ -1,5 +1,6 @@
 // The state files of a data directory: meta.json, the clean shutdown marker, the broker epoch and the offset checkpoints.
 import { assert } from '../../../base/assert.ts'
+import { SerialExecutor } from '../../../base/async/serial-executor.ts'
 import type { Log } from '../../../base/log.ts'
 import type { Random } from '../../../base/random.ts'
 import type { BrokerEpoch, NodeId, Offset, PartitionKey } from '../../../model/ids.ts'
@@ -46,6 +47,10 @@ export class DirectoryFiles {
   #meta: DirectoryMeta | null = null
   #brokerEpoch: BrokerEpoch | null = null
   #hadUnconfirmedLogs = false
+  #isNewDisk = true
+  #isSavedAsNewDisk = false
+  /** A registration and a checkpoint may both write the file. */
+  readonly #brokerEpochWrites = new SerialExecutor()
 
   constructor(options: DirectoryFilesOptions) {
     this.#options = options
@@ -105,7 +110,10 @@ export class DirectoryFiles {
 
   async load(): Promise<void> {
     const { log } = this.#options
-    this.#brokerEpoch = (await this.#readBrokerEpoch(this.#brokerEpochFile))?.brokerEpoch ?? null
+    const registration = await this.#readBrokerEpoch(this.#brokerEpochFile)
+    this.#brokerEpoch = registration?.brokerEpoch ?? null
+    this.#isSavedAsNewDisk = registration?.isNewDisk === true
+    this.#isNewDisk = registration === null || this.#isSavedAsNewDisk
     this.#recoveryPoints = await this.#recoveryPointsFile.load(log)
     this.#highWatermarks = await this.#highWatermarksFile.load(log)
     this.#logStartOffsets = await this.#logStartsFile.load(log)
@@ -115,9 +123,16 @@ export class DirectoryFiles {
     return this.#brokerEpoch
   }
 
-  async writeBrokerEpoch(brokerEpoch: BrokerEpoch): Promise<void> {
-    await this.#brokerEpochFile.write({ brokerEpoch })
-    this.#brokerEpoch = brokerEpoch
+  writeBrokerEpoch(brokerEpoch: BrokerEpoch): Promise<void> {
+    return this.#brokerEpochWrites.run(() => this.#saveBrokerEpoch(brokerEpoch))
+  }
+
+  get isNewDisk(): boolean {
+    return this.#isNewDisk
+  }
+
+  markCaughtUp(): void {
+    this.#isNewDisk = false
   }
 
   recoveryPoint(key: PartitionKey): Offset {
@@ -179,6 +194,11 @@ export class DirectoryFiles {
     const version = this.#highWatermarksVersion
     await this.#saveIfChanged(version > this.#savedHighWatermarksVersion, this.#highWatermarksFile)
     this.#savedHighWatermarksVersion = version
+    // On a full disk, the next checkpoint tries again.
+    if (this.#isSavedAsNewDisk && !this.#isNewDisk)
+      await this.#brokerEpochWrites
+        .run(() => this.#saveBrokerEpoch(this.#brokerEpoch!))
+        .catch(() => this.#options.failure.throwIfFailed())
   }
 
   onLogClosed(key: PartitionKey, recoveryPoint: Offset): void {
@@ -240,9 +260,18 @@ export class DirectoryFiles {
     failure.throwIfFailed()
   }
 
-  async #readBrokerEpoch(
-    file: AtomicFile,
-  ): Promise<{ readonly brokerEpoch: BrokerEpoch; readonly hasUnconfirmedLogs?: unknown } | null> {
+  async #saveBrokerEpoch(brokerEpoch: BrokerEpoch): Promise<void> {
+    const isNewDisk = this.#isNewDisk
+    await this.#brokerEpochFile.write({ brokerEpoch, ...(isNewDisk && { isNewDisk }) })
+    this.#brokerEpoch = brokerEpoch
+    this.#isSavedAsNewDisk = isNewDisk
+  }
+
+  async #readBrokerEpoch(file: AtomicFile): Promise<{
+    readonly brokerEpoch: BrokerEpoch
+    readonly hasUnconfirmedLogs?: unknown
+    readonly isNewDisk?: unknown
+  } | null> {
     const content = await file.read()
     if (content.status === 'absent') return null
     if (content.status === 'ok' && isObject(content.data)) {
