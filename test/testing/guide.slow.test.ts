@@ -41,9 +41,10 @@ describe('the guide for tests', () => {
     const later = '    if (handled % 10 === 0) ledger.position = offset + 1\n'
     const work = '    await worker.sleep(5)'
     expect(bookkeeper.text).toContain(later)
+    // Slower work keeps the bookkeeper busy, so that the test needs no lucky moment for a kill.
     const early = bookkeeper.text
       .replace(later, '')
-      .replace(work, `    ledger.position = offset + 1\n${work}`)
+      .replace(work, '    ledger.position = offset + 1\n    await worker.sleep(100)')
     await expect(runScript(directory, 'early', early)).rejects.toBeInstanceOf(SimulationError)
   })
 })

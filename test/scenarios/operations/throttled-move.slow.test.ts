@@ -8,10 +8,11 @@ import { VirtualCluster } from '../virtual-cluster.ts'
 const LEADER_RATE = 'leader.replication.throttled.rate'
 const FOLLOWER_RATE = 'follower.replication.throttled.rate'
 const BATCH_BYTES = 50_000
+const VALUE_BYTES = BATCH_BYTES - 200
 const BATCHES = 12
 /** Without the second that is saved up, and what the last fetch brought: a second's worth, or a whole batch that is larger. */
 function leastMs(rate: number): number {
-  return ((BATCH_BYTES * BATCHES - Math.max(BATCH_BYTES, rate)) / rate - 1) * 1_000
+  return ((VALUE_BYTES * BATCHES - Math.max(BATCH_BYTES, rate)) / rate - 1) * 1_000
 }
 
 interface Started {
@@ -44,8 +45,7 @@ async function start(seed: number): Promise<Started> {
   }
   const send = async (topic: string, count: number): Promise<void> => {
     const producer = client.producer()
-    for (let i = 0; i < count; i++)
-      await done(producer.send({ topic, value: new Uint8Array(BATCH_BYTES - 200) }))
+    for (let i = 0; i < count; i++) await done(producer.send({ topic, value: new Uint8Array(VALUE_BYTES) }))
     await done(producer.close())
   }
   await send('moved', BATCHES)
@@ -118,7 +118,7 @@ describe('a move of a replica', () => {
       const wide = { name: 'wide', partitions, replicationFactor: 2 }
       await virtual.done(admin.createTopic({ ...wide, configs: { 'min.insync.replicas': '1' } }))
       const producer = client.producer()
-      const value = new Uint8Array(BATCH_BYTES - 200)
+      const value = new Uint8Array(VALUE_BYTES)
       for (let i = 0; i < 3 * partitions; i++)
         await virtual.done(producer.send({ topic: 'wide', partition: i % partitions, value }))
       await virtual.done(producer.close())
