@@ -48,6 +48,7 @@ import { ReplicaFetchers } from './following/replica-fetchers.ts'
 import type { GroupCoordinator } from './groups/group-coordinator.ts'
 import { groupsFeature } from './groups/groups-feature.ts'
 import type { LagTrends } from './groups/lag-trends.ts'
+import { jobsFeature } from './jobs/jobs-feature.ts'
 import { type KeysFeature, keysFeature } from './keys/keys-feature.ts'
 import { addNativeHandlers } from './native-handlers.ts'
 import { createRemoteReaders, RemoteStorage } from './object-storage/remote-storage.ts'
@@ -351,7 +352,11 @@ export class BrokerNode {
     )
     const queues = this.#add(queuesFeature(context(), { groups, budget, listOffsets, counters }))
     const { timers } = this.#add(timersFeature(context(), { transactions, verifier, voterClockReader }))
-    this.keys = this.#add(keysFeature(context(), { counters, budget, indexes: keyIndexes, directory }))
+    const { shares, inspector } = queues
+    this.keys = this.#add(
+      keysFeature(context(), { counters, budget, indexes: keyIndexes, directory, shares, timers }),
+    )
+    this.#add(jobsFeature(context(), { keys: this.keys, shares, inspector, timers, listOffsets }))
     const location = { dataPath: directory.path, advertisedUrl: identity.url }
     this.remote = this.#add(
       new RemoteStorage({

@@ -45,6 +45,8 @@ export const MEMORY_BYTES_PER_ITEM = {
   sharePartition: 8 * KIB,
   /** One range of unfinished records in a share partition. */
   shareRange: 160,
+  /** An entry of a queue's job history, with its error. */
+  jobHistoryEntry: 400,
   /** One record whose key an ordered share partition keeps. */
   orderedRecord: 192,
 } as const

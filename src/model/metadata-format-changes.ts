@@ -110,6 +110,9 @@ export const KEY_CHECK_METADATA_VERSION = versionOfRecord('key-check-changed')
 /** From this version on, every coordinator keeps the permits of a leader with slow writes for longer. */
 export const SLOW_PERMITS_METADATA_VERSION = versionOfRecord('upgrade-finalized')
 
+/** From this version on, jobs can be cancelled, and their ids can be delayed and used again. */
+export const JOB_IDS_METADATA_VERSION = versionOfRecord('upgrade-finalized')
+
 function versionOfRecord(type: string): number {
   return METADATA_FORMAT_CHANGES.findIndex((change) => 'record' in change && change.record === type) + 1
 }

@@ -180,6 +180,7 @@ export const SUBDIRECTORY_ORDER: ReadonlyMap<string, readonly string[]> = new Ma
       'queues',
       'timers',
       'keys',
+      'jobs',
       'object-storage/ownership',
       'object-storage/damage',
       'object-storage/tiering',

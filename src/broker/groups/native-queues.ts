@@ -75,7 +75,9 @@ function addAdminHandlers(router: AuthorizingRouter, groups: GroupCoordinator): 
   })
   router.handle(resetQueue, async ({ body }, permissions) => {
     groups.refuseConsumerGroup(body.groupId)
-    await shareGroups.reset(body.groupId, body.partitions, { protocol: 'native', permissions })
+    const caller = { protocol: 'native', permissions } as const
+    if (body.keepsOffsets) await shareGroups.addTopics(body.groupId, body.partitions, caller)
+    else await shareGroups.reset(body.groupId, body.partitions, caller)
     return { body: {} }
   })
   router.handle(deleteQueue, async ({ body: { groupId, topics } }) => {

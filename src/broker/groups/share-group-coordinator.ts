@@ -199,6 +199,14 @@ export class ShareGroupCoordinator {
     await this.#shards.forKey(groupId).shareGroups.reset(groupId, stamped, this.#callerOf(groupId, caller))
   }
 
+  /** Lets the group have state in the topics of these partitions before its first worker. Creates the group if needed. */
+  async addTopics(groupId: string, partitions: readonly TopicPartition[], caller: Caller): Promise<void> {
+    if (!this.#gate.isOpen) await this.#openGate(groupId)
+    await this.#shards
+      .forKey(groupId)
+      .shareGroups.addTopics(groupId, partitions, this.#callerOf(groupId, caller))
+  }
+
   /** Stores a group's or a queue's progress in a topic that a restore is about to create. The restore has checked the ACLs. */
   async restoreProgress(groupId: string, topicId: TopicId, records: readonly GroupRecord[]): Promise<void> {
     const hasJobControls = records.some(

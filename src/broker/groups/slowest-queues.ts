@@ -1,7 +1,7 @@
 // The coordinator's side of retention that waits for queues (ADR 84). It writes nothing, so it also works on a full disk.
 import { groupBy } from '../../base/group-by.ts'
 import type { Group } from '../../core/groups/group.ts'
-import { firstUnfinishedOffset, type QueueProgress, slowerQueue } from '../../core/queues/queue-progress.ts'
+import { progressIn, type QueueProgress, slowerQueue } from '../../core/queues/queue-progress.ts'
 import type { RequestOf } from '../../formats/protocol/api.ts'
 import type { findSlowestQueues } from '../../formats/protocol/queues/queue-retention-apis.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -30,13 +30,14 @@ export async function readSlowestQueues(
   const slowest = new Map<RequestedLog, QueueProgress | null>()
   const read = (group: Group): void => {
     const { groupId, share } = group
-    const add = (log: RequestedLog, finishedBelow: number): void => {
-      slowest.set(log, slowerQueue(slowest.get(log) ?? null, { groupId, finishedBelow }))
+    const add = (log: RequestedLog, progress: Omit<QueueProgress, 'groupId'>): void => {
+      slowest.set(log, slowerQueue(slowest.get(log) ?? null, { groupId, ...progress }))
     }
     for (const topic of share?.topicNames ?? [])
-      for (const log of logsByTopic.get(topic) ?? [])
-        add(log, firstUnfinishedOffset(share!.storedState(log), log, cpu))
-    for (const log of retryLogs) if (isFormerQueueOf(group, log)) add(log, log.logEndOffset)
+      for (const log of logsByTopic.get(topic) ?? []) add(log, progressIn(share!.storedState(log), log, cpu))
+    for (const log of retryLogs)
+      if (isFormerQueueOf(group, log))
+        add(log, { finishedBelow: log.logEndOffset, unfinished: log.offsets && [] })
   }
   for (const shard of shards) for (const group of shard.deletedGroups) read(group)
   // `list` reads at once, and resolves when what it has read is committed.

@@ -1,5 +1,5 @@
 // One item of an append request: its validation, and its result.
-import { idHeaderOf } from '../../core/keys/index-batches.ts'
+import { idHeaderOf, sendIdHeaderOf } from '../../core/keys/index-batches.ts'
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
 import type { append } from '../../formats/protocol/keys/key-apis.ts'
 import {
@@ -15,6 +15,7 @@ import { RecordCursor } from '../../formats/record/record-cursor.ts'
 import { checkRecordRules } from '../../formats/record/record-rules.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { ID_HEADER, ID_MAX_BYTES } from '../../model/keys.ts'
+import { SEND_ID_HEADER, SEND_ID_MAX_BYTES } from '../../model/queues/jobs.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
 import { hasKey } from './key-lookup.ts'
 import { indexRequiredError, type KeyServices, requireKeyPartition, toLookupError } from './key-requests.ts'
@@ -57,6 +58,26 @@ export function validateItem(
   if (key === null && cleanupCompacts) checkRecordRules(new RecordCursor(batch), { needsKeys: true })
   if (key !== null || !isIdGenerated) requireKeyPartition(services, role, key ?? id)
   return id
+}
+
+/**
+ * Returns the send id of a valid item that is delayed, or whose id can be used again; null for any other.
+ * @throws VltavaError INVALID_RECORD
+ */
+export function validateJob(
+  { job, condition, isIdGenerated }: ItemRequest,
+  batch: Uint8Array,
+): Uint8Array | null {
+  if (job === undefined) return null
+  if (condition !== 'none' || isIdGenerated)
+    throw invalidItem("that is a job needs a caller's id and no condition")
+  if (!job.isUntilFinished && job.delay === null && job.freeBelow === null) return null
+  const cursor = new RecordCursor(batch)
+  const sendId = cursor.recordsCount === 1 && cursor.next() ? sendIdHeaderOf(cursor) : null
+  if (sendId !== null && sendId.length <= SEND_ID_MAX_BYTES) return sendId
+  throw invalidItem(
+    `that is a job needs one record, with up to ${SEND_ID_MAX_BYTES} bytes in the header ${SEND_ID_HEADER}`,
+  )
 }
 
 export function namesVersion({ condition }: ItemRequest): boolean {

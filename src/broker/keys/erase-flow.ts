@@ -1,12 +1,12 @@
 // Handles the `erase-keys` API: builds a marker for each key, and appends it like any other item (ADR 100).
 import { concatBytes } from '../../base/bytes.ts'
 import { idHeaderOf } from '../../core/keys/index-batches.ts'
-import { notFinalizedError } from '../../core/metadata/readable-records.ts'
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
 import type { eraseKeys } from '../../formats/protocol/keys/erasure-apis.ts'
 import { erasureMarker } from '../../formats/record/erasure-marker.ts'
 import { RecordCursor } from '../../formats/record/record-cursor.ts'
 import { ERASURE_METADATA_VERSION } from '../../model/metadata-format-changes.ts'
+import { requireFinalized } from '../cluster/require-finalized.ts'
 import type { BrokerContext } from '../feature/broker-feature.ts'
 import { handleAppend } from './append-flow.ts'
 import type { ItemValidator } from './append-item.ts'
@@ -21,16 +21,12 @@ const UNCONDITIONAL = {
 
 export async function handleErase(
   services: KeyServices,
-  { image, freshImage }: Pick<BrokerContext, 'image' | 'freshImage'>,
+  context: Pick<BrokerContext, 'image' | 'freshImage'>,
   request: RequestOf<typeof eraseKeys>,
 ): Promise<ResponseOf<typeof eraseKeys>> {
   const { clock, cpu } = services.environment
   requireKeyCount(request.partitions.reduce((sum, { items }) => sum + items.length, 0))
-  if (
-    image().metadataVersion < ERASURE_METADATA_VERSION &&
-    (await freshImage()).metadataVersion < ERASURE_METADATA_VERSION
-  )
-    throw notFinalizedError('An erasure')
+  await requireFinalized(context, ERASURE_METADATA_VERSION, 'An erasure')
   const timestampMs = Math.max(0, Math.floor(clock.wallMs()))
   const batches: Uint8Array[] = []
   const partitions = request.partitions.map((target) => ({

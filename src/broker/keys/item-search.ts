@@ -8,21 +8,26 @@ import { type IndexedReplica, isTransactional, type KeyLookup, type LatestEntry 
 export class ItemSearch {
   /** Searched only for a condition on the version. It may be a tombstone. */
   latest: LatestEntry | null = null
+  /** The latest record with the id. */
   original: KeyEntry | null = null
+  /** The record with the id and the send id, which an earlier attempt has stored. */
+  own: KeyEntry | null = null
   /** Items that can affect each other have the same one. */
   readonly scope: number
   readonly #source: IndexedReplica
   readonly #request: ItemRequest
   readonly #keyHash: KeyHash | null
   readonly #idHash: KeyHash
+  readonly #sendId: Uint8Array | null
   #searchedBelow: Offset = 0
   #revision: number
 
-  constructor(source: IndexedReplica, request: ItemRequest, id: Uint8Array) {
+  constructor(source: IndexedReplica, request: ItemRequest, id: Uint8Array, sendId: Uint8Array | null) {
     const { hasher, revision } = source.index
     const keyHash = request.key && hasher.ofKey(sliceOf(request.key))
     this.#source = source
     this.#request = request
+    this.#sendId = sendId
     this.#keyHash = namesVersion(request) ? keyHash : null
     this.#idHash = hasher.ofId(keyHash, sliceOf(id))
     this.#revision = revision
@@ -38,11 +43,15 @@ export class ItemSearch {
       this.#searchedBelow = 0
       this.latest = null
       this.original = null
+      this.own = null
     }
     const range = { startOffset: this.#searchedBelow, endOffset: index.tail.endOffset }
     if (this.#keyHash !== null)
       this.latest = (await lookup.latestEntry(source, this.#keyHash, range)) ?? this.latest
-    if (this.#mayHaveOriginal()) this.original ??= await lookup.latestEntry(source, this.#idHash, range)
+    if (this.#mayHaveOriginal())
+      this.original = (await lookup.latestEntry(source, this.#idHash, range)) ?? this.original
+    const sendHash = this.#sendHash()
+    if (sendHash !== null) this.own ??= await lookup.latestEntry(source, sendHash, range)
     this.#searchedBelow = range.endOffset
   }
 
@@ -53,10 +62,19 @@ export class ItemSearch {
     const range = { startOffset: this.#searchedBelow, endOffset: tail.endOffset }
     const newer = this.#keyHash && tail.latest(this.#keyHash, range)
     if (newer !== null) this.latest = { ...newer, isUnstable: isTransactional(newer) }
-    this.original ??= tail.latest(this.#idHash, range)
+    this.original = tail.latest(this.#idHash, range) ?? this.original
+    const sendHash = this.#sendHash()
+    if (sendHash !== null) this.own ??= tail.latest(sendHash, range)
     if (this.latest !== null && this.latest.offset < log.logStartOffset) this.latest = null
     if (this.original !== null && this.original.offset < log.logStartOffset) this.original = null
     return true
+  }
+
+  /** null unless an earlier attempt can be in the log. */
+  #sendHash(): KeyHash | null {
+    return (
+      this.original && this.#sendId && this.#source.index.hasher.ofId(this.#idHash, sliceOf(this.#sendId))
+    )
   }
 
   /** An original has the item's key. With a generated id, it also follows the expected version. */

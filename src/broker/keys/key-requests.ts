@@ -12,6 +12,7 @@ import type { BrokerEnvironment } from '../common/broker-environment.ts'
 import { toPartitionError } from '../common/partition-error.ts'
 import type { ResponseMemoryBudget } from '../fetch/response-memory-budget.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
+import type { JobIdServices } from './job-ids.ts'
 import type { KeyLookup } from './key-lookup.ts'
 import type { LeadershipConfirmer } from './leadership-confirmer.ts'
 
@@ -30,6 +31,7 @@ export interface KeyServices {
   /** Lets every replica of the partition use the disk reserve for a while. */
   readonly requestDiskReserve: (target: TopicPartition) => void
   readonly leadership: LeadershipConfirmer
+  readonly jobs: JobIdServices
 }
 
 export function requireKeyCount(count: number): void {

@@ -20,11 +20,12 @@ import { LeadershipConfirmer } from './leadership-confirmer.ts'
 /** An index that is further behind takes noticeable time to catch up. */
 const LAG_REPORTED_MIN_RECORDS = 500_000
 
-export type KeysFeature = BrokerFeature & Pick<KeyServices, 'indexes' | 'lookup' | 'leadership'>
+export type KeysFeature = BrokerFeature & Pick<KeyServices, 'indexes' | 'lookup' | 'leadership' | 'jobs'>
 
 export function keysFeature(
   context: BrokerContext,
-  parts: Pick<KeyServices, 'counters' | 'budget' | 'indexes'> & { readonly directory: LogDirectory },
+  parts: Pick<KeyServices, 'counters' | 'budget' | 'indexes'> &
+    Pick<KeyServices['jobs'], 'shares' | 'timers'> & { readonly directory: LogDirectory },
 ): KeysFeature {
   const { environment, registry } = context
   const { indexes } = parts
@@ -32,13 +33,15 @@ export function keysFeature(
   const leadership = new LeadershipConfirmer(context)
   const requestDiskReserve: KeyServices['requestDiskReserve'] = ({ topicId, partition }) =>
     announceJobOutcomes(context, { topicId, partition })
-  const services = { ...parts, environment, registry, lookup, leadership, requestDiskReserve }
+  const jobs = { ...context, ...parts, leadership }
+  const services = { ...parts, jobs, environment, registry, lookup, leadership, requestDiskReserve }
   const checker = new KeyChecker(context)
   const gets = new GetHandler(services)
   return {
     indexes,
     lookup,
     leadership,
+    jobs,
     addHandlers(router) {
       router.handle(append, async ({ body, payload }) => ({
         body: await handleAppend(services, body, payload),

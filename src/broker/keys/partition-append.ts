@@ -18,8 +18,10 @@ import {
   type ItemRequest,
   type ItemResult,
   type ItemValidator,
+  validateJob,
 } from './append-item.ts'
 import { ItemSearch } from './item-search.ts'
+import { JobIds, type JobItem } from './job-ids.ts'
 import { type FoundRecord, hasKey, type IndexedReplica, type LatestEntry } from './key-lookup.ts'
 import {
   INDEX_WAIT_MAX_MS,
@@ -28,13 +30,9 @@ import {
   logChangedError,
 } from './key-requests.ts'
 
-interface Item {
+interface Item extends JobItem {
   /** In the request. */
   readonly position: number
-  readonly request: ItemRequest
-  readonly batch: Uint8Array
-  readonly id: Uint8Array
-  search: ItemSearch | null
 }
 
 export class PartitionAppend {
@@ -51,6 +49,7 @@ export class PartitionAppend {
   readonly #commits: Promise<void>[] = []
   readonly #failedConditions: Item[] = []
   #undecided: Item[] = []
+  #jobIds: JobIds | null = null
 
   constructor(services: KeyServices, role: LeaderRole, index: KeyIndex | null, deadlineMs: number) {
     this.#services = services
@@ -65,7 +64,10 @@ export class PartitionAppend {
     // A job is finished only once its result is stored, so results need the disk reserve as dead letters do (JOB-04).
     if (this.#role.isAnyDiskFull && this.#undecided.some(({ batch }) => isJobBatch(batch)))
       this.#services.requestDiskReserve(this.#role)
-    return this.#searchUndecided()
+    if (this.#source === null || !this.#undecided.some(({ request }) => request.job !== undefined))
+      return this.#searchUndecided()
+    this.#jobIds = new JobIds(this.#services.jobs, this.#role, this.#deadlineMs)
+    return this.#jobIds.findTimers(this.#undecided).then(() => this.#searchUndecided())
   }
 
   /** Appends before it returns, unless the index has changed too much since `prepare`. */
@@ -74,6 +76,7 @@ export class PartitionAppend {
       if (this.#remainingMs > 0) await this.#searchUndecided()
       else this.#refuse(this.#undecided.splice(0), logChangedError())
     }
+    this.#jobIds?.close()
     const settled = Promise.all(this.#pendingResults)
     if (this.#failedConditions.length > 0) await this.#confirmFailedConditions(settled)
     await settled
@@ -115,6 +118,7 @@ export class PartitionAppend {
           request,
           batch,
           id: validate(this.#services, this.#role, request, batch),
+          sendId: validateJob(request, batch),
           search: null,
         })
       } catch (thrown) {
@@ -136,10 +140,11 @@ export class PartitionAppend {
     const { indexes, lookup, environment } = this.#services
     const deadlineMs = Math.min(this.#deadlineMs, environment.clock.monotonicMs() + INDEX_WAIT_MAX_MS)
     while (!source.index.isCurrent) await indexes.whenAdvanced(source.index, deadlineMs)
-    for (const item of items) item.search ??= new ItemSearch(source, item.request, item.id)
+    for (const item of items) item.search ??= new ItemSearch(source, item.request, item.id, item.sendId)
     await forEachConcurrently(items, LOOKUPS_IN_FLIGHT_MAX, (item) =>
       item.search!.advance(lookup).catch((thrown: unknown) => void this.#blocked.set(scopeOf(item), thrown)),
     )
+    if (this.#jobIds !== null) await this.#jobIds.findFinished(items)
   }
 
   /** Stops at the first item that needs another search. */
@@ -152,6 +157,7 @@ export class PartitionAppend {
       if (this.#accepted.has(scope) || item.request.condition === 'end-offset') this.#appendAccepted()
       if (this.#blocked.has(scope)) this.#refuse([item], this.#blocked.get(scope))
       else if (item.search?.finish() === false) break
+      else if (item.request.job !== undefined && this.#jobIds !== null) this.#decideJob(item, this.#jobIds)
       else this.#decide(item)
       count++
     }
@@ -169,6 +175,26 @@ export class PartitionAppend {
       this.#refuse([item], this.#services.lookup.transactionError(this.#role, latest))
     else if (this.#conditionHolds(request, latest)) this.#accepted.set(scopeOf(item), item)
     else this.#onFailedCondition(item, latest)
+  }
+
+  #decideJob(item: Item, jobIds: JobIds): void {
+    const { own, original } = item.search!
+    const error = jobIds.errorOf(item)
+    if (error !== undefined) this.#refuse([item], error)
+    else if (own !== null)
+      this.#respondOnceCommitted(item, own.offset + 1, async () => ({
+        ...(await this.#duplicate(item, own)),
+        outcome: 'stored',
+      }))
+    else if (!jobIds.isFree(item) && !jobIds.hasOwnTimer(item))
+      this.#respondOnceCommitted(item, original!.offset + 1, () => this.#duplicate(item, original!))
+    else {
+      const pending = jobIds.decideByTimer(item)?.then((result) => {
+        this.#results[item.position] = result
+      })
+      if (pending === undefined) this.#accepted.set(scopeOf(item), item)
+      else this.#pendingResults.push(pending)
+    }
   }
 
   #onFailedCondition(item: Item, latest: LatestEntry | null): void {

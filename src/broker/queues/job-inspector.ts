@@ -29,14 +29,14 @@ export class JobInspector {
   }
 
   list(request: RequestOf<typeof listQueueJobs>, showsContent: boolean): Promise<JobPage> {
-    return this.#admit(() => this.#list(request, showsContent))
+    return this.admit(() => this.#list(request, showsContent))
   }
 
   describe(request: RequestOf<typeof describeQueueJob>, showsContent: boolean): Promise<Job> {
-    return this.#admit(() => this.#describe(request, showsContent))
+    return this.admit(() => this.#describe(request, showsContent))
   }
 
-  async #admit<Result>(serve: () => Promise<Result>): Promise<Result> {
+  async admit<Result>(serve: () => Promise<Result>): Promise<Result> {
     if (this.#requestCount >= REQUESTS_IN_FLIGHT_MAX)
       throw new VltavaError(
         'SERVER_BUSY',
@@ -59,7 +59,7 @@ export class JobInspector {
     const heldBackOffset = role.bounds[view.isolation] < role.highWatermark ? readableEndOffset : null
     const ranges = [...jobSpans(view.current, view, fromOffset)].filter((span) => span.state === state)
     const isolation = outlivesRecord(state) ? 'highWatermark' : view.isolation
-    const { records, nextOffset } = await this.#scan(role, { ranges, limit, isolation, showsContent })
+    const { records, nextOffset } = await this.scan(role, { ranges, limit, isolation, showsContent })
     const jobs: Job[] = []
     let index = 0
     for (const offset of outlivesRecord(state) ? offsetsOf(ranges) : records.keys()) {
@@ -89,7 +89,7 @@ export class JobInspector {
     const isDelivered = found !== 'finished' && outlivesRecord(found.state)
     const isolation = isDelivered ? 'highWatermark' : view.isolation
     const ranges = [{ firstOffset: offset, lastOffset: offset }]
-    const record = (await this.#scan(role, { ranges, limit: 1, isolation, showsContent })).records.get(offset)
+    const record = (await this.scan(role, { ranges, limit: 1, isolation, showsContent })).records.get(offset)
     if (record === undefined && !isDelivered)
       return { ...NO_DETAILS, offset, state: offset < role.log.logStartOffset ? 'deleted' : 'no-record' }
     return found === 'finished'
@@ -103,7 +103,7 @@ export class JobInspector {
     return { ...NO_DETAILS, ...record, offset, state, attempt, memberId, dueMs: dueWallMs }
   }
 
-  #scan(role: LeaderRole, scan: JobScan): Promise<ScannedJobs> {
+  scan(role: LeaderRole, scan: JobScan): Promise<ScannedJobs> {
     const { cpu, clock } = this.#context.environment
     const { remoteReads } = role
     return this.#scans

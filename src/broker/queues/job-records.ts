@@ -1,6 +1,9 @@
 // Reads the records of some ranges of offsets, to show them as jobs. It bypasses the cache of `ShareLogReader`, so that an operator who
 // looks at a queue evicts nothing that its workers need.
+
+import { equalBytes } from '../../base/bytes.ts'
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
+import { idHeaderOf } from '../../core/keys/index-batches.ts'
 import { AbortedBatches } from '../../core/log/aborted-batches.ts'
 import type { OffsetRange } from '../../core/queues/read-batch.ts'
 import type { ResponseOf } from '../../formats/protocol/api.ts'
@@ -10,6 +13,7 @@ import { batchSizeOf, nextOffsetOf } from '../../formats/record/batch-format.ts'
 import { RecordCursor } from '../../formats/record/record-cursor.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
+import { ID_MAX_BYTES } from '../../model/keys.ts'
 import { JOB_KEY_PREVIEW_BYTES, JOB_VALUE_PREVIEW_BYTES } from '../../model/limits.ts'
 import { HIDDEN_READ_MAX_BYTES } from '../partition/hidden-offsets.ts'
 import type { ConsumerBound, ReadResult, Replica } from '../partition/replica-read.ts'
@@ -17,7 +21,12 @@ import type { ConsumerBound, ReadResult, Replica } from '../partition/replica-re
 /** What one request reads and decompresses before it responds with what it has. The last batch may exceed it. */
 const SCAN_MAX_BYTES = 4 * 1024 * 1024
 
-export type JobRecord = Pick<ResponseOf<typeof describeQueueJob>, 'timestampMs' | 'preview'>
+/** A job without another one this close costs only the read of its batch. */
+const NEARBY_OFFSETS = 100
+
+export type JobRecord = Pick<ResponseOf<typeof describeQueueJob>, 'timestampMs' | 'preview'> & {
+  readonly id?: Uint8Array
+}
 
 export interface JobScan {
   /** Ascending. */
@@ -25,6 +34,8 @@ export interface JobScan {
   readonly limit: number
   readonly isolation: ConsumerBound
   readonly showsContent: boolean
+  /** Leaves out the records with another key. */
+  readonly key?: Uint8Array | null
   readonly waitsForStore?: boolean
 }
 
@@ -39,7 +50,7 @@ export interface ScannedJobs {
 export async function scanJobRecords(
   replica: Replica,
   cpu: ChecksumsAndCodecs,
-  { ranges, limit, isolation, showsContent, waitsForStore }: JobScan,
+  { ranges, limit, isolation, showsContent, key = null, waitsForStore }: JobScan,
 ): Promise<ScannedJobs> {
   const records = new Map<Offset, JobRecord>()
   let index = 0
@@ -51,7 +62,10 @@ export async function scanJobRecords(
   let spentBytes = 0
   while (index < ranges.length && spentBytes < SCAN_MAX_BYTES) {
     if (replica.hasEnded) throw new VltavaError('NOT_LEADER_OR_FOLLOWER')
-    const limits = { maxBytes: HIDDEN_READ_MAX_BYTES, atLeastOneBatch: true }
+    const isAlone =
+      ranges[index]!.lastOffset === offset &&
+      (ranges[index + 1]?.firstOffset ?? Infinity) > offset + NEARBY_OFFSETS
+    const limits = { maxBytes: isAlone ? 1 : HIDDEN_READ_MAX_BYTES, atLeastOneBatch: true }
     const read = await replica.read({ offset, isolation, waitsForStore, ...limits })
     if (read.batches.length === 0)
       throw new VltavaError('OFFSET_NOT_AVAILABLE', `Offset ${offset} is not readable yet; try again.`)
@@ -67,6 +81,7 @@ export async function scanJobRecords(
         while (offset < endOffset && cursor.next()) {
           offset = firstWanted(Math.max(offset, cursor.offset))
           if (offset !== cursor.offset) continue
+          if (key !== null && (cursor.keyBytes < 0 || !equalBytes(cursor.key()!, key))) continue
           records.set(offset, toJobRecord(cursor, showsContent))
           if (records.size === limit) return { records, nextOffset: firstWanted(offset + 1) }
         }
@@ -96,5 +111,6 @@ function toJobRecord(cursor: RecordCursor, showsContent: boolean): JobRecord {
     value: copy(cursor.value(), JOB_VALUE_PREVIEW_BYTES),
     valueBytes: Math.max(0, cursor.valueBytes),
   }
-  return { timestampMs, preview }
+  const id = copy(idHeaderOf(cursor), ID_MAX_BYTES)
+  return { timestampMs, preview, ...(id && { id }) }
 }

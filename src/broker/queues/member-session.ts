@@ -1,6 +1,7 @@
 // One member of one share group at this broker: its parked fetches, and the share partitions in which it may hold locks.
 import type { Clock } from '../../base/clock.ts'
 import type { ShareAcknowledgement } from '../../core/queues/acknowledgements.ts'
+import type { CancelledJobs } from '../../formats/protocol/queues/jobs-cancelled.ts'
 import type { PendingResponse } from '../../io/net/pending-response.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import { PartitionMap, type TopicPartition } from '../../model/ids.ts'
@@ -37,6 +38,8 @@ type Attachment = Pick<FetchTarget, 'host' | 'sessionWrite'>
 export class MemberSession implements ShareSession {
   readonly connection: FetchConnection
   readonly window: FetchWindow
+  /** null for Kafka's protocol, which cannot notify a member. */
+  onCancelled: ((jobs: CancelledJobs) => void) | null = null
   readonly #options: MemberSessionOptions
   readonly #attachments = new PartitionMap<Attachment>()
   readonly #hosts = new Set<SharePartitionHost>()

@@ -2,6 +2,7 @@
 import { lengthOf } from '../../core/queues/record-ranges.ts'
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
 import type { WireError } from '../../formats/protocol/error-schema.ts'
+import { jobsCancelled } from '../../formats/protocol/queues/jobs-cancelled.ts'
 import type { shareFetch } from '../../formats/protocol/queues/share-fetch.ts'
 import type { PendingResponse } from '../../io/net/pending-response.ts'
 import type { Call, HandlerResponse } from '../../io/net/router.ts'
@@ -43,6 +44,7 @@ export async function handleShareFetch(
   const earlier = shares.find(body)
   if (earlier?.connection !== connection) earlier?.close('release')
   const session = shares.open(body, connection)
+  session.onCancelled ??= (jobs) => void connection.notify(jobsCancelled, jobs)
   const requestNumber = session.window.onRequest(body.fetchesInFlight ?? null)
   const first = toResponse(session, await session.fetch(request, response))
   if (!session.window.onResponse(requestNumber)) return first

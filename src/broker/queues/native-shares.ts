@@ -9,7 +9,7 @@ import { SHARE_REASON_MAX_CHARACTERS } from '../../model/limits.ts'
 import type { AuthorizingRouter } from '../../security/acl/native-authorization.ts'
 import type { Permissions } from '../../security/acl/permissions.ts'
 import type { BrokerCounters } from '../common/broker-counters.ts'
-import { JobInspector } from './job-inspector.ts'
+import type { JobInspector } from './job-inspector.ts'
 import { retryJobs } from './job-retry.ts'
 import { handleShareFetch } from './native-share-fetch.ts'
 import type { ShareManager } from './share-manager.ts'
@@ -52,20 +52,24 @@ export function addShareHandlers(
   }))
 }
 
-export function addJobHandlers(router: AuthorizingRouter, context: JobsContext): void {
-  const inspector = new JobInspector(context)
-  const mayRead = (permissions: Permissions, topicId: TopicId): boolean => {
-    // `checkById` would log a denial, though the request is allowed.
-    const name = context.image().topics.get(topicId)?.name
-    return name !== undefined && permissions.may('read', 'topic', name)
-  }
+export function addJobHandlers(
+  router: AuthorizingRouter,
+  context: JobsContext,
+  inspector: JobInspector,
+): void {
   router.handle(listQueueJobs, async ({ body }, permissions) => ({
-    body: await inspector.list(body, mayRead(permissions, body.topicId)),
+    body: await inspector.list(body, mayRead(context, permissions, body.topicId)),
   }))
   router.handle(describeQueueJob, async ({ body }, permissions) => ({
-    body: await inspector.describe(body, mayRead(permissions, body.topicId)),
+    body: await inspector.describe(body, mayRead(context, permissions, body.topicId)),
   }))
   router.handle(retryQueueJobs, async ({ body }) => ({
     body: { retriedCount: await retryJobs(context, body) },
   }))
+}
+
+/** `checkById` would log a denial, though the request is allowed. */
+export function mayRead({ image }: JobsContext, permissions: Permissions, topicId: TopicId): boolean {
+  const name = image().topics.get(topicId)?.name
+  return name !== undefined && permissions.may('read', 'topic', name)
 }

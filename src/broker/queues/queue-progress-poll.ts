@@ -11,7 +11,7 @@ import {
 } from '../../formats/protocol/queues/queue-retention-apis.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { OFFSETS_TOPIC } from '../../model/group-names.ts'
-import type { NodeId } from '../../model/ids.ts'
+import type { NodeId, Offset } from '../../model/ids.ts'
 import { findCoordinatorTopic, GROUP_COORDINATOR_TOPIC } from '../cluster/coordinator-topic.ts'
 import type { BrokerContext } from '../feature/broker-feature.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
@@ -26,11 +26,13 @@ type RequestedLog = Request['logs'][number]
 export async function pollSlowestQueues(
   { peers, freshImage }: Pick<BrokerContext, 'peers' | 'freshImage'>,
   roles: readonly LeaderRole[],
+  offsets?: readonly Offset[],
 ): Promise<(QueueProgress | null)[]> {
   // Stale metadata could name a deposed coordinator, which knows nothing of a newer queue or reset.
   const coordinators = coordinatorsOf(await freshImage())
   const slowest: (QueueProgress | null)[] = []
-  for (const logs of requestChunks(roles)) {
+  for (const chunk of requestChunks(roles)) {
+    const logs = chunk.map((log) => ({ ...log, offsets }))
     const responses = await Promise.all(
       Array.from(coordinators, ([brokerId, shards]) =>
         peers.toBroker(brokerId, findSlowestQueues, { shards, logs }, REQUEST_OPTIONS),

@@ -5,6 +5,7 @@ import type { GroupCoordinator } from '../groups/group-coordinator.ts'
 import { addQueueHandlers } from '../groups/native-queues.ts'
 import { readSlowestQueues } from '../groups/slowest-queues.ts'
 import { onJobOutcomesAnnounced } from './dead-letter-space.ts'
+import { JobInspector } from './job-inspector.ts'
 import { addJobHandlers, addShareHandlers } from './native-shares.ts'
 import { QueueRetention } from './queue-retention.ts'
 import { holdFinding } from './retention-holds.ts'
@@ -15,15 +16,22 @@ export function queuesFeature(
   parts: Pick<ShareManagerOptions, 'budget' | 'listOffsets' | 'counters'> & {
     readonly groups: GroupCoordinator
   },
-): BrokerFeature & { readonly shares: ShareManager; readonly retention: QueueRetention } {
+): BrokerFeature & {
+  readonly shares: ShareManager
+  readonly retention: QueueRetention
+  readonly inspector: JobInspector
+} {
   const shares = new ShareManager({ ...context, ...parts })
   const retention = new QueueRetention(context, shares)
+  const jobsContext = { ...context, listOffsets: parts.listOffsets, shares }
+  const inspector = new JobInspector(jobsContext)
   return {
     shares,
+    inspector,
     retention,
     addHandlers(router) {
       addQueueHandlers(router, parts.groups, context.tasks)
-      addJobHandlers(router, { ...context, listOffsets: parts.listOffsets, shares })
+      addJobHandlers(router, jobsContext, inspector)
       addShareHandlers(router, shares, parts.counters)
       router.handle(offerPermits, ({ body }) => {
         shares.onPermitsOffered(body)

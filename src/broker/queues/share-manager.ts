@@ -44,6 +44,7 @@ export class ShareManager implements ShareSessions {
     accepted: 0,
     released: 0,
     rejected: 0,
+    cancelled: 0,
     locksLost: 0,
     deadLetters: 0,
     discarded: 0,
@@ -73,6 +74,7 @@ export class ShareManager implements ShareSessions {
       sharedWritesOf: (groupId) => this.#sharedWritesOf(groupId),
       readBudget: new ShareReadBudget(budgetBytes('share_reads', memoryMaxBytes)),
       counts: this.counts,
+      notifyMember: (groupId, jobs) => this.find({ groupId, memberId: jobs.memberId })?.onCancelled?.(jobs),
       losses: this.losses,
       persistsDeliveries: () => settings.persistsDeliveries && !this.#isShuttingDown,
       memory: { usedBytes: 0, limitBytes: budgetBytes('share_partitions', memoryMaxBytes) },
@@ -146,6 +148,14 @@ export class ShareManager implements ShareSessions {
   load({ groupId, topicId, partition }: SharePartitionId): void {
     const leader = this.#options.registry.find(partitionKey(topicId, partition))?.leader ?? null
     if (leader !== null && !this.#options.tasks.isStopped) this.#hostOf(groupId, { topicId, partition })
+  }
+
+  /** Resolves once each queue has stored what it has finished in the partition so far. @throws VltavaError */
+  async storeChanges({ topicId, partition }: TopicPartition): Promise<void> {
+    const writes = [...this.#hosts.values()]
+      .filter(({ id }) => id.topicId === topicId && id.partition === partition)
+      .map((host) => host.loaded?.stateWriter.whenStored())
+    for (const error of await Promise.all(writes)) if (error) throw error
   }
 
   startDelayedWrites(groupId: string): void {

@@ -8,6 +8,7 @@ import type { RateLimitedLog } from '../../base/rate-limited-log.ts'
 import { type Activity, timeSkipsOf } from '../../base/time-skips.ts'
 import type { ShareAcknowledgement } from '../../core/queues/acknowledgements.ts'
 import { withinLog } from '../../core/queues/log-divergence.ts'
+import type { OffsetRange } from '../../core/queues/read-batch.ts'
 import { ResponseBatches, type ResponseBatchesOptions } from '../../core/queues/response-batches.ts'
 import {
   type AcquiredRecords,
@@ -19,10 +20,12 @@ import {
   encodeShareState,
   type SnapshotContext,
 } from '../../core/queues/snapshot-format.ts'
+import type { CancelledJobs } from '../../formats/protocol/queues/jobs-cancelled.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
 import { SHARE_ORDERED_RECORDS_MAX } from '../../model/limits.ts'
 import { MEMORY_BYTES_PER_ITEM } from '../../model/memory-budgets.ts'
+import { JOB_HISTORY_ENTRIES } from '../../model/queues/jobs.ts'
 import type { QueuePolicy } from '../../model/queues/queue-policy.ts'
 import { type AbandonedFilter, type ShareState, shareStateAt } from '../../model/queues/share-state.ts'
 import type { BrokerContext } from '../feature/broker-feature.ts'
@@ -61,6 +64,7 @@ export interface ShareContext extends BrokerContext {
   readonly listOffsets: Pick<ListOffsetsHandler, 'findOffset'>
   readonly counts: ShareCounts
   readonly losses: RetentionLosses
+  readonly notifyMember: (groupId: string, jobs: CancelledJobs) => void
   /** `group.share.persist.deliveries`, until the broker begins to shut down. */
   readonly persistsDeliveries: () => boolean
   readonly memory: { usedBytes: number; readonly limitBytes: number }
@@ -162,7 +166,7 @@ export class SharePartitionHost implements PartitionWatcher {
   }
 
   /** For operators' requests; null until the state is loaded, and after the end. Call `onChange` after changing the core. */
-  get loaded(): Pick<Loaded, 'stateEpoch' | 'core' | 'stateWriter'> | null {
+  get loaded(): Pick<Loaded, 'stateEpoch' | 'core' | 'stateWriter' | 'predecessorStopped'> | null {
     return this.endError === null ? this.#loaded : null
   }
 
@@ -363,11 +367,21 @@ export class SharePartitionHost implements PartitionWatcher {
       mayWait && !controls.needsPromptWrites && acknowledgements.every(({ type }) => type === 'accept')
     if (isDelayed) stateWriter.storeChanges()
     const error = core.acknowledge(memberId, acknowledgements, nowMs)
+    if (error === null && isRenewal) for (const range of acknowledgements) this.notifyOfCancellations(range)
     if (error !== null || isRenewal) return error
     this.#activeAtMs = nowMs
     this.onChange()
     const storeError = await (isDelayed ? stateWriter.whenStoredLater() : stateWriter.whenStored())
     return storeError ?? ((await predecessorStopped) ? null : this.endError)
+  }
+
+  notifyOfCancellations(offsets: OffsetRange): void {
+    const { groupId, topicId, partition } = this.id
+    const ranges = this.loaded?.core.cancelledLocks(offsets.firstOffset, offsets.lastOffset) ?? []
+    for (const { firstOffset, lastOffset, lock } of ranges) {
+      const { memberId, lockId } = lock!
+      this.#context.notifyMember(groupId, { memberId, topicId, partition, lockId, firstOffset, lastOffset })
+    }
   }
 
   onChange(): void {
@@ -485,7 +499,7 @@ export class SharePartitionHost implements PartitionWatcher {
       revision: () => core.revision,
       snapshot: () =>
         encodeShareState(
-          { ...core.stateToStore, leaderEpoch, epochs: log.epochs.entries },
+          { ...core.stateToStore, history: core.history.state, leaderEpoch, epochs: log.epochs.entries },
           this.#snapshotContext,
         ),
       send: (sequence, state, mayWait) => {
@@ -573,10 +587,14 @@ export class SharePartitionHost implements PartitionWatcher {
       sharePartition +
         shareRange * core.state.ranges.length +
         2 * core.reasonCharacters +
+        MEMORY_BYTES_PER_ITEM.jobHistoryEntry * core.history.size +
         orderedRecord * keyCount,
     )
     const { usedBytes, limitBytes } = this.#context.memory
     const affordableCount = keyCount + Math.floor((limitBytes / 2 - usedBytes) / orderedRecord)
+    // Like keys, long histories may fill only half of the budget.
+    const hasLongHistory = this.#options.role.limits.keyPartition && usedBytes < limitBytes / 2
+    core.history.entriesMax = JOB_HISTORY_ENTRIES[hasLongHistory ? 'indexed' : 'plain']
     core.lookaheadMax = Math.max(LOOKAHEAD_MIN, Math.min(affordableCount, SHARE_ORDERED_RECORDS_MAX))
   }
 

@@ -56,7 +56,7 @@ export async function viewSharePartition(
   const loaded =
     inMemory !== null && stateEpoch !== null && inMemory.stateEpoch >= stateEpoch ? inMemory : null
   const { endOffset, ranges } = loaded?.core.state ?? stored
-  const current = { endOffset, ranges: [...ranges] }
+  const current = { endOffset, ranges: [...ranges], history: loaded?.core.history.state ?? stored.history }
   const isolation = consumerBound(policy.isolation)
   return {
     role,

@@ -5,11 +5,14 @@ import { invalid, type Refusal } from '../../core/timers/target-topic.ts'
 import type { TimerIndex } from '../../core/timers/timer-index.ts'
 import type { ScheduleUpsert } from '../../core/timers/timer-intake.ts'
 import { VltavaError } from '../../model/errors.ts'
+import { JOB_IDS_METADATA_VERSION } from '../../model/metadata-format-changes.ts'
+import { requireFinalized } from '../cluster/require-finalized.ts'
 import type { VersionGate } from '../cluster/version-gate.ts'
+import type { BrokerContext } from '../feature/broker-feature.ts'
 import type { ScheduleCalculator, TimeCache } from './schedule-calculator.ts'
 import type { TimerClock } from './timer-clock.ts'
 
-export interface ScheduleUpsertOptions {
+export interface ScheduleUpsertOptions extends Pick<BrokerContext, 'image' | 'freshImage'> {
   readonly timerClock: TimerClock
   readonly calculator: ScheduleCalculator
   readonly scheduleGate: VersionGate
@@ -23,10 +26,16 @@ export type FirstRuns = ReadonlyMap<number, ScheduleProgress | Refusal>
  * @throws VltavaError NOT_ENOUGH_REPLICAS, which producers retry
  */
 export async function planFirstRuns(
-  { timerClock, calculator, scheduleGate }: ScheduleUpsertOptions,
+  options: ScheduleUpsertOptions,
   index: TimerIndex,
   upserts: readonly ScheduleUpsert[],
 ): Promise<FirstRuns> {
+  const { timerClock, calculator, scheduleGate } = options
+  const unique = upserts.find(({ schedule }) => schedule.skipIfUnfinished)
+  const notFinalized =
+    unique &&
+    (await toRefusal(requireFinalized(options, JOB_IDS_METADATA_VERSION, 'Skipping unfinished runs')))
+  if (notFinalized) return new Map([[unique.recordIndex, notFinalized]])
   const nowMs = timerClock.scheduleStartMs()
   if (nowMs === null)
     throw new VltavaError(
@@ -43,13 +52,13 @@ export async function planFirstRuns(
     runs.set(recordIndex, run)
   }
   // Last, because it cannot be undone: an invalid pattern must not rule out a downgrade.
-  const refusal = scheduleGate.isOpen ? null : await openGate(scheduleGate)
+  const refusal = scheduleGate.isOpen ? null : await toRefusal(scheduleGate.open())
   return refusal === null ? runs : new Map(upserts.map(({ recordIndex }) => [recordIndex, refusal]))
 }
 
-async function openGate(gate: VersionGate): Promise<Refusal | null> {
+async function toRefusal(versionCheck: Promise<void>): Promise<Refusal | null> {
   try {
-    await gate.open()
+    await versionCheck
     return null
   } catch (error) {
     if (!(error instanceof VltavaError)) throw error

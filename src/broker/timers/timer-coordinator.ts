@@ -14,6 +14,7 @@ import { CoordinatorFinder } from '../coordinator-runtime/coordinator-finder.ts'
 import { CoordinatorShards } from '../coordinator-runtime/coordinator-shards.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
 import type { TimerAppend, TimerAppends } from '../requests/timer-append.ts'
+import type { JobTimersResponse, JobTimersUpdate } from './job-timer-updates.ts'
 import { ScheduleCalculator } from './schedule-calculator.ts'
 import { TimerClock, type TimerClockOptions } from './timer-clock.ts'
 import type { TimerCounts } from './timer-dispatcher.ts'
@@ -97,6 +98,11 @@ export class TimerCoordinator implements TimerAppends {
   async count({ partition }: RequestOf<typeof countTimers>): Promise<ResponseOf<typeof countTimers>> {
     await this.#shards.waitWhileLoading(partition, HOLD_MAX_MS)
     return { targets: this.#shards.forPartition(partition).count() }
+  }
+
+  async updateJobTimers(update: JobTimersUpdate): Promise<JobTimersResponse> {
+    await this.#shards.waitWhileLoading(update.partition, HOLD_MAX_MS)
+    return await this.#shards.forPartition(update.partition).updateJobTimers(update)
   }
 
   /** The counts of all loaded partitions that this broker leads. A target can appear once for each. */

@@ -7,10 +7,11 @@ import { WakeTimer } from '../../base/async/wake-timer.ts'
 import { RateLimitedLog } from '../../base/rate-limited-log.ts'
 import type { Activity } from '../../base/time-skips.ts'
 import type { TopicImage } from '../../core/metadata/cluster-image.ts'
+import { publishesJob } from '../../core/timers/job-timer.ts'
 import {
-  buildSuccessors,
   type Destination,
   type DueTimer,
+  type PartitionWrite,
   planPublication,
 } from '../../core/timers/publication.ts'
 import { idOf } from '../../core/timers/stored-timer.ts'
@@ -21,6 +22,7 @@ import type { TopicId } from '../../model/ids.ts'
 import { TIMER_ROUND_MAX } from '../../model/limits.ts'
 import { SCHEDULES_PER_ROUND_MAX } from '../../model/timers/schedule.ts'
 import { planSuccessors } from './due-schedules.ts'
+import { endTimers, publishJobs } from './job-publication.ts'
 import { type Publisher, PublisherPool, type PublisherPoolOptions } from './publisher-pool.ts'
 import type { ScheduleCalculator } from './schedule-calculator.ts'
 import { toTargetTopic, unavailableReason } from './target-topics.ts'
@@ -203,7 +205,6 @@ export class TimerDispatcher {
     run: TaskRun,
   ): Promise<void> {
     run.skip()
-    const { counts, timerClock } = this.#options
     try {
       for (const topicId of topicIds) this.#busy.add(topicId)
       const results = await this.#write(publisher, topicIds, nowMs).finally(() => {
@@ -219,15 +220,7 @@ export class TimerDispatcher {
       await this.#pool.commit(publisher)
       run.recordSuccess()
       this.#stalledSinceMs = null
-      const publishedAtMs = timerClock.nowMs() ?? nowMs
-      for (const { timers } of results) {
-        counts.published += timers.length
-        for (const due of timers) {
-          counts.latenessMs += Math.max(0, publishedAtMs - due.timer.dueMs)
-          if (due.successor !== undefined) counts.publishedRuns++
-          this.#countSkipped(due)
-        }
-      }
+      for (const { timers } of results) this.#countPublished(timers, nowMs)
     } catch (error) {
       if (!(error instanceof VltavaError)) throw error
       if (this.#log.hasEnded) return
@@ -251,19 +244,30 @@ export class TimerDispatcher {
     for (const topicId of topicIds)
       if (topics.has(topicId)) destinations.set(topicId, this.#destination(topics.get(topicId)!))
     const existing = timers.filter(({ entry }) => destinations.has(entry.topicId))
-    const plan = planPublication(existing, (topicId) => destinations.get(topicId)!, environment.cpu)
-    for (const { timer, reason } of plan.blocked) this.#block(timer.entry, reason)
+    const plan = (areJobs: boolean): readonly PartitionWrite[] => {
+      const chosen = existing.filter(({ timer }) => publishesJob(timer, environment.cpu) === areJobs)
+      const { writes, blocked } = planPublication(
+        chosen,
+        (topicId) => destinations.get(topicId)!,
+        environment.cpu,
+      )
+      for (const { timer, reason } of blocked) this.#block(timer.entry, reason)
+      return writes
+    }
+    const [jobWrites, writes] = [plan(true), plan(false)]
     const alone = topicIds.length === 1 ? this.#troubled.get(topicIds[0]!) : undefined
+    const timeoutMs = (alone?.backoff ?? new TargetBackoff()).writeTimeoutMs
+    if (jobWrites.length > 0) await this.#publishJobs(jobWrites, timeoutMs, nowMs)
     const results =
-      plan.writes.length === 0
+      writes.length === 0
         ? null
         : await writeTransaction(this.#options, this.#log, {
             publisher,
-            writes: plan.writes.map((write) => ({
+            writes: writes.map((write) => ({
               ...write,
               maxBytes: destinations.get(write.topicId)!.batchMaxBytes,
             })),
-            timeoutMs: (alone?.backoff ?? new TargetBackoff()).writeTimeoutMs,
+            timeoutMs,
             timestampMs: () => Math.max(nowMs, timerClock.nowMs() ?? 0),
           })
     for (const result of results ?? [])
@@ -275,6 +279,31 @@ export class TimerDispatcher {
     return results
   }
 
+  async #publishJobs(writes: readonly PartitionWrite[], timeoutMs: number, nowMs: number): Promise<void> {
+    const { counts } = this.#options
+    const { stored, duplicates, failed } = await publishJobs(this.#options, this.#log, writes, {
+      timeoutMs,
+      timestampMs: nowMs,
+    })
+    for (const result of failed) this.#onWritten(result, null)
+    this.#countPublished(stored, nowMs)
+    for (const due of duplicates) {
+      counts[due.successor === undefined ? 'dropped' : 'skippedRuns']++
+      this.#countSkipped(due)
+    }
+  }
+
+  #countPublished(timers: readonly DueTimer[], nowMs: number): void {
+    const { counts, timerClock } = this.#options
+    const publishedAtMs = timerClock.nowMs() ?? nowMs
+    counts.published += timers.length
+    for (const due of timers) {
+      counts.latenessMs += Math.max(0, publishedAtMs - due.timer.dueMs)
+      if (due.successor !== undefined) counts.publishedRuns++
+      this.#countSkipped(due)
+    }
+  }
+
   /** Reads the timers, and returns those to publish. A schedule that is too late writes to no target, so it needs no transaction. */
   async #prepare(entries: readonly IndexedTimer[], nowMs: number): Promise<readonly DueTimer[]> {
     const { environment, calculator } = this.#options
@@ -284,9 +313,10 @@ export class TimerDispatcher {
     const { ready, tooLate, blocked } = await planSuccessors(timers, nowMs, calculator, environment.cpu)
     for (const { timer, reason } of blocked) this.#block(timer.entry, reason)
     const skipped = tooLate.filter(({ entry }) => this.#log.mayPublish(entry))
-    await this.#log.commit(buildSuccessors(skipped, nowMs, environment.cpu))
+    const isCancelled = ({ timer }: DueTimer): boolean => timer.job?.state === 'cancelled'
+    await endTimers(this.#options, this.#log, [...skipped, ...ready.filter(isCancelled)], nowMs)
     for (const due of skipped) this.#countSkipped(due)
-    return ready
+    return ready.filter((due) => !isCancelled(due))
   }
 
   #countSkipped({ entry, timer, skippedCount = 0 }: DueTimer): void {

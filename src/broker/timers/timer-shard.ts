@@ -2,7 +2,7 @@
 
 import { decodeSchedule, idOf } from '../../core/timers/stored-timer.ts'
 import { TimerIndex } from '../../core/timers/timer-index.ts'
-import { type IndexedTimer, TimerSelection } from '../../core/timers/timer-table.ts'
+import { CANCELLED, type IndexedTimer, TimerSelection } from '../../core/timers/timer-table.ts'
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
 import { DETAIL_MAX_CHARACTERS } from '../../formats/protocol/error-schema.ts'
 import type { countTimers, listTimers } from '../../formats/protocol/timers/timers.ts'
@@ -14,6 +14,7 @@ import type { TransactionMarker } from '../../model/transactions/transaction.ts'
 import type { Shard } from '../coordinator-runtime/coordinator-shards.ts'
 import type { Replay, ShardLoader } from '../coordinator-runtime/shard-loader.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
+import { applyJobTimerUpdates, type JobTimersResponse, type JobTimersUpdate } from './job-timer-updates.ts'
 import { TimerDispatcher, type TimerDispatcherOptions } from './timer-dispatcher.ts'
 import { TimerLog } from './timer-log.ts'
 import { TimerUpkeep } from './timer-upkeep.ts'
@@ -80,15 +81,24 @@ export class TimerShard implements Shard {
     if (this.#loaded === null) return []
     const { log, dispatcher } = this.#loaded
     const { topics } = this.#options.newestImage()
-    const counts = [...log.index.tables].flatMap(([topicId, { size, blockedCount, firstDueMs }]) => {
-      const topic = topics.get(topicId)?.name
-      const reason = blockedCount === 0 ? null : dispatcher.blockedReason(topicId)
-      const blockedReason = reason?.slice(0, DETAIL_MAX_CHARACTERS) ?? null
-      const schedules = log.index.schedules.get(topicId)?.timers.size
-      return topic === undefined
-        ? []
-        : { topic, pending: size, blocked: blockedCount, blockedReason, nextDueMs: firstDueMs, schedules }
-    })
+    const counts = [...log.index.tables].flatMap(
+      ([topicId, { size, cancelledCount, blockedCount, firstDueMs }]) => {
+        const topic = topics.get(topicId)?.name
+        const reason = blockedCount === 0 ? null : dispatcher.blockedReason(topicId)
+        const blockedReason = reason?.slice(0, DETAIL_MAX_CHARACTERS) ?? null
+        const schedules = log.index.schedules.get(topicId)?.timers.size
+        return topic === undefined || size === cancelledCount
+          ? []
+          : {
+              topic,
+              pending: size - cancelledCount,
+              blocked: blockedCount,
+              blockedReason,
+              nextDueMs: firstDueMs,
+              schedules,
+            }
+      },
+    )
     // Transactions that were open at the same time can exceed the limit a little.
     return counts.slice(0, TIMER_TARGETS_PER_PARTITION_MAX)
   }
@@ -127,6 +137,11 @@ export class TimerShard implements Shard {
     }
   }
 
+  /** The shard must be loaded. */
+  updateJobTimers(update: JobTimersUpdate): Promise<JobTimersResponse> {
+    return applyJobTimerUpdates(this.#options, { log: this.#loaded!.log, writer: this.writer }, update)
+  }
+
   /** Selects one more than the limit, to know whether another page follows. */
   #select(
     index: TimerIndex,
@@ -140,7 +155,12 @@ export class TimerShard implements Shard {
       if (table === undefined) continue
       const found = encodedId && index.find(topicId, encodedId)
       if (encodedId === null) table.select(selection)
-      else if (found !== null && table.get(found) !== null && selection.wants(found.dueMs, found.offset))
+      else if (
+        found !== null &&
+        (found.flags & CANCELLED) === 0 &&
+        table.get(found) !== null &&
+        selection.wants(found.dueMs, found.offset)
+      )
         selection.add(found)
     }
     return selection.earliest()

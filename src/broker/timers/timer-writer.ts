@@ -194,7 +194,7 @@ export class TimerWriter {
         if (topic === undefined) needs.missingTargets.push(name)
         return topic === undefined ? null : toTargetTopic(topic)
       },
-      shortageFor: this.#admission(index),
+      shortageFor: this.admission(index),
       firstRunOf(upsert) {
         const run = firstRuns?.get(upsert.recordIndex)
         if (run !== undefined) return run
@@ -209,7 +209,7 @@ export class TimerWriter {
   }
 
   /** The budget only refuses new timers: stored ones always load, and can always be replaced or cancelled. */
-  #admission(index: TimerIndex): IntakeContext['shortageFor'] {
+  admission(index: TimerIndex): IntakeContext['shortageFor'] {
     const { usedBytes, limitBytes } = this.#options.memory()
     const newTargets = new Set<TopicId>()
     return (topicId, id, isSchedule) => {

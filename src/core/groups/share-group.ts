@@ -226,13 +226,17 @@ export class ShareGroup {
     ctx: CoordinatorContext,
   ): void {
     this.requireEmpty('reset it')
-    const names = new Set(resets.map((reset) => requirePartition(reset, ctx.catalog).name))
-    for (const name of names) checkTopicName(name)
-    this.#states.requireSpaceFor(resets, ctx)
-    const changes = this.#topics.resetChanges(names, caller)
-    this.#topics.validate(changes, caller, () => names, ctx)
-    this.#topics.apply(changes, ctx)
+    this.addTopics(resets, caller, ctx)
     if (resets.length > 0) this.#states.reset(resets, caller.newStateEpoch(), ctx)
+  }
+
+  addTopics(partitions: readonly TopicPartition[], caller: ShareCaller, ctx: CoordinatorContext): void {
+    const names = new Set(partitions.map((one) => requirePartition(one, ctx.catalog).name))
+    for (const name of names) checkTopicName(name)
+    this.#states.requireSpaceFor(partitions, ctx)
+    const changes = this.#topics.resetChanges(names, caller)
+    this.#topics.validate(changes, caller, () => this.members.subscribedTopics(() => true), ctx)
+    this.#topics.apply(changes, ctx)
   }
 
   resetsWithoutEpoch(): UnstampedReset[] {

@@ -16,6 +16,7 @@ import { isErasureMarker } from '../../formats/record/erasure-marker.ts'
 import { RecordCursor } from '../../formats/record/record-cursor.ts'
 import { readVarint } from '../../formats/record/varint.ts'
 import { ID_HEADER, JOB_HEADER } from '../../model/keys.ts'
+import { SEND_ID_HEADER } from '../../model/queues/jobs.ts'
 import { keySlice } from '../log/compaction-record-filter.ts'
 import {
   ANY_ERASURE,
@@ -76,6 +77,12 @@ export function itemIdOf(batch: Uint8Array, cursor: RecordCursor): Uint8Array | 
 
 const ID_HEADER_BYTES = Uint8Array.from(ID_HEADER, (character) => character.charCodeAt(0))
 const JOB_HEADER_BYTES = Uint8Array.from(JOB_HEADER, (character) => character.charCodeAt(0))
+const SEND_ID_HEADER_BYTES = Uint8Array.from(SEND_ID_HEADER, (character) => character.charCodeAt(0))
+
+/** Of a record that has an id. */
+export function sendIdHeaderOf(cursor: RecordCursor): Uint8Array | null {
+  return cursor.headersCount > 1 ? lastHeaderValue(cursor, SEND_ID_HEADER_BYTES) : null
+}
 
 export function idHeaderOf(cursor: RecordCursor): Uint8Array | null {
   return lastHeaderValue(cursor, ID_HEADER_BYTES)
@@ -134,7 +141,12 @@ function indexRecords(batch: Uint8Array, cursor: RecordCursor, target: IndexTarg
       checksum,
     }
     if (key !== null) tail.add(key, entry)
-    if (id !== null) tail.add(hasher.ofId(key, sliceOf(id)), entry)
+    if (id !== null) {
+      const idHash = hasher.ofId(key, sliceOf(id))
+      const sendId = sendIdHeaderOf(cursor)
+      tail.add(idHash, entry)
+      if (sendId !== null) tail.add(hasher.ofId(idHash, sliceOf(sendId)), entry)
+    }
     if (isErasure && key !== null) for (const hash of [erasureHash(key), ANY_ERASURE]) tail.add(hash, entry)
   }
   return true

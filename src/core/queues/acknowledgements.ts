@@ -1,10 +1,11 @@
 // Checks that a member holds the records that it acknowledges.
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
+import type { BackoffOverrides } from '../../model/queues/jobs.ts'
 import type { AcknowledgeType } from '../../model/queues/share-state.ts'
 import type { RecordRange, RecordRanges } from './record-ranges.ts'
 
-export interface ShareAcknowledgement {
+export interface ShareAcknowledgement extends BackoffOverrides {
   readonly firstOffset: Offset
   /** Inclusive. */
   readonly lastOffset: Offset

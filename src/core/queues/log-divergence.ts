@@ -2,6 +2,7 @@
 
 import type { Offset } from '../../model/ids.ts'
 import { type EpochEntry, startOfLaterEpochs } from '../log/epoch-history.ts'
+import { historyBelow } from './job-history.ts'
 import type { SharePartitionState } from './share-partition.ts'
 import type { ShareSnapshot } from './snapshot-format.ts'
 
@@ -19,7 +20,11 @@ export function withinLog(snapshot: ShareSnapshot, log: LogShape): SharePartitio
   const ranges = snapshot.ranges
     .filter(({ firstOffset }) => firstOffset < endOffset)
     .map((range) => ({ ...range, lastOffset: Math.min(range.lastOffset, endOffset - 1) }))
-  return { endOffset, ranges }
+  return {
+    endOffset,
+    ranges,
+    ...(snapshot.history && { history: historyBelow(snapshot.history, endOffset) }),
+  }
 }
 
 /** Two logs agree up to where the newest epoch that both have ends in either of them. */

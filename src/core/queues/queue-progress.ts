@@ -2,31 +2,47 @@
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
 import type { ShareState } from '../../model/queues/share-state.ts'
+import { hasEnded } from './job-status.ts'
 import { type LogShape, withinLog } from './log-divergence.ts'
+import type { SharePartitionState } from './share-partition.ts'
 import { decodeShareState, type SnapshotContext } from './snapshot-format.ts'
 
 export interface QueueProgress {
   readonly groupId: string
   readonly finishedBelow: Offset
+  /** Those of the requested offsets that any queue may still deliver. */
+  readonly unfinished?: readonly Offset[] | undefined
 }
 
-/** Where a leader that loaded the state would start (JOB-03). A state that is missing or unreadable has finished nothing. */
-export function firstUnfinishedOffset(
+const NOT_STARTED: SharePartitionState = { endOffset: 0, ranges: [] }
+
+/** The progress that a leader would find if it loaded the state (JOB-03). */
+export function progressIn(
   state: ShareState | null,
-  log: LogShape,
+  log: LogShape & { readonly offsets?: readonly Offset[] | undefined },
   cpu: SnapshotContext['cpu'],
-): Offset {
-  if (state === null) return 0
+): Omit<QueueProgress, 'groupId'> {
+  const loaded = load(state, log, cpu)
+  return {
+    finishedBelow: loaded.ranges[0]?.firstOffset ?? loaded.endOffset,
+    unfinished: log.offsets?.filter((offset) => !hasEnded(loaded, offset)),
+  }
+}
+
+/** A state that is missing or unreadable has finished nothing. */
+function load(state: ShareState | null, log: LogShape, cpu: SnapshotContext['cpu']): SharePartitionState {
+  if (state === null) return NOT_STARTED
   try {
-    const { ranges, endOffset } = withinLog(decodeShareState(state, { cpu, nowMs: 0, wallMs: 0 }), log)
-    return ranges[0]?.firstOffset ?? endOffset
+    return withinLog(decodeShareState(state, { cpu, nowMs: 0, wallMs: 0 }), log)
   } catch (error) {
-    if (error instanceof VltavaError) return 0
+    if (error instanceof VltavaError) return NOT_STARTED
     throw error
   }
 }
 
 /** null stands for no queue. */
 export function slowerQueue(a: QueueProgress | null, b: QueueProgress | null): QueueProgress | null {
-  return a === null || (b !== null && b.finishedBelow < a.finishedBelow) ? b : a
+  if (a === null || b === null) return a ?? b
+  const unfinished = a.unfinished && [...new Set([...a.unfinished, ...(b.unfinished ?? [])])]
+  return { ...(b.finishedBelow < a.finishedBelow ? b : a), unfinished }
 }

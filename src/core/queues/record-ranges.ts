@@ -12,6 +12,8 @@ export interface RecordLock {
   readonly durationMs: number
   /** For each record; see poison-isolation.ts. */
   readonly weight: number
+  /** The records are stored as finished, and end with this lock. */
+  readonly isCancelled?: true
 }
 
 export interface RecordRange {
@@ -71,14 +73,7 @@ export class RecordRanges {
 
   /** The index of the first range that ends at or after the offset. */
   indexAt(offset: Offset): number {
-    let low = 0
-    let high = this.#ranges.length
-    while (low < high) {
-      const middle = (low + high) >>> 1
-      if (this.#ranges[middle]!.lastOffset < offset) low = middle + 1
-      else high = middle
-    }
-    return low
+    return indexAt(this.#ranges, offset)
   }
 
   /** The range must begin after all others. */
@@ -137,6 +132,22 @@ export class RecordRanges {
   }
 }
 
+export function rangeAt(ranges: readonly RecordRange[], offset: Offset): RecordRange | null {
+  const range = ranges[indexAt(ranges, offset)]
+  return range !== undefined && range.firstOffset <= offset ? range : null
+}
+
+function indexAt(ranges: readonly RecordRange[], offset: Offset): number {
+  let low = 0
+  let high = ranges.length
+  while (low < high) {
+    const middle = (low + high) >>> 1
+    if (ranges[middle]!.lastOffset < offset) low = middle + 1
+    else high = middle
+  }
+  return low
+}
+
 function withOffsets(range: RecordRange, firstOffset: Offset, lastOffset: Offset): RecordRange {
   return firstOffset === range.firstOffset && lastOffset === range.lastOffset
     ? range
@@ -159,6 +170,7 @@ function isSameState(a: RecordRange, b: RecordRange): boolean {
     a.dueMs === b.dueMs &&
     a.lock?.lockId === b.lock?.lockId &&
     a.lock?.weight === b.lock?.weight &&
+    a.lock?.isCancelled === b.lock?.isCancelled &&
     a.reason?.error === b.reason?.error &&
     a.reason?.cause === b.reason?.cause
   )

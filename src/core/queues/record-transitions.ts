@@ -1,5 +1,6 @@
 // What becomes of acquired records when their member acknowledges them, or fails to.
 import type { FailureReason } from '../../model/queues/dead-letter-format.ts'
+import type { BackoffOverrides } from '../../model/queues/jobs.ts'
 import type { QueuePolicy } from '../../model/queues/queue-policy.ts'
 import type { RecordRange } from './record-ranges.ts'
 
@@ -8,8 +9,13 @@ const BACKOFF_STEPS = 16
 const BACKOFF_STEP_MIN_MS = 10
 const DELAY_STEP_MAX_MS = 1_000
 
-export function backoffMsAfter(deliveryCount: number, { backoffMs, backoffMaxMs }: QueuePolicy): number {
-  return Math.min(backoffMs * 2 ** Math.min(deliveryCount - 1, 30), Math.max(backoffMs, backoffMaxMs))
+export function backoffMsAfter(
+  deliveryCount: number,
+  policy: QueuePolicy,
+  own: BackoffOverrides = {},
+): number {
+  const doubledMs = (own.backoffMs ?? policy.backoffMs) * 2 ** Math.min(deliveryCount - 1, 30)
+  return Math.min(doubledMs, own.backoffMaxMs ?? doubledMs, Math.max(policy.backoffMs, policy.backoffMaxMs))
 }
 
 export function unlocked(range: RecordRange): RecordRange {
@@ -38,21 +44,27 @@ export function released(
     readonly reason: FailureReason
     /** From 0 to 1: how much of the policy's jitter applies. */
     readonly jitter?: number
+    readonly overrides?: BackoffOverrides
   },
   policy: QueuePolicy,
 ): RecordRange | null {
   if (range.deliveryCount >= policy.deliveryCountLimit) return failed(range, release.reason, policy)
   const available = { ...unlocked(range), wasAbandoned: false }
+  if (release.overrides?.retryAfterMs !== undefined)
+    return delayed(available, release.overrides.retryAfterMs, release)
   const shortenedBy = ((release.jitter ?? 0) * (policy.backoffJitterPercent ?? 0)) / 100
-  const backoffMs = backoffMsAfter(range.deliveryCount, policy) * (1 - shortenedBy)
+  const backoffMs = backoffMsAfter(range.deliveryCount, policy, release.overrides) * (1 - shortenedBy)
   if (backoffMs === 0) return available
   return inBackoff(available, backoffMs, Math.floor(backoffMs / BACKOFF_STEPS), release)
 }
 
 /** The member has chosen the time of the next delivery, and this one does not count. */
 export function postponed(range: RecordRange, delayMs: number, time: ReleaseTime): RecordRange {
-  const stepMs = Math.min(Math.floor(delayMs / BACKOFF_STEPS), DELAY_STEP_MAX_MS)
-  return inBackoff({ ...returned(range), wasAbandoned: false }, delayMs, stepMs, time)
+  return delayed({ ...returned(range), wasAbandoned: false }, delayMs, time)
+}
+
+function delayed(range: RecordRange, delayMs: number, time: ReleaseTime): RecordRange {
+  return inBackoff(range, delayMs, Math.min(Math.floor(delayMs / BACKOFF_STEPS), DELAY_STEP_MAX_MS), time)
 }
 
 function inBackoff(

@@ -24,9 +24,16 @@ import type {
   ShareSummary,
 } from '../../model/queues/share-state.ts'
 import { checkAcknowledgements, type ShareAcknowledgement } from './acknowledgements.ts'
+import { JobHistory, type JobHistoryState } from './job-history.ts'
 import { KeyOrder, NO_KEY } from './key-order.ts'
 import { MEMBER_WEIGHT_MAX, passesFilter, weightOf } from './poison-isolation.ts'
-import { lengthOf, type RangeChange, type RecordRange, RecordRanges } from './record-ranges.ts'
+import {
+  lengthOf,
+  type RangeChange,
+  type RecordRange,
+  RecordRanges,
+  type RecordState,
+} from './record-ranges.ts'
 import { abandoned, failed, postponed, released, returned, unlocked } from './record-transitions.ts'
 
 export interface AcquiredRecords {
@@ -75,6 +82,7 @@ export interface RecordCounts {
   accepted: number
   released: number
   rejected: number
+  cancelled: number
   /** Released because their lock expired, or their member's session ended. */
   locksLost: number
   deadLetters: number
@@ -87,6 +95,8 @@ export interface RecordCounts {
 export interface SharePartitionState {
   readonly endOffset: Offset
   readonly ranges: readonly RecordRange[]
+  /** Absent after a reset, and in the snapshots of earlier releases. */
+  readonly history?: JobHistoryState | undefined
 }
 
 interface Candidate {
@@ -119,6 +129,7 @@ export class SharePartition {
   lookaheadMax = SHARE_ORDERED_RECORDS_MAX
   /** Set in a test cluster, where a skip of exactly the backoff must end it. Due times are otherwise rounded up. */
   hasExactBackoffs = false
+  readonly history: JobHistory
   readonly #ranges = new RecordRanges()
   readonly #counts: RecordCounts
   readonly #random: Random
@@ -131,12 +142,13 @@ export class SharePartition {
   #nextDueMs = Number.POSITIVE_INFINITY
 
   constructor(
-    { endOffset, ranges }: SharePartitionState,
+    { endOffset, ranges, history }: SharePartitionState,
     policy: QueuePolicy,
     counts: RecordCounts,
     random: Random,
   ) {
     this.#random = random
+    this.history = new JobHistory(history, endOffset)
     this.policy = policy
     this.#counts = counts
     this.#endOffset = endOffset
@@ -166,7 +178,9 @@ export class SharePartition {
   get stateToStore(): SharePartitionState {
     if (!this.#persistsDeliveries) return this.state
     const ranges = this.#ranges.all.map((range) =>
-      range.state === 'acquired' ? { ...unlocked(range), wasAbandoned: true } : range,
+      range.state === 'acquired' && !range.lock!.isCancelled
+        ? { ...unlocked(range), wasAbandoned: true }
+        : range,
     )
     return { endOffset: this.#endOffset, ranges }
   }
@@ -358,7 +372,8 @@ export class SharePartition {
     for (const acknowledgement of acknowledgements) {
       const change = this.#changeFor(acknowledgement, nowMs)
       const { firstOffset, lastOffset, type } = acknowledgement
-      const apply: RangeChange = (range) => this.#scheduled(change(range))
+      const apply: RangeChange = (range) =>
+        range.lock!.isCancelled && type !== 'renew' ? null : this.#scheduled(change(range))
       if (type === 'release' && this.policy.backoffJitterPercent !== undefined)
         for (let offset = Math.max(firstOffset, this.#startOffset); offset <= lastOffset; offset++)
           this.#ranges.update(offset, offset, apply)
@@ -408,8 +423,44 @@ export class SharePartition {
     return count
   }
 
+  /**
+   * Cancels the records between the offsets, both inclusive and committed, that are in one of the states. Returns their number.
+   * @throws VltavaError POLICY_VIOLATION if that needs a range beyond the limit
+   */
+  cancel(firstOffset: Offset, lastOffset: Offset, states: readonly RecordState[]): number {
+    const { all, rangeCounts } = this.#ranges
+    const around = all[this.#ranges.indexAt(firstOffset)] ?? newRecords(this.#endOffset)
+    const splits =
+      around.state !== 'acquired' && around.firstOffset < firstOffset && lastOffset < around.lastOffset
+    if (splits && all.length - rangeCounts.acquired >= SHARE_STATE_RANGES_MAX)
+      throw new VltavaError(
+        'POLICY_VIOLATION',
+        `The unfinished jobs of the partition are split into ${SHARE_STATE_RANGES_MAX} ranges, the most allowed. Let the workers catch up, or purge the queue.`,
+      )
+    if (lastOffset >= this.#endOffset)
+      this.#takeOffsets(this.#endOffset, lastOffset, { ...newRecords(this.#endOffset), lastOffset })
+    let count = 0
+    this.#ranges.update(firstOffset, lastOffset, (range) => {
+      if (!states.includes(range.state) || range.lock?.isCancelled) return range
+      count += lengthOf(range)
+      this.history.onCancelled(range)
+      return range.lock && { ...range, lock: { ...range.lock, isCancelled: true } }
+    })
+    this.#counts.cancelled += count
+    if (count > 0) this.#revision++
+    return count
+  }
+
+  /** The cancelled records between the offsets that a member still holds. */
+  *cancelledLocks(firstOffset: Offset, lastOffset: Offset): Iterable<RecordRange> {
+    const { all } = this.#ranges
+    for (let i = this.#ranges.indexAt(firstOffset); i < all.length && all[i]!.firstOffset <= lastOffset; i++)
+      if (all[i]!.lock?.isCancelled) yield all[i]!
+  }
+
   /** Gives up the records that the log has lost. Members keep what they hold, and pending dead letters are still written (Q-12). */
   onLogStart(logStartOffset: Offset): void {
+    this.history.trim(logStartOffset, this.#startOffset)
     if (logStartOffset <= this.#startOffset) return
     this.#logStartOffset = logStartOffset
     let lostCount = Math.max(0, logStartOffset - this.#endOffset)
@@ -546,7 +597,8 @@ export class SharePartition {
     }
   }
 
-  #changeFor({ type, error, cause = null, delayMs }: ShareAcknowledgement, nowMs: number): RangeChange {
+  #changeFor(acknowledgement: ShareAcknowledgement, nowMs: number): RangeChange {
+    const { type, error, cause = null, delayMs } = acknowledgement
     const { policy } = this
     switch (type) {
       case 'gap':
@@ -561,23 +613,25 @@ export class SharePartition {
       case 'accept':
         return (range) => {
           this.#counts.accepted += lengthOf(range)
+          this.history.onSucceeded(range)
           return null
         }
       case 'release': {
         const reason = { error: error ?? RELEASED_ERROR, cause }
-        const release = { reason, nowMs, isExact: this.hasExactBackoffs }
+        const release = { reason, nowMs, isExact: this.hasExactBackoffs, overrides: acknowledgement }
         if (delayMs !== undefined)
-          return (range) => this.#countFailure('released', range, postponed(range, delayMs, release))
+          return (range) => this.#countFailure('released', range, postponed(range, delayMs, release), null)
         return (range) =>
           this.#countFailure(
             'released',
             range,
             released(range, { ...release, jitter: this.#nextJitter() }, policy),
+            error ?? 'The consumer released the record.',
           )
       }
       case 'reject': {
         const reason = { error: error ?? REJECTED_ERROR, cause }
-        return (range) => this.#countFailure('rejected', range, failed(range, reason, policy))
+        return (range) => this.#countFailure('rejected', range, failed(range, reason, policy), reason.error)
       }
     }
   }
@@ -586,18 +640,27 @@ export class SharePartition {
     return this.policy.backoffJitterPercent === undefined ? 0 : this.#random.u32() / 2 ** 32
   }
 
-  #return(range: RecordRange): RecordRange {
-    if (this.#persistsDeliveries) this.#revision++
-    return returned(range)
+  #return(range: RecordRange): RecordRange | null {
+    const isCancelled = range.lock?.isCancelled
+    if (this.#persistsDeliveries || isCancelled) this.#revision++
+    return isCancelled ? null : returned(range)
   }
 
   #abandon(range: RecordRange, reason: FailureReason): RecordRange | null {
     this.#revision++
-    return this.#countFailure('locksLost', range, abandoned(range, reason, this.policy))
+    if (range.lock?.isCancelled) return null
+    return this.#countFailure('locksLost', range, abandoned(range, reason, this.policy), reason.error)
   }
 
-  #countFailure(count: keyof RecordCounts, range: RecordRange, next: RecordRange | null): RecordRange | null {
+  /** @param error null if the attempt does not count */
+  #countFailure(
+    count: keyof RecordCounts,
+    range: RecordRange,
+    next: RecordRange | null,
+    error: string | null,
+  ): RecordRange | null {
     this.#counts[count] += lengthOf(range)
+    if (error !== null) this.history.onFailed(range, error, next === null || next.state === 'archiving')
     if (next === null) this.#counts.discarded += lengthOf(range)
     return next
   }

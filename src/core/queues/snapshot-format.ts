@@ -9,6 +9,7 @@ import { SHARE_SNAPSHOT_MAX_BYTES } from '../../model/limits.ts'
 import type { FailureReason } from '../../model/queues/dead-letter-format.ts'
 import type { ShareState } from '../../model/queues/share-state.ts'
 import type { EpochEntry } from '../log/epoch-history.ts'
+import { type HistoryEntry, type HistoryList, JOB_OUTCOMES, type JobHistoryState } from './job-history.ts'
 import { appendMerged, lengthOf, type RecordRange } from './record-ranges.ts'
 import { returned } from './record-transitions.ts'
 import type { SharePartitionState } from './share-partition.ts'
@@ -24,6 +25,14 @@ const REASON_NOT_STORED: FailureReason = {
   error: "The worker's reason was lost in a leader change, because too many dead letters were pending.",
   cause: null,
 }
+
+/** The distinct errors of each list of the job history. Older ones are kept only in memory. */
+const HISTORY_ERRORS_MAX_BYTES = 1024
+/** In place of an entry's index into the errors of its list. */
+const NO_ERROR = -1
+
+/** The history changes much less often than the ranges. */
+const encodedHistories = new WeakMap<JobHistoryState, Uint8Array>()
 
 export interface ShareSnapshot extends SharePartitionState {
   /** The partition's when the snapshot was written; -1 if unknown. */
@@ -46,7 +55,7 @@ export function encodeShareState(
   const { endOffset, leaderEpoch } = snapshot
   const ranges: RecordRange[] = []
   for (const range of snapshot.ranges)
-    appendMerged(ranges, range.state === 'acquired' ? returned(range) : range)
+    if (!range.lock?.isCancelled) appendMerged(ranges, range.state === 'acquired' ? returned(range) : range)
   const epochs = snapshot.epochs.filter(({ startOffset }) => startOffset < endOffset).slice(-EPOCHS_MAX)
   const writer = new SnapshotWriter()
   for (const value of [VERSION, leaderEpoch, Math.floor(wallMs), epochs.length]) writer.integer(value)
@@ -71,6 +80,8 @@ export function encodeShareState(
       writer.bytes(bytes)
     }
   }
+  // Earlier releases stop reading here.
+  if (snapshot.history !== undefined) writer.bytes(encodeHistory(snapshot.history, cpu))
   return {
     startOffset: ranges[0]?.firstOffset ?? endOffset,
     endOffset,
@@ -134,7 +145,59 @@ export function decodeShareState(
       reason: stored === 'archiving' ? reason : null,
     })
   }
-  return { endOffset, ranges, leaderEpoch, epochs }
+  const history = reader.isAtEnd ? null : reader.bytes()
+  return { endOffset, ranges, leaderEpoch, epochs, ...(history && { history: decodeHistory(history, cpu) }) }
+}
+
+function encodeHistory(history: JobHistoryState, cpu: SnapshotContext['cpu']): Uint8Array {
+  const known = encodedHistories.get(history)
+  if (known !== undefined) return known
+  const writer = new SnapshotWriter()
+  for (const { completeFrom, entries } of [history.outcomes, history.attempts]) {
+    writer.integer(completeFrom).integer(entries.length)
+    const errors = new Map<string | null, number>([[null, NO_ERROR]])
+    let errorBytes = 0
+    let previousOffset = 0
+    for (const entry of entries.toReversed()) {
+      const { firstOffset, outcome, attempt, error } = entry
+      writer.integer(firstOffset - previousOffset).integer(lengthOf(entry))
+      writer.integer(attempt * JOB_OUTCOMES.length + JOB_OUTCOMES.indexOf(outcome))
+      previousOffset = firstOffset
+      if (errors.has(error) || errorBytes >= HISTORY_ERRORS_MAX_BYTES) {
+        writer.integer(errors.get(error) ?? NO_ERROR)
+        continue
+      }
+      const bytes = cpu.encodeUtf8(error!)
+      errorBytes += bytes.length
+      writer.integer(errors.size - 1).bytes(bytes)
+      errors.set(error, errors.size - 1)
+    }
+  }
+  const encoded = writer.finish()
+  encodedHistories.set(history, encoded)
+  return encoded
+}
+
+function decodeHistory(bytes: Uint8Array, cpu: SnapshotContext['cpu']): JobHistoryState {
+  const reader = new SnapshotReader(bytes)
+  const readList = (): HistoryList => {
+    const completeFrom = reader.integer()
+    const entries: HistoryEntry[] = []
+    const errors: string[] = []
+    for (let left = reader.integer(); left > 0; left--) {
+      const firstOffset = (entries.at(-1)?.firstOffset ?? 0) + reader.integer()
+      const lastOffset = firstOffset + reader.integer() - 1
+      const packed = reader.integer()
+      if (packed < 0 || lastOffset < firstOffset) throw malformedError()
+      const errorIndex = reader.integer()
+      if (errorIndex === errors.length) errors.push(cpu.decodeUtf8(reader.bytes() ?? new Uint8Array(0)))
+      const outcome = JOB_OUTCOMES[packed % JOB_OUTCOMES.length]!
+      const attempt = Math.floor(packed / JOB_OUTCOMES.length)
+      entries.push({ firstOffset, lastOffset, outcome, attempt, error: errors[errorIndex] ?? null })
+    }
+    return { completeFrom, entries: entries.reverse() }
+  }
+  return { outcomes: readList(), attempts: readList() }
 }
 
 class SnapshotWriter {
@@ -174,6 +237,10 @@ class SnapshotReader {
 
   constructor(bytes: Uint8Array) {
     this.#bytes = bytes
+  }
+
+  get isAtEnd(): boolean {
+    return this.#cursor.position === this.#bytes.length
   }
 
   integer(): number {

@@ -3,14 +3,16 @@
 //   value: version (1 byte), due time (6), target partition or -1 (4), length of the target's key or -1 (4), whether there is a
 //          value (1), the key, the value. A null value ends the timer: it was cancelled, published or dropped.
 //          A schedule has version 1, and before the key: `doneUntilMs` (6), the length of its definition (4), the definition.
+//          A delayed job with an id has version 2, and before the key: `freeBelow` (6), its state (1).
 import { concatBytes } from '../../base/bytes.ts'
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import { BatchBuilder, type RecordHeader, type RecordInput } from '../../formats/record/batch-builder.ts'
 import type { ProducerHeaderFields } from '../../formats/record/batch-sequence.ts'
 import type { RecordCursor } from '../../formats/record/record-cursor.ts'
 import { VltavaError } from '../../model/errors.ts'
-import type { PartitionIndex } from '../../model/ids.ts'
+import type { Offset, PartitionIndex } from '../../model/ids.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES, TIMER_BATCH_BYTES } from '../../model/limits.ts'
+import { JOB_TIMER_STATES } from '../../model/queues/jobs.ts'
 import type { TimerSchedule } from '../../model/timers/schedule.ts'
 import { PUBLISHED_TIMER_HEADERS } from '../../model/timers/timer-headers.ts'
 
@@ -20,6 +22,7 @@ export const PUBLISHER_HEADER = 'publisher'
 
 const TIMER_VERSION = 0
 const SCHEDULE_VERSION = 1
+const JOB_VERSION = 2
 const DUE_POSITION = 1
 const PARTITION_POSITION = 7
 const KEY_LENGTH_POSITION = 11
@@ -28,6 +31,14 @@ const FIXED_BYTES = 16
 const DONE_UNTIL_POSITION = 16
 const DEFINITION_LENGTH_POSITION = 22
 const DEFINITION_POSITION = 26
+const FREE_BELOW_POSITION = 16
+const JOB_STATE_POSITION = 22
+
+export interface StoredJob {
+  readonly state: (typeof JOB_TIMER_STATES)[number]
+  /** The timer is obsolete if the job's id has a record at this offset or a later one. */
+  readonly freeBelow: Offset
+}
 
 export interface StoredSchedule {
   readonly doneUntilMs: number
@@ -45,16 +56,21 @@ export interface Timer {
   readonly value: Uint8Array | null
   readonly headers: readonly RecordHeader[]
   readonly schedule?: StoredSchedule | undefined
+  readonly job?: StoredJob | undefined
 }
 
 export function encodeSchedule(schedule: TimerSchedule, cpu: ChecksumsAndCodecs): Uint8Array {
-  const { cron, timeZone, everyMs, skipIfLateMs, principal } = schedule
-  return cpu.encodeUtf8(JSON.stringify([cron, timeZone, everyMs, skipIfLateMs, principal]))
+  const { cron, timeZone, everyMs, skipIfLateMs, principal, skipIfUnfinished } = schedule
+  return cpu.encodeUtf8(
+    JSON.stringify([cron, timeZone, everyMs, skipIfLateMs, principal, ...(skipIfUnfinished ? [true] : [])]),
+  )
 }
 
 export function decodeSchedule(definition: Uint8Array, cpu: ChecksumsAndCodecs): TimerSchedule {
-  const [cron, timeZone, everyMs, skipIfLateMs, principal] = JSON.parse(cpu.decodeUtf8(definition))
-  return { cron, timeZone, everyMs, skipIfLateMs, principal }
+  const [cron, timeZone, everyMs, skipIfLateMs, principal, skipIfUnfinished] = JSON.parse(
+    cpu.decodeUtf8(definition),
+  )
+  return { cron, timeZone, everyMs, skipIfLateMs, principal, ...(skipIfUnfinished && { skipIfUnfinished }) }
 }
 
 export function storedKeyOf(topicId: Uint8Array, id: Uint8Array): Uint8Array {
@@ -67,8 +83,8 @@ export function idOf({ storedKey }: Pick<Timer, 'storedKey'>): Uint8Array {
 
 /** @param scratch gets the value if it fits, which saves an allocation. The record is then valid only until its next use. */
 export function toStoredRecord(timer: Timer, timestampMs: number, scratch?: Uint8Array): RecordInput {
-  const { storedKey, dueMs, partition, key, value, headers, schedule } = timer
-  const keyPosition = keyPositionAfter(schedule)
+  const { storedKey, dueMs, partition, key, value, headers, schedule, job } = timer
+  const keyPosition = keyPositionAfter(schedule, job)
   const valuePosition = keyPosition + (key?.length ?? 0)
   const sizeBytes = valuePosition + (value?.length ?? 0)
   const bytes =
@@ -76,14 +92,19 @@ export function toStoredRecord(timer: Timer, timestampMs: number, scratch?: Uint
       ? scratch.subarray(0, sizeBytes)
       : new Uint8Array(sizeBytes)
   bytes[0] = schedule === undefined ? TIMER_VERSION : SCHEDULE_VERSION
-  writeTime(bytes, DUE_POSITION, dueMs)
+  writeUint48(bytes, DUE_POSITION, dueMs)
   writeInt32(bytes, PARTITION_POSITION, partition ?? -1)
   writeInt32(bytes, KEY_LENGTH_POSITION, key?.length ?? -1)
   bytes[HAS_VALUE_POSITION] = value === null ? 0 : 1
   if (schedule !== undefined) {
-    writeTime(bytes, DONE_UNTIL_POSITION, schedule.doneUntilMs)
+    writeUint48(bytes, DONE_UNTIL_POSITION, schedule.doneUntilMs)
     writeInt32(bytes, DEFINITION_LENGTH_POSITION, schedule.definition.length)
     bytes.set(schedule.definition, DEFINITION_POSITION)
+  }
+  if (job !== undefined) {
+    bytes[0] = JOB_VERSION
+    writeUint48(bytes, FREE_BELOW_POSITION, job.freeBelow)
+    bytes[JOB_STATE_POSITION] = JOB_TIMER_STATES.indexOf(job.state)
   }
   if (key !== null) bytes.set(key, keyPosition)
   if (value !== null) bytes.set(value, valuePosition)
@@ -92,18 +113,24 @@ export function toStoredRecord(timer: Timer, timestampMs: number, scratch?: Uint
 
 /** Throws for a format of a later release: skipping the record would lose its timer. */
 export function storedDueMs({ bytes, valuePosition, valueBytes, offset }: RecordCursor): number {
-  if (valueBytes < FIXED_BYTES || bytes[valuePosition]! > SCHEDULE_VERSION)
+  if (valueBytes < FIXED_BYTES || bytes[valuePosition]! > JOB_VERSION)
     throw new VltavaError(
       'INVALID_RECORD',
       `The timer at offset ${offset} has a format that this release cannot read.`,
     )
-  return readTime(bytes, valuePosition + DUE_POSITION)
+  return readUint48(bytes, valuePosition + DUE_POSITION)
 }
 
 /** null unless the record is a schedule. */
 export function storedDoneUntilMs({ bytes, valuePosition, valueBytes }: RecordCursor): number | null {
   const isSchedule = valueBytes > 0 && bytes[valuePosition] === SCHEDULE_VERSION
-  return isSchedule ? readTime(bytes, valuePosition + DONE_UNTIL_POSITION) : null
+  return isSchedule ? readUint48(bytes, valuePosition + DONE_UNTIL_POSITION) : null
+}
+
+export function storedJob({ bytes, valuePosition, valueBytes }: RecordCursor): StoredJob | undefined {
+  if (valueBytes <= 0 || bytes[valuePosition] !== JOB_VERSION) return undefined
+  const state = JOB_TIMER_STATES[bytes[valuePosition + JOB_STATE_POSITION]!]!
+  return { state, freeBelow: readUint48(bytes, valuePosition + FREE_BELOW_POSITION) }
 }
 
 /** Copies the timer at the cursor, so that it does not keep its batch in memory. */
@@ -113,7 +140,8 @@ export function readTimer(cursor: RecordCursor, cpu: ChecksumsAndCodecs): Timer 
   const partition = readInt32(bytes, PARTITION_POSITION)
   const keyBytes = readInt32(bytes, KEY_LENGTH_POSITION)
   const schedule = bytes[0] === SCHEDULE_VERSION ? readStoredSchedule(bytes) : undefined
-  const keyPosition = keyPositionAfter(schedule)
+  const job = storedJob(cursor)
+  const keyPosition = keyPositionAfter(schedule, job)
   const valuePosition = keyPosition + Math.max(0, keyBytes)
   return {
     storedKey: new Uint8Array(cursor.key()!),
@@ -123,6 +151,7 @@ export function readTimer(cursor: RecordCursor, cpu: ChecksumsAndCodecs): Timer 
     value: bytes[HAS_VALUE_POSITION] === 0 ? null : bytes.subarray(valuePosition),
     headers: cursor.headers(cpu).map(({ key, value }) => ({ key, value: value && new Uint8Array(value) })),
     schedule,
+    job,
   }
 }
 
@@ -172,22 +201,23 @@ export function packTimers(
 function readStoredSchedule(bytes: Uint8Array): StoredSchedule {
   const end = DEFINITION_POSITION + readInt32(bytes, DEFINITION_LENGTH_POSITION)
   return {
-    doneUntilMs: readTime(bytes, DONE_UNTIL_POSITION),
+    doneUntilMs: readUint48(bytes, DONE_UNTIL_POSITION),
     definition: bytes.subarray(DEFINITION_POSITION, end),
   }
 }
 
-function keyPositionAfter(schedule: StoredSchedule | undefined): number {
+function keyPositionAfter(schedule: StoredSchedule | undefined, job: StoredJob | undefined): number {
+  if (job !== undefined) return JOB_STATE_POSITION + 1
   return schedule === undefined ? FIXED_BYTES : DEFINITION_POSITION + schedule.definition.length
 }
 
-function writeTime(bytes: Uint8Array, at: number, timeMs: number): void {
+function writeUint48(bytes: Uint8Array, at: number, value: number): void {
   // The high 16 bits come first, so that the low 32 overwrite the rest of them.
-  writeInt32(bytes, at, Math.floor(timeMs / 2 ** 32) << 16)
-  writeInt32(bytes, at + 2, timeMs)
+  writeInt32(bytes, at, Math.floor(value / 2 ** 32) << 16)
+  writeInt32(bytes, at + 2, value)
 }
 
-function readTime(bytes: Uint8Array, at: number): number {
+function readUint48(bytes: Uint8Array, at: number): number {
   return (readInt32(bytes, at) >>> 16) * 2 ** 32 + (readInt32(bytes, at + 2) >>> 0)
 }
 

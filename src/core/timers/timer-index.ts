@@ -18,8 +18,14 @@ import type { TransactionMarker } from '../../model/transactions/transaction.ts'
 import { halfSipHash, type KeySlice } from '../log/key-map.ts'
 import type { ScheduleProgress } from './schedule-runs.ts'
 import { ScheduleTable } from './schedule-table.ts'
-import { PUBLISHER_HEADER, storedDoneUntilMs, storedDueMs, TOPIC_ID_BYTES } from './stored-timer.ts'
-import { HELD, type IdHash, type IndexedTimer, TimerTable } from './timer-table.ts'
+import {
+  PUBLISHER_HEADER,
+  storedDoneUntilMs,
+  storedDueMs,
+  storedJob,
+  TOPIC_ID_BYTES,
+} from './stored-timer.ts'
+import { CANCELLED, HELD, type IdHash, type IndexedTimer, TimerTable } from './timer-table.ts'
 
 /** A batch above this size, whose due times are further apart than this, would be read many times for a few timers each. */
 const SCATTERED_BATCH_MIN_BYTES = 4 * TIMER_BATCH_BYTES
@@ -35,6 +41,7 @@ interface Change extends IdHash {
   readonly dueMs: number | null
   /** null unless it is a schedule. */
   readonly doneUntilMs: number | null
+  readonly isCancelledJob: boolean
   /** null outside a transaction. */
   readonly producerId: number | null
 }
@@ -179,7 +186,7 @@ export class TimerIndex {
     }
     this.#tablesBytes -= table.sizeBytes
     if (dueMs === null) table.delete(change)
-    else table.set(change, offset, dueMs, isHeld ? HELD : 0)
+    else table.set(change, offset, dueMs, (isHeld ? HELD : 0) | (change.isCancelledJob ? CANCELLED : 0))
     if (table.size === 0) this.tables.delete(topicId)
     else this.#tablesBytes += table.sizeBytes
   }
@@ -212,7 +219,17 @@ export class TimerIndex {
     const { high, middle, low } = this.#hash(id)
     const dueMs = valueBytes < 0 ? null : storedDueMs(cursor)
     const topicId = this.#topicIdAt(bytes, keyPosition)
-    return { high, middle, low, topicId, offset, dueMs, doneUntilMs: storedDoneUntilMs(cursor), producerId }
+    return {
+      high,
+      middle,
+      low,
+      topicId,
+      offset,
+      dueMs,
+      doneUntilMs: storedDoneUntilMs(cursor),
+      isCancelledJob: storedJob(cursor)?.state === 'cancelled',
+      producerId,
+    }
   }
 
   /** Neighbouring records usually have the same target, and comparing is cheaper than decoding. */

@@ -14,6 +14,8 @@ import { RecordCursor } from '../../formats/record/record-cursor.ts'
 import { type RecordError, RefusedRecords } from '../../formats/record/record-rules.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset, PartitionIndex, TopicId } from '../../model/ids.ts'
+import { addKeyIndexCommand } from '../../model/key-check.ts'
+import { LOOKUP_KEY_MAX_BYTES } from '../../model/keys.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES, RECORD_ERRORS_MAX } from '../../model/limits.ts'
 import type { TimerSchedule } from '../../model/timers/schedule.ts'
 import {
@@ -148,21 +150,31 @@ class RecordConverter {
       return invalid(
         'is a schedule without a key. Give its id as the key, so that sending it again replaces it',
       )
+    const key = headers.control.get(TIMER_HEADERS.key) ?? null
+    const skipIfUnfinished = text(TIMER_HEADERS.unique) !== null
+    const problem = skipIfUnfinished ? uniqueRunsProblem(text, { target, key, schedule }) : null
+    if (problem !== null) return invalid(problem)
     const timing =
       schedule === null
         ? this.#dueTime(text)
-        : this.#firstRun({ recordIndex: index, topicId: target.topicId, id, schedule })
+        : this.#firstRun({
+            recordIndex: index,
+            topicId: target.topicId,
+            id,
+            schedule: skipIfUnfinished ? { ...schedule, skipIfUnfinished } : schedule,
+          })
     if ('problem' in timing) return timing
     const partition = text(TIMER_HEADERS.partition)
     if (partition !== null && !/^\d{1,9}$/.test(partition))
       return invalid(
         `has ${TIMER_HEADERS.partition}=${quoted(partition)}, which is no partition number in decimal text`,
       )
+    const jobPartition = skipIfUnfinished ? partitionForKey(key ?? id, target.partitionsCount) : null
     const timer = {
       storedKey,
       dueMs: timing.dueMs,
-      partition: partition === null ? null : Number(partition),
-      key: headers.control.get(TIMER_HEADERS.key) ?? null,
+      partition: partition === null ? jobPartition : Number(partition),
+      key,
       value,
       headers: headers.passed,
       schedule: timing.schedule,
@@ -237,6 +249,26 @@ class RecordConverter {
       if (partitionForKey(id, partitionsCount) === partition) return id
     }
   }
+}
+
+function uniqueRunsProblem(
+  text: (name: string) => string | null,
+  {
+    target,
+    key,
+    schedule,
+  }: { readonly target: Target; readonly key: Uint8Array | null; readonly schedule: TimerSchedule | null },
+): string | null {
+  if (schedule === null || text(TIMER_HEADERS.unique) !== 'until-finished')
+    return `has ${TIMER_HEADERS.unique}, which needs a schedule and the value until-finished`
+  const subject = 'skips runs while the last one is unfinished'
+  if (!target.hasKeyIndex)
+    return `${subject}, which needs a key index. Create the topic with keyIndex: true, or run: ${addKeyIndexCommand(target.name)}`
+  if (text(TIMER_HEADERS.partition) !== null)
+    return `${subject}, so its key or id chooses the partition. Leave the partition out`
+  return (key?.length ?? 0) > LOOKUP_KEY_MAX_BYTES
+    ? `${subject}, so its key may have at most ${LOOKUP_KEY_MAX_BYTES} bytes`
+    : null
 }
 
 function splitHeaders(headers: readonly RecordHeader[]): SplitHeaders | Refusal {

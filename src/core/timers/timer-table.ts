@@ -22,10 +22,13 @@ export interface IndexedTimer extends IdHash, TimerPosition {
   readonly flags: number
 }
 
-/** An open transaction has a later record for the id. A timer with any flag is not ready to be published. */
+/** An open transaction has a later record for the id. */
 export const HELD = 1
 /** The timer is due, but its target did not take it. */
 export const BLOCKED = 2
+/** What remains of a cancelled job. It is not listed or counted, and is removed when it is due. */
+export const CANCELLED = 4
+const NOT_READY = HELD | BLOCKED
 
 // An entry is five words. The last has the flags (bits 0-2), the hash's byte (3-10), and the high bits of the offset (11-20) and
 // of the due time (21-31). That is enough for 2^42 records, and until the year 2248.
@@ -54,6 +57,7 @@ interface Leaf {
 export class TimerTable {
   size = 0
   blockedCount = 0
+  cancelledCount = 0
   sizeBytes = 0
   readonly #topicId: TopicId
   readonly #leaves: Leaf[] = []
@@ -65,13 +69,13 @@ export class TimerTable {
     this.#topicId = topicId
   }
 
-  /** The earliest due time; Infinity if the table is empty. */
+  /** The earliest due time of a timer that is not cancelled; Infinity if there is none. */
   get firstDueMs(): number {
     this.#refresh()
     return this.#firstDueMs
   }
 
-  /** The earliest due time of a timer without flags; Infinity if there is none. */
+  /** The earliest due time of a timer that is neither held nor blocked; Infinity if there is none. */
   get firstReadyMs(): number {
     this.#refresh()
     return this.#firstReadyMs
@@ -103,9 +107,12 @@ export class TimerTable {
     words[at + DUE] = dueMs
     words[at + PACKED] = flags | (id.low << 3) | ((offset / 2 ** 32) << 11) | ((dueMs / 2 ** 32) << 21)
     if (flags & BLOCKED) this.blockedCount++
-    leaf.firstDueMs = Math.min(leaf.firstDueMs, dueMs)
-    this.#firstDueMs = Math.min(this.#firstDueMs, dueMs)
-    if (flags === 0) {
+    if (flags & CANCELLED) this.cancelledCount++
+    else {
+      leaf.firstDueMs = Math.min(leaf.firstDueMs, dueMs)
+      this.#firstDueMs = Math.min(this.#firstDueMs, dueMs)
+    }
+    if ((flags & NOT_READY) === 0) {
       leaf.firstReadyMs = Math.min(leaf.firstReadyMs, dueMs)
       this.#firstReadyMs = Math.min(this.#firstReadyMs, dueMs)
     }
@@ -155,7 +162,8 @@ export class TimerTable {
       if ((isReadyOnly ? firstReadyMs : firstDueMs) > selection.untilMs) continue
       for (let at = 0; at < count * WORDS; at += WORDS) {
         const dueMs = dueAt(words, at)
-        if (dueMs > selection.untilMs || (isReadyOnly && (words[at + PACKED]! & FLAGS_MASK) !== 0)) continue
+        if (dueMs > selection.untilMs || (words[at + PACKED]! & (isReadyOnly ? NOT_READY : CANCELLED)) !== 0)
+          continue
         if (selection.wants(dueMs, offsetAt(words, at))) selection.add(entryAt(this.#topicId, words, at))
       }
     }
@@ -176,7 +184,9 @@ export class TimerTable {
   #forget(leaf: Leaf, at: number): void {
     const flags = leaf.words[at + PACKED]! & FLAGS_MASK
     if (flags & BLOCKED) this.blockedCount--
-    if (dueAt(leaf.words, at) > (flags === 0 ? leaf.firstReadyMs : leaf.firstDueMs)) return
+    if (flags & CANCELLED) this.cancelledCount--
+    const dueMs = dueAt(leaf.words, at)
+    if (dueMs !== leaf.firstReadyMs && dueMs !== leaf.firstDueMs) return
     leaf.isStale = true
     this.#isStale = true
   }
@@ -234,7 +244,7 @@ interface SelectionOptions {
   readonly untilMs?: number
   /** Only timers after this position. */
   readonly after?: TimerPosition | null
-  /** Only timers without flags. */
+  /** Only timers that are neither held nor blocked. Otherwise all but the cancelled ones. */
   readonly isReadyOnly?: boolean
 }
 
@@ -297,8 +307,8 @@ function refreshLeaf(leaf: Leaf): void {
   let firstReadyMs = NEVER
   for (let at = 0; at < count * WORDS; at += WORDS) {
     const dueMs = dueAt(words, at)
-    if (dueMs < firstDueMs) firstDueMs = dueMs
-    if (dueMs < firstReadyMs && (words[at + PACKED]! & FLAGS_MASK) === 0) firstReadyMs = dueMs
+    if (dueMs < firstDueMs && (words[at + PACKED]! & CANCELLED) === 0) firstDueMs = dueMs
+    if (dueMs < firstReadyMs && (words[at + PACKED]! & NOT_READY) === 0) firstReadyMs = dueMs
   }
   leaf.firstDueMs = firstDueMs
   leaf.firstReadyMs = firstReadyMs

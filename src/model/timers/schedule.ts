@@ -12,6 +12,8 @@ export interface TimerSchedule {
   readonly skipIfLateMs: number | null
   /** Who created or last replaced the schedule, such as `User:shop`. */
   readonly principal: string
+  /** True if a run is left out while the last one is unfinished. */
+  readonly skipIfUnfinished?: boolean | undefined
 }
 
 export const DEFAULT_TIME_ZONE = 'UTC'
@@ -28,9 +30,16 @@ export const SCHEDULES_PER_ROUND_MAX = 250
 
 const UNITS_MS = { d: 86_400_000, h: 3_600_000, m: 60_000, s: 1_000, ms: 1 } as const
 
-export function describeSchedule({ cron, timeZone, everyMs, skipIfLateMs }: TimerSchedule): string {
+export function describeSchedule({
+  cron,
+  timeZone,
+  everyMs,
+  skipIfLateMs,
+  skipIfUnfinished,
+}: TimerSchedule): string {
   const times = everyMs === null ? `${cron} (${timeZone})` : `every ${exactDuration(everyMs)}`
-  return skipIfLateMs === null ? times : `${times}, unless ${exactDuration(skipIfLateMs)} late`
+  const text = skipIfLateMs === null ? times : `${times}, unless ${exactDuration(skipIfLateMs)} late`
+  return skipIfUnfinished ? `${text}, one at a time` : text
 }
 
 function exactDuration(ms: number): string {

@@ -20,6 +20,8 @@ export const TIMER_HEADERS = {
   /** In place of a pattern: a duration with a unit. */
   every: 'vltava-every',
   skipIfLate: 'vltava-skip-if-late',
+  /** `until-finished` skips a run while the last one is unfinished. The prefix makes an earlier release refuse it. */
+  unique: 'vltava-target-unique',
 } as const
 
 /** The headers that the broker adds to a published record. */

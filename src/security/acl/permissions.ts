@@ -177,6 +177,12 @@ export class Permissions {
     return name !== undefined && this.#hasKeyScope(name) ? null : this.checkById('describe', topicId)
   }
 
+  /** Whether only `topic-key` scopes give access to the topic. */
+  isLimitedToKeys(topicId: TopicId): boolean {
+    const name = this.#source.image.topics.get(topicId)?.name
+    return name !== undefined && this.#hasKeyScope(name) && !this.mayDescribe(name)
+  }
+
   /** Like `checkById`, but `topic-key` scopes count too. The ACLs must allow the operation on the whole topic. */
   keyAccess(operation: 'read' | 'write', topicId: TopicId): KeyAccess {
     const name = this.#source.image.topics.get(topicId)?.name ?? ''

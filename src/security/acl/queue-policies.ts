@@ -5,7 +5,14 @@ import {
   listQueues,
   resetQueue,
 } from '../../formats/protocol/queues/queue-admin.ts'
-import { describeQueueJob, listQueueJobs, retryQueueJobs } from '../../formats/protocol/queues/queue-jobs.ts'
+import {
+  cancelDelayedJob,
+  cancelQueueJobs,
+  describeQueueJob,
+  findJobs,
+  listQueueJobs,
+  retryQueueJobs,
+} from '../../formats/protocol/queues/queue-jobs.ts'
 import { leaveQueue, queueHeartbeat } from '../../formats/protocol/queues/queue-membership.ts'
 import { checkReplay } from '../../formats/protocol/security/check-replay.ts'
 import { retryTopicName } from '../../model/queues/dead-letter-format.ts'
@@ -55,6 +62,18 @@ export const QUEUE_POLICIES: readonly Policy[] = [
     throwIfDenied(ACTIONS.consumeInGroup.check(permissions, body.groupId) ?? check(body))
     return serve()
   }),
+  policy(findJobs, ACTIONS.describeGroup, ({ body, check, permissions, serve }) => {
+    // A page has only a scope for its key, and the handler reports no job with another one.
+    if (body.key !== null && permissions.isLimitedToKeys(body.topicId))
+      throwIfDenied(permissions.keyAccess('read', body.topicId).check(body.key))
+    else throwIfDenied(check(body.groupId) ?? ACTIONS.describeTopic.check(permissions, body))
+    return serve()
+  }),
+  policy(cancelQueueJobs, ACTIONS.readTopic, ({ body, check, permissions, serve }) => {
+    throwIfDenied(ACTIONS.consumeInGroup.check(permissions, body.groupId) ?? check(body))
+    return serve()
+  }),
+  authorizeRequest(cancelDelayedJob, ACTIONS.produce, ({ topicId }) => ({ topicId })),
   policy(resetQueue, ACTIONS.consumeInGroup, ({ body, check, permissions, serve }) => {
     throwIfDenied(check(body.groupId))
     for (const topicId of new Set(body.partitions.map((entry) => entry.topicId)))

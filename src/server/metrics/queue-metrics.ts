@@ -139,6 +139,11 @@ export const QUEUE_METRICS: readonly MetricDefinition[] = [
     'locksLost',
     "Attempts that ended because their lock expired, or their member's session ended.",
   ),
+  counter(
+    'cancelled_records',
+    'cancelled',
+    'Records that were cancelled or purged. Delayed jobs do not count.',
+  ),
   counter('dead_letters', 'deadLetters', 'Dead letters written.'),
   counter(
     'discarded_records',

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { CommitEpochs } from '../../../src/broker/groups/commit-epochs.ts'
 import { epochToStore, judgeOffset } from '../../../src/core/groups/offset-epochs.ts'
-import { firstUnfinishedOffset } from '../../../src/core/queues/queue-progress.ts'
+import { progressIn } from '../../../src/core/queues/queue-progress.ts'
 import { encodeShareState } from '../../../src/core/queues/snapshot-format.ts'
 import { createNodeCpu } from '../../../src/io/platform/node/node-cpu.ts'
 import { shareStateAt, shareStateEpoch } from '../../../src/model/queues/share-state.ts'
@@ -67,6 +67,6 @@ describe('the state of a queue', () => {
     const epochs = [{ epoch: 3, startOffset: 30 }]
     const state = encodeShareState({ endOffset: 50, ranges: [], leaderEpoch: 3, epochs }, context)
     const log = { logStartOffset: 0, logEndOffset: 60, epochs: [{ epoch: 5, startOffset: 0 }] }
-    expect(firstUnfinishedOffset(state, log, cpu)).toBe(0)
+    expect(progressIn(state, log, cpu).finishedBelow).toBe(0)
   })
 })

@@ -37,6 +37,7 @@ export class Queue {
     accepted: 0,
     released: 0,
     rejected: 0,
+    cancelled: 0,
     locksLost: 0,
     deadLetters: 0,
     discarded: 0,

@@ -32,7 +32,7 @@ import { PARTITIONS_PER_REQUEST_MAX } from '../../../model/limits.ts'
 import { LAST_AUTOMATIC_METADATA_VERSION } from '../../../model/metadata-format-changes.ts'
 import type { PartitionCut } from '../../../model/object-storage/backup-partition.ts'
 import { newBackupToken } from '../../../model/object-storage/backup-state.ts'
-import { TRANSACTIONS_TOPIC } from '../../../model/topic-name.ts'
+import { TIMERS_TOPIC, TRANSACTIONS_TOPIC } from '../../../model/topic-name.ts'
 import { type BackupContext, PEER_TIMEOUT } from './backup-context.ts'
 import type { Outages } from './outages.ts'
 
@@ -91,12 +91,15 @@ export class ClusterCutter {
       .filter(({ key }) => !omitted.has(key))
     const coordinators = all.filter(({ topic }) => topic.name === TRANSACTIONS_TOPIC)
     const offsets = all.filter(({ topic }) => topic.name === OFFSETS_TOPIC)
+    // The timer of a job ends after its record is committed, without a transaction (ADR 107).
+    const timers = all.filter(({ topic }) => topic.name === TIMERS_TOPIC)
     const others = all.filter(
-      ({ topic }) => topic.name !== TRANSACTIONS_TOPIC && topic.name !== OFFSETS_TOPIC,
+      ({ topic }) => ![TRANSACTIONS_TOPIC, OFFSETS_TOPIC, TIMERS_TOPIC].includes(topic.name),
     )
     const atMs = Math.max(0, Math.floor(clock.wallMs()))
     const partitions = await this.#whileMarkersHeld(coordinators, [...omitted.values()], async () => [
       ...(await this.#noteEnds(before, offsets)),
+      ...(await this.#noteEnds(before, timers)),
       ...(await this.#noteEnds(before, others)),
     ])
     const image = await freshImage()

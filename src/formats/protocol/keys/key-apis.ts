@@ -10,6 +10,7 @@ import { BATCH_ABSOLUTE_MAX_BYTES, CONSISTENCY_TOKEN_EPOCHS_MAX } from '../../..
 import { defineApi } from '../api.ts'
 import { errorOrNoneSchema } from '../error-schema.ts'
 import { logPositionSchema } from '../fetch.ts'
+import { jobDelaySchema } from '../timers/job-timers.ts'
 
 export const keySchema = bytes(0, LOOKUP_KEY_MAX_BYTES)
 
@@ -39,6 +40,8 @@ export const appendResponseSchema = struct({
           timestampMs: integer(-1, Number.MAX_SAFE_INTEGER),
           /** In a conflict: whether it also proves that no earlier attempt of this item was stored, or can be. */
           isFinal: boolean(),
+          /** Sent if the item or its original is a delayed job, which has no offsets yet. */
+          dueMs: optional(integer(0, Number.MAX_SAFE_INTEGER)),
         }),
         KEYS_PER_REQUEST_MAX,
       ),
@@ -80,6 +83,17 @@ export const append = defineApi({
             expectedOffset: offsetSchema,
             /** With `version`: the leader epoch of that record. Else -1. */
             expectedEpoch: leaderEpochOrNoneSchema,
+            /** For one record with a caller's id and no condition. Only a broker that has `find-jobs` reads it. */
+            job: optional(
+              struct({
+                /** Whether the id is free once every queue has finished its record. This and `delay` need the header vltava-send-id. */
+                isUntilFinished: boolean(),
+                /** Stores the record as a timer. */
+                delay: nullable(jobDelaySchema),
+                /** Set when a timer is published: earlier records with the id do not count. With null, a delayed job takes the id too. */
+                freeBelow: nullable(offsetSchema),
+              }),
+            ),
           }),
           KEYS_PER_REQUEST_MAX,
         ),
@@ -101,6 +115,9 @@ export const append = defineApi({
     'CORRUPT_MESSAGE',
     'INVALID_RECORD',
     'INVALID_TOPIC',
+    'UNSUPPORTED_VERSION',
+    'POLICY_VIOLATION',
+    'COORDINATOR_NOT_AVAILABLE',
     'MESSAGE_TOO_LARGE',
     'NOT_ENOUGH_REPLICAS',
     'DISK_FULL',

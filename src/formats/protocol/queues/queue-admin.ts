@@ -133,6 +133,8 @@ export const resetQueue = defineApi({
       }),
       PARTITIONS_PER_GROUP_MAX,
     ),
+    /** Only adds the topics to the group, which may have members. Send it only to a cluster that serves `find-jobs`. */
+    keepsOffsets: optional(boolean()),
   }),
   response: struct({}),
   errors: [

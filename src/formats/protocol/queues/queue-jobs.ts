@@ -1,10 +1,17 @@
-// The requests that show single jobs of a queue, and that end their backoffs. Partition leaders serve them, because only they know
+// The requests that show single jobs of a queue, end their backoffs or cancel them. Partition leaders serve them, because only they know
 // the locks and the log.
 
-import { bytes, integer, list, nullable, oneOf, struct } from '../../../base/schema.ts'
+import { boolean, bytes, integer, list, nullable, oneOf, struct, text } from '../../../base/schema.ts'
 import { offsetSchema, partitionIndexSchema, topicIdSchema } from '../../../model/id-schemas.ts'
-import { JOB_KEY_PREVIEW_BYTES, JOB_PAGE_MAX, JOB_VALUE_PREVIEW_BYTES } from '../../../model/limits.ts'
+import { ID_MAX_BYTES, LOOKUP_KEY_MAX_BYTES } from '../../../model/keys.ts'
+import {
+  JOB_KEY_PREVIEW_BYTES,
+  JOB_PAGE_MAX,
+  JOB_VALUE_PREVIEW_BYTES,
+  SHARE_REASON_MAX_CHARACTERS,
+} from '../../../model/limits.ts'
 import { JOB_STATES, LISTED_JOB_STATES } from '../../../model/queues/job-states.ts'
+import { JOB_STATUS_STATES, SEND_ID_MAX_BYTES } from '../../../model/queues/jobs.ts'
 import { defineApi } from '../api.ts'
 import { COORDINATOR_ERRORS, groupIdSchema, memberIdSchema } from '../groups/group-schemas.ts'
 import { countSchema } from './queue-schemas.ts'
@@ -120,6 +127,111 @@ export const retryQueueJobs = defineApi({
   response: struct({
     /** The records whose backoff this request has ended. */
     retriedCount: countSchema,
+  }),
+  errors: [...JOB_ERRORS, 'REQUEST_TIMED_OUT'],
+})
+
+export const findJobs = defineApi({
+  key: 253,
+  name: 'find-jobs',
+  effect: 'read',
+  version: 0,
+  caller: 'client',
+  servedBy: 'broker',
+  oneWay: false,
+  doc: 'Returns the status of jobs in a share group, by an id or by offsets, at the leader of their partition.',
+  request: struct({
+    ...partitionFields,
+    /** The key to which the id is scoped. With offsets, the jobs of other keys are unknown; null then stands for any. */
+    key: nullable(bytes(0, LOOKUP_KEY_MAX_BYTES)),
+    /** Finds the latest job with this id, in place of `offsets`. */
+    id: nullable(bytes(1, ID_MAX_BYTES)),
+    /** Ascending. */
+    offsets: list(offsetSchema, JOB_PAGE_MAX),
+  }),
+  response: struct({
+    /** In the order of the request. The leader limits what it reads, so it may report only the first. */
+    jobs: list(
+      struct({
+        /** What the group knows about the job. */
+        state: oneOf(JOB_STATUS_STATES),
+        /** The attempt that is running, comes next or was the last; null if unknown. */
+        attempt: nullable(countSchema),
+        /** null without `read` on the topic. */
+        lastError: nullable(text(SHARE_REASON_MAX_CHARACTERS)),
+        /** When the delay or the backoff ends. */
+        dueMs: nullable(countSchema),
+        /** The job's id; null without `read` on the topic. */
+        id: nullable(bytes(0, ID_MAX_BYTES)),
+        /** null if the log has no record of the job. */
+        record: nullable(
+          struct({
+            /** The offset of the record. */
+            offset: offsetSchema,
+            /** The timestamp of the record. */
+            timestampMs: integer(Number.MIN_SAFE_INTEGER, Number.MAX_SAFE_INTEGER),
+          }),
+        ),
+        /** Of a delayed job, for `cancel-delayed-job`. */
+        sendId: nullable(bytes(0, SEND_ID_MAX_BYTES)),
+      }),
+      JOB_PAGE_MAX,
+    ),
+    /** false if no share group has the topic yet. Its jobs then count as waiting. */
+    hasQueue: boolean(),
+  }),
+  errors: [...JOB_ERRORS, 'KEY_INDEX_REQUIRED', 'KEY_INDEX_LOADING', 'INVALID_REQUEST'],
+})
+
+export const cancelQueueJobs = defineApi({
+  key: 254,
+  name: 'cancel-queue-jobs',
+  effect: 'change',
+  version: 0,
+  caller: 'client',
+  servedBy: 'broker',
+  oneWay: false,
+  doc: 'Cancels the waiting jobs of a share group in a range of offsets. Responds once no leader can deliver them.',
+  request: struct({
+    ...partitionFields,
+    /** The first offset of the range. */
+    firstOffset: offsetSchema,
+    /** The last offset of the range, inclusive. It must be committed. */
+    lastOffset: offsetSchema,
+    /** Whether jobs in backoff are cancelled too. */
+    includesBackoff: boolean(),
+    /** Whether running jobs are cancelled too. */
+    includesActive: boolean(),
+    timeoutMs: integer(0, 2 ** 31 - 1),
+  }),
+  response: struct({
+    /** The offsets that this request has cancelled. */
+    cancelledCount: countSchema,
+  }),
+  errors: [...JOB_ERRORS, 'REQUEST_TIMED_OUT', 'POLICY_VIOLATION', 'INVALID_REQUEST'],
+})
+
+export const cancelDelayedJob = defineApi({
+  key: 255,
+  name: 'cancel-delayed-job',
+  effect: 'change',
+  version: 0,
+  caller: 'client',
+  servedBy: 'broker',
+  oneWay: false,
+  doc: 'Cancels the timer of a delayed job, unless it is being published.',
+  request: struct({
+    topicId: topicIdSchema,
+    /** The key to which the id is scoped. */
+    key: nullable(bytes(0, LOOKUP_KEY_MAX_BYTES)),
+    /** The id of the job. */
+    id: bytes(1, ID_MAX_BYTES),
+    /** From `find-jobs`. It keeps a repeated request from cancelling a later job with this id. */
+    sendId: bytes(0, SEND_ID_MAX_BYTES),
+  }),
+  response: struct({
+    /** Whether this request or an earlier one has cancelled it. */
+    isCancelled: boolean(),
   }),
   errors: [...JOB_ERRORS, 'REQUEST_TIMED_OUT'],
 })

@@ -1,12 +1,13 @@
 // The requests between brokers for topics whose retention waits for their queues.
 
-import { list, nullable, struct } from '../../../base/schema.ts'
+import { list, nullable, optional, struct } from '../../../base/schema.ts'
 import {
   leaderEpochSchema,
   offsetSchema,
   partitionIndexSchema,
   topicIdSchema,
 } from '../../../model/id-schemas.ts'
+import { KEYS_PER_REQUEST_MAX } from '../../../model/keys.ts'
 import { PARTITIONS_PER_TOPIC_MAX } from '../../../model/limits.ts'
 import { defineApi } from '../api.ts'
 import { COORDINATOR_ERRORS, groupIdSchema } from '../groups/group-schemas.ts'
@@ -56,6 +57,8 @@ export const findSlowestQueues = defineApi({
           }),
           SLOWEST_QUEUE_EPOCHS_MAX,
         ),
+        /** Single jobs to check, because their ids are wanted again. */
+        offsets: optional(list(offsetSchema, KEYS_PER_REQUEST_MAX)),
       }),
       SLOWEST_QUEUE_LOGS_MAX,
     ),
@@ -68,6 +71,8 @@ export const findSlowestQueues = defineApi({
           groupId: groupIdSchema,
           /** The queue needs no record below this offset. */
           finishedBelow: offsetSchema,
+          /** Those of `offsets` that any queue in these partitions may still deliver. */
+          unfinished: optional(list(offsetSchema, KEYS_PER_REQUEST_MAX)),
         }),
       ),
       SLOWEST_QUEUE_LOGS_MAX,

@@ -161,6 +161,12 @@ export const shareAcknowledge = defineApi({
         cause: nullable(text(SHARE_REASON_MAX_CHARACTERS)),
         /** With `release`: the records wait this long instead of their backoff, and the attempt does not count. */
         delayMs: optional(integer(SHARE_DELAY_MIN_MS, SHARE_BACKOFF_MAX_MS)),
+        /** With `release`: the job's own first backoff. */
+        backoffMs: optional(integer(0, SHARE_BACKOFF_MAX_MS)),
+        /** With `release`: the job's own longest backoff. The queue's applies too. */
+        backoffMaxMs: optional(integer(0, SHARE_BACKOFF_MAX_MS)),
+        /** Like `delayMs`, but the attempt counts. */
+        retryAfterMs: optional(integer(0, SHARE_BACKOFF_MAX_MS)),
       }),
       SHARE_LOCKS_MAX,
     ),

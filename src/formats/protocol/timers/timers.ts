@@ -49,6 +49,8 @@ const scheduleSchema = struct({
   skipIfLateMs: nullable(wholeNumberSchema),
   /** Who created or last replaced the schedule. */
   principal: text(PRINCIPAL_MAX_CHARACTERS),
+  /** Whether a run is left out while the last one is unfinished. */
+  skipIfUnfinished: optional(boolean()),
 })
 
 export const prepareTimers = defineApi({

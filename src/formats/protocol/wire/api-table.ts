@@ -31,8 +31,16 @@ import { OBJECT_STORE_APIS } from '../object-storage/object-store.ts'
 import { RESTORE_APIS } from '../object-storage/restore-apis.ts'
 import { STORE_OWNERSHIP_APIS } from '../object-storage/store-ownership.ts'
 import { allocateProducerIds, initProducerId, produce } from '../produce.ts'
+import { jobsCancelled } from '../queues/jobs-cancelled.ts'
 import { deleteQueue, describeQueue, listQueues, resetQueue } from '../queues/queue-admin.ts'
-import { describeQueueJob, listQueueJobs, retryQueueJobs } from '../queues/queue-jobs.ts'
+import {
+  cancelDelayedJob,
+  cancelQueueJobs,
+  describeQueueJob,
+  findJobs,
+  listQueueJobs,
+  retryQueueJobs,
+} from '../queues/queue-jobs.ts'
 import { leaveQueue, queueHeartbeat } from '../queues/queue-membership.ts'
 import { expectDeadLetters, findSlowestQueues } from '../queues/queue-retention-apis.ts'
 import { closeShareSession, shareAcknowledge, shareFetch } from '../queues/share-fetch.ts'
@@ -82,6 +90,7 @@ import { describePermissions } from '../security/permissions.ts'
 import { surveyProblems } from '../surveys/problems.ts'
 import { surveyBroker, surveyLags, surveyLogs, surveyTopics } from '../surveys/surveys.ts'
 import { surveyTraffic } from '../surveys/traffic.ts'
+import { updateJobTimers } from '../timers/job-timers.ts'
 import { TIMER_APIS } from '../timers/timers.ts'
 import { changeTopic, createPartitions, createTopic, deleteTopic } from '../topics.ts'
 import { createTransactionsTopic } from '../transactions/create-transactions-topic.ts'
@@ -199,6 +208,11 @@ export const APIS: readonly AnyApi[] = [
   listQueueJobs,
   describeQueueJob,
   retryQueueJobs,
+  findJobs,
+  cancelQueueJobs,
+  cancelDelayedJob,
+  jobsCancelled,
+  updateJobTimers,
   loadShareState,
   readShareState,
   writeShareState,

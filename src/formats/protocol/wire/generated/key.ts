@@ -16,9 +16,48 @@ export const KEY_CODECS: readonly BodyCodec[] = [
   { schema: getKeys.response, write: writeGetKeysResponse, read: readGetKeysResponse },
 ]
 
+type AppendRequestPartitionsItemItemsItemJobDelay = NonNullable<AppendRequestPartitionsItemItemsItemJob['delay']>
+function writeAppendRequestPartitionsItemItemsItemJobDelay(writer: MsgpackWriter, value: AppendRequestPartitionsItemItemsItemJobDelay): void {
+  writer.arrayLength(2)
+  writer.integer(value.delayMs)
+  if (value.dueMs === null) writer.nil()
+  else writer.integer(value.dueMs)
+}
+function readAppendRequestPartitionsItemItemsItemJobDelay(reader: MsgpackReader): AppendRequestPartitionsItemItemsItemJobDelay {
+  const length = reader.arrayLength(2, Infinity)
+  const value: AppendRequestPartitionsItemItemsItemJobDelay = {
+    delayMs: reader.integer(0, 31622400000),
+    dueMs: reader.takeNil() ? null : reader.integer(0, 9007199254740991),
+  }
+  if (length > 2) reader.skip(length - 2)
+  return value
+}
+
+type AppendRequestPartitionsItemItemsItemJob = NonNullable<AppendRequestPartitionsItemItemsItem['job']>
+function writeAppendRequestPartitionsItemItemsItemJob(writer: MsgpackWriter, value: AppendRequestPartitionsItemItemsItemJob): void {
+  writer.arrayLength(3)
+  writer.boolean(value.isUntilFinished)
+  if (value.delay === null) writer.nil()
+  else writeAppendRequestPartitionsItemItemsItemJobDelay(writer, value.delay)
+  if (value.freeBelow === null) writer.nil()
+  else writer.integer(value.freeBelow)
+}
+function readAppendRequestPartitionsItemItemsItemJob(reader: MsgpackReader): AppendRequestPartitionsItemItemsItemJob {
+  const length = reader.arrayLength(3, Infinity)
+  const value: AppendRequestPartitionsItemItemsItemJob = {
+    isUntilFinished: reader.boolean(),
+    delay: reader.takeNil() ? null : readAppendRequestPartitionsItemItemsItemJobDelay(reader),
+    freeBelow: reader.takeNil() ? null : reader.integer(0, 9007199254740991),
+  }
+  if (length > 3) reader.skip(length - 3)
+  return value
+}
+
 type AppendRequestPartitionsItemItemsItem = NonNullable<AppendRequestPartitionsItemItems[number]>
 function writeAppendRequestPartitionsItemItemsItem(writer: MsgpackWriter, value: AppendRequestPartitionsItemItemsItem): void {
-  writer.arrayLength(6)
+  let length = 6
+  if (value.job !== undefined) length = 7
+  writer.arrayLength(length)
   if (value.key === null) writer.nil()
   else writer.bytes(value.key)
   writer.integer(value.batchBytes)
@@ -26,6 +65,9 @@ function writeAppendRequestPartitionsItemItemsItem(writer: MsgpackWriter, value:
   writer.integer(NAMES_1.indexOf(value.condition))
   writer.integer(value.expectedOffset)
   writer.integer(value.expectedEpoch)
+  if (length === 6) return
+  if (value.job === undefined) writer.nil()
+  else writeAppendRequestPartitionsItemItemsItemJob(writer, value.job)
 }
 function readAppendRequestPartitionsItemItemsItem(reader: MsgpackReader): AppendRequestPartitionsItemItemsItem {
   const length = reader.arrayLength(6, Infinity)
@@ -36,8 +78,9 @@ function readAppendRequestPartitionsItemItemsItem(reader: MsgpackReader): Append
     condition: NAMES_1[reader.integer<number>(0, 3)]!,
     expectedOffset: reader.integer(0, 9007199254740991),
     expectedEpoch: reader.integer(-1, 2147483647),
+    job: length <= 6 ? undefined : reader.takeNil() ? undefined : readAppendRequestPartitionsItemItemsItemJob(reader),
   }
-  if (length > 6) reader.skip(length - 6)
+  if (length > 7) reader.skip(length - 7)
   return value
 }
 
@@ -127,7 +170,9 @@ function readAppendResponsePartitionsItemError(reader: MsgpackReader): AppendRes
 
 type AppendResponsePartitionsItemItemsItem = NonNullable<AppendResponsePartitionsItemItems[number]>
 function writeAppendResponsePartitionsItemItemsItem(writer: MsgpackWriter, value: AppendResponsePartitionsItemItemsItem): void {
-  writer.arrayLength(7)
+  let length = 7
+  if (value.dueMs !== undefined) length = 8
+  writer.arrayLength(length)
   if (value.error === null) writer.nil()
   else writeAppendResponsePartitionsItemError(writer, value.error)
   writer.integer(NAMES_2.indexOf(value.outcome))
@@ -136,6 +181,9 @@ function writeAppendResponsePartitionsItemItemsItem(writer: MsgpackWriter, value
   writer.integer(value.leaderEpoch)
   writer.integer(value.timestampMs)
   writer.boolean(value.isFinal)
+  if (length === 7) return
+  if (value.dueMs === undefined) writer.nil()
+  else writer.integer(value.dueMs)
 }
 function readAppendResponsePartitionsItemItemsItem(reader: MsgpackReader): AppendResponsePartitionsItemItemsItem {
   const length = reader.arrayLength(7, Infinity)
@@ -147,8 +195,9 @@ function readAppendResponsePartitionsItemItemsItem(reader: MsgpackReader): Appen
     leaderEpoch: reader.integer(-1, 2147483647),
     timestampMs: reader.integer(-1, 9007199254740991),
     isFinal: reader.boolean(),
+    dueMs: length <= 7 ? undefined : reader.takeNil() ? undefined : reader.integer(0, 9007199254740991),
   }
-  if (length > 7) reader.skip(length - 7)
+  if (length > 8) reader.skip(length - 8)
   return value
 }
 

@@ -262,6 +262,9 @@ type ShareAcknowledgeRequestAcknowledgementsItem = NonNullable<ShareAcknowledgeR
 function writeShareAcknowledgeRequestAcknowledgementsItem(writer: MsgpackWriter, value: ShareAcknowledgeRequestAcknowledgementsItem): void {
   let length = 8
   if (value.delayMs !== undefined) length = 9
+  if (value.backoffMs !== undefined) length = 10
+  if (value.backoffMaxMs !== undefined) length = 11
+  if (value.retryAfterMs !== undefined) length = 12
   writer.arrayLength(length)
   writer.text(value.topicId)
   writer.integer(value.partition)
@@ -276,6 +279,15 @@ function writeShareAcknowledgeRequestAcknowledgementsItem(writer: MsgpackWriter,
   if (length === 8) return
   if (value.delayMs === undefined) writer.nil()
   else writer.integer(value.delayMs)
+  if (length === 9) return
+  if (value.backoffMs === undefined) writer.nil()
+  else writer.integer(value.backoffMs)
+  if (length === 10) return
+  if (value.backoffMaxMs === undefined) writer.nil()
+  else writer.integer(value.backoffMaxMs)
+  if (length === 11) return
+  if (value.retryAfterMs === undefined) writer.nil()
+  else writer.integer(value.retryAfterMs)
 }
 function readShareAcknowledgeRequestAcknowledgementsItem(reader: MsgpackReader): ShareAcknowledgeRequestAcknowledgementsItem {
   const length = reader.arrayLength(8, Infinity)
@@ -289,8 +301,11 @@ function readShareAcknowledgeRequestAcknowledgementsItem(reader: MsgpackReader):
     error: reader.takeNil() ? null : reader.text(1000),
     cause: reader.takeNil() ? null : reader.text(1000),
     delayMs: length <= 8 ? undefined : reader.takeNil() ? undefined : reader.integer(1000, 86400000),
+    backoffMs: length <= 9 ? undefined : reader.takeNil() ? undefined : reader.integer(0, 86400000),
+    backoffMaxMs: length <= 10 ? undefined : reader.takeNil() ? undefined : reader.integer(0, 86400000),
+    retryAfterMs: length <= 11 ? undefined : reader.takeNil() ? undefined : reader.integer(0, 86400000),
   }
-  if (length > 9) reader.skip(length - 9)
+  if (length > 12) reader.skip(length - 12)
   return value
 }
 

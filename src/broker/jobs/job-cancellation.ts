@@ -1,0 +1,51 @@
+import { equalBytes } from '../../base/bytes.ts'
+import type { RecordState } from '../../core/queues/record-ranges.ts'
+import type { RequestOf } from '../../formats/protocol/api.ts'
+import type { cancelDelayedJob, cancelQueueJobs } from '../../formats/protocol/queues/queue-jobs.ts'
+import { VltavaError } from '../../model/errors.ts'
+import { checkGroupId } from '../../model/group-names.ts'
+import { partitionKey } from '../../model/ids.ts'
+import type { JobsContext } from '../queues/share-partition-view.ts'
+import { withLoadedHost } from '../queues/with-loaded-host.ts'
+import { requestJobTimers } from '../timers/job-timer-client.ts'
+import { TIMER_REQUEST_TIMEOUT_MS } from './job-lookup.ts'
+
+/** Resolves to the number of cancelled offsets, once neither an earlier nor a later leader can deliver them. */
+export async function cancelOffsets(
+  context: JobsContext,
+  request: RequestOf<typeof cancelQueueJobs>,
+): Promise<number> {
+  const { groupId, topicId, partition, firstOffset, lastOffset } = request
+  checkGroupId(groupId)
+  if (lastOffset < firstOffset) throw new VltavaError('INVALID_REQUEST', 'The range of offsets is empty.')
+  const role = context.registry.require(partitionKey(topicId, partition)).requireLeader()
+  if (lastOffset >= role.highWatermark)
+    throw new VltavaError(
+      'OFFSET_NOT_AVAILABLE',
+      `Offset ${lastOffset} is not known to be committed; try again.`,
+    )
+  const states: RecordState[] = ['available']
+  if (request.includesBackoff) states.push('backoff')
+  if (request.includesActive) states.push('acquired')
+  return await withLoadedHost(context, request, async (host, { core, stateWriter, predecessorStopped }) => {
+    const count = core.cancel(firstOffset, lastOffset, states)
+    host.onChange()
+    const error = await stateWriter.confirm()
+    if (error === null) host.notifyOfCancellations(request)
+    if (error === null && (await predecessorStopped)) return count
+    const detail = `The cancellation is not confirmed, and may still take effect. ${(error ?? host.endError)?.message ?? 'The broker is stopping.'}`
+    throw new VltavaError('REQUEST_TIMED_OUT', detail)
+  })
+}
+
+export async function cancelTimer(
+  context: JobsContext,
+  { topicId, key, id, sendId }: RequestOf<typeof cancelDelayedJob>,
+): Promise<boolean> {
+  const [timer] = await requestJobTimers(context, [{ key, id, cancel: sendId }], {
+    topicId,
+    timeoutMs: TIMER_REQUEST_TIMEOUT_MS,
+  })
+  if (timer instanceof VltavaError) throw timer
+  return timer?.state === 'cancelled' && equalBytes(timer.sendId, sendId)
+}

@@ -1,0 +1,173 @@
+// Serves `find-jobs`: follows an id to its timer or its record, and reports what the queue knows about records.
+import { sliceOf } from '../../core/keys/key-entry.ts'
+import { hasEnded, statusAt } from '../../core/queues/job-status.ts'
+import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
+import { fromWireError } from '../../formats/protocol/error-schema.ts'
+import type { findJobs } from '../../formats/protocol/queues/queue-jobs.ts'
+import { VltavaError } from '../../model/errors.ts'
+import { type Offset, partitionKey } from '../../model/ids.ts'
+import {
+  INDEX_WAIT_MAX_MS,
+  indexRequiredError,
+  requireKeyPartition,
+  toLookupError,
+} from '../keys/key-requests.ts'
+import type { KeysFeature } from '../keys/keys-feature.ts'
+import type { LeaderRole } from '../partition/leader-role.ts'
+import type { JobInspector } from '../queues/job-inspector.ts'
+import { pollSlowestQueues } from '../queues/queue-progress-poll.ts'
+import {
+  type JobsContext,
+  type SharePartitionView,
+  viewSharePartition,
+} from '../queues/share-partition-view.ts'
+import { type JobTimer, requestJobTimers } from '../timers/job-timer-client.ts'
+
+/** The response may wait for a write. Clients usually give up earlier. */
+export const TIMER_REQUEST_TIMEOUT_MS = 30_000
+
+type Request = RequestOf<typeof findJobs>
+type Response = ResponseOf<typeof findJobs>
+type Job = Response['jobs'][number]
+
+const UNKNOWN: Job = {
+  state: 'unknown',
+  attempt: null,
+  lastError: null,
+  dueMs: null,
+  id: null,
+  record: null,
+  sendId: null,
+}
+const NOT_STARTED = { endOffset: 0, ranges: [] } as const
+
+export interface JobLookupContext extends JobsContext {
+  readonly keys: KeysFeature
+  readonly inspector: JobInspector
+}
+
+export async function lookUpJobs(
+  context: JobLookupContext,
+  request: Request,
+  showsContent: boolean,
+): Promise<Response> {
+  const { topicId, partition, id, key, offsets } = request
+  if (offsets.some((offset, i) => i > 0 && offset <= offsets[i - 1]!))
+    throw new VltavaError('INVALID_REQUEST', 'The offsets must be ascending.')
+  const role = context.registry.require(partitionKey(topicId, partition)).requireLeader()
+  // A job that a successor has stored would be unknown here.
+  if (offsets.some((offset) => offset >= role.highWatermark)) await context.keys.leadership.confirm(role)
+  const found = id === null ? undefined : await findById(context, role, key, id)
+  return await context.inspector.admit(async () => {
+    const view = await viewQueue(context, role, request)
+    const hasQueue = view !== null
+    if (typeof found === 'object') return { jobs: [found === null ? UNKNOWN : delayedJob(found)], hasQueue }
+    const query = { role, view, key, showsContent, offsets: found === undefined ? offsets : [found] }
+    return { jobs: await describeOffsets(context, query), hasQueue }
+  })
+}
+
+async function findById(
+  context: JobLookupContext,
+  role: LeaderRole,
+  key: Uint8Array | null,
+  id: Uint8Array,
+): Promise<Offset | JobTimer | null> {
+  const { registry, environment, keys } = context
+  const { topicId, partition } = role
+  const index = registry.require(partitionKey(topicId, partition)).keyIndex
+  if (index === null || !role.limits.keyPartition)
+    throw indexRequiredError(context, role, 'Finding a job by its id')
+  requireKeyPartition(context, role, key ?? id)
+  // The timer comes first: once it has ended, its record is committed.
+  const [timer = null] = await requestJobTimers(context, [{ key, id }], {
+    topicId,
+    timeoutMs: TIMER_REQUEST_TIMEOUT_MS,
+  })
+  if (timer instanceof VltavaError) throw timer
+  await keys.leadership.confirm(role)
+  const deadlineMs = environment.clock.monotonicMs() + INDEX_WAIT_MAX_MS
+  while (!index.isCurrent) await keys.indexes.whenAdvanced(index, deadlineMs)
+  const hash = index.hasher.ofId(key && index.hasher.ofKey(sliceOf(key)), sliceOf(id))
+  const entry = await keys.lookup
+    .latestEntry({ replica: role, index }, hash, { startOffset: 0, endOffset: role.highWatermark })
+    .catch((thrown: unknown) => Promise.reject(fromWireError(toLookupError(thrown))))
+  return entry !== null && entry.offset >= (timer?.freeBelow ?? 0) ? entry.offset : timer
+}
+
+function delayedJob({ state, dueMs, sendId }: JobTimer): Job {
+  return state === 'cancelled'
+    ? { ...UNKNOWN, state, attempt: 0 }
+    : { ...UNKNOWN, state: 'delayed', attempt: 1, dueMs, sendId }
+}
+
+/** null while the topic has no queue at all. Once it has one, a queue that does not exist is more likely a typo. */
+async function viewQueue(
+  context: JobsContext,
+  role: LeaderRole,
+  request: Request,
+): Promise<SharePartitionView | null> {
+  const view = (): Promise<SharePartitionView | null> =>
+    viewSharePartition(context, request).catch((thrown: unknown) => {
+      if (thrown instanceof VltavaError && thrown.code === 'GROUP_ID_NOT_FOUND') return null
+      throw thrown
+    })
+  const first = await view()
+  if (first !== null || (await pollSlowestQueues(context, [role]))[0] === null) return first
+  // The poll may have found this very queue.
+  const second = await view()
+  if (second !== null) return second
+  throw new VltavaError(
+    'GROUP_ID_NOT_FOUND',
+    `Topic ${role.limits.topicName} has no queue ${request.groupId}. Start its first worker, or check the name with "vltava queue list".`,
+  )
+}
+
+interface OffsetsQuery extends Pick<Request, 'key' | 'offsets'> {
+  readonly role: LeaderRole
+  readonly view: SharePartitionView | null
+  readonly showsContent: boolean
+}
+
+async function describeOffsets(
+  { inspector, environment: { clock } }: JobLookupContext,
+  { role, view, key, offsets, showsContent }: OffsetsQuery,
+): Promise<Job[]> {
+  const { current = NOT_STARTED, stored = NOT_STARTED, isolation: bound = 'lastStableOffset' } = view ?? {}
+  // Until it is stored, a failover would deliver a finished job again.
+  if (offsets.some((offset) => hasEnded(current, offset) && !hasEnded(stored, offset))) {
+    const error = await view?.loaded?.stateWriter.confirm()
+    if (error) throw new VltavaError('COORDINATOR_NOT_AVAILABLE', error.message)
+  }
+  const [first = 0] = offsets
+  if (first >= role.log.logEndOffset) return offsets.map(() => UNKNOWN)
+  if (first >= role.highWatermark)
+    throw new VltavaError('OFFSET_NOT_AVAILABLE', 'The job is not replicated yet; try again.')
+  // Jobs that an open transaction holds back are waiting too, but need a read of their own.
+  const isolation = first < role.bounds[bound] ? bound : 'highWatermark'
+  const readable = offsets.filter((offset) => offset < role.bounds[isolation])
+  const ranges = readable.map((offset) => ({ firstOffset: offset, lastOffset: offset }))
+  const { records, nextOffset } = await inspector.scan(role, {
+    ranges,
+    limit: ranges.length,
+    isolation,
+    showsContent,
+    key,
+  })
+  return readable
+    .filter((offset) => offset < nextOffset)
+    .map((offset) => {
+      const record = records.get(offset)
+      if (record === undefined) return UNKNOWN
+      const { state, attempt, lastError, dueMs } = statusAt(current, offset)
+      return {
+        state,
+        attempt,
+        lastError: showsContent ? lastError : null,
+        dueMs: dueMs === null ? null : Math.round(clock.wallMs() + dueMs - clock.monotonicMs()),
+        id: record.id ?? null,
+        record: { offset, timestampMs: record.timestampMs! },
+        sendId: null,
+      }
+    })
+}

@@ -1,0 +1,43 @@
+// Finding and cancelling single jobs, which takes the key index, the queues and the timers together (ADR 107).
+import { cancelDelayedJob, cancelQueueJobs, findJobs } from '../../formats/protocol/queues/queue-jobs.ts'
+import { updateJobTimers } from '../../formats/protocol/timers/job-timers.ts'
+import { JOB_IDS_METADATA_VERSION } from '../../model/metadata-format-changes.ts'
+import { requireFinalized } from '../cluster/require-finalized.ts'
+import type { BrokerContext, BrokerFeature } from '../feature/broker-feature.ts'
+import { mayRead } from '../queues/native-shares.ts'
+import type { TimerCoordinator } from '../timers/timer-coordinator.ts'
+import { cancelOffsets, cancelTimer } from './job-cancellation.ts'
+import { type JobLookupContext, lookUpJobs } from './job-lookup.ts'
+
+export function jobsFeature(
+  broker: BrokerContext,
+  parts: Omit<JobLookupContext, keyof BrokerContext> & { readonly timers: TimerCoordinator },
+): BrokerFeature {
+  const context = { ...broker, ...parts }
+  const requireSupport = (): Promise<void> =>
+    requireFinalized(context, JOB_IDS_METADATA_VERSION, 'Finding or cancelling a job')
+  return {
+    addHandlers(router) {
+      router.handle(findJobs, async ({ body }, permissions) => {
+        await requireSupport()
+        return { body: await lookUpJobs(context, body, mayRead(context, permissions, body.topicId)) }
+      })
+      router.handle(cancelQueueJobs, async ({ body }) => {
+        await requireSupport()
+        return { body: { cancelledCount: await cancelOffsets(context, body) } }
+      })
+      router.handle(cancelDelayedJob, async ({ body }) => {
+        await requireSupport()
+        return { body: { isCancelled: await cancelTimer(context, body) } }
+      })
+      router.handle(updateJobTimers, async ({ body, payload }) => ({
+        body: await parts.timers.updateJobTimers({
+          ...body,
+          payload,
+          confirmLeadership: (role) => parts.keys.leadership.confirm(role),
+        }),
+      }))
+    },
+    memory: () => ({}),
+  }
+}

@@ -1,0 +1,245 @@
+// What decides the id of a job besides the key index (ADR 107): whether a delayed job has it, and whether every queue has finished
+// its record. Timers are looked up before the index, because a job is in the log before its timer ends.
+import { toByteString } from '../../base/byte-string.ts'
+import { equalBytes } from '../../base/bytes.ts'
+import { toVltavaError, VltavaError } from '../../model/errors.ts'
+import type { Offset, PartitionIndex } from '../../model/ids.ts'
+import { JOB_IDS_METADATA_VERSION } from '../../model/metadata-format-changes.ts'
+import { requireFinalized } from '../cluster/require-finalized.ts'
+import type { BrokerContext } from '../feature/broker-feature.ts'
+import type { LeaderRole } from '../partition/leader-role.ts'
+import { pollSlowestQueues } from '../queues/queue-progress-poll.ts'
+import type { ShareManager } from '../queues/share-manager.ts'
+import { type JobTimer, type JobTimerRequest, requestJobTimers } from '../timers/job-timer-client.ts'
+import type { TimerCoordinator } from '../timers/timer-coordinator.ts'
+import { blankResult, errorResult, type ItemRequest, type ItemResult } from './append-item.ts'
+import type { ItemSearch } from './item-search.ts'
+import type { LeadershipConfirmer } from './leadership-confirmer.ts'
+
+/** Only the leader of a partition adds its delayed jobs, but a request of its predecessor or a restore can arrive late. */
+const EMPTY_TIMERS_TRUST_MS = 10_000
+/** A plain id does not wait for unavailable timers. Its record makes a delayed job with that id obsolete, so only one of them runs. */
+const PLAIN_ID_LOOKUP_MS = 1_000
+
+export interface JobIdServices extends BrokerContext {
+  readonly shares: Pick<ShareManager, 'storeChanges'>
+  readonly timers: Pick<TimerCoordinator, 'prepare'>
+  readonly leadership: LeadershipConfirmer
+}
+
+export interface JobItem {
+  readonly request: ItemRequest
+  readonly batch: Uint8Array
+  readonly id: Uint8Array
+  /** null for a plain id. */
+  readonly sendId: Uint8Array | null
+  search: ItemSearch | null
+}
+
+type TimerResult = JobTimer | VltavaError | null
+
+/** What the requests of one leadership share. */
+interface PartitionJobs {
+  /** The timers that are being added, by key and id. */
+  readonly additions: Map<string, Promise<TimerResult>>
+  /** For each undecided request: the additions that its lookup may have missed. */
+  readonly overlapping: Set<Map<string, Promise<TimerResult>>>
+  empty: { readonly partitions: Set<PartitionIndex>; readonly untilMs: number } | null
+  plainIdsSkipUntilMs: number
+}
+
+const partitions = new WeakMap<LeaderRole, PartitionJobs>()
+
+/** For the jobs of one request and partition. */
+export class JobIds {
+  readonly #services: JobIdServices
+  readonly #role: LeaderRole
+  readonly #deadlineMs: number
+  readonly #shared: PartitionJobs
+  readonly #overlapping: Map<string, Promise<TimerResult>>
+  readonly #timers = new Map<JobItem, JobTimer>()
+  readonly #finished = new Set<Offset>()
+  readonly #errors = new Map<JobItem, VltavaError>()
+  #unsent: {
+    readonly requests: JobTimerRequest[]
+    readonly results: Promise<readonly TimerResult[]>
+  } | null = null
+
+  /** Call `close` once all items are decided. */
+  constructor(services: JobIdServices, role: LeaderRole, deadlineMs: number) {
+    this.#services = services
+    this.#role = role
+    this.#deadlineMs = deadlineMs
+    this.#shared = partitions.get(role) ?? {
+      additions: new Map(),
+      overlapping: new Set(),
+      empty: null,
+      plainIdsSkipUntilMs: 0,
+    }
+    partitions.set(role, this.#shared)
+    this.#overlapping = new Map(this.#shared.additions)
+    this.#shared.overlapping.add(this.#overlapping)
+  }
+
+  close(): void {
+    this.#shared.overlapping.delete(this.#overlapping)
+  }
+
+  /** Why the item cannot be decided. */
+  errorOf(item: JobItem): VltavaError | undefined {
+    return this.#errors.get(item)
+  }
+
+  /** Call before the index is searched. */
+  async findTimers(all: readonly JobItem[]): Promise<void> {
+    const { image, environment } = this.#services
+    const shared = this.#shared
+    const strict = all.filter(({ sendId }) => sendId !== null)
+    if (strict.length > 0)
+      await requireFinalized(
+        this.#services,
+        JOB_IDS_METADATA_VERSION,
+        'An id with "unique" or a delay',
+      ).catch((thrown: unknown) => this.#fail(strict, thrown))
+    const nowMs = environment.clock.monotonicMs()
+    if (
+      image().metadataVersion < JOB_IDS_METADATA_VERSION ||
+      (strict.length === 0 && nowMs < shared.plainIdsSkipUntilMs)
+    )
+      return
+    if (shared.empty === null || nowMs >= shared.empty.untilMs)
+      shared.empty = { partitions: new Set(), untilMs: nowMs + EMPTY_TIMERS_TRUST_MS }
+    const items = all.filter(({ request }) => request.job?.freeBelow === null)
+    const results = await requestJobTimers(
+      this.#services,
+      items.map(({ request, id }) => ({ key: request.key, id })),
+      {
+        topicId: this.#role.topicId,
+        timeoutMs:
+          strict.length > 0
+            ? this.#remainingMs
+            : Math.min(PLAIN_ID_LOOKUP_MS, Math.ceil(this.#remainingMs / 2)),
+        emptyPartitions: shared.empty.partitions,
+      },
+    )
+    for (const [i, result] of results.entries()) {
+      if (result === null) continue
+      const item = items[i]!
+      if (!(result instanceof VltavaError)) this.#timers.set(item, result)
+      else if (item.sendId !== null) this.#errors.set(item, result)
+      else shared.plainIdsSkipUntilMs = nowMs + EMPTY_TIMERS_TRUST_MS
+    }
+  }
+
+  /** Call after each search. A record that arrives later was unfinished during the request, so it needs no check. */
+  async findFinished(all: readonly JobItem[]): Promise<void> {
+    const items = all.filter(
+      (item) =>
+        item.request.job?.isUntilFinished &&
+        item.search!.own === null &&
+        !this.isFree(item) &&
+        !this.#errors.has(item),
+    )
+    if (items.length === 0) return
+    const offsets = [...new Set(items.map(({ search }) => search!.original!.offset))]
+    try {
+      await this.#services.shares.storeChanges(this.#role)
+      const [progress] = await pollSlowestQueues(this.#services, [this.#role], offsets)
+      // Without a queue, the jobs wait for the first one.
+      const unfinished = new Set(progress?.unfinished ?? offsets)
+      for (const offset of offsets) if (!unfinished.has(offset)) this.#finished.add(offset)
+    } catch (cause) {
+      const detail = `It is not known whether every queue has finished the job with this id. ${toVltavaError(cause).message}`
+      this.#fail(items, new VltavaError('COORDINATOR_NOT_AVAILABLE', detail, { cause }))
+    }
+  }
+
+  /** Whether no record of the log keeps the item's id taken. */
+  isFree({ request: { job }, search }: JobItem): boolean {
+    const { original } = search!
+    if (original === null || original.offset < (job?.freeBelow ?? 0)) return true
+    return job?.isUntilFinished === true && this.#finished.has(original.offset)
+  }
+
+  /** Whether an earlier attempt of the item has stored its timer. */
+  hasOwnTimer(item: JobItem): boolean {
+    const timer = this.#timers.get(item)
+    return timer !== undefined && isOwn(item, timer)
+  }
+
+  /** For an item that is free or has its own timer. Returns null if it is to be appended now. The promise never rejects. */
+  decideByTimer(item: JobItem): Promise<ItemResult> | null {
+    const { job, key } = item.request
+    if (job?.freeBelow !== null) return null
+    const freeBelow = (item.search!.original?.offset ?? -1) + 1
+    const timer = this.#timers.get(item)
+    if (timer !== undefined && (isOwn(item, timer) || isPending(timer, freeBelow)))
+      return Promise.resolve(toResult(item, timer, freeBelow))
+    if (job.delay === null && this.#overlapping.size === 0) return null
+    const name = JSON.stringify([key && toByteString(key), toByteString(item.id)])
+    const add = job.delay && { delay: job.delay, freeBelow, batchBytes: item.batch.length }
+    // The error of another send is not this one's.
+    const other = this.#overlapping
+      .get(name)
+      ?.then((result) => (result instanceof VltavaError ? null : result))
+    const added = other ?? (add && this.#add(name, { key, id: item.id, add, batch: item.batch }))
+    return added?.then((result) => toResult(item, result, freeBelow)) ?? null
+  }
+
+  get #remainingMs(): number {
+    return Math.max(1, Math.ceil(this.#deadlineMs - this.#services.environment.clock.monotonicMs()))
+  }
+
+  /** The additions of one turn of the event loop share their requests. */
+  #add(name: string, request: JobTimerRequest): Promise<TimerResult> {
+    const shared = this.#shared
+    this.#unsent ??= { requests: [], results: Promise.resolve().then(() => this.#sendAdditions()) }
+    const index = this.#unsent.requests.push(request) - 1
+    const added = this.#unsent.results.then((results) => {
+      shared.additions.delete(name)
+      shared.empty = null
+      shared.plainIdsSkipUntilMs = 0
+      return results[index]!
+    })
+    for (const additions of [shared.additions, ...shared.overlapping]) additions.set(name, added)
+    return added
+  }
+
+  async #sendAdditions(): Promise<readonly TimerResult[]> {
+    const { timers, leadership } = this.#services
+    const { requests } = this.#unsent!
+    this.#unsent = null
+    try {
+      // A deposed leader may lack the id's latest record, and would store a timer that is obsolete from the start.
+      await Promise.all([timers.prepare(), leadership.confirm(this.#role, this.#remainingMs)])
+      return await requestJobTimers(this.#services, requests, {
+        topicId: this.#role.topicId,
+        timeoutMs: this.#remainingMs,
+      })
+    } catch (thrown) {
+      return requests.map(() => toVltavaError(thrown))
+    }
+  }
+
+  #fail(items: readonly JobItem[], thrown: unknown): void {
+    for (const item of items) this.#errors.set(item, toVltavaError(thrown))
+  }
+}
+
+function isOwn({ sendId }: JobItem, timer: JobTimer): boolean {
+  return sendId !== null && equalBytes(sendId, timer.sendId)
+}
+
+function isPending(timer: JobTimer, freeBelow: Offset): boolean {
+  return timer.state !== 'cancelled' && timer.freeBelow >= freeBelow
+}
+
+function toResult(item: JobItem, timer: TimerResult, freeBelow: Offset): ItemResult {
+  if (timer instanceof VltavaError) return errorResult(timer.definite ? 'refused' : 'unknown', timer)
+  if (timer !== null && (isOwn(item, timer) || isPending(timer, freeBelow)))
+    return { ...blankResult(isOwn(item, timer) ? 'stored' : 'duplicate'), dueMs: timer.dueMs }
+  return errorResult(
+    'refused',
+    new VltavaError('KEY_INDEX_LOADING', 'Another send of this id was in progress; try again.'),
+  )
+}

@@ -1,0 +1,112 @@
+// Publishes due timers as jobs with an id (ADR 107). The order is: write the timer again, append the job, end the timer. The first
+// step proves that this broker still leads, and rules out a cancellation. The append is idempotent, so a new leader repeats it.
+import { AdaptiveTimeout } from '../../base/async/adaptive-timeout.ts'
+import { concatBytes } from '../../base/bytes.ts'
+import { toJobBatch } from '../../core/timers/job-timer.ts'
+import { buildSuccessors, type DueTimer, type PartitionWrite } from '../../core/timers/publication.ts'
+import { buildTombstones, packTimers } from '../../core/timers/stored-timer.ts'
+import { fromWireError } from '../../formats/protocol/error-schema.ts'
+import { append } from '../../formats/protocol/keys/key-apis.ts'
+import { VltavaError } from '../../model/errors.ts'
+import { APPEND_TIMEOUT_MAX_MS } from '../../model/keys.ts'
+import { RESPONSE_GRACE_MS } from '../cluster/peers.ts'
+import type { BrokerContext } from '../feature/broker-feature.ts'
+import type { TimerLog } from './timer-log.ts'
+import type { WriteResult } from './timer-transaction.ts'
+
+/** With the longest keys, they still fit into the header of a request. */
+const ITEMS_PER_REQUEST_MAX = 200
+const UNCONDITIONAL = {
+  isIdGenerated: false,
+  condition: 'none',
+  expectedOffset: 0,
+  expectedEpoch: -1,
+} as const
+
+export interface PublishedJobs {
+  readonly stored: DueTimer[]
+  /** Their id was taken. */
+  readonly duplicates: DueTimer[]
+  readonly failed: WriteResult[]
+}
+
+/** Throws if the timer topic fails; a target's failure is a result. */
+export async function publishJobs(
+  context: BrokerContext,
+  log: TimerLog,
+  writes: readonly PartitionWrite[],
+  { timeoutMs, timestampMs }: { readonly timeoutMs: number; readonly timestampMs: number },
+): Promise<PublishedJobs> {
+  const { cpu, clock } = context.environment
+  const current = writes.map((write) => ({
+    ...write,
+    timers: write.timers.filter(({ entry }) => log.mayPublish(entry)),
+  }))
+  const marks = current
+    .flatMap(({ timers }) => timers)
+    .map(({ timer }) => ({
+      timestampMs,
+      timer: { ...timer, job: timer.job && ({ ...timer.job, state: 'publishing' } as const) },
+    }))
+  const timeout = new AdaptiveTimeout(clock)
+  const committed = log.commit(packTimers(marks, cpu).map((builder) => builder.build()))
+  const marked = current.map((write) => ({
+    ...write,
+    timers: write.timers.map((due) => ({
+      ...due,
+      entry: log.index.tables.get(write.topicId)!.get(due.entry)!,
+    })),
+  }))
+  await timeout.run(0, () => committed)
+  const published: PublishedJobs = { stored: [], duplicates: [], failed: [] }
+  const appendTimeoutMs = Math.min(Math.ceil(timeout.atLeast(timeoutMs)), APPEND_TIMEOUT_MAX_MS)
+  await Promise.all(marked.map((write) => appendJobs(context, write, appendTimeoutMs, published)))
+  await endTimers(context, log, [...published.stored, ...published.duplicates], timestampMs)
+  return published
+}
+
+/** Leaves alone the timers that were replaced meanwhile. */
+export function endTimers(
+  { environment: { cpu } }: BrokerContext,
+  log: TimerLog,
+  timers: readonly DueTimer[],
+  timestampMs: number,
+): Promise<void> {
+  const current = timers.filter(({ entry }) => log.mayPublish(entry))
+  const keys = current.filter(({ successor }) => successor === undefined).map(({ timer }) => timer.storedKey)
+  const tombstones = keys.length === 0 ? [] : [buildTombstones(keys, timestampMs, cpu)]
+  return log.commit([...tombstones, ...buildSuccessors(current, timestampMs, cpu)])
+}
+
+async function appendJobs(
+  { environment, peers }: BrokerContext,
+  write: PartitionWrite,
+  timeoutMs: number,
+  published: PublishedJobs,
+): Promise<void> {
+  const { topicId, partition } = write
+  for (let start = 0; start < write.timers.length; start += ITEMS_PER_REQUEST_MAX) {
+    const timers = write.timers.slice(start, start + ITEMS_PER_REQUEST_MAX)
+    try {
+      const batches = timers.map(({ timer }) => toJobBatch(timer, environment.cpu))
+      const items = timers.map(({ timer: { key, job } }, i) => ({
+        ...UNCONDITIONAL,
+        key,
+        batchBytes: batches[i]!.length,
+        job: { isUntilFinished: job === undefined, delay: null, freeBelow: job?.freeBelow ?? null },
+      }))
+      const request = { timeoutMs, partitions: [{ topicId, partition, currentLeaderEpoch: -1, items }] }
+      const options = { timeoutMs: timeoutMs + RESPONSE_GRACE_MS, payload: [concatBytes(batches)] }
+      const [response] = (await peers.toLeader(write, append, request, options)).body.partitions
+      if (response!.error !== null) throw fromWireError(response!.error)
+      for (const [i, { error, outcome }] of response!.items.entries())
+        if (error !== null)
+          published.failed.push({ ...write, timers: [timers[i]!], error: fromWireError(error) })
+        else published[outcome === 'stored' ? 'stored' : 'duplicates'].push(timers[i]!)
+    } catch (error) {
+      if (!(error instanceof VltavaError)) throw error
+      published.failed.push({ ...write, timers: write.timers.slice(start), error })
+      return
+    }
+  }
+}

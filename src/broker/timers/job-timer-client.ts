@@ -1,0 +1,90 @@
+// A broker's requests about delayed jobs, to the leaders of their timers.
+import { toByteString } from '../../base/byte-string.ts'
+import { concatBytes } from '../../base/bytes.ts'
+import { groupBy } from '../../base/group-by.ts'
+import type { RequestOf } from '../../formats/protocol/api.ts'
+import { fromWireError } from '../../formats/protocol/error-schema.ts'
+import { updateJobTimers } from '../../formats/protocol/timers/job-timers.ts'
+import { partitionForKey } from '../../formats/record/key-partition.ts'
+import { VltavaError } from '../../model/errors.ts'
+import type { PartitionIndex, TopicId } from '../../model/ids.ts'
+import { TIMER_ID_MAX_BYTES } from '../../model/limits.ts'
+import { TIMERS_TOPIC } from '../../model/topic-name.ts'
+import { findCoordinatorTopic, TIMER_COORDINATOR_TOPIC } from '../cluster/coordinator-topic.ts'
+import type { BrokerEnvironment } from '../common/broker-environment.ts'
+import type { BrokerContext } from '../feature/broker-feature.ts'
+import type { JobTimersResponse } from './job-timer-updates.ts'
+
+type Operation = RequestOf<typeof updateJobTimers>['operations'][number]
+export type JobTimer = NonNullable<JobTimersResponse['results'][number]['timer']>
+
+export interface JobTimerRequest extends Partial<Omit<Operation, 'timerId'>> {
+  readonly key: Uint8Array | null
+  readonly id: Uint8Array
+  /** With `add`. */
+  readonly batch?: Uint8Array
+}
+
+interface RequestOptions {
+  readonly topicId: TopicId
+  readonly timeoutMs: number
+  /** For lookups: the partitions of the timer topic that are known to have no timer of the topic. The responses add to it. */
+  readonly emptyPartitions?: Set<PartitionIndex>
+}
+
+/** Resolves to the timer of each job after its request. Only an error that is `definite` proves that nothing has changed. */
+export async function requestJobTimers(
+  { environment, peers, newestImage }: BrokerContext,
+  requests: readonly JobTimerRequest[],
+  { topicId, timeoutMs, emptyPartitions }: RequestOptions,
+): Promise<readonly (JobTimer | VltavaError | null)[]> {
+  const results: (JobTimer | VltavaError | null)[] = requests.map(() => null)
+  const topic = findCoordinatorTopic(newestImage(), TIMER_COORDINATOR_TOPIC)
+  if (!topic || emptyPartitions?.size === topic.partitions.length) return results
+  const all = await Promise.all(
+    requests.map(async (request, index) => ({
+      ...request,
+      index,
+      timerId: await jobTimerId(environment, request),
+    })),
+  )
+  const byPartition = groupBy(all, ({ timerId }) =>
+    partitionForKey(environment.cpu.encodeUtf8(timerId), topic.partitions.length),
+  )
+  const send = async ([partition, group]: [PartitionIndex, typeof all]): Promise<void> => {
+    if (emptyPartitions?.has(partition)) return
+    const operations = group.map(({ timerId, add = null, cancel = null }) => ({ timerId, add, cancel }))
+    const payload = [concatBytes(group.flatMap(({ batch }) => (batch ? [batch] : [])))]
+    try {
+      const request = { partition, topicId, operations }
+      const { body } = await peers.toLeader({ topicId: topic.topicId, partition }, updateJobTimers, request, {
+        timeoutMs,
+        payload,
+      })
+      for (const [i, { error, timer }] of body.results.entries())
+        results[group[i]!.index] = error === null ? timer : fromWireError(error)
+      if (!body.hasTimers) emptyPartitions?.add(partition)
+    } catch (cause) {
+      if (!(cause instanceof VltavaError)) throw cause
+      const detail = `Partition ${partition} of ${TIMERS_TOPIC} holds the delayed jobs, and is not available. ${cause.message}`
+      const error = new VltavaError('REQUEST_TIMED_OUT', detail, { cause })
+      for (const { index } of group) results[index] = error
+    }
+  }
+  await Promise.all(Array.from(byPartition, send))
+  return results
+}
+
+/** Readable where it fits, for the list of timers. */
+async function jobTimerId(
+  { cpu, hashing }: BrokerEnvironment,
+  { key, id }: JobTimerRequest,
+): Promise<string> {
+  const hex = (byte: number): string => byte.toString(16).padStart(2, '0')
+  const parts = (key === null ? [id] : [key, id]).map((part) =>
+    toByteString(part).replace(/[^\w.:@-]/g, (character) => `%${hex(character.charCodeAt(0))}`),
+  )
+  const timerId = `vltava-job/${parts.join('/')}`
+  if (timerId.length <= TIMER_ID_MAX_BYTES) return timerId
+  return `vltava-job#${Array.from(await hashing.digest('SHA-256', cpu.encodeUtf8(timerId)), hex).join('')}`
+}

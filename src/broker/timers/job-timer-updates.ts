@@ -1,0 +1,128 @@
+// Serves `update-job-timers` for one partition of the timer topic.
+import { idHeaderOf } from '../../core/keys/index-batches.ts'
+import { readDueTime } from '../../core/timers/due-time.ts'
+import { cancelled, replaces, sendIdOf } from '../../core/timers/job-timer.ts'
+import { packTimers, storedKeyOf, type Timer } from '../../core/timers/stored-timer.ts'
+import { refusalBy } from '../../core/timers/target-topic.ts'
+import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
+import type { updateJobTimers } from '../../formats/protocol/timers/job-timers.ts'
+import { partitionForKey } from '../../formats/record/key-partition.ts'
+import { RecordCursor } from '../../formats/record/record-cursor.ts'
+import { VltavaError } from '../../model/errors.ts'
+import type { Offset, TopicId } from '../../model/ids.ts'
+import { PUBLISHED_TIMER_HEADERS } from '../../model/timers/timer-headers.ts'
+import { toPartitionError } from '../common/partition-error.ts'
+import { whenOffsetCommitted } from '../coordinator-runtime/shard-writer.ts'
+import type { LeaderRole } from '../partition/leader-role.ts'
+import { toTargetTopic } from './target-topics.ts'
+import type { TimerLog } from './timer-log.ts'
+import type { TimerWriter, TimerWriterOptions } from './timer-writer.ts'
+
+type Request = RequestOf<typeof updateJobTimers>
+type Addition = NonNullable<Request['operations'][number]['add']>
+export type JobTimersResponse = ResponseOf<typeof updateJobTimers>
+
+export interface JobTimersUpdate extends Request {
+  readonly payload: Uint8Array
+  readonly confirmLeadership: (role: LeaderRole) => Promise<void>
+}
+
+export async function applyJobTimerUpdates(
+  options: TimerWriterOptions,
+  { log, writer }: { readonly log: TimerLog; readonly writer: TimerWriter },
+  { topicId, operations, payload, confirmLeadership }: JobTimersUpdate,
+): Promise<JobTimersResponse> {
+  const { cpu, clock } = options.environment
+  const ids = operations.map(({ timerId }) => cpu.encodeUtf8(timerId))
+  if (operations.some(({ add }) => add !== null)) await options.timerClock.refresh()
+  const read = new Map<Offset, Timer>()
+  const findEntries = () => ids.map((id) => log.index.find(topicId, id))
+  // There is no await between the last lookup and the append.
+  let entries = findEntries()
+  for (; ; entries = findEntries()) {
+    const unread = entries.flatMap((entry) => (entry === null || read.has(entry.offset) ? [] : entry))
+    if (unread.length === 0) break
+    const { timers, unreadable } = await log.readTimers(unread)
+    if (unreadable.length > 0) throw unreadable[0]!.error
+    for (const { entry, timer } of timers) read.set(entry.offset, { ...timer, key: null, value: null })
+  }
+  const timestampMs = options.timerClock.delayStartMs() ?? Math.max(0, Math.ceil(clock.wallMs()))
+  const shortageFor = writer.admission(log.index)
+  const changes: { readonly timer: Timer; readonly timestampMs: number }[] = []
+  let end = 0
+  const results = operations.map(({ add, cancel }, i) => {
+    const found = read.get(entries[i]?.offset ?? -1)
+    const existing = found?.job === undefined ? null : found
+    let timer = existing && cancel ? cancelled(existing, cancel, timestampMs) : existing
+    if (add !== null) {
+      end += add.batchBytes
+      try {
+        const shortage = shortageFor(topicId, ids[i]!, false)
+        if (shortage !== null)
+          throw new VltavaError('POLICY_VIOLATION', `The delayed job cannot be stored: ${shortage}.`)
+        const added = toTimer(
+          options,
+          { ...add, topicId, timerId: ids[i]! },
+          payload.subarray(end - add.batchBytes, end),
+        )
+        if (existing === null || replaces(added, existing)) timer = added
+      } catch (thrown) {
+        return { error: toPartitionError(thrown), timer: null }
+      }
+    }
+    if (timer !== existing) changes.push({ timer: timer!, timestampMs })
+    return { error: null, timer: timer && { ...timer.job!, dueMs: timer.dueMs, sendId: sendIdOf(timer) } }
+  })
+  if (changes.length > 0) await log.commit(packTimers(changes, cpu).map((builder) => builder.build()))
+  else {
+    await confirmLeadership(log.role)
+    const endOffset = Math.max(0, ...entries.map((entry) => (entry?.offset ?? -1) + 1))
+    const isCommitted =
+      endOffset <= log.role.highWatermark || (await whenOffsetCommitted(log.role, endOffset))
+    if (!isCommitted || log.hasEnded) throw new VltavaError('NOT_COORDINATOR')
+  }
+  return { results, hasTimers: log.index.tables.has(topicId) }
+}
+
+/** @param batch an item that the leader of the job's partition has validated */
+function toTimer(
+  { environment: { cpu }, timerClock, image }: TimerWriterOptions,
+  {
+    topicId,
+    timerId,
+    delay,
+    freeBelow,
+  }: Addition & { readonly topicId: TopicId; readonly timerId: Uint8Array },
+  batch: Uint8Array,
+): Timer {
+  const topic = image().topics.get(topicId)
+  if (topic === undefined)
+    throw new VltavaError(
+      'COORDINATOR_NOT_AVAILABLE',
+      'The leader of the timers does not know the topic yet.',
+    )
+  const nowMs = timerClock.delayStartMs()
+  if (nowMs === null)
+    throw new VltavaError(
+      'COORDINATOR_NOT_AVAILABLE',
+      'A delay cannot begin until most controllers agree on the time. Check that they run and that their clocks are right.',
+    )
+  const dueMs = delay.dueMs === null ? nowMs + delay.delayMs : readDueTime(String(delay.dueMs), null, nowMs)
+  if (typeof dueMs === 'string') throw new VltavaError('INVALID_RECORD', `The delayed job ${dueMs}.`)
+  const cursor = new RecordCursor(batch)
+  cursor.next()
+  const timer: Timer = {
+    storedKey: storedKeyOf(cpu.encodeUtf8(topicId), timerId),
+    dueMs,
+    partition: partitionForKey(cursor.key() ?? idHeaderOf(cursor)!, topic.partitions.length),
+    key: cursor.key(),
+    value: cursor.value(),
+    headers: cursor
+      .headers(cpu)
+      .filter(({ key }) => key !== PUBLISHED_TIMER_HEADERS.id && key !== PUBLISHED_TIMER_HEADERS.due),
+    job: { state: 'pending', freeBelow },
+  }
+  const refusal = refusalBy(toTargetTopic(topic), timer, cpu)
+  if (refusal !== null) throw new VltavaError(refusal.code, `The delayed job ${refusal.problem}.`)
+  return timer
+}

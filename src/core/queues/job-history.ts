@@ -1,0 +1,145 @@
+// What became of the jobs of a share partition (ADR 107). A job that succeeds at its first attempt normally needs no entry.
+import { toWellFormed } from '../../base/unicode.ts'
+import type { Offset } from '../../model/ids.ts'
+import { JOB_ERROR_MAX_CHARACTERS, JOB_HISTORY_ENTRIES } from '../../model/queues/jobs.ts'
+import type { RecordRange } from './record-ranges.ts'
+
+export const JOB_OUTCOMES = ['succeeded', 'failed', 'cancelled'] as const
+type JobOutcome = (typeof JOB_OUTCOMES)[number]
+
+export interface HistoryEntry {
+  readonly firstOffset: Offset
+  /** Inclusive. */
+  readonly lastOffset: Offset
+  readonly outcome: JobOutcome
+  readonly attempt: number
+  readonly error: string | null
+}
+
+export interface HistoryList {
+  /** No entry about this offset or a later one is missing. */
+  readonly completeFrom: Offset
+  /** Oldest first. */
+  readonly entries: readonly HistoryEntry[]
+}
+
+export interface JobHistoryState {
+  /** How jobs have ended. */
+  readonly outcomes: HistoryList
+  /** The attempts of retried jobs. They have their own list, so that a wave of retries evicts no outcome. */
+  readonly attempts: HistoryList
+}
+
+interface MutableList {
+  completeFrom: Offset
+  readonly entries: HistoryEntry[]
+}
+
+export class JobHistory {
+  entriesMax: number = JOB_HISTORY_ENTRIES.indexed
+  readonly #outcomes: MutableList
+  readonly #attempts: MutableList
+  #state: JobHistoryState | null = null
+
+  /** Without a stored history, nothing is known below `endOffset`. */
+  constructor(stored: JobHistoryState | undefined, endOffset: Offset) {
+    const empty = { completeFrom: endOffset, entries: [] }
+    this.#outcomes = copyOf(stored?.outcomes ?? empty)
+    this.#attempts = copyOf(stored?.attempts ?? empty)
+  }
+
+  /** The same object until the history changes. */
+  get state(): JobHistoryState {
+    this.#state ??= { outcomes: copyOf(this.#outcomes), attempts: copyOf(this.#attempts) }
+    return this.#state
+  }
+
+  get size(): number {
+    return this.#outcomes.entries.length + this.#attempts.entries.length
+  }
+
+  onSucceeded(range: RecordRange): void {
+    if (range.firstOffset < this.#outcomes.completeFrom) this.#add(this.#outcomes, range, 'succeeded', null)
+    else if (range.deliveryCount > 1) this.#add(this.#attempts, range, 'succeeded', null)
+  }
+
+  onFailed(range: RecordRange, error: string, isFinal: boolean): void {
+    const text = toWellFormed(error.slice(0, JOB_ERROR_MAX_CHARACTERS))
+    this.#add(isFinal ? this.#outcomes : this.#attempts, range, 'failed', text)
+  }
+
+  onCancelled(range: RecordRange): void {
+    this.#add(this.#outcomes, range, 'cancelled', null)
+  }
+
+  /** Forgets the jobs that the log has lost, and all but the latest attempts of finished ones. */
+  trim(logStartOffset: Offset, startOffset: Offset): void {
+    this.#evict(this.#outcomes, 0, logStartOffset)
+    this.#evict(this.#attempts, 0, logStartOffset)
+    this.#evict(this.#attempts, JOB_HISTORY_ENTRIES.plain, startOffset)
+  }
+
+  #add(list: MutableList, range: RecordRange, outcome: JobOutcome, error: string | null): void {
+    const { firstOffset, lastOffset, deliveryCount: attempt } = range
+    const { entries } = list
+    const last = entries.at(-1)
+    if (
+      last?.lastOffset === firstOffset - 1 &&
+      last.outcome === outcome &&
+      last.attempt === attempt &&
+      last.error === error
+    )
+      entries[entries.length - 1] = { ...last, lastOffset }
+    else entries.push({ firstOffset, lastOffset, outcome, attempt, error })
+    this.#state = null
+    this.#evict(list, this.entriesMax, Number.POSITIVE_INFINITY)
+  }
+
+  #evict(list: MutableList, keptCount: number, belowOffset: Offset): void {
+    const { entries } = list
+    while (entries.length > keptCount && entries[0]!.lastOffset < belowOffset) {
+      list.completeFrom = Math.max(list.completeFrom, entries.shift()!.lastOffset + 1)
+      this.#state = null
+    }
+  }
+}
+
+/** The outcome of a job that has ended, and its last attempt. */
+export function outcomeAt(
+  history: JobHistoryState | undefined,
+  offset: Offset,
+): { readonly state: JobOutcome | 'unknown'; readonly attempt: number | null } {
+  const [entry] = entriesAt(history?.outcomes, offset)
+  if (entry !== undefined) return { state: entry.outcome, attempt: entry.attempt }
+  if (history === undefined || offset < history.outcomes.completeFrom)
+    return { state: 'unknown', attempt: null }
+  const attempt = entriesAt(history.attempts, offset).at(-1)?.attempt
+  return { state: 'succeeded', attempt: attempt ?? (offset < history.attempts.completeFrom ? null : 1) }
+}
+
+/** null if no attempt has failed, or if the error is forgotten. */
+export function lastErrorAt(history: JobHistoryState | undefined, offset: Offset): string | null {
+  const entries = [...entriesAt(history?.attempts, offset), ...entriesAt(history?.outcomes, offset)]
+  return entries.findLast(({ outcome }) => outcome === 'failed')?.error ?? null
+}
+
+/** For a log that has other records from `endOffset` on. */
+export function historyBelow({ outcomes, attempts }: JobHistoryState, endOffset: Offset): JobHistoryState {
+  const cut = ({ completeFrom, entries }: HistoryList): HistoryList => ({
+    completeFrom: Math.min(completeFrom, endOffset),
+    entries: entries
+      .filter(({ firstOffset }) => firstOffset < endOffset)
+      .map((entry) => (entry.lastOffset < endOffset ? entry : { ...entry, lastOffset: endOffset - 1 })),
+  })
+  return { outcomes: cut(outcomes), attempts: cut(attempts) }
+}
+
+function entriesAt(list: HistoryList | undefined, offset: Offset): HistoryEntry[] {
+  return (
+    list?.entries.filter(({ firstOffset, lastOffset }) => firstOffset <= offset && offset <= lastOffset) ?? []
+  )
+}
+
+function copyOf({ completeFrom, entries }: HistoryList): MutableList {
+  return { completeFrom, entries: [...entries] }
+}

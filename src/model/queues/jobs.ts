@@ -1,0 +1,56 @@
+// Names and limits of jobs that are found by their id (ADR 107).
+
+export const JOB_STATUS_STATES = [
+  'delayed',
+  'waiting',
+  'active',
+  'backoff',
+  'succeeded',
+  'failed',
+  'cancelled',
+  'unknown',
+] as const
+
+/**
+ * What a queue knows about a job.
+ * - `delayed`: its time has not come.
+ * - `waiting`: for a worker, or for the queue's pause, limits or order by key.
+ * - `active`: a worker holds it.
+ * - `backoff`: it waits for the time of its next attempt.
+ * - `succeeded`, `failed`, `cancelled`: it has ended.
+ * - `unknown`: the topic has no such job, or the queue has skipped it or forgotten its outcome.
+ */
+export type JobStatusState = (typeof JOB_STATUS_STATES)[number]
+
+export function isUnfinished(state: JobStatusState): boolean {
+  return state === 'delayed' || state === 'waiting' || state === 'active' || state === 'backoff'
+}
+
+/** Tells apart the sends of one id, so that a retry finds its own record. */
+export const SEND_ID_HEADER = 'vltava-send-id'
+export const SEND_ID_MAX_BYTES = 64
+
+/** A job's own retry options, as JSON. */
+export const RETRY_HEADER = 'vltava-retry'
+
+/** The entries of each list of a partition's job history. Every state write repeats them, so topics without ids keep fewer. */
+export const JOB_HISTORY_ENTRIES = { indexed: 1_000, plain: 100 } as const
+
+/** A dead letter has the rest of a longer error. */
+export const JOB_ERROR_MAX_CHARACTERS = 200
+
+/** The timer of a delayed job. A `publishing` one may be in the log already. */
+export const JOB_TIMER_STATES = ['pending', 'publishing', 'cancelled'] as const
+
+/** How long a delayed job is reported as cancelled. It counts against the memory budget of timers meanwhile. */
+export const CANCELLED_JOB_TIMER_MS = 24 * 3_600_000
+
+/** How a release that counts as an attempt departs from the queue's backoff. */
+export interface BackoffOverrides {
+  /** The job's own first wait. */
+  readonly backoffMs?: number | undefined
+  /** The job's own longest wait. The queue's applies too. */
+  readonly backoffMaxMs?: number | undefined
+  /** The wait that the handler has chosen for this retry. */
+  readonly retryAfterMs?: number | undefined
+}
