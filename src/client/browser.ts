@@ -23,6 +23,7 @@ export { type EpochPosition, VltavaError, type VltavaErrorOptions } from '../mod
 export type { ClusterId, LeaderEpoch, NodeId, Offset, PartitionIndex, TopicId } from '../model/ids.ts'
 export type { DeadLetterInfo } from '../model/queues/dead-letter-format.ts'
 export type { JobState, ListedJobState } from '../model/queues/job-states.ts'
+export type { JobStatusState } from '../model/queues/jobs.ts'
 export type { QueuePolicy, QueuePolicyConflict, QueueRateLimit } from '../model/queues/queue-policy.ts'
 export type { ShareHold, SharePauseReason } from '../model/queues/share-state.ts'
 export type { Quota, QuotaEntity, QuotaName, QuotaValues } from '../model/quotas.ts'
@@ -138,6 +139,8 @@ export type {
   JobList,
   JobPreview,
   ListJobsOptions,
+  PurgedJobs,
+  PurgeJobsOptions,
   QueueJob,
   RetriedJobs,
   RetryJobsOptions,
@@ -265,6 +268,7 @@ export type {
   TimerAddress,
   WithOptionalDelay,
 } from './producer/timer-record.ts'
+export type { JobRetryOptions } from './queues/job-retry.ts'
 export type { QueueWorkerHealth } from './queues/queue-health.ts'
 export { RetryLater } from './queues/retry-later.ts'
 export type { ReadFrom } from './reads/replica-choice.ts'
@@ -303,8 +307,11 @@ export {
   type EncodeContext,
 } from './typed/contextual-codec.ts'
 export type { TopicCreateOptions } from './typed/create-options.ts'
+export type { Job, JobOptions } from './typed/job.ts'
+export type { FollowJobsOptions, JobUpdate } from './typed/job-follower.ts'
 export type { ResultsTopic } from './typed/job-result-format.ts'
 export type { DelayedJob, ResultKeyOptions, ResultOptions } from './typed/job-result-options.ts'
+export type { JobStatus } from './typed/job-status.ts'
 export type { EraseOptions, ErasureStatusOptions } from './typed/key-erasure.ts'
 export type { AppendOptions, GetOptions, SendWithIdOptions, UpdateOptions } from './typed/key-options.ts'
 export type { UpdateReceipt } from './typed/key-update.ts'

@@ -1,5 +1,6 @@
 import type { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
 import type { AwaitedOffsets } from '../../formats/protocol/groups/await-offsets.ts'
+import type { CancelledJobs } from '../../formats/protocol/queues/jobs-cancelled.ts'
 import { FETCH_SESSIONS_PER_CONNECTION_MAX } from '../../model/limits.ts'
 import type { ClientEnvironment, ResolvedClientSettings } from '../common/client-options.ts'
 import type { SharedAbortListeners } from '../common/shared-abort-listeners.ts'
@@ -40,6 +41,7 @@ export interface MemberListener {
   applyMetadataChange(change: MetadataChange): void
   heartbeatNow(): void
   onOffsetsAwaited(offsets: AwaitedOffsets): void
+  onJobsCancelled(jobs: CancelledJobs): void
 }
 
 /** Allocates fetch session ids, which must be unique among the consumers that share a connection. */

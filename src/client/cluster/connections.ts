@@ -5,6 +5,7 @@ import { messageWithCauses } from '../../base/error-causes.ts'
 import { metadataChanged } from '../../formats/protocol/cluster-metadata.ts'
 import { type AwaitedOffsets, offsetsAwaited } from '../../formats/protocol/groups/await-offsets.ts'
 import { groupChanged } from '../../formats/protocol/groups/membership.ts'
+import { type CancelledJobs, jobsCancelled } from '../../formats/protocol/queues/jobs-cancelled.ts'
 import type { Connection } from '../../io/net/connection.ts'
 import { type HelloResponse, type OpenedConnection, openConnection } from '../../io/net/open-connection.ts'
 import { Router } from '../../io/net/router.ts'
@@ -28,6 +29,7 @@ export interface ConnectionsOptions {
   readonly onMetadataChange: (change: MetadataChange) => void
   readonly onGroupChanged: (memberId: string) => void
   readonly onOffsetsAwaited: (memberId: string, offsets: AwaitedOffsets) => void
+  readonly onJobsCancelled?: (jobs: CancelledJobs) => void
 }
 
 /** The connection state of one broker address. It is never removed from the pool. */
@@ -65,6 +67,10 @@ export class Connections {
     })
     this.#router.handle(groupChanged, ({ body }) => {
       options.onGroupChanged(body.memberId)
+      return null
+    })
+    this.#router.handle(jobsCancelled, ({ body }) => {
+      options.onJobsCancelled?.(body)
       return null
     })
     this.#router.handle(offsetsAwaited, ({ body }) => {

@@ -31,6 +31,7 @@ export function createClientContext(init: ClientInit, pool?: ConnectionPool): Cl
         for (const coordinator of context.transactionCoordinators) coordinator.applyMetadataChange(change)
       },
       onGroupChanged: (memberId) => context.groupMemberListeners.get(memberId)?.heartbeatNow(),
+      onJobsCancelled: (jobs) => context.groupMemberListeners.get(jobs.memberId)?.onJobsCancelled(jobs),
       onOffsetsAwaited: (memberId, offsets) =>
         context.groupMemberListeners.get(memberId)?.onOffsetsAwaited(offsets),
     })

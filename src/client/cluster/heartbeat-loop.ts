@@ -5,6 +5,7 @@ import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
 import { settledWithin } from '../../base/async/settled-within.ts'
 import { toBase64Url } from '../../base/bytes.ts'
 import type { AwaitedOffsets } from '../../formats/protocol/groups/await-offsets.ts'
+import type { CancelledJobs } from '../../formats/protocol/queues/jobs-cancelled.ts'
 import type { Connection } from '../../io/net/connection.ts'
 import { toVltavaError, type VltavaError } from '../../model/errors.ts'
 import { type Attempt, Call } from './call.ts'
@@ -25,6 +26,7 @@ export interface HeartbeatSender<Response> {
   /** Returns the number of consecutive failures. Throws if retrying cannot help, which ends the loop. */
   readonly onFailure: (error: VltavaError) => number
   readonly onOffsetsAwaited?: (offsets: AwaitedOffsets) => void
+  readonly onJobsCancelled?: (jobs: CancelledJobs) => void
 }
 
 export class HeartbeatLoop<Response extends { readonly heartbeatIntervalMs: number }>
@@ -63,6 +65,10 @@ export class HeartbeatLoop<Response extends { readonly heartbeatIntervalMs: numb
 
   onOffsetsAwaited(offsets: AwaitedOffsets): void {
     if (!this.#sleeper.isStopped) this.#sender.onOffsetsAwaited?.(offsets)
+  }
+
+  onJobsCancelled(jobs: CancelledJobs): void {
+    this.#sender.onJobsCancelled?.(jobs)
   }
 
   applyMetadataChange(change: MetadataChange): void {

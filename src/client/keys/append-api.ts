@@ -1,4 +1,6 @@
 // Routes items to their leaders, and turns the outcomes of `append` into receipts and errors.
+
+import { toByteString } from '../../base/byte-string.ts'
 import { concatBytes } from '../../base/bytes.ts'
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
 import { fromWireError } from '../../formats/protocol/error-schema.ts'
@@ -16,10 +18,10 @@ import { requirePartitionExists } from '../cluster/start-position.ts'
 import type { Receipt } from '../common/records.ts'
 import { requireSameCluster } from '../common/token.ts'
 import { BatchReceipt } from '../producer/receipt.ts'
-import type { AppendItem } from './append-item.ts'
+import { type AppendItem, needsSendId } from './append-item.ts'
 import { requireErasureSupport } from './erasure-status.ts'
 import { byPartition, type KeyApi, type MetadataCheck, type SentCall, type Target } from './key-call.ts'
-import { mismatchedResponseError, requireSupport } from './key-errors.ts'
+import { jobIdsUnsupportedError, mismatchedResponseError, requireSupport } from './key-errors.ts'
 import { fetchFreshTopic, Versions, versionError } from './versions.ts'
 
 /** The receipt of the last record of an append. Its timestamp is the leader's time, and its `replicas` are empty. */
@@ -30,6 +32,11 @@ export interface AppendReceipt extends Receipt {
   readonly version: string
   /** Whether the log already had your `id`, from an earlier call or from this call's own retry. The receipt is the original's. */
   readonly duplicate: boolean
+  /**
+   * Set if the job or its original is delayed: when it is due, and its id and encoded key, by which `topic.job()` finds it. The offsets
+   * are then -1, and there is no version or token.
+   */
+  readonly delayed?: { readonly dueMs: number; readonly id: string; readonly key: string | null }
 }
 
 type Sent = SentCall<AppendItem, AppendReceipt>
@@ -76,7 +83,9 @@ export class AppendApi implements KeyApi<AppendItem, AppendReceipt> {
 
   async send(connection: Connection, calls: readonly Sent[], remainingMs: number): Promise<() => void> {
     requireSupport(connection, append)
-    const groups = byPartition(calls)
+    const unsupported = jobIdsUnsupportedError(connection)
+    const refused = new Set(unsupported && calls.filter(({ call }) => needsSendId(call)))
+    const groups = byPartition(refused.size === 0 ? calls : calls.filter((sent) => !refused.has(sent)))
     const timeoutMs = Math.min(remainingMs, this.#context.settings.requestTimeoutMs)
     const request = calls[0]!.call.isErasure ? requestErasure : requestAppend
     const { body } = await request(connection, groups, timeoutMs)
@@ -87,6 +96,7 @@ export class AppendApi implements KeyApi<AppendItem, AppendReceipt> {
     )
       throw mismatchedResponseError(append.name)
     return () => {
+      for (const sent of refused) sent.fail(unsupported!, 'none')
       for (const [i, { error, items }] of results.entries()) {
         const refusal = error === null ? null : fromWireError(error)
         for (const [j, sent] of groups[i]!.entries())
@@ -106,6 +116,8 @@ export class AppendApi implements KeyApi<AppendItem, AppendReceipt> {
       sent.fail(versionError('names a record that was lost in a change of leader', 'TOKEN_TRUNCATED'), 'none')
     } else if (outcome === 'unwritten') {
       sent.fail(versionError('names a record beyond the end of the log'), 'none')
+    } else if (result.dueMs !== undefined) {
+      sent.succeed(this.#delayedReceipt(sent, result.dueMs, outcome === 'duplicate'))
     } else {
       this.#context.lastPositions.advance(topic.topicId, partition, { offset, leaderEpoch })
       if (outcome === 'conflict')
@@ -129,6 +141,21 @@ export class AppendApi implements KeyApi<AppendItem, AppendReceipt> {
       // Only this call knows a generated id, so the original is its own.
       duplicate: outcome === 'duplicate' && !call.isIdGenerated,
     })
+  }
+
+  #delayedReceipt({ call, target }: Sent, dueMs: number, duplicate: boolean): AppendReceipt {
+    const delayed = {
+      dueMs,
+      id: this.#context.environment.cpu.decodeUtf8(call.id),
+      key: call.key && toByteString(call.key),
+    }
+    const receipt = new BatchReceipt(
+      { topic: target.topic.name, partition: target.partition },
+      { offset: -1, leaderEpoch: -1 },
+      0,
+      -1,
+    )
+    return Object.assign(receipt, { firstOffset: -1, version: '', duplicate, delayed })
   }
 
   #conflictError(
@@ -199,7 +226,7 @@ function partitionOf(
   return partitionForKey(key ?? id, partitions.length)
 }
 
-function toWireItem({ call: { key, batch, isIdGenerated, condition } }: Sent): WireItem {
+function toWireItem({ call: { key, batch, isIdGenerated, condition, job } }: Sent): WireItem {
   const version = condition.type === 'version' ? condition.version : null
   return {
     key,
@@ -208,5 +235,6 @@ function toWireItem({ call: { key, batch, isIdGenerated, condition } }: Sent): W
     condition: condition.type,
     expectedOffset: condition.type === 'end-offset' ? condition.offset : (version?.offset ?? 0),
     expectedEpoch: version?.leaderEpoch ?? -1,
+    job,
   }
 }

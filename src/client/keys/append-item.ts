@@ -1,12 +1,15 @@
 // Turns the records of one append into the item that every attempt sends.
 
 import { toByteString } from '../../base/byte-string.ts'
+import type { RequestOf } from '../../formats/protocol/api.ts'
+import type { append } from '../../formats/protocol/keys/key-apis.ts'
 import { BatchBuilder, type RecordInput, recordSizeBytes } from '../../formats/record/batch-builder.ts'
 import { HEADER_BYTES } from '../../formats/record/batch-format.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset, PartitionIndex } from '../../model/ids.ts'
 import { ID_HEADER, ID_MAX_BYTES, LOOKUP_KEY_MAX_BYTES } from '../../model/keys.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES } from '../../model/limits.ts'
+import { SEND_ID_HEADER } from '../../model/queues/jobs.ts'
 import type { ClientEnvironment } from '../common/client-options.ts'
 import type { ProducerRecord } from '../common/records.ts'
 import { parseToken, type TokenPosition } from '../common/token.ts'
@@ -23,6 +26,8 @@ export interface ItemOptions {
   readonly isIdGenerated: boolean
   readonly condition: Condition
   readonly limits: CallLimits
+  /** Set by `send`, whose ids a delayed job can hold. */
+  readonly job?: RequestOf<typeof append>['partitions'][number]['items'][number]['job']
 }
 
 export interface AppendItem extends KeyCall, ItemOptions {
@@ -69,7 +74,7 @@ export function toAppendItem(
   environment: ClientEnvironment,
 ): AppendItem {
   const { cpu, clock } = environment
-  const { id, isIdGenerated, condition, limits } = options
+  const { id, isIdGenerated, condition, limits, job } = options
   const { topic, partition, key: givenKey = null, dependsOn: token = null } = records[0]!
   const key = givenKey === null ? null : toKeyBytes(givenKey, environment, limits.method)
   const dependsOn = token === null ? null : parseToken(token)
@@ -81,7 +86,8 @@ export function toAppendItem(
       timestampMs,
     )
     // Forwarded headers hold the id of the record that they came from.
-    const headers = given?.filter((header) => header.key !== ID_HEADER) ?? []
+    const headers = given?.filter((header) => header.key !== ID_HEADER && header.key !== SEND_ID_HEADER) ?? []
+    if (needsSendId(options)) headers.unshift({ key: SEND_ID_HEADER, value: generateId(environment) })
     if (index === 0) headers.unshift({ key: ID_HEADER, value: id })
     const input = { key, value, headers, timestampMs }
     return dependsOn === null ? input : withDependsOnHeader(dependsOn, input, cpu)
@@ -107,8 +113,13 @@ export function toAppendItem(
     partition,
     dependsOn,
     batch,
+    job,
     lastTarget: null,
   }
+}
+
+export function needsSendId({ job }: ItemOptions): boolean {
+  return job !== undefined && (job.isUntilFinished || job.delay !== null)
 }
 
 export function orderKeyOf(key: Uint8Array): string {

@@ -1,4 +1,5 @@
 import type { AnyApi } from '../../formats/protocol/api.ts'
+import { findJobs } from '../../formats/protocol/queues/queue-jobs.ts'
 import type { Connection } from '../../io/net/connection.ts'
 import { VltavaError } from '../../model/errors.ts'
 
@@ -28,4 +29,11 @@ export function requireSupport(connection: Connection, api: AnyApi): void {
   if (connection.supports(api)) return
   const detail = `${connection.remoteAddress} runs an older release, which has no conditions, ids or reads by key. Upgrade all nodes first.`
   throw new VltavaError('UNSUPPORTED_VERSION', detail)
+}
+
+/** null if the broker has them. An older one would ignore `unique` and the delay of an item. */
+export function jobIdsUnsupportedError(connection: Connection): VltavaError | null {
+  if (connection.supports(findJobs)) return null
+  const detail = `${connection.remoteAddress} runs an older release, which cannot find, cancel, delay or reuse a job by its id. Upgrade all nodes, and run "vltava cluster finalize".`
+  return new VltavaError('UNSUPPORTED_VERSION', detail)
 }

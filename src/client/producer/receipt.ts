@@ -45,7 +45,9 @@ export class BatchReceipt implements Receipt {
     if (details === undefined)
       throw new VltavaError(
         'INVALID_ARGUMENT',
-        'A receipt of acks 0 has no token, since no broker answered; use acks 1 or "all".',
+        'delayed' in receipt
+          ? 'The receipt of a delayed job has no token, because the job is not in the log yet.'
+          : 'A receipt of acks 0 has no token, since no broker answered; use acks 1 or "all".',
       )
     const { topic: name, partition, leaderEpoch, offset } = receipt
     return {

@@ -99,20 +99,31 @@ export function resolveSchedule(
   environment: TimerEnvironment,
   call: string,
 ): Schedule {
-  const { delay, at, timerId } = options
-  if (delay !== undefined && at !== undefined) throw invalidError(call, 'give "delay" or "at", not both')
-  if (delay === undefined && at === undefined)
-    throw invalidError(call, 'a timer needs "delay" or "at". To publish at once, give delay: 0')
-  if (at !== undefined) warnIfSkipped(at, environment)
+  const { timerId } = options
+  const { delayMs, dueMs } = resolveDelay(options, environment, call)
   return {
     dueHeaders: [
-      at === undefined
-        ? { key: TIMER_HEADERS.delay, value: `${resolveDelayMs(delay!, call)}ms` }
-        : { key: TIMER_HEADERS.deliverAt, value: String(resolveDueMs(at, environment.clock.wallMs(), call)) },
+      dueMs === null
+        ? { key: TIMER_HEADERS.delay, value: `${delayMs}ms` }
+        : { key: TIMER_HEADERS.deliverAt, value: String(dueMs) },
     ],
     timerId:
       timerId === undefined ? randomTimerId(environment.random) : requireTimerId(timerId, environment, call),
   }
+}
+
+/** @throws VltavaError INVALID_ARGUMENT */
+export function resolveDelay(
+  { delay, at }: DelayOptions,
+  environment: TimerEnvironment,
+  call: string,
+): { readonly delayMs: number; readonly dueMs: number | null } {
+  if (delay !== undefined && at !== undefined) throw invalidError(call, 'give "delay" or "at", not both')
+  if (delay !== undefined) return { delayMs: resolveDelayMs(delay, call), dueMs: null }
+  if (at === undefined)
+    throw invalidError(call, 'a timer needs "delay" or "at". To publish at once, give delay: 0')
+  warnIfSkipped(at, environment)
+  return { delayMs: 0, dueMs: resolveDueMs(at, environment.clock.wallMs(), call) }
 }
 
 /** Such a time was probably computed from `Date`, which `advanceTime` of a test cluster does not move. */

@@ -182,6 +182,13 @@ export class Acknowledger {
 
 function haveSameVerdict({ verdict: a }: Delivery, { verdict: b }: Delivery): boolean {
   return (
-    a === b || (a.type === b.type && a.error === b.error && a.cause === b.cause && a.delayMs === b.delayMs)
+    a === b ||
+    (a.type === b.type &&
+      a.error === b.error &&
+      a.cause === b.cause &&
+      a.delayMs === b.delayMs &&
+      a.backoffMs === b.backoffMs &&
+      a.backoffMaxMs === b.backoffMaxMs &&
+      a.retryAfterMs === b.retryAfterMs)
   )
 }

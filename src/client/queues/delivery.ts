@@ -4,13 +4,14 @@ import type { RequestOf } from '../../formats/protocol/api.ts'
 import type { shareAcknowledge } from '../../formats/protocol/queues/share-fetch.ts'
 import type { VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, Offset } from '../../model/ids.ts'
+import type { BackoffOverrides } from '../../model/queues/jobs.ts'
 import type { ConsumerRecord } from '../common/records.ts'
 import type { HandlerContext } from '../groups/run-options.ts'
 import type { Attempt } from './queue-context.ts'
 import type { QueuePartition } from './queue-partitions.ts'
 
 /** What the consumer tells the broker about a record. `error` and `cause` become headers of its dead letter. */
-export interface Verdict {
+export interface Verdict extends BackoffOverrides {
   readonly type: 'accept' | 'release' | 'reject' | 'return'
   readonly error: string | null
   readonly cause: string | null
@@ -30,6 +31,8 @@ export interface RecordLock {
   readonly hasDeadLetterTopic: boolean
   /** Whether the leader honors the `delayMs` of a release. */
   readonly supportsDelays: boolean
+  /** Whether it honors the `BackoffOverrides` too. */
+  readonly supportsBackoffOverrides: boolean
   /** Queues the delivery's acknowledgement at the broker that holds the lock. */
   readonly acknowledge: (delivery: Delivery) => void
   /** Ascending by offset. */
@@ -61,6 +64,8 @@ export class Delivery implements Attempt, HandlerContext {
   verdict: Verdict = RETURN
   /** Whether its previous delivery may have crashed a worker. */
   mayBeAbandoned = false
+  /** The broker has finished the record, and only waits for the handler to end. */
+  isCancelled = false
   decoded: Attempt['decoded']
   /** null until the handler is called. */
   startedAtMs: number | null = null
@@ -87,7 +92,7 @@ export class Delivery implements Attempt, HandlerContext {
   decide(verdict: Verdict): void {
     if (this.status !== 'open') return
     this.status = 'decided'
-    this.verdict = verdict
+    this.verdict = this.isCancelled ? RETURN : verdict
     this.lock.acknowledge(this)
   }
 }
@@ -128,8 +133,29 @@ export type WireAcknowledgement = RequestOf<typeof shareAcknowledge>['acknowledg
 
 export function toWireAcknowledgement(
   { lock, firstOffset, lastOffset }: DeliveryRange,
-  { type, error, cause, delayMs }: Pick<WireAcknowledgement, 'type' | 'error' | 'cause' | 'delayMs'>,
+  {
+    type,
+    error,
+    cause,
+    delayMs,
+    backoffMs,
+    backoffMaxMs,
+    retryAfterMs,
+  }: Pick<WireAcknowledgement, keyof Verdict>,
 ): WireAcknowledgement {
   const { topicId, partition } = lock.partition
-  return { topicId, partition, lockId: lock.lockId, firstOffset, lastOffset, type, error, cause, delayMs }
+  return {
+    topicId,
+    partition,
+    lockId: lock.lockId,
+    firstOffset,
+    lastOffset,
+    type,
+    error,
+    cause,
+    delayMs,
+    backoffMs,
+    backoffMaxMs,
+    retryAfterMs,
+  }
 }

@@ -3,13 +3,15 @@
 import type { Timer } from '../../base/clock.ts'
 import { LinkedQueue } from '../../base/linked-queue.ts'
 import { isError } from '../../base/type-checks.ts'
+import type { CancelledJobs } from '../../formats/protocol/queues/jobs-cancelled.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { costsNoAttempt } from '../groups/codec-outage.ts'
 import { describeThrown, failureReason } from '../groups/failure-reason.ts'
 import type { RetryState } from '../groups/group-context.ts'
 import { isRetried } from '../groups/handler-invoker.ts'
-import { isPermanentFailure } from '../groups/permanent-error.ts'
+import { isPermanentFailure, PermanentError } from '../groups/permanent-error.ts'
 import { ACCEPT, type Delivery, RETURN } from './delivery.ts'
+import { retryOf } from './job-retry.ts'
 import { PostponedDeliveries } from './postponed-deliveries.ts'
 import type { FailureAction, QueueContext } from './queue-context.ts'
 import { RetryLater, releaseDelayMs } from './retry-later.ts'
@@ -148,6 +150,23 @@ export class HandlerPool {
     }
   }
 
+  /** A cancelled job keeps its slot and its lock until its handler ends, so that the next job of its key does not overlap it. */
+  cancel({ topicId, partition, lockId, firstOffset, lastOffset }: CancelledJobs): void {
+    const held: Delivery[] = []
+    for (const queue of [this.#waiting, this.#running])
+      for (let node = queue.first; node !== null; node = node.next)
+        if (node.value.lock.lockId === lockId) held.push(node.value)
+    for (const delivery of held) {
+      const { lock, record } = delivery
+      if (lock.partition.topicId !== topicId || record.partition !== partition) continue
+      if (record.offset < firstOffset || record.offset > lastOffset) continue
+      delivery.isCancelled = true
+      if (delivery.startedAtMs === null) delivery.decide(RETURN)
+      else delivery.abort(new VltavaError('JOB_CANCELLED'))
+    }
+    this.#context.wake()
+  }
+
   /** Stops waiting for the running handlers, and returns their records uncounted: they did not fail. */
   abandonRunning(): void {
     const { log, options } = this.#context
@@ -210,6 +229,14 @@ export class HandlerPool {
     this.#runningCount++
     this.#startedCount++
     try {
+      // The broker knows only the queue's limit.
+      if (
+        delivery.attempt > 1 &&
+        delivery.attempt > (retryOf(delivery.record).attempts ?? Number.POSITIVE_INFINITY)
+      )
+        throw new PermanentError(
+          "The job's own attempts are used up. The last one ended with a lost worker or lock.",
+        )
       const result = handler(delivery.record, delivery)
       if (result === undefined) this.#accept(delivery)
       else
@@ -236,6 +263,7 @@ export class HandlerPool {
 
   /** The slot stays taken while the failure is reported, so that a slow callback slows the consumer down. */
   #fail(delivery: Delivery, thrown: unknown): void {
+    if (delivery.isCancelled) delivery.decide(RETURN)
     if (delivery.status !== 'open') this.#freeSlot(delivery)
     else if (thrown instanceof RetryLater) this.#retryLater(delivery, thrown)
     else if (costsNoAttempt(thrown, delivery)) this.#postpone(delivery, thrown)
@@ -248,6 +276,13 @@ export class HandlerPool {
     const delayMs = releaseDelayMs(request, clock.wallMs())
     if (typeof delayMs !== 'number') {
       this.#fail(delivery, delayMs)
+      return
+    }
+    if (request.countsAttempt) {
+      this.#failAttempt(delivery, request.cause ?? request, delayMs).then(
+        () => this.#freeSlot(delivery),
+        fail,
+      )
       return
     }
     if (delivery.lock.supportsDelays) {
@@ -280,6 +315,7 @@ export class HandlerPool {
   /** Frees the slot at once, because the handler may never end. */
   #timeOut(delivery: Delivery): void {
     this.#freeSlot(delivery)
+    if (delivery.isCancelled) delivery.decide(RETURN)
     if (delivery.status !== 'open') return
     const detail = `The handler did not finish within the timeout of ${this.#context.options.handlerTimeoutMs} ms.`
     const error = new VltavaError('HANDLER_FAILED', detail)
@@ -287,14 +323,33 @@ export class HandlerPool {
     delivery.abort(error)
   }
 
-  async #failAttempt(delivery: Delivery, thrown: unknown): Promise<void> {
-    const { log, options } = this.#context
+  async #failAttempt(delivery: Delivery, thrown: unknown, retryAfterMs?: number): Promise<void> {
+    const { client, log, options } = this.#context
     const { record, attempt, lock } = delivery
     const { error, cause } = failureReason(thrown)
-    delivery.decide({ type: isPermanentFailure(thrown) ? 'reject' : 'release', error, cause })
+    const { attempts, backoffMs, backoffMaxMs } = retryOf(record)
+    const isFinal = isPermanentFailure(thrown) || (attempts !== undefined && attempt >= attempts)
+    delivery.decide({
+      type: isFinal ? 'reject' : 'release',
+      error,
+      cause,
+      backoffMs,
+      backoffMaxMs,
+      retryAfterMs,
+    })
+    const warn = (detail: string): void => client.warnings.warn('job-retry-limited', record.topic, detail)
+    if (attempts !== undefined && attempts > lock.deliveryCountLimit)
+      warn(
+        `A job has ${attempts} attempts, but queue ${options.group} allows ${lock.deliveryCountLimit}. Raise retry.attempts of its workers.`,
+      )
+    if (!lock.supportsBackoffOverrides && (backoffMs ?? backoffMaxMs ?? retryAfterMs) !== undefined)
+      warn(
+        "The leader runs an older release, which uses the queue's backoff for every job. Upgrade all nodes.",
+      )
     this.#wakeAfterIo()
     const finalAction = lock.hasDeadLetterTopic ? 'dead-letter' : 'discard'
-    const action: FailureAction = isRetried(thrown, attempt, lock.deliveryCountLimit) ? 'retry' : finalAction
+    const action: FailureAction =
+      !isFinal && isRetried(thrown, attempt, lock.deliveryCountLimit) ? 'retry' : finalAction
     const { topic, partition, offset } = record
     const reason = describeThrown(thrown)
     const fields = { group: options.group, topic, partition, offset, attempt, action }

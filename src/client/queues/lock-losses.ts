@@ -47,6 +47,7 @@ export class LockLosses {
 
   /** Reports a delivery that cannot be accepted. Only one whose handler was called is a failed attempt. */
   report(delivery: Delivery, error: VltavaError): void {
+    if (delivery.isCancelled) return
     const { clock, log, options } = this.#context
     const nowMs = clock.monotonicMs()
     if (nowMs - this.#loggedAtMs >= LOG_INTERVAL_MS) {

@@ -1,6 +1,7 @@
 // A queue consumer's membership in its share group. The heartbeats carry its topics and options; there is no assignment.
 
 import type { ResponseOf } from '../../formats/protocol/api.ts'
+import type { CancelledJobs } from '../../formats/protocol/queues/jobs-cancelled.ts'
 import { leaveQueue, queueHeartbeat } from '../../formats/protocol/queues/queue-membership.ts'
 import type { Connection } from '../../io/net/connection.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -25,7 +26,7 @@ export class QueueMembership {
   #retryState: RetryState | null = null
   #topicMissingSinceMs: number | null = null
 
-  constructor(context: QueueContext) {
+  constructor(context: QueueContext, onJobsCancelled: (jobs: CancelledJobs) => void) {
     const { client, options } = context
     this.#context = context
     this.#topics = options.topics.filter(({ deadLetterTopic }) => deadLetterTopic === undefined)
@@ -36,6 +37,7 @@ export class QueueMembership {
       heartbeat: (connection, timeoutMs) => this.#heartbeat(connection, timeoutMs),
       leave: ({ send }) => send(leaveQueue, this.member),
       onResponse: (response) => this.#handleResponse(response),
+      onJobsCancelled,
       onFailure: (error) => this.#handleFailure(error),
     })
     this.member = { groupId: options.group, memberId: this.#heartbeats.memberId }

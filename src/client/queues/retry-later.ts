@@ -8,7 +8,8 @@ import { toMs } from '../common/unit-options.ts'
 
 /**
  * Throw it from the handler of a queue worker to run the job again at a time of your choice. That costs no attempt, not even the
- * last one, and `onError` is not called. In the handler of a consumer group it is an ordinary error. Subclasses work too.
+ * last one, and `onError` is not called, unless you pass `countsAttempt`.
+ * In the handler of a consumer group it is an ordinary error. Subclasses work too.
  * @example
  * ```ts
  * import { createClient, RetryLater, text } from 'vltava/client'
@@ -32,14 +33,19 @@ export class RetryLater extends Error {
   override name = 'RetryLater'
   /** The delay in milliseconds, or the time of the retry. */
   readonly delay: number | Date
+  /** Whether the attempt fails as for any error. `cause` is then the job's error, and the delay may be under a second. */
+  readonly countsAttempt: boolean
 
   /**
    * Takes milliseconds, a duration such as `'30s'`, or a `Date`. The job waits at least 1 second, also for 0 or a time in the past.
    * A delay that is invalid or longer than a day fails the attempt with INVALID_ARGUMENT.
    */
-  constructor(delay: Duration | Date, options?: { readonly cause?: unknown }) {
+  constructor(
+    delay: Duration | Date,
+    options?: { readonly cause?: unknown; readonly countsAttempt?: boolean | undefined },
+  ) {
     super(
-      `A retry was requested with the delay ${showValue(delay)}. Only work() honors it; elsewhere this is an ordinary error.`,
+      `A retry was requested with the delay ${showValue(delay)}.${options?.countsAttempt ? '' : ' Only work() honors it; elsewhere this is an ordinary error.'}`,
       options,
     )
     const parsed = isDate(delay) ? delay : toMs(delay)
@@ -48,12 +54,16 @@ export class RetryLater extends Error {
       : Number.isFinite(parsed) && parsed <= SHARE_BACKOFF_MAX_MS
     if (!isValid) throw invalidDelayError(delay)
     this.delay = parsed
+    this.countsAttempt = options?.countsAttempt === true
   }
 }
 
 /** The `delayMs` of the release. A `Date` is checked only here, because it takes the client's clock. */
-export function releaseDelayMs({ delay }: RetryLater, wallMs: number): number | VltavaError {
-  const delayMs = Math.max(SHARE_DELAY_MIN_MS, Math.ceil(isDate(delay) ? delay.getTime() - wallMs : delay))
+export function releaseDelayMs({ delay, countsAttempt }: RetryLater, wallMs: number): number | VltavaError {
+  const delayMs = Math.max(
+    countsAttempt ? 0 : SHARE_DELAY_MIN_MS,
+    Math.ceil(isDate(delay) ? delay.getTime() - wallMs : delay),
+  )
   return delayMs <= SHARE_BACKOFF_MAX_MS ? delayMs : invalidDelayError(delay)
 }
 

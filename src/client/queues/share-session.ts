@@ -1,6 +1,7 @@
 // A consumer's share session at one broker. Its locks belong to one connection, so the session ends with that connection.
 
 import { fromWireError } from '../../formats/protocol/error-schema.ts'
+import { findJobs } from '../../formats/protocol/queues/queue-jobs.ts'
 import { closeShareSession, shareAcknowledge } from '../../formats/protocol/queues/share-fetch.ts'
 import type { Connection } from '../../io/net/connection.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -67,6 +68,7 @@ export class ShareSession {
       deliveryCountLimit,
       hasDeadLetterTopic,
       supportsDelays,
+      supportsBackoffOverrides: this.connection.supports(findJobs),
       acknowledge: this.#acknowledge,
       deliveries: [],
       heldCount: 0,

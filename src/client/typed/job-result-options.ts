@@ -22,7 +22,7 @@ const WAIT_OPTIONS = {
   signal: SIGNAL_OPTION,
 } as const
 
-const QUEUE_OPTION: Option<string> = {
+export const QUEUE_OPTION: Option<string> = {
   allowed: 'the name of the queue, as given to work()',
   check: (value) => typeof value === 'string',
 }
@@ -59,6 +59,8 @@ export function requireJob(job: unknown, topic: string, method: string): JobAddr
       `the receipt is of topic ${showValue(job.topic)}, not "${topic}". Call it on the topic that the job was sent to.`,
     )
   }
+  if (Object(job).delayed !== undefined)
+    throw invalid('the job is delayed, so it has no offset yet. Use job({ queue, receipt }).result().')
   const { timerId, since } = (job ?? {}) as Partial<DelayedJob>
   const sinceMs = isDate(since) || typeof since === 'number' ? new Date(since).getTime() : Number.NaN
   if (typeof timerId === 'string' && isNonNegativeInteger(sinceMs)) return { timerId, since: sinceMs }

@@ -1,9 +1,11 @@
-// `topic.result()` and `topic.resultKey()`. A wait follows the job's key, and polls the queue to learn that no result will come.
+// `topic.result()`, `topic.resultKey()` and `job.result()`. A wait follows the job's key, and polls the queue to learn
+// that no result will come.
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import { checkGroupId } from '../../model/group-names.ts'
 import { JOB_HEADER } from '../../model/keys.ts'
 import { REQUESTS_IN_FLIGHT_MAX } from '../../model/limits.ts'
 import type { DeadLetterInfo } from '../../model/queues/dead-letter-format.ts'
+import { isUnfinished } from '../../model/queues/jobs.ts'
 import { attemptWithin, unlessCallEnded } from '../admin/admin-call.ts'
 import { jobName } from '../admin/queues/job-text.ts'
 import { Call } from '../cluster/call.ts'
@@ -13,6 +15,7 @@ import { toMs } from '../common/unit-options.ts'
 import { describeThrown } from '../groups/failure-reason.ts'
 import { describeResultsTopic, type JobIdentity, jobKey } from './job-result-format.ts'
 import { RESULT_KEY_OPTIONS, RESULT_OPTIONS, requireJob } from './job-result-options.ts'
+import { findJob, type JobQuery, type JobStatus } from './job-status.ts'
 import {
   findAftermath,
   identifyJob,
@@ -60,8 +63,56 @@ export async function waitForResult(request: JobRequest): Promise<unknown> {
   return value
 }
 
+/** Unlike `waitForResult`, it waits until the job has ended, so that its id is free. */
+export async function waitForJob(
+  request: Pick<JobRequest, 'client' | 'topic'>,
+  resolveJob: () => Promise<JobQuery['job']>,
+  options: ResolvedOptions<typeof RESULT_OPTIONS>,
+): Promise<unknown> {
+  const { value } = await runWait(request, options, 'job.result', async (wait) => {
+    const until = (job: JobQuery['job'], isDone: (status: JobStatus) => boolean): Promise<JobStatus> =>
+      poll(wait, async (call) => {
+        const { status } = await findJob(call, { ...wait, job })
+        wait.onWaiting(`Its state is "${status.state}".`)
+        return isDone(status) ? status : null
+      })
+    await poll(wait, (call) => describeResultsTopic(call, options.results.name))
+    const named = await resolveJob()
+    const first = await until(named, ({ state }) => state !== 'delayed')
+    // A result can outlive the record of its job.
+    const address =
+      first.receipt ?? ('offset' in named && typeof named.timestampMs === 'number' ? named : null)
+    if (address === null) throw noResultError(first)
+    const read = createResultReader(wait, jobKey(wait.queue, await identifyJob(wait, address)), options)
+    const untilFinished = (): Promise<JobStatus> => until(address, ({ state }) => !isUnfinished(state))
+    const last = isUnfinished(first.state)
+      ? await Promise.race([untilFinished(), followKey(wait, read).then(untilFinished)])
+      : first
+    const { found } = await poll(wait, async () => ({ found: await read({ follow: false }) }))
+    if (found === null) throw noResultError(last)
+    return found
+  })
+  return value
+}
+
+function noResultError({ state, id, receipt, attempt, lastError }: JobStatus): VltavaError {
+  const name = id === null ? receipt && jobName(receipt) : JSON.stringify(id)
+  const subject = name === null ? 'The job' : `Job ${name}`
+  if (state === 'cancelled') return new VltavaError('JOB_CANCELLED', `${subject} was cancelled.`)
+  if (state === 'failed')
+    return new VltavaError(
+      'JOB_FAILED',
+      `${subject} failed in attempt ${attempt}${lastError === null ? '.' : `: ${lastError}`}`,
+    )
+  const reason =
+    state === 'succeeded'
+      ? 'has succeeded, but its result has expired, or its worker stores none in that topic'
+      : 'is unknown: it was never sent, was sent with another key, has expired, or its outcome is forgotten'
+  return new VltavaError('RESULT_UNAVAILABLE', `${subject} ${reason}.`)
+}
+
 async function runWait<T extends object>(
-  { client, topic }: JobRequest,
+  { client, topic }: Pick<JobRequest, 'client' | 'topic'>,
   options: ResolvedOptions<typeof RESULT_KEY_OPTIONS>,
   method: string,
   run: (wait: JobWait) => Promise<T>,

@@ -2,9 +2,10 @@
 
 import { mayBeUnawaited } from '../../base/async/maybe-async.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
-import { JOB_HEADER } from '../../model/keys.ts'
+import { ID_HEADER, JOB_HEADER } from '../../model/keys.ts'
 import { startCall } from '../admin/admin-call.ts'
 import { queryPermissions } from '../admin/permissions.ts'
+import { jobName } from '../admin/queues/job-text.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import { retryDelayMs } from '../cluster/retry.ts'
 import type { ConsumerRecord } from '../common/records.ts'
@@ -15,12 +16,25 @@ import { describeResultsTopic, jobKey, RESULT_ID, type ResultsTopic } from './jo
 import type { WorkerHandler } from './worker-handler.ts'
 
 /** Errors that concern one value. Any other would hit every job. */
-const VALUE_ERRORS: ReadonlySet<string> = new Set(['INVALID_VALUE', 'RECORD_TOO_LARGE', 'MESSAGE_TOO_LARGE'])
+const VALUE_ERRORS: ReadonlySet<string> = new Set([
+  'INVALID_VALUE',
+  'RECORD_TOO_LARGE',
+  'MESSAGE_TOO_LARGE',
+  'INVALID_ARGUMENT',
+])
+
+/** Where the progress and the result of a job go. */
+interface Destination {
+  readonly key: string
+  readonly resultId: string
+  readonly headers: Readonly<Record<string, string>>
+}
 
 export interface ResultWriterOptions {
   readonly context: ClientContext
   readonly group: string
   readonly results: ResultsTopic<unknown>
+  readonly resultsByKey: boolean
   readonly stopWorker: (error: VltavaError) => void
 }
 
@@ -61,30 +75,41 @@ export class ResultWriter {
     source: ConsumerRecord,
     delivery: Delivery,
   ): WorkerHandler<unknown, unknown> {
-    const { context, group } = this.#options
+    const { context, group, resultsByKey } = this.#options
     // A replay does not name the id of its topic.
     const origin = source === delivery.record ? null : context.metadata.view.topic(source.topic)
     const key = jobKey(group, { ...source, topicId: (origin ?? delivery.lock.partition).topicId })
+    const destinations: Destination[] = [{ key, resultId: RESULT_ID, headers: {} }]
     let hasReturned = false
     const progress = (value: unknown): Promise<void> =>
       hasReturned || delivery.status !== 'open'
         ? Promise.resolve()
-        : mayBeUnawaited(this.#storeProgress(key, value, delivery.signal))
+        : mayBeUnawaited(
+            Promise.all(destinations.map((one) => this.#storeProgress(one, value, delivery.signal))).then(
+              () => {},
+            ),
+          )
     return async (record) => {
+      if (resultsByKey && record.key !== null) {
+        if (typeof record.key !== 'string')
+          throw new PermanentError('The option resultsByKey needs a topic whose keys are text.')
+        const headers = { 'vltava-job-id': record.headers[ID_HEADER] ?? jobName(source) }
+        destinations.push({ key: record.key, resultId: key, headers })
+      }
       const result = await handler(Object.assign(record, { progress }))
       hasReturned = true
       try {
-        await this.#storeResult(key, result ?? null, delivery)
+        for (const one of destinations) await this.#storeResult(one, result ?? null, delivery)
       } finally {
         this.#retries.delete(delivery)
       }
     }
   }
 
-  async #storeProgress(key: string, value: unknown, signal: AbortSignal): Promise<void> {
+  async #storeProgress({ key, headers }: Destination, value: unknown, signal: AbortSignal): Promise<void> {
     const { context, group, results } = this.#options
     try {
-      await results.append(key, [value], { headers: { [JOB_HEADER]: 'progress' }, signal })
+      await results.append(key, [value], { headers: { ...headers, [JOB_HEADER]: 'progress' }, signal })
     } catch (thrown) {
       if (signal.aborted) return
       const error = toVltavaError(thrown)
@@ -94,14 +119,22 @@ export class ResultWriter {
   }
 
   /** Waits out an outage for as long as the job is locked, because failing the attempt would run the handler again. */
-  async #storeResult(key: string, value: unknown, delivery: Delivery): Promise<void> {
+  async #storeResult(
+    { key, resultId, headers }: Destination,
+    value: unknown,
+    delivery: Delivery,
+  ): Promise<void> {
     const { context, results, stopWorker } = this.#options
     const { clock, random } = context.environment
     const { signal } = delivery
     while (delivery.status === 'open') {
       const startedAtMs = clock.monotonicMs()
       try {
-        await results.append(key, [value], { id: RESULT_ID, headers: { [JOB_HEADER]: 'result' }, signal })
+        await results.append(key, [value], {
+          id: resultId,
+          headers: { ...headers, [JOB_HEADER]: 'result' },
+          signal,
+        })
         return
       } catch (thrown) {
         if (signal.aborted) return

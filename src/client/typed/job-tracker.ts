@@ -9,7 +9,7 @@ import type { JobState } from '../../model/queues/job-states.ts'
 import { PUBLISHED_TIMER_HEADERS } from '../../model/timers/timer-headers.ts'
 import type { Admin } from '../admin/admin.ts'
 import { fetchQueue } from '../admin/queues/fetch-queue.ts'
-import { fetchJob, topicIdOf } from '../admin/queues/job-calls.ts'
+import { fetchJob, isQueueMissing, topicIdOf } from '../admin/queues/job-calls.ts'
 import { JOB_STATE_TEXTS, jobName } from '../admin/queues/job-text.ts'
 import type { JobAddress } from '../admin/queues/job-types.ts'
 import type { Call } from '../cluster/call.ts'
@@ -61,7 +61,8 @@ export async function poll<T>(wait: JobWait, step: (call: Call) => Promise<T | n
       if (result !== null) return result
     } catch (thrown) {
       const error = toVltavaError(thrown)
-      if (!isOutage(wait.client.context, error)) throw error
+      // A job may be sent before the first worker of its topic starts.
+      if (!isOutage(wait.client.context, error) && !isQueueMissing(error)) throw error
       wait.onWaiting(error.message)
     }
     await pause(wait, pauseMs)
@@ -124,16 +125,12 @@ export async function untilEnded(wait: JobWait, job: JobAddress): Promise<string
     try {
       const { state } = await fetchJob(call, wait.queue, job)
       if (state === 'finished')
-        return 'It is finished: its result has expired, its worker stores none in that topic, or it was discarded or skipped.'
+        return 'It is finished: its result has expired, its worker stores none in that topic, or it was discarded, cancelled or skipped.'
       if (ENDED_STATES.has(state)) return JOB_STATE_TEXTS[state]
       wait.onWaiting(JOB_STATE_TEXTS[state])
     } catch (thrown) {
-      const { code, message } = toVltavaError(thrown)
-      if (code === 'OFFSET_OUT_OF_RANGE')
-        throw unavailableError(job, 'Its topic was recreated or restored, or has lost the record.')
-      // A job may be sent before the first worker starts.
-      if (code !== 'GROUP_ID_NOT_FOUND') throw thrown
-      wait.onWaiting(message)
+      if (toVltavaError(thrown).code !== 'OFFSET_OUT_OF_RANGE') throw thrown
+      throw unavailableError(job, 'Its topic was recreated or restored, or has lost the record.')
     }
     return null
   })
@@ -153,18 +150,11 @@ export function findAftermath(
   job: JobIdentity,
   followed: ReadonlySet<string>,
 ): Promise<Aftermath> {
-  const { client, topic, queue: group, signal } = wait
+  const { topic, queue: group } = wait
   const retryTopic = retryTopicName(topic, group)
-  const isOfJob = (source: DeadLetterInfo | null): boolean =>
-    source?.timestampMs === job.timestampMs && jobName(source) === jobName(job)
-  const findLetter = async (deadLetterTopic: string): Promise<DeadLetterInfo | null> => {
-    for await (const { source } of client.deadLetters.stream({ deadLetterTopic, topic, group, signal }))
-      if (isOfJob(source)) return source
-    return null
-  }
   const findReplay = async (): Promise<JobAddress | null> => {
     for await (const { raw, partition, offset } of scan(wait, retryTopic, 'beginning'))
-      if (isOfJob(parseReplayedRecord(raw)) && !followed.has(jobName(raw)))
+      if (isOfJob(parseReplayedRecord(raw), job) && !followed.has(jobName(raw)))
         return { topic: retryTopic, partition, offset }
     return null
   }
@@ -172,7 +162,7 @@ export function findAftermath(
     const { topics, hidesTopics } = (await fetchQueue(call, group)).response
     const deadLetterTopic = topics.find((one) => one.topic === topic)?.policy.deadLetterTopic ?? null
     // In this order, a letter that is being replayed is found in at least one of the two places.
-    const letter = deadLetterTopic === null ? null : await findLetter(deadLetterTopic)
+    const letter = deadLetterTopic === null ? null : await findLetter(wait, job, deadLetterTopic)
     const mayHaveReplays =
       topics.some((one) => one.topic === retryTopic) || (hidesTopics && deadLetterTopic !== null)
     try {
@@ -184,12 +174,46 @@ export function findAftermath(
   })
 }
 
+export type JobSearch = Pick<JobWait, 'client' | 'queue' | 'signal'>
+
+/** The job's dead letter, unless it was replayed or skipped. */
+export async function findLetter(
+  { client, queue: group, signal }: JobSearch,
+  job: JobAddress,
+  deadLetterTopic: string,
+): Promise<DeadLetterInfo | null> {
+  for await (const { source } of client.deadLetters.stream({
+    deadLetterTopic,
+    topic: job.topic,
+    group,
+    signal,
+  }))
+    if (isOfJob(source, job)) return source
+  return null
+}
+
+export async function findLatestReplay(search: JobSearch, job: JobAddress): Promise<JobAddress | null> {
+  let latest: JobAddress | null = null
+  for await (const { raw, topic, partition, offset, timestampMs } of scan(
+    search,
+    retryTopicName(job.topic, search.queue),
+    'beginning',
+  ))
+    if (isOfJob(parseReplayedRecord(raw), job) && timestampMs >= (latest?.timestampMs ?? 0))
+      latest = { topic, partition, offset, timestampMs }
+  return latest
+}
+
+function isOfJob(source: DeadLetterInfo | null, job: JobAddress): boolean {
+  return source !== null && source.timestampMs === job.timestampMs && jobName(source) === jobName(job)
+}
+
 export function unavailableError(job: JobAddress, reason: string): VltavaError {
   const detail = `Job ${jobName(job)} has no result, and whether it succeeded is unknown. ${reason}`
   return new VltavaError('RESULT_UNAVAILABLE', detail)
 }
 
-function scan({ client, signal }: JobWait, topic: string, from: Date | 'beginning'): RecordStream<unknown> {
+function scan({ client, signal }: JobSearch, topic: string, from: Date | 'beginning'): RecordStream<unknown> {
   const codec = bytes() as Codec<unknown>
   return new RecordStream(
     { topic, key: codec, value: codec, tombstones: true },

@@ -20,6 +20,8 @@ import { tokenOption } from '../common/token.ts'
 import { durationOption } from '../common/unit-options.ts'
 import type { Condition } from '../keys/append-item.ts'
 import { parseVersion } from '../keys/versions.ts'
+import type { DelayOptions } from '../producer/timer-record.ts'
+import type { JobRetryOptions } from '../queues/job-retry.ts'
 import { type ReadFrom, readFromOption } from '../reads/replica-choice.ts'
 
 interface WriteOptions {
@@ -46,11 +48,15 @@ export interface AppendOptions extends WriteOptions {
 }
 
 /** The options of `topic.send()` with an id. Only `id` is required. */
-export interface SendWithIdOptions<Key = string> extends WriteOptions {
+export interface SendWithIdOptions<Key = string> extends WriteOptions, Pick<DelayOptions, 'delay' | 'at'> {
   /** While the log has a record that was sent with this key and id, the call returns its receipt and stores nothing. 1 to 1,024 bytes. */
   readonly id: string
   /** The key, which chooses the partition. Default: no key, so the id chooses it. */
   readonly key?: Key | null | undefined
+  /** With `'until-finished'`, the id is free once every queue of the topic has finished its job. Default: once its record is deleted. */
+  readonly unique?: 'until-finished' | undefined
+  /** For a job: its own attempts and backoff, within the bounds of its queue. Default: those of the queue. */
+  readonly retry?: JobRetryOptions | undefined
 }
 
 /** The options of `topic.update()`. All are optional. */
@@ -93,12 +99,14 @@ export const CALL_OPTIONS: OptionTable = {
   signal: SIGNAL_OPTION,
 }
 
+export const ID_OPTION: Option<string | undefined> = {
+  fallback: { value: undefined },
+  allowed: 'well-formed text that is not empty',
+  check: (value) => typeof value === 'string' && value !== '' && isWellFormed(value),
+}
+
 const ITEM_OPTIONS: OptionTable = {
-  id: {
-    fallback: { value: undefined },
-    allowed: 'well-formed text that is not empty',
-    check: (value) => typeof value === 'string' && value !== '' && isWellFormed(value),
-  },
+  id: ID_OPTION,
   headers: CHECKED_BY_ENCODER,
   dependsOn: tokenOption(),
 }
@@ -115,13 +123,25 @@ export const APPEND_OPTIONS: OptionTable = {
   ...CALL_OPTIONS,
 }
 
-export const SEND_WITH_ID_OPTIONS: OptionTable = { key: CHECKED_BY_ENCODER, ...ITEM_OPTIONS, ...CALL_OPTIONS }
+const DELAY_OPTIONS: OptionTable = { delay: CHECKED_BY_ENCODER, at: CHECKED_BY_ENCODER }
 
-export const RECORD_WITH_ID_OPTIONS: OptionTable = {
-  value: CHECKED_BY_ENCODER,
+const JOB_OPTIONS: OptionTable = {
   key: CHECKED_BY_ENCODER,
   ...ITEM_OPTIONS,
+  unique: {
+    fallback: { value: undefined },
+    allowed: '"until-finished"',
+    check: (value) => value === 'until-finished',
+  },
+  retry: CHECKED_BY_ENCODER,
+  ...DELAY_OPTIONS,
 }
+
+export const SEND_WITH_ID_OPTIONS: OptionTable = { ...JOB_OPTIONS, ...CALL_OPTIONS }
+
+export const RECORD_WITH_ID_OPTIONS: OptionTable = { value: CHECKED_BY_ENCODER, ...JOB_OPTIONS }
+
+export const SEND_ALL_WITH_ID_OPTIONS: OptionTable = { ...CALL_OPTIONS, ...DELAY_OPTIONS }
 
 export const UPDATE_OPTIONS: OptionTable = {
   ...ITEM_OPTIONS,
@@ -140,9 +160,9 @@ export const GET_OPTIONS: OptionTable = {
 /** Why these options of a plain send cannot go with an id or a condition. */
 const PLAIN_SEND_OPTIONS: ReadonlyMap<string, string> = new Map([
   ['tx', 'a transaction takes no ids or conditions'],
-  ['delay', 'a delayed record takes no id or condition'],
-  ['at', 'a delayed record takes no id or condition'],
-  ['timerId', 'a delayed record takes no id or condition'],
+  ['delay', 'only send and sendAll can delay a record'],
+  ['at', 'only send and sendAll can delay a record'],
+  ['timerId', 'a timer id replaces the earlier record, and an id keeps it'],
   ['timestamp', 'the leader sets the timestamp of a record with an id or a condition'],
   ['partition', 'the key or the id chooses the partition'],
 ])

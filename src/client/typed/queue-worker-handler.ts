@@ -19,11 +19,13 @@ import {
 
 /** The argument of a queue worker's handler. A replayed record has the topic, partition, offset and timestamp of the original. */
 export interface QueueRecord<Value, Key = string> extends WorkerRecord<Value, Key> {
+  /** The `id` with which the job was sent. Absent if it has none. */
+  readonly id?: string
   /** The attempt number, from 1. The broker counts it across all workers. It restarts if the record is replayed. */
   readonly attempt: number
   /**
-   * Aborts when the handler's outcome no longer counts. Its `reason` is a VltavaError: LOCK_LOST, HANDLER_FAILED after `timeout`, or
-   * CLOSED after `shutdownTimeout`.
+   * Aborts when the handler's outcome no longer counts. Its `reason` is a VltavaError: JOB_CANCELLED, LOCK_LOST, HANDLER_FAILED after
+   * `timeout`, or CLOSED after `shutdownTimeout`.
    */
   readonly signal: AbortSignal
 }

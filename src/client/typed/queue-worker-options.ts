@@ -154,6 +154,8 @@ const QUEUE_WORKER_OPTIONS = {
   /** Whether `retry` also applies to a record that cannot be decoded, which a newer worker may understand. Default false. */
   retryDecodeErrors: WORKER_OPTIONS.retryDecodeErrors,
   results: customOption<ResultsTopic<unknown> | null>({ ...RESULTS_OPTION, fallback: null }),
+  /** Also stores progress and results under the job's own key, so that a page can follow all jobs of its user. Default false. */
+  resultsByKey: booleanOption(false),
   onError: callbackOption<(error: unknown, failure: FailedQueueAttempt) => unknown>(),
   /** Called when the broker has stored the outcome of an attempt, or has not. It is not awaited, and its errors are logged. */
   onAcknowledged: callbackOption<(acknowledgement: QueueAcknowledgement) => unknown>(),
@@ -182,7 +184,7 @@ export type QueueWorkerOptions<Value = unknown, Key = unknown, Result = never> =
 type Resolved = ResolvedOptions<typeof QUEUE_WORKER_OPTIONS>
 
 export interface ResolvedQueueWorkerOptions
-  extends Pick<Resolved, 'retryDecodeErrors' | 'onError' | 'onAcknowledged' | 'results'> {
+  extends Pick<Resolved, 'retryDecodeErrors' | 'onError' | 'onAcknowledged' | 'results' | 'resultsByKey'> {
   readonly group: string
   /** By priority. */
   readonly sources: readonly QueueSource[]
@@ -204,7 +206,9 @@ export function resolveQueueWorkerOptions(
     const detail = `work: option "${conflicting}" changes the group's options, and keepOptions keeps them. Leave one of the two out.`
     throw new VltavaError('INVALID_ARGUMENT', detail)
   }
-  const { results } = options
+  const { results, resultsByKey } = options
+  if (resultsByKey && results === null)
+    throw new VltavaError('INVALID_ARGUMENT', 'work: option "resultsByKey" needs "results".')
   if (results !== null && topics.includes(results.name)) {
     const detail = `work: the worker reads "${results.name}", so it would get its own results as jobs. Give results another topic.`
     throw new VltavaError('INVALID_ARGUMENT', detail)
@@ -232,6 +236,7 @@ export function resolveQueueWorkerOptions(
     onError,
     onAcknowledged,
     results,
+    resultsByKey,
     retryDecodeErrors: options.retryDecodeErrors,
   }
 }

@@ -37,9 +37,10 @@ export function startQueueWorker(
     group,
     options as QueueWorkerOptions<unknown, unknown, unknown>,
   )
-  const { results } = resolved
+  const { results, resultsByKey } = resolved
   const resultWriter =
-    results && new ResultWriter({ context, group, results, stopWorker: (error) => consumer.fail(error) })
+    results &&
+    new ResultWriter({ context, group, results, resultsByKey, stopWorker: (error) => consumer.fail(error) })
   const callbacks = toQueueCallbacks({
     handler: requireHandler(handler, 'work'),
     options: resolved,

@@ -12,6 +12,7 @@ import { misplacedOptionError } from '../common/append-only-options.ts'
 import { isNonNegativeInteger, requireObject, showValue, stripPeriod } from '../common/options.ts'
 import type { ProducerHeader, ProducerRecord } from '../common/records.ts'
 import { copyIfBytes } from '../producer/record-input.ts'
+import { type JobRetryOptions, withRetryHeader } from '../queues/job-retry.ts'
 import type { Transaction } from '../transactions/transaction.ts'
 import type { TopicFormat } from './topic-codecs.ts'
 
@@ -27,6 +28,8 @@ export interface RecordOptions<Key = string> {
   readonly timestamp?: Date | number | undefined
   /** A token of the records that this one causally depends on. Consumers with `causal: true` deliver it after them. */
   readonly dependsOn?: string | null | undefined
+  /** For a job: its own attempts and backoff, within the bounds of its queue. Default: those of the queue. */
+  readonly retry?: JobRetryOptions | undefined
 }
 
 /** The options of `topic.send()`. All are optional. */
@@ -113,13 +116,14 @@ export function encodeFields(
   mayWait: boolean,
   caller: Caller = index,
 ): MaybeAsync<ProducerRecord> {
-  const { key = null, headers, partition, timestamp, dependsOn } = options
+  const { key = null, headers, partition, timestamp, dependsOn, retry } = options
   if (value === undefined || (value === null && !format.tombstones))
     throw invalidValueError(format, partName('value', index), MISSING_VALUE_REASONS[String(value)]!)
   if (partition !== undefined && !isNonNegativeInteger(partition))
     throw invalidOptionError(caller, `partition must be an integer from 0, got ${showValue(partition)}`)
   const record = new EncodedRecord(format.topic, partition, dependsOn)
   if (headers !== undefined) record.headers = toHeaderList(headers, caller)
+  if (retry !== undefined) record.headers = withRetryHeader(record.headers ?? [], retry, callName(caller))
   if (timestamp !== undefined) record.timestampMs = toTimestampMs(timestamp, index)
   // The value comes first: a key is often taken from it, and the value's error names the field.
   let encodedValue = encodePart(format, 'value', value, headers, index)
@@ -194,13 +198,14 @@ function checkOptionNames(options: RecordOptions<unknown>, index: RecordIndex): 
     if (name === 'key' || name === ownName || name === 'headers') continue
     if (name === 'partition' || name === 'timestamp' || name === 'dependsOn') continue
     if ((name === 'tx' || name === 'timeout') && index === null) continue
-    if (name === 'delay' || name === 'at' || name === 'timerId') continue
-    if (name === 'id' && (options as { readonly id?: unknown }).id === undefined) continue
+    if (name === 'delay' || name === 'at' || name === 'timerId' || name === 'retry') continue
+    if ((name === 'id' || name === 'unique') && Reflect.get(options, name) === undefined) continue
+    if (name === 'unique') throw invalidOptionError(index, '"unique" needs an "id", and a call without "tx"')
     if (name === 'id' && index !== null)
       throw invalidOptionError(index, '"id" needs a call without "tx" in which every record has one')
     if (name === 'id' || name === 'ifVersion' || name === 'ifEndOffset')
       throw misplacedOptionError(callName(index), name)
-    const known = `key, headers, partition, timestamp, dependsOn, ${ownName}${index === null ? ', timeout, tx' : ''}, delay, at, timerId, id`
+    const known = `key, headers, partition, timestamp, dependsOn, ${ownName}${index === null ? ', timeout, tx' : ''}, delay, at, timerId, id, unique, retry`
     throw invalidOptionError(index, `there is no option ${showValue(name)}; there are ${known}`)
   }
 }

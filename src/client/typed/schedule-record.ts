@@ -17,7 +17,7 @@ import type { TopicFormat } from './topic-codecs.ts'
 
 /** The options of `topic.schedule()`. Give either `cron` or `every`. */
 export interface ScheduleOptions<Key = string>
-  extends Pick<RecordOptions<Key>, 'key' | 'headers' | 'partition'>,
+  extends Pick<RecordOptions<Key>, 'key' | 'headers' | 'partition' | 'retry'>,
     AbortOptions {
   /** A cron pattern of five fields, such as `'0 9 * * 1-5'`, or of six with the second first. */
   readonly cron?: string | undefined
@@ -27,6 +27,8 @@ export interface ScheduleOptions<Key = string>
   readonly every?: Duration | undefined
   /** Skips a run that would be published later than this, as after an outage. `'1s'` to `'366d'`. Default: no limit. */
   readonly skipIfLate?: Duration | undefined
+  /** Skips a run while a queue has yet to finish the last one. It needs the key index. Default false. */
+  readonly skipIfUnfinished?: boolean | undefined
   /** The transaction, or the output of an `exactlyOnce` handler, with which the call takes effect. Default: none. */
   readonly tx?: AnyTransaction | undefined
 }
@@ -36,6 +38,8 @@ const OPTION_NAMES: readonly string[] = [
   'timeZone',
   'every',
   'skipIfLate',
+  'skipIfUnfinished',
+  'retry',
   'key',
   'headers',
   'partition',
@@ -54,8 +58,8 @@ export function toScheduleRecord(
     if (!OPTION_NAMES.includes(name))
       throw invalidError(`there is no option ${showValue(name)}; there are ${OPTION_NAMES.join(', ')}`)
   const dueHeaders = toDueHeaders(options)
-  const { key, headers, partition } = options
-  const encoding = encodeRecord(format, value, { key, headers, partition }, null, true)
+  const { key, headers, partition, retry } = options
+  const encoding = encodeRecord(format, value, { key, headers, partition, retry }, null, true)
   const toTimer = (record: ProducerRecord): ProducerRecord => toTimerRecord(record, { timerId, dueHeaders })
   return isPromiseLike(encoding) ? mayBeUnawaited(Promise.resolve(encoding).then(toTimer)) : toTimer(encoding)
 }
@@ -66,6 +70,12 @@ export function toScheduleError(thrown: unknown, id: string): VltavaError {
   const problem = /Record \d+ of the batch (.*)/s.exec(cause.message)?.[1]
   if (problem === undefined) return cause
   const details = { cause, definite: cause.definite }
+  if (problem.startsWith(`has the unknown header "${TIMER_HEADERS.unique}"`))
+    return new VltavaError(
+      'UNSUPPORTED_VERSION',
+      'skipIfUnfinished needs a release newer than 0.4.0. Upgrade all nodes.',
+      details,
+    )
   // An older leader does not know the headers of a schedule, and finds no other due time.
   return problem.startsWith('has no due time')
     ? new VltavaError(
@@ -98,6 +108,10 @@ function toDueHeaders(options: ScheduleOptions<unknown>): ProducerHeader[] {
       )
     headers.push({ key: TIMER_HEADERS[name], value: `${ms}ms` })
   }
+  const { skipIfUnfinished = false } = options
+  if (typeof skipIfUnfinished !== 'boolean')
+    throw invalidError(`"skipIfUnfinished" must be true or false, got ${showValue(skipIfUnfinished)}`)
+  if (skipIfUnfinished) headers.push({ key: TIMER_HEADERS.unique, value: 'until-finished' })
   return headers
 }
 

@@ -25,6 +25,7 @@ import type { FoundRecord } from '../keys/get-api.ts'
 import { ItemWindow } from '../keys/item-window.ts'
 import type { CallLimits } from '../keys/key-call.ts'
 import type { KeyClient } from '../keys/key-client.ts'
+import { type DelayOptions, hasDelayOptions, resolveDelay } from '../producer/timer-record.ts'
 import { TokenPositions } from '../reads/token-positions.ts'
 import type { ReadResult } from '../session/one-shot-reader.ts'
 import { defaultMaxWaitMs, type ReadOptions } from '../session/read-options.ts'
@@ -32,13 +33,13 @@ import { BulkDelivery } from './bulk-delivery.ts'
 import {
   APPEND_OPTIONS,
   type AppendOptions,
-  CALL_OPTIONS,
   checkOptions,
   GET_OPTIONS,
   type GetOptions,
   hasId,
   invalidArgument,
   RECORD_WITH_ID_OPTIONS,
+  SEND_ALL_WITH_ID_OPTIONS,
   SEND_WITH_ID_OPTIONS,
   type SendWithIdOptions,
   TIMEOUT_DEFAULT_MS,
@@ -96,7 +97,13 @@ export class TopicKeys {
   send(value: unknown, options: SendWithIdOptions<unknown>): Promise<AppendReceipt> {
     try {
       checkOptions(SEND_WITH_ID_OPTIONS, options, 'send')
-      return this.#append(options.key ?? null, [value], options, 'send')
+      return this.#append(
+        options.key ?? null,
+        [value],
+        options,
+        'send',
+        this.#jobOf(options, options, 'send'),
+      )
     } catch (thrown) {
       return Promise.reject(toVltavaError(thrown))
     }
@@ -104,10 +111,10 @@ export class TopicKeys {
 
   async sendAll(
     records: Iterable<OutgoingRecord<unknown, unknown>>,
-    options: GetOptions,
+    options: GetOptions & DelayOptions,
   ): Promise<Receipt[]> {
     const { context, tracing, keys } = this.client
-    checkOptions(CALL_OPTIONS, options, 'sendAll')
+    checkOptions(SEND_ALL_WITH_ID_OPTIONS, options, 'sendAll')
     const { timeout, signal } = options
     const limits = this.limitsOf(options, 'sendAll')
     const itemOptions: ItemOptions[] = []
@@ -116,7 +123,13 @@ export class TopicKeys {
       if (!hasId(record)) throw invalidArgument(call, 'it has no "id", but others do. Send it separately')
       if (!('value' in record)) throw invalidArgument(call, 'it has no "value". Pass each as { value, key }')
       checkOptions(RECORD_WITH_ID_OPTIONS, record, call)
-      itemOptions.push(this.itemOptionsOf(record, limits))
+      itemOptions.push(
+        this.itemOptionsOf(
+          record,
+          limits,
+          this.#jobOf(record, hasDelayOptions(record) ? record : options, call),
+        ),
+      )
       return encodeFields(this.format, record.value, record, index, true)
     })
     const span = tracing.startSend(this.format.topic, encodings.length)
@@ -208,11 +221,11 @@ export class TopicKeys {
     return { method, signal, deadlineMs: this.client.context.environment.clock.monotonicMs() + toMs(timeout) }
   }
 
-  itemOptionsOf(options: AppendOptions, limits: CallLimits): ItemOptions {
+  itemOptionsOf(options: AppendOptions, limits: CallLimits, job?: ItemOptions['job']): ItemOptions {
     const { environment } = this.client.context
     const id =
       options.id === undefined ? generateId(environment) : toIdBytes(options.id, environment, limits.method)
-    return { id, isIdGenerated: options.id === undefined, condition: toCondition(options), limits }
+    return { id, isIdGenerated: options.id === undefined, condition: toCondition(options), limits, job }
   }
 
   toItem(records: readonly ProducerRecord[], options: ItemOptions, span: SendSpan | null): AppendItem {
@@ -223,20 +236,26 @@ export class TopicKeys {
     )
   }
 
+  #jobOf({ unique }: SendWithIdOptions<unknown>, timing: DelayOptions, call: string): ItemOptions['job'] {
+    const delay = hasDelayOptions(timing) ? resolveDelay(timing, this.client.context.environment, call) : null
+    return { isUntilFinished: unique !== undefined, delay, freeBelow: null }
+  }
+
   #append(
     key: unknown,
     values: readonly unknown[],
-    options: AppendOptions,
+    options: AppendOptions & Pick<RecordOptions, 'retry'>,
     method: string,
+    job?: ItemOptions['job'],
   ): Promise<AppendReceipt> {
     const { keys, tracing } = this.client
-    const { headers, partition, dependsOn } = options
-    const item = this.itemOptionsOf(options, this.limitsOf(options, method))
+    const { headers, partition, dependsOn, retry } = options
+    const item = this.itemOptionsOf(options, this.limitsOf(options, method), job)
     const isBatch = values.length > 1
     const mayWait = isBatch || !this.#line.isClearFor('appends')
     const encodings: MaybeAsync<ProducerRecord>[] = []
     for (let i = 0; i < values.length; i++) {
-      const fields = { key: i === 0 ? key : null, headers, partition, dependsOn }
+      const fields = { key: i === 0 ? key : null, headers, partition, dependsOn, retry }
       encodings.push(encodeFields(this.format, values[i], fields, isBatch ? i : null, mayWait, method))
     }
     const records = allMaybeAsync(encodings)

@@ -34,6 +34,8 @@ import {
 import { withKeyWarning } from './codec-definition.ts'
 import { type TopicCreateOptions, toCreateTopicOptions } from './create-options.ts'
 import { createFailureTopics } from './failure-topics.ts'
+import { Job, type JobOptions } from './job.ts'
+import { type FollowJobsOptions, followJobs, type JobUpdate } from './job-follower.ts'
 import type { DelayedJob, ResultKeyOptions, ResultOptions } from './job-result-options.ts'
 import { findResultKey, waitForResult } from './job-result-wait.ts'
 import type { JobClient } from './job-tracker.ts'
@@ -192,7 +194,9 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key> {
    */
   send(
     value: ValueInput,
-    options: Delayed & TimerCallOptions & Omit<SendOptions<KeyInput>, 'tx' | 'timestamp'>,
+    options: Delayed &
+      TimerCallOptions &
+      Omit<SendOptions<KeyInput>, 'tx' | 'timestamp'> & { readonly id?: undefined },
   ): Promise<string>
   /** Adds one record to the output of an `exactlyOnce` handler. It is written later, so there is no receipt. */
   send(
@@ -200,7 +204,7 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key> {
     options: Omit<SendOptions<KeyInput>, 'tx'> & NotDelayed & { readonly tx: WorkerTransaction },
   ): Promise<void>
   /**
-   * Sends one record, unless the log has one with this key and `id`. It is an `append` of one value, so it needs the key index.
+   * Sends one record, now or later, unless the log or a delayed job has this key and `id`. It needs the key index.
    * @returns the receipt; for a repeat, the original's with `duplicate: true`
    * @throws VltavaError as `append` does
    */
@@ -249,7 +253,9 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key> {
    * @returns the timer ids in the order of the records
    */
   sendAll(
-    records: Iterable<Omit<OutgoingRecord<ValueInput, KeyInput>, 'timestamp'> & DelayOptions>,
+    records: Iterable<
+      Omit<OutgoingRecord<ValueInput, KeyInput>, 'timestamp'> & DelayOptions & { readonly id?: undefined }
+    >,
     options: Delayed & TimerCallOptions & { readonly timerId?: undefined },
   ): Promise<string[]>
   /** Adds many records to the output of an `exactlyOnce` handler. They are written later, so there are no receipts. */
@@ -276,7 +282,7 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key> {
     records: Iterable<
       Omit<SendWithIdOptions<KeyInput>, 'timeout' | 'signal'> & { readonly value: ValueInput }
     >,
-    options?: Pick<SendWithIdOptions, 'timeout' | 'signal'>,
+    options?: Pick<SendWithIdOptions, 'timeout' | 'signal' | 'delay' | 'at'>,
   ): Promise<AppendReceipt[]>
   /** With an optional delay, the result is timer ids or receipts. */
   sendAll(
@@ -531,6 +537,23 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key> {
           ? this.append(key as KeyInput, [value as ValueInput], { signal })
           : this.send(value as ValueInput, { key: key as KeyInput, signal }),
     )
+  }
+
+  /**
+   * Names a job by its id or its receipt, to get its status or its result, or to cancel it. It sends no request.
+   * @throws VltavaError INVALID_ARGUMENT, INVALID_GROUP_ID
+   */
+  job(options: JobOptions<KeyInput>): Job {
+    return new Job(this.#client, this.#keys, options)
+  }
+
+  /**
+   * Reports the status of each job with this key, also of later ones, and then its changes until it ends. It checks once a second, so
+   * it can miss a short state. A token needs only the `topic-key` scope. Leaving the loop or aborting `signal` ends it.
+   * @throws VltavaError (from the loop) as `records` and `job.status` do
+   */
+  followJobs(options: FollowJobsOptions<KeyInput>): AsyncIterableIterator<JobUpdate<Value>> {
+    return followJobs(this.#keys, (given) => this.records(given), options)
   }
 
   /**

@@ -4,6 +4,7 @@ import { isPromiseLike, type MaybeAsync } from '../../base/async/maybe-async.ts'
 import type { Log } from '../../base/log.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset, PartitionIndex } from '../../model/ids.ts'
+import { ID_HEADER } from '../../model/keys.ts'
 import { parseReplayedRecord, withoutDeadLetterHeaders } from '../../model/queues/dead-letter-format.ts'
 import { showValue } from '../common/options.ts'
 import type { ConsumerRecord } from '../common/records.ts'
@@ -75,6 +76,8 @@ export function createDeliver(
   ): unknown => {
     context.decoded = record
     const delivery = new Delivery(record, raw, context)
+    if (isQueue && raw.headers.length > 0 && ID_HEADER in record.headers)
+      delivery.id = record.headers[ID_HEADER]
     return context.collectOutput === undefined
       ? handler(delivery)
       : context.collectOutput((tx) => handler(Object.assign(delivery, { tx })))
@@ -260,6 +263,7 @@ class Delivery implements WorkerRecord<unknown, unknown> {
   declare readonly raw: ConsumerRecord
   declare readonly attempt: number
   declare readonly isReplay: boolean
+  declare id?: unknown
   readonly #context: HandlerContext
 
   constructor(record: TypedRecord<unknown, unknown>, raw: ConsumerRecord, context: HandlerContext) {

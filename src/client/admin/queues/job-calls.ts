@@ -1,8 +1,9 @@
-// Looks up, lists and retries jobs at the leaders of their partitions. A leader that does not respond fails the call, because the
+// Looks up, lists, retries and purges jobs at the leaders of their partitions. A leader that does not respond fails the call, because the
 // stored state alone would show its active jobs as waiting.
 
 import type { ResponseOf } from '../../../formats/protocol/api.ts'
 import {
+  cancelQueueJobs,
   describeQueueJob,
   listQueueJobs,
   retryQueueJobs,
@@ -12,14 +13,23 @@ import type { Offset, PartitionIndex, TopicId } from '../../../model/ids.ts'
 import { JOB_PAGE_MAX } from '../../../model/limits.ts'
 import type { ListedJobState } from '../../../model/queues/job-states.ts'
 import type { Attempt, Call } from '../../cluster/call.ts'
+import { fetchOffsets } from '../../cluster/partition-offsets.ts'
 import { fetchTopic, toLeader } from '../../cluster/routes.ts'
 import { requirePartitionExists } from '../../cluster/start-position.ts'
 import { showValue } from '../../common/options.ts'
 import { parseToken } from '../../common/token.ts'
 import type { TopicPartition } from '../../common/topic-partition.ts'
+import { jobIdsUnsupportedError } from '../../keys/key-errors.ts'
 import { unlessCallEnded } from '../admin-call.ts'
 import { fetchQueue, olderNodeError } from './fetch-queue.ts'
-import { isJobAddress, type JobAddress, type JobList, type QueueJob, type RetriedJobs } from './job-types.ts'
+import {
+  isJobAddress,
+  type JobAddress,
+  type JobList,
+  type PurgedJobs,
+  type QueueJob,
+  type RetriedJobs,
+} from './job-types.ts'
 import type { QueueMember } from './queue-description.ts'
 
 const CONCURRENT_PARTITIONS_MAX = 16
@@ -142,24 +152,66 @@ export async function retryJobs(call: Call, scope: JobScope, job: JobAddress | n
     return { retried: await retry(job, job.offset), warnings: [] }
   }
   const { partitions, warnings } = await resolveScope(call, scope, 'queues.retry')
+  return { retried: await sumOver(partitions, 'retried', (partition) => retry(partition, null)), warnings }
+}
+
+export async function purgeJobs(call: Call, scope: JobScope, includesBackoff: boolean): Promise<PurgedJobs> {
+  const { partitions, warnings } = await resolveScope(call, scope, 'queues.purge')
+  const purge = async (partition: TopicPartition): Promise<number> => {
+    // With a fixed end, a request that arrives late cancels no job that was sent after the call.
+    const queries = new Map([[partition.partition, { type: 'latest' } as const]])
+    const offsets = await fetchOffsets(call, partition.topic, {
+      queriesFor: () => queries,
+      isolation: 'read_uncommitted',
+    })
+    const endOffset = offsets.get(partition.partition)!.highWatermark
+    if (endOffset === 0) return 0
+    const range = { firstOffset: 0, lastOffset: endOffset - 1, includesBackoff, includesActive: false }
+    const { cancelledCount } = await atJobLeader(call, scope.queue, partition, (send, id) =>
+      send(cancelQueueJobs, { ...id, ...range }),
+    )
+    return cancelledCount
+  }
+  return { purged: await sumOver(partitions, 'purged', purge), warnings }
+}
+
+/** For the requests that need a broker with `find-jobs`. */
+export function atJobLeader<Result>(
+  call: Call,
+  queue: string,
+  { topic, partition }: TopicPartition,
+  exchange: (send: Attempt['send'], id: SharePartitionId) => Promise<Result>,
+): Promise<Result> {
+  return call.exchange(toLeader(topic, partition), ({ connection, send, target }) => {
+    const unsupported = jobIdsUnsupportedError(connection)
+    if (unsupported !== null) throw unsupported
+    return exchange(send, { groupId: queue, topicId: target.topicId, partition })
+  })
+}
+
+async function sumOver(
+  partitions: readonly TopicPartition[],
+  verb: string,
+  change: (partition: TopicPartition) => Promise<number>,
+): Promise<number> {
   const counts: number[] = []
   const errors: unknown[] = []
   const remaining = partitions.values()
   // A partition that fails does not keep the jobs of the others waiting.
   const work = async (): Promise<void> => {
     for (const partition of remaining)
-      await retry(partition, null).then(
+      await change(partition).then(
         (count) => counts.push(count),
         (thrown: unknown) => errors.push(unlessCallEnded(thrown)),
       )
   }
   await Promise.all(Array.from({ length: CONCURRENT_PARTITIONS_MAX }, work))
-  const retried = counts.reduce((sum, count) => sum + count, 0)
-  if (errors.length === 0) return { retried, warnings }
+  const total = counts.reduce((sum, count) => sum + count, 0)
+  if (errors.length === 0) return total
   const error = toVltavaError(errors[0])
   throw reworded(
     error,
-    `${error.message} ${errors.length} of ${partitions.length} partitions failed. Jobs retried in the others: ${retried}.`,
+    `${error.message} ${errors.length} of ${partitions.length} partitions failed. Jobs ${verb} in the others: ${total}.`,
   )
 }
 
@@ -233,5 +285,15 @@ function reworded(cause: VltavaError, detail: string): VltavaError {
 
 function foreignTopicError(queue: string, topic: string): VltavaError {
   const detail = `Queue "${queue}" does not read the topic ${JSON.stringify(topic)}. "vltava queue describe" shows its topics.`
-  return new VltavaError('UNKNOWN_TOPIC_OR_PARTITION', detail, { retriable: false })
+  return new VltavaError('UNKNOWN_TOPIC_OR_PARTITION', detail, {
+    retriable: false,
+    cause: new VltavaError('GROUP_ID_NOT_FOUND'),
+  })
+}
+
+/** Whether the first worker of the queue, or of that topic in it, has yet to join. */
+export function isQueueMissing({ code, cause }: VltavaError): boolean {
+  return (
+    code === 'GROUP_ID_NOT_FOUND' || (cause instanceof VltavaError && cause.code === 'GROUP_ID_NOT_FOUND')
+  )
 }

@@ -2,6 +2,7 @@
 import type { Offset, PartitionIndex } from '../../../model/ids.ts'
 import { type JobState, LISTED_JOB_STATES } from '../../../model/queues/job-states.ts'
 import {
+  booleanOption,
   choiceOption,
   customOption,
   integerOption,
@@ -121,3 +122,20 @@ export const RETRY_JOBS_OPTIONS = {
 export type ListJobsOptions = OptionsInput<typeof LIST_JOBS_OPTIONS>
 /** The options of `queues.retry`. All are optional. */
 export type RetryJobsOptions = OptionsInput<typeof RETRY_JOBS_OPTIONS>
+
+export const PURGE_JOBS_OPTIONS = {
+  /** Also cancels the jobs that wait for their next attempt. Default false. */
+  includeBackoff: booleanOption(false),
+  ...SCOPE_OPTIONS,
+} as const
+
+/** The options of `queues.purge`. All are optional. */
+export type PurgeJobsOptions = OptionsInput<typeof PURGE_JOBS_OPTIONS>
+
+/** The result of `queues.purge`. */
+export interface PurgedJobs {
+  /** The cancelled offsets, which include transaction markers. It can be too low if a request had to be repeated. */
+  readonly purged: number
+  /** Why jobs may still be waiting, in sentences: ACLs hide a topic. */
+  readonly warnings: readonly string[]
+}

@@ -10,12 +10,15 @@ import { TIMEOUT_OPTIONS, type TimeoutOptions } from '../admin-options.ts'
 import { requireGroupId } from '../config-calls.ts'
 import type { MaybeStale } from '../metadata-freshness.ts'
 import { fetchQueue } from './fetch-queue.ts'
-import { fetchJob, fetchJobs, requireReceipt, retryJobs } from './job-calls.ts'
+import { fetchJob, fetchJobs, purgeJobs, requireReceipt, retryJobs } from './job-calls.ts'
 import {
   type JobAddress,
   type JobList,
   LIST_JOBS_OPTIONS,
   type ListJobsOptions,
+  PURGE_JOBS_OPTIONS,
+  type PurgedJobs,
+  type PurgeJobsOptions,
   type QueueJob,
   RETRY_JOBS_OPTIONS,
   type RetriedJobs,
@@ -149,6 +152,22 @@ export class QueueAdmin {
     const { job, topic, partition, ...rest } = resolveOptions(RETRY_JOBS_OPTIONS, options, 'queues.retry')
     return await startCall(this.#context, rest, 'queues.retry').run((call) =>
       retryJobs(call, { queue: requireGroupId(queue, 'queues.retry'), topic, partition }, job),
+    )
+  }
+
+  /**
+   * Cancels all waiting jobs, and resolves once that is stored. Workers may keep running. Active and delayed jobs stay, and other
+   * queues of the topic still get every job.
+   * @throws VltavaError as `jobs` does; UNSUPPORTED_VERSION until an upgrade is finalized
+   */
+  async purge(queue: string, options: PurgeJobsOptions = {}): Promise<PurgedJobs> {
+    const { includeBackoff, topic, partition, ...rest } = resolveOptions(
+      PURGE_JOBS_OPTIONS,
+      options,
+      'queues.purge',
+    )
+    return await startCall(this.#context, rest, 'queues.purge').run((call) =>
+      purgeJobs(call, { queue: requireGroupId(queue, 'queues.purge'), topic, partition }, includeBackoff),
     )
   }
 

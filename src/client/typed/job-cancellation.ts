@@ -1,0 +1,54 @@
+// Cancels a job where it is now. Each request names one offset or one send, so a repeated one cannot hit a later job with the id.
+import { resetQueue } from '../../formats/protocol/queues/queue-admin.ts'
+import { cancelDelayedJob, cancelQueueJobs } from '../../formats/protocol/queues/queue-jobs.ts'
+import { VltavaError } from '../../model/errors.ts'
+import { isUnfinished } from '../../model/queues/jobs.ts'
+import { atJobLeader } from '../admin/queues/job-calls.ts'
+import type { Call } from '../cluster/call.ts'
+import { Coordinator } from '../cluster/coordinator.ts'
+import { fetchTopic } from '../cluster/routes.ts'
+import { type FoundJob, findJob, type JobId, type JobQuery, type JobStatus } from './job-status.ts'
+
+export function cancelJob(call: Call, query: JobQuery): Promise<JobStatus> {
+  return call.retry(async () => {
+    const found = await findJob(call, query)
+    const { status, location, sendId } = found
+    if (sendId === null) return await cancelRecord(call, query, found)
+    const { key, id } = query.job as JobId
+    const { isCancelled } = await atJobLeader(call, query.queue, location, (send, { topicId }) =>
+      send(cancelDelayedJob, { topicId, key, id, sendId }),
+    )
+    return isCancelled
+      ? { ...status, state: 'cancelled', attempt: 0, dueMs: null }
+      : new VltavaError(
+          'REQUEST_TIMED_OUT',
+          'The job is due, and can be cancelled once its topic has taken it. "vltava timer list" shows what blocks it.',
+        )
+  })
+}
+
+async function cancelRecord(
+  call: Call,
+  query: JobQuery,
+  { status, location, hasQueue }: FoundJob,
+): Promise<JobStatus> {
+  const { queue } = query
+  const { topic, partition, offset } = location
+  // A cancellation that is only stored is repeated, because the response also waits for the previous leader's lease.
+  if (offset === null || !(isUnfinished(status.state) || status.state === 'cancelled')) return status
+  if (!hasQueue) {
+    const partitions = [{ topicId: (await fetchTopic(call, topic)).topic.topicId, partition, startOffset: 0 }]
+    await call.send(
+      resetQueue,
+      { groupId: queue, partitions, keepsOffsets: true },
+      new Coordinator(call.context, queue, { create: true }),
+    )
+  }
+  const range = { firstOffset: offset, lastOffset: offset, includesBackoff: true, includesActive: true }
+  const { cancelledCount } = await atJobLeader(call, queue, location, (send, id) =>
+    send(cancelQueueJobs, { ...id, ...range }),
+  )
+  const after = (await findJob(call, { ...query, job: status.receipt! })).status
+  // Many other cancellations may have pushed this one out of the queue's history already.
+  return cancelledCount > 0 ? { ...after, state: 'cancelled' } : after
+}

@@ -1,0 +1,170 @@
+// Reads the status of a job from the leader of its partition, and follows a failed one to its replay or its dead letter.
+import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
+import { findJobs } from '../../formats/protocol/queues/queue-jobs.ts'
+import { partitionForKey } from '../../formats/record/key-partition.ts'
+import { VltavaError } from '../../model/errors.ts'
+import type { Offset } from '../../model/ids.ts'
+import { JOB_PAGE_MAX } from '../../model/limits.ts'
+import { retryTopicName } from '../../model/queues/dead-letter-format.ts'
+import type { JobStatusState } from '../../model/queues/jobs.ts'
+import { attemptWithin } from '../admin/admin-call.ts'
+import { fetchQueue } from '../admin/queues/fetch-queue.ts'
+import { atJobLeader, topicIdOf } from '../admin/queues/job-calls.ts'
+import type { JobAddress } from '../admin/queues/job-types.ts'
+import type { Call } from '../cluster/call.ts'
+import { fetchMetadata, fetchTopic } from '../cluster/routes.ts'
+import type { TopicPartition } from '../common/topic-partition.ts'
+import { findLatestReplay, findLetter, type JobClient } from './job-tracker.ts'
+
+/** The search for a dead letter only adds to a status, and reads all pending letters. */
+const LETTER_SEARCH_MAX_MS = 5_000
+
+/** What a queue knows about a job. */
+export interface JobStatus {
+  /** Where the job is, or how it has ended. */
+  readonly state: JobStatusState
+  /** From 1: the attempt that is running, comes next or was the last. 0 if the job was cancelled before any; null if unknown. */
+  readonly attempt: number | null
+  /** The start of the error of the last failed attempt. null if none has failed, if it is forgotten, or without `read` on the topic. */
+  readonly lastError: string | null
+  /** When the delay or the backoff ends, in milliseconds since 1970. null in other states. */
+  readonly dueMs: number | null
+  /** The job's id, if it has one. */
+  readonly id: string | null
+  /** Names this job even after its id is used again. null while the topic has no record of it. */
+  readonly receipt: (JobAddress & { readonly timestampMs: number }) | null
+}
+
+export interface JobId {
+  readonly topic: string
+  readonly key: Uint8Array | null
+  readonly id: Uint8Array
+}
+
+export interface JobQuery {
+  readonly client: JobClient
+  readonly queue: string
+  readonly job: JobId | JobAddress
+}
+
+export interface FoundJob {
+  readonly status: JobStatus
+  /** The partition that has or gets the record in question, which may be a replay. */
+  readonly location: TopicPartition & { readonly offset: Offset | null }
+  /** Of a delayed job. */
+  readonly sendId: Uint8Array | null
+  readonly hasQueue: boolean
+}
+
+const UNKNOWN: JobStatus = {
+  state: 'unknown',
+  attempt: null,
+  lastError: null,
+  dueMs: null,
+  id: null,
+  receipt: null,
+}
+
+export async function findJob(call: Call, query: JobQuery): Promise<FoundJob> {
+  const { client, queue } = query
+  const found = await fetchStatus(call, queue, query.job)
+  const { state, receipt, lastError } = found.status
+  if (receipt === null || (state !== 'failed' && state !== 'unknown')) return found
+  const replay = await findReplay(call, query, receipt)
+  if (replay !== null)
+    return {
+      ...replay,
+      status: { ...replay.status, lastError: replay.status.lastError ?? lastError, receipt },
+    }
+  if (state === 'failed' && lastError !== null) return found
+  const letter = await attemptWithin(
+    call,
+    Math.min(LETTER_SEARCH_MAX_MS, call.remainingMs / 2),
+    async (part, signal) => {
+      const { topics } = (await fetchQueue(part, queue)).response
+      const deadLetterTopic = topics.find(({ topic }) => topic === receipt.topic)?.policy.deadLetterTopic
+      return deadLetterTopic ? await findLetter({ client, queue, signal }, receipt, deadLetterTopic) : null
+    },
+  )
+  if (letter === null || letter instanceof VltavaError) return found
+  const { name, message } = letter.error
+  const failure = {
+    state: 'failed',
+    attempt: letter.attempts,
+    lastError: name === null ? message : `${name}: ${message}`,
+  } as const
+  return { ...found, status: { ...found.status, ...failure } }
+}
+
+/** Returns the statuses of at least the first of the ascending offsets. The jobs of other keys are unknown. */
+export async function fetchStatuses(
+  call: Call,
+  queue: string,
+  target: TopicPartition,
+  { key, offsets }: Pick<RequestOf<typeof findJobs>, 'key' | 'offsets'>,
+): Promise<JobStatus[]> {
+  const request = { key, id: null, offsets: offsets.slice(0, JOB_PAGE_MAX) }
+  const { jobs } = await atJobLeader(call, queue, target, (send, id) => send(findJobs, { ...id, ...request }))
+  return jobs.map((job) => toStatus(call, target, job))
+}
+
+async function fetchStatus(call: Call, queue: string, job: JobId | JobAddress): Promise<FoundJob> {
+  const isAddress = 'offset' in job
+  const target = isAddress ? job : await partitionOf(call, job)
+  const request = isAddress
+    ? { key: null, id: null, offsets: [job.offset] }
+    : { key: job.key, id: job.id, offsets: [] }
+  return await atJobLeader(call, queue, target, async (send, id) => {
+    const { jobs, hasQueue } = await send(findJobs, { ...id, ...request })
+    const { record, sendId, id: storedId } = jobs[0]!
+    // Offsets are used again after a topic was recreated, or has lost records.
+    const isOtherJob =
+      isAddress &&
+      ((topicIdOf(job) ?? id.topicId) !== id.topicId ||
+        (job.timestampMs ?? record?.timestampMs) !== record?.timestampMs)
+    const status = isOtherJob ? UNKNOWN : toStatus(call, target, { ...jobs[0]!, id: request.id ?? storedId })
+    const location = {
+      topic: target.topic,
+      partition: target.partition,
+      offset: status.receipt?.offset ?? null,
+    }
+    return { status, location, sendId, hasQueue }
+  })
+}
+
+/** The metadata is fetched anew, because the topic may have been recreated with other partitions. */
+async function partitionOf(call: Call, { topic, key, id }: JobId): Promise<TopicPartition> {
+  const { partitions } = (await fetchTopic(call, topic)).topic
+  return { topic, partition: partitionForKey(key ?? id, partitions.length) }
+}
+
+/** null also for a caller who may not read the retry topic. */
+async function findReplay(
+  call: Call,
+  { client, queue }: JobQuery,
+  job: JobAddress,
+): Promise<FoundJob | null> {
+  const [retryTopic] = (await fetchMetadata(call, [retryTopicName(job.topic, queue)])).topics
+  if (retryTopic?.error !== null) return null
+  const replay = await attemptWithin(call, call.remainingMs, (_, signal) =>
+    findLatestReplay({ client, queue, signal }, job),
+  )
+  if (!(replay instanceof VltavaError)) return replay && (await fetchStatus(call, queue, replay))
+  if (replay.code === 'TOPIC_AUTHORIZATION_FAILED') return null
+  throw replay
+}
+
+function toStatus(
+  { context }: Call,
+  { topic, partition }: TopicPartition,
+  { state, attempt, lastError, dueMs, id, record }: ResponseOf<typeof findJobs>['jobs'][number],
+): JobStatus {
+  return {
+    state,
+    attempt,
+    lastError,
+    dueMs,
+    id: id && context.environment.cpu.decodeUtf8(id),
+    receipt: record && { topic, partition, ...record },
+  }
+}

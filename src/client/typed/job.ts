@@ -1,0 +1,147 @@
+import { checkGroupId } from '../../model/group-names.ts'
+import { startCall } from '../admin/admin-call.ts'
+import type { TimeoutOptions } from '../admin/admin-options.ts'
+import { isJobAddress, type JobAddress } from '../admin/queues/job-types.ts'
+import {
+  customOption,
+  type OptionsInput,
+  requireObject,
+  resolveOptions,
+  showValue,
+} from '../common/options.ts'
+import type { AppendReceipt } from '../keys/append-api.ts'
+import { toIdBytes } from '../keys/append-item.ts'
+import { cancelJob } from './job-cancellation.ts'
+import { QUEUE_OPTION, RESULT_OPTIONS, type ResultOptions } from './job-result-options.ts'
+import { waitForJob } from './job-result-wait.ts'
+import { findJob, type JobQuery, type JobStatus } from './job-status.ts'
+import type { JobClient } from './job-tracker.ts'
+import { ID_OPTION, invalidArgument } from './key-options.ts'
+import type { TopicKeys } from './topic-keys.ts'
+
+/** The options of `topic.job()`. Give `queue`, and either `id` or `receipt`. */
+export interface JobOptions<Key = string> {
+  /** The name of the queue, as given to `work()`. */
+  readonly queue: string
+  /** Names the latest job with this id. It needs the key index. */
+  readonly id?: string | undefined
+  /** The key with which the job was sent, because an id is scoped to its key. Default: no key. */
+  readonly key?: Key | null | undefined
+  /** What `send` returned, also after JSON. */
+  readonly receipt?: JobAddress | undefined
+}
+
+type Receipt = JobAddress & Pick<AppendReceipt, 'delayed'>
+
+const JOB_OPTIONS = {
+  queue: QUEUE_OPTION,
+  id: ID_OPTION,
+  key: customOption<unknown>({ fallback: null, allowed: 'a key', check: () => true }),
+  receipt: customOption<Receipt | null>({
+    fallback: null,
+    allowed: 'what an awaited send returned (a delayed send needs an id for that)',
+    check: (value) => isJobAddress(value) || ID_OPTION.check(Object(value).delayed?.id),
+  }),
+} as const
+
+/**
+ * One job in one queue, created by `topic.job()`. It holds no state, so any process can create it.
+ * @example
+ * ```ts
+ * import { createClient, text } from 'vltava/client'
+ *
+ * await using client = createClient({ bootstrap: '127.0.0.1:7101' })
+ * const reminders = client.topic('reminders', { value: text() })
+ * await reminders.create({ queue: true, keyIndex: true, ifNotExists: true })
+ * await reminders.send('ada', { id: 'cart-7', unique: 'until-finished', delay: '1h' })
+ * const { state } = await reminders.job({ queue: 'senders', id: 'cart-7' }).cancel()
+ * console.log(state)
+ * ```
+ */
+export class Job {
+  readonly #client: JobClient
+  readonly #keys: TopicKeys
+  readonly #queue: string
+  readonly #job: JobQuery['job']
+  /** Not yet encoded, because a codec may be async. */
+  readonly #key: unknown
+
+  /** Internal; use `topic.job()`. */
+  constructor(client: JobClient, keys: TopicKeys, options: JobOptions<unknown>) {
+    const { topic } = keys.format
+    const { queue, id, key, receipt } = resolveOptions(JOB_OPTIONS, options, {
+      call: 'job',
+      required: ['queue'],
+    })
+    if ((id === undefined) === (receipt === null) || (receipt !== null && key !== null))
+      throw invalidArgument('job', 'give either "id", with "key" if the job has one, or "receipt"')
+    if (receipt !== null && receipt.topic !== topic)
+      throw invalidArgument('job', `the receipt is of topic ${showValue(receipt.topic)}, not "${topic}"`)
+    const { id: jobId = id, key: encodedKey = null } = receipt?.delayed ?? {}
+    this.#client = client
+    this.#keys = keys
+    this.#queue = checkGroupId(queue)
+    this.#key = key
+    this.#job =
+      jobId === undefined
+        ? receipt!
+        : {
+            topic,
+            id: toIdBytes(jobId, client.context.environment, 'job'),
+            key:
+              encodedKey === null
+                ? null
+                : Uint8Array.from(encodedKey, (character) => character.charCodeAt(0)),
+          }
+  }
+
+  /**
+   * Returns what the queue knows about the job. For a dead letter that was replayed, that is the state of the replay.
+   * @throws VltavaError KEY_INDEX_REQUIRED for an id; GROUP_ID_NOT_FOUND if the topic has only other queues; UNSUPPORTED_VERSION until
+   * an upgrade is finalized; GROUP_AUTHORIZATION_FAILED, TOPIC_AUTHORIZATION_FAILED, INVALID_ARGUMENT, ABORTED, CLOSED, or the last
+   * error after `timeout`
+   */
+  async status(options: TimeoutOptions = {}): Promise<JobStatus> {
+    const call = startCall(this.#client.context, options, 'job.status')
+    return (await findJob(call, await this.#query(options))).status
+  }
+
+  /**
+   * Cancels the job. One that waits never starts. A running one has its `signal` aborted, and is not retried. A delayed one is
+   * cancelled for every queue.
+   * @returns the status once the cancellation is stored. Its state is not `cancelled` if the job had ended, or is unknown.
+   * @throws VltavaError as `status` does; POLICY_VIOLATION beyond 20,000 scattered cancellations in the backlog of a partition
+   */
+  async cancel(options: TimeoutOptions = {}): Promise<JobStatus> {
+    return await startCall(this.#client.context, options, 'job.cancel').run(
+      async (call) => await cancelJob(call, await this.#query(options)),
+    )
+  }
+
+  /**
+   * Waits until the job has ended, and returns what its handler returned. The queue's workers need the option `results`.
+   * @throws VltavaError JOB_FAILED, JOB_CANCELLED; RESULT_UNAVAILABLE if the job is unknown or its result has expired; otherwise as
+   * `status` and `topic.result` do
+   */
+  async result<Result>(options: Omit<ResultOptions<Result>, 'queue'>): Promise<Result> {
+    const signature = { call: 'job.result', required: ['results'] } as const
+    const given = { ...requireObject(options, signature), queue: this.#queue } as OptionsInput<
+      typeof RESULT_OPTIONS
+    >
+    const request = { client: this.#client, topic: this.#job.topic }
+    return (await waitForJob(
+      request,
+      async () => (await this.#query(options)).job,
+      resolveOptions(RESULT_OPTIONS, given, signature),
+    )) as Result
+  }
+
+  async #query(options: TimeoutOptions): Promise<JobQuery> {
+    const keys = this.#keys
+    const job =
+      this.#key === null
+        ? this.#job
+        : { ...this.#job, key: await keys.keyBytesOf(this.#key, keys.limitsOf(options, 'job')) }
+    return { client: this.#client, queue: this.#queue, job }
+  }
+}

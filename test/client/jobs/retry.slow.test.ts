@@ -1,0 +1,45 @@
+import { describe, expect, it } from 'vitest'
+import { RetryLater } from '../../../src/index.ts'
+import { never } from '../groups/stage.ts'
+import { open, queue, run } from './stage.ts'
+
+describe('the retries of one job', () => {
+  const busy = new Error('busy')
+  it.each([
+    ['fewer attempts', { retry: { attempts: 2 } }, busy, [1]],
+    ['more than the queue allows', { retry: { attempts: 9, backoff: '3s' } }, busy, [3, 5, 5]],
+    ['a fixed backoff', { retry: { backoff: '2s', maxBackoff: '2s' } }, busy, [2, 2, 2]],
+    ['a malformed header', { headers: { 'vltava-retry': 'null' } }, busy, [1, 2, 4]],
+    [
+      "the handler's delay",
+      { retry: { attempts: 3 } },
+      new RetryLater('7s', { countsAttempt: true, cause: busy }),
+      [7, 7],
+    ],
+  ] as const)('%s -> those waits, then a failure', (_, options, thrown, waits) =>
+    run(async ({ sim, jobs, reaches }) => {
+      const job = jobs.job({ queue, receipt: await jobs.send('', options) })
+      const times: number[] = []
+      const actions: string[] = []
+      jobs.work(queue, () => times.push(sim.nowMs) && Promise.reject(thrown), {
+        retry: { attempts: 4, maxBackoff: '5s' },
+        onError: (_error, { action }) => actions.push(action),
+      })
+      await reaches(job, 'failed')
+      expect(times.slice(1).map((time, i) => Math.floor((time - times[i]!) / 1_000))).toEqual(waits)
+      expect(actions).toEqual([...waits.map(() => 'retry'), 'dead-letter'])
+      expect(await job.status()).toMatchObject({ attempt: waits.length + 1, lastError: 'Error: busy' })
+    }),
+  )
+
+  it('its only attempt ends in a crash -> it does not run again', () =>
+    run(async ({ sim, jobs, job, handler, started, reaches }) => {
+      await jobs.send('a', { id: 'a', retry: { attempts: 1 } })
+      const worker = sim.process('worker', (process) => open(process.client()).jobs.work(queue, never).done)
+      await reaches(job('a'), 'active')
+      worker.crash()
+      jobs.work(queue, handler)
+      await reaches(job('a'), 'failed')
+      expect(started).toEqual([])
+    }))
+})

@@ -1,0 +1,54 @@
+import { expect } from 'vitest'
+import { type Client, type Job, PermanentError, text } from '../../../src/index.ts'
+import { type Simulation, simulate } from '../../../src/testing/index.ts'
+import { errorOf } from '../groups/stage.ts'
+
+export const queue = 'q'
+export const unique = 'until-finished'
+
+export function open(client: Client) {
+  const jobs = client.topic('jobs', { value: text() })
+  const results = client.topic('results', { value: text() })
+  const job = (id: string, key?: string) => jobs.job({ queue, id, key })
+  return { client, jobs, results, job }
+}
+
+function worldOf(sim: Simulation) {
+  const world = open(sim.client())
+  const started: string[] = []
+  const until = async (isTrue: () => unknown) => {
+    for (let i = 0; i < 1_200; i++) {
+      if (await isTrue()) return
+      await sim.sleep(50)
+    }
+    expect.unreachable(String(isTrue))
+  }
+  /** The value says what the job does. */
+  const handler = async ({ value, signal }: { value: string; signal: AbortSignal }) => {
+    started.push(value)
+    if (value === 'reject') throw new PermanentError('no good')
+    if (value === 'throw') throw new Error('busy')
+    if (value === 'hang')
+      await new Promise((_, reject) => signal.addEventListener('abort', () => reject(signal.reason)))
+    return value
+  }
+  const reaches = (job: Job, state: string) => until(async () => (await job.status()).state === state)
+  return { ...world, sim, started, handler, until, reaches }
+}
+
+export async function run(
+  scenario: (world: ReturnType<typeof worldOf>) => Promise<void>,
+  { brokers = 1, seed = 1, settings = {} } = {},
+): Promise<void> {
+  const all = { 'offsets.topic.num.partitions': 1, ...settings }
+  await simulate({ seed, brokers, faults: [], settings: all, limitMs: 900_000 }, async (sim) => {
+    const world = worldOf(sim)
+    await world.jobs.create({ partitions: 1, queue: true, keyIndex: true })
+    await world.results.create({ partitions: 1, keyIndex: true })
+    await scenario(world)
+  })
+}
+
+export async function expectError(work: Promise<unknown>, code: string, part = ''): Promise<void> {
+  expect(await errorOf(work)).toMatchObject({ code, message: expect.stringContaining(part) })
+}
