@@ -98,7 +98,9 @@ async function main(args: readonly string[]): Promise<void> {
   const { small } = values
   // Validate the flags before running any benchmark.
   if (
-    !['kafka', 'keys', 'queues', 'round-trips', 'transactions', 'work'].some((name) => names.includes(name))
+    !['job-ids', 'kafka', 'keys', 'queues', 'round-trips', 'transactions', 'work'].some((name) =>
+      names.includes(name),
+    )
   )
     planOf(values)
   const all: typeof BENCHMARKS = {
@@ -106,7 +108,9 @@ async function main(args: readonly string[]): Promise<void> {
     kafka: ({ print }) => benchmarkKafka(names.includes('kafka') ? values : { small }, print),
     keys: ({ print }) => benchmarkKeys(names.includes('keys') ? values : { small }, print),
     peers: ({ print }) => benchmarkPeers(planOf(values), print),
-    queues: ({ print }) => benchmarkQueues(names.includes('queues') ? values : { small }, print),
+    queues: ({ print }) => benchmarkQueues('queues', names.includes('queues') ? values : { small }, print),
+    'job-ids': ({ print }) =>
+      benchmarkQueues('job-ids', names.includes('job-ids') ? values : { small }, print),
     'round-trips': ({ print }) =>
       benchmarkRoundTrips(names.includes('round-trips') ? values : { small }, print),
     transactions: ({ print }) =>

@@ -10,6 +10,7 @@ import { startLoneRedis } from '../peers/servers/redis.js'
 import { comparedRows, type Row } from '../report/rows.js'
 import { type Contender, takeTurns } from '../turns.js'
 import type { JobRequest, JobResponse } from './job-client.js'
+import type { JobIds } from './jobs.js'
 import { backlogFor, GRACE_MS, ifInstalled, PARTITIONS, processorNote, type Stage } from './stage.js'
 
 const MANY_PARTITIONS = 100
@@ -51,6 +52,14 @@ export function measureFlow(stage: Stage): Promise<readonly Row[]> {
   })
 }
 
+export function measureIds(stage: Stage, ids: JobIds): Promise<readonly Row[]> {
+  return withSystems(stage, async (vltava, peers) => {
+    const contenders = [vltava, ...peers].map((system) => contender(stage, system, 'flow', { ids }))
+    const [own, ...others] = await takeTurns(stage, { scenario: ids, unit: '/s' }, contenders)
+    return comparedRows(`jobs with ${ids} ids, sent and processed at once`, own!, others)
+  })
+}
+
 export function measureLoneJob(stage: Stage): Promise<readonly Row[]> {
   return withSystems(stage, async (vltava, peers) => {
     const contenders = [vltava, ...peers].map((system) => contender(stage, system, 'lone'))
@@ -69,7 +78,11 @@ function contender(
   stage: Stage,
   { title, fsync, client, serverPids }: JobSystem,
   load: Load,
-  { partitions = PARTITIONS, keys = 0 }: { readonly partitions?: number; readonly keys?: number } = {},
+  {
+    partitions = PARTITIONS,
+    keys = 0,
+    ids,
+  }: { readonly ids?: JobIds; readonly partitions?: number; readonly keys?: number } = {},
 ): Contender {
   const send = (request: JobRequest): Promise<JobResponse> =>
     client.send(request, stage.pace.headlineTurnMs + GRACE_MS)
@@ -84,7 +97,7 @@ function contender(
       // With its pauses, `lone` would take minutes to reach the number of calls at which V8 optimizes.
       const pauseMs = isWarmUp ? 0 : LONE_PAUSE_MS
       const backlog = load === 'drain' ? backlogFor(stage, lastRate, turnMs) : 0
-      await send({ verb: 'create', name: randomUUID(), partitions, keys, jobs: backlog })
+      await send({ verb: 'create', name: randomUUID(), partitions, keys, ids, jobs: backlog })
       const [ofServers, ofClient] = [stopwatch(serverPids), stopwatch([client.pid])]
       const { jobs, figure } = await send({ verb: load, durationMs, pauseMs })
       const note = processorNote(jobs, { servers: ofServers().all, client: ofClient().all })

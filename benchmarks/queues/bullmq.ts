@@ -1,7 +1,7 @@
 // BullMQ is faster if it keeps no finished jobs, and slower with the auto-pipelining of ioredis.
 import { fail, loadPackage } from '../peers/clients/driver.js'
 import type { JobDriver } from './job-driver.js'
-import type { Job } from './jobs.js'
+import { idOf, type Job } from './jobs.js'
 
 interface BullMq {
   readonly Queue: new (
@@ -29,13 +29,15 @@ export async function connect(port: string): Promise<JobDriver> {
   const { Queue, Worker } = await loadPackage<BullMq>('bullmq')
   const connection = { host: '127.0.0.1', port: Number(port) }
   return {
-    async create(name) {
+    async create(name, _partitions, _keys, ids) {
       const queue = new Queue(name, { connection })
       return {
         add: (jobs) =>
           jobs.length === 1
             ? queue.add('job', jobs[0]!)
-            : queue.addBulk(jobs.map((data) => ({ name: 'job', data }))),
+            : queue.addBulk(
+                jobs.map((data) => ({ name: 'job', data, ...(ids && { opts: { jobId: idOf(data, ids) } }) })),
+              ),
         async work(concurrency, handler) {
           const options = { connection, concurrency, removeOnComplete: { count: 0 } }
           const worker = new Worker(name, ({ data }) => handler(data), options)

@@ -3,7 +3,7 @@ import { createInterface } from 'node:readline'
 import { setTimeout as delay } from 'node:timers/promises'
 import { Latencies } from '../../dist/cli/bench/latencies.js'
 import type { JobDriver, JobQueue } from './job-driver.js'
-import { jobsFrom, Tally } from './jobs.js'
+import { type JobIds, jobsFrom, Tally } from './jobs.js'
 
 const CONCURRENCY = 100
 const FILL_BULK_JOBS = 1_000
@@ -16,6 +16,7 @@ export type JobRequest =
       readonly name: string
       readonly partitions: number
       readonly keys: number
+      readonly ids: JobIds | undefined
       readonly jobs: number
     }
   | { readonly verb: 'drain' | 'flow' | 'lone'; readonly durationMs: number; readonly pauseMs: number }
@@ -80,7 +81,7 @@ async function lone(tally: Tally, durationMs: number, pauseMs: number): Promise<
 
 async function execute(request: JobRequest): Promise<number> {
   if (request.verb === 'create') {
-    queue = await driver.create(request.name, request.partitions, request.keys)
+    queue = await driver.create(request.name, request.partitions, request.keys, request.ids)
     for (sent = 0; sent < request.jobs; ) await send(Math.min(FILL_BULK_JOBS, request.jobs - sent))
     return 0
   }

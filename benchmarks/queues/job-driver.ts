@@ -1,5 +1,5 @@
 // The adapter between the loops of job-client.ts and the library of one contender. Any error ends the process.
-import type { Job } from './jobs.js'
+import type { Job, JobIds } from './jobs.js'
 
 export interface JobWorker {
   /** Resolves when the server has confirmed every job that the handler has finished. */
@@ -18,5 +18,5 @@ export interface JobQueue {
 
 export interface JobDriver {
   /** @param keys the number of keys whose order the queue must keep; 0 for none */
-  create(name: string, partitions: number, keys: number): Promise<JobQueue>
+  create(name: string, partitions: number, keys: number, ids?: JobIds): Promise<JobQueue>
 }

@@ -14,6 +14,16 @@ export function jobWithId(id: number): Job {
   return { id, to: 'ada@example.com', template: 'welcome' }
 }
 
+/** Whether each job has an id of its own, or that of a job which has finished. */
+export type JobIds = 'new' | 'reused'
+
+/** Twice the largest backlog, so that the earlier job with an id has finished. */
+const REUSED_IDS = 12_000
+
+export function idOf({ id }: Job, ids: JobIds): string {
+  return `job-${ids === 'new' ? id : id % REUSED_IDS}`
+}
+
 export function jobsFrom(firstId: number, count: number): Job[] {
   return Array.from({ length: count }, (_, i) => jobWithId(firstId + i))
 }

@@ -5,7 +5,7 @@ import { chosen, type Flags, paceOf } from '../peers/plan.js'
 import { withProcessGroups } from '../peers/process-groups.js'
 import { rowsReport, saveScenario } from '../report/publish.js'
 import type { Row } from '../report/rows.js'
-import { measureBacklog, measureFlow, measureLoneJob } from './beside-bullmq.js'
+import { measureBacklog, measureFlow, measureIds, measureLoneJob } from './beside-bullmq.js'
 import { measureShareConsumer } from './beside-kafka.js'
 import { measureDueSchedules } from './due-schedules.js'
 import { measureLargeBatch, measureManyWorkers } from './many-workers.js'
@@ -29,12 +29,20 @@ const SCENARIOS = {
   timers: measurePendingTimers,
 } as const
 
+const ID_SCENARIOS = {
+  new: (stage: Stage) => measureIds(stage, 'new'),
+  reused: (stage: Stage) => measureIds(stage, 'reused'),
+} as const
+
 export function benchmarkQueues(
+  benchmark: 'queues' | 'job-ids',
   flags: Flags,
   print: Stage['print'],
 ): Promise<Readonly<Record<string, unknown>>> {
   const pace = paceOf(flags)
-  const scenarios = chosen('--scenarios', flags.scenarios, SCENARIOS)
+  const all: Record<string, (stage: Stage) => Promise<readonly Row[]>> =
+    benchmark === 'queues' ? SCENARIOS : ID_SCENARIOS
+  const scenarios = chosen('--scenarios', flags.scenarios, all)
   const peers = chosen('--with', flags.with, { vltava: null, bullmq: null, kafka: null })
   return withProcessGroups(async (group) => {
     let vltava: Promise<Vltava> | null = null
@@ -48,9 +56,9 @@ export function benchmarkQueues(
     }
     const rows: Row[] = []
     for (const name of scenarios) {
-      const measured = await SCENARIOS[name](stage)
+      const measured = await all[name]!(stage)
       rows.push(...measured)
-      if (pace.write) saveScenario('queues', name, measured, stage.versions)
+      if (pace.write) saveScenario(benchmark, name, measured, stage.versions)
     }
     print(rowsReport(rows, stage.versions))
     return { rows }

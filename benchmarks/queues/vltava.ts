@@ -1,16 +1,21 @@
 import { type Client, createClient, json, type Topic } from '../../dist/client/node.js'
 import { fail } from '../peers/clients/driver.js'
 import type { JobDriver } from './job-driver.js'
-import { GROUP, type Job } from './jobs.js'
+import { GROUP, idOf, type Job } from './jobs.js'
 
 export function jobTopic(client: Client, name: string): Topic<Job> {
   return client.topic(name, { value: json<Job>() })
 }
 
 /** Three replicas, and the default of an fsync on each. */
-export async function createJobTopic(client: Client, name: string, partitions: number): Promise<Topic<Job>> {
+export async function createJobTopic(
+  client: Client,
+  name: string,
+  partitions: number,
+  keyIndex = false,
+): Promise<Topic<Job>> {
   // A deleted topic leaves the disk at once, and not in the turn of another contender.
-  const configs = { 'file.delete.delay.ms': '0' }
+  const configs = { 'file.delete.delay.ms': '0', ...(keyIndex && { 'key.index': 'true' }) }
   await client.admin.createTopic({ name, partitions, replicationFactor: 3, queue: true, configs })
   return jobTopic(client, name)
 }
@@ -41,10 +46,14 @@ function checkingOrder(keys: number, handler: (job: Job) => Promise<void>): (job
 export async function connect(bootstrap: string): Promise<JobDriver> {
   const client = createClient({ bootstrap })
   return {
-    async create(name, partitions, keys) {
-      const topic = await createJobTopic(client, name, partitions)
+    async create(name, partitions, keys, ids) {
+      const topic = await createJobTopic(client, name, partitions, ids !== undefined)
       return {
         add(jobs) {
+          if (ids !== undefined)
+            return topic.sendAll(
+              jobs.map((value) => ({ value, id: idOf(value, ids), unique: 'until-finished' })),
+            )
           if (keys > 0) return topic.sendAll(jobs.map((value) => ({ value, key: `user-${value.id % keys}` })))
           return jobs.length === 1 ? topic.send(jobs[0]!) : topic.sendAll(jobs.map((value) => ({ value })))
         },

@@ -66,6 +66,8 @@ export function publish(directory: string = BENCHMARKS_DIRECTORY): void {
     write(page, name, runs, [rowsTable(runs.flatMap((run) => run.results))])
     return runs
   })
+  const ofIds = Object.values(loadRuns(directory, 'job-ids'))
+  write('queues/README.md', 'job-ids', ofIds, [rowsTable(ofIds.flatMap((run) => run.results))])
   const rows = [...comparisonsOf(results), ...ofOthers.flatMap((run) => run.results)]
   const ofRoundTrips = Object.values(loadRuns(directory, 'round-trips'))
   const roundTrips = ofRoundTrips.flatMap((run) => run.results)

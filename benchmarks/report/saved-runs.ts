@@ -13,6 +13,7 @@ export const BENCHMARKS_DIRECTORY = fileURLToPath(new URL('../../benchmarks', im
 export interface ResultTypes {
   readonly peers: Result
   readonly queues: Row
+  readonly 'job-ids': Row
   readonly keys: Row
   readonly kafka: Row
   readonly transactions: Row

@@ -35,6 +35,7 @@ describe('the saved results', () => {
     ['round-trips', 'NATS'],
     ['queues', 'BullMQ'],
     ['queues', 'Kafka'],
+    ['job-ids', 'BullMQ'],
     ['keys', 'NATS'],
     ['kafka', 'Kafka'],
     ['transactions', 'Kafka'],
