@@ -307,7 +307,7 @@ export {
   type EncodeContext,
 } from './typed/contextual-codec.ts'
 export type { TopicCreateOptions } from './typed/create-options.ts'
-export type { Job, JobOptions } from './typed/job.ts'
+export type { Job, JobCallOptions, JobOptions } from './typed/job.ts'
 export type { FollowJobsOptions, JobUpdate } from './typed/job-follower.ts'
 export type { ResultsTopic } from './typed/job-result-format.ts'
 export type { DelayedJob, ResultKeyOptions, ResultOptions } from './typed/job-result-options.ts'

@@ -65,6 +65,7 @@ const CALLS: readonly [string, (client: Client, wrong: never) => unknown, readon
   ['queues.status', ({ admin }, wrong) => admin.queues.status('q', wrong), [undefined, ...NO_OBJECTS]],
   ['queues.jobs', ({ admin }, wrong) => admin.queues.jobs(wrong), NO_TEXTS],
   ['queues.retry', ({ admin }, wrong) => admin.queues.retry(wrong), NO_TEXTS],
+  ['queues.purge', ({ admin }, wrong) => admin.queues.purge(wrong), NO_TEXTS],
   ['queues.pause', ({ admin }, wrong) => admin.queues.pause(wrong), NO_TEXTS],
   ['queues.resume', ({ admin }, wrong) => admin.queues.resume(wrong), NO_TEXTS],
   ['queues.pin', ({ admin }, wrong) => admin.queues.pin(wrong), NO_TEXTS],

@@ -3,29 +3,20 @@
 import { toByteString } from '../../base/byte-string.ts'
 import { equalBytes } from '../../base/bytes.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
-import type { Offset, PartitionIndex } from '../../model/ids.ts'
+import type { Offset } from '../../model/ids.ts'
 import { JOB_IDS_METADATA_VERSION } from '../../model/metadata-format-changes.ts'
 import { requireFinalized } from '../cluster/require-finalized.ts'
-import type { BrokerContext } from '../feature/broker-feature.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
 import { pollSlowestQueues } from '../queues/queue-progress-poll.ts'
-import type { ShareManager } from '../queues/share-manager.ts'
 import { type JobTimer, type JobTimerRequest, requestJobTimers } from '../timers/job-timer-client.ts'
-import type { TimerCoordinator } from '../timers/timer-coordinator.ts'
 import { blankResult, errorResult, type ItemRequest, type ItemResult } from './append-item.ts'
 import type { ItemSearch } from './item-search.ts'
-import type { LeadershipConfirmer } from './leadership-confirmer.ts'
+import type { JobIdServices, PartitionJobs, TimerResult } from './job-id-services.ts'
 
 /** Only the leader of a partition adds its delayed jobs, but a request of its predecessor or a restore can arrive late. */
 const EMPTY_TIMERS_TRUST_MS = 10_000
 /** A plain id does not wait for unavailable timers. Its record makes a delayed job with that id obsolete, so only one of them runs. */
 const PLAIN_ID_LOOKUP_MS = 1_000
-
-export interface JobIdServices extends BrokerContext {
-  readonly shares: Pick<ShareManager, 'storeChanges'>
-  readonly timers: Pick<TimerCoordinator, 'prepare'>
-  readonly leadership: LeadershipConfirmer
-}
 
 export interface JobItem {
   readonly request: ItemRequest
@@ -35,20 +26,6 @@ export interface JobItem {
   readonly sendId: Uint8Array | null
   search: ItemSearch | null
 }
-
-type TimerResult = JobTimer | VltavaError | null
-
-/** What the requests of one leadership share. */
-interface PartitionJobs {
-  /** The timers that are being added, by key and id. */
-  readonly additions: Map<string, Promise<TimerResult>>
-  /** For each undecided request: the additions that its lookup may have missed. */
-  readonly overlapping: Set<Map<string, Promise<TimerResult>>>
-  empty: { readonly partitions: Set<PartitionIndex>; readonly untilMs: number } | null
-  plainIdsSkipUntilMs: number
-}
-
-const partitions = new WeakMap<LeaderRole, PartitionJobs>()
 
 /** For the jobs of one request and partition. */
 export class JobIds {
@@ -70,13 +47,13 @@ export class JobIds {
     this.#services = services
     this.#role = role
     this.#deadlineMs = deadlineMs
-    this.#shared = partitions.get(role) ?? {
+    this.#shared = services.partitions.get(role) ?? {
       additions: new Map(),
       overlapping: new Set(),
       empty: null,
       plainIdsSkipUntilMs: 0,
     }
-    partitions.set(role, this.#shared)
+    services.partitions.set(role, this.#shared)
     this.#overlapping = new Map(this.#shared.additions)
     this.#shared.overlapping.add(this.#overlapping)
   }

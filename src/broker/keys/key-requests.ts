@@ -12,7 +12,7 @@ import type { BrokerEnvironment } from '../common/broker-environment.ts'
 import { toPartitionError } from '../common/partition-error.ts'
 import type { ResponseMemoryBudget } from '../fetch/response-memory-budget.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
-import type { JobIdServices } from './job-ids.ts'
+import type { JobIdServices } from './job-id-services.ts'
 import type { KeyLookup } from './key-lookup.ts'
 import type { LeadershipConfirmer } from './leadership-confirmer.ts'
 

@@ -33,7 +33,7 @@ export function keysFeature(
   const leadership = new LeadershipConfirmer(context)
   const requestDiskReserve: KeyServices['requestDiskReserve'] = ({ topicId, partition }) =>
     announceJobOutcomes(context, { topicId, partition })
-  const jobs = { ...context, ...parts, leadership }
+  const jobs = { ...context, ...parts, leadership, partitions: new WeakMap() }
   const services = { ...parts, jobs, environment, registry, lookup, leadership, requestDiskReserve }
   const checker = new KeyChecker(context)
   const gets = new GetHandler(services)

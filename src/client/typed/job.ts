@@ -1,7 +1,7 @@
 import { checkGroupId } from '../../model/group-names.ts'
 import { startCall } from '../admin/admin-call.ts'
-import type { TimeoutOptions } from '../admin/admin-options.ts'
 import { isJobAddress, type JobAddress } from '../admin/queues/job-types.ts'
+import type { Call } from '../cluster/call.ts'
 import {
   customOption,
   type OptionsInput,
@@ -9,6 +9,7 @@ import {
   resolveOptions,
   showValue,
 } from '../common/options.ts'
+import { toMs } from '../common/unit-options.ts'
 import type { AppendReceipt } from '../keys/append-api.ts'
 import { toIdBytes } from '../keys/append-item.ts'
 import { cancelJob } from './job-cancellation.ts'
@@ -16,7 +17,14 @@ import { QUEUE_OPTION, RESULT_OPTIONS, type ResultOptions } from './job-result-o
 import { waitForJob } from './job-result-wait.ts'
 import { findJob, type JobQuery, type JobStatus } from './job-status.ts'
 import type { JobClient } from './job-tracker.ts'
-import { ID_OPTION, invalidArgument } from './key-options.ts'
+import {
+  CALL_OPTIONS,
+  checkOptions,
+  type GetOptions,
+  ID_OPTION,
+  invalidArgument,
+  TIMEOUT_DEFAULT_MS,
+} from './key-options.ts'
 import type { TopicKeys } from './topic-keys.ts'
 
 /** The options of `topic.job()`. Give `queue`, and either `id` or `receipt`. */
@@ -30,6 +38,9 @@ export interface JobOptions<Key = string> {
   /** What `send` returned, also after JSON. */
   readonly receipt?: JobAddress | undefined
 }
+
+/** The options of `job.status()` and `job.cancel()`. All are optional. */
+export type JobCallOptions = Pick<GetOptions, 'timeout' | 'signal'>
 
 type Receipt = JobAddress & Pick<AppendReceipt, 'delayed'>
 
@@ -101,8 +112,8 @@ export class Job {
    * an upgrade is finalized; GROUP_AUTHORIZATION_FAILED, TOPIC_AUTHORIZATION_FAILED, INVALID_ARGUMENT, ABORTED, CLOSED, or the last
    * error after `timeout`
    */
-  async status(options: TimeoutOptions = {}): Promise<JobStatus> {
-    const call = startCall(this.#client.context, options, 'job.status')
+  async status(options: JobCallOptions = {}): Promise<JobStatus> {
+    const call = this.#startCall(options, 'job.status')
     return (await findJob(call, await this.#query(options))).status
   }
 
@@ -112,8 +123,8 @@ export class Job {
    * @returns the status once the cancellation is stored. Its state is not `cancelled` if the job had ended, or is unknown.
    * @throws VltavaError as `status` does; POLICY_VIOLATION beyond 20,000 scattered cancellations in the backlog of a partition
    */
-  async cancel(options: TimeoutOptions = {}): Promise<JobStatus> {
-    return await startCall(this.#client.context, options, 'job.cancel').run(
+  async cancel(options: JobCallOptions = {}): Promise<JobStatus> {
+    return await this.#startCall(options, 'job.cancel').run(
       async (call) => await cancelJob(call, await this.#query(options)),
     )
   }
@@ -136,7 +147,13 @@ export class Job {
     )) as Result
   }
 
-  async #query(options: TimeoutOptions): Promise<JobQuery> {
+  #startCall(options: JobCallOptions, method: string): Call {
+    checkOptions(CALL_OPTIONS, options, method)
+    const { timeout = TIMEOUT_DEFAULT_MS, signal } = options
+    return startCall(this.#client.context, { timeoutMs: Math.ceil(toMs(timeout)), signal }, method)
+  }
+
+  async #query(options: JobCallOptions): Promise<JobQuery> {
     const keys = this.#keys
     const job =
       this.#key === null

@@ -1,5 +1,4 @@
 // What became of the jobs of a share partition (ADR 107). A job that succeeds at its first attempt normally needs no entry.
-import { toWellFormed } from '../../base/unicode.ts'
 import type { Offset } from '../../model/ids.ts'
 import { JOB_ERROR_MAX_CHARACTERS, JOB_HISTORY_ENTRIES } from '../../model/queues/jobs.ts'
 import type { RecordRange } from './record-ranges.ts'
@@ -28,6 +27,8 @@ export interface JobHistoryState {
   readonly outcomes: HistoryList
   /** The attempts of retried jobs. They have their own list, so that a wave of retries evicts no outcome. */
   readonly attempts: HistoryList
+  /** A cache, because the history changes much less often than it is stored. */
+  encoded?: Uint8Array
 }
 
 interface MutableList {
@@ -64,7 +65,11 @@ export class JobHistory {
   }
 
   onFailed(range: RecordRange, error: string, isFinal: boolean): void {
-    const text = toWellFormed(error.slice(0, JOB_ERROR_MAX_CHARACTERS))
+    // A slice would keep the whole error in memory, and could end within a character.
+    const text =
+      error.length <= JOB_ERROR_MAX_CHARACTERS
+        ? error
+        : [...error].slice(0, JOB_ERROR_MAX_CHARACTERS).join('')
     this.#add(isFinal ? this.#outcomes : this.#attempts, range, 'failed', text)
   }
 

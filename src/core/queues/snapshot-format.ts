@@ -31,9 +31,6 @@ const HISTORY_ERRORS_MAX_BYTES = 1024
 /** In place of an entry's index into the errors of its list. */
 const NO_ERROR = -1
 
-/** The history changes much less often than the ranges. */
-const encodedHistories = new WeakMap<JobHistoryState, Uint8Array>()
-
 export interface ShareSnapshot extends SharePartitionState {
   /** The partition's when the snapshot was written; -1 if unknown. */
   readonly leaderEpoch: LeaderEpoch
@@ -150,8 +147,7 @@ export function decodeShareState(
 }
 
 function encodeHistory(history: JobHistoryState, cpu: SnapshotContext['cpu']): Uint8Array {
-  const known = encodedHistories.get(history)
-  if (known !== undefined) return known
+  if (history.encoded !== undefined) return history.encoded
   const writer = new SnapshotWriter()
   for (const { completeFrom, entries } of [history.outcomes, history.attempts]) {
     writer.integer(completeFrom).integer(entries.length)
@@ -173,9 +169,8 @@ function encodeHistory(history: JobHistoryState, cpu: SnapshotContext['cpu']): U
       errors.set(error, errors.size - 1)
     }
   }
-  const encoded = writer.finish()
-  encodedHistories.set(history, encoded)
-  return encoded
+  history.encoded = writer.finish()
+  return history.encoded
 }
 
 function decodeHistory(bytes: Uint8Array, cpu: SnapshotContext['cpu']): JobHistoryState {

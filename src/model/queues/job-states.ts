@@ -15,7 +15,7 @@ export const JOB_STATES = [...LISTED_JOB_STATES, 'uncommitted', 'finished', 'del
 /**
  * The state of an offset in a queue: a `ListedJobState`, or one of these.
  * - `uncommitted`: the queue cannot read it yet. It is not replicated, or it is in or after an open transaction.
- * - `finished`: the queue will not deliver it again. It succeeded, failed for good or was skipped; the queue does not store which.
+ * - `finished`: the queue will not deliver it again. `topic.job()` tells how it ended.
  * - `deleted`: it is below the log start, whether or not it was finished.
  * - `no-record`: it is a transaction marker, its transaction was aborted, or compaction removed it.
  */

@@ -55,7 +55,7 @@ export const TIMER_METRICS: readonly MetricDefinition[] = [
   ),
   brokerCounter(
     'vltava_timers_dropped_total',
-    'Delayed records that this broker dropped because their target topic was deleted.',
+    'Delayed records that this broker dropped because their target topic was deleted, or their job id was taken.',
     ({ timers }) => timers.counts.dropped,
   ),
   targetGauge(
@@ -70,7 +70,7 @@ export const TIMER_METRICS: readonly MetricDefinition[] = [
   ),
   brokerCounter(
     'vltava_schedule_runs_skipped_total',
-    'Runs of schedules that were left out after an outage, or by skipIfLate. A lower bound if a cron pattern missed several in a row.',
+    'Runs of schedules that were left out after an outage, by skipIfLate or by skipIfUnfinished. A lower bound if a cron pattern missed several in a row.',
     ({ timers }) => timers.counts.skippedRuns,
   ),
 ]

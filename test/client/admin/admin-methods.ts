@@ -100,6 +100,7 @@ export const CHANGES: Readonly<Record<string, Call>> = {
   'groups.delete': ({ groups }, options) => groups.delete('g', options),
   'groups.reset': ({ groups }, options) => groups.reset({ group: 'g', to: 'end', topics: ['t'], ...options }),
   'queues.retry': ({ queues }, options) => queues.retry('q', options),
+  'queues.purge': ({ queues }, options) => queues.purge('q', options),
   'queues.pause': ({ queues }, options) => queues.pause('q', options),
   'queues.resume': ({ queues }, options) => queues.resume('q', options),
   'queues.pin': ({ queues }, options) => queues.pin('q', options),

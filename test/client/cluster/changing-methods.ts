@@ -210,6 +210,24 @@ export const CHANGING_METHODS: readonly Row[] = [
     ({ admin }) => admin.queues.reset({ queue: 'q', to: 'end', topics: ['t'], ...timeout }),
   ],
   ['admin.queues.retry', 'retry-queue-jobs', ({ admin }) => admin.queues.retry('q', timeout)],
+  [
+    'job.cancel',
+    'cancel-queue-jobs',
+    async ({ client, other }) =>
+      topicOf(client, 't')
+        .job({ queue: 'q', receipt: await other.producer().send(record) })
+        .cancel({ timeout: TIMEOUT_MS }),
+  ],
+  [
+    'job.cancel',
+    'cancel-delayed-job',
+    async ({ client, other }) => {
+      await topicOf(other, 'jobs').create({ keyIndex: true })
+      const receipt = await topicOf(other, 'jobs').send('v', { id: 'a', delay: '1h' })
+      return await topicOf(client, 'jobs').job({ queue: 'q', receipt }).cancel({ timeout: TIMEOUT_MS })
+    },
+  ],
+  ['admin.queues.purge', 'cancel-queue-jobs', ({ admin }) => admin.queues.purge('q', timeout)],
   ['admin.queues.pause', 'alter-configs', ({ admin }) => admin.queues.pause('q', timeout)],
   ['admin.queues.resume', 'alter-configs', ({ admin }) => admin.queues.resume('q', timeout)],
   ['admin.queues.pin', 'alter-configs', ({ admin }) => admin.queues.pin('q', timeout)],

@@ -6,6 +6,7 @@ import { Client } from '../../../src/client/client.ts'
 import { DeadLetters } from '../../../src/client/dead-letters/dead-letters.ts'
 import { GroupConsumer } from '../../../src/client/groups/group-consumer.ts'
 import { Producer } from '../../../src/client/producer/producer.ts'
+import { Job } from '../../../src/client/typed/job.ts'
 import { Topic } from '../../../src/client/typed/topic.ts'
 import { transferController } from '../../../src/formats/protocol/quorum-admin.ts'
 import { APIS } from '../../../src/formats/protocol/wire/api-table.ts'
@@ -29,13 +30,14 @@ const OTHER_METHODS = [
   [
     'topic',
     Topic,
-    'erasureStatus listTimers consume consumeBatches waitForGroup work records get table result resultKey',
+    'erasureStatus listTimers consume consumeBatches waitForGroup work records get table result resultKey job followJobs',
   ],
   [
     'consumer',
     GroupConsumer,
     'batches run ready assignment positions endOffsets seek pause resume tokenOf health close',
   ],
+  ['job', Job, 'status result'],
   ['deadLetters', DeadLetters, 'topics describe list stream'],
 ] as const
 

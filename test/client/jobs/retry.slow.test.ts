@@ -21,7 +21,7 @@ describe('the retries of one job', () => {
       const job = jobs.job({ queue, receipt: await jobs.send('', options) })
       const times: number[] = []
       const actions: string[] = []
-      jobs.work(queue, () => times.push(sim.nowMs) && Promise.reject(thrown), {
+      jobs.work(queue, () => times.push(sim.clock.monotonicMs()) && Promise.reject(thrown), {
         retry: { attempts: 4, maxBackoff: '5s' },
         onError: (_error, { action }) => actions.push(action),
       })

@@ -147,6 +147,7 @@ const DEFINITE: readonly ErrorName[] = [
   'KEY_INDEX_REQUIRED',
   'KEY_IN_TRANSACTION',
   'JOB_FAILED',
+  'JOB_CANCELLED',
 ]
 
 describe('errors as outcomes', () => {

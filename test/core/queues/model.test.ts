@@ -1,6 +1,7 @@
 // The ranges of a share partition against one entry for each record.
 import fc from 'fast-check'
 import { expect, it } from 'vitest'
+import { statusAt } from '../../../src/core/queues/job-status.ts'
 import type { AcknowledgeType } from '../../../src/model/queues/share-state.ts'
 import { offsetsOf, Queue } from './partitions.ts'
 
@@ -18,6 +19,7 @@ interface Entry {
   count: number
   member?: string
   dueMs?: number
+  outcome?: 'cancelled' | 'failed'
 }
 
 /** Each step goes to both the share partition and the model. */
@@ -25,7 +27,10 @@ class Pair {
   readonly #queue = new Queue(RECORDS, POLICY)
   readonly #model: Entry[] = Array.from({ length: RECORDS }, () => ({ state: 'available', count: 0 }))
 
-  constructor() {
+  readonly #historyMax: number
+
+  constructor(historyMax: number) {
+    this.#historyMax = historyMax
     this.#queue.nowMs = 0
   }
 
@@ -56,8 +61,18 @@ class Pair {
       if (type === 'release') this.#endAttempt(entry, 'backoff')
       else if (type === 'renew') entry.dueMs = this.#queue.nowMs + POLICY.lockDurationMs
       else if (type === 'return') takeBack(entry)
-      else entry.state = type === 'accept' ? 'done' : 'archiving'
+      else entry.state = type === 'accept' || entry.outcome ? 'done' : 'archiving'
     }
+  }
+
+  cancel(first: number, length: number): void {
+    const entries = this.#model.slice(first, first + length)
+    const open = entries.filter(({ state, outcome }) => !outcome && state !== 'done' && state !== 'archiving')
+    expect(
+      this.#queue.core.cancel(first, first + entries.length - 1, ['available', 'backoff', 'acquired']),
+    ).toBe(open.length)
+    for (const entry of open)
+      Object.assign(entry, { outcome: 'cancelled' }, entry.state !== 'acquired' && { state: 'done' })
   }
 
   pass(ms: number): void {
@@ -79,7 +94,7 @@ class Pair {
 
   writeLetters(): void {
     this.#queue.core.onDeadLettersWritten(0, RECORDS - 1)
-    for (const entry of this.#in('archiving')) entry.state = 'done'
+    for (const entry of this.#in('archiving')) Object.assign(entry, { state: 'done', outcome: 'failed' })
   }
 
   expectEqual(): void {
@@ -91,6 +106,17 @@ class Pair {
       this.#model.map(({ state, count }) => (state === 'done' ? state : `${state} ${count}`)).join(),
     )
     expect(summary.acquiredCount).toBe(this.#in('acquired').length)
+    const { history } = this.#queue.core
+    history.entriesMax = this.#historyMax
+    const wrong = this.#model.filter((entry, offset) => {
+      if (entry.state !== 'done') return false
+      const status = statusAt({ ...state, history: history.state }, offset)
+      const isRight = status.state === (entry.outcome ?? 'succeeded')
+      if (status.attempt === null)
+        return this.#historyMax > RECORDS || !(isRight || status.state === 'unknown')
+      return !isRight || status.attempt !== entry.count
+    })
+    expect(wrong).toEqual([])
   }
 
   #in(state: Entry['state']): Entry[] {
@@ -99,13 +125,14 @@ class Pair {
 
   #endAttempt(entry: Entry, state: Entry['state']): void {
     entry.state = entry.count >= POLICY.deliveryCountLimit ? 'archiving' : state
+    if (entry.outcome) entry.state = 'done'
     entry.dueMs = this.#queue.nowMs + POLICY.backoffMs
   }
 }
 
 function takeBack(entry: Entry): void {
-  entry.state = 'available'
-  entry.count--
+  entry.state = entry.outcome ? 'done' : 'available'
+  if (!entry.outcome) entry.count--
 }
 
 const member = fc.constantFrom('a', 'b', 'c')
@@ -118,6 +145,9 @@ const acknowledge = fc.tuple(
 const step = fc.oneof(
   { weight: 3, arbitrary: acquire.map((args) => (pair: Pair) => pair.acquire(...args)) },
   { weight: 6, arbitrary: acknowledge.map((args) => (pair: Pair) => pair.acknowledge(...args)) },
+  fc
+    .tuple(fc.nat(RECORDS - 1), fc.integer({ min: 1, max: 3 }))
+    .map((args) => (pair: Pair) => pair.cancel(...args)),
   // Whole multiples of the backoff's step, so that rounding moves no due time.
   fc.constantFrom(100, 600).map((ms) => (pair: Pair) => pair.pass(ms)),
   member.map((name) => (pair: Pair) => pair.close(name)),
@@ -127,13 +157,17 @@ const step = fc.oneof(
   ),
 )
 
-it('Q-11: any deliveries, acknowledgements, expiries and failovers -> each record is in the state of the model', () => {
-  const property = fc.property(fc.array(step, { minLength: 30, maxLength: 120 }), (steps) => {
-    const pair = new Pair()
-    for (const apply of steps) {
-      apply(pair)
-      pair.expectEqual()
-    }
-  })
+it('Q-11: any deliveries, acknowledgements, cancellations, expiries and failovers -> each record is in the state of the model', () => {
+  const property = fc.property(
+    fc.array(step, { minLength: 30, maxLength: 120 }),
+    fc.constantFrom(3, 1_000),
+    (steps, historyMax) => {
+      const pair = new Pair(historyMax)
+      for (const apply of steps) {
+        apply(pair)
+        pair.expectEqual()
+      }
+    },
+  )
   fc.assert(property, { seed: 932, numRuns: 100 })
 })

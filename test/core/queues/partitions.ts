@@ -87,7 +87,7 @@ export class Queue {
 
   stored() {
     return encodeShareState(
-      { ...this.core.state, leaderEpoch: 0, epochs: [] },
+      { ...this.core.state, history: this.core.history.state, leaderEpoch: 0, epochs: [] },
       { cpu, nowMs: this.nowMs, wallMs: this.nowMs },
     )
   }

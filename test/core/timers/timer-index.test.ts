@@ -107,7 +107,7 @@ describe('TimerIndex', () => {
 
   it('a record of a later format -> refuses to load, instead of losing the timer', () => {
     const builder = new BatchBuilder({ cpu, maxBytes: 1_000 })
-    builder.tryAppend({ key: keyOf(TARGETS[0]!, 'a'), value: new Uint8Array(20).fill(2), timestampMs: 0 })
+    builder.tryAppend({ key: keyOf(TARGETS[0]!, 'a'), value: new Uint8Array(20).fill(3), timestampMs: 0 })
     expect(() => newIndex().addBatch(builder.build())).toThrow('a format that this release cannot read')
   })
 })

@@ -72,7 +72,7 @@ export const PAGES: readonly Page[] = [
     title: 'Queue worker',
     purpose: 'Process records as jobs, each with its own lock, retries and acknowledgement.',
     intro: `[\`topic.work()\`](topic.md#topicwork) starts a queue worker, and takes [these options](#queueworkeroptions). For a walkthrough, see ${guide('Queues', 'queues')}.`,
-    sources: /^src\/client\/(?:typed\/queue-worker|typed\/job-|queues\/)/,
+    sources: /^src\/(?:client\/(?:typed\/queue-worker|typed\/job[-.]|queues\/)|model\/queues\/jobs\.)/,
     main: ['QueueWorker', 'QueueWorkerOptions'],
   },
   {

@@ -161,6 +161,9 @@ const CLIENT: Examples = {
   }),
   node: given('orders', [], async ({ run }) => expect((await run()).lines).toContainEqual(like(/'orders'/))),
   'producer/producer': stores('orders', 'two coffees', 'stored in partition 0 at offset 0'),
+  'typed/job': async ({ run }) => {
+    expect((await run()).lines).toEqual(['cancelled'])
+  },
   'queues/retry-later': queued('webhooks', ['a'], async ({ start, cluster }) => {
     const responses = [{ status: 429, headers: { 'retry-after': '3600' } }, { status: 429 }, { status: 200 }]
     const fetch = async (): Promise<Response> => new Response(null, responses.shift())

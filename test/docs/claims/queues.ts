@@ -52,10 +52,6 @@ export const CLAIMS: Claims = {
       ])
       expect(sample.lines.at(-1)).toMatch(/offset: 3,\s+attempt: 10,\s+action: 'dead-letter'/)
     },
-    'Send a job only once': async ({ run, client }) => {
-      expect([(await run()).lines, (await run()).lines]).toEqual([['false'], ['true']])
-      expect(await stored(client, 'invoice-jobs')).toEqual(['order-7'])
-    },
     'Get the result of a job': async ({ run }) => {
       expect((await run()).lines).toEqual(['{ percent: 50 }', '/reports/sales.pdf'])
     },
@@ -98,6 +94,25 @@ export const CLAIMS: Claims = {
       const early = sample.lines.slice(0, 500).filter((line) => line.startsWith('newsletters'))
       expect(early.length).toBeGreaterThan(0)
       expect(early.length).toBeLessThan(150)
+    },
+  },
+  'docs/guides/job-ids.md': {
+    'Find and cancel a job': async ({ run }) => {
+      for (let i = 0; i < 2; i++) expect((await run()).lines).toEqual(['waiting 1 null', 'cancelled'])
+    },
+    'Send a job only once': async ({ run, client, cluster }) => {
+      expect([(await run()).lines, (await run()).lines]).toEqual([['false'], ['true']])
+      await cluster.advanceTime('11m')
+      expect(await stored(client, 'invoice-jobs')).toEqual(['order-7'])
+    },
+    "Show a user's jobs in a page": async ({ start, client }) => {
+      const downloads = client.topic('downloads', { value: text() })
+      await downloads.create({ queue: true, keyIndex: true })
+      const sample = start()
+      await downloads.send('sales', { id: 'export-7', key: 'ada' })
+      await sample.printed('export-7 waiting')
+      await downloads.job({ queue: 'exporters', id: 'export-7', key: 'ada' }).cancel()
+      await sample.printed('export-7 cancelled')
     },
   },
   'docs/operations/queues.md': {

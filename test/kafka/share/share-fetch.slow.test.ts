@@ -1,5 +1,6 @@
 import { beforeAll, beforeEach, describe, expect, it } from 'vitest'
 import { recordsCountOf } from '../../../src/formats/record/batch-format.ts'
+import { text } from '../../../src/index.ts'
 import { ERROR_RESPONSE_DELAY_MS } from '../../../src/kafka/share/share-fetch.ts'
 import { FETCH_SESSION_PARTITIONS_MAX } from '../../../src/model/limits.ts'
 import { VirtualQueue } from './virtual-queue.ts'
@@ -45,6 +46,23 @@ describe('acquiring and acknowledging', () => {
       expect(await member.acquire({ version, maxWaitMs: 2 * LOCK_MS })).toEqual([])
     },
   )
+
+  it('cancelled jobs -> a waiting one is left out of its batch, and a held one is acknowledged but does not come again', async () => {
+    await queue.write(4)
+    const member = await queue.member('a')
+    const { client } = kafka.virtual.cluster.client()
+    const topic = client.topic(queue.name, { value: text() })
+    const cancel = (offset: number) =>
+      kafka.run(() =>
+        topic.job({ queue: queue.name, receipt: { topic: queue.name, partition: 0, offset } }).cancel(),
+      )
+    await cancel(2)
+    expect(await member.acquire()).toEqual(['0:0-1#1', '0:3-3#1'])
+    await cancel(0)
+    expect(await member.acknowledge([[0, 1, RELEASE]])).toBe(0)
+    expect(await member.acquire()).toEqual(['0:1-1#2'])
+    await kafka.run(() => client.close())
+  })
 
   it("no records -> still a lock duration: the group's once a partition is loaded, else the broker's", async () => {
     const member = await queue.member('a')

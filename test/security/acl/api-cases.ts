@@ -41,6 +41,17 @@ function queueCases(topicId: string): readonly Case[] {
     ['list-queue-jobs', describes, { ...job, state: 'waiting', fromOffset: 0, limit: 1 }],
     ['describe-queue-job', describes, job],
     ['retry-queue-jobs', needs, { ...job, timeoutMs }],
+    ['find-jobs', describes, { ...job, key: null, id: null, offsets: [0] }],
+    [
+      'cancel-queue-jobs',
+      needs,
+      { ...job, ...range, includesBackoff: true, includesActive: true, timeoutMs },
+    ],
+    [
+      'cancel-delayed-job',
+      ['write topic'],
+      { topicId, key: null, id: Buffer.from('a'), sendId: Buffer.from('b') },
+    ],
     ['reset-queue', needs, { groupId, partitions: [{ topicId, partition: 0, startOffset: 0 }] }],
   ]
 }

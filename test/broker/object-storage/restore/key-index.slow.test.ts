@@ -40,6 +40,22 @@ describe('the restore of an indexed topic', () => {
     expect(await site.done(topic.get('ada'))).toMatchObject({ value: 'new' })
   })
 
+  it('jobs with ids -> the new cluster has their states, and publishes the delayed one', async () => {
+    const old = await Site.start({ url: OLD })
+    await old.done(old.topic('t').create({ queue: true, keyIndex: true }))
+    const jobs = [{ id: 'waiting' }, { id: 'cancelled' }, { id: 'delayed', delay: 30_000 }]
+    await old.done(old.topic('t').sendAll(jobs.map((job) => ({ ...job, value: job.id }))))
+    await old.done(old.topic('t').job({ queue: 'q', id: 'cancelled' }).cancel())
+    await old.backUp()
+    const site = await Site.start({ url: NEW, after: old })
+    await site.restore({ from: OLD })
+    for (const { id } of jobs)
+      expect((await site.done(site.topic('t').job({ queue: 'q', id }).status())).state).toBe(id)
+    const started: unknown[] = []
+    await site.done(site.topic('t').work('q', ({ id }) => started.push(id), { limit: 2 }).done)
+    expect(started).toEqual(['waiting', 'delayed'])
+  })
+
   it('KEY-07: under its own name, while the download is stuck -> no key reads as absent, and old versions are refused', async () => {
     const { old: site, kept } = await backedUp()
     await site.done(site.admin.deleteTopic('t'))
