@@ -98,6 +98,9 @@ export const JOB_CONTROLS_METADATA_VERSION = versionOfRecord('job-controls-enabl
 /** From this version on, logs may have erasure markers, which an older broker would take for ordinary tombstones. */
 export const ERASURE_METADATA_VERSION = versionOfRecord('upgrade-finalized')
 
+/** From this version on, every coordinator stores and returns the metadata that a replay commits with its offsets. */
+export const REPLAY_MARKS_METADATA_VERSION = versionOfRecord('upgrade-finalized')
+
 /** From this version on, topics may have a key index. */
 export const KEY_INDEX_METADATA_VERSION = versionOfRecord('key-index-enabled')
 

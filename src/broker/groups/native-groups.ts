@@ -9,6 +9,8 @@ import {
 } from '../../formats/protocol/groups/membership.ts'
 import { commitPositions, fetchPositions } from '../../formats/protocol/groups/positions.ts'
 import type { Connection } from '../../io/net/connection.ts'
+import { isProgressGroup } from '../../model/group-names.ts'
+import { REPLAY_MARKS_METADATA_VERSION } from '../../model/metadata-format-changes.ts'
 import type { AuthorizingRouter } from '../../security/acl/native-authorization.ts'
 import type { GroupCoordinator } from './group-coordinator.ts'
 import { groupsWithHiddenLag, type HiddenLagParts } from './hidden-lag.ts'
@@ -50,7 +52,12 @@ export function addGroupHandlers(
     // Read first: another member's initial commit may turn that progress into offsets.
     const hasRetryProgress = groups.hasRetryProgress(body.groupId)
     const positions = await groups.fetchOffsets(body.groupId, body.topics, body.requireStable)
-    return { body: { positions, hasRetryProgress } }
+    const keepsMetadata = parts.image().metadataVersion >= REPLAY_MARKS_METADATA_VERSION || undefined
+    if (isProgressGroup(body.groupId)) return { body: { positions, hasRetryProgress, keepsMetadata } }
+    // The metadata of Kafka's clients could make the response too large.
+    return {
+      body: { positions: positions.map((one) => ({ ...one, metadata: undefined })), hasRetryProgress },
+    }
   })
   router.handle(awaitOffsets, async ({ body, connection }) => ({
     body: { positions: await groups.awaitOffsets(body, connection) },

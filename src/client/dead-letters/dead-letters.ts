@@ -25,6 +25,7 @@ import {
   type StreamDeadLettersOptions,
 } from './dead-letter-options.ts'
 import { countLetters, countPending, countPendingBySource } from './letter-count.ts'
+import { countUnmarked } from './letter-marks.ts'
 import {
   type DeadLetter,
   type DeadLetterCall,
@@ -167,7 +168,7 @@ export class DeadLetters {
 
   /**
    * Gives up pending letters: moves the progress past them without copying them. They stay in the topic until retention ends.
-   * @throws VltavaError as `replay` does; INVALID_ARGUMENT if `letter` is not the oldest pending one of its source topic and group
+   * @throws VltavaError as `replay` does; INVALID_ARGUMENT if `letter` would stay pending, as `staysPending` explains
    */
   async skip(options: SkipDeadLettersOptions): Promise<ReplayResult> {
     const plan = resolveSelection(SKIP_OPTIONS, options, 'deadLetters.skip')
@@ -242,7 +243,7 @@ async function describeTopic(
     const rest = await countLetters(scan, scanned, { from, to: endOffset, readsAll: hasSourceProgress })
     isExact &&= done.isExact && rest.isExact
     counts.total += done.total + rest.total
-    counts.expired += from - committedOffset
+    counts.expired += countUnmarked(scanned.marks, committedOffset, from)
     counts.pending += rest.total - rest.done
   }
   return { name, ...counts, ...scan.heldBack, ...(!isExact && { isUpperBound: true }) }

@@ -1,6 +1,7 @@
 // Counts letters without reading a whole topic. Offsets alone would count transaction markers and aborted letters too.
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
+import { marksEndOffset } from './letter-marks.ts'
 import type { LetterScan, ScannedPartition } from './letter-scan.ts'
 
 const COUNTED_PAGES_MAX = 20
@@ -8,7 +9,7 @@ const COUNTED_PAGES_MAX = 20
 const SOURCE_COUNT_PAGES_MAX = 40
 
 /**
- * Reads until a page has a letter at every offset, and counts the rest by offsets. So it never counts too few.
+ * Reads until a page has a letter at every offset and no mark follows, and counts the rest by offsets. So it never counts too few.
  * @param range `readsAll`: whether sources have their own progress, so that only a letter itself shows whether it is done
  * @returns `done`: how many of the letters that were read are not pending
  */
@@ -23,7 +24,8 @@ export async function countLetters(
     offset = nextOffset
     total += letters.length
     done += letters.filter(({ isPending }) => !isPending).length
-    if (!range.readsAll && (!hasGaps || ++pages === COUNTED_PAGES_MAX)) break
+    const isMarkAhead = offset > scanned.committedOffset && offset < marksEndOffset(scanned.marks)
+    if (!range.readsAll && (!(hasGaps || isMarkAhead) || ++pages === COUNTED_PAGES_MAX)) break
   }
   return { total: total + Math.max(0, range.to - offset), done, isExact: offset >= range.to }
 }

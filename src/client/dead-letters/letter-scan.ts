@@ -20,6 +20,7 @@ import { findBlockedPartitions, TRANSACTION_WAIT_OPTION } from '../reads/transac
 import type { ReadResult } from '../session/one-shot-reader.ts'
 import type { ReadOptions } from '../session/read-options.ts'
 import type { DeadLetterPosition, Selection } from './dead-letter-options.ts'
+import { countUnmarked, decodeMarks, type LetterMarks } from './letter-marks.ts'
 
 /** A replay commits one transaction for each page. */
 const PAGE_RECORDS = 500
@@ -50,6 +51,9 @@ export interface ScannedPartition {
   readonly logStartOffset: Offset
   /** The committed offset of the topic's progress group; 0 if it has none. */
   readonly committedOffset: Offset
+  readonly marks: LetterMarks
+  /** False until an upgrade is finalized. */
+  readonly canMark: boolean
   /** The last stable offset. */
   readonly endOffset: Offset
   /** Whether an open transaction hides records that were stored before the scan began. */
@@ -69,7 +73,15 @@ export interface LetterPage {
   readonly expired: number
 }
 
-type CommittedOffsets = ReadonlyMap<PartitionIndex, Offset>
+interface CommittedOffsets {
+  readonly offsets: ReadonlyMap<PartitionIndex, ProgressOffset>
+  readonly keepsMetadata: boolean
+}
+
+export interface ProgressOffset {
+  readonly offset: Offset
+  readonly metadata?: string | undefined
+}
 
 /** A record that is no dead letter is in every selection, so that no filter hides it. */
 export function isSelected({ source }: DeadLetter, { topic, group }: Selection): boolean {
@@ -103,9 +115,10 @@ export class LetterScan {
 
   /** Reads from `from` up to `to`. Offsets that were deleted, before the scan or during it, give a page without letters. */
   async *pages(
-    { partition, committedOffset, logStartOffset }: ScannedPartition,
+    scanned: ScannedPartition,
     { from, to }: { readonly from: Offset; readonly to: Offset },
   ): AsyncGenerator<LetterPage> {
+    const { partition, committedOffset, logStartOffset, marks } = scanned
     let startOffset = logStartOffset
     for (let offset = from; offset < to; ) {
       if (offset < startOffset) {
@@ -113,7 +126,7 @@ export class LetterScan {
         yield {
           letters: [],
           nextOffset,
-          expired: Math.max(0, nextOffset - Math.max(offset, committedOffset)),
+          expired: countUnmarked(marks, Math.max(offset, committedOffset), nextOffset),
         }
         offset = nextOffset
         continue
@@ -125,7 +138,7 @@ export class LetterScan {
       }
       const letters: DeadLetter[] = []
       for (const record of page.records)
-        if (record.offset < to) letters.push(await this.#toLetter(record, committedOffset))
+        if (record.offset < to) letters.push(await this.#toLetter(record, scanned))
       // This may pass `to`, so that the progress does not stop before the marker of the last letter's transaction.
       offset = page.records[letters.length]?.offset ?? page.nextOffset
       yield { letters, nextOffset: offset, expired: 0 }
@@ -148,12 +161,14 @@ export class LetterScan {
     throw new VltavaError('LOG_TRUNCATED', detail)
   }
 
-  async #toLetter(record: ConsumerRecord, committedOffset: Offset): Promise<DeadLetter> {
+  async #toLetter(record: ConsumerRecord, { committedOffset, marks }: ScannedPartition): Promise<DeadLetter> {
     const { topic, partition, offset, leaderEpoch, timestampMs, key, value, headers } = record
     const source = parseDeadLetter(record)
     const isPending =
       offset >= committedOffset &&
-      (source === null || offset >= ((await this.#offsetsOfSource(source)).get(partition) ?? 0))
+      marks.get(offset) !== leaderEpoch &&
+      (source === null ||
+        offset >= ((await this.#offsetsOfSource(source)).offsets.get(partition)?.offset ?? 0))
     return { topic, partition, offset, leaderEpoch, timestampMs, key, value, headers, source, isPending }
   }
 
@@ -193,9 +208,10 @@ export async function startScan(call: DeadLetterCall, topic: TopicView, waitMs =
   const heldBack = new Set(blocked.map(({ partition }) => partition))
   const partitions = topic.partitions.map(({ partition }): ScannedPartition => {
     const { logStartOffset, lastStableOffset: endOffset, logEndOffset } = logs.get(partition)!
-    const committedOffset = committed.get(partition) ?? 0
+    const { offset: committedOffset = 0, metadata } = committed.offsets.get(partition) ?? {}
+    const progress = { committedOffset, marks: decodeMarks(metadata), canMark: committed.keepsMetadata }
     if (committedOffset <= logEndOffset)
-      return { partition, logStartOffset, committedOffset, endOffset, isHeldBack: heldBack.has(partition) }
+      return { partition, logStartOffset, ...progress, endOffset, isHeldBack: heldBack.has(partition) }
     const detail = `Replay has reached offset ${committedOffset} in partition ${partition} of "${topic.name}", but the log lost records and ends at ${logEndOffset}. Choose where to continue: vltava group reset ${group} --topic ${topic.name}/${partition} --to beginning`
     throw new VltavaError('LOG_TRUNCATED', detail)
   })
@@ -226,9 +242,11 @@ async function fetchCommittedOffsets(
   const coordinator = new Coordinator(context, groupId, { create: false })
   try {
     const body = await new Call(context, undefined, abort).send(fetchPositions, request, coordinator)
-    return new Map(body.positions.map(({ partition, offset }) => [partition, offset]))
+    const offsets = new Map(body.positions.map((one) => [one.partition, one]))
+    return { offsets, keepsMetadata: body.keepsMetadata === true }
   } catch (thrown) {
-    if (toVltavaError(thrown).code === 'GROUP_ID_NOT_FOUND') return new Map()
+    if (toVltavaError(thrown).code === 'GROUP_ID_NOT_FOUND')
+      return { offsets: new Map(), keepsMetadata: false }
     throw thrown
   } finally {
     coordinator.close()

@@ -1,19 +1,31 @@
 // Works out which offsets a replay may commit in one partition, from the outcomes of its records in offset order.
-import type { Offset } from '../../model/ids.ts'
+import type { LeaderEpoch, Offset } from '../../model/ids.ts'
+import { OFFSET_METADATA_MAX_CHARACTERS } from '../../model/limits.ts'
+import { encodeMarks } from './letter-marks.ts'
+import type { DeadLetter, ProgressOffset, ScannedPartition } from './letter-scan.ts'
 
 export class PartitionProgress {
   #topicOffset: Offset
   #hasPendingRecord = false
   readonly #sourcesWithPendingLetter = new Set<string>()
   readonly #sourceOffsets = new Map<string, Offset>()
+  readonly #marks: Map<Offset, LeaderEpoch>
+  readonly #canMark: boolean
 
-  constructor(committedOffset: Offset) {
+  constructor({
+    committedOffset,
+    marks,
+    canMark,
+  }: Pick<ScannedPartition, 'committedOffset' | 'marks' | 'canMark'>) {
+    this.#marks = new Map(marks)
+    this.#canMark = canMark
     this.#topicOffset = committedOffset
   }
 
   /** The offset for the topic's progress group: no record before it is pending. */
-  get topicOffset(): Offset {
-    return this.#topicOffset
+  get topicOffset(): ProgressOffset {
+    const ahead = [...this.#marks].filter(([offset]) => offset >= this.#topicOffset)
+    return { offset: this.#topicOffset, metadata: encodeMarks(new Map(ahead)) }
   }
 
   /** Notes that the scan has seen everything before this offset. */
@@ -31,7 +43,22 @@ export class PartitionProgress {
     if (this.#sourcesWithPendingLetter.has(sourceGroup)) return false
     if (this.#hasPendingRecord) this.#sourceOffsets.set(sourceGroup, offset + 1)
     else this.reach(offset + 1)
+    this.#marks.delete(offset)
     return true
+  }
+
+  /** Notes that a letter is done, where `finish` cannot. Returns false if the mark cannot be stored. */
+  mark({ offset, leaderEpoch }: Pick<DeadLetter, 'offset' | 'leaderEpoch'>): boolean {
+    if (!this.#canMark) return false
+    this.#marks.set(offset, leaderEpoch)
+    if (this.topicOffset.metadata!.length <= OFFSET_METADATA_MAX_CHARACTERS) return true
+    this.#marks.delete(offset)
+    return false
+  }
+
+  /** Notes a letter that was done before. If an offset can now say so, that frees its mark. */
+  pass(sourceGroup: string, offset: Offset): void {
+    if (this.#marks.has(offset)) this.finish(sourceGroup, offset)
   }
 
   /** The offsets of sources' groups that have moved since this object was made. */
@@ -41,7 +68,11 @@ export class PartitionProgress {
 
   /** A draft for the next transaction, which may abort. */
   copy(): PartitionProgress {
-    const copy = new PartitionProgress(this.#topicOffset)
+    const copy = new PartitionProgress({
+      committedOffset: this.#topicOffset,
+      marks: this.#marks,
+      canMark: this.#canMark,
+    })
     for (const sourceGroup of this.#sourcesWithPendingLetter) copy.leavePending(sourceGroup)
     return copy
   }

@@ -15,8 +15,8 @@ export interface ReplayResult extends MaybeHeldBack {
   /** Whether `limit` ended the call before the last selected letter. */
   readonly hasMore: boolean
   /**
-   * Whether the single `letter` was replayed, but is still pending because earlier letters of its source topic and group are. A
-   * later replay copies it again.
+   * Whether the single `letter` was replayed, but is still pending, so that a later replay copies it again. That happens only to a
+   * letter after a pending one: until an upgrade from 0.4.0 is finalized, or once about 1,000 such letters of a partition are done.
    */
   readonly staysPending: boolean
   /** How many records were deleted, usually by retention, before the progress had passed them. An upper bound on a shared topic. */
@@ -26,6 +26,9 @@ export interface ReplayResult extends MaybeHeldBack {
   /** The positions of the first 100 of those records. */
   readonly unrecognizedAt: readonly DeadLetterPosition[]
 }
+
+export const STAYS_PENDING_REASON =
+  'earlier letters of its group are pending, and either too many later ones are done or the cluster awaits "vltava cluster finalize"'
 
 const NAMED_ITEMS_MAX = 5
 
@@ -55,7 +58,7 @@ export function describeReplay(result: ReplayResult, action: 'replay' | 'skip'):
   const lines = [`${verb} ${plural(count, 'letter')}${topics.length > 0 ? ` to ${firstItems(topics)}` : ''}.`]
   if (hasMore) lines.push('More letters are pending.')
   if (staysPending && action === 'replay')
-    lines.push('It stays pending, because earlier letters of its group are. A later replay sends it again.')
+    lines.push(`It stays pending, because ${STAYS_PENDING_REASON}. A later replay sends it again.`)
   if (result.heldBackAt) lines.push(describeHeldBack(result.heldBackAt))
   if (expired > 0) lines.push(describeExpired(expired))
   if (unrecognized > 0) {

@@ -11,6 +11,7 @@ import { requirePartitionExists } from '../cluster/start-position.ts'
 import type { ProducerRecord } from '../common/records.ts'
 import type { DeadLetterPosition, Selection } from './dead-letter-options.ts'
 import { LetterCopier } from './letter-copier.ts'
+import { marksEndOffset } from './letter-marks.ts'
 import {
   type DeadLetter,
   type DeadLetterCall,
@@ -22,7 +23,7 @@ import {
   TRANSACTION_WAIT_MS,
 } from './letter-scan.ts'
 import { PartitionProgress } from './partition-progress.ts'
-import { describeHeldBack, describeReplay, type ReplayResult } from './replay-result.ts'
+import { describeHeldBack, describeReplay, type ReplayResult, STAYS_PENDING_REASON } from './replay-result.ts'
 import { ReplayWriter } from './replay-writer.ts'
 
 export interface ReplayPlan extends Selection {
@@ -48,7 +49,7 @@ export class ReplayRun {
   /** null in a dry run. */
   readonly #writer: ReplayWriter | null
   /** The committed progress in the partition that is being scanned. */
-  #progress = new PartitionProgress(0)
+  #progress = new PartitionProgress({ committedOffset: 0, marks: new Map(), canMark: false })
   #started = 0
   #heldBack: MaybeHeldBack = {}
   readonly #destinations = new Map<string, number>()
@@ -83,6 +84,11 @@ export class ReplayRun {
         expired,
         unrecognized,
       })
+    if (!dryRun && result.staysPending && result.count > 0)
+      this.#call.context.environment.log.warn('dead-letter-stays-pending', {
+        deadLetterTopic,
+        detail: `A later replay sends the letter again, because ${STAYS_PENDING_REASON}.`,
+      })
     if (failure === null) return result
     if (this.#started + expired + unrecognized === 0) throw failure
     // The progress may have passed what the result would have reported, so the error reports it.
@@ -101,7 +107,9 @@ export class ReplayRun {
     await this.#writer?.open()
     const scan = await startScan(this.#call, this.#topic, TRANSACTION_WAIT_MS)
     // Committing every partition restarts the retention of the offsets, and gives each partition a lag metric.
-    const offsets = new Map(scan.partitions.map((one) => [one.partition, one.committedOffset]))
+    const offsets = new Map(
+      scan.partitions.map((one) => [one.partition, new PartitionProgress(one).topicOffset]),
+    )
     await this.#writer?.commit([], new Map([[topicProgressGroup(this.#topic.name), offsets]]))
     if (letter !== null) return await this.#runOneLetter(scan, letter)
     this.#heldBack = scan.heldBack
@@ -116,8 +124,10 @@ export class ReplayRun {
     const { logStartOffset, committedOffset, endOffset } = scanned
     if (scanned.isHeldBack && offset >= endOffset)
       throw new VltavaError('OFFSET_OUT_OF_RANGE', describeHeldBack([{ partition, offset: endOffset }]))
+    // Marked letters after it may be all that is left, and the lag of the progress group must then reach 0.
+    const to = Math.min(endOffset, Math.max(offset + 1, marksEndOffset(scanned.marks)))
     if (offset >= logStartOffset && offset < endOffset)
-      await this.#runPartition(scan, scanned, Math.min(committedOffset, offset), offset + 1)
+      await this.#runPartition(scan, scanned, Math.min(committedOffset, offset), to)
     const place = `offset ${offset} of partition ${partition} in "${this.#topic.name}"`
     if (this.#started === 0) {
       const { topic, group } = this.#plan
@@ -128,13 +138,13 @@ export class ReplayRun {
     if (this.#plan.action === 'skip' && this.#result.staysPending) {
       this.#started = 0
       this.#result.count = 0
-      const detail = `The letter at ${place} cannot be skipped while earlier letters of its source topic and group are pending. Replay or skip those first.`
+      const detail = `The letter at ${place} cannot be skipped, because ${STAYS_PENDING_REASON}. Replay or skip the earlier ones first.`
       throw new VltavaError('INVALID_ARGUMENT', detail)
     }
   }
 
   async #runPartition(scan: LetterScan, scanned: ScannedPartition, from: Offset, to: Offset): Promise<void> {
-    this.#progress = new PartitionProgress(scanned.committedOffset)
+    this.#progress = new PartitionProgress(scanned)
     for await (const { letters, nextOffset, expired } of scan.pages(scanned, { from, to })) {
       this.#result.expired += expired
       const { steps, failure } = await this.#planPage(letters)
@@ -175,7 +185,7 @@ export class ReplayRun {
     // The topic's group commits even if it has not moved: that commit fails if another replay has taken over.
     const offsets = [
       [topicProgressGroup(this.#topic.name), progress.topicOffset] as const,
-      ...progress.sourceOffsets,
+      ...Array.from(progress.sourceOffsets, ([group, offset]) => [group, { offset }] as const),
     ]
     const refusal = await this.#writer?.commit(
       steps.flatMap(({ copy }) => copy ?? []),
@@ -200,15 +210,17 @@ export class ReplayRun {
   }
 }
 
-/** @returns whether a wanted letter stays pending, because an earlier one of its source does */
+/** @returns whether a wanted letter stays pending */
 function advance(progress: PartitionProgress, steps: readonly Step[], nextOffset: Offset): boolean {
   let staysPending = false
   for (const { letter, isWanted } of steps) {
     const { topic, source, isPending, offset } = letter
     progress.reach(offset)
-    if (source === null || !isPending) continue
-    if (!isWanted) progress.leavePending(sourceProgressGroup(topic, source))
-    else if (!progress.finish(sourceProgressGroup(topic, source), offset)) staysPending = true
+    if (source === null) continue
+    const group = sourceProgressGroup(topic, source)
+    if (!isPending) progress.pass(group, offset)
+    else if (!isWanted) progress.leavePending(group)
+    else if (!progress.finish(group, offset) && !progress.mark(letter)) staysPending = true
   }
   progress.reach(nextOffset)
   return staysPending

@@ -3,13 +3,13 @@
 import { deferred } from '../../base/async/deferred.ts'
 import type { ErrorName } from '../../model/error-codes.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
-import type { Offset, PartitionIndex } from '../../model/ids.ts'
+import type { PartitionIndex } from '../../model/ids.ts'
 import { topicProgressGroup } from '../../model/queues/progress-groups.ts'
 import type { TopicView } from '../cluster/cluster-view.ts'
 import type { ProducerRecord } from '../common/records.ts'
 import type { TransactionOptions } from '../transactions/transaction-options.ts'
 import { TransactionPool } from '../transactions/transaction-pool.ts'
-import type { DeadLetterCall } from './letter-scan.ts'
+import type { DeadLetterCall, ProgressOffset } from './letter-scan.ts'
 import { ReplayLock } from './replay-lock.ts'
 
 /** After a crash, consumers of the destinations wait this long, unless the next replay starts sooner. */
@@ -27,7 +27,7 @@ const REFUSALS: ReadonlySet<ErrorName> = new Set<ErrorName>([
   'TOPIC_AUTHORIZATION_FAILED',
 ])
 
-type OffsetsByGroup = ReadonlyMap<string, ReadonlyMap<PartitionIndex, Offset>>
+type OffsetsByGroup = ReadonlyMap<string, ReadonlyMap<PartitionIndex, ProgressOffset>>
 
 export class ReplayWriter {
   readonly #call: DeadLetterCall
@@ -83,8 +83,8 @@ export class ReplayWriter {
         await Promise.all(copies.map((copy) => tx.send(copy)))
         areCopiesStored = true
         for (const [groupId, byPartition] of offsets) {
-          const positions = [...byPartition].map(([partition, offset]) => {
-            return { topicId, partition, offset, leaderEpoch: -1, rewind: false }
+          const positions = [...byPartition].map(([partition, { offset, metadata }]) => {
+            return { topicId, partition, offset, leaderEpoch: -1, rewind: false, metadata }
           })
           await tx.commitGroupOffsets({ groupId, member: this.#lock.memberIn(groupId), positions })
         }

@@ -2,7 +2,7 @@
 // - The topic's group: every record before its offsets is done. Most topics need nothing else.
 // - A source's group, for one source topic and failed group: its letters before the offsets are done. It is used only when a
 //   replay leaves an earlier letter pending, as one that selects a single group of a shared topic does.
-// A letter is pending unless one of the two has passed it.
+// A letter is pending unless one of the two has passed it, or the metadata of the topic's offset marks it as done.
 
 import { crc32c } from '../../base/crc32c.ts'
 import { PROGRESS_GROUP_PREFIX } from '../group-names.ts'

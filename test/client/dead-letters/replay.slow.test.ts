@@ -29,6 +29,7 @@ function scenario(
   }
 }
 
+const at = (offset: number, partition = 0) => ({ ...BILLING, letter: { partition, offset } })
 const valuesIn = async (client: Client, topic: string, partition = 0) =>
   valuesOf(await recordsOf(client, topic, partition))
 const pendingIn = async (client: Client, deadLetterTopic = DLQ) =>
@@ -326,20 +327,56 @@ describe('deadLetters.replay', () => {
   )
 
   it(
-    'one letter -> done if it is the oldest pending one, otherwise it stays pending; an old one is sent again',
+    'letters out of order -> done, and left out of a full replay; one that is named again is sent again',
+    scenario(async (client) => {
+      const { deadLetters } = client
+      await fill(client, ['a', 'b', 'c', 'd', 'e'])
+      await deadLetters.replay({ ...at(2), dryRun: true })
+      for (const _twice of [1, 2])
+        expect(await deadLetters.replay(at(1))).toMatchObject({ count: 1, staysPending: false })
+      await deadLetters.skip(at(3))
+      expect((await errorOf(deadLetters.replay(at(5))))?.code).toBe('OFFSET_OUT_OF_RANGE')
+      expect((await errorOf(deadLetters.replay(at(0, 1))))?.code).toBe('UNKNOWN_TOPIC_OR_PARTITION')
+      expect(await pendingIn(client)).toEqual(['a', 'c', 'e'])
+      await deadLetters.replay({ ...BILLING, limit: 1 })
+      await deadLetters.replay(BILLING)
+      await deadLetters.replay(at(0))
+      expect(await valuesIn(client, RETRY)).toEqual(['b', 'b', 'a', 'c', 'e', 'a'])
+    }),
+  )
+
+  it(
+    'all letters one by one, the newest first -> the progress group has no lag',
     scenario(async (client) => {
       await fill(client, ['a', 'b', 'c'])
-      const at = (offset: number, partition = 0) => ({ ...BILLING, letter: { partition, offset } })
-      expect(await client.deadLetters.replay(at(1))).toMatchObject({ count: 1, staysPending: true })
-      expect((await errorOf(client.deadLetters.skip(at(1))))?.code).toBe('INVALID_ARGUMENT')
-      for (const _twice of [1, 2])
-        expect(await client.deadLetters.replay(at(0))).toMatchObject({ count: 1, staysPending: false })
-      expect((await errorOf(client.deadLetters.replay(at(3))))?.code).toBe('OFFSET_OUT_OF_RANGE')
-      expect((await errorOf(client.deadLetters.replay(at(0, 1))))?.code).toBe('UNKNOWN_TOPIC_OR_PARTITION')
-      expect([await valuesIn(client, RETRY), await pendingIn(client)]).toEqual([
-        ['b', 'a', 'a'],
-        ['b', 'c'],
-      ])
+      for (const offset of [2, 1, 0]) await client.deadLetters.replay(at(offset))
+      expect((await client.admin.groups.describe(topicProgressGroup(DLQ))).lag).toBe(0)
+    }),
+  )
+
+  it(
+    'a letter on a later page, and a restart -> counted neither as pending nor as expired',
+    scenario(async (client, sim) => {
+      await fill(client, numbered(700))
+      await client.deadLetters.replay(at(600))
+      sim.cluster.kill(1)
+      sim.cluster.restart(1)
+      expect(await client.deadLetters.describe(BILLING)).toMatchObject({ pending: 699, total: 700 })
+      await client.admin.deleteRecords({ topic: DLQ, partition: 0, before: 650 })
+      expect(await client.deadLetters.describe(BILLING)).toMatchObject({ pending: 50, expired: 649 })
+      expect(await client.deadLetters.replay(BILLING)).toMatchObject({ count: 50, expired: 649 })
+    }),
+  )
+
+  it(
+    'a recreated topic -> the marks of the old one hide no letter',
+    scenario(async (client) => {
+      await fill(client, ['a', 'b'])
+      await client.deadLetters.replay(at(1))
+      await client.admin.deleteTopic(DLQ)
+      await client.admin.createTopic({ name: DLQ })
+      await fill(client, ['c', 'd'])
+      expect(await pendingIn(client)).toEqual(['c', 'd'])
     }),
   )
 

@@ -37,21 +37,20 @@ export const assignmentSchema = list(
   TOPICS_PER_GROUP_MAX,
 )
 
-export const committedOffsetsSchema = list(
-  struct({
-    /** The name of the topic. */
-    topic: text(TOPIC_NAME_MAX_CHARACTERS),
-    topicId: topicIdSchema,
-    partition: partitionIndexSchema,
-    /** The next offset to process. */
-    offset: offsetSchema,
-    /** The leader epoch of the record before the offset; -1 if unknown. */
-    leaderEpoch: leaderEpochOrNoneSchema,
-    /** The time of the last commit, by the coordinator's clock. */
-    committedAtMs: wallTimeSchema,
-  }),
-  PARTITIONS_PER_GROUP_MAX,
-)
+export const committedOffsetFields = {
+  /** The name of the topic. */
+  topic: text(TOPIC_NAME_MAX_CHARACTERS),
+  topicId: topicIdSchema,
+  partition: partitionIndexSchema,
+  /** The next offset to process. */
+  offset: offsetSchema,
+  /** The leader epoch of the record before the offset; -1 if unknown. */
+  leaderEpoch: leaderEpochOrNoneSchema,
+  /** The time of the last commit, by the coordinator's clock. */
+  committedAtMs: wallTimeSchema,
+} as const
+
+export const committedOffsetsSchema = list(struct(committedOffsetFields), PARTITIONS_PER_GROUP_MAX)
 
 /** Errors of every coordinator request. All but an invalid group id are retriable after rediscovering the coordinator. */
 export const COORDINATOR_ERRORS = [

@@ -1,11 +1,15 @@
-import { boolean, list, nullable, struct, withOmittedFallback } from '../../../base/schema.ts'
+import { boolean, list, nullable, optional, struct, text, withOmittedFallback } from '../../../base/schema.ts'
 import {
   leaderEpochOrNoneSchema,
   offsetSchema,
   partitionIndexSchema,
   topicIdSchema,
 } from '../../../model/id-schemas.ts'
-import { PARTITIONS_PER_REQUEST_MAX } from '../../../model/limits.ts'
+import {
+  OFFSET_METADATA_MAX_CHARACTERS,
+  PARTITIONS_PER_GROUP_MAX,
+  PARTITIONS_PER_REQUEST_MAX,
+} from '../../../model/limits.ts'
 import { defineApi } from '../api.ts'
 import { errorOrNoneSchema } from '../error-schema.ts'
 import {
@@ -15,7 +19,7 @@ import {
 } from '../transactions/transaction-schemas.ts'
 import {
   COORDINATOR_ERRORS,
-  committedOffsetsSchema,
+  committedOffsetFields,
   groupIdSchema,
   memberEpochSchema,
   memberIdSchema,
@@ -60,6 +64,8 @@ export const commitPositions = defineApi({
         leaderEpoch: leaderEpochOrNoneSchema,
         /** Whether the offset may decrease, as after a seek. Otherwise a lower one is a stale commit and a no-op. */
         rewind: boolean(),
+        /** Stored with the offset until the next commit. Send it only if `fetch-positions` reports `keepsMetadata`. */
+        metadata: optional(text(OFFSET_METADATA_MAX_CHARACTERS)),
       }),
       PARTITIONS_PER_REQUEST_MAX,
     ),
@@ -119,9 +125,18 @@ export const fetchPositions = defineApi({
   }),
   response: struct({
     /** Only partitions with a committed offset. Unknown groups and deleted topics have none. */
-    positions: committedOffsetsSchema,
+    positions: list(
+      struct({
+        ...committedOffsetFields,
+        /** That of the last commit. Sent only for the progress groups of replays. */
+        metadata: optional(text(OFFSET_METADATA_MAX_CHARACTERS)),
+      }),
+      PARTITIONS_PER_GROUP_MAX,
+    ),
     /** Whether an earlier group of this name left progress in a retry topic. An initial commit for that topic takes it over. */
     hasRetryProgress: withOmittedFallback(boolean(), false),
+    /** Sent if every broker that may become the coordinator stores and returns the `metadata` of this group. */
+    keepsMetadata: optional(boolean()),
   }),
   errors: [...COORDINATOR_ERRORS, 'UNSTABLE_OFFSET_COMMIT'],
 })

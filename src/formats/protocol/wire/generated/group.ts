@@ -34,12 +34,17 @@ function readCommitPositionsRequestMember(reader: MsgpackReader): CommitPosition
 
 type CommitPositionsRequestPositionsItem = NonNullable<CommitPositionsRequestPositions[number]>
 function writeCommitPositionsRequestPositionsItem(writer: MsgpackWriter, value: CommitPositionsRequestPositionsItem): void {
-  writer.arrayLength(5)
+  let length = 5
+  if (value.metadata !== undefined) length = 6
+  writer.arrayLength(length)
   writer.text(value.topicId)
   writer.integer(value.partition)
   writer.integer(value.offset)
   writer.integer(value.leaderEpoch)
   writer.boolean(value.rewind)
+  if (length === 5) return
+  if (value.metadata === undefined) writer.nil()
+  else writer.text(value.metadata)
 }
 function readCommitPositionsRequestPositionsItem(reader: MsgpackReader): CommitPositionsRequestPositionsItem {
   const length = reader.arrayLength(5, Infinity)
@@ -49,8 +54,9 @@ function readCommitPositionsRequestPositionsItem(reader: MsgpackReader): CommitP
     offset: reader.integer(0, 9007199254740991),
     leaderEpoch: reader.integer(-1, 2147483647),
     rewind: reader.boolean(),
+    metadata: length <= 5 ? undefined : reader.takeNil() ? undefined : reader.text(4096),
   }
-  if (length > 5) reader.skip(length - 5)
+  if (length > 6) reader.skip(length - 6)
   return value
 }
 
