@@ -109,8 +109,8 @@ function addClusterHandlers(router: AuthorizingRouter, options: NativeHandlerOpt
 function addRecordHandlers(router: AuthorizingRouter, options: NativeHandlerOptions): void {
   const { services, counters, responseBudget, lagMeter } = options
   const { environment, registry } = services
-  router.handle(produce, async ({ body, payload }, permissions) => ({
-    body: await services.produce.handle(body, payload, permissions),
+  router.handle(produce, async ({ body, payload, connection }, permissions) => ({
+    body: await services.produce.handle(body, payload, permissions, connection.login.principal),
   }))
   router.handle(initProducerId, async () => ({ body: await services.producerIds.handle() }))
   router.handle(fetch, ({ body, connection, response }, permissions) =>

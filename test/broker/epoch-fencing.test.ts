@@ -53,6 +53,7 @@ const REQUESTS: Readonly<Record<string, Ask>> = {
       { transactionalId: null, acks: 1, timeoutMs: 1_000, partitions },
       batch,
       UNRESTRICTED,
+      'User:ada',
     )
     // One of a newer epoch waits for metadata, in vain.
     hosted.clock.advance(1_000)

@@ -94,7 +94,12 @@ export class ProduceHandler {
     this.#context = { ...options, scheduler, recompressor: new BatchRecompressor(environment) }
   }
 
-  handle(request: Request, payload: Uint8Array, permissions: Permissions): Promise<Response> {
+  handle(
+    request: Request,
+    payload: Uint8Array,
+    permissions: Permissions,
+    principal: string,
+  ): Promise<Response> {
     let length = 0
     for (const { batchesBytes } of request.partitions) length += batchesBytes
     if (length !== payload.length) {
@@ -112,7 +117,7 @@ export class ProduceHandler {
       },
     )
     const { acks, timeoutMs, transactionalId } = request
-    return this.append(appends, { acks, timeoutMs, transactionalId, permissions })
+    return this.append(appends, { acks, timeoutMs, transactionalId, permissions, principal })
   }
 
   /** The results are in the order of `appends`. Once they are known, the message that holds the batches may be reused. */
@@ -304,6 +309,7 @@ class ProduceOperation {
         isPipelined,
         transactionVersion: append.transaction?.version,
         permissions: this.#request.permissions,
+        principal: this.#request.principal,
         requireWritable() {
           if (requireWritableLeader(append) !== role)
             throw new VltavaError('NOT_LEADER_OR_FOLLOWER', undefined, { definite: true })

@@ -8,6 +8,7 @@ import type { LeaderRole } from '../partition/leader-role.ts'
 export interface TimerAppend {
   /** The targets of timers are named inside the batches, so the leader checks them. */
   readonly permissions: Permissions
+  readonly principal: string
   readonly batches: Uint8Array
   readonly acks: -1 | 0 | 1
   readonly isPipelined: boolean

@@ -16,6 +16,8 @@ import type { TransactionVerification, VerificationGuard } from '../partition/ve
 
 export interface ProduceOptions {
   readonly permissions: Permissions
+  /** `permissions` cannot name the sender, because all unrestricted callers share one instance. */
+  readonly principal: string
   readonly acks: -1 | 0 | 1
   readonly timeoutMs: number
   /** The caller has checked that the client may write to this id. */

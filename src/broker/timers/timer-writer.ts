@@ -165,7 +165,7 @@ export class TimerWriter {
 
   #convert(
     { index, role }: TimerLog,
-    { batches, permissions }: TimerAppend,
+    { batches, permissions, principal }: TimerAppend,
     decompressed: Uint8Array | undefined,
     { needs, firstRuns }: { readonly needs: Needs; readonly firstRuns: FirstRuns | undefined },
   ): Uint8Array {
@@ -182,7 +182,7 @@ export class TimerWriter {
     const confirmedMs = timerClock.delayStartMs()
     return toStoredBatch(batches, decompressed, {
       cpu: environment.cpu,
-      principal: permissions.principal.slice(0, PRINCIPAL_MAX_CHARACTERS),
+      principal: principal.slice(0, PRINCIPAL_MAX_CHARACTERS),
       nowMs: confirmedMs ?? Math.ceil(environment.clock.wallMs()),
       isTimeConfirmed: confirmedMs !== null,
       partition: role.partition,

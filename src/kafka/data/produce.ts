@@ -71,6 +71,7 @@ async function produce(context: ProduceContext): Promise<Response | null> {
   )
   const results = await broker.produce.append(appends, {
     permissions: call.permissions,
+    principal: call.connection.login.principal,
     acks: acks as -1 | 0 | 1,
     timeoutMs: clamp(timeoutMs, 0, KAFKA_WAIT_MAX_MS),
     transactionalId: transactionalId || null,

@@ -62,10 +62,6 @@ export class Permissions {
     this.#request = request
   }
 
-  get principal(): string {
-    return this.#request.caller.login.principal
-  }
-
   may(operation: Operation, resource: AclResource, name: string = CLUSTER_RESOURCE_NAME): boolean {
     if (resource === 'topic' && name === TIMERS_TOPIC) {
       // It has the timers of all topics. The leader checks `write` on the target of each new one.

@@ -38,6 +38,7 @@ async function produceTwo(isr: readonly NodeId[], limits: Partial<TopicLimits>) 
     handler
       .append([{ ...target, batches: batchOf({ text }) }], {
         permissions: UNRESTRICTED,
+        principal: 'User:ada',
         acks: 1,
         timeoutMs: 0,
       })

@@ -67,7 +67,12 @@ async function leading(configs: Partial<TopicLimits>) {
   const send = async (batches: Uint8Array): Promise<number | string> => {
     const target = { topicId: TOPIC_ID, partition: 0, currentLeaderEpoch: -1, pipelined: false, batches }
     const { error, baseOffset } = (
-      await handler.append([target], { permissions: UNRESTRICTED, acks: 1, timeoutMs: 10_000 })
+      await handler.append([target], {
+        permissions: UNRESTRICTED,
+        principal: 'User:ada',
+        acks: 1,
+        timeoutMs: 10_000,
+      })
     ).partitions[0]!
     return error === null ? baseOffset : `${fromWireError(error).code}: ${error.detail}`
   }

@@ -40,6 +40,7 @@ async function serving(
       { transactionalId: null, acks, timeoutMs, partitions: [target] },
       payload,
       UNRESTRICTED,
+      'User:ada',
     )
   }
   return { ...hosted, clock, send, flow }
@@ -122,6 +123,7 @@ describe('a request with several partitions', () => {
     const { flow, clock, partition } = await serving(1, { isr: [1, 2] })
     const response = flow.append(appendsIn([3, 2, 3]), {
       permissions: UNRESTRICTED,
+      principal: 'User:ada',
       acks: -1,
       timeoutMs: 100,
     })
@@ -149,7 +151,12 @@ describe('a request with several partitions', () => {
         written: write.promise,
       }
       vi.spyOn(partition.log, 'appendAsLeader').mockReturnValue(appended)
-      const response = flow.append(appendsIn([3, 3]), { permissions: UNRESTRICTED, acks, timeoutMs: 100 })
+      const response = flow.append(appendsIn([3, 3]), {
+        permissions: UNRESTRICTED,
+        principal: 'User:ada',
+        acks,
+        timeoutMs: 100,
+      })
       // The records may be readable before their write returns.
       partition.written(6)
       await settled()
@@ -161,7 +168,9 @@ describe('a request with several partitions', () => {
 
   it('it has none -> an empty response', async () => {
     const { flow } = await serving(1)
-    expect(await flow.append([], { permissions: UNRESTRICTED, acks: -1, timeoutMs: 100 })).toEqual({
+    expect(
+      await flow.append([], { permissions: UNRESTRICTED, principal: 'User:ada', acks: -1, timeoutMs: 100 }),
+    ).toEqual({
       partitions: [],
     })
   })

@@ -89,6 +89,7 @@ export class TimerStage {
   async produce(batches: Uint8Array, options: Partial<ProduceOptions> = {}): Promise<string> {
     const target = { topicId: this.store.id, partition: 0, currentLeaderEpoch: -1, pipelined: false, batches }
     const { partitions } = await servicesOf(this.leader).produce.append([target], {
+      principal: 'User:ada',
       permissions: UNRESTRICTED,
       acks: -1,
       timeoutMs: 5_000,

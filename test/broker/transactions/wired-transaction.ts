@@ -124,7 +124,7 @@ export class WiredTransaction {
       typeof value === 'string' ? batchOf(value, { ...request, baseSequence, isTransactional: true }) : value
     const { partitions } = await this.leader.produce.append(
       [{ ...this.target, currentLeaderEpoch: -1, pipelined: baseSequence > 0, batches }],
-      { permissions: UNRESTRICTED, ...request },
+      { principal: 'User:ada', permissions: UNRESTRICTED, ...request },
     )
     const { error } = partitions[0]!
     return error === null ? 'stored' : errorNameForCode(error.code)

@@ -132,6 +132,7 @@ describe('GET /metrics', () => {
         { transactionalId: null, acks: -1, timeoutMs: 1_000, partitions: [target] },
         garbage,
         UNRESTRICTED,
+        'User:ada',
       )
       expect(answer.partitions[0]!.error).not.toBeNull()
       const samples = await scrape(server)
