@@ -4,6 +4,7 @@ import { printableLine } from '../../base/printable.ts'
 import type { Client } from '../../client/client.ts'
 import { createClient } from '../../client/node.ts'
 import { VltavaError } from '../../model/errors.ts'
+import { AMBIGUOUS_CRON_EVENT } from '../../model/timers/cron-dialects.ts'
 import { type FoundCluster, findLocalCluster, otherClusterNotice } from '../launch/find-cluster.ts'
 import { type AuthOptions, addAuthOptions, resolveAuth } from './login-options.ts'
 import { applyProfile, type ChosenProfile, chooseProfile } from './profile-choice.ts'
@@ -228,12 +229,14 @@ async function withStaleMetadataWarning<T>(
   }
 }
 
+const PRINTED_WARNINGS: ReadonlySet<string> = new Set(['state-can-expire', AMBIGUOUS_CRON_EVENT])
+
 /** Commands print their own messages, except for the one warning that only the client can give. */
 function clientLog(terminal: Terminal): Log {
   const log: Log = {
     ...silentLog,
     warn(event, fields) {
-      if (event === 'state-can-expire') printToStderr(terminal, String(fields?.['detail']))
+      if (PRINTED_WARNINGS.has(event)) printToStderr(terminal, String(fields?.['detail']))
     },
     child: () => log,
   }

@@ -1,6 +1,7 @@
 // Reads a schedule from the headers of a timer. Whether its pattern and its zone exist shows when the first run is computed.
 import { parseDurationMs } from '../../base/units.ts'
 import { TIMER_DELAY_MAX_MS } from '../../model/limits.ts'
+import { findCronMistake } from '../../model/timers/cron-dialects.ts'
 import {
   CRON_MAX_CHARACTERS,
   DEFAULT_TIME_ZONE,
@@ -39,6 +40,8 @@ export function readSchedule(text: HeaderText, principal: string): TimerSchedule
   const cron = pattern.trim().replace(/\s+/g, ' ')
   if (!CRON_SYNTAX.test(cron))
     return invalidPattern(cron, 'it needs five or six fields of numbers, names and the signs * , - / # ?')
+  const mistake = findCronMistake(cron)
+  if (mistake !== null) return invalidPattern(cron, mistake)
   const timeZone = zone?.trim() ?? DEFAULT_TIME_ZONE
   if (timeZone.length > TIME_ZONE_MAX_CHARACTERS || !TIME_ZONE_SYNTAX.test(timeZone))
     return `has the time zone ${quoted(timeZone)}. Use UTC, or an IANA name with a slash, such as Europe/Prague`

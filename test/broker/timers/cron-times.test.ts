@@ -3,6 +3,7 @@ import { describe, expect, it } from 'vitest'
 import { cronTimes } from '../../../src/broker/timers/cron-times.ts'
 import { ScheduleCalculator } from '../../../src/broker/timers/schedule-calculator.ts'
 import { intervalTimes, planRun, planUpsert } from '../../../src/core/timers/schedule-runs.ts'
+import { describeCronAmbiguity, findCronMistake } from '../../../src/model/timers/cron-dialects.ts'
 import { ManualClock } from '../../../src/testing/process/manual-clock.ts'
 
 /** All times are in UTC, without their year. */
@@ -109,5 +110,46 @@ describe.each([
       }),
       { seed: 1 },
     )
+  })
+})
+
+describe('patterns of other schedulers', () => {
+  it.each([
+    '0 9 * * ? *',
+    '0 9 ? * * *',
+    '0 9 1 * ? *',
+    '0 9 ? * 2-6 *',
+    '* /5 * * * *',
+    '0 * /2 * * *',
+    '0 0 * /2 * *',
+    '* /5 * * *',
+  ])('%s -> refused, but a stored one still has runs', (pattern) => {
+    expect(findCronMistake(pattern)).not.toBeNull()
+    expect(cronTimes(pattern, 'UTC')(0)).toBeGreaterThan(0)
+  })
+
+  it.each(['0 0 9 ? * 2', '0 0 9 ? * 2-6', '0 0 9 ? * 6L', '0 0 9 ? * 6#3', '0 9 ? * 1', '0 0 9 * /2 ?'])(
+    '%s -> a warning',
+    (pattern) => {
+      expect([findCronMistake(pattern), describeCronAmbiguity(pattern)]).toEqual([
+        null,
+        expect.stringContaining(pattern),
+      ])
+    },
+  )
+
+  it.each([
+    '0 0 9 * * ?',
+    '0 9 * * ?',
+    '0 0 9 ? * MON#2',
+    '0 0 9 ? * 0-4',
+    '0 0 9 ? * 1-7',
+    '0 0 9 ? * */2',
+    '0 0 9 * * 1-5',
+    '0 /5 * * * ?',
+    '* */5 * * *',
+    '@daily',
+  ])('%s -> accepted', (pattern) => {
+    expect([findCronMistake(pattern), describeCronAmbiguity(pattern)]).toEqual([null, null])
   })
 })

@@ -1,6 +1,8 @@
 import { expect, it } from 'vitest'
+import { runCommand } from '../../../src/cli/main.ts'
 import { text } from '../../../src/index.ts'
 import { startCluster } from '../../../src/testing/index.ts'
+import { capture } from '../../cli/capture.ts'
 
 it.each([{ authorizer: 'off' }, { authorizer: 'on', 'super.users': 'User:shop' }] as const)(
   'a creator to whom no ACLs apply, with %j -> the schedule names it',
@@ -14,3 +16,13 @@ it.each([{ authorizer: 'off' }, { authorizer: 'on', 'super.users': 'User:shop' }
     expect((await topic.listTimers()).timers).toMatchObject([{ schedule: { principal: 'User:shop' } }])
   },
 )
+
+it('a weekday number of Quartz -> stored, and the CLI prints the warning of its client', async () => {
+  await using cluster = await startCluster({ brokers: 1, sockets: true })
+  await cluster.client().admin.createTopic({ name: 'reports' })
+  const args = ['timer', 'schedule', 'reports', 's', 'v', '--cron', '0 0 9 ? * 2', '-b', cluster.bootstrap]
+  expect(await capture((terminal) => runCommand(args, terminal))).toMatchObject({
+    code: 0,
+    text: expect.stringContaining('weekday 1 is Monday'),
+  })
+})

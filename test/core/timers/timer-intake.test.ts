@@ -176,6 +176,8 @@ describe('a schedule', () => {
 
   it.each<[TimerInput, string]>([
     [{ every: '1h' }, 'without a key'],
+    [{ cron: '0 9 * * ? *' }, 'Leave out the year'],
+    [{ cron: '* /5 * * * *' }, 'makes two fields'],
     [{ cron: '* * * *' }, 'five or six fields'],
     [{ cron: '0 0 0 1 1 * 2040' }, 'five or six fields'],
     [{ cron: '2040-01-01T00:00:00' }, 'five or six fields'],
