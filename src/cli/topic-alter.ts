@@ -30,6 +30,7 @@ export const REPLICATION_FACTOR_OPTIONS = {
 
 export interface AlterOptions extends CommonOptions, TopicOption {
   readonly partitions?: string
+  readonly allowReordering?: boolean
   readonly config: readonly string[]
   readonly deleteConfig: readonly string[]
   readonly replicationFactor?: string
@@ -79,7 +80,7 @@ export async function alter(
     if (partitions !== null) {
       // Partitions cannot be removed again, so a wrong config must be found first.
       if (change !== null) await admin.alterConfigs({ ...change, validateOnly: true })
-      await admin.createPartitions(name, partitions)
+      await admin.createPartitions(name, partitions, { allowReordering: options.allowReordering })
       printToStderr(terminal, `Topic ${name} has ${plural(partitions, 'partition')}.`)
     }
     if (change !== null) {

@@ -159,6 +159,7 @@ function addAlterCommand(command: Command, terminal: Terminal, run: RunAction): 
       '-p, --partitions <count>',
       'the new total number of partitions, which cannot decrease; keys may map to different partitions afterwards',
     )
+    .option('--allow-reordering', 'add partitions even if a queue that orders by key has unfinished jobs')
     .option(...CONFIG_OPTION)
     .option(
       '--delete-config <name>',

@@ -43,6 +43,7 @@ export type {
   TopicListing,
 } from './admin/admin.ts'
 export type {
+  CreatePartitionsOptions,
   CreateTopicOptions,
   DeleteRecordsOptions,
   ListOffsetsOptions,

@@ -44,6 +44,7 @@ interface ApplyOptions extends CommonOptions {
   readonly pruneTopic?: readonly string[]
   readonly allowMassDelete?: boolean
   readonly allowFewerReplicas?: boolean
+  readonly allowReordering?: boolean
   readonly yes?: boolean
 }
 
@@ -75,6 +76,7 @@ export function addApplyCommand(command: Command, terminal: Terminal, run: RunAc
       'let --prune delete more than half of the topics, group configs, ACLs or quotas',
     )
     .option('--allow-fewer-replicas', 'let the file lower the replication factor of topics')
+    .option('--allow-reordering', 'add partitions even if a queue that orders by key has unfinished jobs')
     .option('--yes', 'confirm that pruning deletes records permanently; required without a terminal')
     .option('--json', 'print one JSON object')
     .addHelpText(
@@ -202,9 +204,14 @@ async function carryOut(
   const doneText = (): string => `Made ${formatCount(doneCount)} of ${plural(changes.length, 'change')}.`
   const progress = new ProgressLine(terminal, doneText)
   try {
-    const createdByOthers = await runChanges(cluster.admin, changes, (count) => {
-      doneCount += count
-    }).finally(() => progress.end())
+    const createdByOthers = await runChanges(
+      cluster.admin,
+      changes,
+      (count) => {
+        doneCount += count
+      },
+      { allowReordering: options.allowReordering },
+    ).finally(() => progress.end())
     if (createdByOthers.size > 0) requireSameTopics(await cluster.makePlan(), createdByOthers)
   } catch (thrown) {
     if (!terminal.interrupted.aborted) printToStderr(terminal, `vltava: ${toVltavaError(thrown).message}`)

@@ -2,6 +2,7 @@
 import { unreachable } from '../../base/assert.ts'
 import { forEachConcurrently } from '../../base/async/for-each-concurrently.ts'
 import type { Admin } from '../../client/admin/admin.ts'
+import type { CreatePartitionsOptions } from '../../client/admin/admin-options.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import { KAFKA_ACLS_AT_ONCE_MAX } from '../../model/limits.ts'
 import type { Change, ValueChange } from './changes.ts'
@@ -47,6 +48,7 @@ export async function runChanges(
   admin: Admin,
   changes: readonly Change[],
   onDone: (count: number) => void,
+  partitionOptions: CreatePartitionsOptions = {},
 ): Promise<ReadonlySet<string>> {
   const createdByOthers = new Set<string>()
   for (const { actions, concurrency } of PHASES) {
@@ -54,7 +56,7 @@ export async function runChanges(
     await forEachConcurrently(requests, concurrency, async (request) => {
       const first = request[0]!
       try {
-        await send(admin, request)
+        await send(admin, request, partitionOptions)
       } catch (thrown) {
         const { code, message } = toVltavaError(thrown)
         if (first.action === 'create-topic' && code === 'TOPIC_ALREADY_EXISTS')
@@ -70,7 +72,11 @@ export async function runChanges(
   return createdByOthers
 }
 
-function send(admin: Admin, request: readonly Change[]): Promise<unknown> {
+function send(
+  admin: Admin,
+  request: readonly Change[],
+  partitionOptions: CreatePartitionsOptions,
+): Promise<unknown> {
   const change = request[0]!
   const acls = request.flatMap((one) => ('acl' in one ? [one.acl] : []))
   switch (change.action) {
@@ -87,7 +93,7 @@ function send(admin: Admin, request: readonly Change[]): Promise<unknown> {
       })
     }
     case 'add-partitions':
-      return admin.createPartitions(change.topic, change.to)
+      return admin.createPartitions(change.topic, change.to, partitionOptions)
     case 'alter-replication-factor':
       return admin.alterReplicationFactor({ topic: change.topic, replicationFactor: change.to })
     case 'alter-configs':

@@ -3,6 +3,7 @@ import { type Log, silentLog } from '../../base/log.ts'
 import { printableLine } from '../../base/printable.ts'
 import type { Client } from '../../client/client.ts'
 import { createClient } from '../../client/node.ts'
+import { QUEUE_ORDER_EVENT } from '../../formats/protocol/queues/queue-order.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { AMBIGUOUS_CRON_EVENT } from '../../model/timers/cron-dialects.ts'
 import { type FoundCluster, findLocalCluster, otherClusterNotice } from '../launch/find-cluster.ts'
@@ -229,7 +230,11 @@ async function withStaleMetadataWarning<T>(
   }
 }
 
-const PRINTED_WARNINGS: ReadonlySet<string> = new Set(['state-can-expire', AMBIGUOUS_CRON_EVENT])
+const PRINTED_WARNINGS: ReadonlySet<string> = new Set([
+  'state-can-expire',
+  QUEUE_ORDER_EVENT,
+  AMBIGUOUS_CRON_EVENT,
+])
 
 /** Commands print their own messages, except for the one warning that only the client can give. */
 function clientLog(terminal: Terminal): Log {

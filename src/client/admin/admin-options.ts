@@ -37,6 +37,15 @@ export const TIMEOUT_OPTIONS = {
 /** The options that every admin call takes. */
 export type TimeoutOptions = OptionsInput<typeof TIMEOUT_OPTIONS>
 
+export const CREATE_PARTITIONS_OPTIONS = {
+  /** Adds the partitions even if a queue with `orderByKey` has unfinished jobs, which later jobs can then overtake. Default false. */
+  allowReordering: booleanOption(false),
+  ...TIMEOUT_OPTIONS,
+} as const
+
+/** The options of `admin.createPartitions`. */
+export type CreatePartitionsOptions = OptionsInput<typeof CREATE_PARTITIONS_OPTIONS>
+
 export function resolveTimeoutOptions(
   input: TimeoutOptions,
   call: string,

@@ -24,11 +24,13 @@ import { retryAction } from '../cluster/retry.ts'
 import { CONTROLLER, fetchTopic, type TopicSnapshot } from '../cluster/routes.ts'
 import { requirePartitionExists } from '../cluster/start-position.ts'
 import { resolveSignal } from '../common/abort.ts'
-import { requireTopicName, showValue } from '../common/options.ts'
+import { requireTopicName, resolveOptions, showValue } from '../common/options.ts'
 import type { TopicPartition } from '../common/topic-partition.ts'
 import { AclAdmin } from './acl-admin.ts'
 import { startCall } from './admin-call.ts'
 import {
+  CREATE_PARTITIONS_OPTIONS,
+  type CreatePartitionsOptions,
   type CreateTopicOptions,
   type DeleteRecordsOptions,
   type ElectLeadersOptions,
@@ -67,6 +69,7 @@ import { RestoreAdmin } from './object-storage/restore-admin.ts'
 import { StoreAdmin } from './object-storage/store-admin.ts'
 import { fetchPermissions, type Permissions, type PermissionsOptions } from './permissions.ts'
 import { awaitPropagation } from './propagation.ts'
+import { requireOrderedQueuesDrained } from './queues/order-check.ts'
 import type { CountPendingLetters } from './queues/outside-counts.ts'
 import { QueueAdmin } from './queues/queue-admin.ts'
 import { QuorumAdmin } from './quorum-admin.ts'
@@ -276,16 +279,26 @@ export class Admin {
    * Increases a topic's partition count to `partitions`, and waits up to 5 s until every reachable broker knows them. Keys may
    * then map to different partitions. Does nothing if the topic already has that many.
    * @throws VltavaError UNKNOWN_TOPIC_OR_PARTITION, INVALID_TOPIC, INVALID_PARTITIONS (also for a decrease),
-   * INVALID_REPLICATION_FACTOR, INVALID_ARGUMENT
+   * INVALID_REPLICATION_FACTOR, INVALID_ARGUMENT; POLICY_VIOLATION while a queue with `orderByKey` has unfinished jobs in the topic
    */
-  async createPartitions(topic: string, partitions: number, options: TimeoutOptions = {}): Promise<void> {
+  async createPartitions(
+    topic: string,
+    partitions: number,
+    options: CreatePartitionsOptions = {},
+  ): Promise<void> {
     if (typeof topic !== 'string' || !Number.isInteger(partitions)) {
       throw new VltavaError(
         'INVALID_ARGUMENT',
         `createPartitions: needs a topic and a whole number, got ${showValue(topic)} and ${showValue(partitions)}.`,
       )
     }
-    await startCall(this.#context, options, 'createPartitions').run(async (call) => {
+    const { allowReordering, ...timeout } = resolveOptions(
+      CREATE_PARTITIONS_OPTIONS,
+      options,
+      'createPartitions',
+    )
+    await startCall(this.#context, timeout, 'createPartitions').run(async (call) => {
+      if (!allowReordering) await requireOrderedQueuesDrained(call, { topic, partitions })
       const { metadataOffset } = await call.send(createPartitions, { topic, partitions }, CONTROLLER)
       call.context.metadata.invalidateTopic(topic)
       await awaitPropagation(call, metadataOffset, topic)

@@ -12,11 +12,14 @@ import type {
 import type { RequestOf, ResponseOf } from '../../formats/kafka-wire/codec/api.ts'
 import { NO_UUID } from '../../formats/kafka-wire/codec/types.ts'
 import { fromWireError } from '../../formats/protocol/error-schema.ts'
+import { QUEUE_ORDER_EVENT } from '../../formats/protocol/queues/queue-order.ts'
 import { changeTopic, deleteTopic } from '../../formats/protocol/topics.ts'
 import { VltavaError } from '../../model/errors.ts'
+import { KAFKA_ADMIN_ENTRIES_MAX } from '../../model/limits.ts'
 import { toKafkaConfigs } from './config-mapping.ts'
 import { groupRowsByTopic, processEntries, processPartitions, requirePartition } from './entries.ts'
 import { controllerForwarder, effectiveTimeout } from './forward.ts'
+import { findOrderRisks } from './order-risks.ts'
 import { toTopicConfigChanges, withOlderControllerFallback } from './topic-config-changes.ts'
 
 /** Kafka's -1: the default partition count or replication factor, or in DeleteRecords the high watermark. */
@@ -107,6 +110,10 @@ export async function handleCreatePartitions(
   { topics, timeoutMs, validateOnly }: RequestOf<typeof createPartitionsApi>,
 ): Promise<ResponseOf<typeof createPartitionsApi>> {
   const forward = controllerForwarder(broker, timeoutMs)
+  const growths = topics
+    .slice(0, KAFKA_ADMIN_ENTRIES_MAX)
+    .map(({ name, count }) => ({ topic: name, partitions: count }))
+  const risks = await findOrderRisks(broker, validateOnly ? [] : growths, effectiveTimeout(timeoutMs))
   const results = await processEntries(
     topics,
     ({ name }) => ({ name }),
@@ -118,6 +125,9 @@ export async function handleCreatePartitions(
       })
     },
   )
+  for (const { name: topic, errorCode } of results)
+    if (errorCode === 0 && risks.has(topic))
+      broker.environment.log.warn(QUEUE_ORDER_EVENT, { topic, detail: risks.get(topic) })
   return { results }
 }
 

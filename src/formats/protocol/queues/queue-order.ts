@@ -1,0 +1,36 @@
+// Added partitions move keys, and a queue orders jobs only within a partition.
+
+import { unfinishedCount } from '../../../model/queues/share-state.ts'
+import type { ResponseOf } from '../api.ts'
+import type { describeQueue } from './queue-admin.ts'
+
+export const QUEUE_ORDER_EVENT = 'queue-order-at-risk'
+export const ORDER_CHECK_TIMEOUT_MS = 5_000
+export const ORDER_CHECK_CONCURRENCY = 8
+
+export interface TopicGrowth {
+  readonly topic: string
+  /** The new total. */
+  readonly partitions: number
+}
+
+/** Why the growth can reorder the jobs of a queue, as a sentence; null if it cannot. An unknown backlog counts as one. */
+export function describeOrderRisk(
+  queue: string,
+  { topics }: ResponseOf<typeof describeQueue>,
+  { topic, partitions }: TopicGrowth,
+): string | null {
+  const found = topics.find((one) => one.topic === topic)
+  if (!found?.policy.ordersByKey || found.partitions.length >= partitions) return null
+  const isDrained = found.partitions.every(
+    ({ status, undeliveredCount }) =>
+      undeliveredCount === 0 && (status === null || unfinishedCount(status) === 0),
+  )
+  return isDrained
+    ? null
+    : `Queue "${queue}" orders jobs by key and has not drained "${topic}", so with more partitions a job can overtake an earlier one of its key.`
+}
+
+export function describeUncheckedOrder(reason: string): string {
+  return `More partitions reorder the unfinished jobs of queues with orderByKey, and not all queues could be checked. ${reason}`
+}

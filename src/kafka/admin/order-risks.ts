@@ -1,0 +1,48 @@
+// Kafka's CreatePartitions can carry neither a confirmation nor a warning, so the broker logs what Vltava's client would refuse.
+import { forEachConcurrently } from '../../base/async/for-each-concurrently.ts'
+import { settledWithin } from '../../base/async/settled-within.ts'
+import type { BrokerServices } from '../../broker/broker-flows.ts'
+import { describeQueue, listQueues } from '../../formats/protocol/queues/queue-admin.ts'
+import {
+  describeOrderRisk,
+  describeUncheckedOrder,
+  ORDER_CHECK_CONCURRENCY,
+  ORDER_CHECK_TIMEOUT_MS,
+  type TopicGrowth,
+} from '../../formats/protocol/queues/queue-order.ts'
+import { toVltavaError } from '../../model/errors.ts'
+import { OFFSETS_TOPIC } from '../../model/group-names.ts'
+
+/** Returns a warning for each topic that needs one. It takes at most a quarter of the request's time, and never rejects. */
+export async function findOrderRisks(
+  { image, peers, environment: { clock } }: BrokerServices,
+  growths: readonly TopicGrowth[],
+  requestTimeoutMs: number,
+): Promise<ReadonlyMap<string, string>> {
+  const timeoutMs = Math.min(ORDER_CHECK_TIMEOUT_MS, Math.ceil(requestTimeoutMs / 4))
+  const deadlineMs = clock.monotonicMs() + timeoutMs
+  const topicId = image.topicIds.get(OFFSETS_TOPIC)
+  const risks = new Map<string, string>()
+  if (topicId === undefined || growths.length === 0) return risks
+  const shards = image.topics.get(topicId)!.partitions
+  let checkedCount = 0
+  let reason = 'A coordinator has not responded in time.'
+  const checking = forEachConcurrently(shards, ORDER_CHECK_CONCURRENCY, async ({ partition, leader }) => {
+    if (leader === null || clock.monotonicMs() >= deadlineMs) return
+    const listed = await peers.toBroker(leader, listQueues, { partition }, { timeoutMs })
+    for (const { groupId } of listed.body.queues) {
+      if (clock.monotonicMs() >= deadlineMs) return
+      const { body } = await peers.toBroker(leader, describeQueue, { groupId }, { timeoutMs })
+      for (const growth of growths) {
+        const risk = describeOrderRisk(groupId, body, growth)
+        if (risk !== null) risks.set(growth.topic, risk)
+      }
+    }
+    checkedCount++
+  }).catch((thrown: unknown) => {
+    reason = toVltavaError(thrown).message
+  })
+  await settledWithin(clock, [checking], timeoutMs)
+  if (checkedCount === shards.length) return risks
+  return new Map(growths.map(({ topic }) => [topic, risks.get(topic) ?? describeUncheckedOrder(reason)]))
+}

@@ -1,0 +1,93 @@
+import { Readable } from 'node:stream'
+import kafkajs from 'kafkajs'
+import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest'
+import { type Log, silentLog } from '../../../src/base/log.ts'
+import { GroupCoordinator } from '../../../src/broker/groups/group-coordinator.ts'
+import { runCommand } from '../../../src/cli/main.ts'
+import { type Client, RetryLater, text, VltavaError } from '../../../src/index.ts'
+import { startCluster, type TestCluster } from '../../../src/testing/index.ts'
+import { capture } from '../../cli/capture.ts'
+
+const warn = vi.fn()
+const log: Log = { ...silentLog, warn, child: () => log }
+let cluster: TestCluster
+let client: Client
+
+beforeAll(async () => {
+  cluster = await startCluster({ brokers: 1, sockets: true, log })
+  client = cluster.client({ log })
+})
+afterAll(() => cluster.stop())
+
+/** Leaves a queue without workers, whose only job is finished or in backoff. */
+async function createQueue(name: string, { orderByKey = true, isDrained = false } = {}): Promise<void> {
+  const topic = client.topic(name, { value: text() })
+  await topic.create({ queue: true, partitions: 1 })
+  await topic.send('open', { key: 'ada' })
+  const worker = topic.work(
+    name,
+    () => {
+      if (!isDrained) throw new RetryLater('1h')
+    },
+    { orderByKey },
+  )
+  await cluster.whenIdle()
+  await worker.close()
+}
+
+const partitionsOf = async (name: string): Promise<number> =>
+  (await client.admin.describeTopic(name)).partitions.length
+const expectWarning = (topic: string, part: string): void =>
+  expect(warn).toHaveBeenCalledWith(
+    'queue-order-at-risk',
+    expect.objectContaining({ topic, detail: expect.stringContaining(part) }),
+  )
+
+it.each([
+  ['altered', 'topic alter altered --partitions 3'],
+  ['applied', 'apply -f -'],
+])('an ordered backlog in %s, and %s -> refused until confirmed', async (name, line) => {
+  await createQueue(name)
+  const run = (...flags: string[]) =>
+    capture((terminal) => runCommand([...line.split(' '), ...flags, '-b', cluster.bootstrap], terminal), {
+      stdin: Readable.from([`topics: [{ name: ${name}, partitions: 3 }]`]),
+    })
+  expect(await run()).toMatchObject({ code: 1, text: expect.stringContaining('--allow-reordering') })
+  expect(await partitionsOf(name)).toBe(1)
+  expect((await run('--allow-reordering')).code).toBe(0)
+  await client.admin.createPartitions(name, 3)
+})
+
+it('an unordered backlog, or a drained queue -> added; a job that no worker has seen -> refused', async () => {
+  await createQueue('unordered', { orderByKey: false })
+  await createQueue('drained', { isDrained: true })
+  for (const name of ['unordered', 'drained'])
+    for (const count of [2, 3]) await client.admin.createPartitions(name, count)
+  await client.topic('drained', { value: text() }).send('charge', { key: 'ada' })
+  await expect(client.admin.createPartitions('drained', 4)).rejects.toMatchObject({
+    code: 'POLICY_VIOLATION',
+    definite: true,
+  })
+})
+
+it('a coordinator that is unavailable -> added with a warning', async () => {
+  await createQueue('unchecked')
+  const spy = vi
+    .spyOn(GroupCoordinator.prototype, 'listShareGroups')
+    .mockRejectedValue(new VltavaError('COORDINATOR_NOT_AVAILABLE'))
+  onTestFinished(() => spy.mockRestore())
+  await client.admin.createPartitions('unchecked', 2)
+  expectWarning('unchecked', 'not all queues could be checked')
+})
+
+it("Kafka's admin client -> added, and the broker names the queue", async () => {
+  await createQueue('foreign')
+  const admin = new kafkajs.Kafka({
+    brokers: cluster.kafka,
+    logLevel: kafkajs.logLevel.NOTHING,
+  }).admin()
+  await admin.connect()
+  onTestFinished(() => admin.disconnect())
+  await admin.createPartitions({ topicPartitions: [{ topic: 'foreign', count: 2 }], timeout: 30_000 })
+  expectWarning('foreign', 'Queue "foreign" orders jobs by key')
+})
