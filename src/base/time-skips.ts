@@ -20,10 +20,18 @@ export interface Subscription {
     | null
 }
 
+/** A queue whose workers wait for its rate limit. */
+export interface RateWait {
+  readonly queue: string
+  /** The mean time between two jobs. */
+  readonly intervalMs: number
+}
+
 export interface SkipListener {
   /** Called repeatedly while a test waits. Starts work that only waits for its interval, such as a commit. */
   flush?(): void
   activity?(): Activity | null
+  rateWait?(): RateWait | null
   subscription?(): Subscription | null
   /** The time until the next delay or backoff ends, which is where a skip stops; Infinity if there is none. */
   dueInMs?(): number

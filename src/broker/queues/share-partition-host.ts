@@ -5,7 +5,7 @@ import { CoalescedTask } from '../../base/async/coalesced-task.ts'
 import type { TaskScope } from '../../base/async/task-scope.ts'
 import { WakeTimer } from '../../base/async/wake-timer.ts'
 import type { RateLimitedLog } from '../../base/rate-limited-log.ts'
-import { type Activity, timeSkipsOf } from '../../base/time-skips.ts'
+import { type Activity, type RateWait, timeSkipsOf } from '../../base/time-skips.ts'
 import type { ShareAcknowledgement } from '../../core/queues/acknowledgements.ts'
 import { withinLog } from '../../core/queues/log-divergence.ts'
 import type { OffsetRange } from '../../core/queues/read-batch.ts'
@@ -139,6 +139,7 @@ export class SharePartitionHost implements PartitionWatcher {
     options.highWatermarkWaiters.watch(this)
     this.#tasks.listenToSkips({
       activity: () => this.#activity(),
+      rateWait: () => this.#rateWait(),
       dueInMs: () =>
         Math.min(this.#firstBackoffEndMs(), this.controls?.rateDueMs ?? Number.POSITIVE_INFINITY) -
         clock.monotonicMs(),
@@ -438,6 +439,13 @@ export class SharePartitionHost implements PartitionWatcher {
       what: `queue ${groupId} has unfinished jobs`,
       progress: `${topicId} ${partition} ${this.#activeAtMs} ${waitingCount}`,
     }
+  }
+
+  #rateWait(): RateWait | null {
+    const limit = this.policy?.rateLimit
+    if (!limit || this.#sessionCount === 0 || this.controls!.rateDueMs === null) return null
+    if (this.#loaded!.core.readyCount(this.#readableEndOffset) === 0) return null
+    return { queue: this.id.groupId, intervalMs: limit.perMs / limit.max }
   }
 
   #findCause(waitsFor: FetchWait | null): string | null {

@@ -3,9 +3,10 @@
 import type { Duration } from '../../base/units.ts'
 import { resolveOptions } from '../../client/common/options.ts'
 import { toMs } from '../../client/common/unit-options.ts'
+import { warnOnConsole } from '../../io/platform/web/web-console.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { ClusterSurvey } from './cluster-survey.ts'
-import { IdleWait, type IdleWaitOptions, nextDueInMs } from './idle-wait.ts'
+import { describeRateWait, findRateWaits, IdleWait, type IdleWaitOptions, nextDueInMs } from './idle-wait.ts'
 import { LogAges } from './log-ages.ts'
 import {
   ADVANCE_TIME_OPTIONS,
@@ -49,7 +50,12 @@ export class TimeAdvancer {
   async whenIdle(options: WhenIdleOptions): Promise<void> {
     const { timeout } = resolveOptions(WHEN_IDLE_OPTIONS, options, 'whenIdle')
     await this.#lastAdvance
-    await this.#idleWait('whenIdle', timeout, Number.POSITIVE_INFINITY).wait()
+    const listeners = await this.#idleWait('whenIdle', timeout, Number.POSITIVE_INFINITY).wait()
+    // The log of a test cluster is silent by default.
+    for (const what of new Set(findRateWaits(listeners).map(describeRateWait)))
+      warnOnConsole(
+        `vltava: whenIdle() returns although ${what}. If you expect that, call advanceTime(0) instead.`,
+      )
   }
 
   async #advance(ms: number, idle: IdleWait, isJump: boolean): Promise<void> {
@@ -84,7 +90,7 @@ export class TimeAdvancer {
     return startMs
   }
 
-  #idleWait(call: string, timeout: Duration | null, handlerWaitMs: number): IdleWait {
+  #idleWait(call: IdleWaitOptions['call'], timeout: Duration | null, handlerWaitMs: number): IdleWait {
     const timeoutMs = toMs(timeout ?? this.#options.timeoutMs)
     return new IdleWait({ ...this.#options, call, timeoutMs, handlerWaitMs })
   }

@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises'
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { deferred } from '../../../src/base/async/deferred.ts'
 import { silentLog } from '../../../src/base/log.ts'
 import { timeSkipsOf } from '../../../src/base/time-skips.ts'
@@ -96,6 +96,32 @@ describe('advanceTime', () => {
 })
 
 describe('whenIdle', () => {
+  it('a fast rate limit -> waits for every job', async () => {
+    await using cluster = await startCluster({ brokers: 1 })
+    const jobs = await createTopic(cluster.client())
+    await jobs.sendAll(Array.from('abcdef', (value) => ({ value })))
+    let count = 0
+    jobs.work('mailer', () => count++, { rateLimit: { max: 4, per: '1s' } })
+    await cluster.whenIdle()
+    expect(count).toBe(6)
+  })
+
+  it('a slow rate limit -> warns, but only while jobs wait', async () => {
+    const warn = vi.spyOn(console, 'warn').mockImplementation(() => {})
+    onTestFinished(() => warn.mockRestore())
+    await using cluster = await startCluster({ brokers: 1 })
+    const jobs = await createTopic(cluster.client({ log: null }))
+    await jobs.sendAll([{ value: 'a' }, { value: 'b' }])
+    jobs.work('mailer', () => {}, { rateLimit: { max: 1, per: '1h' } })
+    await cluster.advanceTime(0)
+    await cluster.whenIdle()
+    await cluster.advanceTime('90m')
+    await cluster.whenIdle()
+    expect(warn.mock.calls).toEqual([
+      [expect.stringContaining('jobs of queue mailer wait for its rate limit')],
+    ])
+  })
+
   it('a consumer that feeds a queue -> waits for both, and names a handler that hangs', async () => {
     await using cluster = await startCluster({ brokers: 1 })
     const client = cluster.client()
