@@ -40,7 +40,7 @@ const BYTES_PER_UNIT: Readonly<Record<string, number>> = {
 }
 
 /**
- * Parses a duration such as `90s`, `1.5h` or `1h30m`, rounded to whole milliseconds. Returns null for anything else,
+ * Parses a duration such as `90s`, `1.5 min` or `1h30m`, rounded to whole milliseconds. Returns null for anything else,
  * including a number without a unit and `1M`, which could mean a minute or a month.
  */
 export function parseDurationMs(text: string): number | null {
@@ -57,7 +57,7 @@ export function parseSizeBytes(text: string): number | null {
 
 /** Like `parseDurationMs`, but the result may be fractional or beyond the safe integers. */
 export function unroundedDurationMs(text: string): number | null {
-  const given = text.trim()
+  const given = withoutGrouping(text).replace(/min(?![a-z])/g, 'm')
   if (!/^(?:\d+(?:\.\d+)? ?(?:ms|MS|[smhdwSHDW]) ?)+$/.test(given)) return null
   let totalMs = 0
   for (const [, count, unit] of given.toLowerCase().matchAll(/([\d.]+) ?(ms|[smhdw])/g))
@@ -66,12 +66,34 @@ export function unroundedDurationMs(text: string): number | null {
 }
 
 function unroundedSizeBytes(text: string): number | null {
-  const [, count, unit] = /^(\d+(?:\.\d+)?) ?([KkMGT][iI]?B|[kmgt]i?b|[Bb])$/.exec(text.trim()) ?? []
+  const [, count, unit] =
+    /^(\d+(?:\.\d+)?) ?([KkMGT][iI]?B|[kmgt]i?b|[Bb])$/.exec(withoutGrouping(text)) ?? []
   if (count === undefined || unit === undefined) return null
   const bytesPerUnit = BYTES_PER_UNIT[unit.toLowerCase()]!
   // There are no fractions of a byte, and "1.000B" means one thousand in some locales.
   if (bytesPerUnit === 1 && count.includes('.')) return null
   return Number(count) * bytesPerUnit
+}
+
+/** Removes the commas of "1,500 ms", as commands print it. Without the space, or as "1,5 h", it may be a decimal comma. */
+function withoutGrouping(text: string): string {
+  return text.trim().replace(/^[1-9]\d{0,2}(?:,\d{3})+(?=[ /])/, (digits) => digits.replaceAll(',', ''))
+}
+
+/**
+ * Turns a rate as commands print it, such as `1.2 MiB/s` or `1,500 records/s`, into a plain number per second. Other text stays
+ * as it is, for the caller to read or refuse.
+ */
+export function plainRate(text: string, unit: 'bytes' | 'count'): string {
+  const amount = /^(.+)\/s$/.exec(withoutGrouping(text))?.[1] ?? ''
+  if (unit === 'count') return /^(\d+(?:\.\d+)?)(?: records)?$/.exec(amount)?.[1] ?? text
+  return String(/^(\d+)(?: bytes)?$/.exec(amount)?.[1] ?? parseSizeBytes(amount) ?? text)
+}
+
+/** Like `plainRate`, for a config or setting whose name says that it is a rate. */
+export function plainConfigRate(name: string, text: string): string {
+  if (!/\.(rate|per\.second)$/.test(name)) return text
+  return plainRate(text, /\.(bytes|throttled)\./.test(name) ? 'bytes' : 'count')
 }
 
 function roundToSafeInteger(value: number | null): number | null {

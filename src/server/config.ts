@@ -1,6 +1,6 @@
 import { existsSync } from 'node:fs'
 import { homedir, hostname } from 'node:os'
-import { isQuantityUnit, readQuantity } from '../base/units.ts'
+import { isQuantityUnit, plainConfigRate, readQuantity } from '../base/units.ts'
 import {
   type AuthorizerSettings,
   parseAuthorizerSettings,
@@ -58,8 +58,8 @@ export interface NodeConfig extends StaticSettings {
   readonly peers: readonly PeerAddress[] | null
 }
 
-function checkInteger(setting: IntegerSetting, { value, source }: SourcedValue): number {
-  const text = String(value).trim()
+function checkInteger(name: string, setting: IntegerSetting, { value, source }: SourcedValue): number {
+  const text = plainConfigRate(name, String(value).trim())
   if (isQuantityUnit(setting.unit)) {
     const read = readQuantity(text, setting.unit, setting)
     if ('problem' in read) throw invalidSettingError(source, read.problem)
@@ -149,7 +149,7 @@ export function readSettings(sources: ConfigSources): Omit<NodeConfig, 'roles' |
     const given = isOtherSecret ? null : resolveValue(name, sources)
     if (given !== null) named.add(name)
     if (setting.type === 'integer')
-      integers[name] = given === null ? setting.fallback : checkInteger(setting, given)
+      integers[name] = given === null ? setting.fallback : checkInteger(name, setting, given)
     else if (given === null) texts[name] = setting.fallback
     else texts[name] = isTopicDefault(name) ? checkTopicDefault(name, given) : checkText(setting, given)
   }

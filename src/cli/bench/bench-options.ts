@@ -1,3 +1,4 @@
+import { plainRate } from '../../base/units.ts'
 import type { ProducerOptions } from '../../client/producer/producer-options.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES } from '../../model/limits.ts'
 import type { CommonOptions } from '../terminal/client-options.ts'
@@ -75,7 +76,7 @@ export function parseWriteBenchmarkConfig(
         min,
         max: BATCH_ABSOLUTE_MAX_BYTES,
       }),
-      rate: parseCount(options.rate, '--rate', 100_000_000),
+      rate: parseCount(options.rate && plainRate(options.rate, 'count'), '--rate', 100_000_000),
     },
     keyCount: parseCount(options.keys, '--keys', 1_000_000_000),
     producerCount: parseInteger(options.producers, { option: '--producers', min: 1, max: PRODUCERS_MAX }),

@@ -1,4 +1,6 @@
 // The options and messages that `broker drain`, `cluster balance` and `partition reassign` share.
+
+import { plainRate } from '../../base/units.ts'
 import type { StuckPartition } from '../../client/admin/drain-plan.ts'
 import { CONCURRENT_MOVES_DEFAULT, CONCURRENT_MOVES_MAX } from '../../client/admin/follow-moves.ts'
 import { THROTTLE_RANGE, type ThrottleState } from '../../client/admin/move-throttle.ts'
@@ -17,7 +19,7 @@ export function parseAtOnce(text: string): number {
 
 /** Parses --throttle into bytes per second. */
 export function parseThrottle(text: string): number {
-  return parseQuantity(text, { option: '--throttle', unit: 'bytes', ...THROTTLE_RANGE })
+  return parseQuantity(plainRate(text, 'bytes'), { option: '--throttle', unit: 'bytes', ...THROTTLE_RANGE })
 }
 
 export function printThrottleState(throttle: ThrottleState, terminal: Terminal): void {

@@ -86,6 +86,9 @@ export function parseOptionalInteger(text: string | undefined, spec: IntegerOpti
 
 /** Parses a flag that counts milliseconds or bytes: a plain number, or one with a unit such as `30s` or `64MiB`. */
 export function parseQuantity(text: string, spec: IntegerOption & { readonly unit: QuantityUnit }): number {
+  // Latencies are printed with fractions of a millisecond.
+  const roundedMs = spec.unit === 'ms' ? parseDurationMs(text) : null
+  if (roundedMs !== null && roundedMs >= spec.min && roundedMs <= spec.max) return roundedMs
   const read = readQuantity(text, spec.unit, spec)
   if ('problem' in read) throw new UsageError(`${spec.option}: ${read.problem}`)
   return read.value

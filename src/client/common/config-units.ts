@@ -1,6 +1,6 @@
 // Converts config values with units (`7d`, `64MiB`) to the plain numbers that brokers store. This happens before the
 // request is sent, so it also works with brokers that know no units, and the Kafka listener stays as strict as Kafka.
-import { type QuantityUnit, readQuantity } from '../../base/units.ts'
+import { plainConfigRate, type QuantityUnit, readQuantity } from '../../base/units.ts'
 import { VltavaError } from '../../model/errors.ts'
 
 /** Clients do not have the tables of configs, but Kafka's names contain the unit. A test compares this list with the tables. */
@@ -25,7 +25,8 @@ export function withPlainNumbers(configs: Readonly<Record<string, string>>): Rec
   return Object.fromEntries(Object.entries(configs).map(([name, text]) => [name, plainValue(name, text)]))
 }
 
-function plainValue(name: string, text: string): string {
+function plainValue(name: string, given: string): string {
+  const text = plainConfigRate(name, given)
   const unit = configUnit(name)
   if (unit === null || /^-?\d+$/.test(text.trim())) return text
   const read = readQuantity(text, unit)
