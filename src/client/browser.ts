@@ -326,6 +326,7 @@ export type {
   QueueRetryOptions,
   QueueWorkerOptions,
 } from './typed/queue-worker-options.ts'
+export type { TopicsHandler } from './typed/queue-worker-types.ts'
 export type { TypedRecord } from './typed/record-decoder.ts'
 export type { OutgoingRecord, SendAllOptions, SendOptions } from './typed/record-encoder.ts'
 export type { RecordStream, RecordsOptions } from './typed/record-stream.ts'

@@ -31,9 +31,9 @@ import type { TransactionCallback } from './transactions/transaction.ts'
 import type { TransactionOptions } from './transactions/transaction-options.ts'
 import { TransactionPool } from './transactions/transaction-pool.ts'
 import type { QueueWorker } from './typed/queue-worker.ts'
-import type { QueueHandler, ResultHandler } from './typed/queue-worker-handler.ts'
 import type { QueueWorkerOptions } from './typed/queue-worker-options.ts'
 import { startQueueWorker } from './typed/queue-worker-start.ts'
+import type { TopicsHandler } from './typed/queue-worker-types.ts'
 import { Topic, type TopicClient, type TopicKey, type TopicOptions, type TopicValue } from './typed/topic.ts'
 import type { WithTombstones } from './typed/topic-codecs.ts'
 import { Tracing, type TracingOptions } from './typed/tracing.ts'
@@ -108,16 +108,24 @@ export class Client {
    * Defines a typed topic, whose codecs give its keys and values their types. It sends no request; `create()` creates the topic.
    * @throws VltavaError INVALID_ARGUMENT for an invalid option; INVALID_TOPIC
    */
-  topic<Value, Key = string, ValueInput = Value, KeyInput = Key, Tombstones extends boolean = false>(
-    name: string,
+  topic<
+    Value,
+    Key = string,
+    ValueInput = Value,
+    KeyInput = Key,
+    Tombstones extends boolean = false,
+    Name extends string = string,
+  >(
+    name: Name,
     options: TopicOptions<Value, Key, ValueInput, KeyInput, Tombstones>,
-  ): Topic<WithTombstones<Value, Tombstones>, Key, WithTombstones<ValueInput, Tombstones>, KeyInput> {
+  ): Topic<WithTombstones<Value, Tombstones>, Key, WithTombstones<ValueInput, Tombstones>, KeyInput, Name> {
     return new Topic(this.#topicClient, checkExistingTopicName(requireTopicName(name, 'topic')), options)
   }
 
   /**
    * Starts one queue worker for up to 8 topics, the most urgent first. A free slot goes to the first topic that has records, and every
    * tenth to the others in turn. Each topic has its own codecs, dead-letter topic and retry topic, as with `topic.work()`.
+   * If the topics have literal names and are listed in the call, `topic === 'newsletters'` narrows the record's `value` and `key`.
    * @throws VltavaError INVALID_ARGUMENT, INVALID_GROUP_ID, INVALID_TOPIC, CLOSED. Later errors reject `worker.done`.
    * @example
    * ```ts
@@ -130,12 +138,14 @@ export class Client {
    * await client.work([resets, newsletters], 'senders', ({ topic, value }) => console.log(topic, value)).done
    * ```
    */
-  work<T extends Topic<unknown, unknown, never, never>, Result = never>(
-    topics: readonly T[],
+  work<
+    T extends Topic<unknown, unknown, never, never>,
+    Result = never,
+    const Topics extends readonly unknown[] = readonly T[],
+  >(
+    topics: Topics & readonly T[],
     group: string,
-    handler: [Result] extends [never]
-      ? QueueHandler<TopicValue<T>, TopicKey<T>>
-      : ResultHandler<TopicValue<T>, TopicKey<T>, NoInfer<Result>>,
+    handler: NoInfer<TopicsHandler<Topics, Result>>,
     options: QueueWorkerOptions<TopicValue<T>, TopicKey<T>, Result> = {},
   ): QueueWorker {
     const client = this.#topicClient

@@ -129,7 +129,7 @@ export interface TopicClient extends QueueWorkerClient, TopicKeysClient, JobClie
  * A topic with typed keys and values, created by `client.topic()`. It holds no connection and needs no closing.
  *
  * `Value` and `Key` are the types that consumers get. `ValueInput` and `KeyInput` are the types that are sent; they differ only if
- * a schema has defaults or transforms.
+ * a schema has defaults or transforms. `_Name` only serves `client.work()`: topics of different names are assignable to each other.
  * @example
  * ```ts
  * import { createClient, json } from 'vltava/client'
@@ -144,7 +144,7 @@ export interface TopicClient extends QueueWorkerClient, TopicKeysClient, JobClie
  * for await (const { value } of orders.records({ follow: false })) console.log(value.cents)
  * ```
  */
-export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key> {
+export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key, _Name extends string = string> {
   /** The name of the topic. */
   readonly name: string
   readonly #client: TopicClient

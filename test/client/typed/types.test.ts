@@ -11,9 +11,13 @@ import {
   json,
   msgpack,
   type Producer,
+  type QueueHandler,
   type Receipt,
+  type ResultHandler,
   type SendOptions,
   type Topic,
+  type TopicKey,
+  type TopicValue,
   text,
   type WorkerTransaction,
 } from '../../../src/index.ts'
@@ -180,5 +184,78 @@ it('a schema with a transform: its input is sent, and its output consumed', () =
     const events = client.topic('a', { value: json(schema) })
     await events.send({ at: '2020-01-01' })
     events.consume('log', ({ value }) => expectTypeOf(value).toEqualTypeOf<{ at: Date; unit: string }>())
+  })
+})
+
+it('client.work: the topic narrows the value and the key', () => {
+  neverCalled((client) => {
+    const orders = client.topic('orders', { value: json<Order>(), key: bytes() })
+    const notes = client.topic('notes', { value: text() })
+    const memos = client.topic('memos', { value: text() })
+    client.work(
+      [orders, notes, memos],
+      'g',
+      ({ topic, key, value }) => {
+        expectTypeOf(value).toEqualTypeOf<Order | string>()
+        if (topic === 'memos') expectTypeOf(value).toEqualTypeOf<string>()
+        if (topic === 'orders')
+          expectTypeOf({ key, value }).toEqualTypeOf<{ key: Uint8Array | null; value: Order }>()
+        else expectTypeOf(value).toEqualTypeOf<string>()
+      },
+      { onError: (_, { value }) => expectTypeOf(value).toEqualTypeOf<Order | string | undefined>() },
+    )
+    client.work(
+      [orders, notes],
+      'g',
+      async (job) => {
+        await job.progress('begun')
+        return job.topic === 'orders' ? job.value.customer : job.value
+      },
+      { results: memos },
+    )
+    // @ts-expect-error a number is no result
+    client.work([orders, notes], 'g', () => 1, { results: memos })
+    // @ts-expect-error the handler must take the records of both topics
+    client.work([orders, notes], 'g', (job: { value: string }) => job.value)
+  })
+})
+
+it('client.work: programs that ignore the names of topics', () => {
+  neverCalled((client) => {
+    const orders = client.topic('orders', { value: json<Order>() })
+    const memos = client.topic('memos', { value: text() })
+    let notes = client.topic('notes', { value: text() })
+    notes = memos
+    client.work([notes], 'g', ({ topic, value }) => topic === 'memos' && value.length)
+    client.work([orders, notes], 'g', (job) => {
+      if (job.topic === 'orders') return (job.value as Order).cents
+      if (job.topic === 'notes') return (job.value as string).length
+      throw new Error(`no handler for ${job.topic}`)
+    })
+    client.work([orders, notes], 'g', ({ topic, value }) => topic === orders.name && (value as Order).cents)
+    const list = [orders, notes, memos]
+    client.work(
+      list,
+      'g',
+      ({ topic, value }) => topic === 'memos' && expectTypeOf(value).toEqualTypeOf<Order | string>(),
+    )
+    client.work([orders, ...list], 'g', ({ value }) => expectTypeOf(value).toEqualTypeOf<Order | string>())
+    client.work<Topic<string>>([notes, memos], 'g', ({ value }) => value.length)
+    client.work<Topic<string>, string>([notes], 'g', ({ value }) => value, { results: memos })
+    return [
+      <V>(topic: Topic<V>, handler: QueueHandler<V>) => client.work([topic, topic], 'g', handler),
+      <V>(topics: Topic<V>[], use: (value: V, topic: string) => void) =>
+        client.work(topics, 'g', ({ value, topic }) => use(value, topic)),
+      <T extends Topic<unknown, unknown, never, never>>(
+        topics: T[],
+        handler: QueueHandler<TopicValue<T>, TopicKey<T>>,
+      ) => client.work(topics, 'g', handler),
+      <L extends readonly Topic<string>[]>(topics: L) =>
+        client.work(topics, 'g', ({ value }) => value.length),
+      <L extends readonly Topic<string>[]>(topics: L, handler: QueueHandler<string>) =>
+        client.work(topics, 'g', handler),
+      (handler: ResultHandler<string, string, string>) =>
+        client.work([notes], 'g', handler, { results: memos }),
+    ]
   })
 })
