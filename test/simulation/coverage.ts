@@ -133,6 +133,8 @@ const QUEUE_MARKS: readonly string[] = [
   'queue worker dies',
   'queue worker freezes',
   'handler blocks its process',
+  'job id used again',
+  ...['delayed', 'waiting', 'active', 'backoff'].map((state) => `${state} job cancelled`),
   'handler was aborted',
   'timer acknowledged: published',
   'timer aborted: not published',

@@ -3,7 +3,7 @@ import type { FaultName } from '../../src/testing/cluster/faults.ts'
 import type { RandomStreams } from '../../src/testing/simulation/random-streams.ts'
 import { withKeys } from './keys/key-plan.ts'
 import { withTiering } from './object-storage/tiering-plan.ts'
-import { withQueues } from './queues/queue-plan.ts'
+import { withJobIds, withQueues } from './queues/queue-plan.ts'
 import { withWaitingRetention } from './queues/waiting-retention.ts'
 import { planOf, type SimulationPlan } from './run/simulation-plan.ts'
 import { faultedKindOf, loadKindOf } from './seed-ranges.ts'
@@ -23,7 +23,10 @@ export function planOfSeed(
   if (kind === 'operations' || kind === null) throw new Error(`Seed ${seed} needs runKindOfSeed.`)
   const base = planOf(streams, faults)
   const loaded = kind === 'plain' ? base : WITH_LOAD[kind](base, streams.stream(kind))
-  const plan = withWaitingRetention(loaded, streams.stream('waiting-retention'))
+  const plan = withWaitingRetention(
+    seed % 3 === 0 ? loaded : withJobIds(loaded),
+    streams.stream('waiting-retention'),
+  )
   if (range !== 'slow') return plan
   return {
     ...plan,

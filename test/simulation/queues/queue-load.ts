@@ -18,10 +18,11 @@ import { compactOften, moveLeadersTwice } from '../transactions/operators.ts'
 import { ClockErrors } from './clock-errors.ts'
 import { ControlLedger } from './control-ledger.ts'
 import { type Delivery, DeliveryLedger, type Job } from './delivery-ledger.ts'
+import { ID_SENDER, IdLoad } from './ids/id-load.ts'
 import { JobLedger } from './job-ledger.ts'
 import { LockCensus } from './lock-census.ts'
 import type { QueueContext, QueueLoadOptions } from './queue-context.ts'
-import { DEAD_LETTERS, JOBS } from './queue-plan.ts'
+import { DEAD_LETTERS, JOBS, NAMED } from './queue-plan.ts'
 import { JobProducer } from './queue-producers.ts'
 import { runQueueWorker } from './queue-workers.ts'
 import { ScheduleLoad } from './schedule-load.ts'
@@ -43,6 +44,7 @@ export class QueueLoad implements ModelledLoad {
   readonly #clocks: ClockErrors
   readonly #faults: TimedFaults
   readonly #schedules: ScheduleLoad
+  readonly #ids: IdLoad | null
   readonly #groups: readonly string[]
   /** The deliveries of the current event. The models get its records only after it. */
   readonly #delivered: (readonly [Job, Delivery])[] = []
@@ -59,6 +61,9 @@ export class QueueLoad implements ModelledLoad {
     this.#workerBreak = workerBreakOf(options.plan, options.random('worker-break'))
     this.#clocks = new ClockErrors(options, this.#driver.process.clock)
     this.#schedules = new ScheduleLoad(options, this.#driver, this.#clocks)
+    this.#ids = options.plan.topics.some(({ name }) => name === NAMED)
+      ? new IdLoad(options, this.#driver)
+      : null
     this.#logs = new LogObserver({
       onMark,
       onRecord: (model, record) => this.#onRecord(model, record),
@@ -90,7 +95,7 @@ export class QueueLoad implements ModelledLoad {
       ...options,
       ledger: deliveries,
       onDelivered: (job, delivery) => this.#delivered.push([job, delivery]),
-      onAccept: (job) => jobs.checkAccept(job),
+      onAccept: (job) => job.topic !== NAMED && jobs.checkAccept(job),
       onAcceptConfirmed: ({ id }) =>
         this.#faults.onStep('accept', () => [id, ...this.#leadersOf(({ topic }) => topic === OFFSETS_TOPIC)]),
     })
@@ -127,6 +132,7 @@ export class QueueLoad implements ModelledLoad {
       ...context.queues.workerGroups.map((group, i) =>
         this.#runWorker(`worker-${i + 1}`, group, () => isDrained),
       ),
+      this.#ids?.work(() => isDrained),
       context.queues.hasOperator && this.#moveLeaders(),
     ])
     await driver.settle('DRAIN', () => this.#whySessions())
@@ -135,9 +141,11 @@ export class QueueLoad implements ModelledLoad {
   observe(changed: readonly RunningNodeView[]): void {
     this.#clocks.observe()
     for (const node of changed) this.#logs.observe(node)
-    this.#retention.observe(this.#delivered.map(([job]) => job))
+    this.#retention.observe(this.#delivered.map(([job]) => job).filter(({ topic }) => topic !== NAMED))
     this.#locks?.observe(changed)
-    for (const [job, delivery] of this.#delivered.splice(0)) this.#checkDelivery(job, delivery)
+    for (const [job, delivery] of this.#delivered.splice(0))
+      if (job.topic === NAMED) this.#ids!.ledger.checkDelivery(job.offset, delivery.requestedMs)
+      else this.#checkDelivery(job, delivery)
   }
 
   checkFiles(nodes: readonly RunningNodeView[]): void {
@@ -179,8 +187,9 @@ export class QueueLoad implements ModelledLoad {
   async #produceAndDrain(): Promise<void> {
     const context = this.#context
     const driver = this.#driver
-    await Promise.all(
-      PRODUCERS.map((name) =>
+    await Promise.all([
+      this.#ids?.send(),
+      ...PRODUCERS.map((name) =>
         driver.supervise({ role: 'producer', name, isDone: context.isCalm }, async (process, random) => {
           await Promise.all([
             new JobProducer(context, process, random).run(),
@@ -188,7 +197,7 @@ export class QueueLoad implements ModelledLoad {
           ])
         }),
       ),
-    )
+    ])
     while (!context.isStopping()) await sleep(driver.process.clock, POLL_MS)
     await driver.settle('DRAIN', () => this.#whyUncommitted())
     const aheadMs = this.#clocks.synchronize()
@@ -199,6 +208,7 @@ export class QueueLoad implements ModelledLoad {
     await driver.settle('DRAIN', () => this.#asking(() => this.#whyTimers()))
     await this.#awaitTransactions()
     await this.#awaitJobs()
+    await this.#ids?.finish()
     for (const group of this.#groups)
       await driver.settle('DRAIN', () => this.#asking(() => this.#whyBacklog(group)))
   }
@@ -237,10 +247,10 @@ export class QueueLoad implements ModelledLoad {
 
   /** A send that timed out can still arrive and be committed, and the workers must not leave before that job or timer exists. */
   #whyUncommitted(): string | null {
-    const connected = PRODUCERS.find((name) => this.#context.network.hasOpenChannel(name))
+    const connected = [...PRODUCERS, ID_SENDER].find((name) => this.#context.network.hasOpenChannel(name))
     if (connected !== undefined) return `a request of ${connected} may still be in flight`
     for (const { node, model, partition } of this.#logs.replicas(this.#context.cluster.runningNodes())) {
-      const isSentTo = model.topic === JOBS || model.topic === TIMERS_TOPIC
+      const isSentTo = [JOBS, NAMED, TIMERS_TOPIC].includes(model.topic)
       if (isSentTo && partition.log.logEndOffset > partition.highWatermark)
         return `${model.name}: node ${node.id} has records above its high watermark`
     }
@@ -302,6 +312,7 @@ export class QueueLoad implements ModelledLoad {
     const { topic } = model
     const { jobs, timers } = this.#context
     this.#schedules.onRecord(model, record)
+    if (topic === NAMED) this.#ids!.ledger.addRecord(record)
     if (topic === DEAD_LETTERS) jobs.addDeadLetter(record)
     // A publication begins with the tombstones of its timers. Cancellations look the same.
     if (topic === TIMERS_TOPIC && record.value === null && this.#isRunning)

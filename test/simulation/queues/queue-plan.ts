@@ -16,6 +16,8 @@ export const JOBS = 'tq-jobs'
 export const DEAD_LETTERS = 'tq-failed'
 /** The target of the schedules. */
 export const RUNS = 'tq-runs'
+/** The jobs with ids. */
+export const NAMED = 'tq-named'
 /** Of JOBS, before an operator adds some. */
 export const PARTITIONS = 2
 
@@ -95,4 +97,12 @@ function topicsOf(plan: SimulationPlan, groups: readonly string[]): readonly Top
       configs: keepsAll,
     })),
   ]
+}
+
+/** Needs a finalized cluster. */
+export function withJobIds(plan: SimulationPlan): SimulationPlan {
+  const runs = plan.topics.find(({ name }) => name === RUNS)
+  if (runs === undefined) return plan
+  const configs = { ...runs.configs, 'key.index': 'true', 'min.compaction.lag.ms': '600000' }
+  return { ...plan, topics: [...plan.topics, { ...runs, name: NAMED, configs }] }
 }

@@ -21,14 +21,15 @@ export async function addPartitions(options: PartitionOperatorOptions): Promise<
   const known = new Map(plan.topics.map(({ name, partitions }) => [name, partitions]))
   // The only replica of a new partition may be placed on a disk that was lost a moment before. Then the partition never gets a leader.
   const topics = plan.topics.filter(
-    ({ replicationFactor }) => replicationFactor > 1 || !plan.faults.includes('wipe'),
+    ({ replicationFactor, configs }) =>
+      (replicationFactor > 1 || !plan.faults.includes('wipe')) && !('key.index' in configs),
   )
   if (topics.length === 0) return
   await repeat(options, 'partitions', async () => {
     const { name: topic, partitions: first } = randomElement(random, topics)
     const before = known.get(topic)!
     const wanted = randomIntBetween(random, before, Math.min(before + AT_ONCE_MAX, first + ADDED_MAX))
-    await by.client.admin.createPartitions(topic, wanted, { timeoutMs: TIMEOUT_MS })
+    await by.client.admin.createPartitions(topic, wanted, { timeoutMs: TIMEOUT_MS, allowReordering: true })
     if (wanted === before) return
     known.set(topic, wanted)
     onAdded(
