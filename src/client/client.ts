@@ -30,6 +30,7 @@ import { Session, type SessionOptions } from './session/session.ts'
 import type { TransactionCallback } from './transactions/transaction.ts'
 import type { TransactionOptions } from './transactions/transaction-options.ts'
 import { TransactionPool } from './transactions/transaction-pool.ts'
+import { JobCallLanes } from './typed/job-call-lanes.ts'
 import type { QueueWorker } from './typed/queue-worker.ts'
 import type { QueueWorkerOptions } from './typed/queue-worker-options.ts'
 import { startQueueWorker } from './typed/queue-worker-start.ts'
@@ -91,6 +92,7 @@ export class Client {
       context: this.#context,
       admin: this.admin,
       deadLetters: this.deadLetters,
+      jobCalls: new JobCallLanes(),
       jobWaits: { count: 0, followingCount: 0 },
       tracing: new Tracing(tracing, init.environment.log, init.settings.clientId),
       sharedProducer: () => (this.#sharedProducer ??= this.producer()),

@@ -133,10 +133,10 @@ async function describeOffsets(
   { inspector, environment: { clock } }: JobLookupContext,
   { role, view, key, offsets, showsContent }: OffsetsQuery,
 ): Promise<Job[]> {
-  const { current = NOT_STARTED, stored = NOT_STARTED, isolation: bound = 'lastStableOffset' } = view ?? {}
+  const { current = NOT_STARTED, isolation: bound = 'lastStableOffset' } = view ?? {}
   // Until it is stored, a failover would deliver a finished job again.
-  if (offsets.some((offset) => hasEnded(current, offset) && !hasEnded(stored, offset))) {
-    const error = await view?.loaded?.stateWriter.confirm()
+  if (offsets.some((offset) => hasEnded(current, offset))) {
+    const error = await view?.loaded?.stateWriter.whenStored()
     if (error) throw new VltavaError('COORDINATOR_NOT_AVAILABLE', error.message)
   }
   const [first = 0] = offsets

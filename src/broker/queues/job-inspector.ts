@@ -82,7 +82,7 @@ export class JobInspector {
     const found = jobAt(view.current, view, offset)
     if (found === 'deleted' || found === 'uncommitted') return { ...NO_DETAILS, offset, state: found }
     // Until it is stored, a failover would deliver a finished job again.
-    if (found === 'finished' && jobAt(view.stored, view, offset) !== 'finished') {
+    if (found === 'finished' && jobAt(view.stored(), view, offset) !== 'finished') {
       const error = await loaded?.stateWriter.confirm()
       if (error) throw new VltavaError('COORDINATOR_NOT_AVAILABLE', error.message)
     }

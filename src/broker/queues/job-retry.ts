@@ -21,7 +21,7 @@ export async function retryJobs(
   // The stored state counts too: an earlier attempt of this request may have changed only the memory.
   if (
     !(await viewSharePartition(context, request).then((view) =>
-      [view.current, view.stored].some(hasBackoffs),
+      [view.current, view.stored()].some(hasBackoffs),
     ))
   )
     return 0

@@ -27,7 +27,8 @@ export interface JobsContext extends BrokerContext, Pick<ShareContext, 'listOffs
 export interface SharePartitionView extends ReadableOffsets {
   readonly role: LeaderRole
   readonly isolation: ConsumerBound
-  readonly stored: SharePartitionState
+  /** Decodes the snapshot at the first call. */
+  readonly stored: () => SharePartitionState
   /** The state in memory, which has the locks and runs ahead of the stored one; else the stored one. */
   readonly current: SharePartitionState
   readonly loaded: SharePartitionHost['loaded']
@@ -49,14 +50,20 @@ export async function viewSharePartition(
   if (role.hasEnded || response.leaderEpoch > leaderEpoch) throw new VltavaError('NOT_LEADER_OR_FOLLOWER')
   const { cpu, clock } = environment
   const { logStartOffset, logEndOffset } = log
-  const snapshot = decodeShareState(state, { cpu, nowMs: clock.monotonicMs(), wallMs: clock.wallMs() })
-  const stored = withinLog(snapshot, { logStartOffset, logEndOffset, epochs: log.epochs.entries })
+  let decoded: SharePartitionState | undefined
+  const stored = (): SharePartitionState => {
+    decoded ??= withinLog(
+      decodeShareState(state, { cpu, nowMs: clock.monotonicMs(), wallMs: clock.wallMs() }),
+      { logStartOffset, logEndOffset, epochs: log.epochs.entries },
+    )
+    return decoded
+  }
   const inMemory = shares.findHost(id)?.loaded ?? null
   // A host learns of a reset or a deletion only with its next write.
   const loaded =
     inMemory !== null && stateEpoch !== null && inMemory.stateEpoch >= stateEpoch ? inMemory : null
-  const { endOffset, ranges } = loaded?.core.state ?? stored
-  const current = { endOffset, ranges: [...ranges], history: loaded?.core.history.state ?? stored.history }
+  const { endOffset, ranges } = loaded?.core.state ?? stored()
+  const current = { endOffset, ranges: [...ranges], history: loaded?.core.history.state ?? stored().history }
   const isolation = consumerBound(policy.isolation)
   return {
     role,

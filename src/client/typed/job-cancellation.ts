@@ -37,6 +37,8 @@ async function cancelRecord(
   // A cancellation that is only stored is repeated, because the response also waits for the previous leader's lease.
   if (offset === null || !(isUnfinished(status.state) || status.state === 'cancelled')) return status
   if (!hasQueue) {
+    const detail = `The topic has no queue yet, so the cancellation creates "${queue}". It holds only for workers with that name. If the name is wrong, delete that queue.`
+    call.context.warnings.warn('queue-created', topic, detail)
     const partitions = [{ topicId: (await fetchTopic(call, topic)).topic.topicId, partition, startOffset: 0 }]
     await call.send(
       resetQueue,

@@ -72,7 +72,7 @@ export async function waitForJob(
   const { value } = await runWait(request, options, 'job.result', async (wait) => {
     const until = (job: JobQuery['job'], isDone: (status: JobStatus) => boolean): Promise<JobStatus> =>
       poll(wait, async (call) => {
-        const { status } = await findJob(call, { ...wait, job })
+        const { status } = await wait.client.jobCalls.run(call, () => findJob(call, { ...wait, job }))
         wait.onWaiting(`Its state is "${status.state}".`)
         return isDone(status) ? status : null
       })

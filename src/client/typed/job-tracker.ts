@@ -20,6 +20,7 @@ import type { ConsumerOptions } from '../consumer/consumer-options.ts'
 import type { DeadLetters } from '../dead-letters/dead-letters.ts'
 import { isOutage } from '../groups/worker-startup.ts'
 import { bytes, type Codec } from './codec.ts'
+import type { JobCallLanes } from './job-call-lanes.ts'
 import type { JobIdentity } from './job-result-format.ts'
 import type { DelayedJob } from './job-result-options.ts'
 import { RecordStream } from './record-stream.ts'
@@ -37,6 +38,7 @@ export interface JobClient {
   readonly context: ClientContext
   readonly admin: Admin
   readonly deadLetters: DeadLetters
+  readonly jobCalls: JobCallLanes
   /** The waits in progress, and how many of them follow their key. */
   readonly jobWaits: { count: number; followingCount: number }
   readonly createConsumer: (options: ConsumerOptions) => Consumer

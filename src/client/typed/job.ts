@@ -114,7 +114,8 @@ export class Job {
    */
   async status(options: JobCallOptions = {}): Promise<JobStatus> {
     const call = this.#startCall(options, 'job.status')
-    return (await findJob(call, await this.#query(options))).status
+    const query = await this.#query(options)
+    return (await this.#client.jobCalls.run(call, () => findJob(call, query))).status
   }
 
   /**
@@ -124,9 +125,10 @@ export class Job {
    * @throws VltavaError as `status` does; POLICY_VIOLATION beyond 20,000 scattered cancellations in the backlog of a partition
    */
   async cancel(options: JobCallOptions = {}): Promise<JobStatus> {
-    return await this.#startCall(options, 'job.cancel').run(
-      async (call) => await cancelJob(call, await this.#query(options)),
-    )
+    return await this.#startCall(options, 'job.cancel').run(async (call) => {
+      const query = await this.#query(options)
+      return await this.#client.jobCalls.run(call, () => cancelJob(call, query))
+    })
   }
 
   /**

@@ -1,5 +1,7 @@
-import { describe, expect, it } from 'vitest'
-import { queue, run } from './stage.ts'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
+import { JobInspector } from '../../../src/broker/queues/job-inspector.ts'
+import { startCluster } from '../../../src/testing/index.ts'
+import { open, queue, run } from './stage.ts'
 
 describe('cancelling a job', () => {
   it.each([false, true])(
@@ -80,6 +82,31 @@ describe('cancelling a job', () => {
         { brokers: 3 },
       ),
   )
+
+  it('hundreds at once -> the broker refuses none of their lookups', () =>
+    run(async ({ jobs, job }) => {
+      const admit = vi.spyOn(JobInspector.prototype, 'admit')
+      onTestFinished(() => admit.mockRestore())
+      const ids = Array.from({ length: 300 }, (_, i) => String(i))
+      await jobs.sendAll(ids.map((id) => ({ id, value: '' })))
+      await job('0').cancel()
+      admit.mockClear()
+      const statuses = await Promise.all(ids.map((id) => job(id).cancel()))
+      expect(new Set(statuses.map(({ state }) => state))).toEqual(new Set(['cancelled']))
+      expect(admit).toHaveBeenCalledTimes(2 * ids.length)
+    }))
+
+  it('a day after a delayed one -> it is forgotten, and was never published', async () => {
+    await using cluster = await startCluster({ brokers: 1 })
+    const { jobs, job } = open(cluster.client())
+    await jobs.create({ queue: true, keyIndex: true })
+    await jobs.send('a', { id: 'a', delay: '1h' })
+    await job('a').cancel()
+    for (const state of ['cancelled', 'unknown']) {
+      await cluster.advanceTime('13h')
+      expect((await job('a').status()).state).toBe(state)
+    }
+  })
 
   it('a purge while a worker runs -> only the waiting jobs go, and those in backoff on request', () =>
     run(async ({ client, jobs, job, handler, started, reaches }) => {
