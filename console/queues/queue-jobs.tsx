@@ -8,7 +8,7 @@ import { LISTED_JOB_STATES } from '../../src/model/queues/job-states.ts'
 import { SHORT_TIMEOUT } from '../app/client.ts'
 import { usePoll } from '../app/poll.ts'
 import { href, setQuery, useRoute } from '../app/route.ts'
-import { preview } from '../records/record-table.tsx'
+import { preview, previewValue } from '../records/record-table.tsx'
 import { count, duration, plural } from '../ui/format.ts'
 import { Select } from '../ui/inputs.tsx'
 import { Card } from '../ui/page.tsx'
@@ -117,7 +117,9 @@ const COLUMNS: readonly Column<QueueJob>[] = [
   {
     title: 'Value',
     cell: (job) => (
-      <div class="prose mono">{job.preview ? preview(job.preview.value, 'tombstone') : UNKNOWN}</div>
+      <div class="prose mono">
+        {job.preview ? previewValue(job.preview.value, job.preview.valueBytes) : UNKNOWN}
+      </div>
     ),
   },
 ]

@@ -13,12 +13,12 @@ import { ErrorNotice } from '../ui/states.tsx'
 import { JsonView } from './json-view.tsx'
 import { LetterError } from './letter-error.tsx'
 import { asDeadLetter, isDeadLetter } from './logic/dead-letters.ts'
-import { decodeUtf8, detectFormats, formatBytes, toHex } from './logic/formats.ts'
+import { decodeUtf8, detectFormats, formatBytes, isText, toHex } from './logic/formats.ts'
 import { toJsonLine } from './logic/json-lines.ts'
 import { SHOWN_HEADERS_MAX } from './logic/limits.ts'
 import { preview } from './record-table.tsx'
 
-const FORMAT_NAMES = { json: 'JSON', text: 'Text', hex: 'Hex' }
+const FORMAT_NAMES = { json: 'JSON', msgpack: 'MessagePack', text: 'Text', hex: 'Hex' }
 
 interface RecordDialogProps {
   readonly topic: string
@@ -118,7 +118,7 @@ function Contents({ record }: { readonly record: ConsumerRecord }): VNode {
               <>
                 <dt class="muted">{printableLine(header.key)}</dt>
                 <dd>
-                  {header.value?.length && detectFormats(header.value)[0] !== 'hex'
+                  {header.value?.length && isText(header.value)
                     ? printableLine(formatBytes(header.value, 'text').text)
                     : preview(header.value, 'null')}
                 </dd>
@@ -143,10 +143,7 @@ function Bytes(props: {
   const { name, bytes, isOneLine } = props
   const formats = useMemo(() => detectFormats(bytes), [bytes])
   const [format, setFormat] = useState(formats[0])
-  const { text, isCut } = useMemo(
-    () => (format === 'json' ? { text: decodeUtf8(bytes), isCut: false } : formatBytes(bytes, format)),
-    [bytes, format],
-  )
+  const { text, isCut } = useMemo(() => formatBytes(bytes, format), [bytes, format])
   return (
     <section aria-label={name}>
       <div class="heading">
@@ -167,10 +164,12 @@ function Bytes(props: {
               </button>
             ))}
           </div>
-          <CopyButton text={() => (format === 'hex' ? toHex(bytes) : decodeUtf8(bytes))} />
+          <CopyButton
+            text={() => (format === 'hex' ? toHex(bytes) : format === 'text' ? decodeUtf8(bytes) : text)}
+          />
         </div>
       </div>
-      {format === 'json' ? (
+      {format === 'json' || format === 'msgpack' ? (
         <JsonView json={text} />
       ) : (
         <pre class={format}>{isOneLine && format === 'text' ? printableLine(text) : text}</pre>

@@ -6,7 +6,7 @@ import { timeFormat } from '../ui/format.ts'
 import { colourJson } from './json-view.tsx'
 import { LetterError } from './letter-error.tsx'
 import { asDeadLetter } from './logic/dead-letters.ts'
-import { previewText } from './logic/formats.ts'
+import { previewText, previewValueText } from './logic/formats.ts'
 import './records.css'
 
 type OnOpen = (record: ConsumerRecord) => void
@@ -87,7 +87,7 @@ function Row({
           <div class="mono clamped">{preview(record.key, 'no key')}</div>
         </td>
         <td>
-          <div class="mono clamped">{preview(record.value, 'tombstone')}</div>
+          <div class="mono clamped">{previewValue(record.value)}</div>
           {letter && <LetterError {...letter} />}
         </td>
       </tr>
@@ -95,8 +95,13 @@ function Row({
   }, [record, time, onOpen])
 }
 
-export function preview(bytes: Uint8Array | null, whenNull: string): ComponentChildren {
+/** @param wholeBytes the size of the value, if `bytes` is only its start */
+export function previewValue(bytes: Uint8Array | null, wholeBytes?: number): ComponentChildren {
+  return preview(bytes, 'tombstone', (start) => previewValueText(start, wholeBytes))
+}
+
+export function preview(bytes: Uint8Array | null, whenNull: string, toText = previewText): ComponentChildren {
   if (!bytes?.length) return <i class="muted">{bytes === null ? whenNull : 'empty'}</i>
-  const text = previewText(bytes)
+  const text = toText(bytes)
   return /^\s*[[{]/.test(text) ? colourJson(text) : text
 }

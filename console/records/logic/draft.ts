@@ -1,7 +1,7 @@
 // Converts the fields of the produce form to records, and sends them.
 import type { Client, ConsumerRecord, ProducerRecord, Receipt } from '../../../src/client/browser.ts'
 import { toVltavaError } from '../../../src/model/errors.ts'
-import { decodeUtf8, detectFormats, encodeUtf8, parseHex, toHex } from './formats.ts'
+import { decodeUtf8, encodeUtf8, isText, parseHex, toHex } from './formats.ts'
 import { parseJsonLine } from './json-lines.ts'
 import { PASTED_LINES_MAX } from './limits.ts'
 
@@ -57,9 +57,7 @@ export function withKey(draft: Draft, key: DraftBytes): Draft {
 function editable(bytes: Uint8Array | null, lost: RegExp): DraftBytes {
   if (bytes === null) return { text: '', as: 'null' }
   const text = decodeUtf8(bytes)
-  return detectFormats(bytes)[0] === 'hex' || lost.test(text)
-    ? { text: toHex(bytes), as: 'hex' }
-    : { text, as: 'text' }
+  return !isText(bytes) || lost.test(text) ? { text: toHex(bytes), as: 'hex' } : { text, as: 'text' }
 }
 
 /** @throws Error naming the invalid field. */

@@ -1,5 +1,6 @@
 import { equalBytes } from '../../../src/base/bytes.ts'
 import type { ConsumerRecord } from '../../../src/client/browser.ts'
+import { likelyMsgpack } from '../../../src/client/common/msgpack-text.ts'
 import { decodeUtf8, encodeUtf8, parseHex } from './formats.ts'
 import { compileJsonCondition } from './json-path.ts'
 
@@ -32,7 +33,7 @@ export function compileFilter({ key, text, header, json }: FilterFields): Record
   if (text !== '') tests.push(contains(text.toLowerCase()))
   if (json !== '') {
     const matchesJson = compileJsonCondition(json)
-    tests.push(({ value }) => value !== null && matchesJson(decodeUtf8(value)))
+    tests.push(({ value }) => value !== null && matchesJson(likelyMsgpack(value) ?? decodeUtf8(value)))
   }
   return (record) => tests.every((test) => test(record))
 }
@@ -59,8 +60,13 @@ function hasHeader(header: string, separator: string): RecordFilter {
 }
 
 function contains(part: string): RecordFilter {
-  const isIn = (bytes: Uint8Array | null): boolean =>
-    bytes !== null && decodeUtf8(bytes).toLowerCase().includes(part)
+  const isIn = (
+    bytes: Uint8Array | null,
+    decode: (bytes: Uint8Array) => string | null = decodeUtf8,
+  ): boolean => bytes !== null && decode(bytes)?.toLowerCase().includes(part) === true
   return ({ key, value, headers }) =>
-    isIn(key) || isIn(value) || headers.some((one) => one.key.toLowerCase().includes(part) || isIn(one.value))
+    isIn(key) ||
+    isIn(value) ||
+    isIn(value, likelyMsgpack) ||
+    headers.some((one) => one.key.toLowerCase().includes(part) || isIn(one.value))
 }

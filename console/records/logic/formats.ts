@@ -1,9 +1,10 @@
-// Detects whether record bytes are JSON, text or binary, and formats them as text or hex.
+// Detects whether record bytes are JSON, MessagePack, text or binary, and formats them as text or hex.
 import { printable, printableLine } from '../../../src/base/printable.ts'
+import { likelyMsgpack, msgpackText } from '../../../src/client/common/msgpack-text.ts'
 import { isJson } from './exact-json.ts'
-import { PREVIEW_MAX_BYTES, SHOWN_MAX_CHARS } from './limits.ts'
+import { PREVIEW_DECODED_MAX_BYTES, PREVIEW_MAX_BYTES, SHOWN_MAX_CHARS } from './limits.ts'
 
-export type Format = 'json' | 'text' | 'hex'
+export type Format = 'json' | 'msgpack' | 'text' | 'hex'
 
 const DECODER = new TextDecoder('utf-8', { ignoreBOM: true })
 const HEX_LINE_BYTES = 16
@@ -32,8 +33,14 @@ function isReadable(text: string): boolean {
   return !/[^\P{Cc}\n\r\t]|\uFFFD/u.test(text)
 }
 
+export function isText(bytes: Uint8Array): boolean {
+  return isReadable(decodeUtf8(bytes))
+}
+
 /** Returns the display formats that suit the bytes, best first. */
 export function detectFormats(bytes: Uint8Array): readonly [Format, ...Format[]] {
+  const decoded = msgpackText(bytes)
+  if (decoded !== null) return decoded.isLikely ? ['msgpack', 'hex', 'text'] : ['hex', 'msgpack', 'text']
   const text = decodeUtf8(bytes)
   if (!isReadable(text)) return ['hex', 'text']
   return /^\s*[[{]/.test(text) && isJson(text) ? ['json', 'text', 'hex'] : ['text', 'hex']
@@ -49,10 +56,21 @@ export function previewText(bytes: Uint8Array): string {
   return isCut ? `${line}…` : line
 }
 
+/** Like `previewText`, but decodes MessagePack. Keys are not decoded, because a search takes them in hex. */
+export function previewValueText(bytes: Uint8Array, wholeBytes = bytes.length): string {
+  const start = bytes.subarray(0, PREVIEW_DECODED_MAX_BYTES)
+  const json = likelyMsgpack(start, wholeBytes)
+  if (json === null) return previewText(bytes)
+  const isCut = start.length < wholeBytes || json.length > PREVIEW_MAX_BYTES
+  return printableLine(json.slice(0, PREVIEW_MAX_BYTES).replace(/\p{Cs}$/u, '')) + (isCut ? '…' : '')
+}
+
 export function formatBytes(
   bytes: Uint8Array,
-  format: Exclude<Format, 'json'>,
+  format: Format,
 ): { readonly text: string; readonly isCut: boolean } {
+  if (format === 'json') return { text: decodeUtf8(bytes), isCut: false }
+  if (format === 'msgpack') return { text: msgpackText(bytes)!.json, isCut: false }
   const text = format === 'hex' ? hexDump(bytes) : decodeUtf8(bytes)
   return { text: printable(text.slice(0, SHOWN_MAX_CHARS)), isCut: text.length > SHOWN_MAX_CHARS }
 }

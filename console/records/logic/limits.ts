@@ -17,6 +17,8 @@ export const READ_RECORDS_MAX = 5_000
 export const PARALLEL_READS_MAX = 6
 /** Bytes of a key or value shown in a table row. */
 export const PREVIEW_MAX_BYTES = 240
+/** Bytes of a value that a table row checks for MessagePack. */
+export const PREVIEW_DECODED_MAX_BYTES = 4_096
 /** Characters of a key or value rendered in the record dialog. Copies and downloads are not truncated. */
 export const SHOWN_MAX_CHARS = 200_000
 /** Lines of JSON that the record dialog renders at first, and with each "Show more lines". */

@@ -8,6 +8,7 @@ import {
   type ListJobsOptions,
   type QueueJob,
 } from '../../client/admin/queues/job-types.ts'
+import { likelyMsgpack } from '../../client/common/msgpack-text.ts'
 import { LISTED_JOB_STATES } from '../../model/queues/job-states.ts'
 import { encodeBytes } from '../records/record-json.ts'
 import { type CommonOptions, withClient } from '../terminal/client-options.ts'
@@ -151,9 +152,14 @@ function jobTable(jobs: readonly QueueJob[]): string {
     dueMs === null ? null : duration(Math.max(0, dueMs - wallMs())),
     job.memberId === null ? null : `${job.clientId ?? 'unknown'} (${job.memberId.slice(-6)})`,
     preview && cell(preview.key, preview.keyBytes),
-    preview && cell(preview.value, preview.valueBytes),
+    preview && valueCell(preview.value, preview.valueBytes),
   ])
   return table('JOB STATE ATTEMPT DUE-IN WORKER KEY VALUE', rows)
+}
+
+function valueCell(bytes: Uint8Array | null, wholeBytes: number): string | null {
+  const json = bytes && likelyMsgpack(bytes, wholeBytes)
+  return json === null ? cell(bytes, wholeBytes) : shorten(json, bytes!.length < wholeBytes)
 }
 
 function cell(bytes: Uint8Array | null, wholeBytes: number): string | null {
@@ -161,8 +167,12 @@ function cell(bytes: Uint8Array | null, wholeBytes: number): string | null {
   // A preview may end inside a character, which would make text look binary.
   const end = bytes.length < wholeBytes ? bytes.findLastIndex((byte) => (byte & 0xc0) !== 0x80) : bytes.length
   const { text, encoding } = encodeBytes(bytes.subarray(0, end))
-  const characters = Array.from(encoding === 'base64' ? `base64:${text}` : (text ?? ''))
-  const isCut = characters.length > CELL_MAX_CHARACTERS || end < wholeBytes
+  return shorten(encoding === 'base64' ? `base64:${text}` : (text ?? ''), end < wholeBytes)
+}
+
+function shorten(text: string, isPartial: boolean): string {
+  const characters = Array.from(text)
+  const isCut = characters.length > CELL_MAX_CHARACTERS || isPartial
   return characters.slice(0, CELL_MAX_CHARACTERS).join('') + (isCut ? '...' : '')
 }
 

@@ -8,17 +8,19 @@ import {
   recordToDraft,
   withKey,
 } from '../../../console/records/logic/draft.ts'
+import { compileFilter } from '../../../console/records/logic/filter.ts'
 import {
   detectFormats,
   encodeUtf8,
   formatBytes,
   previewText,
+  previewValueText,
 } from '../../../console/records/logic/formats.ts'
 import { toJsonLine, toJsonLines } from '../../../console/records/logic/json-lines.ts'
 import { PASTED_LINES_MAX, SHOWN_MAX_CHARS } from '../../../console/records/logic/limits.ts'
 import { recordToJson } from '../../../src/cli/records/record-json.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
-import { sample } from './sample.ts'
+import { NO_FILTER, sample } from './sample.ts'
 
 describe('formats', () => {
   it.each([
@@ -29,6 +31,22 @@ describe('formats', () => {
     [`a${'ž'.repeat(200)}`, 'text', `a${'ž'.repeat(119)}…`],
   ])('value %# -> its best format and its line', (text, format, line) => {
     expect([detectFormats(encodeUtf8(text))[0], previewText(encodeUtf8(text))]).toEqual([format, line])
+  })
+
+  it.each([
+    ['81a161a3e280ae', ['msgpack', 'hex', 'text'], '{"a":"\\u202e"}'],
+    [`81a161da2000${'78'.repeat(0x2000)}`, ['msgpack', 'hex', 'text'], `{"a":"${'x'.repeat(234)}…`],
+    ['93010203', ['hex', 'msgpack', 'text'], '0x93010203'],
+  ])('MessagePack %# -> decoded unless it is ambiguous, and sent again unchanged', (hex, formats, line) => {
+    const value = Uint8Array.from(Buffer.from(hex, 'hex'))
+    expect([detectFormats(value), previewValueText(value)]).toEqual([formats, line])
+    expect(draftToRecord(recordToDraft(sample({ value }))).value).toEqual(value)
+  })
+
+  it('MessagePack -> found by what its row shows', () => {
+    const record = sample({ value: Buffer.from('81a161cd04d2', 'hex') })
+    const filters = [{ json: 'a = 1234' }, { text: '1234' }, { json: 'a = 1' }]
+    expect(filters.map((one) => compileFilter({ ...NO_FILTER, ...one })(record))).toEqual([true, true, false])
   })
 
   it('text: bidi, C1 and line separators -> escaped', () => {
