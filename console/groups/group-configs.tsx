@@ -1,5 +1,6 @@
 import type { VNode } from 'preact'
-import { useCallback } from 'preact/hooks'
+import { useCallback, useState } from 'preact/hooks'
+import type { ConfigDescription } from '../../src/client/browser.ts'
 import { SHORT_TIMEOUT, useClient } from '../app/client.ts'
 import { usePoll } from '../app/poll.ts'
 import { ConfigTable } from '../ui/config-table.tsx'
@@ -8,7 +9,10 @@ import { Loaded } from '../ui/states.tsx'
 
 const QUEUE_CONFIG = /^(?:share|errors)\./
 
-/** Leaves out the configs that have no effect on this kind of group, unless they are set. */
+/**
+ * Leaves out the configs that have no effect on this kind of group, unless they are set. A queue lists its unset configs only on
+ * request, because the options of its workers replace many of the defaults.
+ */
 export function GroupConfigs({
   group,
   isQueue = false,
@@ -25,18 +29,27 @@ export function GroupConfigs({
     await groups.alterConfigs({ group, ...change, ...SHORT_TIMEOUT })
     polled.refresh()
   }
+  const [showsUnset, setShowsUnset] = useState(!isQueue)
+  const isShown = ({ name, hasEffect, isDefault }: ConfigDescription): boolean =>
+    !isDefault || (showsUnset && hasEffect !== false && QUEUE_CONFIG.test(name) === isQueue)
+  const toggle = isQueue && (
+    <button type="button" class="small" onClick={() => setShowsUnset(!showsUnset)}>
+      {showsUnset ? 'Hide' : 'Show'} unset configs
+    </button>
+  )
   return (
-    <Card title="Configs">
+    <Card title="Configs" actions={toggle}>
+      {isQueue && showsUnset && (
+        <p class="muted">Workers replace many of these defaults. “Policy” shows the values in effect.</p>
+      )}
       <Loaded polled={polled}>
-        {(rows) => (
-          <ConfigTable
-            rows={rows.filter(
-              ({ name, hasEffect, isDefault }) =>
-                (hasEffect !== false && QUEUE_CONFIG.test(name) === isQueue) || !isDefault,
-            )}
-            onSave={mayAlter ? save : null}
-          />
-        )}
+        {(rows) =>
+          rows.some(isShown) ? (
+            <ConfigTable rows={rows.filter(isShown)} onSave={mayAlter ? save : null} />
+          ) : (
+            <p class="muted">No config is set.</p>
+          )
+        }
       </Loaded>
     </Card>
   )

@@ -15,6 +15,8 @@ import { count, plural } from '../ui/format.ts'
 import { Page, Stat } from '../ui/page.tsx'
 import { Empty, Loaded } from '../ui/states.tsx'
 import { QueueActions } from './queue-actions.tsx'
+import { QueueCharts } from './queue-charts.tsx'
+import { nextHistory, type QueueHistory } from './queue-history.ts'
 import { QueueJobs } from './queue-jobs.tsx'
 import { STATES, totalOf } from './queue-states.ts'
 import { Members, type PartitionRow, Partitions, Policies, partitionRows, Topics } from './queue-tables.tsx'
@@ -26,12 +28,15 @@ const pollMsOf = (queue: QueueDescription): number =>
 export function QueuePage({ queue }: { readonly queue: string }): VNode {
   const admin = useQueueAdmin()
   const may = useIsAllowed('group', queue)
+  const load = async (last: QueueHistory | null): Promise<QueueHistory> =>
+    nextHistory(last, await admin.describe(queue, SHORT_TIMEOUT), Date.now())
+  // A line of rates needs three samples, so poll faster at first.
   const polled = usePoll(
-    useCallback(() => admin.describe(queue, SHORT_TIMEOUT), [admin, queue]),
-    pollMsOf,
+    useCallback(load, [admin, queue]),
+    ({ description, samples }) => pollMsOf(description) / (samples.length < 3 ? 2 : 1),
   )
   const isMissing = polled.error instanceof VltavaError && polled.error.code === 'GROUP_ID_NOT_FOUND'
-  const readable = useReadableTopics(polled.value?.topics ?? [])
+  const readable = useReadableTopics(polled.value?.description.topics ?? [])
   const [done, setDone] = useState({ count: 0, outcome: null as string | null })
   const onDone = (outcome: string | null): void => {
     setDone((last) => ({ count: last.count + 1, outcome }))
@@ -39,7 +44,7 @@ export function QueuePage({ queue }: { readonly queue: string }): VNode {
   }
   const changes = { topics: may('read') ? readable : [], onDone }
   const actions = polled.value && !isMissing && (
-    <QueueActions description={polled.value} may={may} {...changes} />
+    <QueueActions description={polled.value.description} may={may} {...changes} />
   )
   return (
     <Page title={queue} parent={{ label: 'Queues', href: href(['queues']) }} actions={actions}>
@@ -54,8 +59,8 @@ export function QueuePage({ queue }: { readonly queue: string }): VNode {
         </Empty>
       ) : (
         <Loaded polled={polled}>
-          {(description) => (
-            <Details queue={description}>
+          {({ description, samples }) => (
+            <Details description={description} samples={samples}>
               <QueueJobs key={done.count} queue={queue} pollMs={pollMsOf(description)} {...changes} />
             </Details>
           )}
@@ -68,7 +73,11 @@ export function QueuePage({ queue }: { readonly queue: string }): VNode {
   )
 }
 
-function Details({ queue, children }: { readonly queue: QueueDescription; readonly children: VNode }): VNode {
+function Details({
+  description: queue,
+  samples,
+  children,
+}: QueueHistory & { readonly children: VNode }): VNode {
   const { topics, members, warnings } = queue
   const partitions = partitionRows(queue)
   return (
@@ -87,6 +96,7 @@ function Details({ queue, children }: { readonly queue: QueueDescription; readon
         <Empty title="No topics">The queue reads none, or you may not see them.</Empty>
       ) : (
         <>
+          <QueueCharts samples={samples} />
           <Topics topics={topics} />
           {children}
           <QueueSchedules topics={topics} />

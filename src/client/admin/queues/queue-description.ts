@@ -39,6 +39,8 @@ export interface QueuePartition extends QueueCounts {
   readonly startOffset: Offset | null
   /** The oldest record that is waiting, active, in backoff or dead-lettering; null if there is none, or it is unknown. */
   readonly oldestUnfinishedOffset: Offset | null
+  /** How many offsets, counted from 0, are finished or skipped. Its growth is the queue's throughput. null while `startOffset` is. */
+  readonly finishedOffsets: number | null
   /** The limit that keeps the partition from delivering new records; null if it is not paused. */
   readonly pauseReason: SharePauseReason | null
   /** Why the broker cannot write the partition's dead letters; null while it can. */
@@ -168,6 +170,7 @@ function describePartition(response: TopicResponse['partitions'][number]): Queue
     deadLettering: status?.archivingCount ?? 0,
     startOffset: status?.startOffset ?? null,
     oldestUnfinishedOffset: hasUnfinished ? status.startOffset : null,
+    finishedOffsets: status && status.endOffset - unfinishedCount(status),
     pauseReason: status?.pauseReason ?? null,
     deadLetterError: status?.deadLetterError ?? null,
     ...(blockage !== undefined && { blockedReason: blockage.detail }),
