@@ -1,6 +1,7 @@
 // The buttons of a queue's page. Each opens a dialog, which says what will happen and shows the error if it does not.
 import type { VNode } from 'preact'
 import { useState } from 'preact/hooks'
+import { printableLine } from '../../src/base/printable.ts'
 import type { QueueDescription } from '../../src/client/browser.ts'
 import type { AclOperation } from '../../src/model/acls.ts'
 import { SHORT_TIMEOUT } from '../app/client.ts'
@@ -12,7 +13,7 @@ import { useQueueAdmin } from './use-queue-admin.ts'
 
 interface DialogProps {
   readonly description: QueueDescription
-  /** The topics whose jobs the user may retry and reset. */
+  /** The topics whose jobs the user may retry, purge and reset. */
   readonly topics: readonly string[]
   /** Receives the outcome in a sentence, unless the page shows it anyway. */
   readonly onDone: (outcome: string | null) => void
@@ -23,6 +24,7 @@ const DIALOGS = {
   Pause: PauseDialog,
   Resume: ResumeDialog,
   'Retry all': RetryDialog,
+  Purge: PurgeDialog,
   Reset: QueueResetDialog,
   Delete: DeleteDialog,
 } as const
@@ -45,6 +47,7 @@ export function QueueActions({
       {may('alter-configs') && (props.description.isPaused ? button('Resume', 'primary') : button('Pause'))}
       {topicsInBackoff(props).length > 0 && button('Retry all')}
       {props.topics.length > 0 && button('Reset')}
+      {props.topics.length > 0 && button('Purge', 'danger')}
       {may('delete') && button('Delete', 'danger')}
       {Dialog && <Dialog {...props} onClose={() => setOpen(null)} />}
     </>
@@ -100,6 +103,38 @@ function RetryDialog(props: DialogProps): VNode {
         fails again, so fix the cause first.
       </p>
     </FormDialog>
+  )
+}
+
+function PurgeDialog({ description, topics, onDone, onClose }: DialogProps): VNode {
+  const { queue } = description
+  const admin = useQueueAdmin()
+  const purge = async (field: (name: string) => string): Promise<void> => {
+    const includeBackoff = field('backoff') !== ''
+    const notes: string[] = []
+    let count = 0
+    for (const topic of topics) {
+      const { purged, warnings } = await admin
+        .purge(queue, { topic, includeBackoff })
+        .catch((cause: Error) => {
+          throw count === 0
+            ? cause
+            : new Error(`${cause.message} Jobs cancelled in other topics: ${count}.`, { cause })
+        })
+      count += purged
+      notes.push(...warnings)
+    }
+    if (description.hidesTopics || topics.length < description.topics.length)
+      notes.push('The jobs of topics that you may not read are left.')
+    onDone(printableLine([`Cancelled ${plural(count, 'job')}.`, ...notes].join(' ')))
+  }
+  return (
+    <ConfirmDialog title="Purge the queue" name={queue} submit="Purge" onSubmit={purge} onClose={onClose}>
+      This cancels all waiting jobs of {topics.join(', ')} in this queue. Running and delayed jobs stay.
+      <label class="row purge-choice">
+        <input type="checkbox" name="backoff" /> Also cancel the jobs in backoff
+      </label>
+    </ConfirmDialog>
   )
 }
 

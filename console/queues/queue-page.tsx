@@ -1,6 +1,7 @@
 import type { VNode } from 'preact'
 import { useCallback, useState } from 'preact/hooks'
 import { printableLine } from '../../src/base/printable.ts'
+import { jobTopics } from '../../src/client/admin/queues/job-lookup.ts'
 import { describeConflict } from '../../src/client/admin/queues/policy-text.ts'
 import { describePauseReason } from '../../src/client/admin/queues/queue-description.ts'
 import { type QueueDescription, VltavaError } from '../../src/client/browser.ts'
@@ -61,7 +62,13 @@ export function QueuePage({ queue }: { readonly queue: string }): VNode {
         <Loaded polled={polled}>
           {({ description, samples }) => (
             <Details description={description} samples={samples}>
-              <QueueJobs key={done.count} queue={queue} pollMs={pollMsOf(description)} {...changes} />
+              <QueueJobs
+                key={done.count}
+                queue={queue}
+                searchedTopics={jobTopics(description)}
+                pollMs={pollMsOf(description)}
+                {...changes}
+              />
             </Details>
           )}
         </Loaded>

@@ -36,6 +36,8 @@ export function Dialog({ title, isWide, ignoresEscape, onClose, children }: Dial
 interface FormDialogProps extends DialogProps {
   /** The label of the submit button. */
   readonly submit: string
+  /** The label of the other button, where "Cancel" would be ambiguous. */
+  readonly dismiss?: string
   readonly isDangerous?: boolean
   readonly isDisabled?: boolean
   /** Receives a getter for the form's fields. The dialog closes on success and shows the error on failure. */
@@ -70,7 +72,7 @@ export function FormDialog(props: FormDialogProps): VNode {
         <ErrorNotice error={error} />
         <div class="row end">
           <button type="button" disabled={isBusy} onClick={props.onClose}>
-            Cancel
+            {props.dismiss ?? 'Cancel'}
           </button>
           <button
             type="submit"

@@ -17,6 +17,7 @@ interface ScheduleFlags extends CommonOptions {
   readonly timeZone?: string
   readonly every?: string
   readonly skipIfLate?: string
+  readonly skipIfUnfinished?: boolean
   readonly key?: string
   readonly header?: readonly string[]
 }
@@ -34,6 +35,10 @@ export function addScheduleCommand(timer: Command, terminal: Terminal, run: RunA
     .option('--time-zone <zone>', 'the IANA time zone of --cron (default UTC)')
     .option('--every <duration>', 'instead of --cron: an interval of at least 1s')
     .option('--skip-if-late <duration>', 'skip a run that would be later than this')
+    .option(
+      '--skip-if-unfinished',
+      'skip a run while a queue has not finished the last one; the topic needs the key index',
+    )
     .option('-k, --key <key>', 'the key of each record')
     .option(
       '-H, --header <name=value>',
@@ -63,6 +68,7 @@ async function schedule(
   const options = {
     ...parseTimes(flags),
     skipIfLate: skipIfLate === undefined ? undefined : parseDuration(skipIfLate, '--skip-if-late'),
+    skipIfUnfinished: flags.skipIfUnfinished,
     key,
     headers: parseHeaders(header),
   }

@@ -2,7 +2,7 @@ import { PassThrough, Writable } from 'node:stream'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { runCommand } from '../../src/cli/main.ts'
 import { EXIT } from '../../src/cli/terminal/terminal.ts'
-import { type Client, PermanentError, text } from '../../src/index.ts'
+import { type Client, msgpack, PermanentError, text } from '../../src/index.ts'
 import { startCluster, type TestCluster } from '../../src/testing/index.ts'
 
 let cluster: TestCluster
@@ -246,7 +246,7 @@ describe('jobs and policies', () => {
   })
 
   it.each([
-    ['status post reminder-42', 'topic/partition@offset'],
+    ['retry post reminder-42', 'topic/partition@offset'],
     ['jobs post --state done', '--state'],
     ['retry post mail/0@0 -t mail', 'not both'],
     ['pin post --global-concurrency 0', 'queue pause'],
@@ -317,5 +317,88 @@ describe('jobs and policies', () => {
     )
     expect((await vltava('queue delete post --yes')).said).toMatch(/will be paused too.*will be pinned too/s)
     for (const verb of ['resume', 'unpin']) expect((await vltava(`queue ${verb} post`)).code).toBe(EXIT.done)
+  })
+})
+
+describe('a job by its id', () => {
+  beforeAll(async () => {
+    const exports = client.topic('exports', { value: msgpack<{ name: string }>() })
+    const results = client.topic('files', { value: text() })
+    await exports.create({ partitions: 1, keyIndex: true })
+    await results.create({ keyIndex: true })
+    for (const id of ['good', 'bad', 'busy', 'next', 'last'])
+      await exports.send({ name: id }, { id, key: 'ada' })
+    await exports.send({ name: 'later' }, { id: 'later', delay: '1h' })
+    const write = ({ value: { name } }: { value: { name: string } }): string => {
+      if (name === 'good') return 'good.csv'
+      throw name === 'bad' ? new PermanentError('no\u001b[2J\ndisk') : new Error('locked')
+    }
+    await exports.work('writers', write, {
+      results,
+      limit: 3,
+      deadLetter: false,
+      retry: { backoff: '1h' },
+      onError: () => {},
+    }).done
+  })
+
+  it('status and result -> the outcome and an escaped error; the JSON keeps its released state', async () => {
+    for (const job of ['bad -k ada', 'exports/0@1'])
+      expect((await vltava(`queue status writers ${job}`)).out).toMatch(
+        /\nexports\/0@1 failed 1 - - ada {"name":"bad"}\nId: bad\nLast error: .*no\\u001b\[2J\\u000adisk\n$/,
+      )
+    expect(JSON.parse((await vltava('queue status writers exports/0@1 --json')).out)).toMatchObject({
+      state: 'finished',
+      attempt: null,
+      preview: { valueEncoding: 'base64' },
+      status: { state: 'failed', id: 'bad' },
+    })
+    expect((await vltava('queue status writers good -k ada')).out).toContain('exports/0@0 succeeded')
+    expect((await vltava('queue status writers later')).out).toContain('"later" delayed')
+    expect((await vltava('queue result writers good -k ada --results files')).out).toBe('good.csv\n')
+  })
+
+  it.each([
+    ['status writers good', EXIT.failed, 'An id is scoped to its key'],
+    ['cancel writers next -k bob --json', EXIT.failed, 'An id is scoped to its key'],
+    ['cancel writers good -k ada', EXIT.failed, 'was not cancelled. A worker has completed it.'],
+    ['cancel writers exports/0@1', EXIT.failed, 'was not cancelled. It failed for good.'],
+    ['cancel nobody good -t exports', EXIT.failed, 'no queue'],
+    ['purge writers', EXIT.usage, '--yes'],
+  ])('queue %s -> exit code %d: %s', async (line, code, message) => {
+    expect(await vltava(`queue ${line}`)).toMatchObject({ code, said: expect.stringContaining(message) })
+  })
+
+  it('a queue of two topics -> an id needs --topic, and that topic the key index', async () => {
+    await client.admin.queues.reset({ queue: 'two', topics: ['exports', 't'], to: 'beginning' })
+    expect(await vltava('queue cancel two good')).toMatchObject({
+      code: EXIT.usage,
+      said: expect.stringContaining('--topic, because the queue reads exports, t'),
+    })
+    expect((await vltava('queue status two good -k ada -t exports')).out).toContain('exports/0@0 waiting')
+    expect((await vltava('queue status two good -t t')).said).toMatch(/key.index/)
+  })
+
+  it('cancel and purge -> the jobs are cancelled, those in backoff only on request', async () => {
+    for (const job of ['next -k ada', 'exports/0@3', 'later'])
+      expect(await vltava(`queue cancel writers ${job}`)).toMatchObject({
+        code: EXIT.done,
+        said: expect.stringContaining('is cancelled'),
+      })
+    expect((await vltava('queue purge writers --yes')).said).toBe('Cancelled 1 job.\n')
+    expect((await vltava('queue status writers busy -k ada')).out).toMatch(/ backoff .*Last error: .*locked/s)
+    expect((await vltava('queue purge writers -t exports/0 --include-backoff --yes --json')).out).toBe(
+      '{"queue":"writers","purged":1,"warnings":[]}\n',
+    )
+    expect((await vltava('queue status writers last -k ada')).out).toContain('exports/0@4 cancelled')
+  })
+
+  it('timer schedule --skip-if-unfinished -> stored only for a topic with the key index', async () => {
+    const rest = 'yearly hi --cron @yearly --skip-if-unfinished'
+    expect(await vltava(`timer schedule exports ${rest}`)).toMatchObject({ code: EXIT.done })
+    expect(await vltava(`timer schedule t ${rest}`)).toMatchObject({
+      code: EXIT.failed,
+      said: expect.stringMatching(/key.index/),
+    })
   })
 })

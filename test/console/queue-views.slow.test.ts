@@ -1,10 +1,10 @@
 import { expect, it } from 'vitest'
 import { deferred } from '../../src/base/async/deferred.ts'
-import { PermanentError, text } from '../../src/index.ts'
+import { msgpack, PermanentError, text } from '../../src/index.ts'
 import { holdTransaction } from '../client/admin/held-transaction.ts'
 import { consoleUrl } from './chromium.ts'
 import { describeInChromium, eventually } from './harness.ts'
-import { button, column, follow, logIn, overflowOf, PHONE, rows, shows, start } from './steps.ts'
+import { button, column, follow, logIn, overflowOf, PHONE, rows, shows, start, submit } from './steps.ts'
 
 const SETTINGS = {
   'offsets.topic.num.partitions': 1,
@@ -86,6 +86,7 @@ describeInChromium('console: queues and timers', (open) => {
       '1',
       'ada',
       '<b>3</b>',
+      'Details',
     ])
     expect([(await rows(page, 'Policy'))[0]!.slice(-4), await overflowOf(page)]).toEqual([
       ['by key', 'none', '10/1s', 'none'],
@@ -103,18 +104,64 @@ describeInChromium('console: queues and timers', (open) => {
     await click('Resume…', 'Resume')
     await button(page, 'Pause…').waitFor()
 
-    await page.getByLabel('Find topic/partition@offset').fill('emails/0@2')
+    await submit(page, 'Job id', 'emails/0@2')
     await shows(page, 'It waits for a worker')
     await click('Reset…')
     await page.getByLabel('Move to').selectOption('end')
     await eventually(() => rows(page, 'Preview')).toEqual([['emails/0', '0', '14', '0']])
     await click('Reset')
-    await shows(page, 'It succeeded, failed for good or was skipped.')
+    await shows(page, 'knows no outcome for it')
     await click('Delete…')
     expect(await button(page, 'Delete').isDisabled()).toBe(true)
     await page.getByLabel('Type senders to confirm').fill('senders')
     await click('Delete')
     await eventually(() => admin.queues.list()).toEqual([])
+  })
+
+  it('jobs with ids on a phone -> decoded, charted, found with their outcome, cancelled and purged', async () => {
+    const { cluster, client, admin } = await start({ settings: SETTINGS })
+    const emails = client.topic('emails', { value: msgpack<{ to: string }>() })
+    await emails.create({ keyIndex: true })
+    for (const id of ['bad', 'busy', 'a', 'b', 'c']) await emails.send({ to: id }, { id, key: 'ada' })
+    await emails.send({ to: 'later' }, { id: 'later', key: 'ada', delay: '1h' })
+    const fail = ({ value }: { value: { to: string } }): never => {
+      throw value.to === 'bad'
+        ? new PermanentError(`no <i>address</i>\u202e${'x'.repeat(100)}`)
+        : new Error('busy')
+    }
+    await emails.work('senders', fail, {
+      limit: 2,
+      deadLetter: false,
+      retry: { backoff: '1h' },
+      onError: () => {},
+    }).done
+    const page = await open(consoleUrl(cluster, '/queues/senders'), PHONE)
+    await eventually(() => column(page, 'Jobs', 3)).toEqual(['{"to":"a"}', '{"to":"b"}', '{"to":"c"}'])
+    await shows(page, 'Unfinished 4')
+    await shows(page, 'No config is set.')
+    await button(page, 'Show unset configs').click()
+    await button(page, 'Change share.rate.limit').waitFor()
+    expect((await page.getByLabel('Job id').boundingBox())!.width).toBeGreaterThan(280)
+
+    await submit(page, 'Job id', 'bad')
+    await shows(page, 'An id is scoped to its key')
+    await submit(page, 'Key of the id', 'ada')
+    await shows(page, 'failed It failed for good.')
+    await shows(page, 'no <i>address</i>\\u202e')
+    expect([await button(page, 'Cancel job…').count(), await overflowOf(page)]).toEqual([0, 0])
+    await submit(page, 'Job id', 'later')
+    for (const name of ['Cancel job…', 'Cancel the job']) await button(page, name).click()
+    await shows(page, 'Job "later" is cancelled.')
+    for (const name of ['Back to the list', 'Details', 'Cancel job…', 'Cancel the job'])
+      await button(page, name).first().click()
+    await shows(page, 'Job emails/0@2 is cancelled.')
+    await shows(page, 'It was cancelled')
+
+    await button(page, 'Purge…').click()
+    await page.getByLabel('Also cancel the jobs in backoff').check()
+    await submit(page, 'Type senders to confirm', 'senders')
+    await shows(page, 'Cancelled 3 jobs.')
+    expect(await admin.queues.describe('senders')).toMatchObject({ waiting: 0, backoff: 0 })
   })
 
   it('a topic with a queue and an open transaction -> its list, records, activity and deletion show them', async () => {
@@ -173,8 +220,8 @@ describeInChromium('console: queues and timers', (open) => {
     const page = await open(consoleUrl(cluster, '/queues/senders'))
     await logIn(page, 'eve', 'a long password')
     await shows(page, 'emails/0 is paused, because workers hold 100 of its records')
-    await eventually(() => rows(page, 'Jobs')).toEqual([['emails/0@100', '1', '–', '–']])
-    expect(await page.getByRole('button', { name: /Pause|Retry|Reset|Delete/ }).count()).toBe(0)
+    await eventually(() => rows(page, 'Jobs')).toEqual([['emails/0@100', '1', '–', '–', 'Details']])
+    expect(await page.getByRole('button', { name: /Pause|Retry|Reset|Purge|Delete/ }).count()).toBe(0)
     expect(await page.getByRole('link', { name: 'dlq.emails.senders' }).count()).toBe(0)
     await page.getByTitle('Timers of emails').click()
     await shows(page, 'To list the timers, you need read on the topic.')

@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { promisify } from 'node:util'
 import type { Page } from 'playwright-core'
-import { type Client, createClient, PermanentError, text } from '../../src/client/node.ts'
+import { type Client, createClient, msgpack, PermanentError } from '../../src/client/node.ts'
 import { packageFile } from '../../src/server/package-files.ts'
 import { consoleUrl, launchChromium } from './chromium.ts'
 
@@ -46,18 +46,26 @@ async function fill(client: Client): Promise<NodeJS.Timeout> {
   }, 250)
 }
 
+interface Email {
+  readonly to: string
+  readonly order: number
+}
+
 /** A queue with records in every state. */
 async function fillQueue(client: Client): Promise<void> {
-  const emails = client.topic('emails', { value: text() })
+  const emails = client.topic('emails', { value: msgpack<Email>() })
   await emails.create({ partitions: 2 })
   const records = (count: number) =>
-    Array.from({ length: count }, (_, i) => ({ key: `customer-${i}`, value: String(i) }))
+    Array.from({ length: count }, (_, i) => ({
+      key: `customer-${i}`,
+      value: { to: `customer-${i}@example.com`, order: i },
+    }))
   await emails.sendAll(records(14).map((record, i) => ({ ...record, delay: (i + 1) * 600_000 })))
   await emails.sendAll(records(5_000))
-  const handle = async ({ value }: { readonly value: string }): Promise<void> => {
+  const handle = async ({ value }: { readonly value: Email }): Promise<void> => {
     await sleep(400)
-    if (Number(value) % 90 === 0) throw new PermanentError('The mailbox does not exist.')
-    if (Number(value) % 20 === 0) throw new Error('The mail server is busy.')
+    if (value.order % 90 === 0) throw new PermanentError('The mailbox does not exist.')
+    if (value.order % 20 === 0) throw new Error('The mail server is busy.')
   }
   emails.work('senders', handle, { concurrency: 20, retry: { backoff: '1m' } }).done.catch(console.error)
 }
@@ -87,7 +95,8 @@ async function tour(page: Page, client: Client, killBroker: () => void): Promise
   await sleep(CHART_MS)
   await shoot(page, 'group', 900)
   await page.goto(consoleUrl(CLUSTER, '/queues/senders'))
-  await shoot(page, 'queue', 900)
+  await sleep(CHART_MS)
+  await shoot(page, 'queue', 1_100)
   for (const view of reviewFolder === undefined ? [] : ['queues', 'topics/emails/timers']) {
     await page.goto(consoleUrl(CLUSTER, `/${view}`))
     await shoot(page, view.split('/').at(-1)!, 700)

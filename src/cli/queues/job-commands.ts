@@ -1,7 +1,15 @@
-// `vltava queue jobs`, `status` and `retry`.
+// `vltava queue jobs`, `status`, `retry`, `cancel` and `purge`.
 import type { Command } from 'commander'
 import { duration } from '../../base/number-text.ts'
-import { JOB_STATE_TEXTS, jobName, parseJobName } from '../../client/admin/queues/job-text.ts'
+import { printableLine } from '../../base/printable.ts'
+import {
+  describeCancellation,
+  type FoundJob,
+  findJob,
+  jobHandle,
+  targetName,
+} from '../../client/admin/queues/job-lookup.ts'
+import { jobName, parseJobName } from '../../client/admin/queues/job-text.ts'
 import {
   JOB_LIST_MAX,
   type JobAddress,
@@ -11,7 +19,7 @@ import {
 import { likelyMsgpack } from '../../client/common/msgpack-text.ts'
 import { LISTED_JOB_STATES } from '../../model/queues/job-states.ts'
 import { encodeBytes } from '../records/record-json.ts'
-import { type CommonOptions, withClient } from '../terminal/client-options.ts'
+import { type CommonOptions, requireYes, withClient } from '../terminal/client-options.ts'
 import { examples } from '../terminal/help-text.ts'
 import { jsonLine, plural, table } from '../terminal/output.ts'
 import { parsePartitionName } from '../terminal/partition-name.ts'
@@ -25,13 +33,19 @@ import {
   write,
 } from '../terminal/terminal.ts'
 import { parseChoice, parseInteger } from '../terminal/text-options.ts'
+import { JOB_HELP, type JobFlags, resolveJob, withJobArgument } from './job-argument.ts'
 
 const CELL_MAX_CHARACTERS = 40
-export const JOB_HELP = 'topic/partition@offset, such as emails/0@41'
+const JOB_HEADER = 'JOB STATE ATTEMPT DUE-IN WORKER KEY VALUE'
 const TOPIC_OPTION = ['-t, --topic <topic[/partition]>', 'only this topic or partition'] as const
 
 interface ScopeOptions extends CommonOptions {
   readonly topic?: string
+}
+
+interface PurgeOptions extends ScopeOptions {
+  readonly includeBackoff?: boolean
+  readonly yes?: boolean
 }
 
 interface JobsOptions extends ScopeOptions {
@@ -50,12 +64,15 @@ export function addJobCommands(named: (name: string) => Command, terminal: Termi
     .option('--json', 'print one JSON object')
     .addHelpText('after', examples('vltava queue jobs senders', 'vltava queue jobs senders --state backoff'))
     .action((queue: string, options: JobsOptions) => run(() => list(queue, options, terminal)))
-  named('status')
-    .argument('<job>', JOB_HELP)
-    .description('show the state of one job')
-    .option('--json', 'print one JSON object')
-    .addHelpText('after', examples('vltava queue status senders emails/0@41'))
-    .action((queue: string, job: string, options: CommonOptions) =>
+  withJobArgument(named('status'))
+    .description('show the state or outcome of one job, and its last error')
+    .option('--json', 'print one JSON object; its field "status" has the outcome and the last error')
+    .addHelpText('after', '\nExits with 1 if no job has the id.')
+    .addHelpText(
+      'after',
+      examples('vltava queue status senders emails/0@41', 'vltava queue status senders welcome-7 --key ada'),
+    )
+    .action((queue: string, job: string, options: JobFlags) =>
       run(() => status(queue, job, options, terminal)),
     )
   named('retry')
@@ -68,6 +85,25 @@ export function addJobCommands(named: (name: string) => Command, terminal: Termi
     .action((queue: string, job: string | undefined, options: ScopeOptions) =>
       run(() => retry(queue, job, options, terminal)),
     )
+  withJobArgument(named('cancel'))
+    .description('cancel one job: a waiting job never starts, and a running one is aborted and not retried')
+    .option('--json', 'print one JSON object')
+    .addHelpText('after', '\nExits with 1 if the job is unknown, or had already succeeded or failed.')
+    .addHelpText(
+      'after',
+      examples('vltava queue cancel senders welcome-7 --key ada', 'vltava queue cancel senders emails/0@41'),
+    )
+    .action((queue: string, job: string, options: JobFlags) =>
+      run(() => cancel(queue, job, options, terminal)),
+    )
+  named('purge')
+    .description('cancel all waiting jobs, even while workers run; running and delayed jobs stay')
+    .option(...TOPIC_OPTION)
+    .option('--include-backoff', 'also cancel the jobs in backoff')
+    .option('--yes', 'confirm that the jobs will not run; required')
+    .option('--json', 'print one JSON object')
+    .addHelpText('after', examples('vltava queue purge senders --yes'))
+    .action((queue: string, options: PurgeOptions) => run(() => purge(queue, options, terminal)))
 }
 
 async function list(queue: string, options: JobsOptions, terminal: Terminal): Promise<number> {
@@ -91,18 +127,61 @@ async function list(queue: string, options: JobsOptions, terminal: Terminal): Pr
   return EXIT.done
 }
 
-async function status(
-  queue: string,
-  name: string,
-  options: CommonOptions,
-  terminal: Terminal,
-): Promise<number> {
-  const address = parseJob(name)
-  const job = await withClient(options, terminal, ({ admin }) => admin.queues.status(queue, address))
-  terminal.stdout.write(options.json === true ? jsonLine(jobToJson(job)) : jobTable([job]))
-  if (options.json !== true)
-    for (const note of [JOB_STATE_TEXTS[job.state], ...hiddenContentNote([job])])
-      printToStderr(terminal, note)
+async function status(queue: string, name: string, options: JobFlags, terminal: Terminal): Promise<number> {
+  const { target, found } = await withClient(options, terminal, async (client) => {
+    const resolved = await resolveJob(client, queue, name, options)
+    return { target: resolved, found: await findJob(client, queue, resolved) }
+  })
+  const { job, explanation, warning } = found
+  const isMissing = job === null && found.state === 'unknown'
+  if (options.json === true) {
+    const fields = job === null ? { topic: target.topic, state: found.state } : jobToJson(job)
+    terminal.stdout.write(jsonLine({ ...fields, status: found.status }))
+  } else terminal.stdout.write(foundText(targetName(target), found))
+  if (options.json !== true || isMissing)
+    for (const note of [explanation, ...hiddenContentNote(job ? [job] : [])]) printToStderr(terminal, note)
+  if (warning !== null) printToStderr(terminal, warning)
+  return isMissing ? EXIT.failed : EXIT.done
+}
+
+function foundText(name: string, { state, job, status: details }: FoundJob): string {
+  const { attempt = null, dueMs = null, id = null, lastError = null } = details ?? {}
+  if (job === null) return table(JOB_HEADER, [[name, state, attempt, dueIn(dueMs), null, null, null]])
+  const line = (label: string, text: string | null): string =>
+    text === null ? '' : `${label}: ${printableLine(text)}\n`
+  return (
+    jobTable([{ ...job, state, attempt: job.attempt ?? attempt }]) +
+    line('Id', id) +
+    line('Last error', lastError)
+  )
+}
+
+function cancel(queue: string, name: string, options: JobFlags, terminal: Terminal): Promise<number> {
+  return withClient(options, terminal, async (client) => {
+    const target = await resolveJob(client, queue, name, options)
+    const after = await jobHandle(client, queue, target).cancel()
+    const cancelled = after.state === 'cancelled'
+    if (options.json === true)
+      terminal.stdout.write(jsonLine({ queue, topic: target.topic, cancelled, status: after }))
+    if (options.json !== true || !cancelled) printToStderr(terminal, describeCancellation(target, after))
+    return cancelled ? EXIT.done : EXIT.failed
+  })
+}
+
+async function purge(queue: string, options: PurgeOptions, terminal: Terminal): Promise<number> {
+  const scope = { ...parseScope(options), includeBackoff: options.includeBackoff === true }
+  const subject = `${options.topic === undefined ? '' : `${options.topic} in `}queue ${JSON.stringify(queue)}`
+  requireYes(
+    options,
+    terminal,
+    `purging ${subject} cancels all its waiting jobs${scope.includeBackoff ? ', and those in backoff' : ''}`,
+  )
+  const { purged, warnings } = await withClient(options, terminal, ({ admin }) =>
+    admin.queues.purge(queue, scope),
+  )
+  if (options.json === true) terminal.stdout.write(jsonLine({ queue, purged, warnings }))
+  else printToStderr(terminal, `Cancelled ${plural(purged, 'job')}.`)
+  for (const warning of warnings) printToStderr(terminal, warning)
   return EXIT.done
 }
 
@@ -127,11 +206,11 @@ async function retry(
   return isMissed ? EXIT.failed : EXIT.done
 }
 
-export function parseJob(name: string): JobAddress {
+function parseJob(name: string): JobAddress {
   const address = parseJobName(name)
   if (address !== null) return address
   throw new UsageError(
-    `name the job as ${JOB_HELP}, got ${JSON.stringify(name)}; "vltava timer list" finds a delayed job`,
+    `name the job as ${JOB_HELP}, got ${JSON.stringify(name)}; "vltava queue status" finds it by its id`,
   )
 }
 
@@ -144,17 +223,21 @@ function hiddenContentNote(jobs: readonly QueueJob[]): readonly string[] {
   return isHidden ? ['To see keys and values, you need read on the topic.'] : []
 }
 
-function jobTable(jobs: readonly QueueJob[]): string {
+function dueIn(dueMs: number | null): string | null {
+  return dueMs === null ? null : duration(Math.max(0, dueMs - wallMs()))
+}
+
+function jobTable(jobs: readonly (Omit<QueueJob, 'state'> & Pick<FoundJob, 'state'>)[]): string {
   const rows = jobs.map(({ preview, dueMs, ...job }) => [
     jobName(job),
     job.state,
     job.attempt,
-    dueMs === null ? null : duration(Math.max(0, dueMs - wallMs())),
+    dueIn(dueMs),
     job.memberId === null ? null : `${job.clientId ?? 'unknown'} (${job.memberId.slice(-6)})`,
     preview && cell(preview.key, preview.keyBytes),
     preview && valueCell(preview.value, preview.valueBytes),
   ])
-  return table('JOB STATE ATTEMPT DUE-IN WORKER KEY VALUE', rows)
+  return table(JOB_HEADER, rows)
 }
 
 function valueCell(bytes: Uint8Array | null, wholeBytes: number): string | null {

@@ -1,9 +1,10 @@
 // `vltava queue result`.
 import type { Command } from 'commander'
+import { jobHandle } from '../../client/admin/queues/job-lookup.ts'
 import { bytes } from '../../client/typed/codec.ts'
 import { printableBytes } from '../records/record-format.ts'
 import { encodeBytes } from '../records/record-json.ts'
-import { type CommonOptions, withClient } from '../terminal/client-options.ts'
+import { withClient } from '../terminal/client-options.ts'
 import { examples } from '../terminal/help-text.ts'
 import { jsonLine } from '../terminal/output.ts'
 import {
@@ -15,16 +16,15 @@ import {
   write,
 } from '../terminal/terminal.ts'
 import { parseDuration } from '../terminal/text-options.ts'
-import { JOB_HELP, parseJob } from './job-commands.ts'
+import { type JobFlags, resolveJob, withJobArgument } from './job-argument.ts'
 
-interface ResultFlags extends CommonOptions {
+interface ResultFlags extends JobFlags {
   readonly results: string
   readonly timeout: string
 }
 
 export function addResultCommand(named: (name: string) => Command, terminal: Terminal, run: RunAction): void {
-  named('result')
-    .argument('<job>', JOB_HELP)
+  withJobArgument(named('result'))
     .description('wait for the result of one job, and print it')
     .requiredOption('--results <topic>', 'the topic in which the workers store results')
     .option('--timeout <time>', 'how long to wait', '30s')
@@ -37,11 +37,16 @@ export function addResultCommand(named: (name: string) => Command, terminal: Ter
 }
 
 async function result(queue: string, name: string, flags: ResultFlags, terminal: Terminal): Promise<number> {
-  const job = parseJob(name)
   const timeout = parseDuration(flags.timeout, { option: '--timeout', minMs: 100, maxMs: 86_400_000 })
-  const value = await withClient(flags, terminal, (client) => {
+  const { job, value } = await withClient(flags, terminal, async (client) => {
+    const target = await resolveJob(client, queue, name, flags)
     const results = client.topic(flags.results, { value: bytes(), tombstones: true })
-    return client.topic(job.topic, { value: bytes() }).result(job, { queue, results, timeout })
+    // Unlike a handle, `topic.result` also works on older clusters.
+    const pending =
+      'id' in target
+        ? jobHandle(client, queue, target).result({ results, timeout })
+        : client.topic(target.topic, { value: bytes() }).result(target, { queue, results, timeout })
+    return { job: target, value: await pending }
   })
   const { stdout } = terminal
   if (flags.json === true) {

@@ -1,0 +1,93 @@
+// How the CLI and the console find one job. Its handle knows the outcome and the last error, and `queues.status` the worker and the
+// record. Only the latter works on older clusters.
+import { toVltavaError } from '../../../model/errors.ts'
+import type { JobState } from '../../../model/queues/job-states.ts'
+import type { Client } from '../../client.ts'
+import { bytes } from '../../typed/codec.ts'
+import type { Job, JobStatus } from '../../typed/job.ts'
+import { JOB_STATE_TEXTS, jobName } from './job-text.ts'
+import type { JobAddress, QueueJob } from './job-types.ts'
+import type { QueueDescription } from './queue-description.ts'
+
+export type JobTarget =
+  | JobAddress
+  | { readonly topic: string; readonly id: string; readonly key: string | undefined }
+
+export interface FoundJob {
+  /** The more exact one of the two states below. */
+  readonly state: JobState | JobStatus['state']
+  readonly explanation: string
+  /** null if the cluster or the ACLs do not allow it; `warning` then says so. */
+  readonly status: JobStatus | null
+  /** null for a job without an offset: a delayed one, or an unknown id. */
+  readonly job: QueueJob | null
+  readonly warning: string | null
+}
+
+const STATE_TEXTS: Readonly<Record<FoundJob['state'], string>> = {
+  ...JOB_STATE_TEXTS,
+  delayed: 'It is not due yet.',
+  succeeded: 'A worker has completed it.',
+  failed: 'It failed for good.',
+  cancelled: 'It was cancelled, and is not delivered again.',
+  unknown: 'The queue has no unfinished job at this offset, and knows no outcome for it.',
+}
+
+/** The topics in which an id can be looked up. */
+export function jobTopics({ topics }: QueueDescription): readonly string[] {
+  return topics.flatMap(({ topic, retryOf }) => (retryOf === null ? [topic] : []))
+}
+
+export function jobHandle(client: Client, queue: string, target: JobTarget): Job {
+  const topic = client.topic(target.topic, { value: bytes() })
+  return topic.job('id' in target ? { queue, id: target.id, key: target.key } : { queue, receipt: target })
+}
+
+export function targetName(target: JobTarget): string {
+  return 'id' in target ? JSON.stringify(target.id) : jobName(target)
+}
+
+export function hasEnded({ state }: JobStatus): boolean {
+  return state === 'succeeded' || state === 'failed' || state === 'cancelled'
+}
+
+export async function findJob(
+  client: Client,
+  queue: string,
+  target: JobTarget,
+  options: { readonly timeout?: number } = {},
+): Promise<FoundJob> {
+  const handle = jobHandle(client, queue, target)
+  if ('id' in target) {
+    const status = await handle.status(options)
+    const job = status.receipt && (await client.admin.queues.status(queue, status.receipt, options))
+    return combine(target, status, job)
+  }
+  const job = await client.admin.queues.status(queue, target, options)
+  try {
+    return combine(target, await handle.status(options), job)
+  } catch (thrown) {
+    const { code, message } = toVltavaError(thrown)
+    if (code !== 'UNSUPPORTED_VERSION' && !code.endsWith('AUTHORIZATION_FAILED')) throw thrown
+    const warning = `Its outcome and last error cannot be shown: ${message}`
+    return { state: job.state, explanation: STATE_TEXTS[job.state], status: null, job, warning }
+  }
+}
+
+function combine(target: JobTarget, status: JobStatus, job: QueueJob | null): FoundJob {
+  const isJobMoreExact =
+    job !== null && job.state !== 'finished' && (job.state === 'dead-lettering' || !hasEnded(status))
+  const state = isJobMoreExact ? job.state : status.state
+  return { state, explanation: explain(job ?? target, state), status, job, warning: null }
+}
+
+export function describeCancellation(target: JobTarget, { state, receipt }: JobStatus): string {
+  if (state === 'cancelled') return `Job ${targetName(target)} is cancelled.`
+  return `Job ${targetName(target)} was not cancelled. ${explain(receipt ?? target, state)}`
+}
+
+function explain(target: JobTarget, state: FoundJob['state']): string {
+  if (state !== 'unknown' || !('id' in target)) return STATE_TEXTS[state]
+  const key = target.key === undefined ? 'no key' : `the key ${JSON.stringify(target.key)}`
+  return `Found no job in ${target.topic} with this id and ${key}. An id is scoped to its key, so give the key that the job was sent with, if any.`
+}
