@@ -1,6 +1,6 @@
 // Finds one job, shows its outcome and cancels it. The search is in the URL.
 import type { VNode } from 'preact'
-import { useCallback, useState } from 'preact/hooks'
+import { useCallback, useEffect, useRef, useState } from 'preact/hooks'
 import { printable, printableLine } from '../../src/base/printable.ts'
 import {
   describeCancellation,
@@ -23,7 +23,6 @@ import { Loaded } from '../ui/states.tsx'
 import { type JobsProps, JobTable } from './job-table.tsx'
 import './queues.css'
 
-const TIMEOUT = { timeout: SHORT_TIMEOUT.timeoutMs } as const
 const SEARCH_LABEL = 'Job id, or topic/partition@offset'
 
 const TONES: Partial<Record<FoundJob['state'], Tone>> = {
@@ -46,6 +45,12 @@ export function JobSearch({ topics }: { readonly topics: readonly string[] }): V
   // Polls render the form again, which must not undo what the user has typed.
   const [draft, setDraft] = useState({ query, fields: {} as Readonly<Record<string, string>> })
   const typed = draft.query === query ? draft.fields : {}
+  // The details of a job replace a list that may be several screens long.
+  const form = useRef<HTMLFormElement>(null)
+  const wanted = query.get('q')
+  useEffect(() => {
+    if (wanted) form.current!.scrollIntoView({ block: 'center' })
+  }, [wanted])
   const search = (field: (name: string) => string): void =>
     setQuery({ q: field('q').trim(), key: field('key'), topic: field('topic') })
   const input = (name: string, label: string): VNode => (
@@ -60,6 +65,7 @@ export function JobSearch({ topics }: { readonly topics: readonly string[] }): V
   )
   return (
     <form
+      ref={form}
       class="row job-search"
       onInput={({ target }) => {
         const { name, value } = target as HTMLInputElement
@@ -93,7 +99,10 @@ export function JobDetails(props: JobsProps & { readonly target: JobTarget }): V
   const client = useClient()
   const may = useIsAllowed('topic', target.topic)
   const polled = usePoll(
-    useCallback(() => findJob(client, queue, target, TIMEOUT), [client, queue, JSON.stringify(target)]),
+    useCallback(
+      () => findJob(client, queue, target, SHORT_TIMEOUT.timeoutMs),
+      [client, queue, JSON.stringify(target)],
+    ),
     props.pollMs,
   )
   // By its receipt where it has one: while the dialog is open, the id may pass to a new job.
@@ -148,7 +157,7 @@ function CancelDialog({
 }: JobsProps & { readonly target: JobTarget; readonly onClose: () => void }): VNode {
   const client = useClient()
   const cancel = async (): Promise<void> => {
-    const status = await jobHandle(client, queue, target).cancel(TIMEOUT)
+    const status = await jobHandle(client, queue, target).cancel({ timeout: SHORT_TIMEOUT.timeoutMs })
     const outcome = printableLine(describeCancellation(target, status))
     if (status.state !== 'cancelled') throw new Error(outcome)
     onDone(outcome)

@@ -323,7 +323,7 @@ describe('jobs and policies', () => {
 describe('a job by its id', () => {
   beforeAll(async () => {
     const exports = client.topic('exports', { value: msgpack<{ name: string }>() })
-    const results = client.topic('files', { value: text() })
+    const results = client.topic('files', { value: msgpack<string>() })
     await exports.create({ partitions: 1, keyIndex: true })
     await results.create({ keyIndex: true })
     for (const id of ['good', 'bad', 'busy', 'next', 'last'])
@@ -355,7 +355,9 @@ describe('a job by its id', () => {
     })
     expect((await vltava('queue status writers good -k ada')).out).toContain('exports/0@0 succeeded')
     expect((await vltava('queue status writers later')).out).toContain('"later" delayed')
-    expect((await vltava('queue result writers good -k ada --results files')).out).toBe('good.csv\n')
+    expect((await vltava('queue result writers good -k ada --results files', { isTty: true })).out).toBe(
+      '"good.csv"\n',
+    )
   })
 
   it.each([

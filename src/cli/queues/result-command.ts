@@ -1,6 +1,7 @@
 // `vltava queue result`.
 import type { Command } from 'commander'
 import { jobHandle } from '../../client/admin/queues/job-lookup.ts'
+import { likelyMsgpack } from '../../client/common/msgpack-text.ts'
 import { bytes } from '../../client/typed/codec.ts'
 import { printableBytes } from '../records/record-format.ts'
 import { encodeBytes } from '../records/record-json.ts'
@@ -36,6 +37,11 @@ export function addResultCommand(named: (name: string) => Command, terminal: Ter
     )
 }
 
+function readableValue(value: Uint8Array): Uint8Array {
+  const json = likelyMsgpack(value)
+  return printableBytes(json === null ? value : Buffer.from(json))
+}
+
 async function result(queue: string, name: string, flags: ResultFlags, terminal: Terminal): Promise<number> {
   const timeout = parseDuration(flags.timeout, { option: '--timeout', minMs: 100, maxMs: 86_400_000 })
   const { job, value } = await withClient(flags, terminal, async (client) => {
@@ -59,7 +65,7 @@ async function result(queue: string, name: string, flags: ResultFlags, terminal:
   else
     await write(
       stdout,
-      Buffer.concat([isOutputTty(terminal) ? printableBytes(value) : value, Buffer.from('\n')]),
+      Buffer.concat([isOutputTty(terminal) ? readableValue(value) : value, Buffer.from('\n')]),
     )
   return EXIT.done
 }

@@ -55,17 +55,17 @@ export async function findJob(
   client: Client,
   queue: string,
   target: JobTarget,
-  options: { readonly timeout?: number } = {},
+  timeoutMs?: number,
 ): Promise<FoundJob> {
   const handle = jobHandle(client, queue, target)
   if ('id' in target) {
-    const status = await handle.status(options)
-    const job = status.receipt && (await client.admin.queues.status(queue, status.receipt, options))
+    const status = await handle.status({ timeout: timeoutMs })
+    const job = status.receipt && (await client.admin.queues.status(queue, status.receipt, { timeoutMs }))
     return combine(target, status, job)
   }
-  const job = await client.admin.queues.status(queue, target, options)
+  const job = await client.admin.queues.status(queue, target, { timeoutMs })
   try {
-    return combine(target, await handle.status(options), job)
+    return combine(target, await handle.status({ timeout: timeoutMs }), job)
   } catch (thrown) {
     const { code, message } = toVltavaError(thrown)
     if (code !== 'UNSUPPORTED_VERSION' && !code.endsWith('AUTHORIZATION_FAILED')) throw thrown
