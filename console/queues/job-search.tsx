@@ -6,12 +6,12 @@ import {
   describeCancellation,
   type FoundJob,
   findJob,
-  hasEnded,
   type JobTarget,
   jobHandle,
   targetName,
 } from '../../src/client/admin/queues/job-lookup.ts'
 import { parseJobName } from '../../src/client/admin/queues/job-text.ts'
+import { isUnfinished } from '../../src/model/queues/jobs.ts'
 import { SHORT_TIMEOUT, useClient } from '../app/client.ts'
 import { useIsAllowed } from '../app/permissions.ts'
 import { usePoll } from '../app/poll.ts'
@@ -23,6 +23,8 @@ import { Loaded } from '../ui/states.tsx'
 import { type JobsProps, JobTable } from './job-table.tsx'
 import './queues.css'
 
+/** The status of a job that may have failed can take a search through replays and dead letters. */
+const FAILED_POLL_MS = 60_000
 const SEARCH_LABEL = 'Job id, or topic/partition@offset'
 
 const TONES: Partial<Record<FoundJob['state'], Tone>> = {
@@ -103,12 +105,11 @@ export function JobDetails(props: JobsProps & { readonly target: JobTarget }): V
       () => findJob(client, queue, target, SHORT_TIMEOUT.timeoutMs),
       [client, queue, JSON.stringify(target)],
     ),
-    props.pollMs,
+    ({ state, job }) => (job && (state === 'failed' || state === 'unknown') ? FAILED_POLL_MS : props.pollMs),
   )
   // By its receipt where it has one: while the dialog is open, the id may pass to a new job.
   const [cancelling, setCancelling] = useState<JobTarget | null>(null)
   const details = ({ state, explanation, status, job, warning }: FoundJob): VNode => {
-    const isUnfinished = status !== null && status.state !== 'unknown' && !hasEnded(status)
     const mayCancel = state === 'delayed' ? may('write') : topics.includes(target.topic)
     return (
       <>
@@ -119,7 +120,7 @@ export function JobDetails(props: JobsProps & { readonly target: JobTarget }): V
               status?.dueMs &&
               ` Due in ${duration(Math.max(0, status.dueMs - Date.now()))}.`}
           </p>
-          {isUnfinished && mayCancel && (
+          {status && isUnfinished(status.state) && mayCancel && (
             <button type="button" class="danger" onClick={() => setCancelling(status.receipt ?? target)}>
               Cancel job…
             </button>
@@ -157,7 +158,7 @@ function CancelDialog({
 }: JobsProps & { readonly target: JobTarget; readonly onClose: () => void }): VNode {
   const client = useClient()
   const cancel = async (): Promise<void> => {
-    const status = await jobHandle(client, queue, target).cancel({ timeout: SHORT_TIMEOUT.timeoutMs })
+    const status = await jobHandle(client, queue, target).cancel(SHORT_TIMEOUT)
     const outcome = printableLine(describeCancellation(target, status))
     if (status.state !== 'cancelled') throw new Error(outcome)
     onDone(outcome)

@@ -150,7 +150,7 @@ function foundText(name: string, { state, job, status: details }: FoundJob): str
   const line = (label: string, text: string | null): string =>
     text === null ? '' : `${label}: ${printableLine(text)}\n`
   return (
-    jobTable([{ ...job, state, attempt: job.attempt ?? attempt }]) +
+    jobTable([{ ...job, state, attempt: job.attempt ?? attempt, dueMs: job.dueMs ?? dueMs }]) +
     line('Id', id) +
     line('Last error', lastError)
   )
@@ -159,7 +159,9 @@ function foundText(name: string, { state, job, status: details }: FoundJob): str
 function cancel(queue: string, name: string, options: JobFlags, terminal: Terminal): Promise<number> {
   return withClient(options, terminal, async (client) => {
     const target = await resolveJob(client, queue, name, options)
-    const after = await jobHandle(client, queue, target).cancel()
+    // The lookup refuses a misspelled queue, which a cancellation would create in a topic that has none.
+    const found = await findJob(client, queue, target)
+    const after = await jobHandle(client, queue, found.status?.receipt ?? target).cancel()
     const cancelled = after.state === 'cancelled'
     if (options.json === true)
       terminal.stdout.write(jsonLine({ queue, topic: target.topic, cancelled, status: after }))

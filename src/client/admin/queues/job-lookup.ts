@@ -1,10 +1,11 @@
 // How the CLI and the console find one job. Its handle knows the outcome and the last error, and `queues.status` the worker and the
 // record. Only the latter works on older clusters.
-import { toVltavaError } from '../../../model/errors.ts'
 import type { JobState } from '../../../model/queues/job-states.ts'
 import type { Client } from '../../client.ts'
 import { bytes } from '../../typed/codec.ts'
-import type { Job, JobStatus } from '../../typed/job.ts'
+import type { Job } from '../../typed/job.ts'
+import type { JobStatus } from '../../typed/job-status.ts'
+import { unlessCallEnded } from '../admin-call.ts'
 import { JOB_STATE_TEXTS, jobName } from './job-text.ts'
 import type { JobAddress, QueueJob } from './job-types.ts'
 import type { QueueDescription } from './queue-description.ts'
@@ -17,7 +18,7 @@ export interface FoundJob {
   /** The more exact one of the two states below. */
   readonly state: JobState | JobStatus['state']
   readonly explanation: string
-  /** null if the cluster or the ACLs do not allow it; `warning` then says so. */
+  /** null if it is unavailable, as on an older cluster; `warning` then says why. */
   readonly status: JobStatus | null
   /** null for a job without an offset: a delayed one, or an unknown id. */
   readonly job: QueueJob | null
@@ -47,7 +48,7 @@ export function targetName(target: JobTarget): string {
   return 'id' in target ? JSON.stringify(target.id) : jobName(target)
 }
 
-export function hasEnded({ state }: JobStatus): boolean {
+function hasEnded({ state }: JobStatus): boolean {
   return state === 'succeeded' || state === 'failed' || state === 'cancelled'
 }
 
@@ -59,16 +60,15 @@ export async function findJob(
 ): Promise<FoundJob> {
   const handle = jobHandle(client, queue, target)
   if ('id' in target) {
-    const status = await handle.status({ timeout: timeoutMs })
+    const status = await handle.status({ timeoutMs })
     const job = status.receipt && (await client.admin.queues.status(queue, status.receipt, { timeoutMs }))
     return combine(target, status, job)
   }
   const job = await client.admin.queues.status(queue, target, { timeoutMs })
   try {
-    return combine(target, await handle.status({ timeout: timeoutMs }), job)
+    return combine(target, await handle.status({ timeoutMs }), job)
   } catch (thrown) {
-    const { code, message } = toVltavaError(thrown)
-    if (code !== 'UNSUPPORTED_VERSION' && !code.endsWith('AUTHORIZATION_FAILED')) throw thrown
+    const { message } = unlessCallEnded(thrown)
     const warning = `Its outcome and last error cannot be shown: ${message}`
     return { state: job.state, explanation: STATE_TEXTS[job.state], status: null, job, warning }
   }
@@ -89,5 +89,5 @@ export function describeCancellation(target: JobTarget, { state, receipt }: JobS
 function explain(target: JobTarget, state: FoundJob['state']): string {
   if (state !== 'unknown' || !('id' in target)) return STATE_TEXTS[state]
   const key = target.key === undefined ? 'no key' : `the key ${JSON.stringify(target.key)}`
-  return `Found no job in ${target.topic} with this id and ${key}. An id is scoped to its key, so give the key that the job was sent with, if any.`
+  return `Found no job in ${target.topic} with this id and ${key}. An id is scoped to its key, so give the key that the job was sent with, if any. A job that was cancelled while delayed is unknown too.`
 }
