@@ -2,15 +2,15 @@
 import type { VNode } from 'preact'
 import { useCallback, useEffect, useRef, useState } from 'preact/hooks'
 import { printable, printableLine } from '../../src/base/printable.ts'
+import { parseJobName } from '../../src/client/admin/queues/job-text.ts'
 import {
   describeCancellation,
-  type FoundJob,
-  findJob,
+  type JobReport,
   type JobTarget,
   jobHandle,
+  lookUpJob,
   targetName,
-} from '../../src/client/admin/queues/job-lookup.ts'
-import { parseJobName } from '../../src/client/admin/queues/job-text.ts'
+} from '../../src/client/job-lookup.ts'
 import { isUnfinished } from '../../src/model/queues/jobs.ts'
 import { SHORT_TIMEOUT, useClient } from '../app/client.ts'
 import { useIsAllowed } from '../app/permissions.ts'
@@ -27,7 +27,7 @@ import './queues.css'
 const FAILED_POLL_MS = 60_000
 const SEARCH_LABEL = 'Job id, or topic/partition@offset'
 
-const TONES: Partial<Record<FoundJob['state'], Tone>> = {
+const TONES: Partial<Record<JobReport['state'], Tone>> = {
   succeeded: 'good',
   backoff: 'warn',
   failed: 'bad',
@@ -102,14 +102,14 @@ export function JobDetails(props: JobsProps & { readonly target: JobTarget }): V
   const may = useIsAllowed('topic', target.topic)
   const polled = usePoll(
     useCallback(
-      () => findJob(client, queue, target, SHORT_TIMEOUT.timeoutMs),
+      () => lookUpJob(client, queue, target, SHORT_TIMEOUT.timeoutMs),
       [client, queue, JSON.stringify(target)],
     ),
     ({ state, job }) => (job && (state === 'failed' || state === 'unknown') ? FAILED_POLL_MS : props.pollMs),
   )
   // By its receipt where it has one: while the dialog is open, the id may pass to a new job.
   const [cancelling, setCancelling] = useState<JobTarget | null>(null)
-  const details = ({ state, explanation, status, job, warning }: FoundJob): VNode => {
+  const details = ({ state, explanation, status, job, warning }: JobReport): VNode => {
     const mayCancel = state === 'delayed' ? may('write') : topics.includes(target.topic)
     return (
       <>
@@ -158,7 +158,7 @@ function CancelDialog({
 }: JobsProps & { readonly target: JobTarget; readonly onClose: () => void }): VNode {
   const client = useClient()
   const cancel = async (): Promise<void> => {
-    const status = await jobHandle(client, queue, target).cancel(SHORT_TIMEOUT)
+    const status = await jobHandle(client, queue, target).cancel({ timeout: SHORT_TIMEOUT.timeoutMs })
     const outcome = printableLine(describeCancellation(target, status))
     if (status.state !== 'cancelled') throw new Error(outcome)
     onDone(outcome)

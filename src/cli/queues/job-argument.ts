@@ -1,8 +1,8 @@
 // How a command names one job: by its id, or as topic/partition@offset.
 import type { Command } from 'commander'
-import { type JobTarget, jobTopics } from '../../client/admin/queues/job-lookup.ts'
 import { parseJobName } from '../../client/admin/queues/job-text.ts'
 import type { Client } from '../../client/client.ts'
+import { type JobTarget, jobTopics } from '../../client/job-lookup.ts'
 import type { CommonOptions } from '../terminal/client-options.ts'
 import { UsageError } from '../terminal/terminal.ts'
 

@@ -2,13 +2,6 @@
 import type { Command } from 'commander'
 import { duration } from '../../base/number-text.ts'
 import { printableLine } from '../../base/printable.ts'
-import {
-  describeCancellation,
-  type FoundJob,
-  findJob,
-  jobHandle,
-  targetName,
-} from '../../client/admin/queues/job-lookup.ts'
 import { jobName, parseJobName } from '../../client/admin/queues/job-text.ts'
 import {
   JOB_LIST_MAX,
@@ -17,6 +10,13 @@ import {
   type QueueJob,
 } from '../../client/admin/queues/job-types.ts'
 import { likelyMsgpack } from '../../client/common/msgpack-text.ts'
+import {
+  describeCancellation,
+  type JobReport,
+  jobHandle,
+  lookUpJob,
+  targetName,
+} from '../../client/job-lookup.ts'
 import { LISTED_JOB_STATES } from '../../model/queues/job-states.ts'
 import { encodeBytes } from '../records/record-json.ts'
 import { type CommonOptions, requireYes, withClient } from '../terminal/client-options.ts'
@@ -130,7 +130,7 @@ async function list(queue: string, options: JobsOptions, terminal: Terminal): Pr
 async function status(queue: string, name: string, options: JobFlags, terminal: Terminal): Promise<number> {
   const { target, found } = await withClient(options, terminal, async (client) => {
     const resolved = await resolveJob(client, queue, name, options)
-    return { target: resolved, found: await findJob(client, queue, resolved) }
+    return { target: resolved, found: await lookUpJob(client, queue, resolved) }
   })
   const { job, explanation, warning } = found
   const isMissing = job === null && found.state === 'unknown'
@@ -144,7 +144,7 @@ async function status(queue: string, name: string, options: JobFlags, terminal: 
   return isMissing ? EXIT.failed : EXIT.done
 }
 
-function foundText(name: string, { state, job, status: details }: FoundJob): string {
+function foundText(name: string, { state, job, status: details }: JobReport): string {
   const { attempt = null, dueMs = null, id = null, lastError = null } = details ?? {}
   if (job === null) return table(JOB_HEADER, [[name, state, attempt, dueIn(dueMs), null, null, null]])
   const line = (label: string, text: string | null): string =>
@@ -160,7 +160,7 @@ function cancel(queue: string, name: string, options: JobFlags, terminal: Termin
   return withClient(options, terminal, async (client) => {
     const target = await resolveJob(client, queue, name, options)
     // The lookup refuses a misspelled queue, which a cancellation would create in a topic that has none.
-    const found = await findJob(client, queue, target)
+    const found = await lookUpJob(client, queue, target)
     const after = await jobHandle(client, queue, found.status?.receipt ?? target).cancel()
     const cancelled = after.state === 'cancelled'
     if (options.json === true)
@@ -229,7 +229,7 @@ function dueIn(dueMs: number | null): string | null {
   return dueMs === null ? null : duration(Math.max(0, dueMs - wallMs()))
 }
 
-function jobTable(jobs: readonly (Omit<QueueJob, 'state'> & Pick<FoundJob, 'state'>)[]): string {
+function jobTable(jobs: readonly (Omit<QueueJob, 'state'> & Pick<JobReport, 'state'>)[]): string {
   const rows = jobs.map(({ preview, dueMs, ...job }) => [
     jobName(job),
     job.state,

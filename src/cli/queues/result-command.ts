@@ -1,7 +1,7 @@
 // `vltava queue result`.
 import type { Command } from 'commander'
-import { jobHandle } from '../../client/admin/queues/job-lookup.ts'
 import { likelyMsgpack } from '../../client/common/msgpack-text.ts'
+import { jobHandle } from '../../client/job-lookup.ts'
 import { bytes } from '../../client/typed/codec.ts'
 import { printableBytes } from '../records/record-format.ts'
 import { encodeBytes } from '../records/record-json.ts'

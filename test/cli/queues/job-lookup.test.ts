@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { findJob } from '../../../src/client/admin/queues/job-lookup.ts'
+import { lookUpJob } from '../../../src/client/job-lookup.ts'
 import { type Client, VltavaError } from '../../../src/index.ts'
 
 const ADDRESS = { topic: 't', partition: 0, offset: 7 }
@@ -20,19 +20,19 @@ describe('finding a job', () => {
     ['deleted', 'unknown', 'deleted'],
     ['uncommitted', 'waiting', 'uncommitted'],
   ])('%s in the queue, and %s by its handle -> %s', async (state, outcome, shown) => {
-    expect((await findJob(clientWith(state, outcome), 'q', ADDRESS)).state).toBe(shown)
+    expect((await lookUpJob(clientWith(state, outcome), 'q', ADDRESS)).state).toBe(shown)
   })
 
   it.each(['UNSUPPORTED_VERSION', 'TOPIC_AUTHORIZATION_FAILED'] as const)(
     '%s -> an offset gets its state and a warning, and an id the error',
     async (code) => {
       const client = clientWith('finished', new VltavaError(code, 'The cause.'))
-      expect(await findJob(client, 'q', ADDRESS)).toMatchObject({
+      expect(await lookUpJob(client, 'q', ADDRESS)).toMatchObject({
         state: 'finished',
         status: null,
         warning: expect.stringContaining('The cause.'),
       })
-      await expect(findJob(client, 'q', { topic: 't', id: 'a', key: undefined })).rejects.toMatchObject({
+      await expect(lookUpJob(client, 'q', { topic: 't', id: 'a', key: undefined })).rejects.toMatchObject({
         code,
       })
     },

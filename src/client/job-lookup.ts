@@ -1,20 +1,20 @@
 // How the CLI and the console find one job. Its handle knows the outcome and the last error, and `queues.status` the worker and the
 // record. Only the latter works on older clusters.
-import type { JobState } from '../../../model/queues/job-states.ts'
-import type { Client } from '../../client.ts'
-import { bytes } from '../../typed/codec.ts'
-import type { Job } from '../../typed/job.ts'
-import type { JobStatus } from '../../typed/job-status.ts'
-import { unlessCallEnded } from '../admin-call.ts'
-import { JOB_STATE_TEXTS, jobName } from './job-text.ts'
-import type { JobAddress, QueueJob } from './job-types.ts'
-import type { QueueDescription } from './queue-description.ts'
+import type { JobState } from '../model/queues/job-states.ts'
+import { unlessCallEnded } from './admin/admin-call.ts'
+import { JOB_STATE_TEXTS, jobName } from './admin/queues/job-text.ts'
+import type { JobAddress, QueueJob } from './admin/queues/job-types.ts'
+import type { QueueDescription } from './admin/queues/queue-description.ts'
+import type { Client } from './client.ts'
+import { bytes } from './typed/codec.ts'
+import type { Job } from './typed/job.ts'
+import type { JobStatus } from './typed/job-status.ts'
 
 export type JobTarget =
   | JobAddress
   | { readonly topic: string; readonly id: string; readonly key: string | undefined }
 
-export interface FoundJob {
+export interface JobReport {
   /** The more exact one of the two states below. */
   readonly state: JobState | JobStatus['state']
   readonly explanation: string
@@ -25,7 +25,7 @@ export interface FoundJob {
   readonly warning: string | null
 }
 
-const STATE_TEXTS: Readonly<Record<FoundJob['state'], string>> = {
+const STATE_TEXTS: Readonly<Record<JobReport['state'], string>> = {
   ...JOB_STATE_TEXTS,
   delayed: 'It is not due yet.',
   succeeded: 'A worker has completed it.',
@@ -52,21 +52,21 @@ function hasEnded({ state }: JobStatus): boolean {
   return state === 'succeeded' || state === 'failed' || state === 'cancelled'
 }
 
-export async function findJob(
+export async function lookUpJob(
   client: Client,
   queue: string,
   target: JobTarget,
   timeoutMs?: number,
-): Promise<FoundJob> {
+): Promise<JobReport> {
   const handle = jobHandle(client, queue, target)
   if ('id' in target) {
-    const status = await handle.status({ timeoutMs })
+    const status = await handle.status({ timeout: timeoutMs })
     const job = status.receipt && (await client.admin.queues.status(queue, status.receipt, { timeoutMs }))
     return combine(target, status, job)
   }
   const job = await client.admin.queues.status(queue, target, { timeoutMs })
   try {
-    return combine(target, await handle.status({ timeoutMs }), job)
+    return combine(target, await handle.status({ timeout: timeoutMs }), job)
   } catch (thrown) {
     const { message } = unlessCallEnded(thrown)
     const warning = `Its outcome and last error cannot be shown: ${message}`
@@ -74,7 +74,7 @@ export async function findJob(
   }
 }
 
-function combine(target: JobTarget, status: JobStatus, job: QueueJob | null): FoundJob {
+function combine(target: JobTarget, status: JobStatus, job: QueueJob | null): JobReport {
   const isJobMoreExact =
     job !== null && job.state !== 'finished' && (job.state === 'dead-lettering' || !hasEnded(status))
   const state = isJobMoreExact ? job.state : status.state
@@ -86,7 +86,7 @@ export function describeCancellation(target: JobTarget, { state, receipt }: JobS
   return `Job ${targetName(target)} was not cancelled. ${explain(receipt ?? target, state)}`
 }
 
-function explain(target: JobTarget, state: FoundJob['state']): string {
+function explain(target: JobTarget, state: JobReport['state']): string {
   if (state !== 'unknown' || !('id' in target)) return STATE_TEXTS[state]
   const key = target.key === undefined ? 'no key' : `the key ${JSON.stringify(target.key)}`
   return `Found no job in ${target.topic} with this id and ${key}. An id is scoped to its key, so give the key that the job was sent with, if any. A job that was cancelled while delayed is unknown too.`
