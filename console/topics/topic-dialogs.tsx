@@ -89,7 +89,11 @@ export function AddPartitions({ topic, partitions, onClose, onChanged }: TopicDi
       title={`Add partitions to ${topic}`}
       submit="Add"
       onClose={onClose}
-      onSubmit={(field) => admin.createPartitions(topic, Number(field('total'))).then(onChanged)}
+      onSubmit={(field) =>
+        admin
+          .createPartitions(topic, Number(field('total')), { allowReordering: field('reorder') !== '' })
+          .then(onChanged)
+      }
     >
       <p>
         Partitions cannot be removed again. New records of a key may go to another partition than its earlier
@@ -105,6 +109,9 @@ export function AddPartitions({ topic, partitions, onClose, onChanged }: TopicDi
           defaultValue={String(partitions + 1)}
         />
       </Field>
+      <label class="row">
+        <input type="checkbox" name="reorder" /> Allow jobs of ordered queues to overtake unfinished ones
+      </label>
     </FormDialog>
   )
 }

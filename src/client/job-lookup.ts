@@ -89,5 +89,5 @@ export function describeCancellation(target: JobTarget, { state, receipt }: JobS
 function explain(target: JobTarget, state: JobReport['state']): string {
   if (state !== 'unknown' || !('id' in target)) return STATE_TEXTS[state]
   const key = target.key === undefined ? 'no key' : `the key ${JSON.stringify(target.key)}`
-  return `Found no job in ${target.topic} with this id and ${key}. An id is scoped to its key, so give the key that the job was sent with, if any. A job that was cancelled while delayed is unknown too.`
+  return `Found no job in ${target.topic} with this id and ${key}. An id is scoped to its key, so give the key that the job was sent with, if any.`
 }

@@ -5,12 +5,14 @@ import type { cancelDelayedJob, cancelQueueJobs } from '../../formats/protocol/q
 import { VltavaError } from '../../model/errors.ts'
 import { checkGroupId } from '../../model/group-names.ts'
 import { partitionKey } from '../../model/ids.ts'
+import { HIDDEN_SCAN_MAX_BYTES, scanHiddenOffsets } from '../partition/hidden-offsets.ts'
+import { consumerBound } from '../partition/replica-read.ts'
 import type { JobsContext } from '../queues/share-partition-view.ts'
 import { withLoadedHost } from '../queues/with-loaded-host.ts'
 import { requestJobTimers } from '../timers/job-timer-client.ts'
 import { TIMER_REQUEST_TIMEOUT_MS } from './job-lookup.ts'
 
-/** Resolves to the number of cancelled offsets, once neither an earlier nor a later leader can deliver them. */
+/** Resolves to the number of cancelled jobs, once neither an earlier nor a later leader can deliver them. */
 export async function cancelOffsets(
   context: JobsContext,
   request: RequestOf<typeof cancelQueueJobs>,
@@ -28,11 +30,18 @@ export async function cancelOffsets(
   if (request.includesBackoff) states.push('backoff')
   if (request.includesActive) states.push('acquired')
   return await withLoadedHost(context, request, async (host, { core, stateWriter, predecessorStopped }) => {
+    const fromOffset = Math.max(firstOffset, core.state.endOffset)
     const count = core.cancel(firstOffset, lastOffset, states)
     host.onChange()
     const error = await stateWriter.confirm()
     if (error === null) host.notifyOfCancellations(request)
-    if (error === null && (await predecessorStopped)) return count
+    if (error === null && (await predecessorStopped)) {
+      const isolation = consumerBound(core.policy.isolation)
+      const scan = { isolation, fromOffset, endOffset: lastOffset + 1, maxBytes: HIDDEN_SCAN_MAX_BYTES }
+      // Retention may delete the records by now. That only leaves their markers in the count.
+      const hidden = await scanHiddenOffsets(role, scan).catch(() => null)
+      return count - (hidden?.count ?? 0)
+    }
     const detail = `The cancellation is not confirmed, and may still take effect. ${(error ?? host.endError)?.message ?? 'The broker is stopping.'}`
     throw new VltavaError('REQUEST_TIMED_OUT', detail)
   })

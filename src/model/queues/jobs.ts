@@ -54,3 +54,5 @@ export interface BackoffOverrides {
   /** The wait that the handler has chosen for this retry. */
   readonly retryAfterMs?: number | undefined
 }
+
+export const QUEUE_ORDER_EVENT = 'queue-order-at-risk'

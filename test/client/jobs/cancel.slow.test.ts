@@ -114,7 +114,8 @@ describe('cancelling a job', () => {
       await jobs.sendAll(ids.map((id) => ({ id, value: id })))
       jobs.work(queue, handler, { retry: { backoff: '1h' } })
       await reaches(job('hang'), 'active')
-      expect(await client.admin.queues.purge(queue)).toEqual({ purged: 2, warnings: [] })
+      await client.transaction((tx) => jobs.send('with a marker', { tx }))
+      expect(await client.admin.queues.purge(queue)).toEqual({ purged: 3, warnings: [] })
       expect(await Promise.all(ids.map(async (id) => (await job(id).status()).state))).toEqual([
         'backoff',
         'active',

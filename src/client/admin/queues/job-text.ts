@@ -9,8 +9,7 @@ export const JOB_STATE_TEXTS: Readonly<Record<JobState, string>> = {
   'dead-lettering': 'It failed for good, and its dead letter is not written yet.',
   uncommitted:
     'The queue cannot read it yet: it is not replicated, or it is in or after an open transaction.',
-  finished:
-    'It succeeded, failed for good or was skipped. The queue does not store which; check its dead letters.',
+  finished: 'It succeeded, failed for good, or was cancelled or skipped. Check its dead letters.',
   deleted: 'The topic no longer has it. Whether it was finished before is unknown.',
   'no-record': 'It is a transaction marker, its transaction was aborted, or compaction removed it.',
 }

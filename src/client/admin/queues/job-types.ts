@@ -134,7 +134,7 @@ export type PurgeJobsOptions = OptionsInput<typeof PURGE_JOBS_OPTIONS>
 
 /** The result of `queues.purge`. */
 export interface PurgedJobs {
-  /** The cancelled offsets, which include transaction markers. It can be too low if a request had to be repeated. */
+  /** The cancelled jobs. It can be too high in a topic with compaction or transactions, and too low if a request had to be repeated. */
   readonly purged: number
   /** Why jobs may still be waiting, in sentences: ACLs hide a topic. */
   readonly warnings: readonly string[]

@@ -4,10 +4,10 @@ import {
   describeUncheckedOrder,
   ORDER_CHECK_CONCURRENCY,
   ORDER_CHECK_TIMEOUT_MS,
-  QUEUE_ORDER_EVENT,
   type TopicGrowth,
 } from '../../../formats/protocol/queues/queue-order.ts'
 import { toVltavaError, VltavaError } from '../../../model/errors.ts'
+import { QUEUE_ORDER_EVENT } from '../../../model/queues/jobs.ts'
 import type { Call } from '../../cluster/call.ts'
 import { attemptWithin } from '../admin-call.ts'
 import { fetchQueue } from './fetch-queue.ts'

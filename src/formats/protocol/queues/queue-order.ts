@@ -4,7 +4,6 @@ import { unfinishedCount } from '../../../model/queues/share-state.ts'
 import type { ResponseOf } from '../api.ts'
 import type { describeQueue } from './queue-admin.ts'
 
-export const QUEUE_ORDER_EVENT = 'queue-order-at-risk'
 export const ORDER_CHECK_TIMEOUT_MS = 5_000
 export const ORDER_CHECK_CONCURRENCY = 8
 
