@@ -14,6 +14,8 @@ export interface ParkedShareFetch {
   readonly yieldsToNotified: boolean
   /** Whether its `maxWaitMs` is over, so that it only waits for a load, a lease or a read. */
   readonly isExpired: boolean
+  /** How many records its member could start. */
+  readonly slotCount: number
   /** Returns whether the fetch has completed. */
   tryComplete(): boolean
 }
@@ -24,6 +26,8 @@ export class FetchTurns {
   readonly #clock: Clock
   readonly #deliverableCount: () => number
   readonly #parked = new Set<ParkedShareFetch>()
+  /** The members that have free slots, and are between two fetches. Kept only under a limit. */
+  readonly #expected = new Map<MemberDemand, { readonly slotCount: number; readonly untilMs: number }>()
   readonly #notificationTimer: WakeTimer
   /** The watching fetches that have completed, and whose members are expected to acquire. */
   #notifiedCount = 0
@@ -43,6 +47,33 @@ export class FetchTurns {
 
   remove(fetch: ParkedShareFetch): void {
     this.#parked.delete(fetch)
+  }
+
+  expect(member: MemberDemand, slotCount: number, untilMs: number): void {
+    this.#expected.set(member, { slotCount, untilMs })
+  }
+
+  stopExpecting(member: MemberDemand): void {
+    this.#expected.delete(member)
+  }
+
+  /** The free slots of all members, counted up to `max`, and when the first of the counted ones expires. */
+  freeSlots(max: number): { readonly count: number; readonly untilMs: number } {
+    const slots = { count: 0, untilMs: Number.POSITIVE_INFINITY }
+    for (const { slotCount } of this.#parked) {
+      if (slots.count >= max) return slots
+      slots.count += slotCount
+    }
+    const nowMs = this.#clock.monotonicMs()
+    for (const [member, { slotCount, untilMs }] of this.#expected) {
+      if (slots.count >= max) break
+      if (untilMs <= nowMs) this.#expected.delete(member)
+      else {
+        slots.count += slotCount
+        slots.untilMs = Math.min(slots.untilMs, untilMs)
+      }
+    }
+    return slots
   }
 
   onAcquired(rangeCount: number): void {

@@ -5,12 +5,13 @@ import type { CancelledJobs } from '../../formats/protocol/queues/jobs-cancelled
 import type { PendingResponse } from '../../io/net/pending-response.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import { PartitionMap, type TopicPartition } from '../../model/ids.ts'
-import { SHARE_FETCHES_PER_SESSION_MAX } from '../../model/limits.ts'
+import { SHARE_FETCHES_PER_SESSION_MAX, SHARE_PRIORITIES_MAX } from '../../model/limits.ts'
 import { MEMORY_BYTES_PER_ITEM } from '../../model/memory-budgets.ts'
 import { toPartitionError } from '../common/partition-error.ts'
 import { FetchWindow } from '../fetch/fetch-window.ts'
 import type { FetchConnection, ResponseMemoryBudget } from '../fetch/response-memory-budget.ts'
 import { MemberDemand } from './fair-share.ts'
+import { PartitionRotation } from './partition-rotation.ts'
 import { type FetchTarget, failedPartition, ShareFetch } from './share-fetch.ts'
 import { noLocksError, type ShareContext, type SharePartitionHost } from './share-partition-host.ts'
 import type {
@@ -45,8 +46,9 @@ export class MemberSession implements ShareSession {
   readonly #hosts = new Set<SharePartitionHost>()
   readonly #fetches = new Set<ShareFetch>()
   readonly #demand = new MemberDemand()
+  /** By priority, since each has its own fetches. */
+  readonly #rotations: PartitionRotation[] = []
   #removeCloseListener: () => void = () => {}
-  #fetchCount = 0
   #isClosed = false
 
   constructor(options: MemberSessionOptions) {
@@ -71,14 +73,15 @@ export class MemberSession implements ShareSession {
   fetch(request: ShareFetchRequest, response: PendingResponse | null): Promise<ShareFetchResult> {
     if (this.#isClosed) return Promise.resolve({ partitions: [], hasMore: false })
     for (const earlier of this.#fetches) if (earlier.isPush) earlier.complete()
+    if (request.freeSlots === 0) for (const earlier of this.#fetches) earlier.withdraw(request.priority)
     // The oldest fetch makes room. It has no records, or it would not be parked.
     for (const oldest of this.#fetches)
       if (this.#fetches.size >= SHARE_FETCHES_PER_SESSION_MAX) oldest.complete()
     const targets: FetchTarget[] = []
     const failed: ShareFetchPartitionResult[] = []
     const { partitions } = request
-    // Each fetch begins with another partition, so that one with a backlog does not starve the others.
-    const first = this.#fetchCount++
+    const rotation = this.#rotationOf(request)
+    const { first } = rotation
     for (let i = 0; i < partitions.length; i++) {
       const partition = partitions[(first + i) % partitions.length]!
       try {
@@ -107,6 +110,7 @@ export class MemberSession implements ShareSession {
         demand: this.#demand,
         request,
         targets,
+        rotation,
         failed,
         newLockId,
         onComplete,
@@ -151,6 +155,12 @@ export class MemberSession implements ShareSession {
     for (const host of this.#hosts) this.#detach(host, how)
   }
 
+  #rotationOf({ priority = 0 }: ShareFetchRequest): PartitionRotation {
+    const index = Math.min(priority, SHARE_PRIORITIES_MAX)
+    this.#rotations[index] ??= new PartitionRotation()
+    return this.#rotations[index]
+  }
+
   #attachmentFor(partition: TopicPartition): Attachment {
     const known = this.#attachments.get(partition.topicId, partition.partition)
     if (known?.host.endError === null) return known
@@ -177,6 +187,7 @@ export class MemberSession implements ShareSession {
     this.#attachments.delete(host.id)
     this.#hosts.delete(host)
     host.turns.members.delete(this.#demand)
+    host.turns.stopExpecting(this.#demand)
     this.#options.memory.usedBytes -= MEMORY_BYTES_PER_ITEM.sessionPartition
     host.detachSession(this.#options.memberId, how)
   }

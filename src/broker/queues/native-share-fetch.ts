@@ -38,6 +38,7 @@ export async function handleShareFetch(
     extraWaitMs,
     abandoned,
     priority,
+    freeSlots: body.freeSlots,
     mode: 'cut' as const,
   }
   // A member that has reconnected has given up its locks, though the broker may not have seen its old connection close.
@@ -51,7 +52,14 @@ export async function handleShareFetch(
   let left = limitsAfter(first, { maxRecords: windowRecords, maxBytes })
   if (left === null) return first
   const fetchMore = async (waitMs: number, pending: PendingResponse): Promise<Response | null> => {
-    const repeated = { ...request, ...left!, maxWaitMs: waitMs, extraWaitMs: 0, isPush: true }
+    const repeated = {
+      ...request,
+      ...left!,
+      maxWaitMs: waitMs,
+      extraWaitMs: 0,
+      freeSlots: undefined,
+      isPush: true,
+    }
     const next = toResponse(session, await session.fetch(repeated, pending))
     left = limitsAfter(next, repeated)
     if (next.body.partitions.length === 0) return null
@@ -70,13 +78,13 @@ export async function handleShareFetch(
 
 function toResponse(
   session: ShareSession,
-  { partitions, hasMore, hasLastAttempts, blockage }: ShareFetchResult,
+  { partitions, hasMore, hasLastAttempts, blockage, expectsFetch }: ShareFetchResult,
 ): Response {
   // A close that arrived together with the fetch has taken the records back, and another member may have them by now.
   if (session.isClosed) return { body: { partitions: [], hasMore: false } }
   const results = partitions.map((result) => ({ ...result, batchesBytes: totalBytes(result.batches) }))
   return {
-    body: { partitions: results, hasMore, hasLastAttempts, blockage, supportsDelays: true },
+    body: { partitions: results, hasMore, hasLastAttempts, blockage, supportsDelays: true, expectsFetch },
     payload: partitions.flatMap(({ batches }) => batches),
   }
 }

@@ -11,6 +11,7 @@ import { hasLimits, type PermitGrant, type PermitReport } from '../../model/queu
 import { QUEUE_PAUSED_CONFIG } from '../../model/queues/queue-config.ts'
 import type { ShareHold } from '../../model/queues/share-state.ts'
 import type { BrokerContext } from '../feature/broker-feature.ts'
+import type { FetchTurns } from './fetch-turns.ts'
 import type { ShareStateWriter } from './share-state-writer.ts'
 
 /** While this broker's metadata and the coordinator's disagree about a pause. */
@@ -25,6 +26,7 @@ export interface QueueControlsOptions extends Pick<BrokerContext, 'environment' 
   readonly hasPredecessor: boolean
   readonly readableEndOffset: () => Offset
   readonly hasSessions: () => boolean
+  readonly turns: Pick<FetchTurns, 'freeSlots'>
   readonly onExpired: (error: VltavaError) => void
 }
 
@@ -59,11 +61,26 @@ export class QueueControls {
     return this.#permits?.count === 0 ? this.#permits.rateDueMs : null
   }
 
+  get isLimited(): boolean {
+    return this.#permits !== null
+  }
+
+  /** The records that lack at most a permit. */
+  get readyCount(): number {
+    const { core, readableEndOffset, hasSessions } = this.#options
+    return hasSessions() ? core.readyCount(readableEndOffset()) : 0
+  }
+
+  /** What ready records without a permit wait for: only a request to the coordinator, or their turn at a limit that is reached. */
+  get permitWait(): 'request' | 'turn' | null {
+    if (this.#permits?.count !== 0 || this.readyCount === 0) return null
+    return this.#permits.awaitsTurn ? 'turn' : 'request'
+  }
+
   get hold(): ShareHold | undefined {
     const { core, readableEndOffset } = this.#options
     if (core.policy.isPaused) return { reason: 'paused' }
-    if (this.#permits?.count !== 0 || !this.#permits.isWanted || this.#demand.readyCount === 0)
-      return core.keyOrderHold(readableEndOffset()) ?? undefined
+    if (this.permitWait !== 'turn') return core.keyOrderHold(readableEndOffset()) ?? undefined
     const isRate = this.rateDueMs !== null || core.policy.concurrencyLimit === undefined
     return { reason: isRate ? 'rate-limit' : 'concurrency-limit' }
   }
@@ -84,9 +101,11 @@ export class QueueControls {
     }
     this.#timer.arm(expiresAtMs)
     if (!stateWriter.isIdle) return
+    const demand = this.#demand
+    this.#timer.arm(demand.untilMs)
     const writeAtMs = Math.min(
       isPauseOutdated ? this.#confirmedAtMs + PAUSE_POLL_MS : NEVER,
-      permits?.nextReportMs(this.#demand) ?? NEVER,
+      permits?.nextReportMs(demand) ?? NEVER,
     )
     if (writeAtMs <= nowMs) stateWriter.requestWrite()
     else this.#timer.arm(writeAtMs)
@@ -121,7 +140,23 @@ export class QueueControls {
 
   onFetch(priority: number | undefined): void {
     this.#priority = priority
-    if (this.#permits?.onFetch(this.#nowMs)) this.update()
+    this.#permits?.onFetch()
+  }
+
+  /**
+   * Call before a fetch is parked. Returns the slots that this partition's records leave to the next ones of the fetch.
+   * @param slotCount what the earlier partitions have left
+   */
+  onSlotsOffered(slotCount: number): number {
+    if (this.#permits === null) return slotCount
+    if (slotCount > 0) this.#permits.requestNow()
+    else if (this.#options.turns.freeSlots(1).count === 0) this.#permits.requestAfterOthers(this.#nowMs)
+    return slotCount - this.readyCount
+  }
+
+  /** A fetch has used the spare permits of a later partition. */
+  onPassedOver(): void {
+    this.#permits?.requestSpares()
   }
 
   onPermitsOffered(): void {
@@ -159,18 +194,25 @@ export class QueueControls {
     return core.policy.concurrencyLimit === undefined ? 0 : core.summary.acquiredCount
   }
 
-  get #demand(): PermitDemand {
-    const { core, readableEndOffset, hasSessions } = this.#options
-    const readyCount = hasSessions() ? core.readyCount(readableEndOffset()) : 0
-    return { lockCount: this.#lockCount, readyCount, hasLastAttempts: core.hasLastAttempts }
+  get #demand(): PermitDemand & { readonly untilMs: number } {
+    const { core, turns } = this.#options
+    const { readyCount } = this
+    const { count: slotCount, untilMs } = turns.freeSlots(readyCount)
+    return {
+      lockCount: this.#lockCount,
+      readyCount,
+      slotCount,
+      hasLastAttempts: core.hasLastAttempts,
+      untilMs,
+    }
   }
 
   /** An earlier leader may still use its permits, or deliver an older record of a key. So such a queue waits for its lease to end. */
   #followPolicy(): void {
-    const { core, environment } = this.#options
+    const { core } = this.#options
     const isLimited = hasLimits(core.policy)
     if (!isLimited) this.#permits = null
-    else if (!this.#hasPredecessor) this.#permits ??= new HeldPermits(environment.random, this.#nowMs)
+    else if (!this.#hasPredecessor) this.#permits ??= new HeldPermits(this.#nowMs)
     const mustWait = this.#hasPredecessor && (isLimited || core.order !== null)
     core.permitCount = mustWait ? 0 : (this.#permits?.count ?? Number.POSITIVE_INFINITY)
   }

@@ -11,6 +11,7 @@ import { type ResponseMemoryReservation, retainedBytes } from '../fetch/response
 import { isStoreUnavailable, toConsumerError } from '../object-storage/reads/read-errors.ts'
 import { fairShare, type MemberDemand } from './fair-share.ts'
 import type { ParkedShareFetch } from './fetch-turns.ts'
+import type { PartitionRotation } from './partition-rotation.ts'
 import type { FetchWait, SharePartitionHost } from './share-partition-host.ts'
 import type {
   PartitionBlockage,
@@ -20,8 +21,12 @@ import type {
   ShareFetchResult,
 } from './share-sessions-api.ts'
 
-/** However short its `maxWaitMs`, a fetch waits this long for a load, a lease or a read. An empty response would only bring it back. */
+/** However short its `maxWaitMs`, a fetch waits this long for a load, a lease, permits or a read. An empty response would only bring it back. */
 const PREPARATION_WAIT_MS = 1_000
+/** How long the slots count that a response leaves free. The member reports when it fills them elsewhere, so this only covers silence. */
+const EXPECTED_MS = 8_000
+/** Likewise after an empty response to a member that does not report its slots, such as Kafka's consumers. */
+const EXPECTED_UNREPORTED_MS = 250
 
 export interface FetchTarget {
   readonly request: ShareFetchPartition
@@ -41,6 +46,8 @@ export interface ShareFetchOptions {
   readonly demand: MemberDemand
   readonly request: ShareFetchRequest
   readonly targets: readonly FetchTarget[]
+  /** Has put the targets in order. */
+  readonly rotation: PartitionRotation
   /** The partitions that have no host. */
   readonly failed: ShareFetchPartitionResult[]
   readonly newLockId: () => number
@@ -52,6 +59,7 @@ export class ShareFetch implements ParkedShareFetch {
   readonly isWatching: boolean
   readonly isPush: boolean
   readonly yieldsToNotified: boolean
+  slotCount: number
   isExpired: boolean
   readonly #options: ShareFetchOptions
   readonly #results: ShareFetchPartitionResult[]
@@ -59,10 +67,14 @@ export class ShareFetch implements ParkedShareFetch {
   /** The response waits for them. Each replaces its result if it fails. */
   readonly #deliveryWrites: Promise<void>[] = []
   readonly #arrivedAtMs: number
+  readonly #firstPosition: number
   #timer: Timer | null = null
   #endMemoryWait: (() => void) | null = null
+  #acquiredCount = 0
   #isParked = false
   #isDone = false
+  /** Whether it waits for the permits of its first partition, even if another has some. */
+  #keepsOrder: boolean
   /** Releasing memory resumes other fetches synchronously, and they can lead back to this one. */
   #isAcquiring = false
 
@@ -71,9 +83,13 @@ export class ShareFetch implements ParkedShareFetch {
     this.#options = options
     this.#results = failed
     this.#arrivedAtMs = clock.monotonicMs()
+    this.#firstPosition = options.rotation.first
+    this.#keepsOrder = !options.rotation.mayPassOver(this.#arrivedAtMs)
     this.isExpired = request.maxWaitMs <= 0
     this.isWatching = request.maxRecords <= 0
     this.isPush = request.isPush === true
+    this.slotCount =
+      this.isWatching && this.isExpired ? 0 : Math.max(1, request.maxRecords, request.freeSlots ?? 0)
     // A native worker with spare slots watches with a fetch for one record.
     this.yieldsToNotified =
       this.isWatching || this.isPush || (request.mode === 'cut' && request.maxRecords === 1)
@@ -84,7 +100,7 @@ export class ShareFetch implements ParkedShareFetch {
     // A client that is over its quota gets no bytes.
     if (request.maxBytes <= 0) this.complete()
     if (this.tryComplete()) return
-    for (const { host } of targets) host.turns.add(this)
+    this.#offerSlots(this.slotCount, (host) => host.turns.add(this))
     this.#isParked = true
     this.#options.demand.onParked()
     this.#explain()
@@ -98,10 +114,12 @@ export class ShareFetch implements ParkedShareFetch {
     const { targets } = this.#options
     const ready: FetchTarget[] = []
     let isPreparing = false
+    let requesting: SharePartitionHost | null = null
     for (const target of targets) {
       const { host, request, sessionWrite, fetchWrite } = target
       if (host.endError !== null) this.#fail(target, toWireError(host.endError))
       else if (!host.isConfirmed(sessionWrite)) isPreparing = true
+      else if (ready.length === 0 && host.controls?.permitWait === 'request') requesting ??= host
       else if (this.#hasRecords(host)) {
         const denial = request.authorize()
         if (denial !== null) this.#fail(target, denial)
@@ -110,14 +128,25 @@ export class ShareFetch implements ParkedShareFetch {
         else isPreparing = true
       }
     }
-    if (!this.isWatching && ready.length > 0) {
+    if (requesting !== null && (this.isWatching || !this.#expectsPermits())) requesting = null
+    // An empty response would send the member to its less urgent topics, although no limit is reached.
+    isPreparing ||= requesting !== null
+    if (!this.isWatching && ready.length > 0 && (requesting === null || !this.#keepsOrder)) {
       this.#acquire(ready)
+      if (this.#results.length > 0) this.#rotate(ready[0]!, requesting)
       isPreparing ||= this.#results.length === 0 && ready.some(({ host }) => this.#hasRecords(host))
     }
     // A watching fetch without a wait asks whether all of its partitions are usable, so it waits for each of them.
     const hasResult = this.#results.length > 0 || (this.isWatching && !this.isExpired && ready.length > 0)
     if (hasResult || this.#announcesLastAttempt() || (this.isExpired && !isPreparing)) this.complete()
     return this.#isDone
+  }
+
+  /** Call when the member has no slot left for the topics of this priority. */
+  withdraw(priority: number | undefined): void {
+    if (this.slotCount === 0 || priority !== this.#options.request.priority) return
+    this.slotCount = 0
+    this.complete()
   }
 
   /** Responds with what there is. */
@@ -129,17 +158,68 @@ export class ShareFetch implements ParkedShareFetch {
     const blockage = this.#explain()
     this.#timer?.cancel()
     this.#endMemoryWait?.()
+    const expectsFetch = this.#expectMember()
     for (const { host } of targets) host.turns.remove(this)
     if (this.#isParked) demand.onUnparked(clock.monotonicMs())
+    // After a wait in vain, the member watches instead, which reserves none of its slots.
+    const mayRequestMore = this.#acquiredCount > 0 || this.slotCount === 0
     onComplete(
       {
         partitions: this.#results,
         blockage,
         hasLastAttempts: targets.some(offersLastAttempt),
-        hasMore: targets.some(({ host }) => this.#hasRecords(host)),
+        hasMore:
+          targets.some(({ host }) => this.#hasRecords(host)) || (mayRequestMore && this.#expectsPermits()),
+        expectsFetch: expectsFetch || undefined,
       },
       this.#deliveryWrites,
     )
+  }
+
+  #rotate(served: FetchTarget, passedOver: SharePartitionHost | null): void {
+    const { clock, rotation, targets } = this.#options
+    if (passedOver === null) rotation.onServed(this.#firstPosition + targets.indexOf(served))
+    else rotation.onPassedOver(clock.monotonicMs())
+    passedOver?.controls?.onPassedOver()
+  }
+
+  /** Whether records only lack permits that the coordinator is likely to grant at once. */
+  #expectsPermits(): boolean {
+    const { targets } = this.#options
+    return (
+      targets.some(({ host }) => host.controls?.permitWait === 'request' && host.stateError === null) &&
+      !targets.some(({ host }) => host.controls?.permitWait === 'turn')
+    )
+  }
+
+  /** Replaces the slots that the member's last response has left. */
+  #offerSlots(slotCount: number, addTo: (host: SharePartitionHost) => void): void {
+    const { targets, demand } = this.#options
+    let leftCount = slotCount
+    for (const { host } of targets) {
+      if (host.controls?.isLimited) {
+        if (slotCount > 0) leftCount = host.controls.onSlotsOffered(leftCount)
+        if (!this.isPush) host.turns.stopExpecting(demand)
+        host.onChange()
+      }
+      addTo(host)
+    }
+  }
+
+  /** Keeps the slots that this fetch leaves free in the count until the member's next fetch. Returns whether any partition does. */
+  #expectMember(): boolean {
+    const { clock, demand, request } = this.#options
+    const isReported = request.freeSlots !== undefined
+    const isBusy = this.isPush || request.maxBytes <= 0 || (!isReported && this.#acquiredCount > 0)
+    const slotCount = isBusy ? 0 : this.slotCount - this.#acquiredCount
+    const waitMs = isReported || this.isWatching ? EXPECTED_MS : EXPECTED_UNREPORTED_MS
+    let isExpected = false
+    this.#offerSlots(slotCount, ({ controls, turns }) => {
+      if (slotCount <= 0 || !controls?.isLimited || controls.readyCount === 0) return
+      turns.expect(demand, slotCount, clock.monotonicMs() + waitMs)
+      isExpected = true
+    })
+    return isExpected
   }
 
   /** Lets each partition record why it holds back records, and returns the blockage that has lasted longest. */
@@ -229,6 +309,7 @@ export class ShareFetch implements ParkedShareFetch {
           this.#fail(target, toPartitionError(toConsumerError(error)))
       }
     }
+    this.#acquiredCount += share - maxRecords
     this.#options.demand.onAcquired(share - maxRecords, nowMs)
     reservation.resize(heldBytes)
   }
@@ -260,6 +341,7 @@ export class ShareFetch implements ParkedShareFetch {
   #onTimeout(): void {
     const { clock, request } = this.#options
     this.isExpired = true
+    this.#keepsOrder = false
     if (this.tryComplete()) return
     // A write that is slower than the lease serves only the fetches that arrived before it, so the next fetch would start over.
     const extendedMs = this.#expectsRecords() ? request.maxWaitMs + request.extraWaitMs : 0

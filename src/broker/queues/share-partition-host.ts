@@ -536,6 +536,7 @@ export class SharePartitionHost implements PartitionWatcher {
       hasPredecessor: hadOtherLeader,
       readableEndOffset: () => this.#readableEndOffset,
       hasSessions: () => this.#sessionCount > 0,
+      turns: this.turns,
       onExpired: (error) => this.end(error),
     })
     this.#activeAtMs = environment.clock.monotonicMs()

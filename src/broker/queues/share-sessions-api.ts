@@ -31,6 +31,8 @@ export interface ShareFetchRequest {
   readonly extraWaitMs: number
   /** Under a limit of the group, the partitions with the lowest get permits first. Default 0. */
   readonly priority?: number | undefined
+  /** The records that the member could start. Only native members from 0.5.0 on send it. */
+  readonly freeSlots?: number | undefined
   readonly mode: AcquireMode
   /** Default: all. */
   readonly abandoned?: AbandonedFilter | undefined
@@ -55,6 +57,8 @@ export interface ShareFetchResult {
   readonly partitions: readonly ShareFetchPartitionResult[]
   readonly hasMore: boolean
   readonly hasLastAttempts?: boolean
+  /** Whether permits are set aside for the member's remaining slots. */
+  readonly expectsFetch?: boolean | undefined
   /** The one that has lasted longest. */
   readonly blockage?: PartitionBlockage | undefined
 }

@@ -12,6 +12,9 @@
 // A new or failed partition first gets a probe, which neither acquires nor waits. So it fixes the start offset and shows a recovery
 // even while the consumer is busy or paused.
 //
+// Under a limit, a leader sets permits aside for the slots that its response leaves free. If others fill them, a probe reports that,
+// and ends the watch.
+//
 // The last attempt of an abandoned record gets a fetch of its own, when the LastAttemptGate allows it.
 
 import { AdaptiveTimeout } from '../../base/async/adaptive-timeout.ts'
@@ -83,6 +86,8 @@ interface Leader {
   /** Whether records remained even after a fetch for the free slots. */
   hasBacklog: boolean
   hasLastAttempts: boolean
+  /** Whether the broker sets permits aside for this consumer. */
+  expectsFetch: boolean
   /** From the latest response. */
   blockage: Wait | null
   notBeforeMs: number
@@ -232,6 +237,10 @@ export class ShareFetcher {
       if (freeSlots <= 0) {
         // Nothing reports the records that arrive from now on, so a less urgent target must not get the next slot unasked.
         if (this.#priorities !== null && current.length === 0) leader.hasMore = true
+        if (leader.expectsFetch && (pool.freeSlots <= 0 || gate.pausesOthers)) {
+          leader.expectsFetch = false
+          this.#send(leader, target, 0, 0)
+        }
       } else if (leader.hasMore || (hasSingleLeader && current.length === 0)) {
         if (isLate(current)) continue
         if (canAcquire(current)) candidates.push({ leader, target })
@@ -376,6 +385,7 @@ export class ShareFetcher {
         hasMore: true,
         hasBacklog: false,
         hasLastAttempts: false,
+        expectsFetch: false,
         blockage: null,
         notBeforeMs: 0,
         lastTurn: 0,
@@ -398,6 +408,13 @@ export class ShareFetcher {
     return this.#priorities === null
       ? Math.max(0, Math.floor(pool.freeSlots / (partitions.targets.length + 1)))
       : 0
+  }
+
+  /** A watch reserves no slot, and stands for all of them. */
+  #slotsToReport({ target, maxRecords, maxWaitMs }: Fetch): number | undefined {
+    const { partitions, pool } = this.#parts
+    if (target.needsProbe) return undefined
+    return maxWaitMs > 0 && !partitions.hasSingleLeader ? Math.max(1, pool.freeSlots) : maxRecords
   }
 
   #send(
@@ -434,6 +451,7 @@ export class ShareFetcher {
       priority: target.priority || undefined,
       windowRecords: windowRecords || undefined,
       fetchesInFlight: this.#priorities === null ? leader.fetches.size : undefined,
+      freeSlots: this.#slotsToReport(fetch),
     }
     leader.fetches.add(fetch)
     if (maxRecords > 0) wakeAt(fetch.sentAtMs + maxWaitMs + RESERVATION_MS)
@@ -468,6 +486,7 @@ export class ShareFetcher {
     const nowMs = this.#context.clock.monotonicMs()
     const { failed, recordCount } = this.#takeRecords(leader, fetch, response, nowMs)
     fetch.turn?.settle(recordCount)
+    leader.expectsFetch = body.expectsFetch === true
     if (target.needsProbe) partitions.recordProbe(target, failed, body.hasMore)
     if (body.hasMore || target.key === leader.targetKey) leader.hasMore = body.hasMore
     leader.hasBacklog = leader.hasMore && (leader.hasBacklog || (maxRecords > 0 && maxWaitMs === 0))

@@ -1,5 +1,4 @@
 // The permits of one share partition at its leader, and when it must report to the coordinator.
-import type { Random } from '../../base/random.ts'
 import {
   type PermitGrant,
   type PermitReport,
@@ -12,8 +11,8 @@ const KEEP_MIN_MS = 1_000
 const KEEP_MAX_MS = 8_000
 /** A worker finishes its other jobs before it fetches the last attempt of an abandoned record. */
 const KEEP_FOR_LAST_ATTEMPT_MS = 60_000
-/** When a busy worker returns, all partitions request permits. Without jitter, the one nearest to the coordinator would always win. */
-const RESUME_JITTER_MS = 50
+/** A partition whose slots the others of a fetch can fill lets them request first. Otherwise the quickest writer would always win. */
+const YIELD_MIN_MS = 50
 const NEVER = Number.POSITIVE_INFINITY
 
 export interface PermitDemand {
@@ -21,17 +20,18 @@ export interface PermitDemand {
   readonly lockCount: number
   /** The records that only lack a permit. */
   readonly readyCount: number
+  /** The free slots of the members that fetch from the partition. */
+  readonly slotCount: number
   readonly hasLastAttempts: boolean
 }
 
 export class HeldPermits {
-  readonly #random: Random
   #count = 0
   /** Since the start of the last confirmed report. */
   #usedCount = 0
   #heldSinceMs = 0
   #keepMs = KEEP_MIN_MS
-  #hasUsedAny = false
+  #writeMs = 0
   /** NEVER after permits went unused, until a fetch shows that a member has a free slot. */
   #wantsFromMs = 0
   #sent: { readonly report: PermitReport; readonly usedCount: number; readonly atMs: number } | null = null
@@ -39,11 +39,12 @@ export class HeldPermits {
   #known: Omit<PermitReport, 'usedCount'> | null = null
   #expiresAtMs: number
   #isSlow = false
+  #allowsSpares = false
+  #wantsSpares = false
   #reportAtMs = 0
   #rateDueMs: number | null = null
 
-  constructor(random: Random, nowMs: number) {
-    this.#random = random
+  constructor(nowMs: number) {
     this.#expiresAtMs = nowMs + reportTimeoutMs({ isSlow: false })
   }
 
@@ -56,22 +57,32 @@ export class HeldPermits {
     return this.#rateDueMs
   }
 
-  get isWanted(): boolean {
-    return this.#wantsFromMs !== NEVER
+  /** Whether the coordinator has granted less than the partition wanted. */
+  get awaitsTurn(): boolean {
+    return this.#known !== null && this.#known.wantedCount > 0
   }
 
   use(count: number): void {
     this.#count -= count
     this.#usedCount += count
-    this.#hasUsedAny = true
     this.#keepMs = KEEP_MIN_MS
   }
 
-  /** Returns whether the partition wants permits again. */
-  onFetch(nowMs: number): boolean {
-    if (this.#wantsFromMs !== NEVER) return false
-    this.#wantsFromMs = nowMs + this.#random.below(RESUME_JITTER_MS)
-    return true
+  onFetch(): void {
+    if (this.#wantsFromMs === NEVER) this.#wantsFromMs = 0
+  }
+
+  requestSpares(): void {
+    this.#wantsSpares = true
+  }
+
+  requestNow(): void {
+    this.#wantsFromMs = 0
+  }
+
+  /** Leaves the others time for a write in flight and their own. A partition that awaits its turn keeps its place. */
+  requestAfterOthers(nowMs: number): void {
+    if (!this.awaitsTurn) this.#wantsFromMs = nowMs + Math.min(YIELD_MIN_MS + 2 * this.#writeMs, KEEP_MIN_MS)
   }
 
   /** From this time on, the coordinator may grant the partition's locks and permits to others. */
@@ -81,12 +92,14 @@ export class HeldPermits {
 
   nextReportMs(demand: PermitDemand): number {
     const known = this.#known
-    if (known === null) return 0
-    const { lockCount, readyCount } = demand
-    const keptCount = Math.min(this.#count, readyCount)
+    if (known === null || this.#wantsSpares) return 0
+    const { lockCount } = demand
+    const keptCount = this.#keptCount(demand)
     if (lockCount < known.lockCount || (keptCount === 0 && known.unusedCount > 0)) return 0
+    const isRunningLow = 2 * this.#count < known.unusedCount && demand.readyCount > this.#count
+    if (this.#allowsSpares ? isRunningLow : keptCount < this.#count) return 0
     return Math.min(
-      readyCount > keptCount && known.wantedCount === 0 ? this.#wantsFromMs : NEVER,
+      neededCount(demand) > keptCount && known.wantedCount === 0 ? this.#wantsFromMs : NEVER,
       known.lockCount + known.unusedCount + known.wantedCount + lockCount > 0 ? this.#reportAtMs : NEVER,
       this.#returnAtMs(demand),
     )
@@ -97,18 +110,22 @@ export class HeldPermits {
     const { lockCount, readyCount } = demand
     if (nowMs >= this.#returnAtMs(demand)) {
       this.#count = 0
-      if (!this.#hasUsedAny) {
+      if (neededCount(demand) > 0) {
         this.#wantsFromMs = NEVER
         this.#keepMs = Math.min(2 * this.#keepMs, KEEP_MAX_MS)
       }
     }
-    this.#count = Math.min(this.#count, readyCount)
+    this.#count = this.#keptCount(demand)
+    const wantedCount = nowMs >= this.#wantsFromMs ? Math.max(0, neededCount(demand) - this.#count) : 0
+    // With spare permits, quick jobs do not wait for a write each.
+    const isActive = this.#wantsSpares || wantedCount + this.#usedCount > 0
     const report = {
       lockCount,
       unusedCount: this.#count,
       // An earlier leader may have used all of its permits.
       usedCount: this.#known === null ? Number.MAX_SAFE_INTEGER : this.#usedCount,
-      wantedCount: nowMs >= this.#wantsFromMs ? readyCount - this.#count : 0,
+      wantedCount,
+      spareCount: isActive ? readyCount - this.#count - wantedCount : 0,
       isSlow: this.#isSlow,
     }
     // A shorter timeout holds at the coordinator even if its response is lost.
@@ -121,28 +138,41 @@ export class HeldPermits {
    * Takes the response to the last report.
    * @param canExtend whether every broker that may become the coordinator knows the longer timeout
    */
-  onGrant({ count, reportAfterMs, rateWaitMs }: PermitGrant, nowMs: number, canExtend: boolean): void {
+  onGrant(
+    { count, reportAfterMs, rateWaitMs, allowsSpares = false }: PermitGrant,
+    nowMs: number,
+    canExtend: boolean,
+  ): void {
     const { report, usedCount, atMs } = this.#sent!
-    if (this.#count === 0) {
-      this.#heldSinceMs = nowMs
-      this.#hasUsedAny = false
-    }
-    this.#isSlow = canExtend && nowMs - atMs > SLOW_WRITE_MS
+    if (this.#count === 0 || this.#usedCount > 0) this.#heldSinceMs = nowMs
+    this.#writeMs = nowMs - atMs
+    this.#isSlow = canExtend && this.#writeMs > SLOW_WRITE_MS
     // Otherwise the permits might expire before their renewal, so the next report gives them back.
     if (report.isSlow || !this.#isSlow) this.#count += count
     this.#usedCount -= usedCount
+    this.#allowsSpares = allowsSpares
+    this.#wantsSpares = false
     this.#known = {
       lockCount: report.lockCount,
       unusedCount: report.unusedCount + count,
-      wantedCount: report.wantedCount - count,
+      wantedCount: Math.max(0, report.wantedCount - count),
     }
     this.#expiresAtMs = atMs + reportTimeoutMs(report)
     this.#rateDueMs = rateWaitMs === 0 ? null : nowMs + rateWaitMs
     this.#reportAtMs = Math.min(atMs + reportAfterMs, this.#rateDueMs ?? NEVER)
   }
 
+  #keptCount(demand: PermitDemand): number {
+    return Math.min(this.#count, this.#allowsSpares ? demand.readyCount : neededCount(demand))
+  }
+
   #returnAtMs({ hasLastAttempts }: PermitDemand): number {
-    if (this.#count === 0) return NEVER
+    if (this.#count === 0 || this.#usedCount > 0) return NEVER
     return this.#heldSinceMs + (hasLastAttempts ? KEEP_FOR_LAST_ATTEMPT_MS : this.#keepMs)
   }
+}
+
+/** A last attempt keeps a permit of its own, while a member makes way for it. */
+function neededCount({ readyCount, slotCount, hasLastAttempts }: PermitDemand): number {
+  return Math.min(readyCount, slotCount + (hasLastAttempts ? 1 : 0))
 }

@@ -16,11 +16,14 @@ export interface PermitReport {
   readonly unusedCount: number
   /** At least the permits used since the last report that arrived. Those that are neither used nor kept are given back. */
   readonly usedCount: number
+  /** For records that have a free slot. */
   readonly wantedCount: number
   /** From the partition's latest fetch. 0, the most urgent, if absent. */
   readonly priority?: number | undefined
   /** Whether the leader's last write was so slow that it needs the longer timeout. */
   readonly isSlow?: boolean | undefined
+  /** Further permits, for slots that are likely to become free. They are granted only while the queue is far from its limits. */
+  readonly spareCount?: number | undefined
 }
 
 export interface PermitGrant {
@@ -29,6 +32,8 @@ export interface PermitGrant {
   readonly reportAfterMs: number
   /** When the rate limit is expected to allow the partition's next permit; 0 if it does not wait for that limit. */
   readonly rateWaitMs: number
+  /** Whether the queue is so far from its limits that the leader may keep permits without a free slot. */
+  readonly allowsSpares?: boolean | undefined
 }
 
 export type QueueLimits = Pick<QueuePolicy, 'concurrencyLimit' | 'rateLimit'>

@@ -23,6 +23,8 @@ const REPORT_MAX_MS = 10_000
 const REPORT_MS_PER_PARTITION = 10
 /** A partition waits for this fraction of the burst, so that a high rate does not cost a write for each token. */
 const GRANTS_PER_BURST = 8
+/** Spare permits leave this part of a limit free, so that a worker with a free slot does not wait for them. */
+const RESERVE_FRACTION = 0.25
 /** A new coordinator assumes that its wall clock is this far ahead of its predecessor's. */
 const CLOCK_SKEW_MS = 1_000
 const ROUNDING_ERROR = 1e-4
@@ -94,12 +96,15 @@ export class PermitPool {
     if (before.wantedCount === 0) this.#accounts.delete(key)
     this.#accounts.set(key, account)
 
-    const { count, offered, missingTokens } = this.#takeTurns(key, tokens, limits, nowMs)
+    const { count: neededCount, offered, missingTokens } = this.#takeTurns(key, tokens, limits, nowMs)
+    const surplus = this.#surplus(tokens, limits)
+    const spareMax = Math.min(surplus, Math.ceil(capacityOf(limits) / this.#accounts.size) - unusedCount)
+    const count = neededCount + Math.max(0, Math.min(report.spareCount ?? 0, spareMax))
     if (count > 0 || lockCount + unusedCount + wantedCount === 0) this.#accounts.delete(key)
     if (count > 0) {
-      const counts = { lockCount, unusedCount: unusedCount + count, wantedCount: wantedCount - count }
+      const counts = { lockCount, unusedCount: unusedCount + count, wantedCount: wantedCount - neededCount }
       this.#accounts.set(key, { ...newAccount(nowMs), ...counts, priority, isSlow })
-      this.#priorities.onGranted(priority, count)
+      this.#priorities.onGranted(priority, neededCount)
     }
     const msPerToken = rateLimit === undefined ? 0 : rateLimit.perMs / rateLimit.max
     if (rateLimit !== undefined) this.#emptyAtMs = nowMs - (tokens - count) * msPerToken
@@ -115,6 +120,7 @@ export class PermitPool {
         reportAfterMs:
           offered.length > 0 && count === 0 && wantedCount > 0 ? 2 * OFFER_MIN_MS : this.#reportIntervalMs,
         rateWaitMs: Math.ceil(missingTokens * msPerToken),
+        allowsSpares: surplus >= 0,
       },
       stored: isChanged ? { lockCount, unusedCount: unusedCount + count, isSlow, bucketEmptyAtMs } : null,
       offered,
@@ -140,6 +146,21 @@ export class PermitPool {
     return Math.max(0, Math.min(space, ((nowMs - this.#emptyAtMs) * rateLimit.max) / rateLimit.perMs))
   }
 
+  /** What is free beyond the reserve once every partition has what it wants. Negative if permits are scarce. */
+  #surplus(tokens: number, limits: QueueLimits): number {
+    let freeLocks = limits.concurrencyLimit ?? UNLIMITED
+    let wantedCount = 0
+    for (const account of this.#accounts.values()) {
+      freeLocks -= account.lockCount + account.unusedCount
+      wantedCount += account.wantedCount
+    }
+    return (
+      Math.floor(Math.min(freeLocks, tokens + ROUNDING_ERROR)) -
+      wantedCount -
+      Math.ceil(RESERVE_FRACTION * capacityOf(limits))
+    )
+  }
+
   /** Divides what is free among the waiting partitions. Only the caller can be granted its part; the others are offered theirs. */
   #takeTurns(
     caller: PartitionKey,
@@ -153,7 +174,7 @@ export class PermitPool {
       ([, each]) => each.wantedCount > 0 && !hasMissedOffer(each, nowMs),
     )
     const burst = rateLimit === undefined ? UNLIMITED : burstOf(rateLimit)
-    const grantMin = rateLimit === undefined ? 1 : Math.ceil(burst / GRANTS_PER_BURST)
+    const grantMin = rateLimit === undefined ? 1 : Math.ceil(steadyBurstOf(rateLimit) / GRANTS_PER_BURST)
     const turns = { count: 0, offered: [] as PartitionKey[], missingTokens: 0 }
     let freeTokens = tokens + ROUNDING_ERROR
     for (const peers of this.#priorities.rank(waiting, ([, { priority }]) => priority)) {
@@ -179,6 +200,15 @@ export class PermitPool {
     }
     return turns
   }
+}
+
+function capacityOf({ concurrencyLimit = UNLIMITED, rateLimit }: QueueLimits): number {
+  return Math.min(concurrencyLimit, rateLimit === undefined ? UNLIMITED : steadyBurstOf(rateLimit))
+}
+
+/** A larger burst must not make a queue at its limit deliver in larger lumps. */
+function steadyBurstOf(rateLimit: QueueRateLimit): number {
+  return Math.min(burstOf(rateLimit), burstOf({ max: rateLimit.max, perMs: rateLimit.perMs }))
 }
 
 function newAccount(reportedAtMs: number): Account {

@@ -69,6 +69,8 @@ export const shareFetch = defineApi({
      */
     windowRecords: optional(integer(0, SHARE_LOCKS_MAX)),
     ...fetchesInFlightField,
+    /** The records that the member could start, apart from those of its other fetches. Under a limit, permits follow this number. */
+    freeSlots: optional(countSchema),
   }),
   response: struct({
     /** Only the partitions with records or an error. */
@@ -112,6 +114,11 @@ export const shareFetch = defineApi({
     ),
     /** Whether this broker honors the `delayMs` of a release. Sent with records. */
     supportsDelays: optional(boolean()),
+    /**
+     * Whether permits are set aside for the member's remaining `freeSlots`. A member that has filled them elsewhere sends a fetch with
+     * 0 in `freeSlots`, `maxRecords` and `maxWaitMs`, which also ends its parked fetches of that priority.
+     */
+    expectsFetch: optional(boolean()),
   }),
   payload: {
     response: 'uncompressed record batches that hold exactly the acquired records, partition by partition',

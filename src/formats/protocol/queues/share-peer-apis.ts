@@ -103,6 +103,8 @@ export const writeShareState = defineApi({
             priority: optional(countSchema),
             /** The leader's writes are slow, so it keeps its permits for 120 s instead of 30 s. */
             isSlow: optional(boolean()),
+            /** Further permits that the leader would like while the group is far from its limits. */
+            spareCount: optional(countSchema),
           }),
         ),
       }),
@@ -125,6 +127,8 @@ export const writeShareState = defineApi({
             reportAfterMs: countSchema,
             /** When the rate limit is expected to allow the next permit; 0 if the partition does not wait for that limit. */
             rateWaitMs: countSchema,
+            /** Whether the leader may keep permits for which no member has a free slot. */
+            allowsSpares: optional(boolean()),
           }),
         ),
       }),

@@ -70,6 +70,7 @@ function writeShareFetchRequest(writer: MsgpackWriter, value: ShareFetchRequest)
   if (value.priority !== undefined) length = 9
   if (value.windowRecords !== undefined) length = 10
   if (value.fetchesInFlight !== undefined) length = 11
+  if (value.freeSlots !== undefined) length = 12
   writer.arrayLength(length)
   writer.text(value.groupId)
   writer.text(value.memberId)
@@ -89,6 +90,9 @@ function writeShareFetchRequest(writer: MsgpackWriter, value: ShareFetchRequest)
   if (length === 10) return
   if (value.fetchesInFlight === undefined) writer.nil()
   else writer.integer(value.fetchesInFlight)
+  if (length === 11) return
+  if (value.freeSlots === undefined) writer.nil()
+  else writer.integer(value.freeSlots)
 }
 function readShareFetchRequest(reader: MsgpackReader): ShareFetchRequest {
   const length = reader.arrayLength(6, Infinity)
@@ -104,8 +108,9 @@ function readShareFetchRequest(reader: MsgpackReader): ShareFetchRequest {
     priority: length <= 8 ? undefined : reader.takeNil() ? undefined : reader.integer(0, 9007199254740991),
     windowRecords: length <= 9 ? undefined : reader.takeNil() ? undefined : reader.integer(0, 10000),
     fetchesInFlight: length <= 10 ? undefined : reader.takeNil() ? undefined : reader.integer(0, 1024),
+    freeSlots: length <= 11 ? undefined : reader.takeNil() ? undefined : reader.integer(0, 9007199254740991),
   }
-  if (length > 11) reader.skip(length - 11)
+  if (length > 12) reader.skip(length - 12)
   return value
 }
 
@@ -232,6 +237,7 @@ function writeShareFetchResponse(writer: MsgpackWriter, value: ShareFetchRespons
   if (value.hasLastAttempts !== undefined) length = 3
   if (value.blockage !== undefined) length = 4
   if (value.supportsDelays !== undefined) length = 5
+  if (value.expectsFetch !== undefined) length = 6
   writer.arrayLength(length)
   writeShareFetchResponsePartitions(writer, value.partitions)
   writer.boolean(value.hasMore)
@@ -244,6 +250,9 @@ function writeShareFetchResponse(writer: MsgpackWriter, value: ShareFetchRespons
   if (length === 4) return
   if (value.supportsDelays === undefined) writer.nil()
   else writer.boolean(value.supportsDelays)
+  if (length === 5) return
+  if (value.expectsFetch === undefined) writer.nil()
+  else writer.boolean(value.expectsFetch)
 }
 function readShareFetchResponse(reader: MsgpackReader): ShareFetchResponse {
   const length = reader.arrayLength(2, Infinity)
@@ -253,8 +262,9 @@ function readShareFetchResponse(reader: MsgpackReader): ShareFetchResponse {
     hasLastAttempts: length <= 2 ? undefined : reader.takeNil() ? undefined : reader.boolean(),
     blockage: length <= 3 ? undefined : reader.takeNil() ? undefined : readShareFetchResponseBlockage(reader),
     supportsDelays: length <= 4 ? undefined : reader.takeNil() ? undefined : reader.boolean(),
+    expectsFetch: length <= 5 ? undefined : reader.takeNil() ? undefined : reader.boolean(),
   }
-  if (length > 5) reader.skip(length - 5)
+  if (length > 6) reader.skip(length - 6)
   return value
 }
 

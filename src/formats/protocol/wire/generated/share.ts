@@ -43,6 +43,7 @@ function writeWriteShareStateRequestWritesItemPermits(writer: MsgpackWriter, val
   let length = 4
   if (value.priority !== undefined) length = 5
   if (value.isSlow !== undefined) length = 6
+  if (value.spareCount !== undefined) length = 7
   writer.arrayLength(length)
   writer.integer(value.lockCount)
   writer.integer(value.unusedCount)
@@ -54,6 +55,9 @@ function writeWriteShareStateRequestWritesItemPermits(writer: MsgpackWriter, val
   if (length === 5) return
   if (value.isSlow === undefined) writer.nil()
   else writer.boolean(value.isSlow)
+  if (length === 6) return
+  if (value.spareCount === undefined) writer.nil()
+  else writer.integer(value.spareCount)
 }
 function readWriteShareStateRequestWritesItemPermits(reader: MsgpackReader): WriteShareStateRequestWritesItemPermits {
   const length = reader.arrayLength(4, Infinity)
@@ -64,8 +68,9 @@ function readWriteShareStateRequestWritesItemPermits(reader: MsgpackReader): Wri
     wantedCount: reader.integer(0, 9007199254740991),
     priority: length <= 4 ? undefined : reader.takeNil() ? undefined : reader.integer(0, 9007199254740991),
     isSlow: length <= 5 ? undefined : reader.takeNil() ? undefined : reader.boolean(),
+    spareCount: length <= 6 ? undefined : reader.takeNil() ? undefined : reader.integer(0, 9007199254740991),
   }
-  if (length > 6) reader.skip(length - 6)
+  if (length > 7) reader.skip(length - 7)
   return value
 }
 
@@ -235,10 +240,15 @@ function readWriteShareStateResponseResultsItemPolicy(reader: MsgpackReader): Wr
 
 type WriteShareStateResponseResultsItemGrant = NonNullable<WriteShareStateResponseResultsItem['grant']>
 function writeWriteShareStateResponseResultsItemGrant(writer: MsgpackWriter, value: WriteShareStateResponseResultsItemGrant): void {
-  writer.arrayLength(3)
+  let length = 3
+  if (value.allowsSpares !== undefined) length = 4
+  writer.arrayLength(length)
   writer.integer(value.count)
   writer.integer(value.reportAfterMs)
   writer.integer(value.rateWaitMs)
+  if (length === 3) return
+  if (value.allowsSpares === undefined) writer.nil()
+  else writer.boolean(value.allowsSpares)
 }
 function readWriteShareStateResponseResultsItemGrant(reader: MsgpackReader): WriteShareStateResponseResultsItemGrant {
   const length = reader.arrayLength(3, Infinity)
@@ -246,8 +256,9 @@ function readWriteShareStateResponseResultsItemGrant(reader: MsgpackReader): Wri
     count: reader.integer(0, 9007199254740991),
     reportAfterMs: reader.integer(0, 9007199254740991),
     rateWaitMs: reader.integer(0, 9007199254740991),
+    allowsSpares: length <= 3 ? undefined : reader.takeNil() ? undefined : reader.boolean(),
   }
-  if (length > 3) reader.skip(length - 3)
+  if (length > 4) reader.skip(length - 4)
   return value
 }
 
