@@ -587,6 +587,34 @@ export class SharePartitionHost implements PartitionWatcher {
     this.#accountMemory(core)
     controls.update()
     this.turns.serve()
+    if (core.order?.turns.isSlow && core.order.readyCount > 0) this.#scanAhead(core)
+  }
+
+  /** No delivery depends on this, so it leaves the reader and most of the memory to those that need them. */
+  #scanAhead(core: SharePartition): void {
+    const { usedBytes, limitBytes } = this.#context.memory
+    if (
+      this.endError !== null ||
+      this.#readError !== null ||
+      core.hasDeadLetters ||
+      usedBytes > limitBytes / 4
+    )
+      return
+    const { revision } = core
+    const { isolation } = core.policy
+    try {
+      core.scanAhead({
+        take: () => null,
+        keysAt: (offset, maxRecords) =>
+          this.#reader.batchAt(offset, isolation)?.keysAt(offset, maxRecords) ?? null,
+      })
+    } catch (error) {
+      if (!(error instanceof VltavaError)) throw error
+      // The fetch that reaches this offset reports the error.
+      core.order!.turns.suspend()
+    }
+    this.#accountMemory(core)
+    if (core.revision !== revision) this.onChange()
   }
 
   #accountMemory(core: SharePartition): void {

@@ -4,6 +4,7 @@
 // Every unfinished record below `scanOffset` has an entry. A finished record keeps its entry until that is stored, or the next
 // leader could deliver it again after its successor (JOB-17).
 import type { Offset } from '../../model/ids.ts'
+import { KeyTurns } from './key-turns.ts'
 import type { RecordRange } from './record-ranges.ts'
 
 /** In place of the hash of a record without a key. Such a record waits for no other. */
@@ -13,6 +14,8 @@ interface Entry {
   readonly offset: Offset
   readonly keyHash: number
   isAvailable: boolean
+  /** Its place in line, from when it became the first of its key. A retry keeps it. */
+  turn: number
   /** The neighbours with the same hash. A collision only makes two keys take turns. */
   previous: Entry | null
   next: Entry | null
@@ -25,7 +28,9 @@ interface UnstoredChanges {
 }
 
 export class KeyOrder {
+  readonly turns = new KeyTurns()
   #scanOffset: Offset = 0
+  #turnCount = 0
   readonly #entries = new Map<Offset, Entry>()
   readonly #lastByKey = new Map<number, Entry>()
   /** Ascending: the available records that wait for no other. */
@@ -51,6 +56,18 @@ export class KeyOrder {
     return next !== undefined && next < this.#heldFromOffset ? next : null
   }
 
+  /** The ready record that has waited longest, if an acquisition should begin with it now; otherwise null. */
+  beginTurn(nowMs: number): Offset | null {
+    const { readyCount } = this
+    if (readyCount === 0 || !this.turns.begin(nowMs)) return null
+    let first = this.#entries.get(this.#ready[0]!)!
+    for (let i = 1; i < readyCount; i++) {
+      const entry = this.#entries.get(this.#ready[i]!)!
+      if (entry.turn < first.turn) first = entry
+    }
+    return first.offset
+  }
+
   /** The last of the consecutive ready records that begin at `firstOffset`. */
   lastReadyInRun(firstOffset: Offset, maxOffset: Offset): Offset {
     const endOffset = Math.min(maxOffset + 1, this.#heldFromOffset)
@@ -64,7 +81,7 @@ export class KeyOrder {
     let offset = firstOffset
     for (const keyHash of keyHashes) {
       const previous = this.#lastByKey.get(keyHash) ?? null
-      const entry: Entry = { offset, keyHash, isAvailable, previous, next: null }
+      const entry: Entry = { offset, keyHash, isAvailable, turn: this.#turnCount, previous, next: null }
       this.#entries.set(offset, entry)
       if (keyHash !== NO_KEY) this.#lastByKey.set(keyHash, entry)
       if (previous !== null) previous.next = entry
@@ -109,6 +126,7 @@ export class KeyOrder {
       if (previous !== null) previous.next = next
       if (next !== null) {
         next.previous = previous
+        next.turn = ++this.#turnCount
         this.#offer(next)
       } else if (previous === null) this.#lastByKey.delete(keyHash)
       else this.#lastByKey.set(keyHash, previous)

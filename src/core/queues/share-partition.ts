@@ -166,7 +166,10 @@ export class SharePartition {
   }
 
   /** null unless the policy orders by key. The shell reports each write to it. */
-  get order(): Pick<KeyOrder, 'size' | 'onWriteStarted' | 'onWriteConfirmed'> | null {
+  get order(): Pick<
+    KeyOrder,
+    'size' | 'readyCount' | 'turns' | 'onWriteStarted' | 'onWriteConfirmed'
+  > | null {
     return this.#order
   }
 
@@ -286,7 +289,7 @@ export class SharePartition {
     const { memberId, lockId, maxRecords, nowMs } = request
     const acquired: AcquiredRecords[] = []
     const dueMs = this.#persistsDeliveries ? 0 : nowMs + this.policy.lockDurationMs
-    let offset = 0
+    let offset = this.#firstOffsetFor(request)
     let freeCount = this.#freeCountFor(request.abandoned)
     for (let wanted = maxRecords; wanted > 0 && freeCount > 0; ) {
       const candidate = this.#nextCandidate(request, offset, { freeCount, wanted })
@@ -314,11 +317,18 @@ export class SharePartition {
       appendAcquired(acquired, { firstOffset, lastOffset, deliveryCount })
       this.#counts.delivered += lengthOf(locked)
       this.permitCount -= lengthOf(locked)
+      this.#order?.turns.onDelivered(lengthOf(locked))
       freeCount -= lengthOf(locked)
       wanted = isLastAttempt ? 0 : wanted - lengthOf(locked)
     }
     if (this.#persistsDeliveries && acquired.length > 0) this.#revision++
     return acquired
+  }
+
+  /** Reads keys up to the lookahead, although records are ready, so that later keys get their turns. */
+  scanAhead(source: RecordSource): void {
+    let hasProgressed = true
+    while (hasProgressed) hasProgressed = this.#scanKeys(source, this.lookaheadMax)
   }
 
   /** Call right after the load. It fails the records whose last attempt was in progress when the state was stored. */
@@ -405,6 +415,7 @@ export class SharePartition {
 
   /** Shortens the backoffs, but not the locks. A stored backoff counts from a wall time, so it needs no update. */
   skipBackoffs(skippedMs: number, nowMs: number): void {
+    this.#order?.turns.skipTime(skippedMs)
     this.#ranges.updateAll((range) => {
       if (range.state !== 'backoff') return range
       const dueMs = range.dueMs - skippedMs
@@ -504,6 +515,13 @@ export class SharePartition {
     const freeLocks = this.#freeLocks
     if (this.permitCount > freeLocks) return freeLocks
     return this.permitCount - (!passesFilter(MEMBER_WEIGHT_MAX, filter) && this.hasLastAttempts ? 1 : 0)
+  }
+
+  #firstOffsetFor(request: AcquireRequest): Offset {
+    const offset = this.#order?.beginTurn(request.nowMs) ?? null
+    return offset !== null && this.#nextCandidate(request, offset, { freeCount: 1, wanted: 1 }) !== null
+      ? offset
+      : 0
   }
 
   /** The first records at or after the offset that the member may get. */
