@@ -116,6 +116,9 @@ export const SLOW_PERMITS_METADATA_VERSION = versionOfRecord('upgrade-finalized'
 /** From this version on, jobs can be cancelled, and their ids can be delayed and used again. */
 export const JOB_IDS_METADATA_VERSION = versionOfRecord('upgrade-finalized')
 
+/** From this version on, a rate limit may have a burst. */
+export const RATE_BURST_METADATA_VERSION = versionOfRecord('upgrade-finalized')
+
 function versionOfRecord(type: string): number {
   return METADATA_FORMAT_CHANGES.findIndex((change) => 'record' in change && change.record === type) + 1
 }

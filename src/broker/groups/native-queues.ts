@@ -43,7 +43,7 @@ function addMemberHandlers(router: AuthorizingRouter, { shareGroups }: GroupCoor
       permissions,
       memberConnections.get(connection)!,
     )
-    return { body: response }
+    return { body: { ...response, supportsBurst: true } }
   })
   router.handle(leaveQueue, async ({ body }) => {
     await shareGroups.leave(body.groupId, body.memberId)

@@ -14,12 +14,16 @@ import type {
 import type { ShareHeartbeatResult } from '../../core/groups/share-membership.ts'
 import type { ShareReset, ShareStateLoad, ShareStateWrite } from '../../core/groups/share-states.ts'
 import type { ShareCaller } from '../../core/groups/share-topics.ts'
+import { notFinalizedError } from '../../core/metadata/readable-records.ts'
 import { queueConfigOf } from '../../core/metadata/settings/share-group-configs.ts'
 import { enableShareGroups } from '../../formats/protocol/queues/share-group-peer-apis.ts'
 import { offerPermits } from '../../formats/protocol/queues/share-peer-apis.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { partitionOfKey, type TopicId, type TopicName, type TopicPartition } from '../../model/ids.ts'
-import { SHARE_GROUPS_METADATA_VERSION } from '../../model/metadata-format-changes.ts'
+import {
+  RATE_BURST_METADATA_VERSION,
+  SHARE_GROUPS_METADATA_VERSION,
+} from '../../model/metadata-format-changes.ts'
 import { needsJobControls, type QueueConfig, type QueueProtocol } from '../../model/queues/queue-config.ts'
 import type { QueuePolicyConflict } from '../../model/queues/queue-policy.ts'
 import { shareStateAt } from '../../model/queues/share-state.ts'
@@ -134,6 +138,7 @@ export class ShareGroupCoordinator {
     permissions: Permissions,
     connection: MemberConnection,
   ): Promise<{ readonly heartbeatIntervalMs: number; readonly conflicts: readonly QueuePolicyConflict[] }> {
+    if (request.options?.rateLimit?.burst !== undefined) await this.#requireBursts()
     const gate =
       request.options !== null && needsJobControls(request.options) ? this.#jobControlsGate : this.#gate
     if (!gate.isOpen) await this.#openGate(groupId, gate)
@@ -209,6 +214,12 @@ export class ShareGroupCoordinator {
 
   /** Stores a group's or a queue's progress in a topic that a restore is about to create. The restore has checked the ACLs. */
   async restoreProgress(groupId: string, topicId: TopicId, records: readonly GroupRecord[]): Promise<void> {
+    if (
+      records.some(
+        ({ type, value }) => type === 'share-topic' && value?.options.rateLimit?.burst !== undefined,
+      )
+    )
+      await this.#requireBursts()
     const hasJobControls = records.some(
       ({ type, value }) => type === 'share-topic' && value !== null && needsJobControls(value.options),
     )
@@ -229,6 +240,14 @@ export class ShareGroupCoordinator {
   #openGate(groupId: string, gate = this.#gate): Promise<void> {
     this.#shards.forKey(groupId)
     return gate.open()
+  }
+
+  /** An older coordinator would drop the burst. */
+  async #requireBursts(): Promise<void> {
+    const { image, freshImage } = this.#options
+    if (image().metadataVersion >= RATE_BURST_METADATA_VERSION) return
+    if ((await freshImage()).metadataVersion < RATE_BURST_METADATA_VERSION)
+      throw notFinalizedError('The option rateLimit.burst')
   }
 
   #configOf(groupId: string): QueueConfig {

@@ -67,7 +67,10 @@ export function addPolicyCommands(
     .option('--isolation <level>', ISOLATION_LEVELS.join(' or '))
     .option('--order-by-key <boolean>', 'true or false: whether the jobs of a key run one after another')
     .option('--global-concurrency <count>', 'the most active jobs of the whole queue, or none')
-    .option('--rate-limit <rate>', 'the most deliveries of the whole queue, such as 100/1s, or none')
+    .option(
+      '--rate-limit <rate>',
+      'the most deliveries of the whole queue, such as 100/1s or "1000/24h burst 50", or none',
+    )
     .option('--json', 'print one JSON object')
     .addHelpText(
       'after',
@@ -146,10 +149,10 @@ function parseLimit(text: string, option: string): number {
   return parseInteger(text, { option, min: 1, max: SHARE_LIMIT_MAX })
 }
 
-function parseRateOption(text: string): { readonly max: number; readonly per: number } {
+function parseRateOption(text: string): NonNullable<PinQueueOptions['rateLimit']> {
   const rate = parseRate(text)
-  if (rate !== undefined) return { max: rate.max, per: rate.perMs }
+  if (rate !== undefined) return { max: rate.max, per: rate.perMs, burst: rate.burst }
   throw new UsageError(
-    `--rate-limit: must be a count from 1 to ${SHARE_LIMIT_MAX} and a period of up to a day, such as 100/1s, or none, got ${JSON.stringify(text)}`,
+    `--rate-limit: must be a count from 1 to ${SHARE_LIMIT_MAX} and a period of up to a day, such as 100/1s or "1000/24h burst 50", or none, got ${JSON.stringify(text)}`,
   )
 }

@@ -16,10 +16,12 @@ export class PolicyChecks {
   }
 
   /** @throws VltavaError UNSUPPORTED_VERSION if the coordinator ignores an option of the worker */
-  check(conflicts: readonly QueuePolicyConflict[] | undefined): void {
+  check(conflicts: readonly QueuePolicyConflict[] | undefined, supportsBurst = false): void {
     const { options } = this.#context
     for (const conflict of conflicts ?? []) this.#warnOnce(conflict)
-    const ignored = conflicts === undefined ? ignoredByOlderNodes(options) : null
+    const ignoredBurst =
+      options.groupOptions?.rateLimit?.burst && !supportsBurst ? 'the option rateLimit.burst' : null
+    const ignored = conflicts === undefined ? ignoredByOlderNodes(options) : ignoredBurst
     if (ignored === null) return
     const detail = `work: the coordinator of queue ${options.group} runs a release without ${ignored}. Upgrade all nodes first.`
     throw new VltavaError('UNSUPPORTED_VERSION', detail)

@@ -80,8 +80,8 @@ export class QueueMembership {
     return (await connection.request(queueHeartbeat, request, { timeoutMs })).body
   }
 
-  #handleResponse({ conflicts }: ResponseOf<typeof queueHeartbeat>): void {
-    this.#policyChecks.check(conflicts)
+  #handleResponse({ conflicts, supportsBurst }: ResponseOf<typeof queueHeartbeat>): void {
+    this.#policyChecks.check(conflicts, supportsBurst)
     const { topics } = this.#context.options
     this.#hasJoined = this.#topics.length === topics.length
     this.#topics = topics

@@ -12,12 +12,23 @@ export interface QueueRateLimitOptions {
   readonly max: number
   /** The length of the period, such as `'1s'`. At most `'24h'`. */
   readonly per: Duration
+  /**
+   * How many deliveries may go out at once after a quiet time. They refill at the rate, so a period can have up to `max + burst`. 1 to
+   * 1,000,000. Default: the share of 250 ms, rounded up.
+   */
+  readonly burst?: number | undefined
 }
 
 const LIMIT: Option<number> = {
   allowed: `an integer from 1 to ${SHARE_LIMIT_MAX} (to stop all jobs, use "vltava queue pause")`,
   check: isQueueLimit,
 }
+
+const BURST = customOption<number | null>({
+  fallback: null,
+  allowed: `an integer from 1 to ${SHARE_LIMIT_MAX}`,
+  check: (value) => value === null || isQueueLimit(value),
+})
 
 export const LIMIT_OPTIONS = {
   /**
@@ -68,6 +79,10 @@ function toRateLimit(given: QueueRateLimitOptions | false): QueueRateLimit {
   if (given === false) return { max: 0, perMs: 1_000 }
   const { allowed, check } = durationOption({ min: 1, max: '24h', fallback: '1s' })
   const period: Option<Duration> = { allowed, check }
-  const { max, per } = resolveOptions({ max: LIMIT, per: period }, given, 'work: rateLimit')
-  return { max, perMs: toMs(per) }
+  const { max, per, burst } = resolveOptions(
+    { max: LIMIT, per: period, burst: BURST },
+    given,
+    'work: rateLimit',
+  )
+  return { max, perMs: toMs(per), ...(burst !== null && { burst }) }
 }

@@ -186,7 +186,8 @@ function isSameLimits(a: QueueLimits, b: QueueLimits): boolean {
   return (
     a.concurrencyLimit === b.concurrencyLimit &&
     a.rateLimit?.max === b.rateLimit?.max &&
-    a.rateLimit?.perMs === b.rateLimit?.perMs
+    a.rateLimit?.perMs === b.rateLimit?.perMs &&
+    a.rateLimit?.burst === b.rateLimit?.burst
   )
 }
 

@@ -43,8 +43,8 @@ export function hasLimits({ concurrencyLimit, rateLimit }: QueueLimits): boolean
 }
 
 /** In any span of time, a queue delivers at most that span's share of the limit, and this many records more. */
-export function burstOf({ max, perMs }: QueueRateLimit): number {
-  return Math.min(max, Math.ceil((max * BURST_MS) / perMs))
+export function burstOf({ max, perMs, burst }: QueueRateLimit): number {
+  return burst ?? Math.min(max, Math.ceil((max * BURST_MS) / perMs))
 }
 
 /** A leader gives up its locks and permits this long after the start of its last confirmed report. */

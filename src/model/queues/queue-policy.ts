@@ -8,6 +8,8 @@ export interface QueueRateLimit {
   readonly max: number
   /** The length of the period. */
   readonly perMs: number
+  /** The deliveries that may go out at once after a quiet time. If absent, the share of 250 ms, rounded up. */
+  readonly burst?: number | undefined
 }
 
 /** What a native worker asks for. An option that is not null overrides the group config. */

@@ -30,9 +30,17 @@ const unsetOr = <T>(allowed: string, check: (value: unknown) => boolean): Option
   customOption<T | null>({ fallback: null, allowed, check: (value) => value === null || check(value) })
 
 function isRateLimit(value: unknown): boolean {
-  const { max, per, ...others } = value as { readonly max: unknown; readonly per: Duration }
+  const {
+    max,
+    per,
+    burst = 1,
+    ...others
+  } = value as { readonly max: unknown; readonly per: Duration; readonly burst?: unknown }
   return (
-    isQueueLimit(max) && isWithin(toMs(per), 1, SHARE_RATE_PERIOD_MAX_MS) && Object.keys(others).length === 0
+    isQueueLimit(max) &&
+    isQueueLimit(burst) &&
+    isWithin(toMs(per), 1, SHARE_RATE_PERIOD_MAX_MS) &&
+    Object.keys(others).length === 0
   )
 }
 
@@ -61,9 +69,11 @@ const PIN_OPTIONS = {
     `an integer from 1 to ${SHARE_LIMIT_MAX}, or false for no limit`,
     (value) => value === false || isQueueLimit(value),
   ),
-  /** The most deliveries of the whole queue in a period; `false` for no limit. Default (null): unchanged. */
-  rateLimit: unsetOr<{ readonly max: number; readonly per: Duration } | false>(
-    `{ max, per } with 1 to ${SHARE_LIMIT_MAX} deliveries in up to a day, or false for no limit`,
+  /** The most deliveries of the whole queue in a period, and their `burst` as in `work()`; `false` for no limit. Default (null): unchanged. */
+  rateLimit: unsetOr<
+    { readonly max: number; readonly per: Duration; readonly burst?: number | undefined } | false
+  >(
+    `{ max, per } with 1 to ${SHARE_LIMIT_MAX} deliveries in up to a day and optionally a burst in the same range, or false for no limit`,
     (value) => value === false || isRateLimit(value),
   ),
   ...TIMEOUT_OPTIONS,
@@ -90,7 +100,8 @@ export function resolvePin(
     'share.rate.limit':
       rateLimit === false
         ? 'none'
-        : rateLimit && rateLimitText({ max: rateLimit.max, perMs: toMs(rateLimit.per) }),
+        : rateLimit &&
+          rateLimitText({ max: rateLimit.max, perMs: toMs(rateLimit.per), burst: rateLimit.burst }),
   }
   const configs = Object.entries(values).flatMap(([name, value]) =>
     value === null ? [] : [{ name, value: String(value) }],

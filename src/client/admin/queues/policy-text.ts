@@ -1,6 +1,7 @@
 // The words for a queue's order, limits and conflicts, which the CLI, the console and the health check share.
 import { count, plural } from '../../../base/number-text.ts'
 import type { QueuePolicy, QueuePolicyConflict, QueueRateLimit } from '../../../model/queues/queue-policy.ts'
+import { burstSuffix } from '../../../model/queues/rate-limit.ts'
 import type { ShareHold } from '../../../model/queues/share-state.ts'
 
 const PERIOD_UNITS = [
@@ -11,9 +12,10 @@ const PERIOD_UNITS = [
 ] as const
 
 /** Exact, and in the syntax of `share.rate.limit`. */
-export function rateLimitText({ max, perMs }: QueueRateLimit): string {
+export function rateLimitText(rateLimit: QueueRateLimit): string {
+  const { max, perMs } = rateLimit
   const [unit, unitMs] = PERIOD_UNITS.find(([, ms]) => perMs % ms === 0)!
-  return `${max}/${perMs / unitMs}${unit}`
+  return `${max}/${perMs / unitMs}${unit}${burstSuffix(rateLimit)}`
 }
 
 /** Whether the policy has jitter, order or a limit. Views leave these out for the queues that use none. */

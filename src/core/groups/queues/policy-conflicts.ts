@@ -3,6 +3,7 @@ import type { TopicName } from '../../../model/ids.ts'
 import { SHARE_POLICY_CONFLICTS_MAX } from '../../../model/limits.ts'
 import { overrideLimits, type QueueConfig, resolveQueuePolicy } from '../../../model/queues/queue-config.ts'
 import type { QueueOptions, QueuePolicy, QueuePolicyConflict } from '../../../model/queues/queue-policy.ts'
+import { burstSuffix } from '../../../model/queues/rate-limit.ts'
 import type { ShareTopic } from './share-records.ts'
 
 export interface RequestedOptions {
@@ -22,7 +23,8 @@ const OPTION_TEXTS: Readonly<Record<string, (policy: QueuePolicy) => string>> = 
   isolation: ({ isolation }) => isolation,
   orderByKey: ({ ordersByKey = false }) => `${ordersByKey}`,
   globalConcurrency: ({ concurrencyLimit }) => `${concurrencyLimit ?? false}`,
-  rateLimit: ({ rateLimit }) => (rateLimit === undefined ? 'false' : `${rateLimit.max}/${rateLimit.perMs}ms`),
+  rateLimit: ({ rateLimit }) =>
+    rateLimit === undefined ? 'false' : `${rateLimit.max}/${rateLimit.perMs}ms${burstSuffix(rateLimit)}`,
 }
 
 export function findPolicyConflicts(

@@ -72,6 +72,7 @@ const TOPIC_VALUE = struct({
   concurrencyLimit: int32({ tag: 2 }),
   rateMax: int32({ tag: 3 }),
   ratePerMs: int32({ tag: 4 }),
+  rateBurst: int32({ tag: 5 }),
 })
 const STATE = struct({
   startOffset: INT64,
@@ -145,6 +146,7 @@ function writeTopic(encoder: Encoder, { protocol, options, startRule }: ShareTop
     concurrencyLimit: options.concurrencyLimit,
     rateMax: options.rateLimit?.max,
     ratePerMs: options.rateLimit?.perMs,
+    rateBurst: options.rateLimit?.burst,
   }
   return encoder.write(TOPIC_VALUE, fields, SHARE_VALUE_VERSION, true)
 }
@@ -221,7 +223,10 @@ function readTopic(body: Decoder): ShareTopic {
       backoffJitterPercent: orNull(fields.backoffJitterPercent) ?? undefined,
       ordersByKey: fields.ordersByKey || undefined,
       concurrencyLimit: fields.concurrencyLimit || undefined,
-      rateLimit: fields.rateMax === 0 ? undefined : { max: fields.rateMax, perMs: fields.ratePerMs },
+      rateLimit:
+        fields.rateMax === 0
+          ? undefined
+          : { max: fields.rateMax, perMs: fields.ratePerMs, burst: fields.rateBurst || undefined },
     },
     startRule: startRule && {
       topicId: startRule.topicId === NO_UUID ? null : startRule.topicId,

@@ -2,14 +2,16 @@ import { VltavaError } from '../../../model/errors.ts'
 import { checkGroupId } from '../../../model/group-names.ts'
 import type { TopicName } from '../../../model/ids.ts'
 import { GROUPS_WITH_CONFIGS_MAX } from '../../../model/limits.ts'
+import { RATE_BURST_METADATA_VERSION } from '../../../model/metadata-format-changes.ts'
 import { QUEUE_PINNED_CONFIG } from '../../../model/queues/queue-config.ts'
+import { isRateOfOlderReleases } from '../../../model/queues/rate-limit.ts'
 import type { ClusterImage } from '../cluster-image.ts'
 import { checkGroupConfigValue, type GroupConfigBounds } from '../settings/group-configs.ts'
 import { queueDeadLettersRefusal } from '../settings/key-index-rules.ts'
 import { JOB_CONTROL_CONFIGS, newDeadLetterTopic, PINNED_OPTIONS } from '../settings/share-group-configs.ts'
 import { toConfigList } from '../settings/topic-configs.ts'
 import { type ConfigChange, changedConfigs, describeChanges } from './decide-alter-configs.ts'
-import { featureGateRecords } from './decide-feature-gate.ts'
+import { featureGateRecords, requireMetadataVersion } from './decide-feature-gate.ts'
 import {
   causeOf,
   type Decision,
@@ -48,6 +50,14 @@ export function decideAlterGroupConfigs(
     throw new VltavaError(
       'POLICY_VIOLATION',
       `At most ${GROUPS_WITH_CONFIGS_MAX} groups may have configs. Delete the configs of groups that are no longer used.`,
+    )
+  const rate = after.get('share.rate.limit')
+  if (rate !== undefined && !isRateOfOlderReleases(rate))
+    requireMetadataVersion(
+      context,
+      RATE_BURST_METADATA_VERSION,
+      `The rate limit "${rate}"`,
+      'Until then, use the form 100/1s, without a burst.',
     )
   const jobControl = Object.keys(JOB_CONTROL_CONFIGS).find((name) => after.has(name))
   const enabling =

@@ -61,9 +61,9 @@ export const JOB_CONTROL_CONFIGS = {
     pattern: {
       regex: /^.+$/,
       accepts: (value) => parseRateLimit(value) !== undefined,
-      meaning: `"none", or 1 to ${SHARE_LIMIT_MAX} deliveries in a period of up to 24h, such as 100/1s (${PAUSE_HINT})`,
+      meaning: `"none", or 1 to ${SHARE_LIMIT_MAX} deliveries in a period of up to 24h, such as 100/1s or "1000/24h burst 50" (${PAUSE_HINT})`,
     },
-    doc: "The most deliveries of a share group in a period. If set, it overrides the workers' option.",
+    doc: "The most deliveries of a share group in a period. A burst is how many may go out at once after a quiet time. If set, it overrides the workers' option.",
   },
   'share.retry.backoff.jitter.percent': {
     type: 'integer',

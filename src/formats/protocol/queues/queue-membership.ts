@@ -1,4 +1,4 @@
-import { integer, list, nullable, optional, struct, text } from '../../../base/schema.ts'
+import { boolean, integer, list, nullable, optional, struct, text } from '../../../base/schema.ts'
 import { GROUP_NAME_MAX_CHARACTERS, TOPICS_PER_GROUP_MAX } from '../../../model/limits.ts'
 import { defineApi } from '../api.ts'
 import { COORDINATOR_ERRORS, groupIdSchema, memberIdSchema } from '../groups/group-schemas.ts'
@@ -51,6 +51,8 @@ export const queueHeartbeat = defineApi({
      * only from a coordinator that ignores jitter, order and limits.
      */
     conflicts: optional(policyConflictsSchema),
+    /** Absent from a coordinator that ignores the `burst` of a rate limit. */
+    supportsBurst: optional(boolean()),
   }),
   errors: [
     ...COORDINATOR_ERRORS,

@@ -38,6 +38,8 @@ const rateLimitSchema = struct({
   max: integer(0, SHARE_LIMIT_MAX),
   /** The length of the period. */
   perMs: integer(1, SHARE_RATE_PERIOD_MAX_MS),
+  /** The deliveries that may go out at once after a quiet time. If absent, the share of 250 ms. */
+  burst: optional(integer(1, SHARE_LIMIT_MAX)),
 })
 
 export const queueStartSchema = union({

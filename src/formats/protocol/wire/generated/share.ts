@@ -158,17 +158,23 @@ function readWriteShareStateResponseResultsItemError(reader: MsgpackReader): Wri
 
 type WriteShareStateResponseResultsItemPolicyRateLimit = NonNullable<WriteShareStateResponseResultsItemPolicy['rateLimit']>
 function writeWriteShareStateResponseResultsItemPolicyRateLimit(writer: MsgpackWriter, value: WriteShareStateResponseResultsItemPolicyRateLimit): void {
-  writer.arrayLength(2)
+  let length = 2
+  if (value.burst !== undefined) length = 3
+  writer.arrayLength(length)
   writer.integer(value.max)
   writer.integer(value.perMs)
+  if (length === 2) return
+  if (value.burst === undefined) writer.nil()
+  else writer.integer(value.burst)
 }
 function readWriteShareStateResponseResultsItemPolicyRateLimit(reader: MsgpackReader): WriteShareStateResponseResultsItemPolicyRateLimit {
   const length = reader.arrayLength(2, Infinity)
   const value: WriteShareStateResponseResultsItemPolicyRateLimit = {
     max: reader.integer(0, 1000000),
     perMs: reader.integer(1, 86400000),
+    burst: length <= 2 ? undefined : reader.takeNil() ? undefined : reader.integer(1, 1000000),
   }
-  if (length > 2) reader.skip(length - 2)
+  if (length > 3) reader.skip(length - 3)
   return value
 }
 
