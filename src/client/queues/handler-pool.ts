@@ -27,6 +27,7 @@ export class HandlerPool {
   /** In the order of their start. A delivery whose lock is lost keeps its slot until its handler ends. */
   readonly #running = new LinkedQueue<Delivery>()
   readonly #postponed: PostponedDeliveries
+  #concurrency: number
   #waitingCount = 0
   #runningCount = 0
   #startedCount = 0
@@ -43,11 +44,16 @@ export class HandlerPool {
 
   constructor(context: QueueContext) {
     this.#context = context
+    this.#concurrency = context.options.concurrency
     this.#postponed = new PostponedDeliveries(context)
   }
 
   get codecOutage(): RetryState | null {
     return this.#postponed.outage
+  }
+
+  get concurrency(): number {
+    return this.#concurrency
   }
 
   get runningCount(): number {
@@ -89,10 +95,13 @@ export class HandlerPool {
 
   /** How many more deliveries could start now. */
   get freeSlots(): number {
-    const { concurrency, limit } = this.#context.options
+    const { limit } = this.#context.options
     if (this.#isPaused) return 0
     const usedSlots = this.#runningCount + this.#postponed.usedSlots
-    return Math.min(concurrency - usedSlots, limit - this.#startedCount) - this.#waitingCount
+    return Math.max(
+      0,
+      Math.min(this.#concurrency - usedSlots, limit - this.#startedCount) - this.#waitingCount,
+    )
   }
 
   /** Takes as many admitted deliveries as it has free slots, and returns the others to the broker. */
@@ -113,11 +122,15 @@ export class HandlerPool {
   pause(): void {
     this.#isPaused = true
     this.#postponed.returnAll()
-    for (let next = this.#waiting.shift(); next !== null; next = this.#waiting.shift()) {
-      next.decide(RETURN)
-      if (next.mayBeAbandoned) this.#abandonedCount--
-    }
-    this.#waitingCount = 0
+    this.#returnWaiting()
+  }
+
+  /** Running handlers go on. The deliveries that have not started go back if they no longer all have a slot. */
+  setConcurrency(concurrency: number): void {
+    this.#concurrency = concurrency
+    if (this.#runningCount + this.#postponed.usedSlots + this.#waitingCount <= concurrency) return
+    this.#postponed.returnAll()
+    this.#returnWaiting()
   }
 
   resume(): void {
@@ -186,6 +199,14 @@ export class HandlerPool {
 
   close(): void {
     this.#afterIo?.cancel()
+  }
+
+  #returnWaiting(): void {
+    for (let next = this.#waiting.shift(); next !== null; next = this.#waiting.shift()) {
+      next.decide(RETURN)
+      if (next.mayBeAbandoned) this.#abandonedCount--
+    }
+    this.#waitingCount = 0
   }
 
   /**

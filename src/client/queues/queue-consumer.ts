@@ -134,6 +134,16 @@ export class QueueConsumer {
     }
   }
 
+  get concurrency(): number {
+    return this.#pool.concurrency
+  }
+
+  setConcurrency(concurrency: number): void {
+    this.#checkOpen()
+    this.#pool.setConcurrency(concurrency)
+    this.#loop.wake()
+  }
+
   setPaused(isPaused: boolean): void {
     this.#checkOpen()
     if (isPaused) this.#pool.pause()

@@ -1,8 +1,9 @@
 import { ASYNC_DISPOSE } from '../../base/async/dispose.ts'
 import { type AbortOptions, CallAbort, resolveSignal } from '../common/abort.ts'
-import { type OptionsInput, resolveOptions } from '../common/options.ts'
+import { type Option, type OptionsInput, resolveOptions } from '../common/options.ts'
 import type { SharedAbortListeners } from '../common/shared-abort-listeners.ts'
 import { durationOption, toMs } from '../common/unit-options.ts'
+import { RUN_OPTIONS } from '../groups/run-options.ts'
 import type { QueueConsumer } from '../queues/queue-consumer.ts'
 import type { QueueWorkerHealth } from '../queues/queue-health.ts'
 
@@ -67,6 +68,23 @@ export class QueueWorker {
   /** The worker's status, for a health check. It sends no request, so it is cheap to call. */
   health(): QueueWorkerHealth {
     return this.#consumer.health()
+  }
+
+  /** The most handlers that this worker runs at once. */
+  get concurrency(): number {
+    return this.#consumer.concurrency
+  }
+
+  /**
+   * Changes `concurrency`, from 1 to 10,000. After a decrease, running handlers are finished, and no other starts until fewer than
+   * the new number run.
+   * @throws VltavaError INVALID_ARGUMENT, CLOSED
+   */
+  setConcurrency(concurrency: number): void {
+    const { allowed, check } = RUN_OPTIONS.concurrency
+    const required: Option<number> = { allowed: `${allowed} (to take no jobs, call pause())`, check }
+    resolveOptions({ concurrency: required }, { concurrency }, 'setConcurrency')
+    this.#consumer.setConcurrency(concurrency)
   }
 
   /** Stops taking new records, and stays in the group. Running handlers are finished. Throws CLOSED. */
