@@ -151,7 +151,8 @@ export class QueueControls {
     if (this.#permits === null) return slotCount
     if (slotCount > 0) this.#permits.requestNow()
     else if (this.#options.turns.freeSlots(1).count === 0) this.#permits.requestAfterOthers(this.#nowMs)
-    return slotCount - this.readyCount
+    // At a limit that is reached, all join the line, and the coordinator keeps the turns.
+    return this.permitWait === 'turn' ? Number.POSITIVE_INFINITY : slotCount - this.readyCount
   }
 
   /** A fetch has used the spare permits of a later partition. */

@@ -96,7 +96,7 @@ export class ShareFetch implements ParkedShareFetch {
   }
 
   start(): void {
-    const { request, targets } = this.#options
+    const { request } = this.#options
     // A client that is over its quota gets no bytes.
     if (request.maxBytes <= 0) this.complete()
     if (this.tryComplete()) return

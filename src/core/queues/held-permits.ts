@@ -39,7 +39,7 @@ export class HeldPermits {
   #known: Omit<PermitReport, 'usedCount'> | null = null
   #expiresAtMs: number
   #isSlow = false
-  #allowsSpares = false
+  #sparesMax = 0
   #wantsSpares = false
   #reportAtMs = 0
   #rateDueMs: number | null = null
@@ -97,7 +97,9 @@ export class HeldPermits {
     const keptCount = this.#keptCount(demand)
     if (lockCount < known.lockCount || (keptCount === 0 && known.unusedCount > 0)) return 0
     const isRunningLow = 2 * this.#count < known.unusedCount && demand.readyCount > this.#count
-    if (this.#allowsSpares ? isRunningLow : keptCount < this.#count) return 0
+    if (this.#sparesMax > 0 && isRunningLow) return 0
+    // The margin saves a write whenever the allowance shrinks a little.
+    if (this.#count > neededCount(demand) + 2 * this.#sparesMax) return 0
     return Math.min(
       neededCount(demand) > keptCount && known.wantedCount === 0 ? this.#wantsFromMs : NEVER,
       known.lockCount + known.unusedCount + known.wantedCount + lockCount > 0 ? this.#reportAtMs : NEVER,
@@ -139,7 +141,7 @@ export class HeldPermits {
    * @param canExtend whether every broker that may become the coordinator knows the longer timeout
    */
   onGrant(
-    { count, reportAfterMs, rateWaitMs, allowsSpares = false }: PermitGrant,
+    { count, reportAfterMs, rateWaitMs, sparesMax = 0 }: PermitGrant,
     nowMs: number,
     canExtend: boolean,
   ): void {
@@ -150,7 +152,7 @@ export class HeldPermits {
     // Otherwise the permits might expire before their renewal, so the next report gives them back.
     if (report.isSlow || !this.#isSlow) this.#count += count
     this.#usedCount -= usedCount
-    this.#allowsSpares = allowsSpares
+    this.#sparesMax = sparesMax
     this.#wantsSpares = false
     this.#known = {
       lockCount: report.lockCount,
@@ -163,7 +165,7 @@ export class HeldPermits {
   }
 
   #keptCount(demand: PermitDemand): number {
-    return Math.min(this.#count, this.#allowsSpares ? demand.readyCount : neededCount(demand))
+    return Math.min(this.#count, demand.readyCount, neededCount(demand) + this.#sparesMax)
   }
 
   #returnAtMs({ hasLastAttempts }: PermitDemand): number {

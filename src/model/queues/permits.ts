@@ -32,8 +32,8 @@ export interface PermitGrant {
   readonly reportAfterMs: number
   /** When the rate limit is expected to allow the partition's next permit; 0 if it does not wait for that limit. */
   readonly rateWaitMs: number
-  /** Whether the queue is so far from its limits that the leader may keep permits without a free slot. */
-  readonly allowsSpares?: boolean | undefined
+  /** The permits that the leader may keep without a free slot. 0 or absent near a limit. */
+  readonly sparesMax?: number | undefined
 }
 
 export type QueueLimits = Pick<QueuePolicy, 'concurrencyLimit' | 'rateLimit'>

@@ -1,5 +1,4 @@
 import { describe, expect, it } from 'vitest'
-import { seededRandom } from '../../../src/base/random.ts'
 import { QueueControls } from '../../../src/broker/queues/queue-controls.ts'
 import { SLOW_PERMITS_METADATA_VERSION } from '../../../src/model/metadata-format-changes.ts'
 import { ManualClock } from '../../../src/testing/process/manual-clock.ts'
@@ -15,7 +14,7 @@ describe('JOB-21: a leader whose coordinator stops responding', () => {
     const queue = new Queue(1, { concurrencyLimit: 1 })
     const expiriesMs: number[] = []
     const controls = new QueueControls({
-      environment: { clock, random: seededRandom(1) } as never,
+      environment: { clock } as never,
       image: () => ({ groupConfigs: new Map(), metadataVersion: SLOW_PERMITS_METADATA_VERSION }) as never,
       groupId: 'mail',
       core: queue.core,
@@ -23,6 +22,7 @@ describe('JOB-21: a leader whose coordinator stops responding', () => {
       hasPredecessor: false,
       readableEndOffset: () => 1,
       hasSessions: () => true,
+      turns: { freeSlots: () => ({ count: 1, untilMs: Number.POSITIVE_INFINITY }) },
       onExpired: () => expiriesMs.push(clock.monotonicMs()),
     })
     for (const writeMs of writesMs) {

@@ -34,11 +34,11 @@ class Coordinator {
   }
 }
 
-const DEMAND = { lockCount: 0, readyCount: 1, hasLastAttempts: false }
+const DEMAND = { lockCount: 0, readyCount: 1, slotCount: 1, hasLastAttempts: false }
 
 function leaderOfOneLock(canExtend: boolean) {
   const pool = new Coordinator({ concurrencyLimit: 1 })
-  const permits = new HeldPermits(seededRandom(1), 0)
+  const permits = new HeldPermits(0)
   const write = (durationMs: number) => {
     const grant = pool.report('a', permits.report(DEMAND, pool.nowMs))
     pool.nowMs += durationMs
@@ -122,7 +122,7 @@ describe('JOB-21: permits', () => {
       const pool = new Coordinator({ concurrencyLimit, rateLimit: { max, perMs: 1_000 } })
       const leaders = Array.from('abcde', (name) => ({
         name,
-        permits: new HeldPermits(random, 0),
+        permits: new HeldPermits(0),
         lockCount: 0,
         total: 0,
       }))
@@ -132,12 +132,15 @@ describe('JOB-21: permits', () => {
         const leader = leaders[random.below(5)]!
         const { name, permits, lockCount } = leader
         const step = random.below(300)
-        permits.onFetch(pool.nowMs)
+        permits.onFetch()
         if (step === 0) pool.failOver()
         else if (step < 150) {
           const grant = pool.report(
             name,
-            permits.report({ lockCount, readyCount: 9, hasLastAttempts: false }, pool.nowMs),
+            permits.report(
+              { lockCount, readyCount: 9, slotCount: 1 + random.below(9), hasLastAttempts: false },
+              pool.nowMs,
+            ),
           )
           if (random.below(5) > 0) permits.onGrant(grant, pool.nowMs, true)
         } else if (step < 230) leader.lockCount = Math.max(0, lockCount - 1)

@@ -83,7 +83,15 @@ export class PermitPool {
     { nowMs, wallMs }: Times,
   ): PermitDecision {
     const { rateLimit } = limits
-    const { lockCount, unusedCount, usedCount, wantedCount, priority = 0, isSlow = false } = report
+    const {
+      lockCount,
+      unusedCount,
+      usedCount,
+      wantedCount,
+      spareCount = 0,
+      priority = 0,
+      isSlow = false,
+    } = report
     let tokens = rateLimit === undefined ? UNLIMITED : this.#tokensAt(nowMs, rateLimit)
     for (const [other, each] of this.#accounts)
       if (other !== key && nowMs - each.reportedAtMs >= permitExpiryMs(each)) this.#accounts.delete(other)
@@ -97,10 +105,9 @@ export class PermitPool {
     this.#accounts.set(key, account)
 
     const { count: neededCount, offered, missingTokens } = this.#takeTurns(key, tokens, limits, nowMs)
-    const surplus = this.#surplus(tokens, limits)
-    const spareMax = Math.min(surplus, Math.ceil(capacityOf(limits) / this.#accounts.size) - unusedCount)
-    const count = neededCount + Math.max(0, Math.min(report.spareCount ?? 0, spareMax))
-    if (count > 0 || lockCount + unusedCount + wantedCount === 0) this.#accounts.delete(key)
+    const { surplus, sparesMax } = this.#spares(tokens, limits, nowMs)
+    const count = neededCount + Math.max(0, Math.min(spareCount, surplus, sparesMax - unusedCount))
+    if (count > 0 || lockCount + unusedCount + wantedCount + spareCount === 0) this.#accounts.delete(key)
     if (count > 0) {
       const counts = { lockCount, unusedCount: unusedCount + count, wantedCount: wantedCount - neededCount }
       this.#accounts.set(key, { ...newAccount(nowMs), ...counts, priority, isSlow })
@@ -120,7 +127,7 @@ export class PermitPool {
         reportAfterMs:
           offered.length > 0 && count === 0 && wantedCount > 0 ? 2 * OFFER_MIN_MS : this.#reportIntervalMs,
         rateWaitMs: Math.ceil(missingTokens * msPerToken),
-        allowsSpares: surplus >= 0,
+        sparesMax,
       },
       stored: isChanged ? { lockCount, unusedCount: unusedCount + count, isSlow, bucketEmptyAtMs } : null,
       offered,
@@ -146,19 +153,29 @@ export class PermitPool {
     return Math.max(0, Math.min(space, ((nowMs - this.#emptyAtMs) * rateLimit.max) / rateLimit.perMs))
   }
 
-  /** What is free beyond the reserve once every partition has what it wants. Negative if permits are scarce. */
-  #surplus(tokens: number, limits: QueueLimits): number {
+  /** What is free beyond the reserve once every partition has what it wants, and the part that each may keep. */
+  #spares(
+    tokens: number,
+    limits: QueueLimits,
+    nowMs: number,
+  ): { readonly surplus: number; readonly sparesMax: number } {
+    const activeSinceMs = nowMs - 2 * this.#reportIntervalMs
     let freeLocks = limits.concurrencyLimit ?? UNLIMITED
     let wantedCount = 0
+    let activeCount = 0
     for (const account of this.#accounts.values()) {
       freeLocks -= account.lockCount + account.unusedCount
+      if (account.reportedAtMs < activeSinceMs) continue
       wantedCount += account.wantedCount
+      activeCount++
     }
-    return (
-      Math.floor(Math.min(freeLocks, tokens + ROUNDING_ERROR)) -
-      wantedCount -
-      Math.ceil(RESERVE_FRACTION * capacityOf(limits))
-    )
+    const capacity = capacityOf(limits)
+    const reserve = Math.ceil(RESERVE_FRACTION * capacity)
+    const leftCount = Math.floor(Math.min(freeLocks, tokens + ROUNDING_ERROR)) - wantedCount
+    return {
+      surplus: leftCount - reserve,
+      sparesMax: leftCount > 0 ? Math.ceil((capacity - reserve) / activeCount) : 0,
+    }
   }
 
   /** Divides what is free among the waiting partitions. Only the caller can be granted its part; the others are offered theirs. */

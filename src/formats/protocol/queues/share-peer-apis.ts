@@ -127,8 +127,8 @@ export const writeShareState = defineApi({
             reportAfterMs: countSchema,
             /** When the rate limit is expected to allow the next permit; 0 if the partition does not wait for that limit. */
             rateWaitMs: countSchema,
-            /** Whether the leader may keep permits for which no member has a free slot. */
-            allowsSpares: optional(boolean()),
+            /** The permits that the leader may keep although no member has a free slot for them. */
+            sparesMax: optional(countSchema),
           }),
         ),
       }),

@@ -247,14 +247,14 @@ function readWriteShareStateResponseResultsItemPolicy(reader: MsgpackReader): Wr
 type WriteShareStateResponseResultsItemGrant = NonNullable<WriteShareStateResponseResultsItem['grant']>
 function writeWriteShareStateResponseResultsItemGrant(writer: MsgpackWriter, value: WriteShareStateResponseResultsItemGrant): void {
   let length = 3
-  if (value.allowsSpares !== undefined) length = 4
+  if (value.sparesMax !== undefined) length = 4
   writer.arrayLength(length)
   writer.integer(value.count)
   writer.integer(value.reportAfterMs)
   writer.integer(value.rateWaitMs)
   if (length === 3) return
-  if (value.allowsSpares === undefined) writer.nil()
-  else writer.boolean(value.allowsSpares)
+  if (value.sparesMax === undefined) writer.nil()
+  else writer.integer(value.sparesMax)
 }
 function readWriteShareStateResponseResultsItemGrant(reader: MsgpackReader): WriteShareStateResponseResultsItemGrant {
   const length = reader.arrayLength(3, Infinity)
@@ -262,7 +262,7 @@ function readWriteShareStateResponseResultsItemGrant(reader: MsgpackReader): Wri
     count: reader.integer(0, 9007199254740991),
     reportAfterMs: reader.integer(0, 9007199254740991),
     rateWaitMs: reader.integer(0, 9007199254740991),
-    allowsSpares: length <= 3 ? undefined : reader.takeNil() ? undefined : reader.boolean(),
+    sparesMax: length <= 3 ? undefined : reader.takeNil() ? undefined : reader.integer(0, 9007199254740991),
   }
   if (length > 4) reader.skip(length - 4)
   return value
