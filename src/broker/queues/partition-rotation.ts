@@ -22,8 +22,8 @@ export class PartitionRotation {
   }
 
   /** @param position of the partition, counted like `first` */
-  onServed(position: number): void {
-    this.#first = Math.max(this.#first, position + 1)
+  moveTo(position: number): void {
+    this.#first = Math.max(this.#first, position)
     this.#passedOverAtMs = null
   }
 }

@@ -178,7 +178,10 @@ export class ShareFetch implements ParkedShareFetch {
 
   #rotate(served: FetchTarget, passedOver: SharePartitionHost | null): void {
     const { clock, rotation, targets } = this.#options
-    if (passedOver === null) rotation.onServed(this.#firstPosition + targets.indexOf(served))
+    // A partition that awaits its turn stays first, because it leaves the line whenever the member is busy.
+    const index = targets.findIndex((one) => one === served || one.host.controls?.permitWait === 'turn')
+    if (passedOver === null)
+      rotation.moveTo(this.#firstPosition + index + (targets[index] === served ? 1 : 0))
     else rotation.onPassedOver(clock.monotonicMs())
     passedOver?.controls?.onPassedOver()
   }
@@ -200,7 +203,7 @@ export class ShareFetch implements ParkedShareFetch {
       if (host.controls?.isLimited) {
         if (slotCount > 0) leftCount = host.controls.onSlotsOffered(leftCount)
         if (!this.isPush) host.turns.stopExpecting(demand)
-        host.onChange()
+        if (host.controls.readyCount > 0) host.onChange()
       }
       addTo(host)
     }

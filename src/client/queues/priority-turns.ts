@@ -23,8 +23,14 @@ export class PriorityTurns {
   /**
    * @param ready the priorities that have records and can be fetched now
    * @param busy the most urgent priority that can be fetched again after a response; Infinity if there is none
+   * @param held the priorities whose records wait for a limit of the queue
    */
-  next(ready: readonly number[], busy: number, freeSlots: number): PriorityTurn | null {
+  next(
+    ready: readonly number[],
+    busy: number,
+    freeSlots: number,
+    held: readonly number[],
+  ): PriorityTurn | null {
     const first = Math.min(busy, ...ready)
     const others = ready.filter((priority) => priority > first).sort((a, b) => a - b)
     const owedSlots = Math.min(freeSlots, Math.floor(this.#overtakenCount / SHARE_PRIORITY_RATIO))
@@ -38,7 +44,12 @@ export class PriorityTurns {
     }
     if (!ready.includes(first)) return null
     const settle = (recordCount: number): void => {
-      if (others.length > 0) this.#overtakenCount += recordCount
+      if (held.some((priority) => priority < first))
+        this.#overtakenCount = Math.max(0, this.#overtakenCount - recordCount * SHARE_PRIORITY_RATIO)
+      else if (others.length > 0) this.#overtakenCount += recordCount
+      // The coordinator divides a limit that is reached. One owed slot is enough for the others to get into its line.
+      else if (held.some((priority) => priority > first) && this.#overtakenCount < SHARE_PRIORITY_RATIO)
+        this.#overtakenCount += recordCount
     }
     return { priority: first, maxRecords: freeSlots, settle }
   }

@@ -255,12 +255,16 @@ export class ShareFetcher {
       const maxRecords = hasSingleLeader ? freeSlots : freeSlots - this.#slotsLeftToWatches()
       if (maxRecords > 0) this.#acquire(candidates, maxRecords)
     } else if (!this.#awaitsFirstProbes(nowMs)) {
-      const waiting = targets.filter(({ id }) => this.#leaders.get(id)?.hasMore)
+      const waiting = targets.filter(
+        ({ id }) => this.#leaders.get(id)?.hasMore || this.#leaders.get(id)?.expectsFetch,
+      )
+      const held = waiting.filter(({ id }) => !this.#leaders.get(id)!.hasMore)
       if (waiting.every(({ priority }) => priority === waiting[0]!.priority)) this.#priorities.reset()
       const turn = this.#priorities.next(
         candidates.map(({ target }) => target.priority),
         busyPriority,
         freeSlots,
+        held.map(({ priority }) => priority),
       )
       if (turn === null) return
       this.#acquire(

@@ -113,7 +113,8 @@ export class HeldPermits {
     if (nowMs >= this.#returnAtMs(demand)) {
       this.#count = 0
       if (neededCount(demand) > 0) {
-        this.#wantsFromMs = NEVER
+        // Spares may expire just as a fetch arrives, which says nothing about its member.
+        if (this.#sparesMax === 0) this.#wantsFromMs = NEVER
         this.#keepMs = Math.min(2 * this.#keepMs, KEEP_MAX_MS)
       }
     }

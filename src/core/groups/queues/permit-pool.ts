@@ -37,6 +37,8 @@ interface Account {
   priority: number
   isSlow: boolean
   reportedAtMs: number
+  /** When it last reported that it holds or wants permits. */
+  activeAtMs: number
   /** Until when permits are set aside for the partition; null if it has had no offer since its last report. */
   offerEndMs: number | null
   offerMs: number
@@ -56,7 +58,7 @@ export interface PermitDecision {
 }
 
 export class PermitPool {
-  /** The partitions that hold or want permits, in the order of their turns. */
+  /** The partitions that hold or want permits, or did so, in the order of their turns. */
   readonly #accounts = new Map<PartitionKey, Account>()
   readonly #priorities = new PermitPriorities()
   /** The bucket has the tokens that have accrued since this time. */
@@ -101,13 +103,17 @@ export class PermitPool {
       ? Math.min(2 * before.offerMs, OFFER_MAX_MS)
       : before.offerMs
     const account = { ...newAccount(nowMs), lockCount, unusedCount, wantedCount, offerMs, priority, isSlow }
-    if (before.wantedCount === 0) this.#accounts.delete(key)
+    const isIdle = lockCount + unusedCount + wantedCount + spareCount === 0
+    if (isIdle) account.activeAtMs = before.activeAtMs
+    // A partition keeps its place while its workers are busy, or one with a single slot would never reach the front.
+    const hasPlace = this.#accounts.has(key) && usedCount === 0
+    if (!hasPlace) this.#accounts.delete(key)
     this.#accounts.set(key, account)
 
     const { count: neededCount, offered, missingTokens } = this.#takeTurns(key, tokens, limits, nowMs)
     const { surplus, sparesMax } = this.#spares(tokens, limits, nowMs)
     const count = neededCount + Math.max(0, Math.min(spareCount, surplus, sparesMax - unusedCount))
-    if (count > 0 || lockCount + unusedCount + wantedCount + spareCount === 0) this.#accounts.delete(key)
+    if (count > 0 || (isIdle && !hasPlace)) this.#accounts.delete(key)
     if (count > 0) {
       const counts = { lockCount, unusedCount: unusedCount + count, wantedCount: wantedCount - neededCount }
       this.#accounts.set(key, { ...newAccount(nowMs), ...counts, priority, isSlow })
@@ -165,7 +171,7 @@ export class PermitPool {
     let activeCount = 0
     for (const account of this.#accounts.values()) {
       freeLocks -= account.lockCount + account.unusedCount
-      if (account.reportedAtMs < activeSinceMs) continue
+      if (account.activeAtMs < activeSinceMs) continue
       wantedCount += account.wantedCount
       activeCount++
     }
@@ -174,7 +180,7 @@ export class PermitPool {
     const leftCount = Math.floor(Math.min(freeLocks, tokens + ROUNDING_ERROR)) - wantedCount
     return {
       surplus: leftCount - reserve,
-      sparesMax: leftCount > 0 ? Math.ceil((capacity - reserve) / activeCount) : 0,
+      sparesMax: leftCount > 0 ? Math.ceil((capacity - reserve) / Math.max(1, activeCount)) : 0,
     }
   }
 
@@ -236,6 +242,7 @@ function newAccount(reportedAtMs: number): Account {
     priority: 0,
     isSlow: false,
     reportedAtMs,
+    activeAtMs: reportedAtMs,
     offerEndMs: null,
     offerMs: OFFER_MIN_MS,
   }
