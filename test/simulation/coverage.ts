@@ -130,6 +130,8 @@ const QUEUE_MARKS: readonly string[] = [
   'key continued under another leader',
   'concurrency limit reached',
   'rate limit reached',
+  'less urgent job finished',
+  'long job finished',
   'queue worker dies',
   'queue worker freezes',
   'handler blocks its process',
@@ -246,7 +248,7 @@ export const COVERAGE: Readonly<
 > = {
   plain: { runs: 150, marks: REQUIRED_MARKS },
   transactions: { runs: 50, marks: TRANSACTION_MARKS },
-  queues: { runs: 200, marks: QUEUE_MARKS },
+  queues: { runs: 250, marks: QUEUE_MARKS },
   tiering: { runs: 300, marks: TIERING_MARKS },
   operations: { runs: 200, marks: OPERATIONS_MARKS },
   slow: { runs: 100, marks: FEATURE_NAMES.map((name) => `slow ${name}`) },

@@ -3,10 +3,10 @@ import type { FaultName } from '../../src/testing/cluster/faults.ts'
 import type { RandomStreams } from '../../src/testing/simulation/random-streams.ts'
 import { withKeys } from './keys/key-plan.ts'
 import { withTiering } from './object-storage/tiering-plan.ts'
-import { withJobIds, withQueues } from './queues/queue-plan.ts'
+import { withBurst, withJobIds, withQueues } from './queues/queue-plan.ts'
 import { withWaitingRetention } from './queues/waiting-retention.ts'
 import { planOf, type SimulationPlan } from './run/simulation-plan.ts'
-import { faultedKindOf, loadKindOf } from './seed-ranges.ts'
+import { faultedKindOf, isFinalizedSeed, loadKindOf } from './seed-ranges.ts'
 import { randomSlowness } from './slow/slowness.ts'
 import { withTransactions } from './transactions/transaction-plan.ts'
 
@@ -23,10 +23,8 @@ export function planOfSeed(
   if (kind === 'operations' || kind === null) throw new Error(`Seed ${seed} needs runKindOfSeed.`)
   const base = planOf(streams, faults)
   const loaded = kind === 'plain' ? base : WITH_LOAD[kind](base, streams.stream(kind))
-  const plan = withWaitingRetention(
-    seed % 3 === 0 ? loaded : withJobIds(loaded),
-    streams.stream('waiting-retention'),
-  )
+  const limited = isFinalizedSeed(seed) ? withBurst(withJobIds(loaded), streams.stream('burst')) : loaded
+  const plan = withWaitingRetention(limited, streams.stream('waiting-retention'))
   if (range !== 'slow') return plan
   return {
     ...plan,

@@ -5,12 +5,14 @@ import {
 } from '../../src/io/platform/node/nondeterministic-api-guard.ts'
 import type { RunReport } from './messages.ts'
 import { type OperationsResult, runOperations } from './operations/operations-run.ts'
+import { runFairness } from './queues/fairness/fairness-run.ts'
 import { runSimulation, type SimulationOptions } from './run/simulation-run.ts'
-import { faultedKindOf, loadKindOf } from './seed-ranges.ts'
+import { faultedKindOf, isFairnessSeed, loadKindOf } from './seed-ranges.ts'
 import { runSlow } from './slow/slow-run.ts'
 
 export function runKindOfSeed(options: SimulationOptions): Promise<OperationsResult> {
   const kind = loadKindOf(options.seed)
+  if (isFairnessSeed(options.seed)) return runFairness(options)
   if (kind === 'slow' && faultedKindOf(options.seed) === null) return runSlow(options)
   return kind === 'operations' ? runOperations(options) : runSimulation(options)
 }

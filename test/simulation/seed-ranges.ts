@@ -34,6 +34,15 @@ export function faultedKindOf(slowSeed: number): Exclude<LoadKind, 'operations' 
   return slowSeed % 5 === 4 ? kinds[Math.floor(slowSeed / 5) % kinds.length]! : null
 }
 
+/** Every fifth queue seed has no faults, and checks how workers share the limits. */
+export function isFairnessSeed(seed: number): boolean {
+  return loadKindOf(seed) === 'queues' && seed % 5 === 2
+}
+
+export function isFinalizedSeed(seed: number): boolean {
+  return seed % 3 !== 0
+}
+
 /** Exclusive. */
 export function endOfRange(kind: LoadKind): number {
   return Object.values(FIRST_SEEDS).find((first) => first > FIRST_SEEDS[kind]) ?? SEED_MAX + 1

@@ -61,6 +61,7 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
   U11: scenario('core/queues/key-order.slow', /random histories/),
   U12: scenario('core/groups/permit-pool', /a silent leader/),
   U13: scenario('core/groups/permit-pool', /lost responses/),
+  U14: scenario('client/queues/fair-shares.slow', /whose worker is busy/),
   W1: scenario('client/groups/positions.slow', /TXN-12/),
   W2: scenario('broker/groups/group-coordinator.slow', /a coordinator that is cut off/),
   W3: scenario('core/groups/group', /TXN-15/),

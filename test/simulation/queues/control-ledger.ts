@@ -60,7 +60,7 @@ export class ControlLedger {
     if (lockCount === concurrencyLimit) onMark('concurrency limit reached')
     if (ratePerSecond === null || !wereClocksRight()) return
     const intervalMs = 1_000 / ratePerSecond
-    const burst = Math.ceil(ratePerSecond / 4)
+    const burst = controls.burst ?? Math.ceil(ratePerSecond / 4)
     const paidUntilMs = Math.max(this.#paidUntilMs.get(job.group) ?? atMs, atMs) + intervalMs
     this.#paidUntilMs.set(job.group, paidUntilMs)
     const aheadCount = (paidUntilMs - atMs - ROUNDING_MS) / intervalMs

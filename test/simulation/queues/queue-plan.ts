@@ -56,6 +56,13 @@ export function withQueues(plan: SimulationPlan, random: Random): SimulationPlan
   }
 }
 
+export function withBurst(plan: SimulationPlan, random: Random): SimulationPlan {
+  const { queues } = plan
+  const burst = randomElement(random, [null, 4, 40])
+  if (queues === undefined || burst === null) return plan
+  return { ...plan, queues: { ...queues, controls: { ...queues.controls, burst } } }
+}
+
 function randomPolicy(random: Random): WorkerPolicy {
   const backoffMs = randomElement(random, [0, 50, 400, 1_500])
   return {

@@ -2,6 +2,7 @@
 import type { Random } from '../../../src/base/random.ts'
 import { PermanentError } from '../../../src/client/groups/permanent-error.ts'
 import { RetryLater } from '../../../src/client/queues/retry-later.ts'
+import type { QueueWorkerOptions as WorkOptions } from '../../../src/client/typed/queue-worker-options.ts'
 import { text } from '../../../src/client/typed/text-codecs.ts'
 import {
   randomChance,
@@ -12,6 +13,7 @@ import {
 import type { SimulatedClient } from '../../../src/testing/simulation/simulated-cluster.ts'
 import { demand } from '../invariants/violation.ts'
 import { sleep } from '../run/operator.ts'
+import type { QueueControls } from '../run/simulation-plan.ts'
 import { tolerate } from '../transactions/load-context.ts'
 import { jobName } from './delivery-ledger.ts'
 import type { QueueContext } from './queue-context.ts'
@@ -30,7 +32,6 @@ export async function runQueueWorker(context: QueueContext, options: QueueWorker
   const { queues, jobs, deliveries, onMark, onFailure } = context
   const { process, random, group } = options
   const { attempts, backoffMs, backoffMaxMs, lockMs } = randomElement(random, queues.policies)
-  const { ordersByKey, concurrencyLimit, ratePerSecond } = queues.controls
   let hasStarted = false
   const worker = process.client.topic(JOBS, { value: text() }).work(
     group,
@@ -47,9 +48,7 @@ export async function runQueueWorker(context: QueueContext, options: QueueWorker
       retry: { attempts, backoff: `${backoffMs}ms`, maxBackoff: `${backoffMaxMs}ms` },
       lockDuration: `${lockMs}ms`,
       deadLetter: DEAD_LETTERS,
-      orderByKey: ordersByKey,
-      globalConcurrency: concurrencyLimit ?? false,
-      rateLimit: ratePerSecond !== null && { max: ratePerSecond, per: '1s' },
+      ...controlOptions(queues.controls),
       ...(randomChance(random, 25) ? { timeout: '500ms' } : {}),
       shutdownTimeout: randomElement(random, ['10ms', '1s'] as const),
       onError: () => {},
@@ -74,6 +73,19 @@ export async function runQueueWorker(context: QueueContext, options: QueueWorker
   })
 }
 
+export function controlOptions({
+  ordersByKey,
+  concurrencyLimit,
+  ratePerSecond,
+  burst,
+}: QueueControls): Pick<WorkOptions, 'orderByKey' | 'globalConcurrency' | 'rateLimit'> {
+  return {
+    orderByKey: ordersByKey,
+    globalConcurrency: concurrencyLimit ?? false,
+    rateLimit: ratePerSecond !== null && { max: ratePerSecond, per: '1s', burst },
+  }
+}
+
 async function handle(
   { queues, isCalm, onMark }: QueueContext,
   { process, random, block }: QueueWorkerOptions,
@@ -92,7 +104,7 @@ async function handle(
 }
 
 /** The worker would take a violation for a failure of its handler. */
-function reporting(onFailure: (thrown: unknown) => void, check: () => void): void {
+export function reporting(onFailure: (thrown: unknown) => void, check: () => void): void {
   try {
     check()
   } catch (thrown) {

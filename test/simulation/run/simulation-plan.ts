@@ -56,6 +56,8 @@ export interface QueueControls {
   readonly ordersByKey: boolean
   readonly concurrencyLimit: number | null
   readonly ratePerSecond: number | null
+  /** Of the rate limit; absent: the default. */
+  readonly burst?: number
 }
 
 export interface QueuesPlan {

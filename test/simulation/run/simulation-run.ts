@@ -26,6 +26,7 @@ import { StaleLeaders } from '../invariants/stale-leaders.ts'
 import { storeSettings } from '../object-storage/tiering-plan.ts'
 import { planOfSeed } from '../plan-of-seed.ts'
 import { hasWaitingRetention } from '../queues/waiting-retention.ts'
+import { isFinalizedSeed } from '../seed-ranges.ts'
 import { slowDown } from '../slow/slowness.ts'
 import { accessSettings, loginOf } from './access.ts'
 import { BitFlips } from './bit-flips.ts'
@@ -549,7 +550,7 @@ class SimulationRun {
         ...this.#plan.settings,
         ...QUICK_SCRUB,
         // Like an upgraded cluster, which enables the features of earlier releases at their first use.
-        'auto.finalize': this.#options.seed % 3 === 0 ? 'never' : 'new-cluster',
+        'auto.finalize': isFinalizedSeed(this.#options.seed) ? 'new-cluster' : 'never',
         ...accessSettings(this.#plan),
         ...storeSettings(this.#plan),
       },

@@ -17,13 +17,20 @@ import { slowDown } from './slowness.ts'
 const BUDGET_MS = 300_000
 const BUDGET_WRITES = 400
 
-const HEALTHY = {
+export const HEALTHY = {
   latency: { minMs: 0.1, meanMs: 0.5 },
   bytesPerMs: 100_000,
   disk: { syncMs: 1, otherMs: 0.1 },
   faults: [],
   faultEveryMs: 0,
   faultLastsMs: 0,
+}
+
+/** A run lasts minutes, and most of its events are heartbeats and empty fetches. */
+export const RARE_HEARTBEATS = {
+  'controller.quorum.heartbeat.interval.ms': 450,
+  'broker.heartbeat.interval.ms': 1_000,
+  'replica.fetch.wait.max.ms': 2_000,
 }
 
 /** As docs/operations/failures.md advises. With the defaults, a node at this distance counts as dead. */
@@ -35,10 +42,7 @@ function settingsOf({ features, hasJournal, slowness }: SlowPlan): Record<string
     'transaction.state.log.num.partitions': 1,
     'timer.topic.num.partitions': 1,
     'log.journal.bytes': hasJournal ? 256 * 1024 : 0,
-    // A run lasts many minutes, and most of its events are heartbeats and empty fetches.
-    'controller.quorum.heartbeat.interval.ms': 450,
-    'broker.heartbeat.interval.ms': 1_000,
-    'replica.fetch.wait.max.ms': 2_000,
+    ...RARE_HEARTBEATS,
     ...(slowness.linkMs > 250 ? DISTANT_NODES : {}),
     'log.retention.check.interval.ms': 10_000,
     ...(features.includes('tiering') || features.includes('backup')

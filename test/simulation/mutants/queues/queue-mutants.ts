@@ -145,4 +145,15 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
     },
     killer: { kind: 'simulation', expected: /LIMITS/ },
   },
+  {
+    id: 'U14',
+    name: 'a partition requests permits for its backlog, without a free slot',
+    item: 'JOB-21',
+    edit: {
+      file: 'src/core/queues/held-permits.ts',
+      text: 'Math.min(readyCount, slotCount + (hasLastAttempts ? 1 : 0))',
+      replacement: 'Math.min(readyCount, readyCount + slotCount + (hasLastAttempts ? 1 : 0))',
+    },
+    killer: { kind: 'simulation', expected: /IDLE-SLOT/ },
+  },
 ]
