@@ -71,3 +71,12 @@ it('conflicts in every heartbeat -> one warning for each, with the remedy', asyn
     expect.stringMatching(/uses 3\./),
   ])
 })
+
+it('a coordinator that ignores the burst -> the worker stops', async () => {
+  const queue = await scriptedQueue()
+  await queue.start({ rateLimit: { max: 1, per: '1s', burst: 5 } })
+  expect(queue.done.error).toMatchObject({
+    code: 'UNSUPPORTED_VERSION',
+    message: expect.stringContaining('rateLimit.burst'),
+  })
+})

@@ -4,7 +4,7 @@ import type { GroupConfigBounds } from '../../../src/core/metadata/settings/grou
 import { clusterOf, contextOf } from '../metadata/cluster-fixture.ts'
 import { TestShareGroup } from './test-share-group.ts'
 
-const CONTROLS = { ordersByKey: true, concurrencyLimit: 7, rateLimit: { max: 10, perMs: 1_000 } }
+const CONTROLS = { ordersByKey: true, concurrencyLimit: 7, rateLimit: { max: 10, perMs: 1_000, burst: 30 } }
 const NONE = { ordersByKey: undefined, concurrencyLimit: undefined, rateLimit: undefined }
 
 describe('order and limits', () => {

@@ -112,6 +112,23 @@ describe('order by key', () => {
     expect(queue.acquire('m', 5)).toEqual([{ firstOffset: 3, lastOffset: 4, deliveryCount: 1 }])
   })
 
+  it.each([
+    [1, 'b'],
+    [1_000, 'a'],
+  ])('%i deliveries a second of key a, while b is ready -> the next is of %s', (count, key) => {
+    const keys = `${'a'.repeat(count + 2)}b`
+    const queue = ordered(keys)
+    queue.take('m', 2)
+    queue.ack('m', 'return', count + 2)
+    for (let offset = 0; offset <= count; offset++) {
+      if (offset > 0) queue.take('m', 1)
+      queue.ack('m', 'accept', offset)
+      store(queue)
+    }
+    queue.pass(1_000)
+    expect(keys[queue.take('m', 1)[0]!]).toBe(key)
+  })
+
   it('random histories -> only the oldest unfinished record of a key is delivered, and all finish', () => {
     for (let seed = 1; seed <= 200; seed++) {
       const random = seededRandom(seed)

@@ -341,3 +341,13 @@ it('Q-01: the state cannot be stored -> no accept is confirmed, not even a repea
   for (const node of others) node.start()
   await kafka.virtual.untilAllReady()
 })
+
+it('JOB-21: a limit of 2, and a consumer that is busy with a record -> its backlog keeps no permit from another partition', async () => {
+  await queue.next({ 'share.concurrency.limit': '2' })
+  for (const partition of [0, 1]) await queue.write(10, partition)
+  const busy = await queue.member('a')
+  const idle = await queue.member('b', queue.connectToLeader(1))
+  const one = { ...RECORD_LIMIT, maxRecords: 1, maxWaitMs: 300 }
+  expect(await busy.acquire(one)).toEqual(['0:0-0#1'])
+  expect(await idle.acquire({ ...one, topics: idle.topics([], 1) })).toEqual(['1:0-0#1'])
+})
