@@ -118,7 +118,7 @@ describe('rateLimit.burst', () => {
       await queues.pin('billing', { rateLimit: { ...DAILY.rateLimit, burst: 5 } })
       const { topics, conflicts } = await queues.describe('billing')
       expect(topics[0]!.policy.rateLimit).toEqual({ max: 1_000, perMs: 86_400_000, burst: 5 })
-      expect(conflicts[0]).toMatchObject({ option: 'rateLimit', requested: '1000/86400000ms burst 20' })
+      expect(conflicts?.[0]).toMatchObject({ option: 'rateLimit', requested: '1000/86400000ms burst 20' })
     }),
   )
 

@@ -62,7 +62,7 @@ it('a notified worker finds that the records wait for their key -> its next watc
   let deliverableCount = 1
   const turns = new FetchTurns(new ManualClock(), () => deliverableCount)
   const tryComplete = vi.fn(() => true)
-  turns.add({ isWatching: true, yieldsToNotified: true, isExpired: false, tryComplete })
+  turns.add({ isWatching: true, slotCount: 1, yieldsToNotified: true, isExpired: false, tryComplete })
   turns.serve()
   deliverableCount = 0
   turns.onAcquired(0)
