@@ -1,4 +1,6 @@
-import { describe, expect, expectTypeOf, it } from 'vitest'
+import { describe, expect, expectTypeOf, it, onTestFinished, vi } from 'vitest'
+import { AppendApi } from '../../../src/client/keys/append-api.ts'
+import { VltavaError } from '../../../src/model/errors.ts'
 import { queue, run, unique } from './stage.ts'
 
 describe('the id of a job', () => {
@@ -23,6 +25,35 @@ describe('the id of a job', () => {
       ])
       expect((await job('a').status()).state).toBe('waiting')
     }),
+  )
+
+  it('a job in backoff -> still taken', () =>
+    run(async ({ jobs, handler }) => {
+      await jobs.send('throw', { id: 'a', unique })
+      await jobs.work(queue, handler, { limit: 1 }).done
+      expect((await jobs.send('again', { id: 'a', unique })).duplicate).toBe(true)
+    }))
+
+  it.each([undefined, 100])(
+    'the response is lost, with the delay %s, and the job ends before the retry -> it is stored once',
+    (delay) =>
+      run(async ({ jobs, job, handler }) => {
+        const { send } = AppendApi.prototype
+        const spy = vi.spyOn(AppendApi.prototype, 'send').mockImplementationOnce(async function (
+          this: AppendApi,
+          ...args
+        ) {
+          await send.apply(this, args)
+          await jobs.work(queue, handler, { limit: 1 }).done
+          throw new VltavaError('CONNECTION_LOST')
+        })
+        onTestFinished(() => spy.mockRestore())
+        expect(await jobs.send('ok', { id: 'a', unique, delay })).toMatchObject({
+          offset: 0,
+          duplicate: false,
+        })
+        expect((await job('a').status()).state).toBe('succeeded')
+      }),
   )
 
   it('two queues -> taken until both have finished', () =>

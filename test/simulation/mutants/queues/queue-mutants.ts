@@ -156,4 +156,37 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
     },
     killer: { kind: 'simulation', expected: /IDLE-SLOT/ },
   },
+  {
+    id: 'U15',
+    name: 'a job that was cancelled while it ran is delivered again',
+    item: 'AFTER-CANCEL',
+    edit: {
+      file: 'src/core/queues/share-partition.ts',
+      text: "range.lock!.isCancelled && type !== 'renew'",
+      replacement: "range.lock!.isCancelled && type === 'accept'",
+    },
+    killer: { kind: 'simulation', expected: /AFTER-CANCEL/ },
+  },
+  {
+    id: 'U16',
+    name: 'an id is free as soon as its job was delivered once',
+    item: 'UNIQUE-ID',
+    edit: {
+      file: 'src/core/queues/queue-progress.ts',
+      text: '!hasEnded(loaded, offset)',
+      replacement: 'offset >= loaded.endOffset && !hasEnded(loaded, offset)',
+    },
+    killer: { kind: 'simulation', expected: /UNIQUE-ID/ },
+  },
+  {
+    id: 'U17',
+    name: 'the retry of a send does not find its own job',
+    item: 'UNIQUE-ID',
+    edit: {
+      file: 'src/core/keys/index-batches.ts',
+      text: 'if (sendId !== null) tail.add',
+      replacement: 'if (sendId?.length === 0) tail.add',
+    },
+    killer: { kind: 'simulation', expected: /UNIQUE-ID/ },
+  },
 ]
