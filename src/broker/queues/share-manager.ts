@@ -154,7 +154,7 @@ export class ShareManager implements ShareSessions {
   async storeChanges({ topicId, partition }: TopicPartition): Promise<void> {
     const writes = [...this.#hosts.values()]
       .filter(({ id }) => id.topicId === topicId && id.partition === partition)
-      .map((host) => host.loaded?.stateWriter.whenStored())
+      .flatMap((host) => host.loaded?.stateWriter.whenStored() ?? [])
     for (const error of await Promise.all(writes)) if (error) throw error
   }
 

@@ -69,7 +69,7 @@ export class JobHistory {
     const text =
       error.length <= JOB_ERROR_MAX_CHARACTERS
         ? error
-        : [...error].slice(0, JOB_ERROR_MAX_CHARACTERS).join('')
+        : Array.from(error).slice(0, JOB_ERROR_MAX_CHARACTERS).join('')
     this.#add(isFinal ? this.#outcomes : this.#attempts, range, 'failed', text)
   }
 

@@ -38,12 +38,11 @@ describe('the id of a job', () => {
     'the response is lost, with the delay %s, and the job ends before the retry -> it is stored once',
     (delay) =>
       run(async ({ jobs, job, handler }) => {
-        const { send } = AppendApi.prototype
         const spy = vi.spyOn(AppendApi.prototype, 'send').mockImplementationOnce(async function (
           this: AppendApi,
           ...args
         ) {
-          await send.apply(this, args)
+          await this.send(...args)
           await jobs.work(queue, handler, { limit: 1 }).done
           throw new VltavaError('CONNECTION_LOST')
         })

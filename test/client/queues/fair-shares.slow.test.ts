@@ -67,7 +67,7 @@ describe.each([1, 3])('permits with %i brokers', (brokers) => {
 it(
   'two keys have a backlog under a rate limit, and a third sends a job -> they take turns',
   staged({}, async (stage, sim) => {
-    await stage.fill([...'a'.repeat(300), ...'b'.repeat(300)], { value: new Uint8Array(2_000) })
+    await stage.fill(Array.from('a'.repeat(300) + 'b'.repeat(300)), { value: new Uint8Array(2_000) })
     const { started } = work(stage, ['orders'], 1, {
       orderByKey: true,
       concurrency: 10,
