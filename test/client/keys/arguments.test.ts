@@ -42,7 +42,7 @@ describe('an id or a condition is never ignored', () => {
     ['not empty, got null', () => t.send(1, wrong({ id: null }))],
     ['not empty, got ""', () => t.send(1, { id: '' })],
     ['the id has 1025 bytes', () => t.send(1, { id: 'i'.repeat(1025) })],
-    ['leave out "delay"', () => t.send(1, wrong({ id: 'i', delay: 0 }))],
+    ['leave out "delay"', () => t.append('a', [1], wrong({ id: 'i', delay: 0 }))],
     ['leave out "timestamp"', () => t.send(1, wrong({ id: 'i', timestamp: 1 }))],
     ['leave out "tx"', () => client.transaction((tx) => t.append('a', [1], wrong({ tx })))],
     ['outside of a transaction', () => client.transaction((tx) => t.send(1, wrong({ id: 'i', tx })))],
@@ -93,6 +93,21 @@ describe('an id or a condition is never ignored', () => {
         definite: true,
         message: expect.stringContaining('Upgrade'),
       })
+    expect(await storedValues(t)).toEqual([])
+  })
+
+  it('a broker of 0.4.0 -> it gets no job whose options it would ignore', async () => {
+    const spy = vi
+      .spyOn(Connection.prototype, 'supports')
+      .mockImplementation(({ name }) => name !== 'find-jobs')
+    onTestFinished(() => spy.mockRestore())
+    const calls = [
+      t.send(1, { id: 'i', unique: 'until-finished' }),
+      t.send(1, { id: 'j', delay: 0 }),
+      t.job({ queue: 'q', id: 'i' }).cancel(),
+    ]
+    for (const call of calls.map(errorOf))
+      expect(await call).toMatchObject({ code: 'UNSUPPORTED_VERSION', definite: true })
     expect(await storedValues(t)).toEqual([])
   })
 

@@ -182,6 +182,7 @@ describe('request time', () => {
     expect(Object.fromEntries(special.map((api) => [api.name, nativeQuotaClass(api)]))).toEqual({
       produce: 'produce',
       append: 'produce',
+      'cancel-delayed-job': 'produce',
       'get-keys': 'read',
       fetch: 'fetch',
       read: 'read',
