@@ -64,7 +64,6 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
   U14: scenario('client/queues/fair-shares.slow', /whose worker is busy/),
   U15: scenario('core/queues/model', /cancellations/),
   U16: scenario('client/jobs/ids.slow', /in backoff/),
-  U17: scenario('client/jobs/ids.slow', /response is lost/),
   W1: scenario('client/groups/positions.slow', /TXN-12/),
   W2: scenario('broker/groups/group-coordinator.slow', /a coordinator that is cut off/),
   W3: scenario('core/groups/group', /TXN-15/),

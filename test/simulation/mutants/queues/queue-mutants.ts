@@ -187,6 +187,11 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
       text: 'if (sendId !== null) tail.add',
       replacement: 'if (sendId?.length === 0) tail.add',
     },
-    killer: { kind: 'simulation', expected: /UNIQUE-ID/ },
+    killer: {
+      kind: 'tests',
+      files: ['test/client/jobs/ids.slow.test.ts'],
+      expected: /response is lost/,
+      reason: 'a fault that loses a response seldom lets the job end before the retry',
+    },
   },
 ]
