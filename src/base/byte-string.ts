@@ -9,3 +9,7 @@ export function toByteString(bytes: Uint8Array): string {
     text += toByteString(bytes.subarray(at, at + STEP_BYTES))
   return text
 }
+
+export function fromByteString(text: string): Uint8Array {
+  return Uint8Array.from(text, (character) => character.charCodeAt(0))
+}

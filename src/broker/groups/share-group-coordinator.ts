@@ -14,7 +14,6 @@ import type {
 import type { ShareHeartbeatResult } from '../../core/groups/share-membership.ts'
 import type { ShareReset, ShareStateLoad, ShareStateWrite } from '../../core/groups/share-states.ts'
 import type { ShareCaller } from '../../core/groups/share-topics.ts'
-import { notFinalizedError } from '../../core/metadata/readable-records.ts'
 import { queueConfigOf } from '../../core/metadata/settings/share-group-configs.ts'
 import { enableShareGroups } from '../../formats/protocol/queues/share-group-peer-apis.ts'
 import { offerPermits } from '../../formats/protocol/queues/share-peer-apis.ts'
@@ -31,6 +30,7 @@ import type { Authorizer } from '../../security/acl/authorizer.ts'
 import { configExposesTopic } from '../../security/acl/dead-letter-trust.ts'
 import { throwIfDenied } from '../../security/acl/native-policy.ts'
 import { type Permissions, UNRESTRICTED } from '../../security/acl/permissions.ts'
+import { requireFinalized } from '../cluster/require-finalized.ts'
 import { type GatedFeature, jobControl, VersionGate } from '../cluster/version-gate.ts'
 import type { GroupSettings } from '../common/broker-environment.ts'
 import type { CoordinatorShards } from '../coordinator-runtime/coordinator-shards.ts'
@@ -243,11 +243,8 @@ export class ShareGroupCoordinator {
   }
 
   /** An older coordinator would drop the burst. */
-  async #requireBursts(): Promise<void> {
-    const { image, freshImage } = this.#options
-    if (image().metadataVersion >= RATE_BURST_METADATA_VERSION) return
-    if ((await freshImage()).metadataVersion < RATE_BURST_METADATA_VERSION)
-      throw notFinalizedError('The option rateLimit.burst')
+  #requireBursts(): Promise<void> {
+    return requireFinalized(this.#options, RATE_BURST_METADATA_VERSION, 'The option rateLimit.burst')
   }
 
   #configOf(groupId: string): QueueConfig {

@@ -1,3 +1,4 @@
+import { fromByteString } from '../../base/byte-string.ts'
 import { checkGroupId } from '../../model/group-names.ts'
 import { startCall } from '../admin/admin-call.ts'
 import { isJobAddress, type JobAddress } from '../admin/queues/job-types.ts'
@@ -99,10 +100,7 @@ export class Job {
         : {
             topic,
             id: toIdBytes(jobId, client.context.environment, 'job'),
-            key:
-              encodedKey === null
-                ? null
-                : Uint8Array.from(encodedKey, (character) => character.charCodeAt(0)),
+            key: encodedKey === null ? null : fromByteString(encodedKey),
           }
   }
 

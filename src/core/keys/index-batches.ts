@@ -1,4 +1,6 @@
 // Derives the entries of a key index from record batches.
+
+import { fromByteString } from '../../base/byte-string.ts'
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import { decompressRecords } from '../../formats/record/batch-compression.ts'
 import {
@@ -75,9 +77,9 @@ export function itemIdOf(batch: Uint8Array, cursor: RecordCursor): Uint8Array | 
   return isItem ? idHeaderOf(cursor) : null
 }
 
-const ID_HEADER_BYTES = Uint8Array.from(ID_HEADER, (character) => character.charCodeAt(0))
-const JOB_HEADER_BYTES = Uint8Array.from(JOB_HEADER, (character) => character.charCodeAt(0))
-const SEND_ID_HEADER_BYTES = Uint8Array.from(SEND_ID_HEADER, (character) => character.charCodeAt(0))
+const ID_HEADER_BYTES = fromByteString(ID_HEADER)
+const JOB_HEADER_BYTES = fromByteString(JOB_HEADER)
+const SEND_ID_HEADER_BYTES = fromByteString(SEND_ID_HEADER)
 
 /** Of a record that has an id. */
 export function sendIdHeaderOf(cursor: RecordCursor): Uint8Array | null {
