@@ -66,7 +66,7 @@ describe('vltava produce --delay, and vltava timer', () => {
       { topic: 'v', timerId: 's', dueMs: (await listed('v'))[0]!['dueMs'] },
     ])
     expect((await vltava('timer list --schedules')).text).toMatch(
-      /\nv +s +\d+-12-31T15:00:00Z .* ada +Cluster:operator +@yearly \(Asia\/Tokyo\), unless 100s late\n/,
+      /\nv +s +\d+-12-31T15:00:00Z .* ada +User:ANONYMOUS +@yearly \(Asia\/Tokyo\), unless 100s late\n/,
     )
     expect((await vltava('timer cancel v s')).code).toBe(EXIT.done)
     expect(await listed('--schedules')).toEqual([])

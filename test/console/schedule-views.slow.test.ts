@@ -20,7 +20,7 @@ describeInChromium('console: schedules', (open) => {
       '0 12 29 2 * (Europe/Prague)',
       expect.stringContaining('29'),
       expect.any(String),
-      'Cluster:operator',
+      'User:ANONYMOUS',
     ]
     await eventually(() => rows(page, 'Schedules of emails')).toEqual([row])
     await page.getByTitle('Timers of emails').click()

@@ -3,6 +3,7 @@ import { getEventListeners } from 'node:events'
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import type { Admin } from '../../../src/client/admin/admin.ts'
 import { Connections } from '../../../src/client/cluster/connections.ts'
+import { text } from '../../../src/index.ts'
 import { Connection } from '../../../src/io/net/connection.ts'
 import { VirtualCluster } from '../../scenarios/virtual-cluster.ts'
 import { watch } from '../harness.ts'
@@ -34,6 +35,10 @@ beforeEach(async () => {
   for (const name of ['t', 'old']) await virtual.done(admin.createTopic({ name, partitions: 2 }))
   await virtual.done(admin.groups.reset({ group: 'g', to: 'end', topics: ['t'] }))
   await virtual.done(admin.queues.reset({ queue: 'q', to: 'end', topics: ['t'] }))
+  // A purge sends nothing for an empty partition.
+  const sender = virtual.cluster.client().client
+  await virtual.done(sender.topic('t', { value: text() }).send('job'))
+  await virtual.done(sender.close())
   const offsets = [{ topic: 't', partition: 0, offset: 0 }]
   await virtual.done(client.transaction((tx) => tx.commitOffsets('g', offsets), { transactionalId: 'x' }))
   sent = []

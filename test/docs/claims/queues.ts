@@ -112,7 +112,7 @@ export const CLAIMS: Claims = {
       await downloads.send('sales', { id: 'export-7', key: 'ada' })
       await sample.printed('export-7 waiting')
       await downloads.job({ queue: 'exporters', id: 'export-7', key: 'ada' }).cancel()
-      await sample.printed('export-7 cancelled')
+      await sample.printed('export-7 waiting', 'export-7 cancelled')
     },
   },
   'docs/operations/queues.md': {
