@@ -28,6 +28,7 @@ import type { BackupCatalog } from '../../../io/object-storage/backups/backup-ca
 import type { BackupContents } from '../../../io/object-storage/backups/backup-format.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import { hasKeyIndex, KEY_INDEX } from '../../../model/keys.ts'
+import { JOB_IDS_METADATA_VERSION } from '../../../model/metadata-format-changes.ts'
 import type { BackupManifest } from '../../../model/object-storage/backup-state.ts'
 import type { RestoreChange, RestoredTopicPart } from '../../../model/object-storage/restore-change.ts'
 import {
@@ -38,6 +39,7 @@ import {
 } from '../../../model/object-storage/restore-state.ts'
 import { checkTopicName, isCoordinatorTopic } from '../../../model/topic-name.ts'
 import type { Permissions } from '../../../security/acl/permissions.ts'
+import { requireFinalized } from '../../cluster/require-finalized.ts'
 import { INDEXED_TOPICS, jobControl, VersionGate } from '../../cluster/version-gate.ts'
 import { gapWarnings } from './backup-gaps.ts'
 import {
@@ -189,7 +191,13 @@ async function enableFeatures(
     ({ gate }) => metadataVersionNeeded({ type: gate }) > finalizedVersion(context.image()),
   )
   if (tooNew !== undefined) throw notFinalizedError(tooNew.feature)
-  // The internal topics arrive as they are, with any schedules and queue policies.
+  // The internal topics arrive as they are, with any delayed jobs, schedules and queue policies.
+  if (cluster !== null && cluster.metadataVersion >= JOB_IDS_METADATA_VERSION)
+    await requireFinalized(
+      context,
+      JOB_IDS_METADATA_VERSION,
+      'Restoring the whole backup of a finalized cluster',
+    )
   const controls = jobControl('The schedules and queue policies that this backup may have')
   if (cluster !== null && cluster.metadataVersion >= controls.metadataVersion)
     await new VersionGate(context, controls).open()

@@ -40,14 +40,16 @@ describe('the restore of an indexed topic', () => {
     expect(await site.done(topic.get('ada'))).toMatchObject({ value: 'new' })
   })
 
-  it('jobs with ids -> the new cluster has their states, and publishes the delayed one', async () => {
+  it('jobs with ids -> once it is finalized, the new cluster has their states, and publishes the delayed one', async () => {
     const old = await Site.start({ url: OLD })
     await old.done(old.topic('t').create({ queue: true, keyIndex: true }))
     const jobs = [{ id: 'waiting' }, { id: 'cancelled' }, { id: 'delayed', delay: 30_000 }]
     await old.done(old.topic('t').sendAll(jobs.map((job) => ({ ...job, value: job.id }))))
     await old.done(old.topic('t').job({ queue: 'q', id: 'cancelled' }).cancel())
     await old.backUp()
-    const site = await Site.start({ url: NEW, after: old })
+    const site = await Site.start({ url: NEW, after: old, settings: { 'auto.finalize': 'never' } })
+    await expect(site.restore({ from: OLD })).rejects.toThrow('cluster finalize')
+    await site.done(site.admin.cluster.finalize())
     await site.restore({ from: OLD })
     for (const { id } of jobs)
       expect((await site.done(site.topic('t').job({ queue: 'q', id }).status())).state).toBe(id)
