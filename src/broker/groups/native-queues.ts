@@ -76,7 +76,7 @@ function addAdminHandlers(router: AuthorizingRouter, groups: GroupCoordinator): 
   router.handle(resetQueue, async ({ body }, permissions) => {
     groups.refuseConsumerGroup(body.groupId)
     const caller = { protocol: 'native', permissions } as const
-    if (body.keepsOffsets) await shareGroups.addTopics(body.groupId, body.partitions, caller)
+    if (body.isProvisional) await shareGroups.addProvisionalTopics(body.groupId, body.partitions, caller)
     else await shareGroups.reset(body.groupId, body.partitions, caller)
     return { body: {} }
   })

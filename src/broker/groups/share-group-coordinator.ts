@@ -205,11 +205,15 @@ export class ShareGroupCoordinator {
   }
 
   /** Lets the group have state in the topics of these partitions before its first worker. Creates the group if needed. */
-  async addTopics(groupId: string, partitions: readonly TopicPartition[], caller: Caller): Promise<void> {
+  async addProvisionalTopics(
+    groupId: string,
+    partitions: readonly TopicPartition[],
+    caller: Caller,
+  ): Promise<void> {
     if (!this.#gate.isOpen) await this.#openGate(groupId)
     await this.#shards
       .forKey(groupId)
-      .shareGroups.addTopics(groupId, partitions, this.#callerOf(groupId, caller))
+      .shareGroups.addProvisionalTopics(groupId, partitions, this.#callerOf(groupId, caller))
   }
 
   /** Stores a group's or a queue's progress in a topic that a restore is about to create. The restore has checked the ACLs. */

@@ -111,11 +111,17 @@ export class ShareGroupShard {
     )
   }
 
-  addTopics(groupId: string, partitions: readonly TopicPartition[], caller: ShareCaller): Promise<void> {
+  addProvisionalTopics(
+    groupId: string,
+    partitions: readonly TopicPartition[],
+    caller: ShareCaller,
+  ): Promise<void> {
     const { admitGroup, apply } = this.#options
     admitGroup(groupId)
     return apply(groupId, (group, ctx) =>
-      group.applyToShareGroup('GROUP_ID_NOT_FOUND', ctx, (share) => share.addTopics(partitions, caller, ctx)),
+      group.applyToShareGroup('GROUP_ID_NOT_FOUND', ctx, (share) =>
+        share.addTopics(partitions, { ...caller, isProvisional: true }, ctx),
+      ),
     )
   }
 

@@ -34,7 +34,11 @@ export async function readSlowestQueues(
       slowest.set(log, slowerQueue(slowest.get(log) ?? null, { groupId, ...progress }))
     }
     for (const topic of share?.topicNames ?? [])
-      for (const log of logsByTopic.get(topic) ?? []) add(log, progressIn(share!.storedState(log), log, cpu))
+      for (const log of logsByTopic.get(topic) ?? [])
+        add(log, {
+          ...progressIn(share!.storedState(log), log, cpu),
+          isProvisional: share!.isProvisional(topic),
+        })
     for (const log of retryLogs)
       if (isFormerQueueOf(group, log))
         add(log, { finishedBelow: log.logEndOffset, unfinished: log.offsets && [] })

@@ -101,7 +101,7 @@ function delayedJob({ state, dueMs, sendId }: JobTimer): Job {
     : { ...UNKNOWN, state: 'delayed', attempt: 1, dueMs, sendId }
 }
 
-/** null while the topic has no queue at all. Once it has one, a queue that does not exist is more likely a typo. */
+/** null if the queue does not exist yet. Once the topic has a regular queue, a missing or provisional one is more likely a typo. */
 async function viewQueue(
   context: JobsContext,
   role: LeaderRole,
@@ -113,13 +113,15 @@ async function viewQueue(
       throw thrown
     })
   const first = await view()
-  if (first !== null || (await pollSlowestQueues(context, [role]))[0] === null) return first
+  if (first?.isProvisional === false) return first
+  const [slowest] = await pollSlowestQueues(context, [role])
+  if (!slowest || slowest.isProvisional) return first
   // The poll may have found this very queue.
   const second = await view()
-  if (second !== null) return second
+  if (second?.isProvisional === false) return second
   throw new VltavaError(
     'GROUP_ID_NOT_FOUND',
-    `Topic ${role.limits.topicName} has no queue ${request.groupId}. Start its first worker, or check the name with "vltava queue list".`,
+    `Topic ${role.limits.topicName} has other queues, but no worker of ${request.groupId} has read it. Start the first one, or check the name with "vltava queue list".`,
   )
 }
 

@@ -32,6 +32,7 @@ export interface SharePartitionView extends ReadableOffsets {
   /** The state in memory, which has the locks and runs ahead of the stored one; else the stored one. */
   readonly current: SharePartitionState
   readonly loaded: SharePartitionHost['loaded']
+  readonly isProvisional: boolean
 }
 
 export async function viewSharePartition(
@@ -71,6 +72,7 @@ export async function viewSharePartition(
     stored,
     current,
     loaded,
+    isProvisional: response.isProvisional === true,
     logStartOffset,
     readableEndOffset: role.bounds[isolation],
   }

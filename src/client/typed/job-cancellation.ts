@@ -37,12 +37,12 @@ async function cancelRecord(
   // A cancellation that is only stored is repeated, because the response also waits for the previous leader's lease.
   if (offset === null || !(isUnfinished(status.state) || status.state === 'cancelled')) return status
   if (!hasQueue) {
-    const detail = `The topic has no queue yet, so the cancellation creates "${queue}". It holds only for workers with that name. If the name is wrong, delete that queue.`
+    const detail = `The topic has no queue yet, so the cancellation creates "${queue}". It holds only for workers with that name.`
     call.context.warnings.warn('queue-created', topic, detail)
     const partitions = [{ topicId: (await fetchTopic(call, topic)).topic.topicId, partition, startOffset: 0 }]
     await call.send(
       resetQueue,
-      { groupId: queue, partitions, keepsOffsets: true },
+      { groupId: queue, partitions, isProvisional: true },
       new Coordinator(call.context, queue, { create: true }),
     )
   }

@@ -76,7 +76,8 @@ export interface ShareWriteResult extends GrantedPermits {
 }
 
 export type ReadShareState = Omit<LoadedShareState, 'stateEpoch'> &
-  Pick<SharePartitionView, 'stateEpoch' | 'leaderEpoch'>
+  Pick<SharePartitionView, 'stateEpoch' | 'leaderEpoch'> &
+  Pick<ShareTopic, 'isProvisional'>
 
 export class ShareGroup {
   readonly groupId: string
@@ -108,6 +109,10 @@ export class ShareGroup {
   /** Includes the topics that do not exist. */
   get topicNames(): readonly TopicName[] {
     return [...this.#topics.all.keys()]
+  }
+
+  isProvisional(topic: TopicName): true | undefined {
+    return this.#topics.all.get(topic)?.isProvisional
   }
 
   storedState({ topicId, partition }: TopicPartition): ShareState | null {
@@ -203,7 +208,14 @@ export class ShareGroup {
       state,
     } = this.#states.get(partitionKey(request.topicId, request.partition)) ?? {}
     const policy = resolveQueuePolicy(name, topic, config)
-    return { stateEpoch, leaderEpoch, state: state ?? initialState, start, policy }
+    return {
+      stateEpoch,
+      leaderEpoch,
+      state: state ?? initialState,
+      start,
+      policy,
+      isProvisional: topic.isProvisional,
+    }
   }
 
   write(request: ShareStateWrite, config: QueueConfig, ctx: CoordinatorContext): ShareWriteResult {
@@ -230,11 +242,16 @@ export class ShareGroup {
     if (resets.length > 0) this.#states.reset(resets, caller.newStateEpoch(), ctx)
   }
 
-  addTopics(partitions: readonly TopicPartition[], caller: ShareCaller, ctx: CoordinatorContext): void {
+  addTopics(
+    partitions: readonly TopicPartition[],
+    caller: ShareCaller & Pick<ShareTopic, 'isProvisional'>,
+    ctx: CoordinatorContext,
+  ): void {
     const names = new Set(partitions.map((one) => requirePartition(one, ctx.catalog).name))
     for (const name of names) checkTopicName(name)
     this.#states.requireSpaceFor(partitions, ctx)
-    const changes = this.#topics.resetChanges(names, caller)
+    const { protocol, isProvisional } = caller
+    const changes = this.#topics.additionChanges(names, { protocol, isProvisional })
     this.#topics.validate(changes, caller, () => this.members.subscribedTopics(() => true), ctx)
     this.#topics.apply(changes, ctx)
   }
@@ -258,15 +275,10 @@ export class ShareGroup {
     ctx: CoordinatorContext,
   ): void {
     this.#states.requireSpaceFor(states, ctx)
-    const changes = new Map([
-      [
-        name,
-        {
-          ...(this.#topics.all.get(name) ?? withLimits(topic, this.#topics.limits)),
-          startRule: topic.startRule,
-        },
-      ],
-    ])
+    const current = this.#topics.all.get(name)
+    const kept =
+      current === undefined || current.isProvisional ? withLimits(topic, this.#topics.limits) : current
+    const changes = new Map([[name, { ...kept, startRule: topic.startRule }]])
     this.#topics.validate(changes, caller, () => this.members.subscribedTopics(() => true), ctx)
     this.#topics.apply(changes, ctx)
     if (states.length > 0) this.#states.reset(states, caller.newStateEpoch(), ctx)

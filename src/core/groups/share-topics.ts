@@ -103,10 +103,18 @@ export class ShareTopics {
     return changes
   }
 
-  resetChanges(names: Iterable<TopicName>, { protocol }: ShareCaller): TopicChanges {
-    const added = [...names].filter((name) => !this.#topics.has(name))
-    const topic = withLimits({ protocol, options: NO_QUEUE_OPTIONS, startRule: null }, this.limits)
-    return new Map(added.map((name) => [name, topic]))
+  /** Adds topics that no member has subscribed to. */
+  additionChanges(
+    names: Iterable<TopicName>,
+    added: Pick<ShareTopic, 'protocol' | 'isProvisional'>,
+  ): TopicChanges {
+    const topic = withLimits({ ...added, options: NO_QUEUE_OPTIONS, startRule: null }, this.limits)
+    const changes: TopicChanges = new Map()
+    for (const name of names) {
+      const before = this.#topics.get(name)
+      if (before === undefined || (before.isProvisional && !added.isProvisional)) changes.set(name, topic)
+    }
+    return changes
   }
 
   /**

@@ -12,6 +12,7 @@ export interface QueueProgress {
   readonly finishedBelow: Offset
   /** Those of the requested offsets that any queue may still deliver. */
   readonly unfinished?: readonly Offset[] | undefined
+  readonly isProvisional?: boolean | undefined
 }
 
 const NOT_STARTED: SharePartitionState = { endOffset: 0, ranges: [] }
@@ -40,9 +41,10 @@ function load(state: ShareState | null, log: LogShape, cpu: SnapshotContext['cpu
   }
 }
 
-/** null stands for no queue. */
+/** null stands for no queue. A provisional one may be a typo, so it counts only while the topic has no other. */
 export function slowerQueue(a: QueueProgress | null, b: QueueProgress | null): QueueProgress | null {
   if (a === null || b === null) return a ?? b
+  if (!a.isProvisional !== !b.isProvisional) return a.isProvisional ? b : a
   const unfinished = a.unfinished && [...new Set([...a.unfinished, ...(b.unfinished ?? [])])]
   return { ...(b.finishedBelow < a.finishedBelow ? b : a), unfinished }
 }

@@ -1,7 +1,7 @@
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { JobInspector } from '../../../src/broker/queues/job-inspector.ts'
 import { startCluster } from '../../../src/testing/index.ts'
-import { open, queue, run } from './stage.ts'
+import { expectError, open, queue, run, unique } from './stage.ts'
 
 describe('cancelling a job', () => {
   it.each([false, true])(
@@ -49,6 +49,30 @@ describe('cancelling a job', () => {
         },
         { settings: { 'group.share.persist.deliveries': persists } },
       ),
+  )
+
+  it.each(['worker', 'reset'])(
+    'under a name that no worker has -> refused and ignored beside a real queue, until its first %s',
+    (first) =>
+      run(async ({ sim, client, jobs, job, handler, started }) => {
+        const early = jobs.job({ queue: 'early', id: 'a' })
+        const isTaken = async () => (await jobs.send('again', { id: 'a', unique })).duplicate
+        await jobs.send('cancelled', { id: 'a' })
+        for (const one of [early, job('a')]) expect((await one.cancel()).state).toBe('cancelled')
+        expect(await isTaken()).toBe(false)
+        sim.cluster.kill(1)
+        sim.cluster.restart(1)
+
+        await jobs.work(queue, handler, { limit: 1 }).done
+        await expectError(early.cancel(), 'GROUP_ID_NOT_FOUND', 'no worker of early')
+        expect(await isTaken()).toBe(false)
+
+        if (first === 'worker') await jobs.work('early', handler, { limit: 1 }).done
+        else await client.admin.queues.reset({ queue: 'early', topics: ['jobs'], to: 'beginning' })
+        await jobs.work(queue, handler, { limit: 1 }).done
+        expect([await isTaken(), (await early.status()).state]).toEqual([true, 'waiting'])
+        expect(started).not.toContain('cancelled')
+      }),
   )
 
   it('behind an open transaction -> waiting, and it stays cancelled after the commit', () =>

@@ -73,6 +73,7 @@ const TOPIC_VALUE = struct({
   rateMax: int32({ tag: 3 }),
   ratePerMs: int32({ tag: 4 }),
   rateBurst: int32({ tag: 5 }),
+  isProvisional: bool({ tag: 6 }),
 })
 const STATE = struct({
   startOffset: INT64,
@@ -127,7 +128,7 @@ export function encodeShareValue({ type, value }: ShareRecord | RetryProgressRec
   }
 }
 
-function writeTopic(encoder: Encoder, { protocol, options, startRule }: ShareTopic): Encoder {
+function writeTopic(encoder: Encoder, { protocol, options, startRule, isProvisional }: ShareTopic): Encoder {
   const fields = {
     isNative: protocol === 'native',
     deliveryCountLimit: options.deliveryCountLimit ?? UNSET,
@@ -147,6 +148,7 @@ function writeTopic(encoder: Encoder, { protocol, options, startRule }: ShareTop
     rateMax: options.rateLimit?.max,
     ratePerMs: options.rateLimit?.perMs,
     rateBurst: options.rateLimit?.burst,
+    isProvisional,
   }
   return encoder.write(TOPIC_VALUE, fields, SHARE_VALUE_VERSION, true)
 }
@@ -233,6 +235,7 @@ function readTopic(body: Decoder): ShareTopic {
       partitionCount: startRule.partitionCount,
       start: toStart(startRule.timestampMs),
     },
+    isProvisional: fields.isProvisional || undefined,
   }
 }
 

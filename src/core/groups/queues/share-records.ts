@@ -28,6 +28,8 @@ export interface ShareTopic {
   readonly options: QueueOptions
   /** null if the topic was only reset so far. */
   readonly startRule: StartRule | null
+  /** Only a cancellation has named the group so far, perhaps by a typo (ADR 107). A member or a reset ends that. */
+  readonly isProvisional?: true | undefined
 }
 
 /** Upper bounds of what the partition's leader holds, which a new coordinator must not grant again. */

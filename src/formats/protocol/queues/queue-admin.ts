@@ -133,8 +133,8 @@ export const resetQueue = defineApi({
       }),
       PARTITIONS_PER_GROUP_MAX,
     ),
-    /** Only adds the topics to the group, which may have members. Send it only to a cluster that serves `find-jobs`. */
-    keepsOffsets: optional(boolean()),
+    /** Changes no offset, and only adds the topics so that their jobs can be cancelled. The group may have members. Send it only to a cluster that serves `find-jobs`. */
+    isProvisional: optional(boolean()),
   }),
   response: struct({}),
   errors: [

@@ -177,7 +177,7 @@ export const findJobs = defineApi({
       }),
       JOB_PAGE_MAX,
     ),
-    /** false if no share group has the topic yet. Its jobs then count as waiting. */
+    /** false if the group does not have the topic yet. Its jobs then count as waiting. */
     hasQueue: boolean(),
   }),
   errors: [...JOB_ERRORS, 'KEY_INDEX_REQUIRED', 'KEY_INDEX_LOADING', 'INVALID_REQUEST'],

@@ -1,6 +1,6 @@
 // The requests between brokers for topics whose retention waits for their queues.
 
-import { list, nullable, optional, struct } from '../../../base/schema.ts'
+import { boolean, list, nullable, optional, struct } from '../../../base/schema.ts'
 import {
   leaderEpochSchema,
   offsetSchema,
@@ -73,6 +73,8 @@ export const findSlowestQueues = defineApi({
           finishedBelow: offsetSchema,
           /** Those of `offsets` that any queue in these partitions may still deliver. */
           unfinished: optional(list(offsetSchema, KEYS_PER_REQUEST_MAX)),
+          /** Only cancellations have named the topic's queues in these partitions. Any other queue takes precedence. */
+          isProvisional: optional(boolean()),
         }),
       ),
       SLOWEST_QUEUE_LOGS_MAX,

@@ -159,6 +159,8 @@ export const readShareState = defineApi({
     start: queueStartSchema,
     /** How the group treats the records of the topic. */
     policy: queuePolicySchema,
+    /** The group has the topic only because a job was cancelled before its first worker. */
+    isProvisional: optional(boolean()),
   }),
   errors: [...COORDINATOR_ERRORS, 'GROUP_ID_NOT_FOUND', 'INCONSISTENT_GROUP_PROTOCOL', 'UNKNOWN_TOPIC_ID'],
 })
