@@ -365,7 +365,7 @@ describe('a job by its id', () => {
     ['cancel writers next -k bob --json', EXIT.failed, 'An id is scoped to its key'],
     ['cancel writers good -k ada', EXIT.failed, 'was not cancelled. A worker has completed it.'],
     ['cancel writers exports/0@1', EXIT.failed, 'was not cancelled. It failed for good.'],
-    ['cancel nobody good -t exports', EXIT.failed, 'no queue'],
+    ['cancel nobody good -t exports', EXIT.failed, 'no worker of nobody'],
     ['cancel nobody files/0@0', EXIT.failed, 'no queue'],
     ['purge writers', EXIT.usage, '--yes'],
   ])('queue %s -> exit code %d: %s', async (line, code, message) => {
