@@ -4,6 +4,7 @@
 import type { TaskRun } from '../../base/async/task-monitor.ts'
 import { NEVER } from '../../base/async/task-scope.ts'
 import { WakeTimer } from '../../base/async/wake-timer.ts'
+import { groupBy } from '../../base/group-by.ts'
 import { RateLimitedLog } from '../../base/rate-limited-log.ts'
 import type { Activity } from '../../base/time-skips.ts'
 import type { TopicImage } from '../../core/metadata/cluster-image.ts'
@@ -244,8 +245,8 @@ export class TimerDispatcher {
     for (const topicId of topicIds)
       if (topics.has(topicId)) destinations.set(topicId, this.#destination(topics.get(topicId)!))
     const existing = timers.filter(({ entry }) => destinations.has(entry.topicId))
-    const plan = (areJobs: boolean): readonly PartitionWrite[] => {
-      const chosen = existing.filter(({ timer }) => publishesJob(timer, environment.cpu) === areJobs)
+    const byKind = groupBy(existing, ({ timer }) => (publishesJob(timer, environment.cpu) ? 'job' : 'record'))
+    const plan = (chosen: readonly DueTimer[] = []): readonly PartitionWrite[] => {
       const { writes, blocked } = planPublication(
         chosen,
         (topicId) => destinations.get(topicId)!,
@@ -254,7 +255,8 @@ export class TimerDispatcher {
       for (const { timer, reason } of blocked) this.#block(timer.entry, reason)
       return writes
     }
-    const [jobWrites, writes] = [plan(true), plan(false)]
+    const jobWrites = plan(byKind.get('job'))
+    const writes = plan(byKind.get('record'))
     const alone = topicIds.length === 1 ? this.#troubled.get(topicIds[0]!) : undefined
     const timeoutMs = (alone?.backoff ?? new TargetBackoff()).writeTimeoutMs
     if (jobWrites.length > 0) await this.#publishJobs(jobWrites, timeoutMs, nowMs)
