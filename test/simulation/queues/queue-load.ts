@@ -29,6 +29,7 @@ import { ScheduleLoad } from './schedule-load.ts'
 import { ShareTap } from './share-tap.ts'
 import { TimedFaults } from './timed-faults.ts'
 import { TimerLedger } from './timer-ledger.ts'
+import { hasUncommittedRecords } from './uncommitted-records.ts'
 import { RetentionLedger, type WorkerBreak, workerBreakOf } from './waiting-retention.ts'
 
 const PRODUCERS = ['producer-1', 'producer-2']
@@ -251,7 +252,7 @@ export class QueueLoad implements ModelledLoad {
     if (connected !== undefined) return `a request of ${connected} may still be in flight`
     for (const { node, model, partition } of this.#logs.replicas(this.#context.cluster.runningNodes())) {
       const isSentTo = [JOBS, NAMED, TIMERS_TOPIC].includes(model.topic)
-      if (isSentTo && partition.log.logEndOffset > partition.highWatermark)
+      if (isSentTo && hasUncommittedRecords(partition))
         return `${model.name}: node ${node.id} has records above its high watermark`
     }
     return null
