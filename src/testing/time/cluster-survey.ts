@@ -106,6 +106,7 @@ export class ClusterSurvey {
         (isCompacted && replica.highWatermark < bounds.highWatermark)
       )
     })
-    return bounds.highWatermark < log.logEndOffset || isFollowerBehind ? 'is being replicated' : null
+    // The log end offset leaves out appends that wait for the disk, as during a segment roll.
+    return bounds.highWatermark < log.endOffsetWithQueued || isFollowerBehind ? 'is being replicated' : null
   }
 }

@@ -4,6 +4,7 @@ import { deferred } from '../../../src/base/async/deferred.ts'
 import { silentLog } from '../../../src/base/log.ts'
 import { timeSkipsOf } from '../../../src/base/time-skips.ts'
 import { createNodeEnvironment } from '../../../src/server/node-environment.ts'
+import { TestCluster } from '../../../src/testing/cluster/test-cluster.ts'
 import { startCluster } from '../../../src/testing/index.ts'
 import { createTopic, HOUR_MS, MINUTE_MS, storedValues } from './topics.ts'
 
@@ -120,6 +121,41 @@ describe('whenIdle', () => {
     expect(warn.mock.calls).toEqual([
       [expect.stringContaining('jobs of queue mailer wait for its rate limit')],
     ])
+  })
+
+  it('a job whose append waits for a segment roll -> is not idle until the job has run', async () => {
+    const rollStarted = deferred<void>()
+    let isArmed = false
+    const diskResumed = deferred<undefined>()
+    await using cluster = await TestCluster.start({
+      brokers: 1,
+      sockets: false,
+      storage: 'memory',
+      canSkipTime: true,
+      disk: () => ({
+        onOperation({ path }) {
+          if (!isArmed || !path.endsWith('00001.log')) return undefined
+          rollStarted.resolve()
+          return diskResumed.promise
+        },
+      }),
+    })
+    const client = cluster.client()
+    const jobs = await createTopic(client, { partitions: 1, configs: { 'segment.bytes': '65536' } })
+    const offsets: number[] = []
+    jobs.work('mailer', ({ offset }) => offsets.push(offset))
+    await jobs.send('a'.repeat(40_000))
+    await cluster.whenIdle()
+
+    isArmed = true
+    const sent = jobs.send('b'.repeat(40_000))
+    await rollStarted.promise
+    const outcome = await cluster.whenIdle({ timeout: 50 }).then(() => 'idle', String)
+    diskResumed.resolve(undefined)
+    expect(outcome).toContain('partition 0 of jobs is being replicated')
+    await cluster.whenIdle()
+    expect(offsets).toEqual([0, 1])
+    await sent
   })
 
   it('a consumer that feeds a queue -> waits for both, and names a handler that hangs', async () => {
