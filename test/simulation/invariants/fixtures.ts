@@ -96,6 +96,8 @@ interface FakeLog {
   trimmingTo: number
   readonly firstReadableOffset: number
   logEndOffset: number
+  queuedRecords: number
+  readonly endOffsetWithQueued: number
   flushedOffset: number
   compaction: { compactedBelow: number }
   epochs: Pick<ReadonlyEpochHistory, 'entries' | 'epochAt'>
@@ -113,6 +115,10 @@ export class FakeReplica {
       return Math.max(this.logStartOffset, this.trimmingTo)
     },
     logEndOffset: 0,
+    queuedRecords: 0,
+    get endOffsetWithQueued() {
+      return this.logEndOffset + this.queuedRecords
+    },
     flushedOffset: 0,
     compaction: { compactedBelow: 0 },
     epochs: new EpochHistory([]),

@@ -78,6 +78,11 @@ describe('ClusterAtRest whole and level', () => {
     expect(atRest().whyNotLevel()).toBe('broker 2 has applied metadata to 29 of 30')
   })
 
+  it('SIM-12: all ends are equal, but an append waits for the disk -> says where', () => {
+    nodes[0].replica!.log.queuedRecords = 1
+    expect(atRest().whyNotLevel()).toContain('node 1 has appends that wait for its disk')
+  })
+
   it('SIM-12: a replica is behind, in any of its ends -> says where all are', () => {
     const changes = [
       () => (nodes[2].replica!.highWatermark = 20),

@@ -72,6 +72,8 @@ export class ClusterAtRest {
     for (const [key, replicas] of this.#replicas()) {
       const swapping = replicas.find(({ id }) => this.#isSwapping(id, key))
       if (swapping !== undefined) return `${key}: node ${swapping.id} is just replacing compacted segments`
+      const appending = replicas.find(({ partition: { log } }) => log.endOffsetWithQueued > log.logEndOffset)
+      if (appending !== undefined) return `${key}: node ${appending.id} has appends that wait for its disk`
       const ends = new Set(
         replicas.flatMap(({ partition }) => [
           partition.log.logEndOffset,
