@@ -38,6 +38,7 @@ import type {
   ConnectPeer,
 } from './common/broker-environment.ts'
 import { TransactionVerifier } from './coordinator-runtime/transaction-verifier.ts'
+import { cutFeature } from './cut/cut-feature.ts'
 import type { BrokerContext, BrokerFeature, FeatureMemory } from './feature/broker-feature.ts'
 import { ConsumerFetch } from './fetch/consumer-fetch.ts'
 import { FollowerFetch } from './fetch/follower-fetch.ts'
@@ -57,6 +58,7 @@ import { LagCheck } from './partition/lag-check.ts'
 import { LogConflicts } from './partition/log-conflicts.ts'
 import type { Partition } from './partition/partition.ts'
 import { PartitionRegistry } from './partition/partition-registry.ts'
+import type { PointGuard } from './partition/point-guard.ts'
 import type { QueueRetention } from './queues/queue-retention.ts'
 import { queuesFeature } from './queues/queues-feature.ts'
 import { DeleteRecordsHandler } from './requests/delete-records-flow.ts'
@@ -67,6 +69,7 @@ import { LagMeter } from './requests/lag-meter.ts'
 import { ListOffsetsHandler } from './requests/list-offsets-flow.ts'
 import { ProduceHandler } from './requests/produce-flow.ts'
 import { ProducerIdAllocator } from './requests/producer-id-flow.ts'
+import { type StandbyFeature, standbyFeature } from './standby/standby-feature.ts'
 import type { TimerCoordinator } from './timers/timer-coordinator.ts'
 import { timersFeature } from './timers/timers-feature.ts'
 import type { MarkerWriterOptions } from './transactions/marker-writer.ts'
@@ -88,6 +91,9 @@ export interface BrokerNodeOptions {
   readonly identity: BrokerIdentity
   readonly directory: LogDirectory
   readonly metadataCheckpoint: MetadataCheckpoint
+  readonly pointGuard: PointGuard
+  /** The end of the metadata that this node's controller has on its disk; null if the node has no controller. */
+  readonly storedMetadataOffset: () => MetadataOffset | null
   readonly voters: readonly Omit<ControllerAddress, 'isVoter'>[]
   readonly connectPeer: ConnectPeer
   readonly connectVia: ConnectViaRelay
@@ -112,6 +118,7 @@ export class BrokerNode {
   readonly queueRetention: QueueRetention
   readonly keys: KeysFeature
   readonly remote: RemoteStorage
+  readonly standby: StandbyFeature
   readonly cutOffCheck: CutOffCheck
   readonly services: BrokerServices
   readonly #options: BrokerNodeOptions
@@ -163,10 +170,16 @@ export class BrokerNode {
     })
     this.#controllerChannel = controllerChannel
 
-    const throttle = (bytesPerSecond: () => number | null): ReassignmentThrottle =>
-      new ReassignmentThrottle({ clock, image: () => registry.appliedImage, bytesPerSecond })
+    const throttle = (
+      bytesPerSecond: () => number | null,
+      isFirstCopy?: () => boolean,
+    ): ReassignmentThrottle =>
+      new ReassignmentThrottle({ clock, image: () => registry.appliedImage, bytesPerSecond, isFirstCopy })
     this.#leaderThrottle = throttle(() => settings.leaderThrottledBytesPerSecond)
-    this.#followerThrottle = throttle(() => settings.followerThrottledBytesPerSecond)
+    this.#followerThrottle = throttle(
+      () => settings.followerThrottledBytesPerSecond,
+      () => this.standby.keeper.isFirstCopy,
+    )
     this.fetchers = new ReplicaFetchers({
       nodeId,
       environment,
@@ -184,7 +197,7 @@ export class BrokerNode {
       peers,
       brokerIds: () =>
         [...this.image.brokers.values()]
-          .filter((broker) => isBrokerUnfenced(broker) && broker.brokerId !== nodeId)
+          .filter((broker) => isBrokerUnfenced(broker) && broker.brokerId !== nodeId && !broker.isStandby)
           .map(({ brokerId }) => brokerId),
       onReachabilityChanged: () => this.#lifecycle.heartbeatNow(),
     })
@@ -217,6 +230,7 @@ export class BrokerNode {
     })
     const registry = new PartitionRegistry({
       lease,
+      pointGuard: options.pointGuard,
       tasks,
       nodeId,
       environment,
@@ -301,6 +315,7 @@ export class BrokerNode {
       tasks: tasks.child(),
       prober: this.#peerProber,
       hasUnconfirmedLogs: () => this.hasUnconfirmedLogs,
+      standbyReport: () => this.standby.keeper.report,
       previousRun: {
         directoryId: directory.directoryId,
         brokerEpoch: directory.lastBrokerEpoch,
@@ -357,6 +372,12 @@ export class BrokerNode {
       keysFeature(context(), { counters, budget, indexes: keyIndexes, directory, shares, timers }),
     )
     this.#add(jobsFeature(context(), { keys: this.keys, shares, inspector, timers, listOffsets }))
+    this.#add(cutFeature(context(), transactions))
+    const { pointGuard, storedMetadataOffset } = options
+    const onChange = (): void => this.#lifecycle.heartbeatNow()
+    this.standby = this.#add(
+      standbyFeature({ ...context(), pointGuard, directory, storedMetadataOffset, onChange }),
+    )
     const location = { dataPath: directory.path, advertisedUrl: identity.url }
     this.remote = this.#add(
       new RemoteStorage({
@@ -365,7 +386,6 @@ export class BrokerNode {
         groups,
         queueRetention: queues.retention,
         spareBytes: () => directory.spareBytes,
-        transactions,
         location,
       }),
     )

@@ -19,6 +19,7 @@ import {
 import { replicaRead } from '../formats/protocol/replica-read.ts'
 import { checkReplay } from '../formats/protocol/security/check-replay.ts'
 import { describePermissions } from '../formats/protocol/security/permissions.ts'
+import { describeStandbys } from '../formats/protocol/standby.ts'
 import { describeLogEnds } from '../formats/protocol/unclean-elections.ts'
 import { APIS } from '../formats/protocol/wire/api-table.ts'
 import type { Connection } from '../io/net/connection.ts'
@@ -67,7 +68,13 @@ function addClusterHandlers(router: AuthorizingRouter, options: NativeHandlerOpt
   const { services, identity, metadataNotifier } = options
   const addressesFor = (connection: Connection): ClientAddresses =>
     new ClientAddresses(services.image, identity, connection)
-  const apisWithOwnHandler: readonly AnyApi[] = [describeQuorum, addVoter, removeVoter, alterConfigs]
+  const apisWithOwnHandler: readonly AnyApi[] = [
+    describeQuorum,
+    addVoter,
+    removeVoter,
+    alterConfigs,
+    describeStandbys,
+  ]
   for (const api of APIS) {
     if (api.servedBy !== 'controller through any broker' || apisWithOwnHandler.includes(api)) continue
     router.handle(api, async ({ body }) => ({ body: await services.forward(api, body) }))

@@ -10,12 +10,14 @@ import {
   type ExpiredBroker,
   type LivenessSettings,
 } from '../core/metadata/broker-liveness.ts'
-import type { BrokerImage, ClusterImage } from '../core/metadata/cluster-image.ts'
+import { type BrokerImage, type ClusterImage, ordinaryBrokers } from '../core/metadata/cluster-image.ts'
 import type { IncarnationLiveness } from '../core/metadata/decisions/decide-broker-removal.ts'
 import { LeaderHandover } from '../core/metadata/decisions/decide-hand-over.ts'
+import { StandbyReports } from '../core/metadata/standby-reports.ts'
 import { describeReplicas } from '../formats/protocol/describe-replicas.ts'
 import type { Connection, PeerIdentity } from '../io/net/connection.ts'
 import type { IncarnationId, MetadataOffset, NodeId } from '../model/ids.ts'
+import type { StandbyReport } from '../model/standby/standby-status.ts'
 
 const FENCE_RETRY_MIN_MS = 50
 
@@ -40,6 +42,7 @@ interface BrokerConnectionActivity {
 export class BrokerSessions {
   readonly health = new BrokerHealth()
   readonly leaderHandover = new LeaderHandover(this.health)
+  readonly standbyReports = new StandbyReports()
   readonly #options: BrokerSessionsOptions
   readonly #liveness: BrokerLiveness
   readonly #appliedOffsetWaiters: ThresholdWaiters
@@ -150,8 +153,14 @@ export class BrokerSessions {
 
   heartbeat(
     broker: { readonly brokerId: NodeId; readonly brokerEpoch: number },
-    report: HealthReport & { readonly metadataOffset: MetadataOffset },
+    report: HealthReport & {
+      readonly metadataOffset: MetadataOffset
+      readonly standby?: StandbyReport | undefined
+    },
   ): void {
+    const registered = this.#registeredBrokers.get(broker.brokerId)
+    if (report.standby !== undefined && registered?.brokerEpoch === broker.brokerEpoch)
+      this.standbyReports.record(registered, report.standby, this.#options.clock.monotonicMs())
     if (this.#unfencedBrokers.get(broker.brokerId)?.brokerEpoch !== broker.brokerEpoch) return
     this.#liveness.heartbeat(broker, this.#options.clock.monotonicMs())
     this.#liveness.recordAppliedOffset(broker.brokerId, report.metadataOffset)
@@ -164,11 +173,15 @@ export class BrokerSessions {
     return this.#appliedOffsetWaiters.waitUntilReached(metadataOffset, timeoutMs)
   }
 
-  /** The lowest metadata offset applied by the other unfenced brokers; Infinity if there are none. */
+  /**
+   * The lowest metadata offset applied by the other unfenced brokers; Infinity if there are none. A broker that stops does not wait
+   * for a standby, which takes over nothing.
+   */
   minAppliedOffsetExcluding(brokerId: NodeId | null): MetadataOffset {
     let lowest = Number.POSITIVE_INFINITY
-    for (const other of this.#unfencedBrokers.keys()) {
-      if (other !== brokerId) lowest = Math.min(lowest, this.#liveness.appliedOffset(other))
+    for (const [other, { isStandby }] of this.#unfencedBrokers) {
+      if (brokerId !== null && (other === brokerId || isStandby)) continue
+      lowest = Math.min(lowest, this.#liveness.appliedOffset(other))
     }
     return lowest
   }
@@ -236,8 +249,8 @@ export class BrokerSessions {
   /** Such a broker is silent only while the process is paused. Nobody could take over, so fencing would just end the locks of its jobs. */
   #isOnlyBrokerInThisProcess({ brokerId }: ExpiredBroker): boolean {
     const broker = this.#registeredBrokers.get(brokerId)
-    if (broker === undefined || brokerId !== this.#options.nodeId || this.#registeredBrokers.size > 1)
-      return false
+    if (broker === undefined || brokerId !== this.#options.nodeId) return false
+    if (ordinaryBrokers({ brokers: this.#registeredBrokers }).length > 1) return false
     return this.#activityByIncarnation.get(broker.incarnationId)?.lastRequestConnection.isOpen === true
   }
 

@@ -65,6 +65,7 @@ import { addRestoreHandlers } from './object-storage/restore-handlers.ts'
 import type { OwnVote } from './own-vote.ts'
 import { RaftLogStore, segmentBytesFor } from './raft-log-store.ts'
 import { SnapshotFiles } from './snapshot-files.ts'
+import { addStandbyHandlers } from './standby-flows.ts'
 import { Voter, type VoterOptions } from './voter.ts'
 
 export interface ControllerNodeOptions extends ControllerEnvironment, Pick<FormationOptions, 'callers'> {
@@ -225,6 +226,7 @@ export class ControllerNode {
     this.#addQuorumHandlers(router)
     const handlerOptions = { ...this.#options, controller: () => this.#requireVoter().controller }
     addAccessHandlers(router, handlerOptions)
+    addStandbyHandlers(router, handlerOptions)
     addObjectStoreHandlers(router, handlerOptions)
     addRemoteLogHandlers(router, handlerOptions)
     addBackupHandlers(router, handlerOptions)

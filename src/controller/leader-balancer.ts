@@ -1,7 +1,8 @@
 // Automatic preferred leader election, run periodically and shortly after brokers return. Without it, a restarted broker would
 // never get its leaderships back.
+
 import type { Clock, Timer } from '../base/clock.ts'
-import { type ClusterImage, isBrokerActive } from '../core/metadata/cluster-image.ts'
+import { type ClusterImage, isBrokerActive, ordinaryBrokers } from '../core/metadata/cluster-image.ts'
 import { hasLeaderImbalance } from '../core/metadata/decisions/decide-elect-leader.ts'
 import type { ControllerSettings } from './controller-environment.ts'
 
@@ -65,7 +66,7 @@ export class LeaderBalancer {
   #scheduleDebouncedBalance(): void {
     this.#debounceTimer?.cancel()
     if (this.#intervalMs === 0) return
-    const allActive = [...this.#image.brokers.values()].every(isBrokerActive)
+    const allActive = ordinaryBrokers(this.#image).every(isBrokerActive)
     const pauseMs = Math.max(this.#debounceMs, allActive ? DEBOUNCE_MS : DEBOUNCE_BROKER_DOWN_MS)
     this.#debounceTimer = this.#options.clock.setTimer(pauseMs, () => {
       if (!hasLeaderImbalance(this.#image)) return

@@ -1,6 +1,6 @@
 // Whether this controller still waits for its vote, for the in-sync check. Only committed metadata counts, and only once the node
 // has caught up: the log of a disk that was away still shows the vote that it had then.
-import type { ClusterImage } from '../core/metadata/cluster-image.ts'
+import { type ClusterImage, isStandbyNode } from '../core/metadata/cluster-image.ts'
 import { type ControllerIdentity, hasVote, isRemovedByOperator } from '../core/metadata/vote-changes.ts'
 import type { DirectoryId, NodeId } from '../model/ids.ts'
 import { VOTERS_MAX } from '../model/limits.ts'
@@ -13,7 +13,7 @@ export const THIRD_CONTROLLER_WAIT_MS = 10_000
 
 export interface OwnVoteFacts extends ControllerIdentity {
   readonly directoryId: DirectoryId
-  readonly image: Pick<ClusterImage, 'clusterId' | 'voters' | 'voteChanges'>
+  readonly image: Pick<ClusterImage, 'clusterId' | 'voters' | 'voteChanges' | 'standbys'>
   readonly isCaughtUp: boolean
   readonly initialVoters: readonly NodeId[]
   readonly configuredCount: number
@@ -30,6 +30,7 @@ export function ownVoteOf(facts: OwnVoteFacts): OwnVote {
   if (!facts.isCaughtUp || image.clusterId === null)
     return { state: 'pending', reason: 'the controller has not caught up with the metadata yet' }
   if (hasVote(image, facts)) return { state: 'voter' }
+  if (isStandbyNode(image, nodeId)) return { state: 'standby' }
   if (isRemovedByOperator(image, facts, facts.initialVoters)) return { state: 'removed' }
   if (!image.voters.some((voter) => voter.nodeId === nodeId)) {
     const expectsThird = facts.configuredCount > 2 && facts.uptimeMs < THIRD_CONTROLLER_WAIT_MS

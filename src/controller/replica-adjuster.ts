@@ -4,7 +4,7 @@ import type { TaskRun } from '../base/async/task-monitor.ts'
 import type { Task, TaskScope } from '../base/async/task-scope.ts'
 import type { Clock, Timer } from '../base/clock.ts'
 import type { Log } from '../base/log.ts'
-import { type ClusterImage, topicNamed } from '../core/metadata/cluster-image.ts'
+import { type ClusterImage, ordinaryBrokers, topicNamed } from '../core/metadata/cluster-image.ts'
 import {
   type AdjustmentFacts,
   decideAdjustReplicas,
@@ -177,7 +177,9 @@ export class ReplicaAdjuster {
       if (!image.brokers.has(brokerId)) this.#reports.delete(brokerId)
     return {
       internalFactors: highestInternalFactors(
-        [...image.brokers.keys()].flatMap((id) => this.#reportOf(image, id)?.internalTopicFactors ?? []),
+        ordinaryBrokers(image).flatMap(
+          ({ brokerId }) => this.#reportOf(image, brokerId)?.internalTopicFactors ?? [],
+        ),
       ),
       pausedTopics: new Set(this.#pausedUntilMs.keys()),
       isDiskFull: (brokerId) => controller.sessions?.health.isDiskFull(brokerId) ?? false,
@@ -187,7 +189,7 @@ export class ReplicaAdjuster {
   }
 
   #hasAllReports(image: ClusterImage): boolean {
-    const running = [...image.brokers.values()].filter(({ fenced }) => !fenced)
+    const running = ordinaryBrokers(image).filter(({ fenced }) => !fenced)
     return running.length > 0 && running.every(({ brokerId }) => this.#reportOf(image, brokerId) !== null)
   }
 

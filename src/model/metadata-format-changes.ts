@@ -52,6 +52,7 @@ export const METADATA_FORMAT_CHANGES = [
   { record: 'key-index-enabled' },
   { record: 'upgrade-finalized' },
   { record: 'key-check-changed' },
+  { record: 'standbys-changed' },
 ] as const satisfies readonly MetadataFormatChange[]
 
 type AddedRecord = Extract<(typeof METADATA_FORMAT_CHANGES)[number], { readonly record: string }>['record']
@@ -118,6 +119,9 @@ export const JOB_IDS_METADATA_VERSION = versionOfRecord('upgrade-finalized')
 
 /** From this version on, a rate limit may have a burst. */
 export const RATE_BURST_METADATA_VERSION = versionOfRecord('upgrade-finalized')
+
+/** From this version on, a cluster may have standbys. */
+export const STANDBY_METADATA_VERSION = versionOfRecord('standbys-changed')
 
 function versionOfRecord(type: string): number {
   return METADATA_FORMAT_CHANGES.findIndex((change) => 'record' in change && change.record === type) + 1

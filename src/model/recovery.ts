@@ -1,6 +1,6 @@
 // A forced recovery (`vltava cluster recover`) keeps the cluster id, but starts a new history. Nodes of two histories must never
 // exchange a message (docs/adr/0068-a-recovery-starts-a-new-history.md).
-import { type Infer, integer, list, struct } from '../base/schema.ts'
+import { type Infer, integer, list, optional, struct } from '../base/schema.ts'
 import { leaderEpochSchema, metadataOffsetSchema, nodeIdSchema } from './id-schemas.ts'
 import type { ClusterId } from './ids.ts'
 import { NODES_MAX } from './limits.ts'
@@ -19,6 +19,8 @@ export const recoverySchema = struct({
   firstProducerId: integer(0, Number.MAX_SAFE_INTEGER),
   /** The brokers that the recovery cordoned. Their next registration uncordons them. */
   cordonedBrokerIds: list(nodeIdSchema, NODES_MAX),
+  /** The `leaderEpoch` of the last recovery to a standby's point, if there was one. Earlier members of groups are removed. */
+  pointEpoch: optional(leaderEpochSchema),
 })
 
 export type Recovery = Infer<typeof recoverySchema>

@@ -6,6 +6,8 @@ import { toBase64Url } from '../base/bytes.ts'
 import type { Timer } from '../base/clock.ts'
 import { BrokerNode } from '../broker/broker-node.ts'
 import type { BrokerIdentity } from '../broker/common/broker-environment.ts'
+import { PointFile } from '../broker/partition/point-file.ts'
+import { PointGuard } from '../broker/partition/point-guard.ts'
 import { ControllerNode } from '../controller/controller-node.ts'
 import { CurrentSettings } from '../core/metadata/settings/current-settings.ts'
 import { isTopicDefault } from '../core/metadata/settings/topic-default-settings.ts'
@@ -325,6 +327,8 @@ async function assembleNodeComponents(
     directory.path,
   )
   await metadataCheckpoint.load()
+  const pointFile = new PointFile(environment, directory)
+  const pointGuard = new PointGuard(pointFile, await pointFile.read(), log)
   const guard = makeSecurityServices({ ...options, secret, broker: () => roles.broker })
   const router = new Router(log, nativeAuthorization(guard.authorizer))
   router.setQuotas(new NativeQuotas(guard.quotas))
@@ -393,6 +397,7 @@ async function assembleNodeComponents(
         guard,
         history,
         metadataCheckpoint,
+        pointGuard,
         identity: broker,
       }),
     )
@@ -486,6 +491,7 @@ function makeRoles(parts: {
   readonly identity: BrokerIdentity
   readonly history: HistoryGate
   readonly metadataCheckpoint: MetadataCheckpoint
+  readonly pointGuard: PointGuard
 }): Roles {
   const { directory, current, voters, guard, identity } = parts
   const { environment, config } = parts.options
@@ -530,6 +536,9 @@ function makeRoles(parts: {
         directory,
         voters: ordered,
         metadataCheckpoint: parts.metadataCheckpoint,
+        pointGuard: parts.pointGuard,
+        // A controller applies only the entries that it has fsynced.
+        storedMetadataOffset: () => controller?.image.metadataOffset ?? null,
         connectPeer,
         connectVia: (id, viaNodeId) => parts.peers.connectVia(id, viaNodeId),
         adoptsClusterId: controller === null,

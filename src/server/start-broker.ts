@@ -6,6 +6,7 @@ import { VERSION } from '../base/version.ts'
 import { createDefaultLog } from '../client/common/default-log.ts'
 import { toMs } from '../client/common/unit-options.ts'
 import type { ControllerNode } from '../controller/controller-node.ts'
+import { ordinaryBrokers } from '../core/metadata/cluster-image.ts'
 import { createNodeClock } from '../io/platform/node/node-clock.ts'
 import { threadPoolSize } from '../io/platform/node/thread-pool.ts'
 import { warnOnConsole } from '../io/platform/web/web-console.ts'
@@ -145,7 +146,7 @@ function whyNotAlone(
 ): string | null {
   if (lacksMetadata) return 'needs the controllers of its cluster, because it has no metadata of its own'
   // Until the controller is active, its metadata may still list brokers that were unregistered later.
-  const brokers = isActive ? image.brokers.keys() : []
+  const brokers = isActive ? ordinaryBrokers(image).map(({ brokerId }) => brokerId) : []
   const others = new Set([...(voter?.driver.voterSet.ids ?? []), ...brokers])
   others.delete(nodeId)
   return others.size === 0 ? null : `belongs to a cluster with other nodes (${[...others].join(', ')})`

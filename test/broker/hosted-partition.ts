@@ -9,6 +9,7 @@ import { ResponseMemoryBudget } from '../../src/broker/fetch/response-memory-bud
 import { LogConflicts } from '../../src/broker/partition/log-conflicts.ts'
 import { Partition, type RemoteTargetState } from '../../src/broker/partition/partition.ts'
 import type { PartitionRegistry } from '../../src/broker/partition/partition-registry.ts'
+import { PointGuard } from '../../src/broker/partition/point-guard.ts'
 import type { TopicLimits } from '../../src/broker/partition/topic-limits.ts'
 import type { PartitionImage } from '../../src/core/metadata/cluster-image.ts'
 import { MemoryFileSystem } from '../../src/io/storage/files/memory-file-system.ts'
@@ -94,6 +95,7 @@ export async function hostedPartition(
   const tasks = new TaskScope(environment)
   const partition = new Partition(log, 2, {
     lease: { hasExpired: () => false, possibleLeaders: () => [] },
+    pointGuard: new PointGuard({ write: async () => {}, remove: async () => {} }, null, environment.log),
     nodeId: 1,
     environment,
     settings: { replicaLagTimeMaxMs: 30_000 } as unknown as BrokerSettings,

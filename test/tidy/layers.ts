@@ -112,7 +112,7 @@ export const IMPORT_TABLE: ReadonlyMap<string, readonly string[]> = new Map<stri
  * own files. A directory that is not listed has no subdirectories.
  */
 export const SUBDIRECTORY_ORDER: ReadonlyMap<string, readonly string[]> = new Map([
-  ['model', ['.', 'listeners', 'transactions', 'queues', 'timers', 'object-storage']],
+  ['model', ['.', 'listeners', 'transactions', 'queues', 'timers', 'object-storage', 'standby']],
   ['io/object-storage', ['store', 'node', 'log', 'backups']],
   ['io/net', ['link', '.', 'relay', 'node', 'web']],
   ['io/platform', ['node', 'web']],
@@ -181,6 +181,8 @@ export const SUBDIRECTORY_ORDER: ReadonlyMap<string, readonly string[]> = new Ma
       'timers',
       'keys',
       'jobs',
+      'cut',
+      'standby',
       'object-storage/ownership',
       'object-storage/damage',
       'object-storage/tiering',

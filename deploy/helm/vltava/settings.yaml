@@ -151,6 +151,7 @@ timer.topic.num.partitions: {"min":1,"max":100,"pattern":"^[0-9]+$","allowed":"a
 timer.topic.replication.factor: {"min":0,"max":64,"pattern":"^[0-9]+$","allowed":"an integer, 0 to 64"}
 key.index.max.bytes: {"min":16384,"max":2147483647,"pattern":"^[0-9]+([.][0-9]+)? ?([KkMGT]i?)?B$","allowed":"16 KiB to 2^31-1 bytes, as an integer or a size such as 512KiB, 64MiB, 10GiB or 500MB"}
 recovery.cleanup.hold.ms: {"min":0,"max":2592000000,"pattern":"^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$","allowed":"0 to 30 days, as an integer or a duration such as 500ms, 30s, 15m, 12h, 7d or 2w"}
+standby.point.interval.ms: {"min":100,"max":30000,"pattern":"^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$","allowed":"100 ms to 30 s, as an integer or a duration such as 500ms, 30s, 15m, 12h, 7d or 2w"}
 backup.interval.ms: {"instead":"use the value backup"}
 backup.retention.count: {"instead":"use the value backup"}
 backup.stall.timeout.ms: {"min":1000,"max":86400000,"pattern":"^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$","allowed":"1 s to 1 day, as an integer or a duration such as 500ms, 30s, 15m, 12h, 7d or 2w"}

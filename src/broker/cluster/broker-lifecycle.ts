@@ -13,6 +13,7 @@ import type { LogConflict } from '../../model/log-conflict.ts'
 import { hostedReplicasMax } from '../../model/memory-budgets.ts'
 import { METADATA_VERSION } from '../../model/metadata-format-changes.ts'
 import type { MetadataPosition } from '../../model/metadata-lineage.ts'
+import type { StandbyReport } from '../../model/standby/standby-status.ts'
 import { internalTopicFactorsOf } from '../../model/topic-replication.ts'
 import type { BrokerEnvironment, BrokerIdentity, BrokerSettings } from '../common/broker-environment.ts'
 import type { ControllerChannel } from './controller-channel.ts'
@@ -65,6 +66,7 @@ export interface BrokerLifecycleOptions {
   readonly tasks: TaskScope
   readonly previousRun: PreviousRun
   readonly hasUnconfirmedLogs: () => boolean
+  readonly standbyReport?: () => StandbyReport | undefined
   readonly directory: Pick<LogDirectory, 'setBrokerEpoch' | 'readOnlyReason' | 'wantsJournal'>
   readonly registry: LogStatusSource
   readonly prober: Pick<PeerProber, 'unreachablePeers'>
@@ -217,6 +219,7 @@ export class BrokerLifecycle {
           internalTopicFactors: internalTopicFactorsOf(settings),
           uncleanStart: this.#isFenced ? this.#options.hasUnconfirmedLogs() : undefined,
           logConflicts: logConflicts.length > 0 ? logConflicts : undefined,
+          standby: this.#options.standbyReport?.(),
         },
         // The heartbeat must time out before the broker's session does, even if queued behind a large fetch response.
         {

@@ -5,36 +5,36 @@
 // 3. The coordinators go on, and confirm that their holds have lasted.
 // 4. The quorum confirms that no leader was deposed, and that no partition was missed.
 //
-// Partitions that have had no leader for a while take no part, and make the backup partial.
+// Backups and standbys share it. A backup leaves out the partitions that have had no leader for a while, and is then partial.
 
-import { groupBy } from '../../../base/group-by.ts'
-import { type ClusterImage, partitionOf, type TopicImage } from '../../../core/metadata/cluster-image.ts'
-import { requireNoRestoreInProgress } from '../../../core/metadata/object-storage/decide-backup.ts'
-import { notFinalizedError } from '../../../core/metadata/readable-records.ts'
-import type { ResponseOf } from '../../../formats/protocol/api.ts'
+import { groupBy } from '../../base/group-by.ts'
+import { type ClusterImage, partitionOf, type TopicImage } from '../../core/metadata/cluster-image.ts'
+import { requireNoRestoreInProgress } from '../../core/metadata/object-storage/decide-backup.ts'
+import { notFinalizedError } from '../../core/metadata/readable-records.ts'
+import type { ResponseOf } from '../../formats/protocol/api.ts'
 import {
   cutPartitions,
   holdMarkers,
   MARKER_LEASE_MAX_MS,
   MARKER_LONG_LEASE_MAX_MS,
   releaseMarkers,
-} from '../../../formats/protocol/object-storage/backup-peer-apis.ts'
-import { VltavaError } from '../../../model/errors.ts'
-import { OFFSETS_TOPIC } from '../../../model/group-names.ts'
+} from '../../formats/protocol/object-storage/backup-peer-apis.ts'
+import { VltavaError } from '../../model/errors.ts'
+import { OFFSETS_TOPIC } from '../../model/group-names.ts'
 import {
   type LeaderEpoch,
   type NodeId,
   type PartitionKey,
   partitionKey,
   type TopicPartition,
-} from '../../../model/ids.ts'
-import { PARTITIONS_PER_REQUEST_MAX } from '../../../model/limits.ts'
-import { LAST_AUTOMATIC_METADATA_VERSION } from '../../../model/metadata-format-changes.ts'
-import type { PartitionCut } from '../../../model/object-storage/backup-partition.ts'
-import { newBackupToken } from '../../../model/object-storage/backup-state.ts'
-import { TIMERS_TOPIC, TRANSACTIONS_TOPIC } from '../../../model/topic-name.ts'
-import { type BackupContext, PEER_TIMEOUT } from './backup-context.ts'
-import type { Outages } from './outages.ts'
+} from '../../model/ids.ts'
+import { PARTITIONS_PER_REQUEST_MAX } from '../../model/limits.ts'
+import { LAST_AUTOMATIC_METADATA_VERSION } from '../../model/metadata-format-changes.ts'
+import type { PartitionCut } from '../../model/object-storage/backup-partition.ts'
+import { newBackupToken } from '../../model/object-storage/backup-state.ts'
+import { TIMERS_TOPIC, TRANSACTIONS_TOPIC } from '../../model/topic-name.ts'
+import type { BrokerContext } from '../feature/broker-feature.ts'
+import { PEER_TIMEOUT } from './partition-cut.ts'
 
 /** Short, in case this broker dies during the hold. It doubles whenever a cut turns out to need more. */
 const FIRST_LEASE_MS = 1_000
@@ -58,20 +58,31 @@ export interface CutPartition extends Leadership {
 
 export interface ClusterCut {
   readonly image: ClusterImage
+  /** It has no upload that happened after the cut. */
+  readonly imageBefore: ClusterImage
   readonly atMs: number
+  /** By this broker's monotonic clock. The cut has everything that was acknowledged until then. */
+  readonly beganAtMs: number
   readonly unavailable: readonly AssignedPartition[]
   /** All other partitions of the image, except those of `__transaction_state`. */
   readonly partitions: readonly CutPartition[]
 }
 
+/** Decides when a cut goes ahead without a partition. */
+export interface OutagePolicy {
+  /** Returns whether to leave the partition out. */
+  noteUnavailable(key: PartitionKey): boolean
+  noteAvailable(key: PartitionKey): void
+}
+
 export class ClusterCutter {
-  readonly #context: BackupContext
-  readonly #outages: Outages
+  readonly #context: BrokerContext
+  readonly #outages: OutagePolicy
   readonly #sleep: (delayMs: number) => Promise<void>
   #leaseMs = FIRST_LEASE_MS
   #nextHoldAtMs = Number.NEGATIVE_INFINITY
 
-  constructor(context: BackupContext, outages: Outages, sleep: (delayMs: number) => Promise<void>) {
+  constructor(context: BrokerContext, outages: OutagePolicy, sleep: (delayMs: number) => Promise<void>) {
     this.#context = context
     this.#outages = outages
     this.#sleep = sleep
@@ -97,6 +108,7 @@ export class ClusterCutter {
       ({ topic }) => ![TRANSACTIONS_TOPIC, OFFSETS_TOPIC, TIMERS_TOPIC].includes(topic.name),
     )
     const atMs = Math.max(0, Math.floor(clock.wallMs()))
+    const beganAtMs = clock.monotonicMs()
     const partitions = await this.#whileMarkersHeld(coordinators, [...omitted.values()], async () => [
       ...(await this.#noteEnds(before, offsets)),
       ...(await this.#noteEnds(before, timers)),
@@ -114,7 +126,9 @@ export class ClusterCutter {
     const exists = ({ topicId }: TopicPartition): boolean => image.topics.has(topicId)
     return {
       image,
+      imageBefore: before,
       atMs,
+      beganAtMs,
       partitions: partitions.filter(exists),
       unavailable: [...omitted.values()].filter(exists),
     }

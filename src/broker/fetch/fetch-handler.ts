@@ -9,6 +9,7 @@
 //
 // These are not async functions: a fetch served from memory completes synchronously, and memory that the budget grants must be
 // taken within its callback.
+
 import type { Clock } from '../../base/clock.ts'
 import { pendingUpdates, type SessionPartition } from '../../core/replication/fetch-session.ts'
 import { needsNewFetchOffset } from '../../formats/protocol/fetch-session.ts'
@@ -32,7 +33,7 @@ import {
   totalBytes,
 } from './partition-data.ts'
 import { ReaderMemoryPriority } from './reader-memory-priority.ts'
-import type { FetchConnection, ResponseMemoryBudget } from './response-memory-budget.ts'
+import type { FetchConnection, ReadPriority, ResponseMemoryBudget } from './response-memory-budget.ts'
 import { type ResponseMemoryReservation, retainedBytes } from './response-memory-reservation.ts'
 
 export interface FetchResult {
@@ -221,10 +222,15 @@ class FetchOperation<
     return this.#readWhenMemoryIsFree(timeoutMs)
   }
 
+  get #memoryPriority(): ReadPriority {
+    const { connection, context } = this.#call
+    return this.#options.strategy.memoryPriorityOf?.(connection) ?? context.memoryPriority.current
+  }
+
   #readPartitions(): ReadAttempt<Position> | Promise<ReadAttempt<Position>> {
     const { budget, strategy } = this.#options
     const { request, connection, context } = this.#call
-    const reservation = budget.reserve(connection, context.memoryPriority.current, request.maxBytes)
+    const reservation = budget.reserve(connection, this.#memoryPriority, request.maxBytes)
     const partitions: SessionPartition<Position>[] = []
     const reads: (PartitionData | Promise<PartitionData>)[] = []
     let bytesLeft = request.maxBytes
@@ -348,7 +354,7 @@ class FetchOperation<
   #readWhenMemoryIsFree(timeoutMs: number): Promise<ReadAttempt<Position>> {
     const { connection, context } = this.#call
     const waitLists = context.id === null ? [] : context.waitLists
-    const priority = context.memoryPriority.current
+    const priority = this.#memoryPriority
     return new Promise((resolve, reject) => {
       const endWait = this.#options.budget.wait(connection, { priority, timeoutMs }, () => {
         for (const waitList of waitLists) waitList.remove(waiter)

@@ -3,7 +3,7 @@ import type { Offset, TopicPartition } from '../../model/ids.ts'
 import type { ParkedFetches } from '../partition/delayed-requests.ts'
 import type { ReadLimit } from '../partition/replica-read.ts'
 import type { PartitionData, PartitionResponse } from './partition-data.ts'
-import type { FetchConnection } from './response-memory-budget.ts'
+import type { FetchConnection, ReadPriority } from './response-memory-budget.ts'
 
 export interface FetchRequest {
   readonly maxWaitMs: number
@@ -42,6 +42,8 @@ export interface FetchStrategy<Request extends FetchRequest, Position, Connectio
    * omission confirms that the fetcher's position is unchanged.
    */
   confirm?(position: Position, request: Request): void
+  /** Overrides the reader's priority for response memory, unless it returns null. */
+  memoryPriorityOf?(connection: Connection): ReadPriority | null
   /** The partition's role object, compared only by identity. If it changes, a fetch session reports the log's offsets again. */
   servingRole(position: Position): unknown
   /** The wait lists that wake a fetch when the partition changes. */

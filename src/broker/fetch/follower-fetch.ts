@@ -1,5 +1,6 @@
 import { untilNextTickMs } from '../../base/ticks.ts'
 import { lacksRemoteEpochs } from '../../core/log/remote-part.ts'
+import { isStandbyNode } from '../../core/metadata/cluster-image.ts'
 import { UNKNOWN } from '../../core/replication/follower-progress.ts'
 import type { RequestOf } from '../../formats/protocol/api.ts'
 import {
@@ -25,6 +26,7 @@ import type { FetchSessions } from './fetch-sessions.ts'
 import type { FetchStrategy, HighWatermarkUpdate, ReadPosition } from './fetch-strategy.ts'
 import { dataResult, errorResult, type PartitionData } from './partition-data.ts'
 import { recycleWhenSent } from './recycle-when-sent.ts'
+import type { ReadPriority } from './response-memory-budget.ts'
 
 type Request = Omit<RequestOf<typeof replicaFetch>, 'diskFull'> & {
   readonly minBytes: number
@@ -182,6 +184,11 @@ class FollowerStrategy implements FetchStrategy<Request, FollowerPosition, Conne
     const { role, replicaId, brokerEpoch } = position
     const { flushedOffset } = position.request
     role?.followerFlushed({ replicaId, brokerEpoch, leaderEpoch: role.leaderEpoch, flushedOffset, nowMs })
+  }
+
+  /** A standby on a stalled link must not hold the memory for which the replicas, and so the writes, wait. */
+  memoryPriorityOf({ identity }: Connection): ReadPriority | null {
+    return isStandbyNode(this.#options.registry.appliedImage, identity!.nodeId) ? 'backlog' : null
   }
 
   servingRole({ role }: FollowerPosition): LeaderRole | null {

@@ -12,6 +12,8 @@ export interface ReassignmentThrottleOptions {
   readonly clock: Clock
   readonly image: () => ClusterImage
   readonly bytesPerSecond: () => number | null
+  /** Whether this broker is a standby that is still making its first copy. Only the standby knows, so only it throttles. */
+  readonly isFirstCopy?: (() => boolean) | undefined
 }
 
 export interface PartitionReplica extends TopicPartition {
@@ -79,6 +81,7 @@ export class ReassignmentThrottle {
     if (bytesPerSecond === null && !this.#budget.hasRateLimit) return false
     this.#budget.setRate(bytesPerSecond, this.#nowMs)
     if (bytesPerSecond === null) return false
+    if (this.#options.isFirstCopy?.() === true) return true
     const partition = partitionOf(this.#options.image(), replica)
     return partition !== null && isBeingAdded(partition, replica.replicaId)
   }

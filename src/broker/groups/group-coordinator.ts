@@ -104,7 +104,9 @@ export class GroupCoordinator {
           counts: this.counts,
           memory: this.memory,
           waitBudget,
-          restoredEpoch: restoredEpochOf(partitionOf(registry.appliedImage, loader.role)?.remoteLog),
+          restoredEpoch:
+            registry.appliedImage.recovery?.pointEpoch ??
+            restoredEpochOf(partitionOf(registry.appliedImage, loader.role)?.remoteLog),
           catalog: () => this.#catalog,
           settingsFor: (groupId) => this.settingsFor(groupId),
         }),

@@ -70,7 +70,7 @@ export interface GroupShardOptions extends Pick<OffsetTransactionsOptions, 'veri
   readonly counts: GroupCounts
   readonly memory: GroupMemory
   readonly waitBudget: OffsetWaitersOptions['budget']
-  /** Records of earlier leader epochs come from a backup. */
+  /** Records of earlier leader epochs come from a backup, or from a standby's point. */
   readonly restoredEpoch: LeaderEpoch | undefined
 }
 

@@ -1,7 +1,13 @@
 // Reports whether the records of an erased key have left every disk. The leader checks with all brokers, not only the replicas,
 // because a former replica may still have files. A broker that does not respond counts as pending.
+
 import { AssertionError } from '../../base/assert.ts'
-import { isBrokerUnfenced, type PartitionImage, partitionOf } from '../../core/metadata/cluster-image.ts'
+import {
+  hostsPartition,
+  isBrokerUnfenced,
+  type PartitionImage,
+  partitionOf,
+} from '../../core/metadata/cluster-image.ts'
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
 import { fromWireError } from '../../formats/protocol/error-schema.ts'
 import { checkErasure, describeErasure } from '../../formats/protocol/keys/erasure-apis.ts'
@@ -89,7 +95,7 @@ export class ErasureStatus {
     const { registry, directory, nodeId } = this.#options
     const image = partitionOf(registry.appliedImage, check)
     if (image?.leaderEpoch !== check.leaderEpoch) return { reason: 'scheduled', path: null }
-    const isReplica = image.replicas.includes(nodeId)
+    const isReplica = hostsPartition(registry.appliedImage, image, nodeId)
     const hosted = registry.find(partitionKey(check.topicId, check.partition))
     const doneBelow = isReplica ? appliedBelow(hosted, check) : Number.POSITIVE_INFINITY
     if (doneBelow <= check.offset) return { reason: 'scheduled', path: null }

@@ -8,7 +8,7 @@ import type { Offset, PartitionKey, TopicPartition } from '../../model/ids.ts'
 import type { NodeFinding } from '../../model/problems.ts'
 import type { AuthorizingRouter } from '../../security/acl/native-authorization.ts'
 import type { BrokerContext, BrokerFeature, FeatureMemory } from '../feature/broker-feature.ts'
-import { Backups, type BackupsOptions } from './backup/backups.ts'
+import { Backups } from './backup/backups.ts'
 import { backupProblems, historyProblems } from './check/damage-problems.ts'
 import { StoreChecker } from './check/store-checker.ts'
 import { DamageReporter } from './damage/damage-reporter.ts'
@@ -78,8 +78,7 @@ export interface RemoteStorageOptions
     RemoteReaders,
     Pick<StoreProbeOptions, 'location'>,
     Pick<TieringManagerOptions, 'queueRetention'>,
-    Pick<RestoreContext, 'groups' | 'spareBytes'>,
-    Pick<BackupsOptions, 'transactions'> {}
+    Pick<RestoreContext, 'groups' | 'spareBytes'> {}
 
 export class RemoteStorage implements BrokerFeature {
   readonly readers: RemoteReaders

@@ -18,12 +18,21 @@ import type { LocalStart } from '../../io/storage/partition-log/log-truncation.t
 import type { PartitionLog } from '../../io/storage/partition-log/partition-log.ts'
 import type { LeaderCompaction } from '../../io/storage/upkeep/log-compaction.ts'
 import { toVltavaError } from '../../model/errors.ts'
-import type { LeaderEpoch, NodeId, Offset, PartitionIndex, TopicId, TopicPartition } from '../../model/ids.ts'
+import type {
+  LeaderEpoch,
+  NodeId,
+  Offset,
+  PartitionIndex,
+  PartitionKey,
+  TopicId,
+  TopicPartition,
+} from '../../model/ids.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES } from '../../model/limits.ts'
 import type { BrokerEnvironment } from '../common/broker-environment.ts'
 import type { ParkedFetches } from './delayed-requests.ts'
 import type { LocalStartLoader } from './local-start-loader.ts'
 import type { RefusedTruncation } from './log-conflicts.ts'
+import type { PointGuard } from './point-guard.ts'
 import { ReadableFollower, type ReadableFollowerOptions } from './readable-replica.ts'
 import { type WriteListener, WriteWatcher } from './write-watcher.ts'
 
@@ -49,6 +58,8 @@ export interface FollowerRoleOptions extends Omit<ReadableFollowerOptions, 'cloc
   readonly saveTail: (tail: Tail) => Promise<string | null>
   /** Awaited before the next append. */
   readonly onTruncated: () => Promise<void> | null
+  readonly key: PartitionKey
+  readonly pointGuard: Pick<PointGuard, 'limitsOf' | 'beforeDiscard'>
 }
 
 export class FollowerRole implements TopicPartition, WriteListener {
@@ -62,6 +73,11 @@ export class FollowerRole implements TopicPartition, WriteListener {
   readonly #onTruncationRefused: FollowerRoleOptions['onTruncationRefused']
   readonly #saveTail: FollowerRoleOptions['saveTail']
   readonly #onTruncated: FollowerRoleOptions['onTruncated']
+  readonly #key: PartitionKey
+  readonly #pointGuard: FollowerRoleOptions['pointGuard']
+  #comparedFromOffset: Offset = 0
+  /** Records below this offset may be neither committed nor the leader's, so not even a standby's point keeps them. */
+  #doubtfulBelow: Offset = 0
   #localStartLoader: LocalStartLoader | null = null
   #hasGap: boolean
   #hasEnded = false
@@ -83,6 +99,8 @@ export class FollowerRole implements TopicPartition, WriteListener {
     this.#onTruncationRefused = options.onTruncationRefused
     this.#saveTail = options.saveTail
     this.#onTruncated = options.onTruncated
+    this.#key = options.key
+    this.#pointGuard = options.pointGuard
     this.#hasGap = options.log.hasGap
     this.#highWatermarkWaiters = options.highWatermarkWaiters
     this.replica = new ReadableFollower({ ...options, clock: options.environment.clock })
@@ -113,6 +131,23 @@ export class FollowerRole implements TopicPartition, WriteListener {
   get hasGap(): boolean {
     this.#hasGap &&= this.log.hasGap
     return this.#hasGap
+  }
+
+  /** The leader's log start when it confirmed this log. It could not compare the records below. */
+  get comparedFromOffset(): Offset {
+    return this.#comparedFromOffset
+  }
+
+  /** Whether the leader has deleted records that this log still has. */
+  get hasDeletedRecords(): boolean {
+    return this.#leaderLogStartOffset > this.log.localLogStartOffset
+  }
+
+  /** Leaves out the records that a standby keeps for its point. The leader responds at once while this is below its own start. */
+  get reportedLogStartOffset(): Offset {
+    const { localLogStartOffset } = this.log
+    if (this.#pendingLogStartOffset !== null) return localLogStartOffset
+    return Math.max(localLogStartOffset, this.#leaderLogStartOffset)
   }
 
   get truncatedRecords(): number {
@@ -148,6 +183,8 @@ export class FollowerRole implements TopicPartition, WriteListener {
   ): Promise<void> | null {
     if (this.#hasEnded) return null
     const highWatermarkBefore = this.stateMachine.highWatermark
+    if (response.kind === 'records' && !this.stateMachine.matchesLeader)
+      this.#onCompared(response.logStartOffset)
     const localStart = this.#localStartFor(response)
     const action = this.stateMachine.onFetchResponse(
       request,
@@ -275,11 +312,24 @@ export class FollowerRole implements TopicPartition, WriteListener {
     }
   }
 
-  /** The leader's log start offset, capped at this log's end; null if this log already starts there or later. */
+  #onCompared(leaderLogStartOffset: Offset): void {
+    const { endOffset } = this.#pointGuard.limitsOf(this.#key)
+    const committedEnd = Math.max(this.stateMachine.highWatermark, endOffset)
+    this.#comparedFromOffset = leaderLogStartOffset
+    if (leaderLogStartOffset > committedEnd) this.#doubtfulBelow = leaderLogStartOffset
+  }
+
+  /** Capped at this log's end. */
+  get #leaderLogStartOffset(): Offset {
+    return Math.min(this.stateMachine.logStartOffset, this.log.logEndOffset)
+  }
+
+  /** The offset to which this log has yet to advance its start; null if there is none. */
   get #pendingLogStartOffset(): Offset | null {
-    const { stateMachine, log } = this
-    const offset = Math.min(stateMachine.logStartOffset, log.logEndOffset)
-    return offset > log.localLogStartOffset ? offset : null
+    if (!this.hasDeletedRecords) return null
+    const keptFrom = Math.max(this.#pointGuard.limitsOf(this.#key).startOffset, this.#doubtfulBelow)
+    const offset = Math.min(this.#leaderLogStartOffset, keptFrom)
+    return offset > this.log.localLogStartOffset ? offset : null
   }
 
   #advanceLogStartAfter(operation: Promise<void> | null): Promise<void> | null {
@@ -292,6 +342,12 @@ export class FollowerRole implements TopicPartition, WriteListener {
     const { log, topicId, partition } = this
     for (let offset = this.#pendingLogStartOffset; offset !== null; offset = this.#pendingLogStartOffset) {
       try {
+        if (offset > this.#pointGuard.limitsOf(this.#key).startOffset)
+          await this.#pointGuard.beforeDiscard(
+            this.#key,
+            0,
+            'the leader has deleted records before they were copied',
+          )
         await log.deleteRecordsBefore(offset)
       } catch (thrown) {
         if (thrown instanceof AssertionError) throw thrown
@@ -327,7 +383,7 @@ export class FollowerRole implements TopicPartition, WriteListener {
     const fields = { topicId, partition, offset: baseOffset, logEndOffset: startOffset }
     // Keep the log start offset: if it moved back and this replica became leader, deleted records and used offsets would return.
     const empty = (): Promise<void> => log.truncateFullyAndStartAt(baseOffset, { keepsStart: true })
-    if ((await this.#retryTruncation(empty, fields)) && !this.#hasEnded) {
+    if ((await this.#discardFrom(0, empty, fields)) && !this.#hasEnded) {
       // Emptying the log has reset its `compactedBelow` offset, so store the leader's value again before appending.
       await (this.#recordLeaderCompaction(batches) ?? this.#appendNow(batches))
     } else stateMachine.appendRejected()
@@ -424,7 +480,9 @@ export class FollowerRole implements TopicPartition, WriteListener {
     }
     if (action.belowHighWatermark) this.#environment.log.error('log-truncated-below-high-watermark', fields)
     else this.#environment.log.info('log-truncated', fields)
-    if (!(await this.#retryTruncation(() => log.truncateTo(action.offset), fields))) return
+    const emptiesLog = action.offset < Math.min(log.compaction.compactedBelow, log.logEndOffset)
+    const truncate = (): Promise<void> => log.truncateTo(action.offset)
+    if (!(await this.#discardFrom(emptiesLog ? 0 : action.offset, truncate, fields))) return
     this.#truncatedRecordCount += fields.logEndOffset - log.logEndOffset
     stateMachine.truncated(log.logEndOffset)
   }
@@ -434,7 +492,7 @@ export class FollowerRole implements TopicPartition, WriteListener {
     const fields = { topicId, partition, offset, logEndOffset: log.logEndOffset }
     this.replica.invalidateReads()
     this.#environment.log.warn('log-restarted', fields)
-    if (!(await this.#retryTruncation(() => log.truncateFullyAndStartAt(offset), fields))) return
+    if (!(await this.#discardFrom(0, () => log.truncateFullyAndStartAt(offset), fields))) return
     // Records that the leader has deleted do not count as truncated.
     this.#truncatedRecordCount += Math.max(0, fields.logEndOffset - offset)
     stateMachine.restarted()
@@ -444,9 +502,18 @@ export class FollowerRole implements TopicPartition, WriteListener {
     const { stateMachine, log, topicId, partition } = this
     const fields = { topicId, partition, offset: start.offset, logEndOffset: log.logEndOffset }
     this.replica.invalidateReads()
-    if (!(await this.#retryTruncation(() => log.startAfterObjects(start), fields))) return
+    if (!(await this.#discardFrom(0, () => log.startAfterObjects(start), fields))) return
     this.#environment.log.info('log-started-from-store', fields)
     stateMachine.restarted()
+  }
+
+  /** A standby first removes its point, if that needs the records from `offset` on. */
+  #discardFrom(offset: Offset, truncate: () => Promise<void>, fields: LogFields): Promise<boolean> {
+    const reason = offset === 0 ? 'a log is copied again' : 'the leader lacks committed records'
+    return this.#retryTruncation(
+      () => this.#pointGuard.beforeDiscard(this.#key, offset, reason)?.then(truncate) ?? truncate(),
+      fields,
+    )
   }
 
   /**

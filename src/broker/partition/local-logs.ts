@@ -5,6 +5,7 @@ import { messageWithCauses } from '../../base/error-causes.ts'
 import { rangeInPlace } from '../../core/log/remote-part.ts'
 import {
   type ClusterImage,
+  hostsPartition,
   isInIsrOrElr,
   type PartitionImage,
   partitionOf,
@@ -131,8 +132,9 @@ export class LocalLogs {
     if (directory.recovery?.stage !== 'unsorted') return []
     for (const key of this.#partitionsOnDisk) {
       const target = partitionOfKey(key)
-      if (image.topics.has(target.topicId) && partitionOf(image, target)?.replicas.includes(nodeId) !== true)
-        this.#unsortedLogs.add(key)
+      const assigned = partitionOf(image, target)
+      const isHosted = assigned !== null && hostsPartition(image, assigned, nodeId)
+      if (image.topics.has(target.topicId) && !isHosted) this.#unsortedLogs.add(key)
     }
     this.#finishSorting()
     return [...this.#unsortedLogs]
@@ -174,6 +176,8 @@ export class LocalLogs {
       // A queue drains only if its progress is stored, and the transactions that block it can end (JOB-04).
       if (isWrittenOnlyByBrokers(topic.name)) log.grantDiskReserve('coordinator')
       await directory.lowerHighWatermark(key, log.logEndOffset)
+      if (log.logEndOffset < this.#options.pointGuard.limitsOf(key).endOffset)
+        await this.#options.pointGuard.beforeDiscard(key, log.logEndOffset, 'a log has lost records')
       this.#options.conflicts.onLogOpened(key, image)
       const stored = Math.min(directory.highWatermark(target) ?? 0, log.logEndOffset)
       // Only committed records are deleted, so the log start offset is a lower bound if the checkpointed high watermark is stale.
@@ -205,6 +209,8 @@ export class LocalLogs {
     const { directory, environment, conflicts } = this.#options
     const target = partitionOfKey(key)
     const delayMs = topic === null ? undefined : topicConfigOf(topic.configs).fileDeleteDelayMs
+    if (topic !== null)
+      await this.#options.pointGuard.beforeDiscard(key, 0, 'this node is no longer a standby')
     if (this.#unsortedLogs.has(key)) return await this.#setAside(key)
     const { savedTails } = directory.topicDirectories
     const conflictEpoch = conflicts.refusals.get(key)?.leaderEpoch ?? savedTails.failed.get(key)

@@ -7,6 +7,7 @@ import { WakeTimer } from '../../base/async/wake-timer.ts'
 import {
   type ClusterImage,
   EMPTY_IMAGE,
+  hostsPartition,
   isInIsrOrElr,
   partitionOf,
 } from '../../core/metadata/cluster-image.ts'
@@ -274,8 +275,9 @@ export class PartitionRegistry {
       delta.partitionsToStop.map(({ topic, before }) => partitionKey(topic.topicId, before.partition)),
     )
     for (const { topicId, partitions } of delta.deletedTopics)
-      for (const { partition, replicas } of partitions)
-        if (replicas.includes(this.#options.nodeId)) removed.add(partitionKey(topicId, partition))
+      for (const image of partitions)
+        if (hostsPartition(before, image, this.#options.nodeId))
+          removed.add(partitionKey(topicId, image.partition))
     // While this broker was down, topics may have been deleted and partitions reassigned. A metadata snapshot may have replaced
     // the records of those changes, so check every log on disk.
     if (before === EMPTY_IMAGE) {
@@ -302,7 +304,7 @@ export class PartitionRegistry {
     const changed = new Set<PartitionKey>()
     // Use partition order rather than leaders first, so that all brokers create a partition's replicas at about the same time.
     for (const { topic, after } of [...delta.newOrChangedPartitions, ...delta.reconfiguredLocalPartitions])
-      if (after.replicas.includes(this.#options.nodeId))
+      if (hostsPartition(this.#targetImage, after, this.#options.nodeId))
         changed.add(partitionKey(topic.topicId, after.partition))
     // Broker changes affect which replicas may join the ISR, so update every partition whose assigned leader is this broker.
     if (delta.changedBrokerIds.length > 0)
@@ -393,7 +395,7 @@ export class PartitionRegistry {
   async #applyAssignment(partition: Partition, { topic, image }: LocalPartitionAssignment): Promise<void> {
     const { nodeId, environment } = this.#options
     const { key, log } = partition
-    const { brokers } = this.#targetImage
+    const { brokers, recovery } = this.#targetImage
     const { config, logSettings } = this.#logs.settingsOf(topic)
     const placement = { partition: log.partition, partitionsCount: topic.partitions.length }
     // A spread would give each partition's limits a hidden class of their own, and every append reads them.
@@ -422,7 +424,14 @@ export class PartitionRegistry {
         await log.health.clearLostRecordsFlag()
       log.updateSettings(logSettings)
       const remote = image.remoteLog && this.#remoteTargetState(partition, image.remoteLog)
-      await partition.update({ image, brokerEpoch: this.#options.brokerEpoch()!, brokers, limits, remote })
+      await partition.update({
+        image,
+        brokerEpoch: this.#options.brokerEpoch()!,
+        brokers,
+        limits,
+        remote,
+        recoveryEpoch: recovery?.leaderEpoch,
+      })
     } catch (error) {
       this.#outdatedPartitions.add(key)
       throw error
@@ -470,7 +479,9 @@ export class PartitionRegistry {
     const { topicId, partition } = partitionOfKey(key)
     const topic = this.#targetImage.topics.get(topicId)
     const image = topic?.partitions[partition]
-    return topic !== undefined && image?.replicas.includes(this.#options.nodeId) === true
+    return topic !== undefined &&
+      image !== undefined &&
+      hostsPartition(this.#targetImage, image, this.#options.nodeId)
       ? { topic, image }
       : null
   }

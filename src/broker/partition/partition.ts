@@ -38,6 +38,7 @@ import type { Tickable } from './lag-check.ts'
 import { LeaderRole, type LeaderRoleOptions } from './leader-role.ts'
 import { LocalStartLoader } from './local-start-loader.ts'
 import type { LogConflicts } from './log-conflicts.ts'
+import type { PointGuard } from './point-guard.ts'
 import type { ReadableReplica } from './readable-replica.ts'
 import { RemoteReplica } from './remote-replica.ts'
 import { type ReadRequest, type ReadResult, readReplica, replicaBounds } from './replica-read.ts'
@@ -48,6 +49,8 @@ export interface PartitionTargetState {
   readonly brokerEpoch: BrokerEpoch
   readonly brokers: BrokerStates
   readonly limits: TopicLimits
+  /** The first leader epoch after the last forced recovery, if there was one. */
+  readonly recoveryEpoch?: LeaderEpoch | undefined
   /** Present if the image has a remote log. */
   readonly remote?: RemoteTargetState | undefined
 }
@@ -78,6 +81,7 @@ export interface PartitionServices
   readonly followerNotifier: Pick<FollowerNotifier, 'notify'>
   readonly fetchers: LeaderFetchers
   readonly conflicts: LogConflicts
+  readonly pointGuard: PointGuard
   readonly directory: Pick<LogDirectory, 'lowerHighWatermark' | 'saveTail'>
   readonly lease: Pick<LeaseKeeper, 'hasExpired' | 'possibleLeaders'>
   readonly keyIndexes: Pick<KeyIndexes, 'open' | 'close'>
@@ -179,7 +183,24 @@ export class Partition implements TopicPartition, Tickable {
       ({ endOffset }) => endOffset > this.log.firstReadableOffset,
     )
     const storedBelow = damaged?.startOffset ?? range.endOffset
-    return Math.min(storedBelow, role.highWatermark)
+    return Math.min(storedBelow, role.highWatermark, this.#services.pointGuard.limitsOf(this.key).startOffset)
+  }
+
+  /** Stands for the high watermark in compactions and erasures. A standby must not drop a record for one beyond its point. */
+  get compactableBelow(): Offset {
+    return Math.min(this.highWatermark, this.#services.pointGuard.limitsOf(this.key).lastStableOffset)
+  }
+
+  /** Whether a standby could free disk space here without its point. */
+  get isHeldByPoint(): boolean {
+    const { startOffset } = this.#services.pointGuard.limitsOf(this.key)
+    const uploadedBelow = Math.min(this.log.remoteRange?.endOffset ?? 0, this.highWatermark)
+    return this.follower?.hasDeletedRecords === true || uploadedBelow > startOffset
+  }
+
+  /** Lets a standby delete the records that it kept only for its previous point. */
+  pointMoved(): void {
+    if (this.follower?.hasDeletedRecords) this.#services.fetchers.markChanged(this)
   }
 
   /** Whether the partition has followed the metadata into a leader epoch without a leader, so that its log no longer grows. */
@@ -361,7 +382,7 @@ export class Partition implements TopicPartition, Tickable {
   }
 
   #updateCurrentRole(target: PartitionTargetState): void {
-    this.follower?.replica.setServesConsumers(servesConsumers(target.image, this.#services.nodeId))
+    this.follower?.replica.setServesConsumers(servesConsumers(target, this.#services.nodeId))
     const role = this.leader
     if (role === null) return
     const { leaderEpoch, partitionEpoch, isr, synced, observers } = target.image
@@ -493,7 +514,8 @@ export class Partition implements TopicPartition, Tickable {
     })
   }
 
-  #becomeFollower(leaderId: NodeId, { image }: PartitionTargetState): void {
+  #becomeFollower(leaderId: NodeId, target: PartitionTargetState): void {
+    const { image, brokers, recoveryEpoch = 0 } = target
     const { environment, settings, nodeId } = this.#services
     const { log, highWatermarkWaiters } = this
     const stateMachine = new PartitionFollower({
@@ -501,6 +523,7 @@ export class Partition implements TopicPartition, Tickable {
       leaderEpoch: image.leaderEpoch,
       discardableBelowEpoch: discardableBelowEpoch(image, nodeId),
       suspectElectionEpoch: image.suspectElectionEpoch,
+      savesCommittedFromEpoch: brokers.get(nodeId)?.isStandby ? recoveryEpoch : undefined,
       logStartOffset: log.localLogStartOffset,
       logEndOffset: log.logEndOffset,
       flushedOffset: log.flushedOffset,
@@ -513,7 +536,9 @@ export class Partition implements TopicPartition, Tickable {
       stateMachine,
       log,
       highWatermarkWaiters,
-      servesConsumers: servesConsumers(image, nodeId),
+      key: this.key,
+      pointGuard: this.#services.pointGuard,
+      servesConsumers: servesConsumers(target, nodeId),
       remoteReads: this.#services.remoteReads,
       onTruncationRefused: (refusal) => this.#services.conflicts.onTruncationRefused(this.key, refusal),
       saveTail: (tail) => this.#services.directory.saveTail(tail),
@@ -539,7 +564,9 @@ export class Partition implements TopicPartition, Tickable {
   }
 }
 
-/** Consumers may read from ISR members, and from observers, which they expect to lag. */
-function servesConsumers({ isr, observers }: PartitionImage, nodeId: NodeId): boolean {
-  return isr.includes(nodeId) || observers.includes(nodeId)
+/** Consumers may read from ISR members, and from observers and standbys, which they expect to lag. */
+function servesConsumers({ image, brokers }: PartitionTargetState, nodeId: NodeId): boolean {
+  return (
+    image.isr.includes(nodeId) || image.observers.includes(nodeId) || brokers.get(nodeId)?.isStandby === true
+  )
 }

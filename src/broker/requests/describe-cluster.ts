@@ -86,14 +86,15 @@ export function describeCluster(
     metadataOffset: image.metadataOffset,
     controllerId,
     hidesTopics: false,
-    brokers: [...image.brokers.values()].map(({ brokerId, url, fenced, rack, cordoned }) => ({
+    brokers: [...image.brokers.values()].map(({ brokerId, url, fenced, rack, cordoned, isStandby }) => ({
       brokerId,
       url,
       fenced,
       isController: image.voters.some(({ nodeId }) => nodeId === brokerId),
       rack,
-      cordoned,
+      cordoned: cordoned || isStandby === true,
       listener: null,
+      ...(isStandby && { isStandby }),
     })),
     topics,
   }

@@ -1,7 +1,7 @@
 // Finds out how far the other replicas have compacted, because a tombstone or a marker may go only once all of them have passed it
 // (ADR 58). Only partitions with expired tombstones or markers are polled. Nothing is stored: each poll replaces the last one.
 import { AssertionError } from '../../base/assert.ts'
-import { isBrokerUnfenced, partitionOf } from '../../core/metadata/cluster-image.ts'
+import { hostsOf, isBrokerUnfenced, partitionOf } from '../../core/metadata/cluster-image.ts'
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
 import { compactionProgress } from '../../formats/protocol/replica-fetch.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
@@ -78,7 +78,7 @@ export class CompactionPeers {
       const request = { topicId, partition, leaderEpoch: image.leaderEpoch, wantedBelow }
       const poll = { request, cleanedByAllBelow: wantedBelow }
       polls.set(key, poll)
-      for (const brokerId of image.replicas) {
+      for (const brokerId of hostsOf(registry.appliedImage, image)) {
         if (brokerId === identity.nodeId) continue
         if (!pollsByBroker.has(brokerId)) pollsByBroker.set(brokerId, [])
         pollsByBroker.get(brokerId)!.push(poll)

@@ -17,7 +17,7 @@ import type { CleanerResources, LogEraser } from './log-eraser.ts'
 /** The backoff for a log whose compaction failed, because of corruption or a full disk. */
 const FAILED_COMPACTION_BACKOFF_MS = 10 * 60_000
 
-type CompactablePartition = Pick<Partition, 'key' | 'log' | 'highWatermark'>
+type CompactablePartition = Pick<Partition, 'key' | 'log' | 'compactableBelow'>
 
 export interface LogCleanerOptions {
   readonly environment: Omit<BrokerEnvironment, 'hashing'>
@@ -150,7 +150,7 @@ export class LogCleaner {
     for (const partition of this.#compactedPartitions()) {
       if (this.#tasks.isStopped) return null
       if (this.#backoffUntilMsByPartition.has(partition.key)) continue
-      const { log, highWatermark } = partition
+      const { log, compactableBelow: highWatermark } = partition
       try {
         const { isDue, dirtyRatio, dirtyEndOffset } = await log.compaction.plan({
           highWatermark,
@@ -177,7 +177,7 @@ export class LogCleaner {
     const startedMs = clock.monotonicMs()
     try {
       const outcome = await partition.log.compaction.run({
-        highWatermark: partition.highWatermark,
+        highWatermark: partition.compactableBelow,
         cleanedByAllBelow: this.#options.peers?.cleanedByAllBelow(partition.key) ?? 0,
         dirtyEndOffset,
         // Extrapolate from the wall time checked at the start: a compaction may take hours, in which the wall clock may jump.

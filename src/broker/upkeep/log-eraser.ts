@@ -180,11 +180,11 @@ export class LogEraser {
 
 /** Markers that do not fit into memory, or that cannot be read just now, are left for the next pass. */
 async function findKeys(
-  { partition: { log, keyIndex, highWatermark }, isOldEnough }: DueErasure,
+  { partition: { log, keyIndex, compactableBelow }, isOldEnough }: DueErasure,
   { keyMapBytes, seed, pause, isStopped }: CleanerResources,
 ): Promise<ErasedKeys | null> {
   if (keyIndex === null || isOldEnough === null) return null
-  const stableBelow = log.transactions.lastStableOffset(highWatermark)
+  const stableBelow = log.transactions.lastStableOffset(compactableBelow)
   const keysMax = Math.max(1, stableBelow - log.compaction.erasedBelow)
   const keys = new KeyMap({ maxBytes: keyMapBytes, keysMax, seed })
   let endOffset: Offset | null = null

@@ -1,7 +1,8 @@
 // Lets an operator give up corrupt records that no repair can bring back. Only the leader does so. Followers with the
 // same damage then repair it from the leader.
+
 import { operand } from '../../base/printable.ts'
-import { type ClusterImage, partitionOf } from '../../core/metadata/cluster-image.ts'
+import { type ClusterImage, hostsOf, partitionOf } from '../../core/metadata/cluster-image.ts'
 import type { RequestOf } from '../../formats/protocol/api.ts'
 import {
   acceptRecordLoss,
@@ -74,7 +75,7 @@ async function acceptLoss(options: RecordLossOptions, request: Request): Promise
   const grown = accepted.find((range) => !request.ranges.some((listed) => covers(listed, range)))
   if (grown !== undefined)
     throw refusal(`The damage now spans ${offsetsText(grown)}, which is more than was listed. List it again.`)
-  for (const brokerId of assigned.replicas)
+  for (const brokerId of hostsOf(image, assigned))
     if (brokerId !== identity.nodeId) await requireNoCopy(options, brokerId, { topicId, partition }, accepted)
   for (const range of accepted) await requireErasable(log, range)
   for (const { offset, endOffset } of accepted) {

@@ -1,10 +1,11 @@
 // Repairs corrupt ranges of this broker's logs from other replicas. A batch with the same offset and leader epoch and a valid
 // checksum is identical to the lost one, so any replica can supply it, even one outside the ISR. So can the object store.
+
 import { AssertionError } from '../../base/assert.ts'
 import type { TaskRun } from '../../base/async/task-monitor.ts'
 import { NEVER, type TaskLoop, type TaskScope } from '../../base/async/task-scope.ts'
 import type { Backoff } from '../../base/backoff.ts'
-import { isBrokerActive, partitionOf } from '../../core/metadata/cluster-image.ts'
+import { hostsOf, isBrokerActive, partitionOf } from '../../core/metadata/cluster-image.ts'
 import type { RequestOf } from '../../formats/protocol/api.ts'
 import { fromWireError } from '../../formats/protocol/error-schema.ts'
 import { replicaRead } from '../../formats/protocol/replica-read.ts'
@@ -18,6 +19,7 @@ import type { BrokerEnvironment, BrokerIdentity } from '../common/broker-environ
 import type { RemoteReads } from '../object-storage/reads/remote-reads.ts'
 import type { Partition } from '../partition/partition.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
+import type { PointGuard } from '../partition/point-guard.ts'
 
 const REQUEST_TIMEOUT_MS = 5_000
 const READ_MAX_BYTES = 1024 * 1024
@@ -29,6 +31,7 @@ export interface ReplicaRepairerOptions {
   readonly peers: Peers
   readonly tasks: TaskScope
   readonly registry: PartitionRegistry
+  readonly pointGuard: Pick<PointGuard, 'beforeRepair'>
   readonly remoteReads?: RemoteReads | undefined
 }
 
@@ -92,7 +95,12 @@ export class ReplicaRepairer {
     for (const [from, source] of sources) {
       const fields = { topicId, partition: index, offset, endOffset, from }
       try {
-        const isRepaired = await partition.log.repair.repair(range, source)
+        const isRepaired = await partition.log.repair.repair(range, async (fromOffset) => {
+          const batches = await source(fromOffset)
+          // Not earlier: while no source responds, a point with a corrupt range is better than none.
+          await this.#options.pointGuard.beforeRepair(partition.key, offset)
+          return batches
+        })
         if (!isRepaired) continue
         environment.log.warn('damage-repaired', fields)
         return true
@@ -105,13 +113,17 @@ export class ReplicaRepairer {
     return false
   }
 
-  /** The other replicas on active brokers: first the leader, then the ISR, then the rest. */
+  /** The other replicas on active brokers: first the leader, then the ISR, then the rest, and last the standbys. */
   #repairSources(partition: Partition): readonly NodeId[] {
     const { identity, registry } = this.#options
     const { brokers } = registry.appliedImage
     const partitionImage = partitionOf(registry.appliedImage, partition)
     if (partitionImage === null) return []
-    const order = new Set([partitionImage.leader, ...partitionImage.isr, ...partitionImage.replicas])
+    const order = new Set([
+      partitionImage.leader,
+      ...partitionImage.isr,
+      ...hostsOf(registry.appliedImage, partitionImage),
+    ])
     return [...order].flatMap((id) => {
       const broker = id === null || id === identity.nodeId ? undefined : brokers.get(id)
       return broker !== undefined && isBrokerActive(broker) ? [broker.brokerId] : []

@@ -1,4 +1,5 @@
 // The output of vltava cluster recover.
+
 import { byteSize, duration } from '../../base/number-text.ts'
 import { utcText } from '../../base/utc-text.ts'
 import type {
@@ -10,6 +11,7 @@ import type {
 import type { JoinReport } from '../../server/recovery/join-recovered-cluster.ts'
 import type { RecoveryReport } from '../../server/recovery/recover-directory.ts'
 import { formatCount, plural, table } from '../terminal/output.ts'
+import { returningNodesSteps, standbyPlanText } from './recover-standby-text.ts'
 
 const OUTCOMES: Readonly<Record<PartitionOutcome, { readonly label: string; readonly effect: string }>> = {
   'in-sync': {
@@ -19,6 +21,10 @@ const OUTCOMES: Readonly<Record<PartitionOutcome, { readonly label: string; read
   'possibly-behind': {
     label: 'possibly behind',
     effect: 'kept up to the end shown. Later records are LOST, and their offsets are used again.',
+  },
+  'at-point': {
+    label: 'at the point',
+    effect: 'kept up to the consistent point. Later records are LOST, and their offsets are used again.',
   },
   'awaits-election': {
     label: 'awaits election',
@@ -44,14 +50,17 @@ export function recoveryPlanText(report: RecoveryReport): string {
     headerText(report),
     ...report.topics.toSorted((a, b) => (a.name < b.name ? -1 : 1)).map(topicText),
     unservedText(report),
+    report.standby === undefined ? '' : standbyPlanText(report.standby),
     totals.join('\n'),
     consequencesText(report),
   ])
 }
 
-export function recoveredText({ nodeId, recoveryId, awaitedBrokers, metadata }: RecoveryReport): string {
+export function recoveredText(report: RecoveryReport): string {
+  const { nodeId, recoveryId, awaitedBrokers, metadata, standby } = report
   const steps = [
     `Start node ${nodeId} with its usual settings. It is the only voter.`,
+    ...(standby === undefined ? [] : returningNodesSteps(nodeId, standby)),
     `On any other old node that still has its disk, run \`vltava cluster recover --data-dir DIR --join ${recoveryId}\` before you start it.`,
     ...(awaitedBrokers.length > 0
       ? [
@@ -59,7 +68,9 @@ export function recoveredText({ nodeId, recoveryId, awaitedBrokers, metadata }: 
         ]
       : []),
     'Check the topic configs, users and ACLs. Retention and compaction resume after recovery.cleanup.hold.ms, by default in an hour.',
-    'Start the replacements on empty data directories, and follow `vltava cluster health --strict` until it passes.',
+    standby === undefined
+      ? 'Start the replacements on empty data directories, and follow `vltava cluster health --strict` until it passes.'
+      : 'Every record has one copy now. Add nodes or a standby, and follow `vltava cluster health --strict` until it passes.',
     ...(metadata.usesObjectStore ? ['When the object store is in order, take a new backup.'] : []),
   ]
   return `Recovered. The recovery id is ${recoveryId}. Next:\n${steps.map((step, i) => `${i + 1}. ${step}`).join('\n')}`
@@ -85,13 +96,15 @@ export function joinPlanText(report: JoinReport): string {
   ])
 }
 
-function headerText({ nodeId, clusterId, path, metadata, isProvenStale }: RecoveryReport): string {
+function headerText({ nodeId, clusterId, path, metadata, isProvenStale, standby }: RecoveryReport): string {
   const { term, offset, changedAtMs, voters } = metadata
   const changed = changedAtMs === null ? '' : `, last changed at ${utcText(changedAtMs)}`
   return [
     `Node ${nodeId} of cluster ${clusterId}, in ${path}`,
     `Its metadata ends in term ${term} at offset ${offset}${changed}. The voters were ${voters.join(', ')}.`,
-    'If several controllers survive, recover the one with the highest term, and then the highest offset.',
+    standby === undefined
+      ? 'If several controllers survive, recover the one with the highest term, and then the highest offset.'
+      : 'This node is a standby. If several survive, recover the one with the latest point.',
     ...(isProvenStale ? ['WARNING: this metadata is stale. The directory has traces of later changes.'] : []),
     ...(voters.length === 1 && voters[0] === nodeId
       ? ['This node is the only voter already, so it can start without a recovery.']
@@ -179,7 +192,7 @@ function consequencesText(report: RecoveryReport): string {
     ...(awaitedBrokers.length > 0
       ? [`Brokers that offline partitions wait for: ${awaitedBrokers.join(', ')}.`]
       : []),
-    ...(hasOthers && leads
+    ...(hasOthers && leads && report.standby === undefined
       ? [
           'If another broker still has its disk, name it with --keep-brokers, so that its longer logs can win.',
         ]

@@ -1,13 +1,15 @@
-// vltava cluster recover: restarts a cluster that has lost its controller majority from one stopped survivor.
+// vltava cluster recover: restarts a cluster that has lost its controller majority from one stopped survivor or standby.
+
 import { statSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { type Command, Option } from 'commander'
 import { silentLog } from '../../base/log.ts'
 import { printable } from '../../base/printable.ts'
 import { fileErrorCodeOf } from '../../io/storage/files/file-system.ts'
+import type { NodeId } from '../../model/ids.ts'
 import { expandTilde } from '../../server/config.ts'
 import { createNodeEnvironment } from '../../server/node-environment.ts'
-import type { OfflineEnvironment } from '../../server/recovery/stopped-directory.ts'
+import type { FindRunningNodes } from '../../server/recovery/standby-survivor.ts'
 import { examples } from '../terminal/help-text.ts'
 import { EXIT, printJson, type RunAction, type Terminal, UsageError, write } from '../terminal/terminal.ts'
 import { parseId } from '../terminal/text-options.ts'
@@ -17,6 +19,8 @@ interface RecoverCommandOptions {
   readonly dataDir: string
   readonly keepBrokers?: string
   readonly join?: string
+  readonly latest?: boolean
+  readonly force?: boolean
   readonly yes?: boolean
   readonly json?: boolean
 }
@@ -30,15 +34,22 @@ interface Procedure<Report> {
 export function addRecoverCommand(cluster: Command, terminal: Terminal, run: RunAction): void {
   cluster
     .command('recover')
-    .description('last resort after the loss of most controllers: make a stopped survivor the only voter')
+    .description(
+      'last resort after the loss of most controllers: make a stopped survivor or standby the only voter',
+    )
     .requiredOption('--data-dir <directory>', 'the log.dir of the stopped node')
     .option('--keep-brokers <ids>', 'other brokers that still have their disks and will join, such as 4,5')
     .addOption(
       new Option(
         '--join <recovery-id>',
         'instead, let this old node join a cluster that was recovered on another one',
-      ).conflicts('keepBrokers'),
+      ).conflicts(['keepBrokers', 'latest', 'force']),
     )
+    .option(
+      '--latest',
+      'on a standby: keep the records beyond its consistent point, although transactions may be incomplete',
+    )
+    .option('--force', 'on a standby: recover although other nodes of its cluster respond')
     .option('--yes', 'do it; without this, only print what would be kept and lost')
     .option('--json', 'print one JSON object')
     .addHelpText(
@@ -59,7 +70,7 @@ export function addRecoverCommand(cluster: Command, terminal: Terminal, run: Run
 async function recover(options: RecoverCommandOptions, terminal: Terminal): Promise<number> {
   if (options.dataDir.trim() === '') throw new UsageError('--data-dir: give the log.dir of the stopped node')
   const path = resolve(expandTilde(options.dataDir, '--data-dir'))
-  const environment: OfflineEnvironment = createNodeEnvironment(silentLog)
+  const environment = createNodeEnvironment(silentLog)
   const { join: recoveryId } = options
   // The controller and the storage load only now, because the other cluster commands need neither.
   if (recoveryId !== undefined) {
@@ -72,8 +83,19 @@ async function recover(options: RecoverCommandOptions, terminal: Terminal): Prom
   }
   const keptBrokers = options.keepBrokers?.split(',').map((id) => parseId(id.trim(), '--keep-brokers')) ?? []
   const { recoverDirectory } = await import('../../server/recovery/recover-directory.ts')
+  const { findRunningNodes } = await import('../../server/recovery/running-nodes.ts')
+  const { latest, force } = options
+  let running: Promise<readonly NodeId[]> | undefined
+  const findOnce: FindRunningNodes = (...cluster) => (running ??= findRunningNodes(environment, ...cluster))
   return await planAndApply(path, options, terminal, {
-    run: (apply) => recoverDirectory(environment, { path, keptBrokers, apply }),
+    run: (apply) =>
+      recoverDirectory(environment, {
+        path,
+        keptBrokers,
+        latest,
+        apply,
+        findRunningNodes: force ? undefined : findOnce,
+      }),
     planText: recoveryPlanText,
     doneText: recoveredText,
   })

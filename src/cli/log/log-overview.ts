@@ -7,7 +7,9 @@ export function overviewAsText(overview: DirectoryOverview): string {
   const { path, isDataDirectory, smallFiles, journal, logs, foreign } = overview
   const parts = [isDataDirectory ? `data directory ${path}` : `log ${path}`]
   // Skip the recovery point and high watermark checkpoints, whose offsets are printed with each log.
-  const shown = smallFiles.filter(({ name }) => name !== 'recovery-points' && name !== 'high-watermarks')
+  // A standby's point has an entry for every partition, and the preview of a recovery explains it.
+  const hidden = ['recovery-points', 'high-watermarks', 'standby-point']
+  const shown = smallFiles.filter(({ name }) => !hidden.includes(name))
   if (shown.length > 0)
     parts.push(shown.map(({ name, content }) => smallFileAsText(name, content)).join('\n'))
   if (isDataDirectory && journal !== null) parts.push(journalAsText(journal))

@@ -18,8 +18,12 @@ import { isInternalTopicName } from '../../model/topic-name.ts'
 import type { Call } from '../cluster/call.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import type { BrokerView, PartitionView } from '../cluster/cluster-view.ts'
-import type { OffsetResults, PartitionOffsets } from '../cluster/partition-offsets.ts'
-import { fetchOffsets, queryOffsets } from '../cluster/partition-offsets.ts'
+import {
+  fetchOffsets,
+  type OffsetResults,
+  type PartitionOffsets,
+  queryOffsets,
+} from '../cluster/partition-offsets.ts'
 import { retryAction } from '../cluster/retry.ts'
 import { CONTROLLER, fetchTopic, type TopicSnapshot } from '../cluster/routes.ts'
 import { requirePartitionExists } from '../cluster/start-position.ts'
@@ -95,6 +99,7 @@ import {
   changeReplicationFactor,
   type ReplicationFactorAltered,
 } from './replication-factor.ts'
+import { StandbyAdmin } from './standby-admin.ts'
 import { TimerAdmin } from './timers/timer-admin.ts'
 import { TokenAdmin } from './token-admin.ts'
 import { TransactionAdmin } from './transaction-admin.ts'
@@ -218,6 +223,8 @@ export class Admin {
   readonly cluster: ClusterAdmin
   /** Manages the controller quorum. */
   readonly quorum: QuorumAdmin
+  /** Manages standbys, which keep a whole copy of the cluster in another region. */
+  readonly standbys: StandbyAdmin
   /** Cluster summaries for the console. */
   readonly surveys: ClusterSummaryAdmin
   /** Creates short-lived tokens with a subset of this client's permissions. */
@@ -249,6 +256,7 @@ export class Admin {
     this.#context = context
     this.cluster = new ClusterAdmin(context)
     this.quorum = new QuorumAdmin(context)
+    this.standbys = new StandbyAdmin(context)
     this.surveys = new ClusterSummaryAdmin(context)
     this.tokens = new TokenAdmin(context)
     this.brokers = new BrokerAdmin(context)

@@ -65,6 +65,14 @@ export interface BrokerImage {
   readonly kafkaAddress: string | null
   /** The addresses of the broker's named listeners; null if it has none, or if some node is too old to read them. */
   readonly listeners: AdvertisedListeners | null
+  /** Derived from `ClusterImage.standbys`; absent for an ordinary broker. */
+  readonly isStandby?: true | undefined
+}
+
+/** A standby has no vote, and copies every partition without being among its replicas (ADR 111). */
+export interface StandbysImage {
+  readonly nodeIds: readonly NodeId[]
+  readonly removedDirectoryIds: readonly DirectoryId[]
 }
 
 /** A partition reassignment in progress. Until it completes, the partition has both the original and the target replicas. */
@@ -185,6 +193,8 @@ export interface ClusterImage extends AccessImage, RemoteStorageImage {
   readonly metadataVersion: number
   /** The last forced recovery; absent if there was none. */
   readonly recovery?: Recovery | undefined
+  /** Absent if there never was a standby. */
+  readonly standbys?: StandbysImage | undefined
 }
 
 export const EMPTY_IMAGE: ClusterImage = {
@@ -222,7 +232,52 @@ export function isBrokerUnfenced(broker: BrokerImage | undefined): boolean {
 
 /** Whether new replicas may be placed on a broker. Fenced brokers qualify, but are used only if too few others are active. */
 export function mayTakeReplicas(broker: BrokerImage): boolean {
-  return !broker.cordoned
+  return !broker.cordoned && !broker.isStandby
+}
+
+export function isStandbyNode({ standbys }: Pick<ClusterImage, 'standbys'>, nodeId: NodeId): boolean {
+  return standbys?.nodeIds.includes(nodeId) === true
+}
+
+/** The registered brokers that are no standbys. The cluster waits for no others. */
+export function ordinaryBrokers({ brokers }: Pick<ClusterImage, 'brokers'>): BrokerImage[] {
+  return [...brokers.values()].filter(({ isStandby }) => !isStandby)
+}
+
+/** Cluster-wide tasks run on the active ordinary broker with the lowest id. With stale metadata, two brokers can believe to be it. */
+export function choreBrokerOf(image: Pick<ClusterImage, 'brokers'>): NodeId | null {
+  const ids = ordinaryBrokers(image).flatMap((broker) => (isBrokerActive(broker) ? [broker.brokerId] : []))
+  return ids.length === 0 ? null : Math.min(...ids)
+}
+
+export function isChoreBroker(image: Pick<ClusterImage, 'brokers'>, nodeId: NodeId): boolean {
+  return choreBrokerOf(image) === nodeId
+}
+
+/** Whether the node keeps a log of the partition, as a replica or as a standby. */
+export function hostsPartition(
+  image: Pick<ClusterImage, 'standbys'>,
+  { replicas }: Pick<PartitionImage, 'replicas'>,
+  nodeId: NodeId,
+): boolean {
+  return replicas.includes(nodeId) || isStandbyNode(image, nodeId)
+}
+
+/** The replicas of the partition, and then the standbys that have registered. */
+export function hostsOf(
+  { standbys, brokers }: Pick<ClusterImage, 'standbys' | 'brokers'>,
+  { replicas }: Pick<PartitionImage, 'replicas'>,
+): readonly NodeId[] {
+  return standbys === undefined
+    ? replicas
+    : [...replicas, ...standbys.nodeIds.filter((id) => brokers.has(id))]
+}
+
+/** Returns the same object if the broker has that role already. */
+export function withStandbyRole(broker: BrokerImage, image: Pick<ClusterImage, 'standbys'>): BrokerImage {
+  const { isStandby = false, ...ordinary } = broker
+  if (isStandby === isStandbyNode(image, broker.brokerId)) return broker
+  return isStandby ? ordinary : { ...broker, isStandby: true }
 }
 
 export function isRegisteredBeforeRecovery(

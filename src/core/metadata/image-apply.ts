@@ -10,6 +10,7 @@ import {
   type ClusterImage,
   isBrokerActive,
   isCordonedByRecovery,
+  isStandbyNode,
   type PartitionImage,
   type TopicImage,
 } from './cluster-image.ts'
@@ -39,6 +40,10 @@ export function applyBatch(
     for (const partition of partitions) {
       assertMembersActive(draft, partition)
       assertValidElr(topic, partition)
+      assert(
+        !partition.replicas.some((brokerId) => isStandbyNode(draft, brokerId)),
+        `a standby is among the replicas of partition ${partition.partition}`,
+      )
     }
   }
   return draft.finish(metadataOffset)
@@ -91,6 +96,9 @@ function applyByType(draft: ImageDraft, record: MetadataRecord, metadataOffset: 
     case 'replication-factor-changed':
     case 'topic-deleted':
       applyTopicRecord(draft, record, metadataOffset)
+      return
+    case 'standbys-changed':
+      draft.setStandbys({ nodeIds: record.nodeIds, removedDirectoryIds: record.removedDirectoryIds })
       return
     case 'key-check-changed':
       draft.setKeyCheck(record.topicId, record.keyCheck)

@@ -1,7 +1,13 @@
 // The difference between two images from one broker's perspective. Unchanged topics are shared between images and skipped by
 // identity. A delta across several batches yields the same state as applying each in turn (REP-42).
 import type { NodeId } from '../../model/ids.ts'
-import type { ClusterImage, PartitionImage, TopicImage } from './cluster-image.ts'
+import {
+  type ClusterImage,
+  hostsPartition,
+  isStandbyNode,
+  type PartitionImage,
+  type TopicImage,
+} from './cluster-image.ts'
 
 export interface PartitionDelta {
   readonly topic: TopicImage
@@ -23,7 +29,7 @@ export interface ImageDelta {
   /** Partitions that were reassigned away from this broker; excludes deleted topics. */
   readonly partitionsToStop: readonly RemovedPartition[]
   readonly deletedTopics: readonly TopicImage[]
-  /** All new or changed partitions in the cluster. */
+  /** All new or changed partitions in the cluster. All partitions count if this broker begins or ceases to be a standby. */
   readonly newOrChangedPartitions: readonly PartitionDelta[]
   /** Otherwise unchanged partitions on this broker whose topic configs changed. */
   readonly reconfiguredLocalPartitions: readonly PartitionDelta[]
@@ -36,12 +42,13 @@ export function imageDeltaForBroker(brokerId: NodeId, before: ClusterImage, afte
   const lead: PartitionDelta[] = []
   const follow: PartitionDelta[] = []
   const partitionsToStop: RemovedPartition[] = []
-  const newOrChangedPartitions = changedPartitions(before, after)
+  const changesRole = isStandbyNode(before, brokerId) !== isStandbyNode(after, brokerId)
+  const newOrChangedPartitions = changedPartitions(before, after, changesRole)
   const reconfiguredTopics = topicsWithChangedConfigs(before, after)
   for (const delta of newOrChangedPartitions) {
     if (delta.after.leader === brokerId) lead.push(delta)
-    else if (delta.after.replicas.includes(brokerId)) follow.push(delta)
-    else if (delta.before?.replicas.includes(brokerId) === true) {
+    else if (hostsPartition(after, delta.after, brokerId)) follow.push(delta)
+    else if (delta.before !== null && hostsPartition(before, delta.before, brokerId)) {
       partitionsToStop.push({ topic: delta.topic, before: delta.before })
     }
   }
@@ -59,15 +66,19 @@ export function imageDeltaForBroker(brokerId: NodeId, before: ClusterImage, afte
   }
 }
 
-function changedPartitions(before: ClusterImage, after: ClusterImage): readonly PartitionDelta[] {
-  if (before.topics === after.topics) return []
+function changedPartitions(
+  before: ClusterImage,
+  after: ClusterImage,
+  includesAll: boolean,
+): readonly PartitionDelta[] {
+  if (before.topics === after.topics && !includesAll) return []
   const changed: PartitionDelta[] = []
   for (const [topicId, topic] of after.topics) {
     const previous = before.topics.get(topicId)
-    if (previous === topic) continue
+    if (previous === topic && !includesAll) continue
     for (const partition of topic.partitions) {
       const old = previous?.partitions[partition.partition] ?? null
-      if (old !== partition) changed.push({ topic, before: old, after: partition })
+      if (old !== partition || includesAll) changed.push({ topic, before: old, after: partition })
     }
   }
   return changed
@@ -93,7 +104,8 @@ function reconfiguredPartitions(
   return topic.partitions
     .filter(
       (partition) =>
-        previous?.partitions[partition.partition] === partition && partition.replicas.includes(brokerId),
+        previous?.partitions[partition.partition] === partition &&
+        hostsPartition(before, partition, brokerId),
     )
     .map((partition) => ({ topic, before: partition, after: partition }))
 }

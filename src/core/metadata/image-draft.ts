@@ -6,13 +6,15 @@ import type { MetadataOffset, NodeId, TopicId, TopicName, TopicPartition } from 
 import type { KeyCheck } from '../../model/key-check.ts'
 import { DELETED_TOPICS_MAX } from '../../model/limits.ts'
 import { AccessDraft } from './access-draft.ts'
-import type {
-  BrokerImage,
-  ClusterImage,
-  PartitionImage,
-  RemoteStorageImage,
-  TopicImage,
-  TopicReplication,
+import {
+  type BrokerImage,
+  type ClusterImage,
+  type PartitionImage,
+  type RemoteStorageImage,
+  type StandbysImage,
+  type TopicImage,
+  type TopicReplication,
+  withStandbyRole,
 } from './cluster-image.ts'
 import { remoteStorageOf } from './remote-storage-image.ts'
 import type { ConfigMap } from './settings/topic-configs.ts'
@@ -32,6 +34,7 @@ export class ImageDraft {
   remoteStorage: RemoteStorageImage
   recovery: ClusterImage['recovery']
   readonly #base: ClusterImage
+  #standbys: ClusterImage['standbys']
   #brokers: Map<NodeId, BrokerImage> | null = null
   #topics: Map<TopicId, TopicImage> | null = null
   #topicIds: Map<TopicName, TopicId> | null = null
@@ -47,6 +50,7 @@ export class ImageDraft {
     this.clusterId = base.clusterId
     this.voters = base.voters
     this.recovery = base.recovery
+    this.#standbys = base.standbys
     this.voteChanges = base.voteChanges
     this.remoteStorage = remoteStorageOf(base)
     this.metadataVersion = base.metadataVersion
@@ -59,7 +63,16 @@ export class ImageDraft {
 
   setBroker(broker: BrokerImage): void {
     this.#brokers ??= new Map(this.#base.brokers)
-    this.#brokers.set(broker.brokerId, broker)
+    this.#brokers.set(broker.brokerId, withStandbyRole(broker, this))
+  }
+
+  get standbys(): ClusterImage['standbys'] {
+    return this.#standbys
+  }
+
+  setStandbys(standbys: StandbysImage): void {
+    this.#standbys = standbys
+    for (const broker of [...(this.#brokers ?? this.#base.brokers).values()]) this.setBroker(broker)
   }
 
   removeBroker(brokerId: NodeId): void {
@@ -175,6 +188,7 @@ export class ImageDraft {
       groupConfigs: copyMapWithChanges(this.#base.groupConfigs, this.#groupConfigChanges),
       staticTopicDefaults: this.#staticTopicDefaults,
       ...(this.recovery && { recovery: this.recovery }),
+      ...(this.#standbys && { standbys: this.#standbys }),
       ...this.remoteStorage,
       ...this.access.finish(this.#base),
     }

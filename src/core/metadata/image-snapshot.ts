@@ -13,6 +13,7 @@ import {
   EMPTY_IMAGE,
   type PartitionImage,
   type TopicImage,
+  withStandbyRole,
 } from './cluster-image.ts'
 import { applyRemoteStorageRecord, remoteStorageOf, remoteStorageRecordsOf } from './remote-storage-image.ts'
 import { toConfigList, toConfigMap } from './settings/topic-configs.ts'
@@ -33,7 +34,8 @@ export function* recordsOfImage(image: ClusterImage): Generator<SnapshotRecord> 
 function* headerAndStateRecords(image: ClusterImage): Generator<SnapshotRecord> {
   const { metadataOffset, clusterId, voters, metadataVersion } = image
   yield { type: 'snapshot', metadataOffset, clusterId, voters, metadataVersion, tracksAcceptedLoss: true }
-  for (const broker of image.brokers.values()) yield { type: 'broker', ...broker }
+  if (image.standbys !== undefined) yield { type: 'standbys-changed', ...image.standbys }
+  for (const { isStandby: _, ...broker } of image.brokers.values()) yield { type: 'broker', ...broker }
   for (const { topicId, name, overrides, partitions, replication, keyCheck } of image.topics.values()) {
     yield {
       type: 'topic',
@@ -81,6 +83,8 @@ class ImageBuilder {
   #staticTopicDefaults = EMPTY_IMAGE.staticTopicDefaults
   #remoteStorage = remoteStorageOf(EMPTY_IMAGE)
   #recovery: ClusterImage['recovery']
+  /** Its record precedes those of the brokers. */
+  #standbys: ClusterImage['standbys']
   readonly #accessDraft = new AccessDraft()
   /** The partitions of the topic being read. */
   #partitions: PartitionImage[] = []
@@ -104,7 +108,7 @@ class ImageBuilder {
         break
       case 'broker': {
         const { type: _, ...broker } = record
-        this.#brokers.set(broker.brokerId, broker)
+        this.#brokers.set(broker.brokerId, withStandbyRole(broker, { standbys: this.#standbys }))
         break
       }
       case 'topic':
@@ -144,6 +148,9 @@ class ImageBuilder {
         break
       case 'cluster-recovered':
         this.#recovery = record.recovery
+        break
+      case 'standbys-changed':
+        this.#standbys = { nodeIds: record.nodeIds, removedDirectoryIds: record.removedDirectoryIds }
         break
       case 'end':
         requireValidSnapshot(
@@ -210,6 +217,7 @@ class ImageBuilder {
       groupConfigs: copyMapWithChanges(EMPTY_IMAGE.groupConfigs, this.#groupConfigs),
       ...settings,
       ...(this.#recovery && { recovery: this.#recovery }),
+      ...(this.#standbys && { standbys: this.#standbys }),
       ...this.#remoteStorage,
       ...this.#accessDraft.finish(EMPTY_IMAGE),
       metadataVersion,

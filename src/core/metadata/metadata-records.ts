@@ -46,6 +46,7 @@ import { storeOwnershipSchema } from '../../model/object-storage/store-ownership
 import { quotaEntitySchema, quotaValuesSchema } from '../../model/quotas.ts'
 import { rackSchema } from '../../model/rack.ts'
 import { recoverySchema } from '../../model/recovery.ts'
+import { STANDBYS_MAX } from '../../model/standby/standby-status.ts'
 import { replicationFactorSchema, topicReplicationSchema } from '../../model/topic-replication.ts'
 import { credentialsSchema, userNameSchema } from '../../model/users.ts'
 
@@ -182,6 +183,16 @@ export const recoveryRecordSchema = struct({
 export const storeOwnershipRecordSchema = struct({
   /** The whole new state. */
   ownership: storeOwnershipSchema,
+})
+
+/** A removed standby that returns after this many further removals counts as a new broker. */
+export const REMOVED_STANDBYS_MAX = 32
+
+export const standbysRecordSchema = struct({
+  /** The complete new list, in ascending order. A node need not have registered. */
+  nodeIds: list(nodeIdSchema, STANDBYS_MAX),
+  /** The data directories of removed standbys, oldest first. They cannot register as ordinary brokers. */
+  removedDirectoryIds: list(directoryIdSchema, REMOVED_STANDBYS_MAX),
 })
 
 export const metadataRecordSchema = union({
@@ -419,6 +430,8 @@ export const metadataRecordSchema = union({
     /** The complete new state; null once the check has passed or was cancelled. */
     keyCheck: nullable(keyCheckSchema),
   }),
+  /** Replaces the list of the standbys, which copy every partition without being among its replicas. */
+  'standbys-changed': standbysRecordSchema,
 })
 
 export type MetadataRecord = Infer<typeof metadataRecordSchema>

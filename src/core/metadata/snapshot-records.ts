@@ -52,6 +52,7 @@ import {
   recoveryRecordSchema,
   removedBackupRecordSchema,
   restoreRecordSchema,
+  standbysRecordSchema,
   storeCheckRecordSchema,
   storeOwnershipRecordSchema,
   truncatedLogEndsSchema,
@@ -69,7 +70,7 @@ const voterFields: FieldsOf<VoterImage> = {
   url: nullable(text(500)),
 }
 
-const brokerFields: FieldsOf<BrokerImage> = {
+const brokerFields: FieldsOf<Omit<BrokerImage, 'isStandby'>> = {
   brokerId: nodeIdSchema,
   brokerEpoch: brokerEpochSchema,
   incarnationId: incarnationIdSchema,
@@ -167,6 +168,7 @@ export const snapshotRecordSchema = union({
   'vote-changed': voteChangeSchema,
   'store-ownership-changed': storeOwnershipRecordSchema,
   'store-check-changed': storeCheckRecordSchema,
+  'standbys-changed': standbysRecordSchema,
 })
 
 export type SnapshotRecord = Infer<typeof snapshotRecordSchema>

@@ -7,6 +7,7 @@ export interface BrokerState {
   readonly brokerEpoch: BrokerEpoch
   readonly fenced: boolean
   readonly shuttingDown: boolean
+  readonly isStandby?: true | undefined
 }
 
 /** The registered brokers. Immutable: each change creates a new map. */

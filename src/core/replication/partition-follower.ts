@@ -26,6 +26,11 @@ export interface PartitionFollowerOptions extends InitialLogState {
   readonly discardableBelowEpoch?: LeaderEpoch
   /** The last leader epoch whose leader may have had a rolled-back disk. */
   readonly suspectElectionEpoch?: LeaderEpoch | undefined
+  /**
+   * For a standby, whose log no election considers. It never reports a conflict, but saves the committed records that it discards,
+   * unless they are of a leader epoch below this one.
+   */
+  readonly savesCommittedFromEpoch?: LeaderEpoch | undefined
 }
 
 /** A fetch for one partition, which also reports the follower's progress: `fetchOffset` is its log end offset. */
@@ -93,6 +98,7 @@ export class PartitionFollower {
   readonly #epochs: ReadonlyEpochHistory
   readonly #discardableBelowEpoch: LeaderEpoch
   readonly #suspectElectionEpoch: LeaderEpoch
+  readonly #savesCommittedFromEpoch: LeaderEpoch | null
   #highWatermark: HighWatermark
   #logStartOffset: Offset
   #logEndOffset: Offset
@@ -112,6 +118,7 @@ export class PartitionFollower {
     this.#epochs = options.epochs
     this.#discardableBelowEpoch = options.discardableBelowEpoch ?? -1
     this.#suspectElectionEpoch = options.suspectElectionEpoch ?? -1
+    this.#savesCommittedFromEpoch = options.savesCommittedFromEpoch ?? null
     this.#highWatermark = new HighWatermark(options.highWatermark, options)
     this.#logStartOffset = options.logStartOffset
     this.#logEndOffset = options.logEndOffset
@@ -183,6 +190,7 @@ export class PartitionFollower {
    * shows that a tail is uncommitted. It does not if its winner may have had a rolled-back disk.
    */
   mustSaveTail(offset: Offset): boolean {
+    if (this.#savesCommittedFrom(offset)) return true
     return (
       offset < this.#logEndOffset &&
       this.#epochs.epochAt(offset) < this.#suspectElectionEpoch &&
@@ -276,11 +284,23 @@ export class PartitionFollower {
       const reason = `leader ${this.leaderId} says that the logs part in epoch ${response.epoch}, where they agree`
       return { kind: 'retry-later', code: 'PROTOCOL_VIOLATION', reason }
     }
-    if (this.#isProtected(offset)) return { kind: 'conflict', offset }
+    if (this.#savesCommittedFromEpoch === null && this.#isProtected(offset))
+      return { kind: 'conflict', offset }
+    // A restart would save nothing. It follows once the log is empty.
+    if (offset < this.#logStartOffset && this.#savesCommittedFrom(this.#logStartOffset)) {
+      this.#beginLogOperation('truncating', this.#logStartOffset)
+      return { kind: 'truncate', offset: this.#logStartOffset, belowHighWatermark: true }
+    }
     // The logs diverge below the local log start offset, so the whole log must be refetched.
     if (offset < this.#logStartOffset) return this.#restartAt(response.logStartOffset)
     this.#beginLogOperation('truncating', offset)
     return { kind: 'truncate', offset, belowHighWatermark: offset < this.#highWatermark.offset }
+  }
+
+  #savesCommittedFrom(offset: Offset): boolean {
+    const committedEnd = this.#highWatermark.offset
+    if (this.#savesCommittedFromEpoch === null || offset >= committedEnd) return false
+    return this.#epochs.epochAt(committedEnd - 1) >= this.#savesCommittedFromEpoch
   }
 
   /** Whether a truncation would discard committed records that no decision has given up. */

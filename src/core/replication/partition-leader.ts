@@ -36,6 +36,9 @@ export class PartitionLeader {
   readonly #highWatermark: HighWatermark
   /** The other replicas, in assignment order. */
   readonly #followers: readonly FollowerProgress[]
+  /** The standbys that have fetched. They are no replicas, so nothing that this leader decides depends on them. */
+  #standbys: Map<NodeId, FollowerProgress> | null = null
+  #brokers: BrokerStates
   readonly #isrManager: IsrManager
   /** As configured; `#minIsr` is the effective value. */
   #minInsyncReplicas: number
@@ -58,6 +61,7 @@ export class PartitionLeader {
     this.leaderEpochStartOffset = options.logEndOffset
     this.epochs = options.epochs
     this.brokerId = brokerId
+    this.#brokers = options.brokers
     this.#highWatermark = new HighWatermark(options.highWatermark, options)
     this.#followers = options.replicas
       .filter((id) => id !== brokerId)
@@ -143,7 +147,7 @@ export class PartitionLeader {
   followerFetched(fetch: FollowerFetch): FollowerFetchResult {
     const epochError = checkLeaderEpoch(fetch.currentLeaderEpoch, this.leaderEpoch)
     if (epochError !== null) return { kind: 'error', code: epochError }
-    const follower = this.#followerOf(fetch.replicaId)
+    const follower = this.#followerOf(fetch.replicaId) ?? this.#addIfStandby(fetch.replicaId)
     // As in Kafka: a replica may learn of its assignment before the leader does, and must retry.
     if (follower === null) return { kind: 'error', code: 'UNKNOWN_LEADER_EPOCH' }
     if (fetch.brokerEpoch < follower.brokerEpoch) return { kind: 'error', code: 'STALE_BROKER_EPOCH' }
@@ -203,6 +207,7 @@ export class PartitionLeader {
   }
 
   brokersChanged(brokers: BrokerStates): LeaderUpdate {
+    this.#brokers = brokers
     this.#isrManager.brokersChanged(brokers)
     return this.#advanceHighWatermark(this.#isrManager.proposeExpandForAnyFollower(this))
   }
@@ -271,6 +276,13 @@ export class PartitionLeader {
     return replicas
   }
 
+  /** Whether the leader, a follower or a standby is known to have fsynced all records below `endOffset`. */
+  hasFlushed(brokerId: NodeId, endOffset: Offset): boolean {
+    const flushedOffset =
+      brokerId === this.brokerId ? this.#flushedOffset : this.#followerOf(brokerId)?.flushedOffset
+    return (flushedOffset ?? UNKNOWN) >= endOffset
+  }
+
   describeReplicas(): readonly ReplicaDescription[] {
     const own: ReplicaDescription = {
       replicaId: this.brokerId,
@@ -307,7 +319,16 @@ export class PartitionLeader {
       const follower = this.#followers[i]!
       if (follower.replicaId === replicaId) return follower
     }
-    return null
+    return this.#standbys?.get(replicaId) ?? null
+  }
+
+  #addIfStandby(brokerId: NodeId): FollowerProgress | null {
+    if (this.#brokers.get(brokerId)?.isStandby !== true) return null
+    const standby = new FollowerProgress(brokerId, Number.NEGATIVE_INFINITY)
+    standby.isObserver = true
+    this.#standbys ??= new Map()
+    this.#standbys.set(brokerId, standby)
+    return standby
   }
 
   #setObservers(observers: readonly NodeId[]): void {

@@ -34,6 +34,7 @@ import { logConflictSchema } from '../../model/log-conflict.ts'
 import { METADATA_VERSION, metadataVersionSchema } from '../../model/metadata-format-changes.ts'
 import { metadataPositionSchema } from '../../model/metadata-lineage.ts'
 import { rackSchema } from '../../model/rack.ts'
+import { standbyReportSchema } from '../../model/standby/standby-status.ts'
 import { internalTopicFactorsSchema } from '../../model/topic-replication.ts'
 import { defineApi } from './api.ts'
 import { configListSchema } from './topics.ts'
@@ -142,6 +143,8 @@ export const brokerHeartbeat = defineApi({
     uncleanStart: optional(boolean()),
     /** The partitions whose leader lacks records of another replica; absent if there are none. */
     logConflicts: optional(list(logConflictSchema, PARTITIONS_PER_REQUEST_MAX)),
+    /** Sent by a standby. */
+    standby: optional(standbyReportSchema),
   }),
   response: struct({
     fenced: boolean(),

@@ -115,7 +115,7 @@ export const clusterMetadata = defineApi({
         isController: boolean(),
         /** The broker's broker.rack; null if it has none. */
         rack: rackSchema,
-        /** A cordoned broker is assigned no new replicas. */
+        /** A cordoned broker is assigned no new replicas. True for a standby, so that older tools plan none for it. */
         cordoned: withOmittedFallback(boolean(), false),
         /** The listener that the client used; null if it has no name. */
         listener: withOmittedFallback(
@@ -128,6 +128,8 @@ export const clusterMetadata = defineApi({
           ),
           null,
         ),
+        /** True for a standby, which has a copy of every partition without being among its replicas. */
+        isStandby: optional(boolean()),
       }),
       NODES_MAX,
     ),

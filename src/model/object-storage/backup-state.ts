@@ -156,3 +156,7 @@ export function backupIdOf(startedAtMs: number, token: string): string {
 export function tokenOfBackupId(backupId: string): string {
   return backupId.slice(backupId.indexOf('-') + 1)
 }
+
+export function problemText(text: string): string {
+  return text.slice(0, BACKUP_PROBLEM_MAX_CHARACTERS)
+}

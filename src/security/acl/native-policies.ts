@@ -44,6 +44,7 @@ import {
 import { createToken } from '../../formats/protocol/security/create-token.ts'
 import { logIn } from '../../formats/protocol/security/login.ts'
 import { describePermissions } from '../../formats/protocol/security/permissions.ts'
+import { changeStandby, describeStandbys } from '../../formats/protocol/standby.ts'
 import { surveyProblems } from '../../formats/protocol/surveys/problems.ts'
 import { surveyBroker, surveyLags, surveyLogs, surveyTopics } from '../../formats/protocol/surveys/surveys.ts'
 import { surveyTraffic } from '../../formats/protocol/surveys/traffic.ts'
@@ -218,6 +219,7 @@ const CLUSTER_POLICIES: readonly Policy[] = [
   ...policiesWithoutTarget(ACTIONS.anyone, [createToken, describePermissions]),
   ...policiesWithoutTarget(ACTIONS.describeCluster, [
     describeQuorum,
+    describeStandbys,
     listPartitionReassignments,
     describeReplicationFactor,
     surveyBroker,
@@ -241,6 +243,7 @@ const CLUSTER_POLICIES: readonly Policy[] = [
   ...policiesWithoutTarget(ACTIONS.alterCluster, [
     cordonBroker,
     unregisterBroker,
+    changeStandby,
     alterUser,
     createAcls,
     deleteAcls,

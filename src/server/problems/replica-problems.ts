@@ -1,6 +1,12 @@
 // Finds the topics that would lose records, or refuse writes, after the loss of one broker although nobody asked for that (ADR 66).
+
 import { groupBy } from '../../base/group-by.ts'
-import type { ClusterImage, PartitionImage, TopicImage } from '../../core/metadata/cluster-image.ts'
+import {
+  type ClusterImage,
+  ordinaryBrokers,
+  type PartitionImage,
+  type TopicImage,
+} from '../../core/metadata/cluster-image.ts'
 import {
   assuredReplicationFactor,
   expectedReplicationFactor,
@@ -28,7 +34,10 @@ export function replicaProblems(
   image: ClusterImage,
   internalFactors: InternalTopicFactors,
 ): readonly NodeFinding[] {
-  const nodes = new Set([...image.brokers.keys(), ...image.voters.map(({ nodeId }) => nodeId)]).size
+  const nodes = new Set([
+    ...ordinaryBrokers(image).map(({ brokerId }) => brokerId),
+    ...image.voters.map(({ nodeId }) => nodeId),
+  ]).size
   const shortages: Shortage[] = []
   const findings: NodeFinding[] = []
   for (const topic of image.topics.values()) {

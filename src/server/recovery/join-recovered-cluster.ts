@@ -1,5 +1,6 @@
 // Lets a stopped node from before a forced recovery join the recovered cluster with its logs. Its old metadata is renamed first, so
 // after a crash it is either still refused or has nothing left of the old quorum.
+import { PointFile } from '../../broker/partition/point-file.ts'
 import { EMPTY_IMAGE } from '../../core/metadata/cluster-image.ts'
 import type { LocalLog } from '../../core/metadata/recovery/assess-survivor.ts'
 import { joinPath } from '../../io/storage/files/file-system.ts'
@@ -45,7 +46,9 @@ export async function joinRecoveredCluster(
     planJoin(stopped, recoveryId),
   )
   if (!apply || report.wasMember) return report
-  await withStoppedDirectory(given, options, async ({ environment: { fileSystem }, directory }) => {
+  await withStoppedDirectory(given, options, async ({ environment, directory }) => {
+    const { fileSystem } = environment
+    await new PointFile(environment, directory).remove()
     if (report.oldMetadataPath !== null)
       await fileSystem.rename(joinPath(path, 'metadata'), report.oldMetadataPath)
     await fileSystem.syncDirectory(path)

@@ -2,20 +2,32 @@
 // start until the last one is done, and the command can be repeated on the old metadata as on the new:
 //
 // 1. Mark the directory as `unfinished`, with the new recovery id.
-// 2. Clear the marks that would keep a log with a doubtful end from leading.
-// 3. Replace the metadata.
+// 2. Take a standby's logs back to its point. Clear the marks that would keep a log with a doubtful end from leading.
+// 3. Replace the metadata, in which the node is no standby. So a repetition from here on keeps the logs as they are.
 // 4. Mark the directory as `unsorted`.
+import { PointFile } from '../../broker/partition/point-file.ts'
 import { openStoredMetadata, type StoredMetadata } from '../../controller/stored-metadata.ts'
+import { type ClusterImage, isStandbyNode } from '../../core/metadata/cluster-image.ts'
+import { standbysWithout } from '../../core/metadata/decisions/decide-standby.ts'
 import {
   type Assessment,
   assessSurvivor,
   isLedBySurvivor,
+  type Survivor,
 } from '../../core/metadata/recovery/assess-survivor.ts'
 import { recoverImage } from '../../core/metadata/recovery/recovered-image.ts'
+import type { LogRewind, PartitionLoss } from '../../core/metadata/recovery/rewind-plan.ts'
 import { VltavaError } from '../../model/errors.ts'
-import type { ClusterId, MetadataOffset, NodeId } from '../../model/ids.ts'
+import type { ClusterId, MetadataOffset, NodeId, TopicName } from '../../model/ids.ts'
 import { generationOf } from '../../model/recovery.ts'
 import { newRecoveryId } from './recovery-id.ts'
+import { rewindLogs } from './rewind-logs.ts'
+import {
+  type FindRunningNodes,
+  ordinaryNodesOf,
+  planRecoveryToPoint,
+  stillRunningError,
+} from './standby-survivor.ts'
 import {
   describeLogs,
   type OfflineEnvironment,
@@ -31,6 +43,21 @@ export interface RecoverOptions {
   readonly apply: boolean
   /** Other brokers that still have their disks, and that will join the recovered cluster. */
   readonly keptBrokers?: readonly NodeId[]
+  /** For a standby: keep the records beyond its point, or recover without one. */
+  readonly latest?: boolean | undefined
+  /** For a standby, which is refused while any other node responds. Default: no check. A dry run only reports them. */
+  readonly findRunningNodes?: FindRunningNodes | undefined
+}
+
+export interface StandbyRecovery {
+  /** By the standby's wall clock; null with `latest`. */
+  readonly pointAtMs: number | null
+  readonly losses: readonly PartitionLoss[]
+  readonly droppedTopics: readonly TopicName[]
+  readonly runningNodes: readonly NodeId[]
+  /** The nodes that the recovered cluster replaces. */
+  readonly formerNodes: readonly NodeId[]
+  readonly otherStandbys: readonly NodeId[]
 }
 
 export interface RecoveryReport extends Assessment {
@@ -51,10 +78,12 @@ export interface RecoveryReport extends Assessment {
   }
   /** The backups that were running. They are not resumed. */
   readonly abandonedBackups: readonly string[]
+  /** Present if the node is a standby. */
+  readonly standby?: StandbyRecovery
 }
 
 /**
- * @throws VltavaError INVALID_ARGUMENT (no data directory, an unknown broker), INVALID_REQUEST (in use, no metadata),
+ * @throws VltavaError INVALID_ARGUMENT (no data directory, an unknown broker), INVALID_REQUEST (in use, no metadata, no point, other nodes respond),
  * STORAGE_ERROR (damaged metadata)
  */
 export function recoverDirectory(
@@ -63,11 +92,11 @@ export function recoverDirectory(
 ): Promise<RecoveryReport> {
   return withStoppedDirectory(given, options, async (stopped) => {
     const { environment, directory, nodeId } = stopped
-    const { path, apply, keptBrokers = [] } = options
+    const { path, apply } = options
     const stored = await requireMetadata(stopped)
     const { image, term, voterDirectoryId } = stored
     const clusterId = image.clusterId!
-    const survivor = { nodeId, image, logs: await describeLogs(directory, image), keptBrokers }
+    const { survivor, rewinds, standby } = await describeSurvivor(stopped, image, options)
     const assessment = assessSurvivor(survivor)
     const generation = generationOf(directory.recovery?.recoveryId ?? null) + 1
     const recoveryId = newRecoveryId(environment, clusterId, generation)
@@ -77,8 +106,10 @@ export function recoverDirectory(
     const state = recoverImage({ ...survivor, ...identity, wallMs }, assessment, environment.random)
     if (apply) {
       await directory.setRecovery({ recoveryId, stage: 'unfinished' })
-      await acceptLogEnds(stopped, stored, assessment)
+      if (survivor.isAtPoint) await rewindLogs(stopped, state.image, rewinds)
+      else await acceptLogEnds(stopped, stored, assessment)
       await stored.replace(state)
+      await new PointFile(environment, directory).remove()
       await directory.setRecovery({ recoveryId, stage: 'unsorted' })
     }
     return {
@@ -98,8 +129,48 @@ export function recoverDirectory(
       abandonedBackups: [...image.backups.keys()].filter((backupId) => !state.image.backups.has(backupId)),
       ...assessment,
       isProvenStale: assessment.isProvenStale || (lastBrokerEpoch ?? 0) > image.metadataOffset,
+      ...(standby && { standby }),
     }
   })
+}
+
+async function describeSurvivor(
+  stopped: StoppedDirectory,
+  image: ClusterImage,
+  { apply, keptBrokers = [], latest = false, findRunningNodes }: RecoverOptions,
+): Promise<{ survivor: Survivor; rewinds: readonly LogRewind[]; standby?: StandbyRecovery }> {
+  const { directory, nodeId } = stopped
+  const asItIs = async (): Promise<Survivor> => ({
+    nodeId,
+    image,
+    logs: await describeLogs(directory, image),
+    keptBrokers,
+  })
+  if (!isStandbyNode(image, nodeId)) return { survivor: await asItIs(), rewinds: [] }
+  if (keptBrokers.length > 0 && !latest)
+    throw new VltavaError(
+      'INVALID_ARGUMENT',
+      'The logs of other brokers do not end at the consistent point of this standby. Leave out --keep-brokers, or add --latest.',
+    )
+  const nodes = ordinaryNodesOf(image)
+  const runningNodes = (await findRunningNodes?.(image.clusterId!, nodes)) ?? []
+  if (apply && runningNodes.length > 0) throw stillRunningError(runningNodes)
+  const plan = latest ? null : await planRecoveryToPoint(stopped, image)
+  return {
+    survivor:
+      plan === null
+        ? await asItIs()
+        : { nodeId, image: plan.image, logs: plan.logs, keptBrokers, isAtPoint: true },
+    rewinds: plan?.rewinds ?? [],
+    standby: {
+      pointAtMs: plan?.atMs ?? null,
+      losses: plan?.losses ?? [],
+      droppedTopics: plan?.droppedTopics ?? [],
+      runningNodes,
+      formerNodes: nodes.map((node) => node.nodeId),
+      otherStandbys: standbysWithout(image, nodeId).nodeIds,
+    },
+  }
 }
 
 async function requireMetadata({

@@ -1,4 +1,5 @@
 // Opens the data directory of a stopped node as a start would: locked, with the journal replayed and the logs recovered.
+import { forEachConcurrently } from '../../base/async/for-each-concurrently.ts'
 import { toLogSettings } from '../../broker/partition/local-logs.ts'
 import { rangeInPlace } from '../../core/log/remote-part.ts'
 import { type ClusterImage, partitionOf } from '../../core/metadata/cluster-image.ts'
@@ -14,6 +15,9 @@ import { CorruptLogError } from '../../io/storage/segment/batch-scan.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { NodeId, TopicPartition } from '../../model/ids.ts'
 import type { Environment } from '../node-environment.ts'
+
+/** Enough for the logs to share their fsyncs and their checkpoints. */
+export const LOGS_AT_ONCE = 32
 
 export type OfflineEnvironment = Pick<
   Environment,
@@ -60,12 +64,17 @@ export async function withStoppedDirectory<T>(
   }
 }
 
-export async function describeLogs(directory: LogDirectory, image: ClusterImage): Promise<LocalLog[]> {
+/** @param inspect is called with each log that opens */
+export async function describeLogs(
+  directory: LogDirectory,
+  image: ClusterImage,
+  inspect?: (log: PartitionLog) => void,
+): Promise<LocalLog[]> {
   const logs: LocalLog[] = []
-  for (const target of directory.partitions()) {
+  await forEachConcurrently([...directory.partitions().entries()], LOGS_AT_ONCE, async ([i, target]) => {
     const log = await openLocalLog(directory, image, target)
     const ranges = log?.health.corruptRanges ?? []
-    logs.push({
+    logs[i] = {
       ...target,
       startOffset: log?.localLogStartOffset ?? null,
       endOffset: log?.logEndOffset ?? null,
@@ -73,9 +82,10 @@ export async function describeLogs(directory: LogDirectory, image: ClusterImage)
       damagedRecords: ranges.reduce((sum, { offset, endOffset }) => sum + endOffset - offset, 0),
       mayLackLastRecords:
         log === null || log.health.mayHaveLostLastRecords || log.health.wasTruncatedByRecovery,
-    })
+    }
+    if (log !== null) inspect?.(log)
     await directory.closePartition(target)
-  }
+  })
   return logs
 }
 

@@ -13,7 +13,7 @@ import { SimulatedClock } from './simulated-clock.ts'
 import { SimulatedNode, type SimulatedNodeOptions, simulatedSecret } from './simulated-node.ts'
 
 export const DATA_DIR = '/data'
-const PORT = 1
+export const PORT = 1
 
 export interface SimulatedClusterOptions extends SimulatedNodeOptions {
   readonly nodes: number

@@ -20,7 +20,7 @@ import type { SimulatedNode } from '../../../src/testing/simulation/simulated-no
 import { VirtualCluster } from '../virtual-cluster.ts'
 import { VirtualTopic } from '../virtual-topic.ts'
 
-const FEW_INTERNAL_PARTITIONS = {
+export const FEW_INTERNAL_PARTITIONS = {
   'offsets.topic.num.partitions': 2,
   'transaction.state.log.num.partitions': 2,
 }
@@ -29,7 +29,7 @@ export class Stage {
   readonly virtual: VirtualCluster
   readonly #random = seededRandom(7)
 
-  private constructor(virtual: VirtualCluster) {
+  constructor(virtual: VirtualCluster) {
     this.virtual = virtual
   }
 

@@ -277,6 +277,8 @@ const NATIVE_BY_NAME: readonly Case[] = [
   ['transfer-controller', ['alter cluster'], { nodeId: 9 }],
   ['cordon-broker', ['alter cluster'], { brokerId: 9, cordoned: false }],
   ['unregister-broker', ['alter cluster'], { brokerId: 9 }],
+  ['change-standby', ['alter cluster'], { nodeId: 9, change: 'remove' }],
+  ['describe-standbys', ['describe cluster'], {}],
   ['describe-users', ['describe cluster'], { after: null }],
   ['alter-user', ['alter cluster'], { name: 'none', mode: 'replace', credentials: [], removed: [] }],
   ['describe-acls', ['describe cluster'], { filter: noRule, after: null }],

@@ -5,6 +5,7 @@ import type { TaskRun } from '../../../base/async/task-monitor.ts'
 import { NEVER, type TaskLoop } from '../../../base/async/task-scope.ts'
 import { type Backoff, backoffDelayMs } from '../../../base/backoff.ts'
 import { RateLimitedLog } from '../../../base/rate-limited-log.ts'
+import { isChoreBroker } from '../../../core/metadata/cluster-image.ts'
 import { ownershipOf } from '../../../core/metadata/object-storage/decide-store-ownership.ts'
 import { hasKnownBackup } from '../../../core/metadata/remote-storage-image.ts'
 import {
@@ -28,7 +29,6 @@ import {
   newBackupToken,
 } from '../../../model/object-storage/backup-state.ts'
 import type { NodeFinding } from '../../../model/problems.ts'
-import { isChoreBroker } from '../tiering/chore-broker.ts'
 import { type BackupContext, beginBackup, commitBackupChange, readyCatalog } from './backup-context.ts'
 import { BackupRun } from './backup-run.ts'
 

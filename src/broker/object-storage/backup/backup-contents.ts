@@ -9,8 +9,8 @@ import { ALL_OFFSETS, summarizeAffected } from '../../../model/object-storage/ba
 import type { BackupPartition, StablePrefix } from '../../../model/object-storage/backup-partition.ts'
 import type { BackupManifest, BackupState } from '../../../model/object-storage/backup-state.ts'
 import { isInternalTopicName, TRANSACTIONS_TOPIC } from '../../../model/topic-name.ts'
+import type { ClusterCut } from '../../cut/cluster-cut.ts'
 import { type BackupContext, readyCatalog } from './backup-context.ts'
-import type { ClusterCut } from './cluster-cut.ts'
 import { requestStoreCheck } from './damage-handling.ts'
 
 export interface UploadedPartition extends BackupPartition {

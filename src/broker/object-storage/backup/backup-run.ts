@@ -22,17 +22,13 @@ import {
   type BackupProgress,
   type BackupState,
   newBackupToken,
+  problemText,
 } from '../../../model/object-storage/backup-state.ts'
 import { emptyRange } from '../../../model/object-storage/remote-log.ts'
+import { type ClusterCut, ClusterCutter, type CutPartition, partitionName } from '../../cut/cluster-cut.ts'
+import { PEER_TIMEOUT } from '../../cut/partition-cut.ts'
 import { contentsOf, loadPrefixes, manifestOf, type UploadedPartition } from './backup-contents.ts'
-import {
-  type BackupContext,
-  commitBackupChange,
-  PEER_TIMEOUT,
-  problemText,
-  readyCatalog,
-} from './backup-context.ts'
-import { type ClusterCut, ClusterCutter, type CutPartition, partitionName } from './cluster-cut.ts'
+import { type BackupContext, commitBackupChange, readyCatalog } from './backup-context.ts'
 import { DamageHandling, damagedInBackupsSince } from './damage-handling.ts'
 import { Outages } from './outages.ts'
 

@@ -28,9 +28,9 @@ import {
   summarizeAffected,
   wasUnavailable,
 } from '../../../model/object-storage/backup-damage.ts'
-import type { BackupManifest } from '../../../model/object-storage/backup-state.ts'
+import { type BackupManifest, problemText } from '../../../model/object-storage/backup-state.ts'
 import { describeRanges, type OffsetRange } from '../../../model/object-storage/offset-ranges.ts'
-import { type BackupContext, problemText, readyStore } from './backup-context.ts'
+import { type BackupContext, readyStore } from './backup-context.ts'
 
 /** Keeps the reports of progress a few seconds apart. */
 const STEP_BYTES = 256 * 1024 * 1024

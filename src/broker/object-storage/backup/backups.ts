@@ -12,36 +12,25 @@ import {
 } from '../../../formats/protocol/object-storage/backup-apis.ts'
 import {
   backUpPartition,
-  cutPartitions,
-  holdMarkers,
-  releaseMarkers,
   type UploadStep,
 } from '../../../formats/protocol/object-storage/backup-peer-apis.ts'
 import { BackupCatalog } from '../../../io/object-storage/backups/backup-catalog.ts'
 import { VltavaError } from '../../../model/errors.ts'
-import { partitionKey } from '../../../model/ids.ts'
 import { describeOmissions } from '../../../model/object-storage/backup-damage.ts'
-import { BACKUPS_MAX, type BackupState, tokenOfBackupId } from '../../../model/object-storage/backup-state.ts'
+import {
+  BACKUPS_MAX,
+  type BackupState,
+  problemText,
+  tokenOfBackupId,
+} from '../../../model/object-storage/backup-state.ts'
 import type { NodeFinding } from '../../../model/problems.ts'
 import type { AuthorizingRouter } from '../../../security/acl/native-authorization.ts'
 import { PolledCalls } from '../../feature/polled-calls.ts'
-import type { TransactionCoordinator } from '../../transactions/transaction-coordinator.ts'
 import { BackupChores } from './backup-chores.ts'
-import {
-  beginBackup,
-  commitBackupChange,
-  problemText,
-  readyCatalog,
-  requireApplied,
-} from './backup-context.ts'
+import { beginBackup, commitBackupChange, readyCatalog } from './backup-context.ts'
 import { UPLOADS_PER_LEADER } from './backup-run.ts'
 import { BackupVerifier } from './backup-verifier.ts'
-import {
-  cutPartition,
-  findUnavailable,
-  type PartitionBackupContext,
-  takeUploadStep,
-} from './partition-backup.ts'
+import { type PartitionBackupContext, takeUploadStep } from './partition-backup.ts'
 
 /** The listings, and the verifications, that a broker works on at once. */
 const CLIENT_CALLS_MAX = 4
@@ -50,15 +39,11 @@ const UPLOADS_MAX = 2 * UPLOADS_PER_LEADER
 
 type StoredBackups = NonNullable<ResponseOf<typeof listStoredBackups>['result']>
 
-export interface BackupsOptions extends PartitionBackupContext {
-  readonly transactions: Pick<TransactionCoordinator, 'holdMarkers' | 'releaseMarkers'>
-}
-
 export class Backups {
-  readonly #options: BackupsOptions
+  readonly #options: PartitionBackupContext
   readonly #chores: BackupChores
 
-  constructor(options: BackupsOptions) {
+  constructor(options: PartitionBackupContext) {
     this.#options = options
     this.#chores = new BackupChores(options)
   }
@@ -106,25 +91,6 @@ export class Backups {
   #addPeerHandlers(router: AuthorizingRouter): void {
     const context = this.#options
     const uploads = new PolledCalls<UploadStep>(context, 'backup-upload', UPLOADS_MAX)
-    router.handle(holdMarkers, async ({ body }) => {
-      await context.transactions.holdMarkers(
-        body.holdId,
-        Math.max(body.leaseMs, body.longLeaseMs),
-        body.partitions,
-        new Set(body.omitted.map(({ topicId, partition }) => partitionKey(topicId, partition))),
-      )
-      return { body: {} }
-    })
-    router.handle(releaseMarkers, ({ body }) => ({
-      body: { wasHeld: context.transactions.releaseMarkers(body.holdId) },
-    }))
-    router.handle(cutPartitions, async ({ body }) => {
-      await requireApplied(context, body.metadataOffset)
-      if (body.isTrial) return { body: { cuts: [], unavailable: findUnavailable(context, body.partitions) } }
-      return {
-        body: { cuts: body.partitions.map((partition) => cutPartition(context, partition)), unavailable: [] },
-      }
-    })
     router.handle(backUpPartition, async ({ body }) => ({
       body: { result: await uploads.poll(body, () => takeUploadStep(context, body)) },
     }))

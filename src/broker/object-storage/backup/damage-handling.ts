@@ -16,8 +16,8 @@ import {
 import { untrustedRanges } from '../../../model/object-storage/log-damage.ts'
 import { overlaps } from '../../../model/object-storage/offset-ranges.ts'
 import type { RemoteLog } from '../../../model/object-storage/remote-log.ts'
+import type { CutPartition } from '../../cut/cluster-cut.ts'
 import { type BackupContext, readyStore } from './backup-context.ts'
-import type { CutPartition } from './cluster-cut.ts'
 
 const POLL_MS = 100
 /** For a repair that reports no progress, of objects or of a corrupt local log. A full backup waits longer. */

@@ -1,9 +1,4 @@
-// A leader's part in a backup: it notes the cut, and uploads its log up to it. It keeps nothing between steps, so the next leader
-// can go on.
-
-import { partitionOf } from '../../../core/metadata/cluster-image.ts'
 import {
-  avoidDamage,
   type BackupLogView,
   planBackupStep,
   rewriteSinceCut,
@@ -19,23 +14,19 @@ import type { WrittenObject } from '../../../io/object-storage/log/object-writer
 import type { RemoteLogReader } from '../../../io/object-storage/log/remote-log-reader.ts'
 import { offsetAfter } from '../../../io/storage/partition-log/read-ahead.ts'
 import { VltavaError } from '../../../model/errors.ts'
-import type { LeaderEpoch, Offset, TopicPartition } from '../../../model/ids.ts'
+import type { Offset } from '../../../model/ids.ts'
 import type { PartitionCut } from '../../../model/object-storage/backup-partition.ts'
 import { isUploading } from '../../../model/object-storage/backup-state.ts'
-import { untrustedRanges } from '../../../model/object-storage/log-damage.ts'
 import type { RemoteRange } from '../../../model/object-storage/remote-log.ts'
+import { requireCurrentLeader } from '../../cut/partition-cut.ts'
 import type { LeaderRole } from '../../partition/leader-role.ts'
 import { partitionObjectsOf } from '../reads/partition-objects-of.ts'
 import { type LogUploader, readForUpload } from '../tiering/log-uploader.ts'
-import { type BackupContext, problemText } from './backup-context.ts'
+import type { BackupContext } from './backup-context.ts'
 
 export interface PartitionBackupContext extends BackupContext {
   readonly reader: RemoteLogReader
   readonly uploader: Pick<LogUploader, 'upload'>
-}
-
-interface Leadership extends TopicPartition {
-  readonly leaderEpoch: LeaderEpoch
 }
 
 interface Upload extends ManifestContext {
@@ -44,43 +35,6 @@ interface Upload extends ManifestContext {
   readonly cut: PartitionCut
   /** Throws if the backup or the leadership has ended, or the log has changed below the cut. */
   readonly checkCancelled: () => void
-}
-
-export function cutPartition(context: BackupContext, target: Leadership): PartitionCut {
-  try {
-    const { log, bounds } = requireCurrentLeader(context, target)
-    const { highWatermark } = bounds
-    // From the image, in which the backup is running: the objects of an older range may already count as garbage.
-    const { range, damage } = partitionOf(context.image(), target)?.remoteLog ?? {}
-    const tiered = range?.manifest ? range : null
-    const logStartOffset = Math.max(bounds.logStartOffset, range?.startOffset ?? 0)
-    const lastStableOffset = Math.max(bounds.lastStableOffset, logStartOffset, tiered?.endOffset ?? 0)
-    if (lastStableOffset > highWatermark)
-      throw new VltavaError('OFFSET_NOT_AVAILABLE', 'The leader has yet to catch up with the object store.')
-    const lastEpoch = logStartOffset < highWatermark ? log.epochs.epochAt(highWatermark - 1) : -1
-    const { compactedBelow } = log.compaction
-    const start = avoidDamage({ logStartOffset, tiered }, untrustedRanges(damage), log.firstReadableOffset)
-    return { ...start, lastStableOffset, highWatermark, lastEpoch, compactedBelow }
-  } catch (error) {
-    if (!(error instanceof VltavaError)) throw error
-    const topic = context.image().topics.get(target.topicId)?.name ?? target.topicId
-    throw new VltavaError(error.code, `Partition ${target.partition} of ${topic}: ${error.message}`)
-  }
-}
-
-export function findUnavailable(
-  context: BackupContext,
-  targets: readonly Leadership[],
-): (TopicPartition & { readonly problem: string })[] {
-  return targets.flatMap((target) => {
-    try {
-      cutPartition(context, target)
-      return []
-    } catch (error) {
-      if (!(error instanceof VltavaError)) throw error
-      return [{ topicId: target.topicId, partition: target.partition, problem: problemText(error.message) }]
-    }
-  })
 }
 
 /** Uploads one object below the cut's last stable offset, or everything above it. */
@@ -173,20 +127,6 @@ async function uploadTail(upload: Upload, fromOffset: Offset): Promise<WrittenOb
     )
   }
   return written
-}
-
-/** A new leader's high watermark can be below records that its predecessor has acknowledged. */
-function requireCurrentLeader(
-  { registry }: BackupContext,
-  { topicId, partition, leaderEpoch }: Leadership,
-): LeaderRole {
-  const role = registry.require(registry.keyOf(topicId, partition)).requireLeader()
-  role.checkEpoch(leaderEpoch)
-  if (role.stateMachine.isHighWatermarkCurrent) return role
-  throw new VltavaError(
-    'OFFSET_NOT_AVAILABLE',
-    `The new leader has yet to confirm its records: ${role.describeAwaitedReplicas(role.stateMachine.leaderEpochStartOffset)}.`,
-  )
 }
 
 function viewOf({ log, highWatermark }: LeaderRole): BackupLogView {

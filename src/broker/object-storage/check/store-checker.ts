@@ -3,6 +3,7 @@
 import type { TaskRun } from '../../../base/async/task-monitor.ts'
 import { NEVER, type TaskLoop } from '../../../base/async/task-scope.ts'
 import { type Backoff, backoffDelayMs } from '../../../base/backoff.ts'
+import { isChoreBroker } from '../../../core/metadata/cluster-image.ts'
 import { msUntilCheck } from '../../../core/object-storage/check-schedule.ts'
 import { UploadPacer } from '../../../core/object-storage/upload-pacer.ts'
 import { checkStore } from '../../../formats/protocol/object-storage/damage-apis.ts'
@@ -10,7 +11,6 @@ import { withReadsThrough } from '../../../io/object-storage/store/reads-through
 import { VltavaError } from '../../../model/errors.ts'
 import type { AuthorizingRouter } from '../../../security/acl/native-authorization.ts'
 import { type BackupContext, readyStore } from '../backup/backup-context.ts'
-import { isChoreBroker } from '../tiering/chore-broker.ts'
 import { CheckPass } from './check-pass.ts'
 
 const PASS_BACKOFF: Backoff = { baseMs: 1_000, maxMs: 60_000 }

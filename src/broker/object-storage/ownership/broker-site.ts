@@ -1,4 +1,4 @@
-import { isBrokerActive } from '../../../core/metadata/cluster-image.ts'
+import { isBrokerActive, ordinaryBrokers } from '../../../core/metadata/cluster-image.ts'
 import { describeBrokerSite } from '../../../formats/protocol/object-storage/store-ownership.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import type { NodeId } from '../../../model/ids.ts'
@@ -36,9 +36,7 @@ export async function readPeerSites({
   image,
   peers,
 }: Pick<BrokerContext, 'nodeId' | 'image' | 'peers'>): Promise<PeerSites> {
-  const others = [...image().brokers.values()].filter(
-    (peer) => peer.brokerId !== nodeId && isBrokerActive(peer),
-  )
+  const others = ordinaryBrokers(image()).filter((peer) => peer.brokerId !== nodeId && isBrokerActive(peer))
   const sites = new Map<NodeId, BrokerSite>()
   const requests = others.map(async ({ brokerId }) => {
     try {

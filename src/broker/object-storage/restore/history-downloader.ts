@@ -1,12 +1,13 @@
 // Downloads restored records that are read in place, once an operator has asked for it. Each replica extends its own log backwards,
 // while the partition serves clients. The leader commits the end when all replicas report the earlier log start.
+
 import type { TaskRun } from '../../../base/async/task-monitor.ts'
 import { NEVER, type TaskLoop } from '../../../base/async/task-scope.ts'
 import { type Backoff, backoffDelayMs } from '../../../base/backoff.ts'
 import { byteSize } from '../../../base/number-text.ts'
 import { RateLimitedLog } from '../../../base/rate-limited-log.ts'
 import { lacksRemoteEpochs } from '../../../core/log/remote-part.ts'
-import type { ClusterImage, TopicImage } from '../../../core/metadata/cluster-image.ts'
+import { type ClusterImage, hostsOf, type TopicImage } from '../../../core/metadata/cluster-image.ts'
 import {
   type InPlacePartition,
   type InPlaceTopic,
@@ -198,26 +199,21 @@ export class HistoryDownloader {
       await commitInPlaceChange(this.#context, { type: 'finish', partitions: finished })
   }
 
-  /** A follower that is still empty also starts early enough, so its end counts too. */
+  /** A follower that is still empty also starts early enough, so its end counts too. A standby needs the history as well. */
   #isOnAllReplicas(
     topicId: TopicId,
     { partition, leaderEpoch, replicas, remoteLog }: InPlacePartition,
   ): boolean {
-    const { registry, nodeId } = this.#context
+    const { registry, nodeId, image } = this.#context
     const leader = registry.find(partitionKey(topicId, partition))?.leader
     const { startOffset, endOffset } = remoteLog.range
     if (leader?.leaderEpoch !== leaderEpoch || remoteLog.source !== null) return false
     const { log, stateMachine } = leader
     if (log.health.corruptRanges.length > 0) return false
-    const caughtUp = stateMachine.replicasCaughtUpTo(endOffset)
-    return replicas.every((brokerId) => {
+    return hostsOf(image(), { replicas }).every((brokerId) => {
       const start =
         brokerId === nodeId ? log.localLogStartOffset : stateMachine.followerLogStartOffset(brokerId)
-      return (
-        start !== UNKNOWN &&
-        start <= startOffset &&
-        caughtUp.some(({ id, flushed }) => id === brokerId && flushed)
-      )
+      return start !== UNKNOWN && start <= startOffset && stateMachine.hasFlushed(brokerId, endOffset)
     })
   }
 

@@ -1,4 +1,4 @@
-import { type ClusterImage, isBrokerActive } from '../../../core/metadata/cluster-image.ts'
+import { type ClusterImage, isBrokerActive, ordinaryBrokers } from '../../../core/metadata/cluster-image.ts'
 import type { ResponseOf } from '../../../formats/protocol/api.ts'
 import {
   changeInPlaceHistory,
@@ -83,6 +83,8 @@ export async function removePins(context: RestoreContext, restore: RestoreState)
   }
 }
 
-export function activeBrokerIds({ brokers }: ClusterImage): NodeId[] {
-  return [...brokers.values()].filter(isBrokerActive).map(({ brokerId }) => brokerId)
+export function activeBrokerIds(image: ClusterImage): NodeId[] {
+  return ordinaryBrokers(image)
+    .filter(isBrokerActive)
+    .map(({ brokerId }) => brokerId)
 }

@@ -4,7 +4,7 @@ import type { TaskRun } from '../../../base/async/task-monitor.ts'
 import { NEVER, type TaskLoop } from '../../../base/async/task-scope.ts'
 import { type Backoff, backoffDelayMs } from '../../../base/backoff.ts'
 import { RateLimitedLog } from '../../../base/rate-limited-log.ts'
-import type { ClusterImage } from '../../../core/metadata/cluster-image.ts'
+import { type ClusterImage, isChoreBroker } from '../../../core/metadata/cluster-image.ts'
 import {
   awaitedReplicas,
   needsBackup,
@@ -19,7 +19,6 @@ import { RESTORE_STEP_ENTRIES_MAX } from '../../../model/object-storage/restore-
 import { isRestoreRunning, type RestoreState } from '../../../model/object-storage/restore-state.ts'
 import type { Partition } from '../../partition/partition.ts'
 import { partitionObjectsOf } from '../reads/partition-objects-of.ts'
-import { isChoreBroker } from '../tiering/chore-broker.ts'
 import { catalogAt, commitRestoreChange, type RestoreContext, removePins } from './restore-context.ts'
 import { measureDisks, reservedBytes } from './restore-disks.ts'
 import { planRestore } from './restore-plan.ts'

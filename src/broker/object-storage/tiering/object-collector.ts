@@ -8,7 +8,7 @@
 // 4. Wait for readers that began with older metadata (OBJ-12), and delete.
 import { forEachConcurrently } from '../../../base/async/for-each-concurrently.ts'
 import type { TaskRun } from '../../../base/async/task-monitor.ts'
-import type { ClusterImage } from '../../../core/metadata/cluster-image.ts'
+import { type ClusterImage, isChoreBroker } from '../../../core/metadata/cluster-image.ts'
 import { ownershipOf } from '../../../core/metadata/object-storage/decide-store-ownership.ts'
 import { logsDirectory } from '../../../core/object-storage/object-names.ts'
 import { listInBatches } from '../../../io/object-storage/store/list-objects.ts'
@@ -19,7 +19,6 @@ import type { ClusterId } from '../../../model/ids.ts'
 import { COLLECTOR_BATCH_KEYS, COLLECTOR_CONCURRENCY } from '../../../model/object-storage/object-limits.ts'
 import type { BrokerEnvironment, BrokerSettings } from '../../common/broker-environment.ts'
 import type { BrokerContext } from '../../feature/broker-feature.ts'
-import { isChoreBroker } from './chore-broker.ts'
 import { findGarbage, findUnknownObjects, type Garbage, mayBeRestored } from './garbage-search.ts'
 import { KeptObjects } from './kept-objects.ts'
 

@@ -11,7 +11,12 @@ import { NEVER, type TaskLoop } from '../../../base/async/task-scope.ts'
 import { type Backoff, backoffDelayMs } from '../../../base/backoff.ts'
 import { toBase64Url } from '../../../base/bytes.ts'
 import { messageWithCauses } from '../../../base/error-causes.ts'
-import { type BrokerImage, type ClusterImage, isBrokerActive } from '../../../core/metadata/cluster-image.ts'
+import {
+  type BrokerImage,
+  type ClusterImage,
+  isBrokerActive,
+  ordinaryBrokers,
+} from '../../../core/metadata/cluster-image.ts'
 import { isStorePinned } from '../../../core/metadata/object-storage/decide-bind-store.ts'
 import { storeMarkerKey } from '../../../core/object-storage/object-names.ts'
 import {
@@ -263,7 +268,7 @@ export class StoreProbe {
     const { brokers, clusterId } = image()
     for (const [id, epoch] of this.#confirmedPeers)
       if (brokers.get(id)?.brokerEpoch !== epoch) this.#confirmedPeers.delete(id)
-    const peers = [...brokers.values()].filter(
+    const peers = ordinaryBrokers({ brokers }).filter(
       (peer) => peer.brokerId !== nodeId && isBrokerActive(peer) && !this.#confirmedPeers.has(peer.brokerId),
     )
     if (this.#hasPermissions && peers.length === 0) return

@@ -4,7 +4,7 @@ import type { DirectoryId, NodeId } from '../../../model/ids.ts'
 import { VOTERS_MAX } from '../../../model/limits.ts'
 import { AUTO_JOIN_METADATA_VERSION } from '../../../model/metadata-format-changes.ts'
 import type { NonVoterState } from '../../../model/non-voter-states.ts'
-import type { VoteChange, VoterImage } from '../cluster-image.ts'
+import { isStandbyNode, type VoteChange, type VoterImage } from '../cluster-image.ts'
 import { type ControllerIdentity, hasVote, isRemovedByOperator } from '../vote-changes.ts'
 import { causeOf, type Decision, type DecisionContext } from './decision.ts'
 
@@ -35,7 +35,7 @@ export interface NonVoter {
 
 type QuorumContext = Pick<DecisionContext, 'image' | 'nodesBelowVersion'>
 
-/** The controllers that follow without a vote, and those that are expected but absent. Sorted by node id. */
+/** The controllers that follow without a vote, and those that are expected but absent, except standbys. Sorted by node id. */
 export function nonVotersOf(context: QuorumContext, observation: QuorumObservation): readonly NonVoter[] {
   const { image } = context
   const learners = learnerStates(context, observation)
@@ -45,6 +45,7 @@ export function nonVotersOf(context: QuorumContext, observation: QuorumObservati
     .map(({ nodeId }) => nodeId)
   for (const nodeId of [...replaced, ...observation.configured]) {
     if (states.has(nodeId) || voterWithId(context, nodeId) !== undefined) continue
+    if (isStandbyNode(image, nodeId)) continue
     const isRemoved = isRemovedByOperator(image, { nodeId, isNewcomer: true }, observation.initialVoters)
     states.set(nodeId, isRemoved ? 'removed' : replaced.includes(nodeId) ? 'missing' : 'not-started')
   }
@@ -99,7 +100,7 @@ function learnerStates(
   { controllers, configured, initialVoters }: QuorumObservation,
 ): readonly { readonly learner: ObservedController; readonly state: NonVoterState }[] {
   const { image } = context
-  const learners = controllers.filter((one) => !hasVote(image, one))
+  const learners = controllers.filter((one) => !hasVote(image, one) && !isStandbyNode(image, one.nodeId))
   const candidates = learners.filter((one) => !isRemovedByOperator(image, one, initialVoters))
   const stateOf = (learner: ObservedController): NonVoterState => {
     if (!candidates.includes(learner)) return 'removed'

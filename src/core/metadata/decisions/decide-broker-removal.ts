@@ -1,7 +1,7 @@
 // Decommissioning a broker: cordon it so that it gets no new replicas, then unregister it once it is empty and stopped.
 import { VltavaError } from '../../../model/errors.ts'
 import type { IncarnationId, NodeId } from '../../../model/ids.ts'
-import type { BrokerImage, ClusterImage } from '../cluster-image.ts'
+import { type BrokerImage, type ClusterImage, isStandbyNode } from '../cluster-image.ts'
 import { partitionsOf } from '../partition-change.ts'
 import {
   causeOf,
@@ -50,7 +50,13 @@ export function decideUnregisterBroker(
   ])
 }
 
-function registeredBroker({ brokers }: ClusterImage, brokerId: NodeId): BrokerImage {
+function registeredBroker(image: ClusterImage, brokerId: NodeId): BrokerImage {
+  const { brokers } = image
+  if (isStandbyNode(image, brokerId))
+    throw new VltavaError(
+      'INVALID_REQUEST',
+      `Node ${brokerId} is a standby, which is assigned no replicas. Use \`vltava standby remove\` or \`vltava standby promote\`.`,
+    )
   const broker = brokers.get(brokerId)
   if (broker !== undefined) return broker
   const known = [...brokers.keys()].toSorted((a, b) => a - b).join(', ')
@@ -61,7 +67,10 @@ function registeredBroker({ brokers }: ClusterImage, brokerId: NodeId): BrokerIm
 }
 
 /** Returns why the broker may still be running, or null if it has stopped. A running broker would exit on being unregistered. */
-function stillRunningMessage({ fenced, url }: BrokerImage, liveness: IncarnationLiveness): string | null {
+export function stillRunningMessage(
+  { fenced, url }: BrokerImage,
+  liveness: IncarnationLiveness,
+): string | null {
   if (!fenced) return 'is not fenced. Stop it first; the controller notices within broker.session.timeout.ms.'
   if (liveness === 'silent') return null
   return liveness === 'heard'

@@ -3,7 +3,7 @@
 import { VltavaError } from '../../../model/errors.ts'
 import type { DirectoryId, MetadataOffset, NodeId } from '../../../model/ids.ts'
 import { VOTERS_MAX } from '../../../model/limits.ts'
-import type { VoteChange, VoterImage } from '../cluster-image.ts'
+import { isStandbyNode, type VoteChange, type VoterImage } from '../cluster-image.ts'
 import type { MetadataRecord } from '../metadata-records.ts'
 import { canRecordVoteChanges, nonVotersOf, type QuorumObservation } from './decide-auto-join.ts'
 import { causeOf, type Decision, type DecisionContext, decisionOf, type VoterChange } from './decision.ts'
@@ -26,6 +26,11 @@ export function decideAddVoter(
 ): Decision<VotersChanged> {
   const { nodeId } = request
   const { voters, voteChanges } = context.image
+  if (isStandbyNode(context.image, nodeId))
+    throw new VltavaError(
+      'INVALID_REQUEST',
+      `Node ${nodeId} is a standby, which never votes. \`vltava standby promote ${nodeId}\` makes it an ordinary node.`,
+    )
   const running = observation.controllers.find((one) => one.nodeId === nodeId)
   const directoryId = request.directoryId ?? running?.directoryId
   if (directoryId === undefined) throw notFollowingError(nodeId)

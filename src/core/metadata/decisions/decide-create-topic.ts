@@ -205,7 +205,8 @@ function registeredBrokersText(image: ClusterImage): string {
   return known.join(', ') || 'none'
 }
 
-function brokerStateText({ fenced, shuttingDown, cordoned }: BrokerImage): string {
+function brokerStateText({ fenced, shuttingDown, cordoned, isStandby }: BrokerImage): string {
+  if (isStandby) return 'standby'
   const state = fenced ? 'fenced' : shuttingDown ? 'stopping' : 'alive'
   return cordoned ? `${state}, cordoned` : state
 }

@@ -264,6 +264,8 @@ function invalidTargetBrokerReason(
   if (partition.replicas.includes(brokerId)) return null
   const broker = image.brokers.get(brokerId)
   if (broker === undefined) return `is not known. Known brokers: [${[...image.brokers.keys()].join(', ')}].`
+  if (broker.isStandby)
+    return 'is a standby: it has a copy of every partition, and is never among the replicas.'
   if (broker.fenced) return 'is not alive; start it first.'
   if (broker.shuttingDown) return 'is stopping.'
   if (broker.cordoned)

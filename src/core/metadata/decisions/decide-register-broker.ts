@@ -3,7 +3,12 @@
 import { VltavaError } from '../../../model/errors.ts'
 import type { BrokerEpoch, IncarnationId, NodeId } from '../../../model/ids.ts'
 import { checkRack } from '../../../model/rack.ts'
-import { type BrokerImage, isInIsrOrElr, isRegisteredBeforeRecovery } from '../cluster-image.ts'
+import {
+  type BrokerImage,
+  isInIsrOrElr,
+  isRegisteredBeforeRecovery,
+  isStandbyNode,
+} from '../cluster-image.ts'
 import type { MetadataRecord } from '../metadata-records.ts'
 import { brokerEligibilityWithOverride, changePartition, partitionsOf } from '../partition-change.ts'
 import { checkMetadataVersion } from '../readable-records.ts'
@@ -33,6 +38,14 @@ export function decideRegisterBroker(
   }
   checkRack(brokerId, rack)
   checkMetadataVersion(context.image, { nodeId: brokerId, metadataVersion })
+  if (
+    context.image.standbys?.removedDirectoryIds.includes(directoryId) &&
+    !isStandbyNode(context.image, brokerId)
+  )
+    throw new VltavaError(
+      'INVALID_REQUEST',
+      `Node ${brokerId} is a standby that was removed. Stop it, or add it again (vltava standby add ${brokerId}).`,
+    )
   const registered = context.image.brokers.get(brokerId)
   if (registered?.incarnationId === incarnationId) {
     return { records: [], response: { brokerEpoch: registered.brokerEpoch } }

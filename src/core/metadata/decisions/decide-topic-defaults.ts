@@ -1,7 +1,9 @@
 // Changes the cluster-wide topic defaults. The resulting partition changes are in the same metadata batch (ADR 13).
+
 import { VltavaError } from '../../../model/errors.ts'
 import type { BrokerEpoch, NodeId } from '../../../model/ids.ts'
 import { PARTITIONS_PER_DEFAULT_CHANGE_MAX } from '../../../model/limits.ts'
+import { ordinaryBrokers } from '../cluster-image.ts'
 import type { MetadataRecord } from '../metadata-records.ts'
 import { metadataVersionNeeded } from '../readable-records.ts'
 import { canonicalValue } from '../settings/topic-config-values.ts'
@@ -112,7 +114,7 @@ function reportedDefaults(
   { image }: DecisionContext,
   reports: ReadonlyMap<NodeId, StaticDefaultsReport>,
 ): readonly { readonly brokerId: NodeId; readonly configs: ConfigMap | null }[] {
-  return [...image.brokers.values()]
+  return ordinaryBrokers(image)
     .toSorted((a, b) => a.brokerId - b.brokerId)
     .flatMap(({ brokerId, brokerEpoch, unfencedEpoch }) => {
       const report = reports.get(brokerId)

@@ -47,6 +47,7 @@ function invalidAssignmentReason(
     const broker = brokers.get(brokerId)
     if (broker === undefined)
       return `names the unknown broker ${brokerId}. Known brokers: [${[...brokers.keys()].join(', ')}]`
+    if (broker.isStandby) return `names broker ${brokerId}, which is a standby`
     if (!mayTakeReplicas(broker)) return `names broker ${brokerId}, which is cordoned. Uncordon it first`
   }
   const voters = replicas.slice(0, expected.replicationFactor)

@@ -13,6 +13,7 @@ import {
 import {
   type ClusterImage,
   isInIsrOrElr,
+  isStandbyNode,
   type PartitionImage,
   partitionOf,
   type TopicImage,
@@ -39,14 +40,17 @@ export interface Survivor {
   readonly logs: readonly LocalLog[]
   /** Other brokers that still have their disks, and that will join the recovered cluster. */
   readonly keptBrokers: readonly NodeId[]
+  /** Whether the image and the logs are those of a standby that has gone back to its point. */
+  readonly isAtPoint?: boolean | undefined
 }
 
 /**
  * - `in-sync`, `possibly-behind`: the survivor becomes the only replica. It was, or was not, in sync according to its own metadata.
+ * - `at-point`: the same for a standby, whose log ends at its consistent point.
  * - `awaits-election`: a kept broker has a replica that may be longer, so the partition is offline until an operator elects.
  * - `no-replica`: the partition is offline, and keeps its replicas.
  */
-export type PartitionOutcome = 'in-sync' | 'possibly-behind' | 'awaits-election' | 'no-replica'
+export type PartitionOutcome = 'in-sync' | 'possibly-behind' | 'at-point' | 'awaits-election' | 'no-replica'
 
 export interface PartitionAssessment {
   readonly partition: PartitionIndex
@@ -134,7 +138,7 @@ export function assessSurvivor(survivor: Survivor): Assessment {
 }
 
 export function isLedBySurvivor({ outcome }: Pick<PartitionAssessment, 'outcome'>): boolean {
-  return outcome === 'in-sync' || outcome === 'possibly-behind'
+  return outcome !== 'awaits-election' && outcome !== 'no-replica'
 }
 
 function assessTopic(topic: TopicImage, partitions: readonly PartitionAssessment[]): TopicAssessment {
@@ -169,15 +173,17 @@ function assessPartition(
 }
 
 function outcomeOf(
-  { nodeId, keptBrokers }: Survivor,
+  { nodeId, image, keptBrokers, isAtPoint }: Survivor,
   partition: PartitionImage,
   log: LocalLog,
 ): PartitionOutcome {
   const isEligible = isInIsrOrElr(partition, nodeId)
-  const isEstablished = (partition.reassignment?.original ?? partition.replicas).includes(nodeId)
+  const isEstablished =
+    (partition.reassignment?.original ?? partition.replicas).includes(nodeId) || isStandbyNode(image, nodeId)
   // The log of a move that has copied nothing yet must not replace the partition.
   const isPlaceholder = log.endOffset === log.startOffset && !isEligible && !isEstablished
   if (log.endOffset === null || isPlaceholder) return 'no-replica'
+  if (isAtPoint) return 'at-point'
   if (partition.replicas.some((id) => keptBrokers.includes(id))) return 'awaits-election'
   const isInDoubt =
     log.mayLackLastRecords ||

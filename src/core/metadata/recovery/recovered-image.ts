@@ -1,5 +1,6 @@
 // The metadata with which a forced recovery starts a new history. The lost nodes may have gone on for a long time, so every counter
 // skips a gap that they cannot have filled. A part of each gap is random, so that two rival recoveries share no number either.
+
 import type { Random } from '../../../base/random.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import { INT32_MAX } from '../../../model/id-schemas.ts'
@@ -12,9 +13,12 @@ import {
   type ClusterImage,
   isCordonedByRecovery,
   isInIsrOrElr,
+  isStandbyNode,
   type PartitionImage,
   type TopicImage,
+  withStandbyRole,
 } from '../cluster-image.ts'
+import { standbysWithout } from '../decisions/decide-standby.ts'
 import { recoveredOwnership } from '../object-storage/decide-store-ownership.ts'
 import { partitionsOf } from '../partition-change.ts'
 import { finalizedVersion } from '../readable-records.ts'
@@ -62,6 +66,8 @@ export function recoverImage(input: RecoveryInput, assessment: Assessment, rando
     const broker = image.brokers.get(id)!
     return broker.cordoned && !isCordonedByRecovery(image, broker)
   }
+  const pointEpoch = input.isAtPoint ? leaderEpoch : image.recovery?.pointEpoch
+  const standbys = image.standbys && standbysWithout(image, nodeId)
   const recovery: Recovery = {
     recoveryId,
     atMs: Math.max(0, Math.round(input.wallMs)),
@@ -69,9 +75,13 @@ export function recoverImage(input: RecoveryInput, assessment: Assessment, rando
     leaderEpoch,
     firstProducerId: firstBlock * PRODUCER_IDS_PER_BLOCK,
     cordonedBrokerIds: assessment.awaitedBrokers.filter((id) => !isCordonedByOperator(id)),
+    ...(pointEpoch !== undefined && { pointEpoch }),
   }
   const topics = assessment.topics.map((topic) => recoverTopic(input, topic, recovery))
-  const url = image.voters.find((voter) => voter.nodeId === nodeId)?.url ?? null
+  // No configuration needs to list a standby.
+  const url = isStandbyNode(image, nodeId)
+    ? (image.brokers.get(nodeId)?.url ?? null)
+    : (image.voters.find((voter) => voter.nodeId === nodeId)?.url ?? null)
   const isUnregistered = (id: NodeId | null): boolean =>
     id !== null && assessment.unregisteredBrokers.includes(id)
   // Without an entry, a former voter would count as removed by an operator, and its replacement would get no vote.
@@ -89,13 +99,14 @@ export function recoverImage(input: RecoveryInput, assessment: Assessment, rando
     brokers: new Map(
       [...image.brokers]
         .filter(([id]) => !isUnregistered(id))
-        .map(([id, broker]) => [id, recoverBroker(input, broker, recovery)]),
+        .map(([id, broker]) => [id, withStandbyRole(recoverBroker(input, broker, recovery), { standbys })]),
     ),
     brokerConfigs: new Map([...image.brokerConfigs].filter(([id]) => !isUnregistered(id))),
     topics: new Map(topics.map((topic) => [topic.topicId, topic])),
     // The lost nodes may have completed it. Forgotten, it stays in the store, and its id is not used for other contents.
     backups: new Map([...image.backups].filter(([, { status }]) => status !== 'running')),
     ...(storeOwnership && { storeOwnership }),
+    ...(standbys && { standbys }),
     metadataVersion: finalizedVersion(image),
   }
   return { image: recovered, term }

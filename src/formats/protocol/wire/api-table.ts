@@ -87,6 +87,8 @@ import { checkReplay } from '../security/check-replay.ts'
 import { createToken } from '../security/create-token.ts'
 import { logIn } from '../security/login.ts'
 import { describePermissions } from '../security/permissions.ts'
+import { changeStandby, describeStandbys } from '../standby.ts'
+import { takeStandbyCut } from '../standby-cut.ts'
 import { surveyProblems } from '../surveys/problems.ts'
 import { surveyBroker, surveyLags, surveyLogs, surveyTopics } from '../surveys/surveys.ts'
 import { surveyTraffic } from '../surveys/traffic.ts'
@@ -237,6 +239,9 @@ export const APIS: readonly AnyApi[] = [
   describeLogEnds,
   planUncleanElections,
   electUncleanLeaders,
+  changeStandby,
+  describeStandbys,
+  takeStandbyCut,
 ]
 
 export const API_BY_KEY: ReadonlyMap<number, AnyApi> = new Map(APIS.map((api) => [api.key, api]))

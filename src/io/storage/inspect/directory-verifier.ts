@@ -122,6 +122,7 @@ class DirectoryVerifier {
       'broker-epoch',
       'applied-metadata',
       'superseded',
+      'standby-point',
       'recovery-points',
       'high-watermarks',
     ]) {

@@ -81,6 +81,16 @@ const STATE_FILES: ReadonlyMap<string, StateFileKind> = new Map<string, StateFil
     },
   ],
   [
+    'standby-point',
+    {
+      format: 'standby-point',
+      version: 1,
+      isVital: false,
+      adviceIfCorrupt: 'The standby has no point until it has reached its cluster again.',
+      isValid: isObject,
+    },
+  ],
+  [
     'recovery-points',
     {
       format: 'recovery-points',

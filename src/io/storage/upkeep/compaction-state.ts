@@ -145,6 +145,17 @@ export class CompactionState {
     await this.#write({ ...this.#progress, compactedBelow, cleanedBelow, removedBelow, cleanings })
   }
 
+  /** For a standby, whose own records were compacted only below the offset, however far its leader's later batches were. */
+  async limitTo(offset: Offset): Promise<void> {
+    if (Math.max(this.compactedBelow, this.removedBelow) <= offset) return
+    const compactedBelow = Math.min(this.compactedBelow, offset)
+    await this.#write({
+      ...this.#progress,
+      compactedBelow,
+      removedBelow: Math.min(this.removedBelow, offset),
+    })
+  }
+
   /** Call before a repair writes another replica's batches, which may have fewer records than the lost ones, or more. */
   async recordRepair(
     { offset, endOffset }: { readonly offset: Offset; readonly endOffset: Offset },

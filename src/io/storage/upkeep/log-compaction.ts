@@ -185,6 +185,12 @@ export class LogCompaction {
     )
   }
 
+  /** Call before a standby truncates to its point, which would otherwise empty the log. */
+  async forgetLeaderCompactionBeyond(offset: Offset): Promise<void> {
+    const { writer, compactionState } = this.#options
+    await writer.runBetweenWrites(() => compactionState.limitTo(offset))
+  }
+
   #removedBelowForAppend(leaderRemovedBelow: Offset): Offset {
     const follower = { removedBelow: this.removedBelow, logEndOffset: this.#options.writer.endOffset }
     return removedBelowForAppend(follower, leaderRemovedBelow)

@@ -95,7 +95,7 @@ export const TIERING_MUTANTS: readonly Mutant[] = [
     name: 'markers are not held during the cut of a backup',
     item: 'OBJ-25',
     edit: {
-      file: 'src/broker/object-storage/backup/cluster-cut.ts',
+      file: 'src/broker/cut/cluster-cut.ts',
       text: '[...groupBy(coordinators, ({ leader }) => leader)]',
       replacement: '[...groupBy(coordinators.slice(0, 0), ({ leader }) => leader)]',
     },

@@ -261,6 +261,24 @@ function readBrokerHeartbeatRequestLogConflicts(reader: MsgpackReader): BrokerHe
   return items
 }
 
+type BrokerHeartbeatRequestStandby = NonNullable<BrokerHeartbeatRequest['standby']>
+function writeBrokerHeartbeatRequestStandby(writer: MsgpackWriter, value: BrokerHeartbeatRequestStandby): void {
+  writer.arrayLength(2)
+  if (value.pointAgeMs === null) writer.nil()
+  else writer.integer(value.pointAgeMs)
+  if (value.obstacle === null) writer.nil()
+  else writer.text(value.obstacle)
+}
+function readBrokerHeartbeatRequestStandby(reader: MsgpackReader): BrokerHeartbeatRequestStandby {
+  const length = reader.arrayLength(2, Infinity)
+  const value: BrokerHeartbeatRequestStandby = {
+    pointAgeMs: reader.takeNil() ? null : reader.integer(0, 9007199254740991),
+    obstacle: reader.takeNil() ? null : reader.text(500),
+  }
+  if (length > 2) reader.skip(length - 2)
+  return value
+}
+
 type BrokerHeartbeatRequest = Infer<typeof brokerHeartbeat.request>
 function writeBrokerHeartbeatRequest(writer: MsgpackWriter, value: BrokerHeartbeatRequest): void {
   let length = 10
@@ -272,6 +290,7 @@ function writeBrokerHeartbeatRequest(writer: MsgpackWriter, value: BrokerHeartbe
   if (value.internalTopicFactors !== undefined) length = 16
   if (value.uncleanStart !== undefined) length = 17
   if (value.logConflicts !== undefined) length = 18
+  if (value.standby !== undefined) length = 19
   writer.arrayLength(length)
   writer.integer(value.brokerEpoch)
   writer.integer(value.metadataOffset)
@@ -305,6 +324,9 @@ function writeBrokerHeartbeatRequest(writer: MsgpackWriter, value: BrokerHeartbe
   if (length === 17) return
   if (value.logConflicts === undefined) writer.nil()
   else writeBrokerHeartbeatRequestLogConflicts(writer, value.logConflicts)
+  if (length === 18) return
+  if (value.standby === undefined) writer.nil()
+  else writeBrokerHeartbeatRequestStandby(writer, value.standby)
 }
 function readBrokerHeartbeatRequest(reader: MsgpackReader): BrokerHeartbeatRequest {
   const length = reader.arrayLength(7, Infinity)
@@ -327,8 +349,9 @@ function readBrokerHeartbeatRequest(reader: MsgpackReader): BrokerHeartbeatReque
     internalTopicFactors: length <= 15 ? undefined : reader.takeNil() ? undefined : readBrokerHeartbeatRequestInternalTopicFactors(reader),
     uncleanStart: length <= 16 ? undefined : reader.takeNil() ? undefined : reader.boolean(),
     logConflicts: length <= 17 ? undefined : reader.takeNil() ? undefined : readBrokerHeartbeatRequestLogConflicts(reader),
+    standby: length <= 18 ? undefined : reader.takeNil() ? undefined : readBrokerHeartbeatRequestStandby(reader),
   }
-  if (length > 18) reader.skip(length - 18)
+  if (length > 19) reader.skip(length - 19)
   return value
 }
 

@@ -1,0 +1,70 @@
+// A leader's part in a cut: it notes where its partition ends.
+import { partitionOf } from '../../core/metadata/cluster-image.ts'
+import { avoidDamage } from '../../core/object-storage/backup-plan.ts'
+import { MARKER_LEASE_MAX_MS } from '../../formats/protocol/object-storage/backup-peer-apis.ts'
+import type { RequestOptions } from '../../io/net/connection.ts'
+import { VltavaError } from '../../model/errors.ts'
+import type { LeaderEpoch, TopicPartition } from '../../model/ids.ts'
+import type { PartitionCut } from '../../model/object-storage/backup-partition.ts'
+import { problemText } from '../../model/object-storage/backup-state.ts'
+import { untrustedRanges } from '../../model/object-storage/log-damage.ts'
+import type { BrokerContext } from '../feature/broker-feature.ts'
+import type { LeaderRole } from '../partition/leader-role.ts'
+
+/** No request waits longer at its broker than an ordinary hold lasts. */
+export const PEER_TIMEOUT: RequestOptions = { timeoutMs: MARKER_LEASE_MAX_MS + 1_000 }
+
+interface Leadership extends TopicPartition {
+  readonly leaderEpoch: LeaderEpoch
+}
+
+export function cutPartition(context: BrokerContext, target: Leadership): PartitionCut {
+  try {
+    const { log, bounds } = requireCurrentLeader(context, target)
+    const { highWatermark } = bounds
+    // From the image, in which the backup is running: the objects of an older range may already count as garbage.
+    const { range, damage } = partitionOf(context.image(), target)?.remoteLog ?? {}
+    const tiered = range?.manifest ? range : null
+    const logStartOffset = Math.max(bounds.logStartOffset, range?.startOffset ?? 0)
+    const lastStableOffset = Math.max(bounds.lastStableOffset, logStartOffset, tiered?.endOffset ?? 0)
+    if (lastStableOffset > highWatermark)
+      throw new VltavaError('OFFSET_NOT_AVAILABLE', 'The leader has yet to catch up with the object store.')
+    const lastEpoch = logStartOffset < highWatermark ? log.epochs.epochAt(highWatermark - 1) : -1
+    const { compactedBelow } = log.compaction
+    const start = avoidDamage({ logStartOffset, tiered }, untrustedRanges(damage), log.firstReadableOffset)
+    return { ...start, lastStableOffset, highWatermark, lastEpoch, compactedBelow }
+  } catch (error) {
+    if (!(error instanceof VltavaError)) throw error
+    const topic = context.image().topics.get(target.topicId)?.name ?? target.topicId
+    throw new VltavaError(error.code, `Partition ${target.partition} of ${topic}: ${error.message}`)
+  }
+}
+
+export function findUnavailable(
+  context: BrokerContext,
+  targets: readonly Leadership[],
+): (TopicPartition & { readonly problem: string })[] {
+  return targets.flatMap((target) => {
+    try {
+      cutPartition(context, target)
+      return []
+    } catch (error) {
+      if (!(error instanceof VltavaError)) throw error
+      return [{ topicId: target.topicId, partition: target.partition, problem: problemText(error.message) }]
+    }
+  })
+}
+
+/** A new leader's high watermark can be below records that its predecessor has acknowledged. */
+export function requireCurrentLeader(
+  { registry }: BrokerContext,
+  { topicId, partition, leaderEpoch }: Leadership,
+): LeaderRole {
+  const role = registry.require(registry.keyOf(topicId, partition)).requireLeader()
+  role.checkEpoch(leaderEpoch)
+  if (role.stateMachine.isHighWatermarkCurrent) return role
+  throw new VltavaError(
+    'OFFSET_NOT_AVAILABLE',
+    `The new leader has yet to confirm its records: ${role.describeAwaitedReplicas(role.stateMachine.leaderEpochStartOffset)}.`,
+  )
+}

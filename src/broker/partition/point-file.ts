@@ -1,0 +1,54 @@
+// The file in which a standby keeps its point (ADR 111).
+import { integer, nullable, SchemaError, struct, text } from '../../base/schema.ts'
+import { AtomicFile, type FileDependencies, isObject } from '../../io/storage/files/atomic-file.ts'
+import { joinPath } from '../../io/storage/files/file-system.ts'
+import type { LogDirectory } from '../../io/storage/log-directory.ts'
+import { type StandbyPoint, standbyCutSchema } from '../../model/standby/standby-point.ts'
+
+const NAME = 'standby-point'
+
+const contentSchema = struct({
+  atMs: integer(0, Number.MAX_SAFE_INTEGER),
+  /** The history that the point belongs to. */
+  recoveryId: nullable(text(100)),
+  cut: standbyCutSchema,
+})
+
+type Directory = Pick<LogDirectory, 'path' | 'fileSystem' | 'recovery'>
+
+/** Calls must not overlap. */
+export class PointFile {
+  readonly #file: AtomicFile
+  readonly #directory: Directory
+
+  constructor({ cpu }: Pick<FileDependencies, 'cpu'>, directory: Directory) {
+    const { fileSystem, path } = directory
+    this.#file = new AtomicFile({ fileSystem, cpu, path: joinPath(path, NAME), format: NAME, version: 1 })
+    this.#directory = directory
+  }
+
+  /** Resolves to null if the file is absent or corrupt, or if the directory has finished or joined a recovery since. */
+  async read(): Promise<StandbyPoint | null> {
+    const content = await this.#file.read()
+    if (content.status === 'newer') throw this.#file.unsupportedVersionError(content.version)
+    if (content.status !== 'ok' || !isObject(content.data)) return null
+    try {
+      const { atMs, recoveryId, cut } = contentSchema.decode(content.data['point'], NAME)
+      const { recovery } = this.#directory
+      const isCurrent = recovery?.stage === 'unfinished' || recoveryId === (recovery?.recoveryId ?? null)
+      return isCurrent ? { ...cut, atMs } : null
+    } catch (error) {
+      if (error instanceof SchemaError) return null
+      throw error
+    }
+  }
+
+  write({ atMs, ...cut }: StandbyPoint): Promise<void> {
+    const recoveryId = this.#directory.recovery?.recoveryId ?? null
+    return this.#file.write({ point: contentSchema.encode({ atMs, recoveryId, cut }) })
+  }
+
+  remove(): Promise<void> {
+    return this.#file.remove()
+  }
+}

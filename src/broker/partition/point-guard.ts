@@ -1,0 +1,129 @@
+// Keeps a standby's logs such that they can be taken back to its point, and to the cut that will be the next one (ADR 111). Deletion
+// and compaction stop at the limits given here. Whatever must go beyond them removes the point from the disk first.
+import { SerialExecutor } from '../../base/async/serial-executor.ts'
+import type { Log } from '../../base/log.ts'
+import { type Offset, type PartitionKey, partitionKey, partitionOfKey } from '../../model/ids.ts'
+import type { PartitionPoint, StandbyCut, StandbyPoint } from '../../model/standby/standby-point.ts'
+import type { PointFile } from './point-file.ts'
+
+type Limits = Pick<PartitionPoint, 'startOffset' | 'lastStableOffset' | 'endOffset'>
+type Partitions = Map<PartitionKey, PartitionPoint>
+
+const NO_LIMITS: Limits = {
+  startOffset: Number.POSITIVE_INFINITY,
+  lastStableOffset: Number.POSITIVE_INFINITY,
+  endOffset: 0,
+}
+/** For a cut whose offsets are unknown. */
+const HOLD_ALL: Limits = { startOffset: 0, lastStableOffset: 0, endOffset: 0 }
+
+/** A cut on its way to becoming the point. */
+export class NextPoint {
+  /** null until the cut has arrived. */
+  partitions: Partitions | null = null
+  /** The partitions that the logs are not yet known to have. */
+  readonly awaited = new Set<PartitionKey>()
+  /** The logs that have lost records since the cut was requested. */
+  readonly shortened = new Set<PartitionKey>()
+  isVoid = false
+
+  setCut(cut: StandbyCut): void {
+    this.partitions = byKey(cut)
+    for (const key of this.partitions.keys()) this.awaited.add(key)
+  }
+}
+
+export class PointGuard {
+  /** Called when the point has been removed. */
+  onRemoved: () => void = () => {}
+  readonly #file: Pick<PointFile, 'write' | 'remove'>
+  readonly #log: Log
+  /** Every hosted log may wait for the same removal. */
+  readonly #fileChanges = new SerialExecutor(Number.POSITIVE_INFINITY)
+  #point: { readonly atMs: number; readonly partitions: Partitions } | null
+  /** During a write, and after a failed one, the file may hold either point. */
+  #isFileInDoubt = false
+  #next: NextPoint | null = null
+
+  constructor(file: Pick<PointFile, 'write' | 'remove'>, stored: StandbyPoint | null, log: Log) {
+    this.#file = file
+    this.#log = log
+    this.#point = stored && { atMs: stored.atMs, partitions: byKey(stored) }
+  }
+
+  /** The wall time of the point; null if there is none. */
+  get pointAtMs(): number | null {
+    return this.#point?.atMs ?? null
+  }
+
+  /** No record from `startOffset` on may be deleted, and none from `lastStableOffset` on may make compaction remove another. */
+  limitsOf(key: PartitionKey): Limits {
+    const known = this.#point?.partitions.get(key) ?? this.#next?.partitions?.get(key)
+    return known ?? (this.#isFileInDoubt || this.#next?.partitions === null ? HOLD_ALL : NO_LIMITS)
+  }
+
+  /** Await it before the log loses its records from `offset` on, or any that `limitsOf` protects. Returns null if nothing is at stake. */
+  beforeDiscard(key: PartitionKey, offset: Offset, reason: string): Promise<void> | null {
+    const next = this.#next
+    const isNextAffected =
+      next !== null && offset < (next.partitions?.get(key)?.endOffset ?? Number.POSITIVE_INFINITY)
+    if (isNextAffected) {
+      next.shortened.add(key)
+      if (next.partitions?.has(key)) next.awaited.add(key)
+    }
+    const isAffected = (): boolean =>
+      this.#isFileInDoubt || offset < (this.#point?.partitions.get(key)?.endOffset ?? 0)
+    if (!isNextAffected && !isAffected()) return null
+    // The next point may be on its way to the disk.
+    return this.#fileChanges.run(async () => {
+      if (isAffected()) await this.#removeNow({ ...partitionOfKey(key), reason })
+    })
+  }
+
+  /** Await it before a repair. The other replica may have compacted beyond any earlier cut, which the log will not show. */
+  beforeRepair(key: PartitionKey, offset: Offset): Promise<void> | null {
+    if (this.#next !== null) this.#next.isVoid = true
+    return this.beforeDiscard(key, offset, 'a corrupt log is repaired')
+  }
+
+  /** Call before the cut is requested, and `endNext` in any case afterwards. */
+  beginNext(): NextPoint {
+    this.#next = new NextPoint()
+    return this.#next
+  }
+
+  endNext(): void {
+    this.#next = null
+  }
+
+  /** Resolves to false if a log has changed in the meantime. */
+  store(next: NextPoint, { atMs, metadataOffset }: Omit<StandbyPoint, 'partitions'>): Promise<boolean> {
+    return this.#fileChanges.run(async () => {
+      const { partitions, awaited, isVoid } = next
+      if (partitions === null || awaited.size > 0 || isVoid) return false
+      this.#isFileInDoubt = true
+      await this.#file.write({ atMs, metadataOffset, partitions: [...partitions.values()] })
+      this.#isFileInDoubt = false
+      this.#point = { atMs, partitions }
+      return true
+    })
+  }
+
+  remove(reason: string): Promise<void> {
+    return this.#fileChanges.run(async () => {
+      if (this.#point !== null || this.#isFileInDoubt) await this.#removeNow({ reason })
+    })
+  }
+
+  async #removeNow(fields: { readonly reason: string }): Promise<void> {
+    await this.#file.remove()
+    this.#point = null
+    this.#isFileInDoubt = false
+    this.#log.warn('standby-point-removed', fields)
+    this.onRemoved()
+  }
+}
+
+function byKey({ partitions }: StandbyCut): Partitions {
+  return new Map(partitions.map((one) => [partitionKey(one.topicId, one.partition), one]))
+}

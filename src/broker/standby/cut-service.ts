@@ -1,0 +1,75 @@
+// Takes cuts for the standbys. It runs among the ordinary brokers, so that no marker is held across a slow link.
+import { type ClusterImage, partitionOf } from '../../core/metadata/cluster-image.ts'
+import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
+import type { takeStandbyCut } from '../../formats/protocol/standby-cut.ts'
+import { VltavaError } from '../../model/errors.ts'
+import type { PartitionPoint } from '../../model/standby/standby-point.ts'
+import { STANDBYS_MAX } from '../../model/standby/standby-status.ts'
+import { type ClusterCut, ClusterCutter, type CutPartition, type OutagePolicy } from '../cut/cluster-cut.ts'
+import type { BrokerContext } from '../feature/broker-feature.ts'
+import { PolledCalls } from '../feature/polled-calls.ts'
+
+type Response = ResponseOf<typeof takeStandbyCut>
+
+/** Without one partition, a transaction could be torn. */
+const OMIT_NOTHING: OutagePolicy = { noteUnavailable: () => false, noteAvailable: () => {} }
+
+export class CutService {
+  readonly #context: BrokerContext
+  readonly #cutter: ClusterCutter
+  /** A standby that has given up on a request may start another. */
+  readonly #calls: PolledCalls<NonNullable<Response['result']>>
+  #latest: Promise<unknown> = Promise.resolve()
+  /** The cut that begins after the one in progress. All requests that arrive until then share it. */
+  #queued: Promise<ClusterCut> | null = null
+
+  constructor(context: BrokerContext) {
+    this.#context = context
+    this.#cutter = new ClusterCutter(context, OMIT_NOTHING, (delayMs) => context.tasks.sleep(delayMs))
+    this.#calls = new PolledCalls(context, 'standby-cut', 2 * STANDBYS_MAX)
+  }
+
+  async handle(request: RequestOf<typeof takeStandbyCut>): Promise<Response> {
+    const result = await this.#calls.poll(request, async () => {
+      const arrivedAtMs = this.#context.environment.clock.monotonicMs()
+      const { image, imageBefore, beganAtMs, partitions } = await this.#nextCut()
+      return {
+        delayMs: Math.floor(beganAtMs - arrivedAtMs),
+        cut: {
+          metadataOffset: image.metadataOffset,
+          partitions: partitions.map((partition) => toPartitionPoint(partition, imageBefore)),
+        },
+      }
+    })
+    return { result }
+  }
+
+  #nextCut(): Promise<ClusterCut> {
+    if (this.#queued !== null) return this.#queued
+    const queued = this.#latest.then(() => {
+      this.#queued = null
+      if (this.#context.tasks.isStopped) throw new VltavaError('SHUTTING_DOWN', 'The broker is stopping.')
+      return this.#cutter.cut()
+    })
+    this.#queued = queued
+    this.#latest = queued.catch(() => {})
+    return queued
+  }
+}
+
+function toPartitionPoint(target: CutPartition, imageBefore: ClusterImage): PartitionPoint {
+  const { topicId, partition, leaderEpoch, cut } = target
+  const remoteLog = partitionOf(imageBefore, target)?.remoteLog
+  // A backup starts after damaged objects. A standby has the same objects as the cluster, with their damage.
+  const logStartOffset = cut.omitted?.startOffset ?? cut.logStartOffset
+  return {
+    topicId,
+    partition,
+    leaderEpoch,
+    startOffset: Math.max(logStartOffset, remoteLog?.range.manifest ? remoteLog.range.endOffset : 0),
+    lastStableOffset: cut.lastStableOffset,
+    endOffset: cut.highWatermark,
+    lastEpoch: cut.lastEpoch,
+    remoteLog,
+  }
+}

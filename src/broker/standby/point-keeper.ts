@@ -1,0 +1,229 @@
+// Moves a standby's point forward (ADR 111): requests a cut, waits until the logs and the metadata on this disk have it, and stores it.
+// Only one cut is pursued at a time, or a standby that lags would never reach any.
+import type { TaskRun } from '../../base/async/task-monitor.ts'
+import { NEVER, type TaskLoop } from '../../base/async/task-scope.ts'
+import { choreBrokerOf, isStandbyNode, partitionOf } from '../../core/metadata/cluster-image.ts'
+import { checkPoint, type PointCheck } from '../../core/replication/point-check.ts'
+import { takeStandbyCut } from '../../formats/protocol/standby-cut.ts'
+import { isOperatorFixable } from '../../io/storage/files/storage-failure.ts'
+import type { LogDirectory } from '../../io/storage/log-directory.ts'
+import { VltavaError } from '../../model/errors.ts'
+import type { MetadataOffset, PartitionKey } from '../../model/ids.ts'
+import { newBackupToken } from '../../model/object-storage/backup-state.ts'
+import type { PartitionPoint, StandbyCut } from '../../model/standby/standby-point.ts'
+import { STANDBY_OBSTACLE_MAX_CHARACTERS, type StandbyReport } from '../../model/standby/standby-status.ts'
+import { PEER_TIMEOUT } from '../cut/partition-cut.ts'
+import type { BrokerContext } from '../feature/broker-feature.ts'
+import type { NextPoint, PointGuard } from '../partition/point-guard.ts'
+
+const CHECK_INTERVAL_MS = 50
+/** After this long a wait counts as an obstacle, and is checked less often. */
+const PATIENCE_MS = 1_000
+const RETRY_MS = 500
+
+export interface PointKeeperOptions extends BrokerContext {
+  readonly pointGuard: PointGuard
+  readonly directory: Pick<LogDirectory, 'readOnlyReason'>
+  /** The end of the metadata that this node's controller has on its disk; null if the node has no controller. */
+  readonly storedMetadataOffset: () => MetadataOffset | null
+  /** Called when the standby gets its first point, or loses it. */
+  readonly onChange: () => void
+}
+
+export class PointKeeper {
+  readonly #options: PointKeeperOptions
+  readonly #loop: TaskLoop
+  /** By the monotonic clock. Only a point from before a restart depends on the wall clock. */
+  #pointAtMs: number
+  #obstacle: string | null = null
+  #wasStandby: boolean | null = null
+  #hasHadPoint: boolean
+
+  constructor(options: PointKeeperOptions) {
+    const { pointGuard, tasks, environment } = options
+    const { clock } = environment
+    this.#options = options
+    this.#pointAtMs = clock.monotonicMs() - Math.max(0, clock.wallMs() - (pointGuard.pointAtMs ?? 0))
+    this.#hasHadPoint = pointGuard.pointAtMs !== null
+    this.#loop = tasks.whenWoken({ name: 'standby-point', onError: 'fatal' }, (run) => this.#run(run))
+    pointGuard.onRemoved = () => {
+      this.#onPointMoved()
+      options.onChange()
+      this.#loop.wake()
+    }
+  }
+
+  /** undefined unless this broker is a standby. */
+  get report(): StandbyReport | undefined {
+    const { pointGuard, environment } = this.#options
+    if (!this.#isStandby) return undefined
+    const ageMs = Math.ceil(environment.clock.monotonicMs() - this.#pointAtMs)
+    return {
+      pointAgeMs: pointGuard.pointAtMs === null ? null : ageMs,
+      obstacle: this.#obstacle?.slice(0, STANDBY_OBSTACLE_MAX_CHARACTERS) ?? null,
+    }
+  }
+
+  get isFirstCopy(): boolean {
+    return !this.#hasHadPoint && this.#isStandby
+  }
+
+  onImage(): void {
+    if (this.#wasStandby === this.#isStandby) return
+    this.#wasStandby = this.#isStandby
+    if (this.#isStandby || this.#options.pointGuard.pointAtMs !== null) this.#loop.wake()
+  }
+
+  get #isStandby(): boolean {
+    return isStandbyNode(this.#options.image(), this.#options.nodeId)
+  }
+
+  async #run(run: TaskRun): Promise<number> {
+    const { pointGuard, settings, environment } = this.#options
+    const intervalMs = settings.standbyPointIntervalMs
+    const startedAtMs = environment.clock.monotonicMs()
+    try {
+      if (!this.#isStandby) {
+        await pointGuard.remove('this node is no longer a standby')
+        return NEVER
+      }
+      await this.#advance(pointGuard.beginNext())
+      this.#obstacle = null
+      return Math.max(0, startedAtMs + intervalMs - environment.clock.monotonicMs())
+    } catch (error) {
+      if (!(error instanceof VltavaError) && !isOperatorFixable(error)) throw error
+      // The age of the point shows whether this lasts, so it is no failure of the task.
+      run.skip()
+      this.#obstacle = (error as Error).message
+      return Math.min(RETRY_MS, intervalMs)
+    } finally {
+      pointGuard.endNext()
+      this.#onPointMoved()
+    }
+  }
+
+  async #advance(next: NextPoint): Promise<void> {
+    const { pointGuard, environment, storedMetadataOffset, onChange } = this.#options
+    const { clock } = environment
+    if (storedMetadataOffset() === null)
+      throw obstacle(
+        'The standby has no controller, and so no copy of the metadata. Add the standby itself to its controller.quorum.voters (--peers).',
+      )
+    await this.#freeDiskIfFull()
+    const requested = { wallMs: clock.wallMs(), monotonicMs: clock.monotonicMs() }
+    const { cut, delayMs } = await this.#requestCut()
+    next.setCut(cut)
+    const point = {
+      atMs: Math.max(0, Math.floor(requested.wallMs + delayMs)),
+      metadataOffset: cut.metadataOffset,
+    }
+    do await this.#waitFor(next, cut)
+    while (!(await pointGuard.store(next, point)))
+    const isFirst = !this.#hasHadPoint
+    this.#hasHadPoint = true
+    this.#pointAtMs = requested.monotonicMs + delayMs
+    if (isFirst) environment.log.info('standby-point-stored', { partitions: cut.partitions.length })
+    onChange()
+  }
+
+  async #requestCut(): Promise<{ readonly cut: StandbyCut; readonly delayMs: number }> {
+    const { peers, image, environment } = this.#options
+    const brokerId = choreBrokerOf(image())
+    if (brokerId === null) throw obstacle('No ordinary broker is running.')
+    const request = { cutId: newBackupToken(environment.random) }
+    for (;;) {
+      const { body } = await peers
+        .toBroker(brokerId, takeStandbyCut, request, PEER_TIMEOUT)
+        .catch((error: unknown) => {
+          if (!(error instanceof VltavaError)) throw error
+          throw obstacle(`Broker ${brokerId} gave no cut: ${error.message}`)
+        })
+      if (body.result !== null) return body.result
+      this.#obstacle = `Broker ${brokerId} is still taking a cut.`
+    }
+  }
+
+  async #waitFor(next: NextPoint, cut: StandbyCut): Promise<void> {
+    const { tasks, environment } = this.#options
+    const sinceMs = environment.clock.monotonicMs()
+    for (;;) {
+      if (tasks.isStopped || !this.#isStandby) throw obstacle('The standby is stopping.')
+      if (next.isVoid) throw obstacle('A corrupt log was repaired.')
+      const reason = await this.#findAwaited(next, cut)
+      if (reason === null) return
+      const isSlow = environment.clock.monotonicMs() - sinceMs >= PATIENCE_MS
+      if (isSlow) this.#obstacle = reason
+      await this.#freeDiskIfFull()
+      await tasks.sleep(isSlow ? RETRY_MS : CHECK_INTERVAL_MS)
+    }
+  }
+
+  /** Each log is confirmed as soon as it has the cut, because its leader may compact beyond it while the others catch up. */
+  async #findAwaited(next: NextPoint, { metadataOffset }: StandbyCut): Promise<string | null> {
+    const { image, registry, storedMetadataOffset } = this.#options
+    if (Math.min(image().metadataOffset, storedMetadataOffset()!) < metadataOffset)
+      return 'The standby has not received the latest metadata.'
+    let reason: string | null = null
+    const flushes: Promise<void>[] = []
+    for (const key of next.awaited) {
+      const point = next.partitions!.get(key)!
+      const check = this.#check(key, point, next)
+      if (check.state === 'reached') {
+        const startOffset = Math.max(point.startOffset, registry.find(key)?.log.localLogStartOffset ?? 0)
+        next.partitions!.set(key, { ...point, startOffset })
+        next.awaited.delete(key)
+        continue
+      }
+      if (check.state === 'unflushed')
+        flushes.push(
+          registry
+            .find(key)!
+            .log.flush()
+            .catch(() => {}),
+        )
+      const name = `Partition ${point.partition} of ${image().topics.get(point.topicId)!.name}`
+      if (check.state === 'impossible') throw obstacle(`${name} ${check.reason}.`)
+      reason ??= `${name} ${'reason' in check ? check.reason : 'is not fsynced on the standby'}.`
+    }
+    await Promise.all(flushes)
+    return reason
+  }
+
+  #check(key: PartitionKey, point: PartitionPoint, next: NextPoint): PointCheck {
+    const { image, registry } = this.#options
+    const assigned = partitionOf(image(), point)
+    if (assigned === null) return { state: 'reached' }
+    const hosted = registry.find(key)
+    if (hosted === null) return { state: 'waiting', reason: 'has no usable log on the standby yet' }
+    const { log, follower } = hosted
+    const isCompared = follower?.stateMachine.matchesLeader === true && !follower.stateMachine.isTruncating
+    return checkPoint(point, {
+      leaderEpoch: assigned.leaderEpoch,
+      comparedFromOffset: isCompared ? follower.comparedFromOffset : null,
+      localLogStartOffset: log.localLogStartOffset,
+      logEndOffset: log.logEndOffset,
+      flushedOffset: log.flushedOffset,
+      epochs: log.epochs,
+      compactedBelow: log.compaction.compactedBelow,
+      isDamaged: log.health.corruptRanges.length > 0 || log.hasGap,
+      wasShortened: next.shortened.has(key),
+    })
+  }
+
+  /** A full disk takes no records, so a point that keeps deleted ones on it would never be replaced. */
+  async #freeDiskIfFull(): Promise<void> {
+    const { directory, registry, pointGuard } = this.#options
+    if (directory.readOnlyReason === null) return
+    if ([...registry.hostedPartitions].some(({ isHeldByPoint }) => isHeldByPoint))
+      await pointGuard.remove('the disk is full of records that only the point needs')
+    throw obstacle("The standby's disk is full.")
+  }
+
+  #onPointMoved(): void {
+    for (const partition of this.#options.registry.hostedPartitions) partition.pointMoved()
+  }
+}
+
+function obstacle(detail: string): VltavaError {
+  return new VltavaError('OFFSET_NOT_AVAILABLE', detail)
+}

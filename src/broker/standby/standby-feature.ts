@@ -1,0 +1,58 @@
+// Standbys, on both sides of the link: an ordinary broker takes cuts, and a standby keeps its point and reports it.
+import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
+import { describeStandbys } from '../../formats/protocol/standby.ts'
+import { takeStandbyCut } from '../../formats/protocol/standby-cut.ts'
+import { VltavaError } from '../../model/errors.ts'
+import type { StandbyStatus } from '../../model/standby/standby-status.ts'
+import type { BrokerFeature } from '../feature/broker-feature.ts'
+import { CutService } from './cut-service.ts'
+import { PointKeeper, type PointKeeperOptions } from './point-keeper.ts'
+
+/** In a disaster the standby's own status matters most, and no controller will respond. */
+const CONTROLLER_WAIT_MS = 1_000
+
+type Description = ResponseOf<typeof describeStandbys>
+
+export interface StandbyFeature extends BrokerFeature {
+  readonly keeper: PointKeeper
+}
+
+export function standbyFeature(options: PointKeeperOptions): StandbyFeature {
+  const keeper = new PointKeeper({ ...options, tasks: options.tasks.child() })
+  const cuts = new CutService(options)
+  return {
+    keeper,
+    addHandlers(router) {
+      router.handle(takeStandbyCut, async ({ body }) => ({ body: await cuts.handle(body) }))
+      router.handle(describeStandbys, async ({ body }) => ({ body: await describe(options, keeper, body) }))
+    },
+    onImage: () => keeper.onImage(),
+    memory: () => ({}),
+  }
+}
+
+async function describe(
+  { nodeId, controllerChannel, image }: PointKeeperOptions,
+  keeper: PointKeeper,
+  request: RequestOf<typeof describeStandbys>,
+): Promise<Description> {
+  if (keeper.report === undefined) return await controllerChannel.request(describeStandbys, request, request)
+  const timeout = { timeoutMs: Math.min(request.timeoutMs, CONTROLLER_WAIT_MS) }
+  const { standbys, controllerId } = await controllerChannel
+    .request(describeStandbys, timeout, timeout)
+    .catch((error: unknown): Description => {
+      if (!(error instanceof VltavaError)) throw error
+      return { standbys: image().standbys!.nodeIds.map(unknownStatus), controllerId: null }
+    })
+  const own = keeper.report
+  return {
+    controllerId,
+    standbys: standbys.map((status) =>
+      status.nodeId === nodeId && own !== undefined ? { ...status, ...own, reportAgeMs: 0 } : status,
+    ),
+  }
+}
+
+function unknownStatus(nodeId: StandbyStatus['nodeId']): StandbyStatus {
+  return { nodeId, state: 'silent', reportAgeMs: null, pointAgeMs: null, obstacle: null }
+}

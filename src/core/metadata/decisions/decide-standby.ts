@@ -1,0 +1,155 @@
+// Adds, removes and promotes standbys (ADR 111). A standby is in no list of replicas, so no election, reassignment or ISR can name it.
+import { VltavaError } from '../../../model/errors.ts'
+import type { IncarnationId, NodeId } from '../../../model/ids.ts'
+import { REPLICAS_MAX } from '../../../model/limits.ts'
+import { STANDBY_METADATA_VERSION } from '../../../model/metadata-format-changes.ts'
+import { STANDBYS_MAX } from '../../../model/standby/standby-status.ts'
+import { type ClusterImage, isBrokerActive, isStandbyNode, type StandbysImage } from '../cluster-image.ts'
+import { type MetadataRecord, REMOVED_STANDBYS_MAX } from '../metadata-records.ts'
+import { partitionsOf, type TopicAndPartitionImage, unconditionalChangeRecord } from '../partition-change.ts'
+import { type IncarnationLiveness, stillRunningMessage } from './decide-broker-removal.ts'
+import { requireMetadataVersion } from './decide-feature-gate.ts'
+import { startReassignment } from './decide-reassign.ts'
+import {
+  causeOf,
+  type Decision,
+  type DecisionContext,
+  decisionOf,
+  type MetadataChangeResponse,
+} from './decision.ts'
+
+export interface ChangeStandby {
+  readonly nodeId: NodeId
+  readonly change: 'add' | 'remove' | 'promote'
+  readonly incarnationLiveness: (incarnationId: IncarnationId) => IncarnationLiveness
+}
+
+const NO_STANDBYS: StandbysImage = { nodeIds: [], removedDirectoryIds: [] }
+
+export function decideStandbyChange(
+  context: DecisionContext,
+  request: ChangeStandby,
+): Decision<MetadataChangeResponse> {
+  const { nodeId, change } = request
+  const { nodeIds } = context.image.standbys ?? NO_STANDBYS
+  const isStandby = isStandbyNode(context.image, nodeId)
+  if (change === 'add') return decisionOf(context, isStandby ? [] : addRecords(context, nodeId))
+  if (!isStandby) throw refusal(`Node ${nodeId} is not a standby. The standbys are [${nodeIds.join(', ')}].`)
+  return decisionOf(
+    context,
+    change === 'remove' ? removeRecords(context, request) : promoteRecords(context, nodeId),
+  )
+}
+
+/** An observer leaves the replicas in the same batch, and so keeps its logs. */
+function addRecords(context: DecisionContext, nodeId: NodeId): MetadataRecord[] {
+  const { image } = context
+  const standbys = image.standbys ?? NO_STANDBYS
+  requireMetadataVersion(context, STANDBY_METADATA_VERSION, 'A standby')
+  if (standbys.nodeIds.length >= STANDBYS_MAX)
+    throw refusal(`A cluster can have ${STANDBYS_MAX} standbys. Remove one first.`)
+  if (image.voters.some((voter) => voter.nodeId === nodeId))
+    throw refusal(
+      `Node ${nodeId} votes in the controller quorum, and a standby must not. Use a node that has not started yet, ` +
+        `or remove its vote first (vltava quorum remove-voter ${nodeId}).`,
+    )
+  const hosted = [...partitionsOf(image)].filter(({ partition }) => partition.replicas.includes(nodeId))
+  const synchronous = hosted.filter(({ partition }) => !partition.observers.includes(nodeId))
+  if (synchronous.length > 0)
+    throw refusal(
+      `Broker ${nodeId} has a synchronous replica of ${partitionName(synchronous[0]!)}` +
+        `${synchronous.length > 1 ? ` and ${synchronous.length - 1} more` : ''}, and a standby must have none. ` +
+        `Use a node that has not started yet, or move them first (vltava broker drain ${nodeId}).`,
+    )
+  requireNoReassignment(hosted)
+  const cause = causeOf(context, 'operator', `an operator made observer ${nodeId} a standby`)
+  const others = (ids: readonly NodeId[]): NodeId[] => ids.filter((id) => id !== nodeId)
+  return [
+    ...hosted.map(({ topic, partition }) =>
+      unconditionalChangeRecord(
+        { topic, partition, cause },
+        {
+          ...partition,
+          replicas: others(partition.replicas),
+          observers: others(partition.observers),
+          lastKnownElr: others(partition.lastKnownElr),
+        },
+      ),
+    ),
+    { type: 'standbys-changed', ...standbys, nodeIds: [...standbys.nodeIds, nodeId].sort((a, b) => a - b) },
+  ]
+}
+
+/** A standby that was only cut off must not return as an ordinary node, which would get a vote and replicas across the link. */
+function removeRecords(
+  context: DecisionContext,
+  { nodeId, incarnationLiveness }: ChangeStandby,
+): MetadataRecord[] {
+  const broker = context.image.brokers.get(nodeId)
+  const remaining = standbysWithout(context.image, nodeId)
+  if (broker === undefined) return [{ type: 'standbys-changed', ...remaining }]
+  const problem = stillRunningMessage(broker, incarnationLiveness(broker.incarnationId))
+  if (problem !== null) throw refusal(`Standby ${nodeId} ${problem}`)
+  const removedDirectoryIds = [...remaining.removedDirectoryIds, broker.directoryId].slice(
+    -REMOVED_STANDBYS_MAX,
+  )
+  const cause = causeOf(context, 'operator', `an operator removed standby ${nodeId}`)
+  return [
+    { type: 'standbys-changed', ...remaining, removedDirectoryIds },
+    { type: 'broker-unregistered', brokerId: nodeId, brokerEpoch: broker.brokerEpoch, cause },
+    { type: 'vote-changed', nodeId, change: 'removed', formerDirectoryId: null },
+  ]
+}
+
+/** A reassignment adds the node to each partition. So it keeps its logs, and no write waits for it until it has caught up. */
+function promoteRecords(context: DecisionContext, nodeId: NodeId): MetadataRecord[] {
+  const { image } = context
+  const broker = image.brokers.get(nodeId)
+  if (!isBrokerActive(broker)) throw refusal(`Standby ${nodeId} is not running. Start it first.`)
+  const all = [...partitionsOf(image)]
+  requireNoReassignment(all)
+  const full = all.find(({ partition }) => partition.replicas.length >= REPLICAS_MAX)
+  if (full !== undefined)
+    throw refusal(
+      `${partitionName(full)} has ${REPLICAS_MAX} replicas, which is the limit. Remove one first.`,
+    )
+  const cause = causeOf(context, 'operator', `an operator promoted standby ${nodeId}`)
+  return [
+    { type: 'standbys-changed', ...standbysWithout(image, nodeId) },
+    { type: 'vote-changed', nodeId, change: 'added', formerDirectoryId: null },
+    // The drain that let the node become a standby has left it cordoned.
+    { type: 'broker-cordon-changed', brokerId: nodeId, cordoned: false, cause },
+    ...all.flatMap(
+      (target) =>
+        startReassignment(context, { ...target, cause }, [...target.partition.replicas, nodeId]) ?? [],
+    ),
+  ]
+}
+
+export function standbysWithout(
+  { standbys = NO_STANDBYS, brokers }: ClusterImage,
+  nodeId: NodeId,
+): StandbysImage {
+  const directoryId = brokers.get(nodeId)?.directoryId
+  return {
+    nodeIds: standbys.nodeIds.filter((id) => id !== nodeId),
+    removedDirectoryIds: standbys.removedDirectoryIds.filter((id) => id !== directoryId),
+  }
+}
+
+function requireNoReassignment(targets: readonly TopicAndPartitionImage[]): void {
+  const moving = targets.find(({ partition }) => partition.reassignment !== null)
+  if (moving === undefined) return
+  throw new VltavaError(
+    'REASSIGNMENT_IN_PROGRESS',
+    `The replicas of ${partitionName(moving)} are being changed. Wait until \`vltava partition reassign --list\` lists nothing.`,
+  )
+}
+
+function partitionName({ topic, partition }: TopicAndPartitionImage): string {
+  return `${topic.name}/${partition.partition}`
+}
+
+function refusal(detail: string): VltavaError {
+  return new VltavaError('INVALID_REQUEST', detail)
+}

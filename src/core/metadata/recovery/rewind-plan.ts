@@ -1,0 +1,106 @@
+// What a standby's metadata and logs look like once they are back at its point (ADR 111). The newest metadata stays, so that
+// revoked permissions stay revoked. Only what names records beyond the point goes back with them.
+import {
+  type Offset,
+  type PartitionIndex,
+  partitionKey,
+  type TopicName,
+  type TopicPartition,
+} from '../../../model/ids.ts'
+import { isRestoreRunning } from '../../../model/object-storage/restore-state.ts'
+import type { PartitionPoint, StandbyPoint } from '../../../model/standby/standby-point.ts'
+import { TRANSACTIONS_TOPIC } from '../../../model/topic-name.ts'
+import type { ClusterImage, PartitionImage, TopicImage } from '../cluster-image.ts'
+import type { LocalLog } from './assess-survivor.ts'
+
+export interface LogRewind extends TopicPartition {
+  /** null if the log is emptied: the partition is newer than the point, or holds the state of transactions. */
+  readonly point: PartitionPoint | null
+}
+
+/** A partition that has something beyond the point. */
+export interface PartitionLoss {
+  readonly topic: TopicName
+  readonly partition: PartitionIndex
+  /** The offsets on this disk beyond the point. They include transaction markers. */
+  readonly discardedOffsets: number
+  /** The end of objects that reach beyond the point, and are no longer used; null if there are none. */
+  readonly unusedObjectsEnd: Offset | null
+}
+
+export interface RewindPlan {
+  readonly image: ClusterImage
+  /** As they will be, but without the abort markers. */
+  readonly logs: readonly LocalLog[]
+  readonly rewinds: readonly LogRewind[]
+  readonly losses: readonly PartitionLoss[]
+  /** Topics that were restored from a backup after the point. Emptied, they would look complete, so they are left out. */
+  readonly droppedTopics: readonly TopicName[]
+}
+
+export function planRewind(image: ClusterImage, point: StandbyPoint, logs: readonly LocalLog[]): RewindPlan {
+  const keyOf = ({ topicId, partition }: TopicPartition): string => partitionKey(topicId, partition)
+  const points = new Map(point.partitions.map((one) => [keyOf(one), one]))
+  const logsByKey = new Map(logs.map((log) => [keyOf(log), log]))
+  const isDropped = ({ topicId, partitions }: TopicImage): boolean =>
+    !points.has(keyOf({ topicId, partition: 0 })) && partitions.some(isRestored)
+  const all = [...image.topics.values()]
+  const rewinds: LogRewind[] = []
+  const losses: PartitionLoss[] = []
+  const rewindPartition = ({ topicId, name }: TopicImage, current: PartitionImage): PartitionImage => {
+    const target = { topicId, partition: current.partition }
+    const at = points.get(keyOf(target)) ?? null
+    const log = logsByKey.get(keyOf(target))
+    const { remoteLog, ...withoutObjects } = current
+    // Objects carry the outcomes of their transactions, so they must end at the last stable offset.
+    const isAhead =
+      remoteLog !== undefined && (at === null || remoteLog.range.endOffset > at.lastStableOffset)
+    const discardedOffsets = Math.max(0, (log?.endOffset ?? 0) - (at?.endOffset ?? log?.startOffset ?? 0))
+    const unusedObjectsEnd = isAhead && remoteLog.range.manifest !== null ? remoteLog.range.endOffset : null
+    if (name !== TRANSACTIONS_TOPIC && (discardedOffsets > 0 || unusedObjectsEnd !== null))
+      losses.push({ topic: name, partition: current.partition, discardedOffsets, unusedObjectsEnd })
+    // A log that is missing or unreadable has lost the point's records, so its partition stays offline.
+    if (log === undefined ? at === null : log.endOffset !== null) {
+      rewinds.push({ ...target, point: at })
+      logsByKey.set(keyOf(target), rewoundLog(target, log, at))
+    }
+    if (!isAhead) return current
+    return at?.remoteLog === undefined ? withoutObjects : { ...withoutObjects, remoteLog: at.remoteLog }
+  }
+  const topics = all
+    .filter((topic) => !isDropped(topic))
+    .map((topic) => ({ ...topic, partitions: topic.partitions.map((one) => rewindPartition(topic, one)) }))
+  return {
+    image: {
+      ...image,
+      topics: new Map(topics.map((topic) => [topic.topicId, topic])),
+      topicIds: new Map(topics.map(({ name, topicId }) => [name, topicId])),
+      // No cut is taken during a restore, so one that is running began after the point.
+      restores: new Map([...image.restores].filter(([, restore]) => !isRestoreRunning(restore))),
+    },
+    logs: [...logsByKey.values()],
+    rewinds,
+    losses,
+    droppedTopics: all.filter(isDropped).map(({ name }) => name),
+  }
+}
+
+function isRestored({ remoteLog }: PartitionImage): boolean {
+  return remoteLog !== undefined && (remoteLog.source !== null || remoteLog.restoredEpoch !== undefined)
+}
+
+/** It keeps its last leader epoch, above which the new history must begin. */
+function rewoundLog(
+  target: TopicPartition,
+  log: LocalLog | undefined,
+  point: PartitionPoint | null,
+): LocalLog {
+  return {
+    ...target,
+    startOffset: point === null ? 0 : (log?.startOffset ?? 0),
+    endOffset: point?.endOffset ?? 0,
+    lastLeaderEpoch: log?.lastLeaderEpoch ?? -1,
+    damagedRecords: point === null ? 0 : (log?.damagedRecords ?? 0),
+    mayLackLastRecords: false,
+  }
+}

@@ -1,0 +1,60 @@
+// Decides whether a standby's log has a partition exactly as it was at a cut (ADR 111).
+import type { LeaderEpoch, Offset } from '../../model/ids.ts'
+import type { PartitionPoint } from '../../model/standby/standby-point.ts'
+import type { ReadonlyEpochHistory } from '../log/epoch-history.ts'
+
+export interface LogRange {
+  readonly localLogStartOffset: Offset
+  readonly logEndOffset: Offset
+  readonly epochs: ReadonlyEpochHistory
+}
+
+export interface StandbyLog extends LogRange {
+  /** In the standby's metadata, which is no older than the cut. */
+  readonly leaderEpoch: LeaderEpoch
+  /** From this offset on, the current leader has confirmed the log; null while it has not, or during a truncation. */
+  readonly comparedFromOffset: Offset | null
+  readonly flushedOffset: Offset
+  /** How far this log, or any leader from which it has batches, was compacted. */
+  readonly compactedBelow: Offset
+  readonly isDamaged: boolean
+  /** Whether the log was truncated or emptied since the cut was requested. */
+  readonly wasShortened: boolean
+}
+
+/** `impossible`: this log will never have the cut, so the standby needs a later one. A reason completes "Partition 0 of orders ...". */
+export type PointCheck =
+  | { readonly state: 'reached' | 'unflushed' }
+  | { readonly state: 'waiting' | 'impossible'; readonly reason: string }
+
+export function checkPoint(point: PartitionPoint, log: StandbyLog): PointCheck {
+  const { startOffset, lastStableOffset, endOffset } = point
+  const { comparedFromOffset, logEndOffset } = log
+  if (log.isDamaged) return { state: 'waiting', reason: 'is corrupt on the standby, and awaits its repair' }
+  if (comparedFromOffset === null || logEndOffset < endOffset) {
+    if (log.leaderEpoch !== point.leaderEpoch) return impossible('has changed its leader')
+    const missing = endOffset - logEndOffset
+    const reason = missing > 0 ? `has ${missing} offsets left to copy` : 'has no response from its leader'
+    return { state: 'waiting', reason }
+  }
+  // Such a compaction may have dropped a record for one beyond the cut, or applied the outcome of a transaction that was open there.
+  if (log.compactedBelow > lastStableOffset) return impossible('was compacted before it was copied')
+  // A log that already started later lacks only records that an earlier leader had deleted before the cut.
+  const wasTrimmed = log.wasShortened && log.localLogStartOffset > startOffset
+  if (wasTrimmed || comparedFromOffset > startOffset || log.localLogStartOffset > lastStableOffset)
+    return impossible('had records deleted before they were copied')
+  if (!endsAsPoint(point, log)) return impossible('has lost committed records')
+  return { state: log.flushedOffset < endOffset ? 'unflushed' : 'reached' }
+}
+
+/** Two logs with a record of the same leader epoch at the same offset are equal up to there. */
+export function endsAsPoint({ endOffset, lastEpoch }: PartitionPoint, log: LogRange): boolean {
+  if (log.logEndOffset < endOffset) return false
+  return (
+    log.localLogStartOffset >= endOffset || lastEpoch < 0 || log.epochs.epochAt(endOffset - 1) === lastEpoch
+  )
+}
+
+function impossible(reason: string): PointCheck {
+  return { state: 'impossible', reason }
+}

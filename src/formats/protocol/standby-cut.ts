@@ -1,0 +1,30 @@
+import { integer, nullable, struct, text } from '../../base/schema.ts'
+import { standbyCutSchema } from '../../model/standby/standby-point.ts'
+import { defineApi } from './api.ts'
+
+export const takeStandbyCut = defineApi({
+  key: 260,
+  name: 'take-standby-cut',
+  effect: 'read',
+  version: 0,
+  caller: 'peer',
+  servedBy: 'broker',
+  oneWay: false,
+  doc: 'Makes a broker take a consistent cut through all partitions for a standby. The cut begins after the first request with its id.',
+  request: struct({
+    /** Random. The standby repeats the request until it has the result. */
+    cutId: text(32),
+  }),
+  response: struct({
+    /** null while the broker is still working on it. */
+    result: nullable(
+      struct({
+        /** The cut began at least this long after the first request had arrived. */
+        delayMs: integer(0, Number.MAX_SAFE_INTEGER),
+        /** The offsets. */
+        cut: standbyCutSchema,
+      }),
+    ),
+  }),
+  errors: ['CONCURRENT_TRANSACTIONS', 'FENCED_LEADER_EPOCH', 'LEADER_NOT_AVAILABLE', 'SERVER_BUSY'],
+})

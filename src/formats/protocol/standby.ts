@@ -1,0 +1,53 @@
+// The requests that manage standbys (ADR 111).
+import { integer, list, nullable, oneOf, struct } from '../../base/schema.ts'
+import { metadataOffsetSchema, nodeIdSchema } from '../../model/id-schemas.ts'
+import { STANDBYS_MAX, standbyStatusSchema } from '../../model/standby/standby-status.ts'
+import { defineApi } from './api.ts'
+
+const timeoutMs = integer(0, 300_000)
+
+export const changeStandby = defineApi({
+  key: 258,
+  name: 'change-standby',
+  effect: 'change',
+  version: 0,
+  caller: 'client',
+  servedBy: 'controller through any broker',
+  respondsAfterApply: true,
+  oneWay: false,
+  doc: 'Makes a node a standby, removes a stopped standby, or promotes one to an ordinary node. Forwarded to the active controller.',
+  request: struct({
+    nodeId: nodeIdSchema,
+    /** `add` does nothing for a node that is a standby already. */
+    change: oneOf(['add', 'remove', 'promote']),
+    timeoutMs,
+  }),
+  response: struct({ metadataOffset: metadataOffsetSchema }),
+  errors: [
+    'INVALID_REQUEST',
+    'NOT_CONTROLLER',
+    'REASSIGNMENT_IN_PROGRESS',
+    'REQUEST_TIMED_OUT',
+    'SERVER_BUSY',
+    'UNSUPPORTED_VERSION',
+  ],
+})
+
+export const describeStandbys = defineApi({
+  key: 259,
+  name: 'describe-standbys',
+  effect: 'read',
+  version: 0,
+  caller: 'client',
+  servedBy: 'controller through any broker',
+  oneWay: false,
+  doc: 'Lists the standbys with the age of their points. A standby describes itself from its own state, also without a controller.',
+  request: struct({ timeoutMs }),
+  response: struct({
+    /** Sorted by node id. */
+    standbys: list(standbyStatusSchema, STANDBYS_MAX),
+    /** null if a standby responds that reaches no active controller. It then knows nothing about the other standbys. */
+    controllerId: nullable(nodeIdSchema),
+  }),
+  errors: ['NOT_CONTROLLER', 'REQUEST_TIMED_OUT'],
+})

@@ -1,0 +1,33 @@
+// What a standby reports about its consistent point, and what the cluster knows of that (ADR 111).
+import { type Infer, integer, nullable, oneOf, struct, text } from '../../base/schema.ts'
+import { nodeIdSchema } from '../id-schemas.ts'
+
+/** Each standby gets its own copy of every record from the leaders. */
+export const STANDBYS_MAX = 8
+export const STANDBY_OBSTACLE_MAX_CHARACTERS = 500
+
+const ageSchema = nullable(integer(0, Number.MAX_SAFE_INTEGER))
+const obstacleSchema = nullable(text(STANDBY_OBSTACLE_MAX_CHARACTERS))
+
+export const standbyReportSchema = struct({
+  /** A recovery on the standby keeps everything that was acknowledged this long ago; null if it has no point. */
+  pointAgeMs: ageSchema,
+  /** What holds up the next point; null if nothing does. */
+  obstacle: obstacleSchema,
+})
+
+export type StandbyReport = Infer<typeof standbyReportSchema>
+
+export const standbyStatusSchema = struct({
+  nodeId: nodeIdSchema,
+  /** `not-started`: no broker with this id has registered. `silent`: it is down, cut off or still starting. */
+  state: oneOf(['not-started', 'running', 'silent']),
+  /** The time since the standby's last report; null if there has been none since the active controller was elected. */
+  reportAgeMs: ageSchema,
+  /** As in that report, plus `reportAgeMs`. null without a report, or if the standby had no point. */
+  pointAgeMs: ageSchema,
+  /** From that report. */
+  obstacle: obstacleSchema,
+})
+
+export type StandbyStatus = Infer<typeof standbyStatusSchema>

@@ -1,0 +1,74 @@
+// Takes a stopped standby's logs back to its point (ADR 111). Every step can be repeated: a second run cuts off the abort markers of
+// the first, and writes them again.
+
+import { forEachConcurrently } from '../../base/async/for-each-concurrently.ts'
+import { toLogSettings } from '../../broker/partition/local-logs.ts'
+import { rangeInPlace } from '../../core/log/remote-part.ts'
+import { type ClusterImage, partitionOf } from '../../core/metadata/cluster-image.ts'
+import type { LogRewind } from '../../core/metadata/recovery/rewind-plan.ts'
+import { topicConfigOf } from '../../core/metadata/settings/topic-configs.ts'
+import { writeBaseOffsetAndEpoch } from '../../formats/record/batch-format.ts'
+import { emptyBatch } from '../../formats/record/empty-batch.ts'
+import { buildMarker } from '../../formats/record/transaction-marker.ts'
+import type { PartitionLog } from '../../io/storage/partition-log/partition-log.ts'
+import type { LeaderEpoch } from '../../model/ids.ts'
+import type { PartitionPoint } from '../../model/standby/standby-point.ts'
+import { LOGS_AT_ONCE, type StoppedDirectory } from './stopped-directory.ts'
+
+/** @param image the recovered one */
+export async function rewindLogs(
+  stopped: StoppedDirectory,
+  image: ClusterImage,
+  rewinds: readonly LogRewind[],
+): Promise<void> {
+  const { directory } = stopped
+  await forEachConcurrently(rewinds, LOGS_AT_ONCE, async ({ point, ...target }) => {
+    const { remoteLog } = partitionOf(image, target)!
+    const log = await directory.openPartition(target, {
+      create: true,
+      settings: toLogSettings(topicConfigOf(image.topics.get(target.topicId)!.configs)),
+      remoteRange: rangeInPlace(remoteLog),
+    })
+    // The markers must fit even if the standby had run out of space.
+    log.grantDiskReserve('coordinator')
+    if (point !== null) {
+      await truncateToPoint(stopped, log, point)
+      await abortOpenTransactions(stopped, log, image.recovery!.leaderEpoch)
+      // These were kept for an earlier point. The leader of a partition with objects trims its own log.
+      if (remoteLog === undefined) await log.deleteRecordsBefore(point.startOffset)
+    } else if (log.logEndOffset > 0) await log.truncateFullyAndStartAt(0)
+    if (log.health.mayHaveLostLastRecords) await log.health.clearLostRecordsFlag()
+    await directory.closePartition(target)
+  })
+}
+
+async function truncateToPoint(
+  { environment }: StoppedDirectory,
+  log: PartitionLog,
+  { lastStableOffset, endOffset, lastEpoch }: PartitionPoint,
+): Promise<void> {
+  await log.compaction.forgetLeaderCompactionBeyond(lastStableOffset)
+  await log.truncateTo(endOffset)
+  if (log.logEndOffset === endOffset) return
+  // A corrupt range or an empty batch spanned the point. Its offsets must not be used again, since groups have passed them.
+  const gap = { baseOffset: log.logEndOffset, nextOffset: endOffset, leaderEpoch: lastEpoch }
+  await log.appendAsFollower(emptyBatch(gap, environment.cpu)).written
+}
+
+/** In the recovery's own leader epoch, so that a returning replica sees where its log differs. */
+async function abortOpenTransactions(
+  { environment: { cpu, clock } }: StoppedDirectory,
+  log: PartitionLog,
+  leaderEpoch: LeaderEpoch,
+): Promise<void> {
+  const wallMs = Math.max(0, Math.floor(clock.wallMs()))
+  for (const { producerId, producerEpoch } of log.transactions.openTransactions()) {
+    const marker = buildMarker(
+      { producerId, producerEpoch, commit: false, coordinatorEpoch: leaderEpoch },
+      wallMs,
+      cpu,
+    )
+    writeBaseOffsetAndEpoch(marker, 0, { baseOffset: log.logEndOffset, leaderEpoch })
+    await log.appendAsFollower(marker).written
+  }
+}

@@ -1,0 +1,31 @@
+import { expect, it } from 'vitest'
+import { Regions } from './regions.ts'
+
+it.each([3, 1])(
+  'standby beside %i nodes: they are lost -> it goes back to its point, and a running client writes on',
+  async (ordinary) => {
+    const regions = await Regions.start({ ordinary })
+    const [orders, payments] = [await regions.topic('orders'), await regions.topic('payments')]
+    const transfer = (value: string) =>
+      regions.client.transaction(async (tx) => {
+        await orders.send(value, { tx })
+        await payments.send(value, { tx })
+      })
+    await regions.done(transfer('kept'))
+    await regions.freezePoint()
+    await regions.done(transfer('after the point'))
+    await regions.untilCopied('orders')
+
+    const report = await regions.failOver()
+    expect(report.standby?.losses).toContainEqual({
+      topic: 'orders',
+      partition: 0,
+      discardedOffsets: 2,
+      unusedObjectsEnd: null,
+    })
+    await regions.done(orders.send('new'))
+    expect(await regions.values('orders')).toEqual(['kept', 'new'])
+    expect(await regions.values('payments')).toEqual(['kept'])
+    expect(regions.virtual.failures).toEqual([])
+  },
+)
