@@ -108,6 +108,11 @@ export const COMMAND_GROUPS: readonly CommandGroup[] = [
         load: async () => (await import('./quorum.ts')).addQuorumCommands,
       },
       {
+        usage: 'standby',
+        summary: 'keep a copy of the cluster in another region, and show what a recovery on it would lose',
+        load: async () => (await import('./standby.ts')).addStandbyCommands,
+      },
+      {
         usage: 'config',
         summary: 'show and change topic configs and dynamic broker settings, without a restart',
         load: async () => (await import('./config.ts')).addConfigCommands,

@@ -1,11 +1,30 @@
 import { changeStandby, describeStandbys } from '../../formats/protocol/standby.ts'
 import type { NodeId } from '../../model/ids.ts'
-import type { StandbyStatus } from '../../model/standby/standby-status.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import { CONTROLLER } from '../cluster/routes.ts'
 import { requireNonNegativeInteger, requireObject } from '../common/options.ts'
 import { startCall } from './admin-call.ts'
 import type { TimeoutOptions } from './admin-options.ts'
+import { staleFlag } from './metadata-freshness.ts'
+
+/** A standby, and what a recovery on it would lose. */
+export interface StandbyDescription {
+  /** The node id of the standby. */
+  readonly nodeId: NodeId
+  /** `not-started`: the node has never registered. `silent`: it is down, cut off or still starting. */
+  readonly state: 'not-started' | 'running' | 'silent'
+  /** The time since the standby's last report; 0 if it responded itself. null if no report is known, as after a change of controller. */
+  readonly reportAgeMs: number | null
+  /**
+   * A recovery on the standby keeps everything that was acknowledged this long ago. It grows while the standby is silent. null if
+   * the standby has no consistent point, or if `reportAgeMs` is null.
+   */
+  readonly pointAgeMs: number | null
+  /** What held up the next point at the last report; null if nothing did. */
+  readonly obstacle: string | null
+  /** Present only if a standby responded that reaches no active controller. It knows its own point, and nothing about the others. */
+  readonly isStale?: true
+}
 
 /** The options of the methods that change one standby. */
 export interface StandbyOptions extends TimeoutOptions {
@@ -37,9 +56,10 @@ export class StandbyAdmin {
   }
 
   /** Lists the standbys with the age of their consistent points. */
-  async list(options: TimeoutOptions = {}): Promise<readonly StandbyStatus[]> {
+  async list(options: TimeoutOptions = {}): Promise<readonly StandbyDescription[]> {
     const call = startCall(this.#context, options, 'standbys.list')
-    return (await call.send(describeStandbys, {}, CONTROLLER)).standbys
+    const response = await call.send(describeStandbys, {}, CONTROLLER)
+    return response.standbys.map((standby) => ({ ...standby, ...staleFlag(response) }))
   }
 
   async #change(change: 'add' | 'remove' | 'promote', options: StandbyOptions): Promise<void> {

@@ -1,0 +1,107 @@
+import type { Command } from 'commander'
+import { printableLine } from '../base/printable.ts'
+import type { StandbyDescription } from '../client/admin/standby-admin.ts'
+import type { NodeId } from '../model/ids.ts'
+import { recoveryLossText } from '../model/standby/standby-text.ts'
+import { type CommonOptions, withClient, withConnectionOptions } from './terminal/client-options.ts'
+import { examples } from './terminal/help-text.ts'
+import { EXIT, printJson, printToStderr, type RunAction, type Terminal } from './terminal/terminal.ts'
+import { parseId } from './terminal/text-options.ts'
+
+/** Request timeout; shorter than the client's default because the command is interactive. */
+const REQUEST_TIMEOUT_MS = 15_000
+
+type StandbyChange = 'add' | 'remove' | 'promote'
+
+const DONE_MESSAGES: Readonly<Record<StandbyChange, (nodeId: NodeId) => string>> = {
+  add: (nodeId) =>
+    `Node ${nodeId} is a standby. Start it with "vltava serve --node-id ${nodeId} --peers ...", where --peers lists the voters ` +
+    `and node ${nodeId} itself; the other nodes need no change. "vltava standby status" shows when it has its first consistent point.`,
+  remove: (nodeId) =>
+    `Node ${nodeId} is no longer a standby. To use it again, run "vltava standby add ${nodeId}" before you start it.`,
+  promote: (nodeId) =>
+    `Node ${nodeId} is an ordinary node now. As it catches up, it gets a vote and joins the ISR of each partition, ` +
+    'and writes then wait for it. "vltava partition reassign --list" shows the progress.',
+}
+
+export function addStandbyCommands(standby: Command, terminal: Terminal, run: RunAction): void {
+  const change = (kind: StandbyChange, description: string): void => {
+    withConnectionOptions(standby.command(kind).argument('<node>', 'the node id of the standby'))
+      .description(description)
+      .option('--json', 'print one JSON object')
+      .addHelpText('after', examples(`vltava standby ${kind} 4`))
+      .action((node: string, options: CommonOptions) =>
+        run(() => changeStandby(kind, { node, options }, terminal)),
+      )
+  }
+  change(
+    'add',
+    'make a node a standby before it first starts: a whole copy that never leads, votes or delays a write',
+  )
+  withConnectionOptions(standby.command('status'))
+    .description(
+      'show what a recovery on each standby would lose; a standby also responds when it is cut off',
+    )
+    .option('--json', 'print one JSON array')
+    .addHelpText(
+      'after',
+      examples('vltava standby status', 'vltava standby status --bootstrap standby.example.com:7101'),
+    )
+    .action((options: CommonOptions) => run(() => status(options, terminal)))
+  change(
+    'promote',
+    'make a running standby an ordinary node, with a vote and a replica of every partition; writes then wait for it',
+  )
+  change('remove', 'remove a stopped standby from the cluster')
+}
+
+async function changeStandby(
+  kind: StandbyChange,
+  { node, options }: { readonly node: string; readonly options: CommonOptions },
+  terminal: Terminal,
+): Promise<number> {
+  const nodeId = parseId(node, '<node>')
+  await withClient(options, terminal, ({ admin }) =>
+    admin.standbys[kind]({ nodeId, timeoutMs: REQUEST_TIMEOUT_MS }),
+  )
+  if (options.json === true) printJson(terminal, { nodeId, isStandby: kind === 'add' })
+  else printToStderr(terminal, DONE_MESSAGES[kind](nodeId))
+  return EXIT.done
+}
+
+async function status(options: CommonOptions, terminal: Terminal): Promise<number> {
+  // The general check would wait for the brokers beyond a cut link, and the result says itself whether a controller responded.
+  const standbys = await withClient(
+    options,
+    terminal,
+    ({ admin }) => admin.standbys.list({ timeoutMs: REQUEST_TIMEOUT_MS }),
+    { warnsOfStaleMetadata: false },
+  )
+  if (options.json === true) printJson(terminal, standbys)
+  else terminal.stdout.write(`${formatStandbys(standbys)}\n`)
+  return EXIT.done
+}
+
+export function formatStandbys(standbys: readonly StandbyDescription[]): string {
+  if (standbys.length === 0) return 'The cluster has no standby. "vltava standby add <node>" adds one.'
+  const lines = standbys.flatMap(standbyLines)
+  const cutOff = standbys.find(({ isStale, reportAgeMs }) => isStale && reportAgeMs !== null)
+  if (cutOff !== undefined)
+    lines.push(
+      `Node ${cutOff.nodeId} reaches no active controller. It cannot tell whether the cluster is down or only the link.`,
+    )
+  return lines.join('\n')
+}
+
+function standbyLines(standby: StandbyDescription): readonly string[] {
+  const { nodeId, state, reportAgeMs, obstacle, isStale } = standby
+  if (state !== 'not-started' && reportAgeMs === null)
+    return [
+      isStale ? `What a recovery on node ${nodeId} would lose is unknown here.` : recoveryLossText(standby),
+      '  The standby itself knows: run this command with its address as --bootstrap.',
+    ]
+  return [
+    recoveryLossText(standby),
+    ...(obstacle === null ? [] : [`  The next point is held up: ${printableLine(obstacle)}`]),
+  ]
+}
