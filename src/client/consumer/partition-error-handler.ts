@@ -11,7 +11,13 @@ import { isFetchErrorFinal, isOutOfRangeFinal } from './fetch-error-rules.ts'
 import type { PartitionState } from './partition-state.ts'
 import type { SubscriptionState } from './subscription-state.ts'
 
-type ErrorHandlerOptions = FetchOptions & { readonly topic: string }
+/** Whether the consumer is known to have been in its group at some time after this one, by the monotonic clock. */
+export type ConfirmMembership = (sinceMs: number) => boolean
+
+type ErrorHandlerOptions = FetchOptions & {
+  readonly topic: string
+  readonly confirmMembership?: ConfirmMembership | undefined
+}
 
 type PositionedPartition = Pick<PartitionState, 'partition' | 'position'>
 
@@ -24,6 +30,7 @@ export class PartitionErrorHandler {
   readonly #context: ClientContext
   readonly #options: ErrorHandlerOptions
   readonly #subscription: SubscriptionState
+  readonly #divergedAtMs = new WeakMap<PartitionState, number>()
 
   constructor(context: ClientContext, options: ErrorHandlerOptions, subscription: SubscriptionState) {
     this.#context = context
@@ -109,7 +116,7 @@ export class PartitionErrorHandler {
     const { topic, autoOffsetReset } = this.#options
     const { fetchOffset, lastFetchedEpoch } = position
     if (autoOffsetReset === 'none') {
-      this.#subscription.fail(state, logTruncatedError(topic, state, end))
+      this.#failTruncated(state, logTruncatedError(topic, state, end))
       return
     }
     const divergence = divergencePoint(position, end)
@@ -124,6 +131,21 @@ export class PartitionErrorHandler {
     }
     this.#context.environment.log.warn('log-truncated', where)
     this.#subscription.seek(state, divergence)
+  }
+
+  /**
+   * The recovery of a standby takes the committed offsets back together with the log, and removes the members of all groups. Such a
+   * member must not fail: it is about to lose the partition, and to start again at the committed offset.
+   */
+  #failTruncated(state: PartitionState, error: VltavaError): void {
+    const sinceMs = this.#divergedAtMs.get(state) ?? this.#context.environment.clock.monotonicMs()
+    if (this.#options.confirmMembership?.(sinceMs) === false) {
+      this.#divergedAtMs.set(state, sinceMs)
+      this.#scheduleRetry(state, error)
+      return
+    }
+    this.#divergedAtMs.delete(state)
+    this.#subscription.fail(state, error)
   }
 
   /** An offset reset may move backwards, so postpone it until the buffered records are delivered. */

@@ -19,7 +19,7 @@ import { type BrokerFetchPlan, type FetchPlan, planFetches } from './fetch-plan.
 import { isRequestStillValid, type PendingPartitionRequest } from './fetch-session-handler.ts'
 import { type RefCountedResponseBuffer, readFetchedBatches } from './fetched-batches.ts'
 import { OpenTransactionTracker } from './open-transaction-tracker.ts'
-import { PartitionErrorHandler } from './partition-error-handler.ts'
+import { type ConfirmMembership, PartitionErrorHandler } from './partition-error-handler.ts'
 import type { PartitionState } from './partition-state.ts'
 import { ReplicaLagPoller } from './replica-lag-poller.ts'
 import { SubscriptionState } from './subscription-state.ts'
@@ -45,6 +45,7 @@ export interface TopicFetchOptions {
   readonly tokenPositions: TokenPositions
   readonly onProgress: () => void
   readonly onFatal: (error: VltavaError) => void
+  readonly confirmMembership?: ConfirmMembership | undefined
 }
 
 export class TopicFetch {
@@ -76,7 +77,7 @@ export class TopicFetch {
     this.#options = topicOptions
     this.#errorHandler = new PartitionErrorHandler(
       context,
-      { ...options, topic: this.name },
+      { ...options, topic: this.name, confirmMembership: topicOptions.confirmMembership },
       this.subscription,
     )
     this.#consistencyTokenWaiter = new ConsistencyTokenWaiter({

@@ -76,6 +76,7 @@ export class Assignment {
       options,
       tokenPositions: (sessionPositions ?? new TokenPositions()).addToken(options.after),
       hasDynamicAssignment: true,
+      confirmMembership: context.confirmMembership,
       reservedBytes: () => this.#readAheadMemory?.reservedBytes ?? 0,
       onProgress: this.#onProgress,
       onFatal: fail,

@@ -200,6 +200,10 @@ export class ConsumerCoordinator {
     }
   }
 
+  confirmMembership(sinceMs: number): boolean {
+    return this.#membership?.confirm(sinceMs) ?? true
+  }
+
   autoCommitNow(): void {
     this.#committer?.autoCommitNow()
   }

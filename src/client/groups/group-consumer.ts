@@ -72,7 +72,9 @@ export class GroupConsumer implements AsyncIterable<ConsumerRecord> {
     const { options, session } = consumer
     const { clock, log, cpu } = client.environment
     const fail = (error: unknown): void => this.#coordinator.fail(error)
-    this.#context = { client, options, clock, log, cpu, changeNotifier: new ChangeNotifier(clock), fail }
+    const confirmMembership = (sinceMs: number): boolean => this.#coordinator.confirmMembership(sinceMs)
+    const changeNotifier = new ChangeNotifier(clock)
+    this.#context = { client, options, clock, log, cpu, changeNotifier, fail, confirmMembership }
     this.#assignment = new Assignment(this.#context, session, () => this.#coordinator.scheduleAutoCommit())
     const skipListening = timeSkipsOf(clock)?.listen(
       workerSkipListener(this.#context, this.#assignment, () => ({

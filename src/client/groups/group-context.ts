@@ -3,6 +3,7 @@ import type { ClientContext } from '../cluster/client-context.ts'
 import type { RetryState } from '../cluster/retry.ts'
 import type { ClientEnvironment } from '../common/client-options.ts'
 import type { ChangeNotifier } from '../consumer/change-notifier.ts'
+import type { ConfirmMembership } from '../consumer/partition-error-handler.ts'
 import type { ResolvedGroupOptions } from './group-options.ts'
 
 export interface GroupContext extends Pick<ClientEnvironment, 'clock' | 'log' | 'cpu'> {
@@ -11,6 +12,8 @@ export interface GroupContext extends Pick<ClientEnvironment, 'clock' | 'log' | 
   readonly changeNotifier: ChangeNotifier
   /** Closes the consumer with a fatal error, which is thrown to the application. */
   readonly fail: (error: unknown) => void
+  /** True without a group. */
+  readonly confirmMembership: ConfirmMembership
 }
 
 export type { RetryState }

@@ -36,6 +36,8 @@ export class Membership {
   readonly #heartbeats: HeartbeatLoop<ResponseOf<typeof groupHeartbeat>>
   #memberEpoch = 0
   #retryState: RetryState | null = null
+  /** When the last heartbeat that succeeded was sent. */
+  #confirmedAtMs = Number.NEGATIVE_INFINITY
   #timeoutMs = COORDINATOR_TIMEOUT_MS
   /** A slow network or disk extends the heartbeat timeout only up to this limit, so that the next heartbeat is sent in time. */
   #heartbeatTimeoutCapMs = Number.POSITIVE_INFINITY
@@ -74,6 +76,13 @@ export class Membership {
     this.#heartbeats.heartbeatNow()
   }
 
+  /** Whether a heartbeat that was sent at that time or later has succeeded. If not, it sends one. */
+  confirm(sinceMs: number): boolean {
+    if (this.#confirmedAtMs >= sinceMs) return true
+    this.heartbeatNow()
+    return false
+  }
+
   /** Stops the heartbeats and leaves the group. Never rejects. */
   async leave(): Promise<void> {
     await this.#heartbeats.leave()
@@ -99,7 +108,10 @@ export class Membership {
     this.#listener.onOffsetsAwaited([])
     const limitMs = this.#heartbeatTimeoutCapMs
     const times = { timeoutMs: Math.min(timeoutMs, limitMs), limitMs }
-    return (await connection.request(groupHeartbeat, request, times)).body
+    const sentAtMs = this.#context.clock.monotonicMs()
+    const { body } = await connection.request(groupHeartbeat, request, times)
+    this.#confirmedAtMs = sentAtMs
+    return body
   }
 
   #handleResponse(response: ResponseOf<typeof groupHeartbeat>): void {
