@@ -1,4 +1,5 @@
 // Standbys, on both sides of the link: an ordinary broker takes cuts, and a standby keeps its point and reports it.
+
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
 import { describeStandbys } from '../../formats/protocol/standby.ts'
 import { takeStandbyCut } from '../../formats/protocol/standby-cut.ts'
@@ -7,6 +8,7 @@ import type { StandbyStatus } from '../../model/standby/standby-status.ts'
 import type { BrokerFeature } from '../feature/broker-feature.ts'
 import { CutService } from './cut-service.ts'
 import { PointKeeper, type PointKeeperOptions } from './point-keeper.ts'
+import { StandbyDialer } from './standby-dialer.ts'
 
 /** In a disaster the standby's own status matters most, and no controller will respond. */
 const CONTROLLER_WAIT_MS = 1_000
@@ -20,13 +22,17 @@ export interface StandbyFeature extends BrokerFeature {
 export function standbyFeature(options: PointKeeperOptions): StandbyFeature {
   const keeper = new PointKeeper({ ...options, tasks: options.tasks.child() })
   const cuts = new CutService(options)
+  const dialer = new StandbyDialer(options)
   return {
     keeper,
     addHandlers(router) {
       router.handle(takeStandbyCut, async ({ body }) => ({ body: await cuts.handle(body) }))
       router.handle(describeStandbys, async ({ body }) => ({ body: await describe(options, keeper, body) }))
     },
-    onImage: () => keeper.onImage(),
+    onImage() {
+      keeper.onImage()
+      dialer.onImage()
+    },
     memory: () => ({}),
   }
 }

@@ -37,6 +37,8 @@ interface PoolEntry {
   readonly url: string
   connection: Connection | null
   nodeId: NodeId | null
+  /** Of the node that was last reached at this address. */
+  history: Pick<HelloResponse, 'clusterId' | 'recoveryCount'> | null
   dialInProgress: Promise<Connection> | null
   /** Consecutive failures: failed connection attempts, and connections that closed early without serving a request. */
   failures: number
@@ -52,6 +54,8 @@ export class Connections {
   readonly #abort = new AbortController()
   readonly #stuckConnectionReplacer: StuckConnectionReplacer
   readonly #login: ClientLogin | null
+  /** The most recoveries that a node of each cluster has reported. Bootstrap addresses can lead to several clusters. */
+  readonly #recoveryCounts = new Map<ClusterId | null, number>()
 
   constructor(options: ConnectionsOptions) {
     this.#options = options
@@ -144,7 +148,15 @@ export class Connections {
   #entryFor(url: string): PoolEntry {
     let entry = this.#entries.get(url)
     if (entry === undefined) {
-      entry = { url, connection: null, nodeId: null, dialInProgress: null, failures: 0, backoffUntilMs: 0 }
+      entry = {
+        url,
+        connection: null,
+        nodeId: null,
+        history: null,
+        dialInProgress: null,
+        failures: 0,
+        backoffUntilMs: 0,
+      }
       this.#entries.set(url, entry)
     }
     return entry
@@ -192,9 +204,26 @@ export class Connections {
       signal,
     })
     const error = this.#unusableBrokerError(entry, opened.helloResponse)
-    if (error === null) return opened
-    opened.connection.close()
-    throw error
+    if (error !== null) {
+      opened.connection.close()
+      throw error
+    }
+    const { clusterId: reached, recoveryCount = 0 } = opened.helloResponse
+    entry.history = opened.helloResponse
+    if (reached !== null && recoveryCount > (this.#recoveryCounts.get(reached) ?? 0)) {
+      this.#recoveryCounts.set(reached, recoveryCount)
+      for (const other of this.#entries.values())
+        if (other !== entry && this.#isSuperseded(other.history)) other.connection?.close()
+    }
+    return opened
+  }
+
+  /** Nodes from before a recovery may still run as a cluster of their own, and would accept changes that are then lost. */
+  #isSuperseded(node: PoolEntry['history']): boolean {
+    return (
+      node?.recoveryCount !== undefined &&
+      node.recoveryCount < (this.#recoveryCounts.get(node.clusterId) ?? 0)
+    )
   }
 
   async #openReplacementConnection(entry: PoolEntry, signal: AbortSignal): Promise<Connection> {
@@ -231,6 +260,11 @@ export class Connections {
 
   #unusableBrokerError(entry: PoolEntry, server: HelloResponse): VltavaError | null {
     if (this.#backoffSleeper.isStopped) return closedError('client')
+    if (this.#isSuperseded(server))
+      return new VltavaError(
+        'CONNECTION_FAILED',
+        `Node ${server.nodeId} at ${entry.url} is from before the recovery of its cluster. Stop it.`,
+      )
     if (server.isBroker) return null
     const detail = `Node ${server.nodeId} at ${entry.url} is a controller only; give the addresses of brokers.`
     return new VltavaError('CONNECTION_FAILED', detail)

@@ -69,6 +69,8 @@ export const hello = defineApi({
       }),
     ),
     apiVersions: list(struct({ key: integer(0, 1_000), version: integer(0, 1_000) }), 200),
+    /** The number of forced recoveries in the server's history. Absent up to 0.4.0. */
+    recoveryCount: optional(integer(0, Number.MAX_SAFE_INTEGER)),
   }),
   errors: [
     'INCONSISTENT_CLUSTER_ID',

@@ -3,6 +3,7 @@
 // 1. The dialer sends hello. A peer adds a claim: its identity, the node id that it expects, and a nonce.
 // 2. The acceptor responds with its own nonce and proof (io/net/peer-proof.ts).
 // 3. The dialer verifies that proof and sends its own. Both ends are then authenticated.
+
 import { setTimerAfterIo } from '../../base/async/timer-after-io.ts'
 import type { Clock } from '../../base/clock.ts'
 import type { Mac } from '../../base/cpu.ts'
@@ -14,6 +15,7 @@ import { APIS } from '../../formats/protocol/wire/api-table.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { ClusterId, NodeId } from '../../model/ids.ts'
 import { HELLO_TIMEOUT_MS } from '../../model/limits.ts'
+import { generationOf } from '../../model/recovery.ts'
 import { checkClusterId } from './cluster-id-check.ts'
 import { Connection, type PeerIdentity } from './connection.ts'
 import type { HistoryGate, PeerHistory } from './history-gate.ts'
@@ -154,6 +156,7 @@ function handleHello(context: HandshakeCallContext<typeof hello>): HelloResponse
     incarnationId: options.incarnationId,
     isBroker: options.isBroker,
     isController: options.isController,
+    recoveryCount: generationOf(recoveryId ?? null),
     proof: proof === null ? null : { nonce: proof.transcript.acceptor.nonce, mac: proof.mac, recoveryId },
     apiVersions: APIS.map(({ key, version }) => ({ key, version })),
   }
