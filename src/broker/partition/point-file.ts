@@ -1,9 +1,11 @@
 // The file in which a standby keeps its point (ADR 111).
+
 import { integer, nullable, SchemaError, struct, text } from '../../base/schema.ts'
 import { AtomicFile, type FileDependencies, isObject } from '../../io/storage/files/atomic-file.ts'
 import { joinPath } from '../../io/storage/files/file-system.ts'
 import type { LogDirectory } from '../../io/storage/log-directory.ts'
-import { type StandbyPoint, standbyCutSchema } from '../../model/standby/standby-point.ts'
+import { metadataOffsetSchema } from '../../model/id-schemas.ts'
+import { partitionPointsSchema, type StandbyPoint } from '../../model/standby/standby-point.ts'
 
 const NAME = 'standby-point'
 
@@ -11,7 +13,8 @@ const contentSchema = struct({
   atMs: integer(0, Number.MAX_SAFE_INTEGER),
   /** The history that the point belongs to. */
   recoveryId: nullable(text(100)),
-  cut: standbyCutSchema,
+  metadataOffset: metadataOffsetSchema,
+  partitions: partitionPointsSchema,
 })
 
 type Directory = Pick<LogDirectory, 'path' | 'fileSystem' | 'recovery'>
@@ -33,19 +36,19 @@ export class PointFile {
     if (content.status === 'newer') throw this.#file.unsupportedVersionError(content.version)
     if (content.status !== 'ok' || !isObject(content.data)) return null
     try {
-      const { atMs, recoveryId, cut } = contentSchema.decode(content.data['point'], NAME)
+      const { recoveryId, ...point } = contentSchema.decode(content.data['point'], NAME)
       const { recovery } = this.#directory
       const isCurrent = recovery?.stage === 'unfinished' || recoveryId === (recovery?.recoveryId ?? null)
-      return isCurrent ? { ...cut, atMs } : null
+      return isCurrent ? point : null
     } catch (error) {
       if (error instanceof SchemaError) return null
       throw error
     }
   }
 
-  write({ atMs, ...cut }: StandbyPoint): Promise<void> {
+  write(point: StandbyPoint): Promise<void> {
     const recoveryId = this.#directory.recovery?.recoveryId ?? null
-    return this.#file.write({ point: contentSchema.encode({ atMs, recoveryId, cut }) })
+    return this.#file.write({ point: contentSchema.encode({ ...point, recoveryId }) })
   }
 
   remove(): Promise<void> {

@@ -18,7 +18,7 @@ export class CutService {
   readonly #context: BrokerContext
   readonly #cutter: ClusterCutter
   /** A standby that has given up on a request may start another. */
-  readonly #calls: PolledCalls<NonNullable<Response['result']>>
+  readonly #calls: PolledCalls<Response>
   #latest: Promise<unknown> = Promise.resolve()
   /** The cut that begins after the one in progress. All requests that arrive until then share it. */
   #queued: Promise<ClusterCut> | null = null
@@ -35,13 +35,11 @@ export class CutService {
       const { image, imageBefore, beganAtMs, partitions } = await this.#nextCut()
       return {
         delayMs: Math.floor(beganAtMs - arrivedAtMs),
-        cut: {
-          metadataOffset: image.metadataOffset,
-          partitions: partitions.map((partition) => toPartitionPoint(partition, imageBefore)),
-        },
+        metadataOffset: image.metadataOffset,
+        partitions: partitions.map((partition) => toPartitionPoint(partition, imageBefore)),
       }
     })
-    return { result }
+    return result ?? { delayMs: null, metadataOffset: 0, partitions: [] }
   }
 
   #nextCut(): Promise<ClusterCut> {

@@ -138,7 +138,7 @@ export class PointKeeper {
           if (!(error instanceof VltavaError)) throw error
           throw obstacle(`Broker ${brokerId} gave no cut: ${error.message}`)
         })
-      if (body.result !== null) return body.result
+      if (body.delayMs !== null) return { cut: body, delayMs: body.delayMs }
       this.#obstacle = `Broker ${brokerId} is still taking a cut.`
     }
   }

@@ -1,5 +1,6 @@
 import { integer, nullable, struct, text } from '../../base/schema.ts'
-import { standbyCutSchema } from '../../model/standby/standby-point.ts'
+import { metadataOffsetSchema } from '../../model/id-schemas.ts'
+import { partitionPointsSchema } from '../../model/standby/standby-point.ts'
 import { defineApi } from './api.ts'
 
 export const takeStandbyCut = defineApi({
@@ -16,15 +17,12 @@ export const takeStandbyCut = defineApi({
     cutId: text(32),
   }),
   response: struct({
-    /** null while the broker is still working on it. */
-    result: nullable(
-      struct({
-        /** The cut began at least this long after the first request had arrived. */
-        delayMs: integer(0, Number.MAX_SAFE_INTEGER),
-        /** The offsets. */
-        cut: standbyCutSchema,
-      }),
-    ),
+    /** The cut began at least this long after the first request had arrived. null while the broker is still working on it. */
+    delayMs: nullable(integer(0, Number.MAX_SAFE_INTEGER)),
+    /** The metadata up to this offset has every partition of the cut. */
+    metadataOffset: metadataOffsetSchema,
+    /** All partitions at the time of the cut, except those of `__transaction_state`. */
+    partitions: partitionPointsSchema,
   }),
   errors: ['CONCURRENT_TRANSACTIONS', 'FENCED_LEADER_EPOCH', 'LEADER_NOT_AVAILABLE', 'SERVER_BUSY'],
 })

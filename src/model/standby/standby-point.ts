@@ -1,13 +1,14 @@
 // A cut through all partitions that a standby has on its disk, and to which a recovery takes it back (ADR 111).
+
 import { type Infer, list, optional, struct } from '../../base/schema.ts'
 import {
   leaderEpochOrNoneSchema,
   leaderEpochSchema,
-  metadataOffsetSchema,
   offsetSchema,
   partitionIndexSchema,
   topicIdSchema,
 } from '../id-schemas.ts'
+import type { MetadataOffset } from '../ids.ts'
 import { remoteLogSchema } from '../object-storage/remote-log.ts'
 
 /** Far more than one node can host. */
@@ -32,14 +33,14 @@ const partitionPointSchema = struct({
 
 export type PartitionPoint = Infer<typeof partitionPointSchema>
 
-export const standbyCutSchema = struct({
-  /** The metadata up to this offset has every partition of the cut. */
-  metadataOffset: metadataOffsetSchema,
-  /** All partitions at the time of the cut, except those of `__transaction_state`. */
-  partitions: list(partitionPointSchema, PARTITIONS_PER_CUT_MAX),
-})
+export const partitionPointsSchema = list(partitionPointSchema, PARTITIONS_PER_CUT_MAX)
 
-export type StandbyCut = Infer<typeof standbyCutSchema>
+export interface StandbyCut {
+  /** The metadata up to this offset has every partition of the cut. */
+  readonly metadataOffset: MetadataOffset
+  /** All partitions at the time of the cut, except those of `__transaction_state`. */
+  readonly partitions: readonly PartitionPoint[]
+}
 
 export interface StandbyPoint extends StandbyCut {
   /** By the standby's wall clock, and no later than the cut. */
