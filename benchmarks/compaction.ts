@@ -173,7 +173,7 @@ async function compactUnderLoad(logs: {
         },
         registry: {
           get hostedPartitions() {
-            const partition = { key: 'compacted', log: compacted, highWatermark: compacted.logEndOffset }
+            const partition = { key: 'compacted', log: compacted, compactableBelow: compacted.logEndOffset }
             return outcome === null ? [partition] : []
           },
         },

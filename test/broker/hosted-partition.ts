@@ -11,7 +11,7 @@ import { Partition, type RemoteTargetState } from '../../src/broker/partition/pa
 import type { PartitionRegistry } from '../../src/broker/partition/partition-registry.ts'
 import { PointGuard } from '../../src/broker/partition/point-guard.ts'
 import type { TopicLimits } from '../../src/broker/partition/topic-limits.ts'
-import type { PartitionImage } from '../../src/core/metadata/cluster-image.ts'
+import { EMPTY_IMAGE, type PartitionImage } from '../../src/core/metadata/cluster-image.ts'
 import { MemoryFileSystem } from '../../src/io/storage/files/memory-file-system.ts'
 import type { NodeId, Offset } from '../../src/model/ids.ts'
 import { ManualClock } from '../../src/testing/process/manual-clock.ts'
@@ -130,6 +130,7 @@ export async function hostedPartition(
     contacts,
     budget: new ResponseMemoryBudget({ clock, log: silentLog, maxBytes: 256 * 1024 * 1024 }),
     registry: {
+      appliedImage: EMPTY_IMAGE,
       keyOf: () => partition.key,
       require: () => partition,
       find: () => partition,

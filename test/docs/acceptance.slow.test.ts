@@ -9,7 +9,7 @@ import { filesByHazard, hazardsIn } from './test-names.ts'
 const PAGE = 'docs/internals/hazards.md'
 
 /** Hazards of a product have two digits, the checks and the items of the simulation as many as they need. */
-const PADDED = ['REP', 'TXN', 'TX', 'RAFT', 'STO', 'SEC', 'Q', 'JOB', 'KEY', 'OBJ']
+const PADDED = ['REP', 'TXN', 'TX', 'RAFT', 'STO', 'SEC', 'Q', 'JOB', 'KEY', 'OBJ', 'SBY']
 
 const numbers = (
   prefix: string,
@@ -66,7 +66,7 @@ const REQUIRED: readonly string[] = [
 
 const tree = readRealTree(['src', 'test'])
 const files = filesByHazard(tree)
-const isHazard = (name: string): boolean => /^(?:REP|TXN?|RAFT|STO|SEC|Q|JOB|KEY|OBJ)-/.test(name)
+const isHazard = (name: string): boolean => /^(?:REP|TXN?|RAFT|STO|SEC|Q|JOB|KEY|OBJ|SBY)-/.test(name)
 
 /** The hazards to which the page gives a reason why they have no test. */
 function explainedHazards(): ReadonlySet<string> {
@@ -98,6 +98,7 @@ describe('hazards', () => {
     ['TX', 28],
     ['Q', 29],
     ['OBJ', 27],
+    ['SBY', 15],
   ] as const)('hazards of %s: each has a test or a reason why not', (area, last) => {
     const explained = explainedHazards()
     const unexplained = numbers(area, [[1, last]]).filter(
@@ -131,7 +132,7 @@ describe('hazards', () => {
   // After the table, which `npm run generate` rewrites in the same run.
   it('numbers that src cites: each has a row on the page', () => {
     const numbersIn = (text: string) =>
-      text.match(/\b(?:CHK|INV|JEP|JOB|KEY|OBJ|Q|RAFT|REP|SEC|SIM|STO|TXN?)-\d+/g) ?? []
+      text.match(/\b(?:CHK|INV|JEP|JOB|KEY|OBJ|Q|RAFT|REP|SBY|SEC|SIM|STO|TXN?)-\d+/g) ?? []
     const firstCells = readDocument(PAGE).match(/^\|[^|]+/gm)!
     const explained = new Set(firstCells.flatMap(numbersIn))
     const cited = tree.files.flatMap(({ path, text }) => (path.startsWith('src/') ? numbersIn(text) : []))

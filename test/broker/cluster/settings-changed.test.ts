@@ -75,7 +75,7 @@ describe('a setting changes while something waits by it', () => {
         return { isDue: false, dirtyRatio: 0 }
       },
     }
-    const partition = { key: 'k', highWatermark: 0, log: { compaction } } as unknown as Partition
+    const partition = { key: 'k', compactableBelow: 0, log: { compaction } } as unknown as Partition
     const cleaner = new LogCleaner({
       tasks,
       environment: of,

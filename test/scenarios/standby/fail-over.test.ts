@@ -26,6 +26,5 @@ it.each([3, 1])(
     await regions.done(orders.send('new'))
     expect(await regions.values('orders')).toEqual(['kept', 'new'])
     expect(await regions.values('payments')).toEqual(['kept'])
-    expect(regions.virtual.failures).toEqual([])
   },
 )

@@ -1,11 +1,12 @@
 // A cluster on virtual time whose last nodes are standbys in another region.
-import { PORT } from '../../../src/testing/simulation/simulated-cluster.ts'
+import { expect, onTestFinished } from 'vitest'
 import { json, text } from '../../../src/client/browser.ts'
 import type { Client } from '../../../src/client/client.ts'
 import type { PartitionLog } from '../../../src/io/storage/partition-log/partition-log.ts'
 import { partitionKey } from '../../../src/model/ids.ts'
 import type { StandbyStatus } from '../../../src/model/standby/standby-status.ts'
 import type { NetworkLinkState } from '../../../src/testing/network/network-link.ts'
+import { DATA_DIR, PORT } from '../../../src/testing/simulation/simulated-cluster.ts'
 import { FEW_INTERNAL_PARTITIONS, Stage } from '../recovery/stage.ts'
 import { VirtualCluster } from '../virtual-cluster.ts'
 
@@ -21,6 +22,19 @@ interface RegionsOptions extends Omit<ClusterOptions, 'nodes' | 'voters'> {
 }
 
 export const POINT_INTERVAL_MS = 1_000
+
+/** Retention and compaction run all the time. */
+export const EAGER_CLEANUP = { 'log.retention.check.interval.ms': 200, 'log.cleaner.backoff.ms': 200 }
+export const SMALL_SEGMENTS = { 'segment.bytes': '16384' }
+export const COMPACTED = {
+  ...SMALL_SEGMENTS,
+  'cleanup.policy': 'compact',
+  'min.cleanable.dirty.ratio': '0.01',
+  'delete.retention.ms': '0',
+}
+
+/** Three of these fill a small segment. */
+export const large = (value: string): string => value.padEnd(5_000)
 
 export class Regions {
   readonly stage: Stage
@@ -53,6 +67,7 @@ export class Regions {
       settings,
     })
     const regions = new Regions(virtual, ordinary)
+    onTestFinished(() => expect(virtual.failures).toEqual([]))
     for (const node of virtual.cluster.nodes) {
       node.settings = { 'broker.rack': node.id > ordinary ? 'far' : 'near' }
       if (node.id > ordinary) regions.setPeers(node.id, [...regions.ordinaryIds, node.id])
@@ -65,6 +80,10 @@ export class Regions {
     return regions
   }
 
+  sleep(delayMs: number): Promise<void> {
+    return new Promise((resolve) => this.virtual.cluster.clients[0]!.clock.setTimer(delayMs, resolve))
+  }
+
   done<T>(work: Promise<T>, limitMs = 60_000): Promise<T> {
     return this.virtual.done(work, limitMs)
   }
@@ -72,7 +91,11 @@ export class Regions {
   setPeers(nodeId: number, ids: readonly number[]): void {
     const node = this.stage.node(nodeId)
     const voters = ids.map((id) => `${id}@${this.stage.node(id).name}:${PORT}`).join(',')
-    node.settings = { ...node.settings, 'process.roles': 'broker,controller', 'controller.quorum.voters': voters }
+    node.settings = {
+      ...node.settings,
+      'process.roles': 'broker,controller',
+      'controller.quorum.voters': voters,
+    }
   }
 
   async addStandby(nodeId = this.standbyId): Promise<void> {
@@ -146,6 +169,36 @@ export class Regions {
     return this.virtual.until(() => endOn(this.standbyId) === endOn(this.leaderOf(topic, partition)))
   }
 
+  /** The partitions, as `topic/partition`, of which the standby lacks records that their leader has. */
+  uncopied(standbyId = this.standbyId): string[] {
+    const { topics } = this.stage.imageOn(standbyId)
+    return [...topics.values()].flatMap(({ name, partitions }) =>
+      partitions.flatMap(({ partition, leader }) => {
+        const [own, leaders] = [standbyId, leader!].map((id) => this.logOn(id, name, partition)?.logEndOffset)
+        return own !== undefined && own === leaders ? [] : [`${name}/${partition}`]
+      }),
+    )
+  }
+
+  /** Flips a bit in the first record of a stopped node's log. */
+  corrupt(nodeId: number, topicId: string): void {
+    const path = `${DATA_DIR}/topics/${topicId}/0/${'0'.repeat(20)}.log`
+    expect(this.stage.node(nodeId).disk.fileSystem.flip(path, 70, 1)).toBe(true)
+  }
+
+  isOnDisk(nodeId: number, content: string, path = DATA_DIR): boolean {
+    const { fileSystem } = this.stage.node(nodeId).disk
+    const bytes = fileSystem.peek(path)
+    if (bytes !== null) return Buffer.from(bytes).includes(content)
+    return fileSystem.peekNames(path).some((name) => this.isOnDisk(nodeId, content, `${path}/${name}`))
+  }
+
+  async stop(nodeId: number): Promise<void> {
+    const node = this.stage.node(nodeId)
+    node.stop()
+    await this.virtual.until(() => node.currentIncarnation === null)
+  }
+
   /** Loses the ordinary nodes, recovers the standby and starts it. */
   async failOver(options: Parameters<Stage['recover']>[1] = {}) {
     this.stage.kill(...this.ordinaryIds, this.standbyId)
@@ -158,7 +211,9 @@ export class Regions {
   async records(topic: string, partition = 0) {
     const client = this.stage.client()
     const found: { offset: number; key: string | null; value: unknown }[] = []
-    const records = client.topic(topic, { key: text(), value: json() }).records({ partitions: [partition], follow: false })
+    const records = client
+      .topic(topic, { key: text(), value: json() })
+      .records({ partitions: [partition], follow: false })
     const read = async (): Promise<void> => {
       for await (const { offset, key, value } of records) found.push({ offset, key, value })
       await client.close()

@@ -1,0 +1,269 @@
+import { describe, expect, it } from 'vitest'
+import { json, text } from '../../../src/client/browser.ts'
+import { HEALTHY_DISK } from '../../../src/testing/simulation/simulated-disk.ts'
+import { COMPACTED, EAGER_CLEANUP, large, Regions, SMALL_SEGMENTS } from './regions.ts'
+
+type Topic = Awaited<ReturnType<Regions['topic']>>
+
+async function sendKeys(regions: Regions, topic: Topic, value: string, rounds = 3): Promise<void> {
+  for (let i = 0; i < rounds; i++)
+    for (const key of ['x', 'y', 'z']) await regions.done(topic.send(large(value), { key }))
+}
+
+async function tableOf(regions: Regions, topic: string): Promise<Record<string, unknown>> {
+  const latest = new Map(
+    (await regions.records(topic)).map(({ key, value }) => [key, (value as string | null)?.trim()]),
+  )
+  return Object.fromEntries([...latest].filter(([, value]) => value !== undefined))
+}
+
+function untilCompacted(regions: Regions, nodeId: number, topic: string, offset: number): Promise<number> {
+  return regions.virtual.until(() => regions.logOn(nodeId, topic)!.compaction.level.cleanedBelow > offset)
+}
+
+describe('the point of a standby', () => {
+  it('SBY-06: the leader compacts beyond it -> the recovered table is that of the point', async () => {
+    const regions = await Regions.start({ settings: EAGER_CLEANUP })
+    const state = await regions.topic('state', { configs: COMPACTED })
+    await sendKeys(regions, state, 'old')
+    await regions.freezePoint()
+    await sendKeys(regions, state, 'new')
+    await untilCompacted(regions, regions.leaderOf('state'), 'state', 12)
+    await sendKeys(regions, state, 'newest', 1)
+    await regions.untilCopied('state')
+    await regions.virtual.pass(2_000)
+    const { compactedBelow, level } = regions.logOn(4, 'state')!.compaction
+    expect(compactedBelow).toBeGreaterThan(9)
+    expect(level.cleanedBelow).toBeGreaterThan(0)
+
+    await regions.failOver()
+    expect(await tableOf(regions, 'state')).toEqual({ x: 'old', y: 'old', z: 'old' })
+  })
+
+  it('SBY-06: the leader compacts beyond a cut before it is copied -> that cut never becomes the point', async () => {
+    const regions = await Regions.start({ settings: EAGER_CLEANUP })
+    const { client, virtual } = regions
+    const state = await regions.topic('state', { configs: COMPACTED })
+    await regions.done(client.admin.reassignPartitions([{ topic: 'state', partition: 0, replicas: [3, 2] }]))
+    await regions.done(client.admin.electLeaders({ topic: 'state' }).catch(() => {}))
+    await virtual.until(() => regions.leaderOf('state') === 3)
+    await regions.done(client.admin.quorum.transferController({ nodeId: 1 }).catch(() => {}))
+    await regions.untilPoint()
+    regions.setBlocked(true, [3])
+    // Otherwise the records that the leader pushes would arrive later, as they were.
+    virtual.network.breakChannels('node-3', 'node-4')
+    await sendKeys(regions, state, 'at the cut')
+    await virtual.until(() => regions.report()!.obstacle?.includes('Partition 0 of state') === true)
+    await sendKeys(regions, state, 'later')
+    await untilCompacted(regions, 3, 'state', 12)
+    regions.setBlocked(false, [3])
+
+    await virtual.until(
+      () => regions.report()!.obstacle?.includes('was compacted before it was copied') === true,
+    )
+    await regions.untilPoint()
+    await regions.failOver()
+    expect(await tableOf(regions, 'state')).toEqual({ x: 'later', y: 'later', z: 'later' })
+  })
+
+  it('SBY-06: the standby is away -> tombstones wait for it, and it keeps its point when it returns', async () => {
+    const regions = await Regions.start({ settings: EAGER_CLEANUP })
+    const state = await regions.topic('state', { configs: COMPACTED })
+    await regions.done(state.send('a', { key: 'deleted' }))
+    await regions.untilPoint()
+    regions.stage.kill(4)
+    await regions.done(regions.client.producer().send({ topic: 'state', key: 'deleted', value: null }))
+    await sendKeys(regions, state, 'a')
+    await regions.virtual.pass(10_000)
+    const removedBelow = () => regions.logOn(regions.leaderOf('state'), 'state')!.compaction.removedBelow
+    expect(removedBelow()).toBe(0)
+
+    await regions.stage.startNodes(4)
+    await regions.virtual.until(() => removedBelow() > 1)
+    expect(regions.virtual.events).not.toContain('standby-point-removed')
+  })
+
+  it('SBY-06: jobs are finished and deleted after it -> they run again', async () => {
+    const regions = await Regions.start({ settings: EAGER_CLEANUP })
+    const configs = { ...SMALL_SEGMENTS, 'retention.ms': '1', 'retention.wait.for.queues': 'true' }
+    const [jobs, done] = [await regions.topic('jobs', { configs }), await regions.topic('done')]
+    const names = ['a', 'b', 'c', 'd', 'e', 'f', 'g']
+    for (const name of names) await regions.done(jobs.send(large(name)))
+    await regions.freezePoint()
+    jobs.work('workers', ({ value }) => done.send((value as string).trim()))
+    await regions.virtual.until(() => regions.logOn(1, 'jobs')!.logStartOffset === names.length, 20_000)
+    await regions.virtual.pass(1_000)
+
+    await regions.failOver()
+    await regions.virtual.until(() => regions.logOn(4, 'done')!.logEndOffset >= names.length)
+    expect((await regions.values('done')).sort()).toEqual(names)
+  })
+
+  it('records are deleted in an idle partition -> the standby deletes them with its next point, and does not poll meanwhile', async () => {
+    const regions = await Regions.start()
+    const orders = await regions.topic('orders')
+    for (const value of ['a', 'b']) await regions.done(orders.send(value))
+    await regions.freezePoint()
+    await regions.done(regions.client.admin.deleteRecords({ topic: 'orders', partition: 0, before: 1 }))
+    await regions.virtual.pass(1_000)
+    const { registry, image } = regions.stage.node(4).server!.broker!
+    const hosted = registry.find(registry.keyOf(image.topicIds.get('orders')!, 0))!
+    expect([hosted.log.logStartOffset, hosted.follower!.reportedLogStartOffset]).toEqual([0, 1])
+
+    await regions.untilPoint()
+    await regions.virtual.until(() => hosted.log.logStartOffset === 1, 2_000)
+  })
+
+  it('an erasure -> it is pending until the bytes have left the standby, and stays erased after a recovery', async () => {
+    const settings = { 'log.cleaner.erase.max.lag.ms': 1_800_000, 'standby.point.interval.ms': 30_000 }
+    const regions = await Regions.start({ ordinary: 1, settings })
+    const { stage, virtual } = regions
+    const users = regions.client.topic('users', { key: text(), value: json() })
+    await regions.done(
+      users.create({ keyIndex: true, partitions: 1, configs: { 'file.delete.delay.ms': '0' } }),
+    )
+    await regions.done(users.append('ada', ['ada@example.com']))
+    await regions.done(users.append('bob', ['bob@example.com']))
+    await regions.untilPoint()
+    await regions.stop(2)
+    await regions.done(users.erase('ada'))
+    await virtual.pass(1_000_000)
+    const pending = async () => (await regions.done(users.erasureStatus('ada')))!.pending
+    expect(await pending()).toMatchObject([{ brokerId: 2, reason: 'unreachable' }])
+    expect(regions.isOnDisk(2, 'ada@example.com')).toBe(true)
+
+    await stage.startNodes(2)
+    expect(await pending()).toMatchObject([{ brokerId: 2, reason: 'scheduled' }])
+    await virtual.pass(90_000)
+    expect(await pending()).toEqual([])
+    expect([regions.isOnDisk(2, 'ada@example.com'), regions.isOnDisk(2, 'bob@example.com')]).toEqual([
+      false,
+      true,
+    ])
+    await regions.failOver()
+    expect(await regions.done(users.get('ada'))).toBeNull()
+    expect((await regions.done(users.get('bob')))?.value).toBe('bob@example.com')
+  })
+
+  it('SBY-07: the standby loses power, with flush.messages above 1 -> it has everything up to its point', async () => {
+    const regions = await Regions.start()
+    const orders = await regions.topic('orders', { configs: { 'flush.messages': '1000000' } })
+    for (const value of ['a', 'b']) await regions.done(orders.send(value))
+    await regions.untilPoint()
+    for (const id of [1, 2, 3, 4]) regions.stage.node(id).losePower()
+
+    await regions.failOver()
+    expect(await regions.values('orders')).toEqual(['a', 'b'])
+  })
+
+  it('SBY-07: an unclean election loses records of the point -> the point goes first, and the records are saved', async () => {
+    const regions = await Regions.start()
+    const { client, stage, virtual } = regions
+    const orders = await regions.topic('orders', { configs: { 'min.insync.replicas': '1' } })
+    await regions.done(client.admin.reassignPartitions([{ topic: 'orders', partition: 0, replicas: [2, 3] }]))
+    await regions.done(orders.send('a'))
+    stage.kill(3)
+    await regions.done(orders.send('lost'))
+    await regions.untilPoint()
+    stage.kill(2)
+    await stage.startNodes(3)
+    await virtual.pass(10_000)
+    await stage.electAll()
+    await virtual.until(() => virtual.events.includes('log-truncated-below-high-watermark'))
+    await virtual.until(() => regions.report()!.pointAgeMs === null)
+    expect(regions.logOn(4, 'orders')!.logEndOffset).toBe(2)
+    expect(virtual.events).toContain('log-tail-saved')
+
+    await regions.done(orders.send('b'))
+    await regions.untilPoint()
+    await regions.failOver()
+    expect(await regions.values('orders')).toEqual(['a', 'b'])
+  })
+
+  it('SBY-07: the only node returns on an old snapshot of a log -> it takes writes, and the standby saves what it lacks', async () => {
+    const regions = await Regions.start({ ordinary: 1 })
+    const orders = await regions.topic('orders')
+    await regions.done(orders.send('a'))
+    await regions.untilPoint()
+    const rollBack = regions.stage.node(1).disk.snapshot()
+    await regions.done(orders.send('lost'))
+    await regions.untilPoint()
+    regions.stage.kill(1)
+    rollBack()
+    await regions.stage.startNodes(1)
+
+    await regions.done(regions.stage.client().topic('orders', { value: json() }).send('b'))
+    await regions.untilPoint()
+    expect(regions.virtual.events).toContain('log-tail-saved')
+    await regions.failOver()
+    expect(await regions.values('orders')).toEqual(['a', 'b'])
+  })
+
+  it('SBY-07: retention overtakes a standby that was away -> it has no point until the new copy is whole', async () => {
+    const regions = await Regions.start({ settings: EAGER_CLEANUP })
+    const orders = await regions.topic('orders')
+    await regions.done(orders.send('a'))
+    await regions.untilPoint()
+    regions.stage.kill(4)
+    for (const value of ['b', 'c']) await regions.done(orders.send(value))
+    await regions.done(regions.client.admin.deleteRecords({ topic: 'orders', partition: 0, before: 2 }))
+    regions.stage.node(4).start()
+    await regions.virtual.until(() => regions.logOn(4, 'orders')?.logStartOffset === 2)
+    regions.stage.kill(1, 2, 3, 4)
+
+    await expect(regions.stage.recover(4)).rejects.toThrow('Standby 4 has no consistent point')
+  })
+
+  it('SBY-07: a corrupt log of the standby is repaired from a compacted replica -> the point goes first', async () => {
+    const regions = await Regions.start({ settings: EAGER_CLEANUP })
+    const orders = await regions.topic('orders', { configs: SMALL_SEGMENTS })
+    await sendKeys(regions, orders, 'a')
+    await regions.freezePoint()
+    const topicId = regions.stage.imageOn(1).topicIds.get('orders')!
+    await regions.stop(4)
+    regions.corrupt(4, topicId)
+    await regions.stage.startNodes(4)
+    const read = regions
+      .logOn(4, 'orders')!
+      .read({ offset: 0, endOffset: 9, maxBytes: 1e6, atLeastOneBatch: true })
+    await regions.done(Promise.resolve(read).catch(() => {}))
+
+    const { events } = regions.virtual
+    await regions.virtual.until(() => events.includes('damage-repaired'))
+    expect(events.slice(0, events.indexOf('damage-repaired'))).toContain('standby-point-removed')
+    await regions.untilPoint()
+  })
+
+  it('the point cannot be written -> the status says so, and the next one is written', async () => {
+    const regions = await Regions.start()
+    const { disk } = regions.stage.node(4)
+    disk.faults = { ...HEALTHY_DISK, full: true }
+    await regions.virtual.pass(5_000)
+    expect(regions.report()).toMatchObject({ obstacle: expect.stringMatching(/full|ENOSPC/) })
+    expect(regions.report()!.pointAgeMs).toBeGreaterThan(4_000)
+    disk.faults = HEALTHY_DISK
+    await regions.untilPoint()
+  })
+
+  it('SBY-14: two standbys, backups and transactions on slow disks -> all of them progress', async () => {
+    const settings = { 'remote.storage.url': 'memory://store', 'standby.point.interval.ms': 100 }
+    const regions = await Regions.start({ standbys: 2, settings })
+    const { client, stage } = regions
+    const orders = await regions.topic('orders', { partitions: 3 })
+    for (const id of [1, 2, 3]) stage.node(id).disk.faults = { ...HEALTHY_DISK, latencyMultiplier: 200 }
+    let [commits, isStopped] = [0, false]
+    const writer = (async () => {
+      for (; !isStopped; commits++) await client.transaction((tx) => orders.send(commits, { tx }))
+    })()
+
+    await regions.virtual.until(() => commits > 0, 120_000)
+    for (let round = 0; round < 3; round++) {
+      const before = commits
+      expect((await regions.done(client.admin.backups.create(), 300_000)).status).toBe('complete')
+      for (const id of [4, 5]) await regions.untilPoint(id)
+      await regions.virtual.until(() => commits > before + 1, 30_000)
+    }
+    isStopped = true
+    await regions.done(writer)
+  })
+})

@@ -1,0 +1,116 @@
+import { describe, expect, it } from 'vitest'
+import { json } from '../../../src/client/browser.ts'
+import { Regions } from './regions.ts'
+
+async function bytesOn(regions: Regions, nodeId: number, topic: string, partition: number): Promise<string> {
+  const log = regions.logOn(nodeId, topic, partition)!
+  const range = {
+    offset: log.localLogStartOffset,
+    endOffset: log.logEndOffset,
+    maxBytes: 1e7,
+    atLeastOneBatch: true,
+  }
+  return Buffer.concat(await regions.done(Promise.resolve(log.read(range)))).toString('hex')
+}
+
+async function expectEqualCopies(regions: Regions, ids: readonly number[]): Promise<void> {
+  const [first, ...others] = ids
+  await regions.virtual.until(() => others.every((id) => regions.uncopied(id).length === 0))
+  for (const { name, partitions } of regions.stage.imageOn(first!).topics.values())
+    for (const { partition } of partitions)
+      for (const id of others)
+        expect(await bytesOn(regions, id, name, partition), `${name}/${partition} on ${id}`).toBe(
+          await bytesOn(regions, first!, name, partition),
+        )
+}
+
+describe('the way back', () => {
+  it('SBY-15: over to the standby and back, twice -> the lost records go, and all copies are equal', async () => {
+    const regions = await Regions.start()
+    const { stage, virtual } = regions
+    const { admin } = regions.client
+    const orders = await regions.topic('orders')
+    const send = (value: string) =>
+      regions.done(stage.client().transaction((tx) => tx.send({ topic: orders.name, value: `"${value}"` })))
+    const isSettled = () =>
+      [...stage.imageOn(4).topics.values()].every(({ partitions }) =>
+        partitions.every(({ reassignment }) => !reassignment),
+      )
+    const kept: string[] = []
+
+    for (const round of [1, 2]) {
+      await send(`before ${round}`)
+      await regions.untilPoint()
+      regions.setBlocked(true)
+      await send(`lost ${round}`)
+      const { recoveryId } = await regions.failOver()
+      regions.setBlocked(false)
+      await send(`after ${round}`)
+      kept.push(`before ${round}`, `after ${round}`)
+
+      for (const id of [1, 2, 3]) {
+        await regions.done(admin.standbys.add({ nodeId: id }))
+        await stage.join(id, recoveryId)
+        regions.setPeers(id, [1, 2, 3, 4])
+      }
+      await stage.startNodes(1, 2, 3)
+      for (const id of [1, 2, 3]) await regions.untilPoint(id)
+      await expectEqualCopies(regions, [4, 1, 2, 3])
+
+      const restarts = virtual.events.filter((event) => event === 'partition-moved-away').length
+      for (const nodeId of [1, 2, 3]) {
+        await regions.done(admin.standbys.promote({ nodeId }))
+        await virtual.until(isSettled)
+      }
+      expect(virtual.events.filter((event) => event === 'partition-moved-away')).toHaveLength(restarts)
+      await virtual.until(() => stage.imageOn(4).voters.length === 4)
+      await regions.done(admin.brokers.drain({ broker: 4, allowFewerReplicas: true }))
+      await regions.done(admin.quorum.removeVoter({ nodeId: 4 }))
+      await regions.done(admin.standbys.add({ nodeId: 4 }))
+      await regions.untilPoint()
+      await expectEqualCopies(regions, [1, 2, 3, 4])
+      expect(await regions.values('orders')).toEqual(kept)
+    }
+    expect(virtual.events).not.toContain('log-tail-saved')
+  })
+
+  it('SBY-15: another standby has a longer log -> it joins, follows the recovered node, and gets a point of the new history', async () => {
+    const regions = await Regions.start({ standbys: 2 })
+    const { stage } = regions
+    const orders = await regions.topic('orders')
+    await regions.done(orders.send('kept'))
+    await regions.untilPoint()
+    regions.setBlocked(true)
+    await regions.done(orders.send('only on 5'))
+    await regions.untilPoint(5)
+    stage.kill(5)
+    const { recoveryId, standby } = await regions.failOver()
+    expect(standby).toMatchObject({ formerNodes: [1, 2, 3], otherStandbys: [5] })
+    await stage.join(5, recoveryId)
+    regions.setPeers(5, [4, 5])
+    await stage.startNodes(5)
+    await regions.done(stage.client().topic('orders', { value: json() }).send('new'))
+    await regions.untilPoint(5)
+
+    await expectEqualCopies(regions, [4, 5])
+    stage.kill(4, 5)
+    await stage.recover(5)
+    await stage.startNodes(5)
+    expect(await regions.values('orders')).toEqual(['kept', 'new'])
+  })
+
+  it('a standby has the only copy of an offline partition -> after its promotion, an unclean election takes its log', async () => {
+    const regions = await Regions.start()
+    const { stage, client } = regions
+    await regions.done(client.admin.createTopic({ name: 'single', partitions: 1, replicationFactor: 1 }))
+    await regions.done(client.topic('single', { value: json() }).send('a'))
+    await regions.untilPoint()
+    const lost = regions.leaderOf('single')
+    stage.kill(lost)
+    await stage.replace(lost)
+
+    await regions.done(client.admin.standbys.promote({ nodeId: 4 }))
+    await stage.electAll()
+    expect(await regions.values('single')).toEqual(['a'])
+  })
+})
