@@ -148,7 +148,7 @@ export class LocalLogs {
 
   /** Opens or creates a log. Resolves to a partition without a role, or to null if the log is corrupt and now offline. */
   async open(key: PartitionKey, { topic, image }: LocalPartitionAssignment): Promise<Partition | null> {
-    const { directory, environment, onCorruption } = this.#options
+    const { directory, environment, onCorruption, pointGuard } = this.#options
     const target = partitionOfKey(key)
     let partition: Partition | null = null
     if (this.#unsortedLogs.delete(key)) this.#finishSorting()
@@ -176,12 +176,12 @@ export class LocalLogs {
       // A queue drains only if its progress is stored, and the transactions that block it can end (JOB-04).
       if (isWrittenOnlyByBrokers(topic.name)) log.grantDiskReserve('coordinator')
       await directory.lowerHighWatermark(key, log.logEndOffset)
-      if (log.logEndOffset < this.#options.pointGuard.limitsOf(key).endOffset)
-        await this.#options.pointGuard.beforeDiscard(key, log.logEndOffset, 'a log has lost records')
+      if (log.logEndOffset < pointGuard.limitsOf(key).endOffset)
+        await pointGuard.beforeDiscard(key, log.logEndOffset, 'a log has lost records')
       this.#options.conflicts.onLogOpened(key, image)
       const stored = Math.min(directory.highWatermark(target) ?? 0, log.logEndOffset)
       // Only committed records are deleted, so the log start offset is a lower bound if the checkpointed high watermark is stale.
-      const highWatermark = Math.max(stored, log.localLogStartOffset)
+      const highWatermark = Math.max(stored, log.localLogStartOffset, pointGuard.committedEndOf(key))
       partition = new Partition(log, highWatermark, this.#options)
       if (log.health.mayHaveLostLastRecords || log.health.corruptRanges.length > 0)
         this.#unhealthyPartitions.add(partition)

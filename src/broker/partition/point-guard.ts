@@ -56,6 +56,11 @@ export class PointGuard {
     return this.#point?.atMs ?? null
   }
 
+  /** The log's records below this offset are committed, whatever its high watermark checkpoint says. */
+  committedEndOf(key: PartitionKey): Offset {
+    return this.#point?.partitions.get(key)?.endOffset ?? 0
+  }
+
   /** No record from `startOffset` on may be deleted, and none from `lastStableOffset` on may make compaction remove another. */
   limitsOf(key: PartitionKey): Limits {
     const known = this.#point?.partitions.get(key) ?? this.#next?.partitions?.get(key)
@@ -71,8 +76,7 @@ export class PointGuard {
       next.shortened.add(key)
       if (next.partitions?.has(key)) next.awaited.add(key)
     }
-    const isAffected = (): boolean =>
-      this.#isFileInDoubt || offset < (this.#point?.partitions.get(key)?.endOffset ?? 0)
+    const isAffected = (): boolean => this.#isFileInDoubt || offset < this.committedEndOf(key)
     if (!isNextAffected && !isAffected()) return null
     // The next point may be on its way to the disk.
     return this.#fileChanges.run(async () => {

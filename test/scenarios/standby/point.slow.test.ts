@@ -199,6 +199,25 @@ describe('the point of a standby', () => {
     expect(await regions.values('orders')).toEqual(['a', 'b'])
   })
 
+  it('SBY-07: the same after a crash of the standby, whose high watermark checkpoint is stale -> it still saves them', async () => {
+    const settings = { 'replica.high.watermark.checkpoint.interval.ms': 600_000 }
+    const regions = await Regions.start({ ordinary: 1, settings })
+    const orders = await regions.topic('orders')
+    await regions.done(orders.send('a'))
+    const rollBack = regions.stage.node(1).disk.snapshot()
+    await regions.done(orders.send('lost'))
+    await regions.untilPoint()
+    regions.stage.kill(1, 2)
+    rollBack()
+    await regions.stage.startNodes(1)
+    await regions.done(regions.stage.client().topic('orders', { value: json() }).send('b'))
+
+    await regions.stage.startNodes(2)
+    await regions.untilPoint()
+    expect(regions.virtual.events).toContain('log-truncated-below-high-watermark')
+    expect(regions.isOnDisk(2, 'lost')).toBe(true)
+  })
+
   it('SBY-07: retention overtakes a standby that was away -> it has no point until the new copy is whole', async () => {
     const regions = await Regions.start({ settings: EAGER_CLEANUP })
     const orders = await regions.topic('orders')
