@@ -104,9 +104,10 @@ export class GroupCoordinator {
           counts: this.counts,
           memory: this.memory,
           waitBudget,
-          restoredEpoch:
-            registry.appliedImage.recovery?.pointEpoch ??
-            restoredEpochOf(partitionOf(registry.appliedImage, loader.role)?.remoteLog),
+          restoredEpoch: Math.max(
+            registry.appliedImage.recovery?.pointEpoch ?? 0,
+            restoredEpochOf(partitionOf(registry.appliedImage, loader.role)?.remoteLog) ?? 0,
+          ),
           catalog: () => this.#catalog,
           settingsFor: (groupId) => this.settingsFor(groupId),
         }),

@@ -71,7 +71,7 @@ export interface GroupShardOptions extends Pick<OffsetTransactionsOptions, 'veri
   readonly memory: GroupMemory
   readonly waitBudget: OffsetWaitersOptions['budget']
   /** Records of earlier leader epochs come from a backup, or from a standby's point. */
-  readonly restoredEpoch: LeaderEpoch | undefined
+  readonly restoredEpoch: LeaderEpoch
 }
 
 type Operation<T> = (group: Group, ctx: CoordinatorContext) => T
