@@ -3,7 +3,7 @@
 import { VltavaError } from '../../../model/errors.ts'
 import type { BrokerEpoch, NodeId } from '../../../model/ids.ts'
 import { PARTITIONS_PER_DEFAULT_CHANGE_MAX } from '../../../model/limits.ts'
-import { ordinaryBrokers } from '../cluster-image.ts'
+import { isStandbyNode } from '../cluster-image.ts'
 import type { MetadataRecord } from '../metadata-records.ts'
 import { metadataVersionNeeded } from '../readable-records.ts'
 import { canonicalValue } from '../settings/topic-config-values.ts'
@@ -114,13 +114,15 @@ function reportedDefaults(
   { image }: DecisionContext,
   reports: ReadonlyMap<NodeId, StaticDefaultsReport>,
 ): readonly { readonly brokerId: NodeId; readonly configs: ConfigMap | null }[] {
-  return ordinaryBrokers(image)
+  return [...image.brokers.values()]
     .toSorted((a, b) => a.brokerId - b.brokerId)
     .flatMap(({ brokerId, brokerEpoch, unfencedEpoch }) => {
       const report = reports.get(brokerId)
       const configs = report?.brokerEpoch === brokerEpoch ? knownDefaults(report.configs) : null
       // A broker that has never served is not waited for, so that a new cluster has its defaults before its first topic.
-      return configs === null && unfencedEpoch === -1 ? [] : [{ brokerId, configs }]
+      // Nor is a standby. Once it has reported it must agree, since its defaults alone would hold after a recovery.
+      const isAwaited = unfencedEpoch !== -1 && !isStandbyNode(image, brokerId)
+      return configs === null && !isAwaited ? [] : [{ brokerId, configs }]
     })
 }
 

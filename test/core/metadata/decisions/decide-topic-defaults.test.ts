@@ -17,6 +17,7 @@ import { encodeWire } from '../../../../src/formats/protocol/wire/codec.ts'
 import { OFFSETS_TOPIC } from '../../../../src/model/group-names.ts'
 import { PARTITIONS_PER_DEFAULT_CHANGE_MAX } from '../../../../src/model/limits.ts'
 import {
+  apply,
   clusterOf,
   contextOf,
   decided,
@@ -245,6 +246,13 @@ describe('static topic defaults', () => {
   it('a broker that has never served -> is not waited for', () => {
     const image = registered(cluster, 4)
     expect(configOf(decided(image, reporting(image, MONTH, MONTH, MONTH))).retentionMs).toBe(30 * DAY_MS)
+  })
+
+  it('a standby -> is not waited for, but must agree once it has reported', () => {
+    const twoReplicas = withTopic(brokers, [{ replicas: [1, 2] }])
+    const image = apply(twoReplicas, [{ type: 'standbys-changed', nodeIds: [3], removedDirectoryIds: [] }])
+    expect(configOf(decided(image, reporting(image, MONTH, MONTH, null))).retentionMs).toBe(30 * DAY_MS)
+    expect(reporting(image, MONTH, MONTH, {})).toMatchObject({ records: [], response: [expect.any(String)] })
   })
 
   it('the report of an earlier run -> does not count', () => {
