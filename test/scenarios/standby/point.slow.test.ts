@@ -149,10 +149,13 @@ describe('the point of a standby', () => {
     const regions = await Regions.start()
     const orders = await regions.topic('orders', { configs: { 'flush.messages': '1000000' } })
     for (const value of ['a', 'b']) await regions.done(orders.send(value))
+    await regions.topic('empty', { partitions: 40 })
     await regions.untilPoint()
     for (const id of [1, 2, 3, 4]) regions.stage.node(id).losePower()
 
-    await regions.failOver()
+    const { topics } = await regions.failOver()
+    const outcomes = topics.flatMap(({ partitions }) => partitions.map(({ outcome }) => outcome))
+    expect(new Set(outcomes)).toEqual(new Set(['at-point']))
     expect(await regions.values('orders')).toEqual(['a', 'b'])
   })
 
