@@ -1,6 +1,5 @@
 // Automatic preferred leader election, run periodically and shortly after brokers return. Without it, a restarted broker would
 // never get its leaderships back.
-
 import type { Clock, Timer } from '../base/clock.ts'
 import { type ClusterImage, isBrokerActive, ordinaryBrokers } from '../core/metadata/cluster-image.ts'
 import { hasLeaderImbalance } from '../core/metadata/decisions/decide-elect-leader.ts'

@@ -1,6 +1,5 @@
 // Reports whether the records of an erased key have left every disk. The leader checks with all brokers, not only the replicas,
 // because a former replica may still have files. A broker that does not respond counts as pending.
-
 import { AssertionError } from '../../base/assert.ts'
 import {
   hostsPartition,

@@ -1,6 +1,5 @@
 // Lets an operator give up corrupt records that no repair can bring back. Only the leader does so. Followers with the
 // same damage then repair it from the leader.
-
 import { operand } from '../../base/printable.ts'
 import { type ClusterImage, hostsOf, partitionOf } from '../../core/metadata/cluster-image.ts'
 import type { RequestOf } from '../../formats/protocol/api.ts'

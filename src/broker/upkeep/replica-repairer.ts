@@ -1,6 +1,5 @@
 // Repairs corrupt ranges of this broker's logs from other replicas. A batch with the same offset and leader epoch and a valid
 // checksum is identical to the lost one, so any replica can supply it, even one outside the ISR. So can the object store.
-
 import { AssertionError } from '../../base/assert.ts'
 import type { TaskRun } from '../../base/async/task-monitor.ts'
 import { NEVER, type TaskLoop, type TaskScope } from '../../base/async/task-scope.ts'

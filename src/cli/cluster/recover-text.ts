@@ -1,5 +1,4 @@
 // The output of vltava cluster recover.
-
 import { byteSize, duration } from '../../base/number-text.ts'
 import { utcText } from '../../base/utc-text.ts'
 import type {

@@ -1,5 +1,4 @@
 // vltava cluster recover: restarts a cluster that has lost its controller majority from one stopped survivor or standby.
-
 import { statSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { type Command, Option } from 'commander'

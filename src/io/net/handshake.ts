@@ -3,7 +3,6 @@
 // 1. The dialer sends hello. A peer adds a claim: its identity, the node id that it expects, and a nonce.
 // 2. The acceptor responds with its own nonce and proof (io/net/peer-proof.ts).
 // 3. The dialer verifies that proof and sends its own. Both ends are then authenticated.
-
 import { setTimerAfterIo } from '../../base/async/timer-after-io.ts'
 import type { Clock } from '../../base/clock.ts'
 import type { Mac } from '../../base/cpu.ts'

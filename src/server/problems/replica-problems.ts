@@ -1,5 +1,4 @@
 // Finds the topics that would lose records, or refuse writes, after the loss of one broker although nobody asked for that (ADR 66).
-
 import { groupBy } from '../../base/group-by.ts'
 import {
   type ClusterImage,

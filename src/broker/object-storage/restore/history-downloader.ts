@@ -1,6 +1,5 @@
 // Downloads restored records that are read in place, once an operator has asked for it. Each replica extends its own log backwards,
 // while the partition serves clients. The leader commits the end when all replicas report the earlier log start.
-
 import type { TaskRun } from '../../../base/async/task-monitor.ts'
 import { NEVER, type TaskLoop } from '../../../base/async/task-scope.ts'
 import { type Backoff, backoffDelayMs } from '../../../base/backoff.ts'

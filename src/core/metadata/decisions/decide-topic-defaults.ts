@@ -1,5 +1,4 @@
 // Changes the cluster-wide topic defaults. The resulting partition changes are in the same metadata batch (ADR 13).
-
 import { VltavaError } from '../../../model/errors.ts'
 import type { BrokerEpoch, NodeId } from '../../../model/ids.ts'
 import { PARTITIONS_PER_DEFAULT_CHANGE_MAX } from '../../../model/limits.ts'

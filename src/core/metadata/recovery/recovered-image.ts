@@ -1,6 +1,5 @@
 // The metadata with which a forced recovery starts a new history. The lost nodes may have gone on for a long time, so every counter
 // skips a gap that they cannot have filled. A part of each gap is random, so that two rival recoveries share no number either.
-
 import type { Random } from '../../../base/random.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import { INT32_MAX } from '../../../model/id-schemas.ts'
