@@ -106,7 +106,8 @@ export class BrokerHandlers {
     const adoption = this.#staticDefaults.onHeartbeat(brokerId, body)
     const response = controller.run(decide)
     if (adoption !== null) await Promise.all([adoption, response])
-    return { body: await response }
+    const decided = await response
+    return { body: body.standby && sessions ? { ...decided, controllerTime: sessions.controllerTime } : decided }
   }
 
   async alterPartition({ body, connection }: Call<typeof alterPartition>): Reply<typeof alterPartition> {

@@ -17,13 +17,14 @@ import { StandbyReports } from '../core/metadata/standby-reports.ts'
 import { describeReplicas } from '../formats/protocol/describe-replicas.ts'
 import type { Connection, PeerIdentity } from '../io/net/connection.ts'
 import type { IncarnationId, MetadataOffset, NodeId } from '../model/ids.ts'
-import type { StandbyReport } from '../model/standby/standby-status.ts'
+import type { ControllerTime, StandbyReport } from '../model/standby/standby-status.ts'
 
 const FENCE_RETRY_MIN_MS = 50
 
 export interface BrokerSessionsOptions {
   readonly clock: Clock
   readonly nodeId: NodeId
+  readonly term: number
   readonly settings: LivenessSettings
   /** Whether this node's connection to that broker incarnation closed or was refused. */
   readonly isDisconnected: (broker: BrokerImage) => boolean
@@ -42,7 +43,7 @@ interface BrokerConnectionActivity {
 export class BrokerSessions {
   readonly health = new BrokerHealth()
   readonly leaderHandover = new LeaderHandover(this.health)
-  readonly standbyReports = new StandbyReports()
+  readonly standbyReports: StandbyReports
   readonly #options: BrokerSessionsOptions
   readonly #liveness: BrokerLiveness
   readonly #appliedOffsetWaiters: ThresholdWaiters
@@ -60,6 +61,7 @@ export class BrokerSessions {
    */
   constructor(options: BrokerSessionsOptions, image: ClusterImage) {
     this.#options = options
+    this.standbyReports = new StandbyReports(options.term, options.clock.monotonicMs())
     this.#liveness = new BrokerLiveness(options.settings)
     this.#appliedOffsetWaiters = new ThresholdWaiters(options.clock)
     this.onImage(image)
@@ -151,16 +153,21 @@ export class BrokerSessions {
     return clock.monotonicMs() - this.#startedAtMs < settings.sessionTimeoutMs ? 'unknown' : 'silent'
   }
 
+  get controllerTime(): ControllerTime {
+    return this.standbyReports.timeAt(this.#options.clock.monotonicMs())
+  }
+
   heartbeat(
     broker: { readonly brokerId: NodeId; readonly brokerEpoch: number },
     report: HealthReport & {
       readonly metadataOffset: MetadataOffset
       readonly standby?: StandbyReport | undefined
+      readonly sentAfter?: ControllerTime | undefined
     },
   ): void {
     const registered = this.#registeredBrokers.get(broker.brokerId)
     if (report.standby !== undefined && registered?.brokerEpoch === broker.brokerEpoch)
-      this.standbyReports.record(registered, report.standby, this.#options.clock.monotonicMs())
+      this.standbyReports.record(registered, report.standby, report.sentAfter, this.#options.clock.monotonicMs())
     if (this.#unfencedBrokers.get(broker.brokerId)?.brokerEpoch !== broker.brokerEpoch) return
     this.#liveness.heartbeat(broker, this.#options.clock.monotonicMs())
     this.#liveness.recordAppliedOffset(broker.brokerId, report.metadataOffset)

@@ -368,6 +368,7 @@ export class Controller implements StateMachine {
     const sessions = new BrokerSessions(
       {
         nodeId,
+        term,
         clock: environment.clock,
         settings,
         // This node has no connection to itself. Its own broker counts as disconnected if another process registered it.

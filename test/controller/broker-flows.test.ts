@@ -32,6 +32,7 @@ class Heartbeats {
     const sessions = new BrokerSessions(
       {
         nodeId: 1,
+        term: 1,
         clock: new ManualClock(),
         settings,
         isDisconnected: () => false,

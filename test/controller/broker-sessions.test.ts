@@ -68,7 +68,7 @@ function sessionsOf(
   const isLinkDown = options.isLinkDown ?? (() => false)
   const { settings = SETTINGS } = options
   const sessions = new BrokerSessions(
-    { nodeId: 1, clock, settings, isDisconnected: isLinkDown, fence },
+    { nodeId: 1, term: 1, clock, settings, isDisconnected: isLinkDown, fence },
     image,
   )
   return { sessions, fenced }

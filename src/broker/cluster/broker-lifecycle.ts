@@ -13,7 +13,7 @@ import type { LogConflict } from '../../model/log-conflict.ts'
 import { hostedReplicasMax } from '../../model/memory-budgets.ts'
 import { METADATA_VERSION } from '../../model/metadata-format-changes.ts'
 import type { MetadataPosition } from '../../model/metadata-lineage.ts'
-import type { StandbyReport } from '../../model/standby/standby-status.ts'
+import type { ControllerTime, StandbyReport } from '../../model/standby/standby-status.ts'
 import { internalTopicFactorsOf } from '../../model/topic-replication.ts'
 import type { BrokerEnvironment, BrokerIdentity, BrokerSettings } from '../common/broker-environment.ts'
 import type { ControllerChannel } from './controller-channel.ts'
@@ -81,6 +81,8 @@ export class BrokerLifecycle {
   /** Whether the last heartbeat response said that this broker no longer leads any partition. */
   #mayShutDown = false
   #isHeartbeatDue = false
+  /** From the last heartbeat response, if this broker is a standby. */
+  #controllerTime: ControllerTime | undefined
   #lastHeartbeatResponseAtMs = Number.NEGATIVE_INFINITY
 
   constructor(options: BrokerLifecycleOptions) {
@@ -190,6 +192,12 @@ export class BrokerLifecycle {
     }
   }
 
+  #controllerTimeNow(): ControllerTime | undefined {
+    const time = this.#controllerTime
+    const sinceMs = this.#options.environment.clock.monotonicMs() - this.#lastHeartbeatResponseAtMs
+    return time && { term: time.term, elapsedMs: time.elapsedMs + Math.floor(sinceMs) }
+  }
+
   async #heartbeat(run: TaskRun): Promise<void> {
     const { environment, settings, controllerChannel, tasks, directory, registry, prober } = this.#options
     const brokerEpoch = this.#brokerEpoch
@@ -220,6 +228,7 @@ export class BrokerLifecycle {
           uncleanStart: this.#isFenced ? this.#options.hasUnconfirmedLogs() : undefined,
           logConflicts: logConflicts.length > 0 ? logConflicts : undefined,
           standby: this.#options.standbyReport?.(),
+          sentAfter: this.#controllerTimeNow(),
         },
         // The heartbeat must time out before the broker's session does, even if queued behind a large fetch response.
         {
@@ -230,6 +239,9 @@ export class BrokerLifecycle {
       if (response.fenced !== this.#isFenced)
         environment.log.info(response.fenced ? 'broker-fenced' : 'broker-unfenced', { brokerEpoch })
       this.#lastHeartbeatResponseAtMs = environment.clock.monotonicMs()
+      // A controller ignores the point in a standby's first report, which it cannot date.
+      if (response.controllerTime?.term !== this.#controllerTime?.term) this.#isHeartbeatDue = true
+      this.#controllerTime = response.controllerTime
       this.#isFenced = response.fenced
       this.#mayShutDown = response.mayShutDown
       if (logConflicts.length > 0) conflicts.controllerComparesLogs = response.comparesLogs === true

@@ -1,19 +1,40 @@
-// The last report of each standby, in the active controller's memory. Only ages cross the link, so no two clocks are compared, and a
-// point grows older while its standby is silent.
+// The last report of each standby, in the active controller's memory. No two clocks are compared: a report carries the age of the
+// point, and an earlier reading of this controller's clock. So a point grows older while its report is on the way, and afterwards.
 import type { BrokerEpoch, NodeId } from '../../model/ids.ts'
-import type { StandbyReport, StandbyStatus } from '../../model/standby/standby-status.ts'
+import type { ControllerTime, StandbyReport, StandbyStatus } from '../../model/standby/standby-status.ts'
 import type { BrokerImage, ClusterImage } from './cluster-image.ts'
 
 interface ReceivedReport extends StandbyReport {
   readonly brokerEpoch: BrokerEpoch
   readonly atMs: number
+  readonly sentAfterMs: number
 }
 
 export class StandbyReports {
   readonly #reports = new Map<NodeId, ReceivedReport>()
+  readonly #term: number
+  readonly #activeSinceMs: number
 
-  record({ brokerId, brokerEpoch }: BrokerImage, report: StandbyReport, nowMs: number): void {
-    this.#reports.set(brokerId, { ...report, brokerEpoch, atMs: nowMs })
+  constructor(term: number, nowMs: number) {
+    this.#term = term
+    this.#activeSinceMs = nowMs
+  }
+
+  timeAt(nowMs: number): ControllerTime {
+    return { term: this.#term, elapsedMs: Math.floor(nowMs - this.#activeSinceMs) }
+  }
+
+  record(
+    { brokerId, brokerEpoch }: BrokerImage,
+    report: StandbyReport,
+    sentAfter: ControllerTime | undefined,
+    nowMs: number,
+  ): void {
+    const isDated = sentAfter?.term === this.#term
+    // It may have waited on a stalled link for any time.
+    if (!isDated && report.pointAgeMs !== null) return
+    const sentAfterMs = isDated ? Math.min(nowMs, this.#activeSinceMs + sentAfter.elapsedMs) : nowMs
+    this.#reports.set(brokerId, { ...report, brokerEpoch, atMs: nowMs, sentAfterMs })
   }
 
   describe({ standbys, brokers }: ClusterImage, nowMs: number): StandbyStatus[] {
@@ -25,7 +46,7 @@ export class StandbyReports {
       if (report === undefined || report.brokerEpoch !== broker?.brokerEpoch)
         return { nodeId, state, reportAgeMs: null, pointAgeMs: null, obstacle: null }
       const reportAgeMs = Math.ceil(nowMs - report.atMs)
-      const pointAgeMs = report.pointAgeMs === null ? null : report.pointAgeMs + reportAgeMs
+      const pointAgeMs = report.pointAgeMs === null ? null : report.pointAgeMs + Math.ceil(nowMs - report.sentAfterMs)
       return { nodeId, state, reportAgeMs, pointAgeMs, obstacle: report.obstacle }
     })
   }

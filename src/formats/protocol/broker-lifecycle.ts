@@ -34,7 +34,7 @@ import { logConflictSchema } from '../../model/log-conflict.ts'
 import { METADATA_VERSION, metadataVersionSchema } from '../../model/metadata-format-changes.ts'
 import { metadataPositionSchema } from '../../model/metadata-lineage.ts'
 import { rackSchema } from '../../model/rack.ts'
-import { standbyReportSchema } from '../../model/standby/standby-status.ts'
+import { controllerTimeSchema, standbyReportSchema } from '../../model/standby/standby-status.ts'
 import { internalTopicFactorsSchema } from '../../model/topic-replication.ts'
 import { defineApi } from './api.ts'
 import { configListSchema } from './topics.ts'
@@ -145,12 +145,16 @@ export const brokerHeartbeat = defineApi({
     logConflicts: optional(list(logConflictSchema, PARTITIONS_PER_REQUEST_MAX)),
     /** Sent by a standby. */
     standby: optional(standbyReportSchema),
+    /** Sent by a standby: the last `controllerTime` that it got, plus the time since then. */
+    sentAfter: optional(controllerTimeSchema),
   }),
   response: struct({
     fenced: boolean(),
     mayShutDown: boolean(),
     /** Sent in response to `logConflicts`: whether the controller also acts on those that a leader reports. */
     comparesLogs: optional(boolean()),
+    /** Sent in response to `standby`, so that the next report does not look newer by its time on the link. */
+    controllerTime: optional(controllerTimeSchema),
   }),
   errors: ['NOT_CONTROLLER', 'BROKER_ID_NOT_REGISTERED', 'STALE_BROKER_EPOCH'],
 })

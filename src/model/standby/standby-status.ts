@@ -18,13 +18,22 @@ export const standbyReportSchema = struct({
 
 export type StandbyReport = Infer<typeof standbyReportSchema>
 
+/** A reading of the active controller's monotonic clock, which means something only in that Raft term. */
+export const controllerTimeSchema = struct({
+  term: integer(0, Number.MAX_SAFE_INTEGER),
+  /** Since the controller became active. */
+  elapsedMs: integer(0, Number.MAX_SAFE_INTEGER),
+})
+
+export type ControllerTime = Infer<typeof controllerTimeSchema>
+
 export const standbyStatusSchema = struct({
   nodeId: nodeIdSchema,
   /** `not-started`: no broker with this id has registered. `silent`: it is down, cut off or still starting. */
   state: oneOf(['not-started', 'running', 'silent']),
   /** The time since the standby's last report; null if there has been none since the active controller was elected. */
   reportAgeMs: ageSchema,
-  /** As in that report, plus `reportAgeMs`. null without a report, or if the standby had no point. */
+  /** As in that report, plus the time since it was sent. null without a report, or if the standby had no point. */
   pointAgeMs: ageSchema,
   /** From that report. */
   obstacle: obstacleSchema,

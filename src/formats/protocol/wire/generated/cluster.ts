@@ -279,6 +279,22 @@ function readBrokerHeartbeatRequestStandby(reader: MsgpackReader): BrokerHeartbe
   return value
 }
 
+type BrokerHeartbeatRequestSentAfter = NonNullable<BrokerHeartbeatRequest['sentAfter']>
+function writeBrokerHeartbeatRequestSentAfter(writer: MsgpackWriter, value: BrokerHeartbeatRequestSentAfter): void {
+  writer.arrayLength(2)
+  writer.integer(value.term)
+  writer.integer(value.elapsedMs)
+}
+function readBrokerHeartbeatRequestSentAfter(reader: MsgpackReader): BrokerHeartbeatRequestSentAfter {
+  const length = reader.arrayLength(2, Infinity)
+  const value: BrokerHeartbeatRequestSentAfter = {
+    term: reader.integer(0, 9007199254740991),
+    elapsedMs: reader.integer(0, 9007199254740991),
+  }
+  if (length > 2) reader.skip(length - 2)
+  return value
+}
+
 type BrokerHeartbeatRequest = Infer<typeof brokerHeartbeat.request>
 function writeBrokerHeartbeatRequest(writer: MsgpackWriter, value: BrokerHeartbeatRequest): void {
   let length = 10
@@ -291,6 +307,7 @@ function writeBrokerHeartbeatRequest(writer: MsgpackWriter, value: BrokerHeartbe
   if (value.uncleanStart !== undefined) length = 17
   if (value.logConflicts !== undefined) length = 18
   if (value.standby !== undefined) length = 19
+  if (value.sentAfter !== undefined) length = 20
   writer.arrayLength(length)
   writer.integer(value.brokerEpoch)
   writer.integer(value.metadataOffset)
@@ -327,6 +344,9 @@ function writeBrokerHeartbeatRequest(writer: MsgpackWriter, value: BrokerHeartbe
   if (length === 18) return
   if (value.standby === undefined) writer.nil()
   else writeBrokerHeartbeatRequestStandby(writer, value.standby)
+  if (length === 19) return
+  if (value.sentAfter === undefined) writer.nil()
+  else writeBrokerHeartbeatRequestSentAfter(writer, value.sentAfter)
 }
 function readBrokerHeartbeatRequest(reader: MsgpackReader): BrokerHeartbeatRequest {
   const length = reader.arrayLength(7, Infinity)
@@ -350,8 +370,9 @@ function readBrokerHeartbeatRequest(reader: MsgpackReader): BrokerHeartbeatReque
     uncleanStart: length <= 16 ? undefined : reader.takeNil() ? undefined : reader.boolean(),
     logConflicts: length <= 17 ? undefined : reader.takeNil() ? undefined : readBrokerHeartbeatRequestLogConflicts(reader),
     standby: length <= 18 ? undefined : reader.takeNil() ? undefined : readBrokerHeartbeatRequestStandby(reader),
+    sentAfter: length <= 19 ? undefined : reader.takeNil() ? undefined : readBrokerHeartbeatRequestSentAfter(reader),
   }
-  if (length > 19) reader.skip(length - 19)
+  if (length > 20) reader.skip(length - 20)
   return value
 }
 
@@ -359,12 +380,16 @@ type BrokerHeartbeatResponse = Infer<typeof brokerHeartbeat.response>
 function writeBrokerHeartbeatResponse(writer: MsgpackWriter, value: BrokerHeartbeatResponse): void {
   let length = 2
   if (value.comparesLogs !== undefined) length = 3
+  if (value.controllerTime !== undefined) length = 4
   writer.arrayLength(length)
   writer.boolean(value.fenced)
   writer.boolean(value.mayShutDown)
   if (length === 2) return
   if (value.comparesLogs === undefined) writer.nil()
   else writer.boolean(value.comparesLogs)
+  if (length === 3) return
+  if (value.controllerTime === undefined) writer.nil()
+  else writeBrokerHeartbeatRequestSentAfter(writer, value.controllerTime)
 }
 function readBrokerHeartbeatResponse(reader: MsgpackReader): BrokerHeartbeatResponse {
   const length = reader.arrayLength(2, Infinity)
@@ -372,7 +397,8 @@ function readBrokerHeartbeatResponse(reader: MsgpackReader): BrokerHeartbeatResp
     fenced: reader.boolean(),
     mayShutDown: reader.boolean(),
     comparesLogs: length <= 2 ? undefined : reader.takeNil() ? undefined : reader.boolean(),
+    controllerTime: length <= 3 ? undefined : reader.takeNil() ? undefined : readBrokerHeartbeatRequestSentAfter(reader),
   }
-  if (length > 3) reader.skip(length - 3)
+  if (length > 4) reader.skip(length - 4)
   return value
 }
