@@ -32,6 +32,10 @@ import { benchmarkReplication } from './replication.js'
 import { publish } from './report/publish.js'
 import { benchmarkRoundTrips } from './round-trips/round-trips.js'
 import { benchmarkRules } from './rules.js'
+import { benchmarkStandbyCatchUp } from './standby/catch-up.js'
+import { benchmarkStandbyLatency } from './standby/latency.js'
+import { benchmarkStandbyPoint } from './standby/point-age.js'
+import { benchmarkStandbyRecovery } from './standby/recovery.js'
 import { benchmarkStart } from './start.js'
 import { benchmarkAppend } from './storage-append.js'
 import { benchmarkRead } from './storage-read.js'
@@ -69,6 +73,10 @@ const BENCHMARKS: Readonly<Record<string, Benchmark>> = {
   recompression: benchmarkRecompression,
   replication: benchmarkReplication,
   rules: benchmarkRules,
+  'standby-catch-up': benchmarkStandbyCatchUp,
+  'standby-latency': benchmarkStandbyLatency,
+  'standby-point': benchmarkStandbyPoint,
+  'standby-recovery': benchmarkStandbyRecovery,
   start: benchmarkStart,
   'storage-append': benchmarkAppend,
   'storage-read': benchmarkRead,

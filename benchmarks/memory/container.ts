@@ -32,15 +32,20 @@ export function withLimitedCluster<T>(
   })
 }
 
-async function startLimited(cluster: LocalCluster): Promise<void> {
-  const kafkaPorts = await freePorts(cluster.nodes.length)
+/** The limit applies to the brokers that `start` spawns. */
+export function withMemoryLimit(start: () => void): void {
   const inherited = process.env['NODE_OPTIONS'] ?? ''
   process.env['NODE_OPTIONS'] = `${inherited} ${NODE_OPTIONS}`
+  start()
+  process.env['NODE_OPTIONS'] = inherited
+}
+
+async function startLimited(cluster: LocalCluster): Promise<void> {
+  const kafkaPorts = await freePorts(cluster.nodes.length)
   for (const [i, node] of cluster.nodes.entries()) {
     node.kafkaPort = kafkaPorts[i]!
-    cluster.start(node.id, { 'log.cleaner.backoff.ms': '1000' })
+    withMemoryLimit(() => cluster.start(node.id, { 'log.cleaner.backoff.ms': '1000' }))
   }
-  process.env['NODE_OPTIONS'] = inherited
   await cluster.whenReady(READY_MS)
 }
 
