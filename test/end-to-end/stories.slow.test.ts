@@ -22,6 +22,7 @@ const SHOWN: Readonly<Record<string, RegExp>> = {
   'own-writes': /^my comment\n$/,
   'newer-then-older': /^8\n8\n8\n$/,
   'answer-before-question': /^Lunch\?\nAt noon\.\n$/,
+  'region-lost': /^Node 4 has not started yet/,
 }
 
 /** The command signals itself while a write waits, since a signal from the test could come after the end of the story. */

@@ -8,6 +8,7 @@ import { lostWritesScenario } from './lost-writes.ts'
 import { manualFailoverScenario } from './manual-failover.ts'
 import { nonMonotonicReadScenario } from './newer-then-older.ts'
 import { readYourWritesScenario } from './own-writes.ts'
+import { regionLostScenario } from './region-lost.ts'
 import { slowFollowerScenario } from './slow-follower.ts'
 import { splitBrainScenario } from './split-brain.ts'
 import type { DemoScenario } from './story.ts'
@@ -23,6 +24,7 @@ export const DEMO_SCENARIOS: readonly DemoScenario[] = [
   readYourWritesScenario,
   nonMonotonicReadScenario,
   answerBeforeQuestionScenario,
+  regionLostScenario,
 ]
 
 export function formatScenarioList(): string {

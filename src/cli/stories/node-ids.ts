@@ -3,3 +3,5 @@ import type { NodeId } from '../../model/ids.ts'
 
 export const BROKERS: readonly NodeId[] = [1, 2, 3]
 export const CONTROLLER: NodeId = 4
+/** Only in a scenario with `hasStandby`. */
+export const STANDBY: NodeId = 5

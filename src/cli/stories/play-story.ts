@@ -6,10 +6,18 @@ import { EXIT, type Terminal } from '../terminal/terminal.ts'
 import { shellCommands } from './by-hand.ts'
 import { formatTimelineRow } from './row.ts'
 import { DemoScenarioCluster } from './stage.ts'
-import type { DemoAssertion, DemoScenario } from './story.ts'
+import type { DemoAssertion, DemoScenario, DemoTimeline } from './story.ts'
 
 /** Guards against hangs. A demo scenario takes a few seconds, but much longer on an overloaded machine. */
 const SCENARIO_TIMEOUT_MS = 120_000
+
+const BROKER_LOGS: DemoTimeline = {
+  legend: [
+    'Three brokers and a controller run in this one process, on real sockets and files.',
+    'The columns show the records in the files of each broker; * acts as leader, (...) is down.',
+  ],
+  columns: ['broker 1', 'broker 2', 'broker 3'],
+}
 
 export async function runDemoScenario(
   scenario: DemoScenario,
@@ -20,7 +28,7 @@ export async function runDemoScenario(
   terminal.requireGracefulStop(() => {})
   const print = (lines: readonly string[]): void => void terminal.stdout.write(`${lines.join('\n')}\n`)
   print(scenarioIntroLines(scenario))
-  const stage = await DemoScenarioCluster.open(scenario.settings ?? {}, print)
+  const stage = await DemoScenarioCluster.open(scenario, print)
   try {
     terminal.interrupted.throwIfAborted()
     const deadline = delay(timeoutMs, null, { signal: terminal.interrupted, ref: false })
@@ -36,14 +44,8 @@ export async function runDemoScenario(
   }
 }
 
-function scenarioIntroLines({ name, summary }: DemoScenario): readonly string[] {
-  return [
-    `${name}: ${summary}`,
-    'Three brokers and a controller run in this one process, on real sockets and files.',
-    'The columns show the records in the files of each broker; * acts as leader, (...) is down.',
-    '',
-    ...formatTimelineRow('time', ['broker 1', 'broker 2', 'broker 3'], ''),
-  ]
+function scenarioIntroLines({ name, summary, timeline = BROKER_LOGS }: DemoScenario): readonly string[] {
+  return [`${name}: ${summary}`, ...timeline.legend, '', ...formatTimelineRow('time', timeline.columns, '')]
 }
 
 function assertionPasses({ actual, expected }: DemoAssertion): boolean {

@@ -1,10 +1,18 @@
 // The in-process cluster of a demo scenario ("story"), with helpers to inject faults, wait and print narration.
+import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { type Log, type LogFields, silentLog } from '../../base/log.ts'
 import type { Client } from '../../client/client.ts'
 import { createClient } from '../../client/node.ts'
 import type { NodeId } from '../../model/ids.ts'
 import { createNodeEnvironment } from '../../server/node-environment.ts'
+import {
+  type RecoverOptions,
+  type RecoveryReport,
+  recoverDirectory,
+} from '../../server/recovery/recover-directory.ts'
+import { findRunningNodes } from '../../server/recovery/running-nodes.ts'
+import { nodeName } from '../../testing/cluster/node-lifecycle.ts'
 import { TestCluster } from '../../testing/cluster/test-cluster.ts'
 import type { TestSettings } from '../../testing/cluster/test-settings.ts'
 import { ClockExcludingEventLoopStalls } from './clock-excluding-event-loop-stalls.ts'
@@ -28,6 +36,13 @@ const LONG_TIMEOUTS: TestSettings = {
 
 type PrintLines = (lines: readonly string[]) => void
 
+export interface DemoClusterOptions {
+  /** Broker settings for the timeouts that this scenario demonstrates. All other timeouts are very long. */
+  readonly settings?: TestSettings
+  /** Whether the cluster has a node for a standby, which the scenario adds and starts. */
+  readonly hasStandby?: boolean
+}
+
 interface DemoClusterDependencies {
   readonly clock: ClockExcludingEventLoopStalls
   readonly print: PrintLines
@@ -47,8 +62,8 @@ export class DemoScenarioCluster {
   readonly #closeController = new AbortController()
   readonly #startMs = performance.now()
   #topic: TopicInspector | null = null
-  /** The latest broker start or stop. It may still be writing files, so `close` waits for it. */
-  #pendingStartOrStop: Promise<void> = Promise.resolve()
+  /** The latest start, stop or recovery of a node. It may still be writing files, so `close` waits for it. */
+  #pendingStartOrStop: Promise<unknown> = Promise.resolve()
 
   private constructor(cluster: TestCluster, { clock, print, unreachablePairs }: DemoClusterDependencies) {
     this.#clock = clock
@@ -58,13 +73,17 @@ export class DemoScenarioCluster {
     this.#unreachablePairs = unreachablePairs
   }
 
-  static async open(settings: TestSettings, print: PrintLines): Promise<DemoScenarioCluster> {
+  static async open(
+    { settings = {}, hasStandby = false }: DemoClusterOptions,
+    print: PrintLines,
+  ): Promise<DemoScenarioCluster> {
     const unreachablePairs = new Set<string>()
     const clock = new ClockExcludingEventLoopStalls(createNodeEnvironment(silentLog).clock)
     const cluster = await TestCluster.start({
       clock,
       brokers: BROKERS.length,
       isControllerApart: true,
+      hasStandby,
       sockets: true,
       storage: 'directory',
       // The stories show the segment files, which would lag behind a journal.
@@ -99,17 +118,23 @@ export class DemoScenarioCluster {
     return this.#topic
   }
 
-  narrate(text: string): void {
+  narrate(text: string, cells?: readonly string[]): void {
     this.#closeController.signal.throwIfAborted()
     const topic = this.#topic!
-    const logs = BROKERS.map((id) =>
-      this.#downBrokers.has(id)
-        ? `(${topic.storedKeyRanges(id)})`
-        : `${topic.storedKeyRanges(id)}${topic.actsAsLeader(id) ? '*' : ''}`,
-    )
+    const logs =
+      cells ??
+      BROKERS.map((id) =>
+        this.isDown(id)
+          ? `(${topic.storedKeyRanges(id)})`
+          : `${topic.storedKeyRanges(id)}${topic.actsAsLeader(id) ? '*' : ''}`,
+      )
     this.#print(
       formatTimelineRow(`${((performance.now() - this.#startMs) / 1_000).toFixed(2)} s`, logs, text),
     )
+  }
+
+  isDown(id: NodeId): boolean {
+    return this.#downBrokers.has(id)
   }
 
   /** Polls until `isMet` returns true. `condition` describes it in the error if the whole scenario times out. */
@@ -152,6 +177,19 @@ export class DemoScenarioCluster {
     this.#pendingStartOrStop = this.cluster.restart(id)
     await this.#pendingStartOrStop
     this.#downBrokers.delete(id)
+  }
+
+  /** Does what `vltava cluster recover` does on a stopped node. */
+  async recover(id: NodeId, options: Pick<RecoverOptions, 'apply' | 'latest'>): Promise<RecoveryReport> {
+    this.#closeController.signal.throwIfAborted()
+    const environment = createNodeEnvironment(silentLog)
+    const recovering = recoverDirectory(environment, {
+      ...options,
+      path: join(this.cluster.directory!, nodeName(id)),
+      findRunningNodes: (...cluster) => findRunningNodes(environment, ...cluster),
+    })
+    this.#pendingStartOrStop = recovering
+    return await recovering
   }
 
   /** Stops all nodes and clients and deletes the files. A demo scenario that is still running fails at its next step. */

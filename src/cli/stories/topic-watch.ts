@@ -47,7 +47,7 @@ export class TopicInspector {
 
   /** The record keys in a broker's segment files, as ranges such as "1-70". */
   storedKeyRanges(id: NodeId): string {
-    return formatKeyRanges(this.partitions.flatMap(({ partition }) => this.#storedRecordKeys(id, partition)))
+    return formatKeyRanges(this.partitions.flatMap(({ partition }) => this.storedRecordKeys(id, partition)))
   }
 
   get keyRangesPerBroker(): readonly string[] {
@@ -107,11 +107,7 @@ export class TopicInspector {
     })
   }
 
-  #replica(id: NodeId, partition: number): ReturnType<Broker['registry']['find']> {
-    return this.#cluster.server(id).broker!.registry.find(partitionKey(this.#topicId, partition))
-  }
-
-  #storedRecordKeys(id: NodeId, partition: number): readonly string[] {
+  storedRecordKeys(id: NodeId, partition: number): readonly string[] {
     const bytes = this.readSegmentFiles(id, partition)
     const keys: string[] = []
     try {
@@ -127,5 +123,9 @@ export class TopicInspector {
       if (!(error instanceof VltavaError && error.code === 'CORRUPT_MESSAGE')) throw error
     }
     return keys
+  }
+
+  #replica(id: NodeId, partition: number): ReturnType<Broker['registry']['find']> {
+    return this.#cluster.server(id).broker!.registry.find(partitionKey(this.#topicId, partition))
   }
 }

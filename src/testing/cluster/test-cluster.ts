@@ -56,8 +56,10 @@ export type Party = NodeId | typeof CLIENTS_HOST_NAME
 
 export interface TestClusterConfig {
   readonly brokers: number
-  /** Adds a dedicated controller node with the highest id. By default every broker is also a controller. */
+  /** Adds a dedicated controller node after the brokers. By default every broker is also a controller. */
   readonly isControllerApart?: boolean
+  /** Adds a node after all others, without starting it. Make it a standby, and then call `restart`. */
+  readonly hasStandby?: boolean
   readonly sockets: boolean
   readonly storage: 'memory' | 'directory'
   readonly settings?: ConfigSource
@@ -127,13 +129,14 @@ export class TestCluster {
     const ids = Array.from({ length: nodeCount(config) }, (_, i) => i + 1)
     const addresses = ids.map((id) => nodeAddress(resources, id))
     const urls = addresses.map(({ host, port }) => `ws://${host}:${port}`)
-    this.bootstrap = urls.slice(0, config.brokers).join(',')
+    this.bootstrap = urls.filter((_, i) => processRoles(config, i + 1) !== 'controller').join(',')
     this.#network = new PartitionableNetwork({ clock, endpoint: endpointFactory(resources) })
     for (const id of ids) this.#network.registerNodeAddress(urls[id - 1]!, nodeName(id))
-    const voters = ids
-      .filter((id) => processRoles(config, id) !== 'broker')
-      .map((id) => `${id}@${formatHostPort(addresses[id - 1]!)}`)
-      .join(',')
+    const votersFor = (ownId: NodeId): string =>
+      ids
+        .filter((id) => processRoles(config, id) !== 'broker' && (id === ownId || !isStandby(config, id)))
+        .map((id) => `${id}@${formatHostPort(addresses[id - 1]!)}`)
+        .join(',')
     const secret = new Uint8Array(SECRET_BYTES)
     createNodeRandom().fill(secret)
     this.operator = operatorAuth(secret, clock)
@@ -158,7 +161,7 @@ export class TestCluster {
             'listener.host': addresses[id - 1]!.host,
             'listener.port': addresses[id - 1]!.port,
             'kafka.listener.port': kafkaPort > 0 ? kafkaPort + id - 1 : kafkaPort,
-            'controller.quorum.voters': voters,
+            'controller.quorum.voters': votersFor(id),
           },
         }),
     )
@@ -171,7 +174,7 @@ export class TestCluster {
   static async start(config: TestClusterConfig): Promise<TestCluster> {
     const cluster = new TestCluster(await createResources(config))
     try {
-      await Promise.all(cluster.#nodes.map((node) => node.start()))
+      await Promise.all(cluster.#nodes.filter(({ id }) => !isStandby(config, id)).map((node) => node.start()))
       await cluster.whenReady()
     } catch (error) {
       await cluster.stop()
@@ -439,13 +442,17 @@ async function createResources(config: TestClusterConfig): Promise<ClusterResour
   return { config, clock, random, ports, directory }
 }
 
-function nodeCount({ brokers, isControllerApart = false }: TestClusterConfig): number {
-  return isControllerApart ? brokers + 1 : brokers
+function nodeCount({ brokers, isControllerApart = false, hasStandby = false }: TestClusterConfig): number {
+  return brokers + Number(isControllerApart) + Number(hasStandby)
 }
 
-function processRoles({ brokers, isControllerApart = false }: TestClusterConfig, id: NodeId): string {
-  if (!isControllerApart) return 'broker,controller'
-  return id > brokers ? 'controller' : 'broker'
+function isStandby(config: TestClusterConfig, id: NodeId): boolean {
+  return config.hasStandby === true && id === nodeCount(config)
+}
+
+function processRoles(config: TestClusterConfig, id: NodeId): string {
+  if (config.isControllerApart !== true || isStandby(config, id)) return 'broker,controller'
+  return id > config.brokers ? 'controller' : 'broker'
 }
 
 function nodeAddress({ ports }: ClusterResources, id: NodeId): HostPort {

@@ -62,6 +62,11 @@ function ignoreTokens({ client }: DemoScenarioCluster): void {
   client.consumer = ((options: ConsumerOptions) => consumer({ ...options, causal: false })) as typeof consumer
 }
 
+function ignorePoint(stage: DemoScenarioCluster): void {
+  const recover = stage.recover.bind(stage)
+  stage.recover = (id, options) => recover(id, { ...options, latest: options.apply })
+}
+
 /** For each story a defect of the system, and the claim that it must break. */
 const DEFECTS: Readonly<Record<string, readonly [(stage: DemoScenarioCluster) => void, string]>> = {
   'follower-returns': [loseDisks, 'It fetched records 51 to 70'],
@@ -73,6 +78,7 @@ const DEFECTS: Readonly<Record<string, readonly [(stage: DemoScenarioCluster) =>
   'own-writes': [ignoreTokens, 'It answered once it had her comment'],
   'newer-then-older': [ignoreTokens, 'With a session'],
   'answer-before-question': [ignoreTokens, 'The causal consumer'],
+  'region-lost': [ignorePoint, 'The totals add up'],
 }
 
 // The stories mostly wait, so they run side by side.
