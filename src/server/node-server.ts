@@ -345,6 +345,7 @@ async function assembleNodeComponents(
     clusterId,
     history,
     secret,
+    isSecretGenerated: options.secret === null,
   })
   const roles: Required<MetricsSource> = {
     broker: null,

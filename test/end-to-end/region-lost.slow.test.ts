@@ -138,7 +138,7 @@ it(
     await untilPoints(admin)
 
     const [partition] = (await describeTopic(regions.addressOf(1), 'orders')).partitions
-    expect(partition!.isr.toSorted()).toEqual(OLD)
+    expect(partition!.isr.toSorted((a, b) => a - b)).toEqual(OLD)
     await regions.kill(STANDBY)
     const orders = await shop.read('orders')
     expect(await shop.read('payments')).toEqual(orders)
@@ -158,7 +158,7 @@ it(
     await regions.vltava('topic create orders')
     await regions.vltava('produce orders', 'a\n')
     await regions.vltava('standby add 4')
-    await regions.start(STANDBY).whenSaid('does not have the cluster secret')
+    await regions.start(STANDBY).whenSaid('Node 1 has no cluster secret')
     await regions.stop(1)
     regions.configure(1, [])
     await regions.follow(1, 'start')

@@ -57,6 +57,8 @@ export interface AcceptorOptions extends PeerIdentity {
    * startup.
    */
   readonly secret: Uint8Array | null
+  /** No other node can have a generated secret, so they are told that one must be configured. */
+  readonly isSecretGenerated?: boolean
   /** Default: no forced recovery is stated or checked. */
   readonly history?: HistoryGate
 }
@@ -175,7 +177,7 @@ function handlePeerIdentityClaim(
     const detail = `The caller says it is node ${nodeId}, and so does this node. Each node needs an id of its own.`
     throw new VltavaError('INVALID_REQUEST', detail)
   }
-  if (secret === null) {
+  if (secret === null || (options.isSecretGenerated === true && claim.nodeId !== nodeId)) {
     const detail = `Node ${nodeId} has no cluster secret, so it takes no peers. Start it with --cluster-secret-file.`
     throw new VltavaError('AUTHENTICATION_FAILED', detail)
   }
