@@ -16,7 +16,8 @@ type StandbyChange = 'add' | 'remove' | 'promote'
 const DONE_MESSAGES: Readonly<Record<StandbyChange, (nodeId: NodeId) => string>> = {
   add: (nodeId) =>
     `Node ${nodeId} is a standby. Start it with "vltava serve --node-id ${nodeId} --peers ...", where --peers lists the voters ` +
-    `and node ${nodeId} itself; the other nodes need no change. "vltava standby status" shows when it has its first consistent point.`,
+    `and node ${nodeId} itself. It needs the cluster secret, so restart a single node with --cluster-secret-file if it has none. ` +
+    '"vltava standby status" shows when it has its first consistent point.',
   remove: (nodeId) =>
     `Node ${nodeId} is no longer a standby. To use it again, run "vltava standby add ${nodeId}" before you start it.`,
   promote: (nodeId) =>

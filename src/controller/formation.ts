@@ -23,7 +23,8 @@ const WARNING_INTERVAL_MS = 10_000
 const ID_BYTES = 16
 /** The files that exist before the node has stored anything of the metadata log. */
 const FILES_WITHOUT_LOG = /^(formation|hard-state|applied-metadata)(\.tmp)?$/
-const JOINS_BY_ITSELF = 'It gets a vote once it has caught up, unless an operator has removed this node.'
+const JOINS_BY_ITSELF =
+  'It gets a vote once it has caught up, unless it is a standby or an operator has removed it.'
 
 type DiscoveryResponse = ResponseOf<typeof quorumProbe>
 

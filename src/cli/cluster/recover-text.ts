@@ -60,7 +60,7 @@ export function recoveredText(report: RecoveryReport): string {
   const steps = [
     `Start node ${nodeId} with its usual settings. It is the only voter.`,
     ...(standby === undefined ? [] : returningNodesSteps(nodeId, standby)),
-    `On any other old node that still has its disk, run \`vltava cluster recover --data-dir DIR --join ${recoveryId}\` before you start it.`,
+    `On ${standby === undefined ? 'any other' : 'each'} old node that still has its disk, run \`vltava cluster recover --data-dir DIR --join ${recoveryId}\` before you start it.`,
     ...(awaitedBrokers.length > 0
       ? [
           'When those nodes run, give the offline partitions leaders: `vltava partition elect --all --unclean`.',

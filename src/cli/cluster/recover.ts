@@ -77,7 +77,8 @@ async function recover(options: RecoverCommandOptions, terminal: Terminal): Prom
     return await planAndApply(path, options, terminal, {
       run: (apply) => joinRecoveredCluster(environment, { path, recoveryId, apply }),
       planText: joinPlanText,
-      doneText: ({ nodeId }) => `Start node ${nodeId} with its usual settings.`,
+      doneText: ({ nodeId }) =>
+        `Start node ${nodeId} with its usual settings. Its --peers must list a voter of the recovered cluster.`,
     })
   }
   const keptBrokers = options.keepBrokers?.split(',').map((id) => parseId(id.trim(), '--keep-brokers')) ?? []
