@@ -5,7 +5,6 @@ import { expect, it, onTestFinished } from 'vitest'
 import { text } from '../../src/client/browser.ts'
 import type { Client } from '../../src/client/client.ts'
 import { createClient } from '../../src/client/node.ts'
-import type { VltavaError } from '../../src/model/errors.ts'
 import { writeCertificates } from '../support/certificates.ts'
 import { describeTopic } from './command.ts'
 import { eventually } from './numbered-stream.ts'
@@ -59,7 +58,7 @@ class Shop {
         .then(
           () => this.acknowledged.push(number),
           // The application gives up a transaction that a failover interrupts.
-          (_: VltavaError) => {},
+          () => {},
         )
       await delay(PAUSE_MS)
     }
