@@ -92,8 +92,8 @@ export interface BrokerNodeOptions {
   readonly directory: LogDirectory
   readonly metadataCheckpoint: MetadataCheckpoint
   readonly pointGuard: PointGuard
-  /** The end of the metadata that this node's controller has on its disk; null if the node has no controller. */
-  readonly storedMetadataOffset: () => MetadataOffset | null
+  /** Of this node's own controller, which applies only the entries that it has fsynced; null if the node has none. */
+  readonly controllerImage: () => ClusterImage | null
   readonly voters: readonly Omit<ControllerAddress, 'isVoter'>[]
   readonly connectPeer: ConnectPeer
   readonly connectVia: ConnectViaRelay
@@ -159,8 +159,12 @@ export class BrokerNode {
     this.#metadataNotifier = new MetadataNotifier(guard.authorizer)
     this.#isrProposerSleeper = new InterruptibleSleep(clock)
     this.#metadataOffsetWaiters = new ThresholdWaiters(clock)
-    const voters = (): readonly ControllerAddress[] =>
-      knownControllers(options.voters, metadataFollower.image)
+    // A broker starts without metadata, and the active controller may be a voter that its configuration does not list.
+    const voters = (): readonly ControllerAddress[] => {
+      const { image } = metadataFollower
+      const own = options.controllerImage()
+      return knownControllers(options.voters, own && own.metadataOffset > image.metadataOffset ? own : image)
+    }
     const controllerChannel = new ControllerChannel({
       environment,
       connectPeer,
@@ -373,7 +377,8 @@ export class BrokerNode {
     )
     this.#add(jobsFeature(context(), { keys: this.keys, shares, inspector, timers, listOffsets }))
     this.#add(cutFeature(context(), transactions))
-    const { pointGuard, storedMetadataOffset } = options
+    const { pointGuard, controllerImage } = options
+    const storedMetadataOffset = (): MetadataOffset | null => controllerImage()?.metadataOffset ?? null
     const onChange = (): void => this.#lifecycle.heartbeatNow()
     this.standby = this.#add(
       standbyFeature({ ...context(), pointGuard, directory, storedMetadataOffset, onChange }),

@@ -538,8 +538,7 @@ function makeRoles(parts: {
         voters: ordered,
         metadataCheckpoint: parts.metadataCheckpoint,
         pointGuard: parts.pointGuard,
-        // A controller applies only the entries that it has fsynced.
-        storedMetadataOffset: () => controller?.image.metadataOffset ?? null,
+        controllerImage: () => controller?.image ?? null,
         connectPeer,
         connectVia: (id, viaNodeId) => parts.peers.connectVia(id, viaNodeId),
         adoptsClusterId: controller === null,
