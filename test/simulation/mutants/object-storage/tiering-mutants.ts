@@ -8,8 +8,8 @@ export const TIERING_MUTANTS: readonly Mutant[] = [
     item: 'OBJ-21',
     edit: {
       file: 'src/broker/partition/partition.ts',
-      text: 'return Math.min(storedBelow, role.highWatermark)',
-      replacement: 'return role.highWatermark',
+      text: 'Math.min(storedBelow, role.highWatermark,',
+      replacement: 'Math.min(role.highWatermark,',
     },
     killer: { kind: 'simulation', expected: /NO-GAP/ },
   },

@@ -85,8 +85,8 @@ export const OPERATIONS_MUTANTS: readonly Mutant[] = [
     item: 'KEPT',
     edit: {
       file: 'src/core/replication/partition-follower.ts',
-      text: "if (this.#isProtected(offset)) return { kind: 'conflict', offset }",
-      replacement: '',
+      text: 'this.#savesCommittedFromEpoch === null && this.#isProtected(offset)',
+      replacement: 'false',
     },
     killer: { kind: 'simulation', expected: /KEPT/ },
   },
