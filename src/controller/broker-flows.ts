@@ -107,7 +107,9 @@ export class BrokerHandlers {
     const response = controller.run(decide)
     if (adoption !== null) await Promise.all([adoption, response])
     const decided = await response
-    return { body: body.standby && sessions ? { ...decided, controllerTime: sessions.controllerTime } : decided }
+    return {
+      body: body.standby && sessions ? { ...decided, controllerTime: sessions.controllerTime } : decided,
+    }
   }
 
   async alterPartition({ body, connection }: Call<typeof alterPartition>): Reply<typeof alterPartition> {

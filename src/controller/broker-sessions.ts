@@ -167,7 +167,12 @@ export class BrokerSessions {
   ): void {
     const registered = this.#registeredBrokers.get(broker.brokerId)
     if (report.standby !== undefined && registered?.brokerEpoch === broker.brokerEpoch)
-      this.standbyReports.record(registered, report.standby, report.sentAfter, this.#options.clock.monotonicMs())
+      this.standbyReports.record(
+        registered,
+        report.standby,
+        report.sentAfter,
+        this.#options.clock.monotonicMs(),
+      )
     if (this.#unfencedBrokers.get(broker.brokerId)?.brokerEpoch !== broker.brokerEpoch) return
     this.#liveness.heartbeat(broker, this.#options.clock.monotonicMs())
     this.#liveness.recordAppliedOffset(broker.brokerId, report.metadataOffset)

@@ -46,7 +46,8 @@ export class StandbyReports {
       if (report === undefined || report.brokerEpoch !== broker?.brokerEpoch)
         return { nodeId, state, reportAgeMs: null, pointAgeMs: null, obstacle: null }
       const reportAgeMs = Math.ceil(nowMs - report.atMs)
-      const pointAgeMs = report.pointAgeMs === null ? null : report.pointAgeMs + Math.ceil(nowMs - report.sentAfterMs)
+      const pointAgeMs =
+        report.pointAgeMs === null ? null : report.pointAgeMs + Math.ceil(nowMs - report.sentAfterMs)
       return { nodeId, state, reportAgeMs, pointAgeMs, obstacle: report.obstacle }
     })
   }
