@@ -12,6 +12,7 @@ const FIXED_SEEDS: Readonly<Record<LoadKind, number>> = {
   operations: 25,
   slow: 5,
   keys: 40,
+  standby: 40,
 }
 /** Of each kind. With --ci they run twice, to check determinism. */
 const FRESH_SEEDS = 5

@@ -239,6 +239,28 @@ const KEY_MARKS: readonly string[] = [
   ...['power-loss', 'full-disk', 'slow-disk', 'wipe'].map((name) => `fault ${name}`),
 ]
 
+const STANDBY_MARKS: readonly string[] = [
+  'standby added under load',
+  'link to a standby stalled',
+  ...['kill', 'power-loss', 'full-disk'].map((name) => `standby fault ${name}`),
+  'fault bit-flip',
+  'log standby-point-removed',
+  'log log-compacted',
+  'log log-retention',
+  'new point under load',
+  'standby recovered',
+  'standby without a point',
+  'recovery interrupted',
+  'committed records lost',
+  'transaction open at the point',
+  'partition newer than the point',
+  'leader had deleted beyond the point',
+  'objects beyond the point',
+  'lost nodes returned as standbys',
+  'standby promoted',
+  'second failover',
+]
+
 /** Too rare for CI to wait for. */
 const SWEEP_ONLY_MARKS: readonly string[] = ['log backup-cut-repeated']
 
@@ -253,6 +275,7 @@ export const COVERAGE: Readonly<
   operations: { runs: 200, marks: OPERATIONS_MARKS },
   slow: { runs: 100, marks: FEATURE_NAMES.map((name) => `slow ${name}`) },
   keys: { runs: 200, marks: KEY_MARKS },
+  standby: { runs: 200, marks: STANDBY_MARKS },
 }
 
 export function missingMarks(

@@ -27,6 +27,7 @@ const USAGE = `npm run sim -- [options]
   --operations      take fresh seeds with an operator who follows the health checks: those from ${FIRST_SEEDS.operations} on
   --slow            take fresh seeds whose disks and links stay slow: those from ${FIRST_SEEDS.slow} on
   --keys            take fresh seeds that run conditional appends and reads by key: those from ${FIRST_SEEDS.keys} on
+  --standby         take fresh seeds that lose a region and recover a standby: those from ${FIRST_SEEDS.standby} on
   --from S          take the seeds from S on instead of fresh ones
   --twice           run every seed in two processes and compare their traces
   --landing         what .ci/run runs: five fixed and five fresh seeds of each kind
@@ -81,7 +82,7 @@ interface Flags {
   readonly shrink: boolean
 }
 
-const KIND_FLAGS = ['transactions', 'queues', 'tiering', 'operations', 'slow', 'keys'] as const
+const KIND_FLAGS = ['transactions', 'queues', 'tiering', 'operations', 'slow', 'keys', 'standby'] as const
 const TEXT = { type: 'string' } as const
 const FLAG = { type: 'boolean', default: false } as const
 const OPTIONS = {
@@ -98,6 +99,7 @@ const OPTIONS = {
   operations: FLAG,
   slow: FLAG,
   keys: FLAG,
+  standby: FLAG,
   ci: FLAG,
   landing: FLAG,
   verbose: FLAG,

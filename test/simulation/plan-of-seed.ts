@@ -20,7 +20,8 @@ export function planOfSeed(
 ): SimulationPlan {
   const range = loadKindOf(seed)
   const kind = range === 'slow' ? faultedKindOf(seed) : range
-  if (kind === 'operations' || kind === null) throw new Error(`Seed ${seed} needs runKindOfSeed.`)
+  if (kind === 'operations' || kind === 'standby' || kind === null)
+    throw new Error(`Seed ${seed} needs runKindOfSeed.`)
   const base = planOf(streams, faults)
   const loaded = kind === 'plain' ? base : WITH_LOAD[kind](base, streams.stream(kind))
   const limited = isFinalizedSeed(seed) ? withBurst(withJobIds(loaded), streams.stream('burst')) : loaded

@@ -9,11 +9,13 @@ import { runFairness } from './queues/fairness/fairness-run.ts'
 import { runSimulation, type SimulationOptions } from './run/simulation-run.ts'
 import { faultedKindOf, isFairnessSeed, loadKindOf } from './seed-ranges.ts'
 import { runSlow } from './slow/slow-run.ts'
+import { runStandby } from './standby/standby-run.ts'
 
 export function runKindOfSeed(options: SimulationOptions): Promise<OperationsResult> {
   const kind = loadKindOf(options.seed)
   if (isFairnessSeed(options.seed)) return runFairness(options)
   if (kind === 'slow' && faultedKindOf(options.seed) === null) return runSlow(options)
+  if (kind === 'standby') return runStandby(options)
   return kind === 'operations' ? runOperations(options) : runSimulation(options)
 }
 

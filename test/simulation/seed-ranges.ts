@@ -8,6 +8,7 @@ export const LOAD_KINDS = [
   'operations',
   'slow',
   'keys',
+  'standby',
 ] as const
 
 export type LoadKind = (typeof LOAD_KINDS)[number]
@@ -20,16 +21,19 @@ export const FIRST_SEEDS: Readonly<Record<LoadKind, number>> = {
   operations: 7_000_000_000,
   slow: 8_000_000_000,
   keys: 9_000_000_000,
+  standby: 10_000_000_000,
 }
 
-export const SEED_MAX = 9_999_999_999
+export const SEED_MAX = 10_999_999_999
 
 export function loadKindOf(seed: number): LoadKind {
   return LOAD_KINDS.findLast((kind) => seed >= FIRST_SEEDS[kind]) ?? 'plain'
 }
 
 /** Every fifth slow seed runs the load and the faults of another kind. null for the others, which check progress. */
-export function faultedKindOf(slowSeed: number): Exclude<LoadKind, 'operations' | 'slow' | 'keys'> | null {
+export function faultedKindOf(
+  slowSeed: number,
+): Exclude<LoadKind, 'operations' | 'slow' | 'keys' | 'standby'> | null {
   const kinds = ['queues', 'transactions', 'tiering', 'plain'] as const
   return slowSeed % 5 === 4 ? kinds[Math.floor(slowSeed / 5) % kinds.length]! : null
 }

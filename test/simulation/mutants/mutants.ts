@@ -15,6 +15,7 @@ import { RAFT_MUTANTS } from './raft-mutants.ts'
 import { READ_MUTANTS } from './read-mutants.ts'
 import { REPLICATION_MUTANTS } from './replication-mutants.ts'
 import { SLOW_MUTANTS } from './slow/slow-mutants.ts'
+import { STANDBY_MUTANTS } from './standby/standby-mutants.ts'
 import { JOURNAL_MUTANTS, STORAGE_MUTANTS } from './storage-mutants.ts'
 import { TRANSACTION_MUTANTS } from './transactions/transaction-mutants.ts'
 import { WINDOW_MUTANTS } from './window-mutants.ts'
@@ -37,6 +38,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...POSITION_MUTANTS,
   ...SLOW_MUTANTS,
   ...KEY_MUTANTS,
+  ...STANDBY_MUTANTS,
   ...WINDOW_MUTANTS,
   ...CANARIES,
 ]

@@ -17,6 +17,7 @@ import { RECORDED_MAX, type RecordedSeeds, readRecordedSeeds, writeRecordedSeeds
 import { SCENARIOS } from './scenarios.ts'
 import { SeedRunner } from './seed-runner.ts'
 import { SLOW_MUTANTS } from './slow/slow-mutants.ts'
+import { STANDBY_MUTANTS } from './standby/standby-mutants.ts'
 import { TestRunner } from './test-runner.ts'
 import { TRANSACTION_MUTANTS } from './transactions/transaction-mutants.ts'
 
@@ -139,6 +140,7 @@ function attemptsFor(mutant: Mutant, options: Options, recorded: RecordedSeeds):
 }
 
 function firstSeedFor(mutant: Mutant): number {
+  if (STANDBY_MUTANTS.includes(mutant)) return FIRST_SEEDS.standby
   if (KEY_MUTANTS.includes(mutant)) return FIRST_SEEDS.keys
   if (SLOW_MUTANTS.includes(mutant)) return FIRST_SEEDS.slow
   if (OPERATIONS_MUTANTS.includes(mutant) || POSITION_MUTANTS.includes(mutant)) return FIRST_SEEDS.operations

@@ -44,7 +44,7 @@ export async function runCommand<T>(
  * @throws InvariantViolation with the last reason if that takes too long
  */
 export async function settle(
-  { world, clock }: OperationsContext,
+  { world, clock }: Pick<OperationsContext, 'world' | 'clock'>,
   invariant: string,
   whyNot: () => string | null | Promise<string | null>,
 ): Promise<void> {

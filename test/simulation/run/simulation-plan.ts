@@ -450,7 +450,7 @@ function withDeletion(random: Random, plan: SimulationPlan): SimulationPlan {
  * After these faults, records that were written but not fsynced can be lost. A process that ended by itself counts too, because the
  * controller cannot tell it from a machine that lost power.
  */
-const CRASHES: readonly FaultName[] = [
+export const CRASHES: readonly FaultName[] = [
   'kill',
   'kill-all',
   'power-loss',
