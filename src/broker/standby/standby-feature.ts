@@ -1,9 +1,9 @@
 // Standbys, on both sides of the link: an ordinary broker takes cuts, and a standby keeps its point and reports it.
 
+import { settledWithin } from '../../base/async/settled-within.ts'
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
 import { describeStandbys } from '../../formats/protocol/standby.ts'
 import { takeStandbyCut } from '../../formats/protocol/standby-cut.ts'
-import { VltavaError } from '../../model/errors.ts'
 import type { StandbyStatus } from '../../model/standby/standby-status.ts'
 import type { BrokerFeature } from '../feature/broker-feature.ts'
 import { CutService } from './cut-service.ts'
@@ -12,6 +12,7 @@ import { StandbyDialer } from './standby-dialer.ts'
 
 /** In a disaster the standby's own status matters most, and no controller will respond. */
 const CONTROLLER_WAIT_MS = 1_000
+const CONTROLLER_TIMEOUT_MS = 5_000
 
 type Description = ResponseOf<typeof describeStandbys>
 
@@ -38,18 +39,22 @@ export function standbyFeature(options: PointKeeperOptions): StandbyFeature {
 }
 
 async function describe(
-  { nodeId, controllerChannel, image }: PointKeeperOptions,
+  { nodeId, controllerChannel, image, environment }: PointKeeperOptions,
   keeper: PointKeeper,
   request: RequestOf<typeof describeStandbys>,
 ): Promise<Description> {
   if (keeper.report === undefined) return await controllerChannel.request(describeStandbys, request, request)
-  const timeout = { timeoutMs: Math.min(request.timeoutMs, CONTROLLER_WAIT_MS) }
-  const { standbys, controllerId } = await controllerChannel
-    .request(describeStandbys, timeout, timeout)
-    .catch((error: unknown): Description => {
-      if (!(error instanceof VltavaError)) throw error
-      return { standbys: image().standbys!.nodeIds.map(unknownStatus), controllerId: null }
-    })
+  let description: Description = {
+    standbys: image().standbys!.nodeIds.map(unknownStatus),
+    controllerId: null,
+  }
+  // Only the wait is short. The search for a controller outlasts a timeout, and an expired one drops the route of the heartbeats.
+  const timeout = { timeoutMs: CONTROLLER_TIMEOUT_MS }
+  const forwarded = controllerChannel.request(describeStandbys, timeout, timeout).then((response) => {
+    description = response
+  })
+  await settledWithin(environment.clock, [forwarded], Math.min(request.timeoutMs, CONTROLLER_WAIT_MS))
+  const { standbys, controllerId } = description
   const own = keeper.report
   return {
     controllerId,
