@@ -214,12 +214,21 @@ const TRANSACTION_POLICIES: readonly Policy[] = [
   authorizeRequest(endTransaction, ACTIONS.writeTransaction, ({ transactionalId }) => transactionalId),
 ]
 
+const HIDDEN_OBSTACLE =
+  'The cause may name any topic, so it is shown only with describe-configs on the cluster.'
+
 const CLUSTER_POLICIES: readonly Policy[] = [
+  policy(describeStandbys, ACTIONS.describeCluster, async ({ check, permissions, serve }) => {
+    throwIfDenied(check(undefined))
+    const { body } = await serve()
+    if (permissions.may('describe-configs', 'cluster')) return { body }
+    const standbys = body.standbys.map((one) => ({ ...one, obstacle: one.obstacle && HIDDEN_OBSTACLE }))
+    return { body: { ...body, standbys } }
+  }),
   ...policiesWithoutTarget(ACTIONS.authenticate, [hello, authenticate, logIn]),
   ...policiesWithoutTarget(ACTIONS.anyone, [createToken, describePermissions]),
   ...policiesWithoutTarget(ACTIONS.describeCluster, [
     describeQuorum,
-    describeStandbys,
     listPartitionReassignments,
     describeReplicationFactor,
     surveyBroker,
