@@ -63,7 +63,7 @@ groups:
           summary: "No controller of {{ $labels.job }} answers."
           description: "Start the voters, and list each as a target of Prometheus."
       - alert: VltavaMetadataStale
-        expr: vltava_metadata_stale{job=~"vltava.*"} == 1
+        expr: vltava_metadata_stale{job=~"vltava.*"} == 1 unless on (job, instance) vltava_node_is_standby == 1
         for: 1m
         labels: { severity: critical, code: broker-cut-off }
         annotations:
@@ -209,6 +209,28 @@ groups:
         annotations:
           summary: "Backups are scheduled, but none is complete."
           description: "`vltava backup list` shows the progress. If it shows nothing, check remote.storage.url."
+      # A standby and the active controller both report these, so they fire on whichever side of the link Prometheus runs.
+      - alert: VltavaStandbyDown
+        expr: min by (job, standby) (vltava_standby_connected{job=~"vltava.*"}) == 0
+        for: 5m
+        labels: { severity: warning, code: standby-down }
+        annotations:
+          summary: "Standby {{ $labels.standby }} has no contact with the active controller."
+          description: "Start it, or repair the link. `vltava standby status` shows what a recovery on it would lose."
+      - alert: VltavaStandbyStale
+        expr: max by (job, standby) (vltava_standby_point_age_seconds{job=~"vltava.*"}) > 60
+        for: 5m
+        labels: { severity: warning, code: standby-stale }
+        annotations:
+          summary: "A recovery on standby {{ $labels.standby }} would lose the last {{ $value | humanizeDuration }}."
+          description: "`vltava standby status` names what holds up its next consistent point."
+      - alert: VltavaStandbyNoPoint
+        expr: max by (job, standby) (vltava_standby_has_point{job=~"vltava.*"}) == 0
+        for: 15m
+        labels: { severity: warning, code: standby-no-point }
+        annotations:
+          summary: "Standby {{ $labels.standby }} is not known to have a consistent point."
+          description: "This is expected during its first copy. `vltava standby status` names what holds up the point."
       - alert: VltavaRestoreStalled
         expr: max by (job) (vltava_restores_stalled{job=~"vltava.*"}) > 0
         for: 10m

@@ -54,6 +54,11 @@ export const PROBLEMS = {
   'mixed-versions': kind('warning', 'The nodes run different releases'),
   'upgrade-not-finalized': kind('notice', 'The upgrade is not finalized'),
 
+  // Standbys
+  'standby-down': kind('warning', 'A standby is down, cut off or not started'),
+  'standby-no-point': kind('warning', 'A standby has no consistent point'),
+  'standby-stale': kind('warning', 'The consistent point of a standby is old, or its age is unknown'),
+
   // Disks
   'disk-full': kind('degraded', 'A broker has a full disk'),
   'disk-low': kind('warning', 'A node is running out of disk space'),

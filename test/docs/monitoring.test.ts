@@ -30,7 +30,7 @@ const METRICS: readonly { name: string; type: string; labels: readonly string[] 
   { name: 'ALERTS', type: 'gauge', labels: ['alertname'] },
   { name: 'up', type: 'gauge', labels: [] },
 ]
-const OF_PROMETHEUS = 'by count instance job label_values max on rate sum topk unless'.split(' ')
+const OF_PROMETHEUS = 'by count instance job label_values max min on rate sum topk unless'.split(' ')
 
 /** The words that are neither a metric nor one of its labels, and the metrics that are read against their type. */
 function faultsOf(query: string, caption = ''): readonly string[] {

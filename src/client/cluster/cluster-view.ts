@@ -37,8 +37,10 @@ export interface BrokerView {
   readonly isController: boolean
   /** The broker's `broker.rack`; null if it has none. */
   readonly rack: string | null
-  /** A cordoned broker is assigned no new replicas. */
+  /** A cordoned broker is assigned no new replicas. Also true for a standby, which is assigned none. */
   readonly cordoned: boolean
+  /** True for a standby, which has a copy of every partition without being among its replicas. Otherwise absent. */
+  readonly isStandby?: boolean | undefined
 }
 
 /** The leader and the replicas of a partition. */
@@ -113,6 +115,8 @@ export function unknownTopicError(
 }
 
 export class ClusterView {
+  /** The brokers that are standbys, including fenced ones. */
+  standbys: readonly BrokerView[] = []
   #clusterId: ClusterId | null = null
   #controllerId: NodeId | null = null
   #brokersMetadataOffset: MetadataOffset = -1
@@ -203,6 +207,7 @@ export class ClusterView {
       this.#controllerId = response.controllerId
       this.#brokers.clear()
       for (const broker of response.brokers) this.#brokers.set(broker.brokerId, broker)
+      this.standbys = response.brokers.filter(({ isStandby }) => isStandby)
     }
   }
 

@@ -1,12 +1,14 @@
 // Cluster-wide metrics with kafka_exporter's names. Dashboards sum them over all targets, so only the unfenced broker with the
-// lowest id reports them. The active controller does not, because some setups scrape only brokers.
+// lowest id reports them, and never a standby. The active controller does not, because some setups scrape only brokers.
 import type { BrokerNode } from '../../broker/broker-node.ts'
-import { type ClusterImage, isBrokerUnfenced } from '../../core/metadata/cluster-image.ts'
+import { type ClusterImage, isBrokerUnfenced, ordinaryBrokers } from '../../core/metadata/cluster-image.ts'
 import { countWhere } from './hosted-partitions.ts'
 import type { MetricDefinition, Sample } from './metric-row.ts'
 
 export function isClusterReporter({ image, services }: BrokerNode): boolean {
-  const unfenced = [...image.brokers.values()].filter(isBrokerUnfenced).map(({ brokerId }) => brokerId)
+  const unfenced = ordinaryBrokers(image)
+    .filter(isBrokerUnfenced)
+    .map(({ brokerId }) => brokerId)
   return Math.min(...unfenced) === services.nodeId
 }
 
@@ -39,8 +41,12 @@ export const CLUSTER_METRICS: readonly MetricDefinition[] = [
     samples: ({ broker }) => (broker === null ? [] : [{ value: broker.cutOffCheck.cutOffCount }]),
   },
   clusterMetric(
-    { name: 'kafka_brokers', help: 'Brokers that are registered and not fenced.', labels: [] },
-    ({ brokers }) => [{ value: countWhere(brokers.values(), isBrokerUnfenced) }],
+    {
+      name: 'kafka_brokers',
+      help: 'Brokers that are registered and not fenced, without standbys.',
+      labels: [],
+    },
+    (image) => [{ value: countWhere(ordinaryBrokers(image), isBrokerUnfenced) }],
   ),
   clusterMetric(
     { name: 'kafka_topic_partitions', help: 'Partitions of the topic.', labels: ['topic'] },

@@ -1,6 +1,6 @@
-// Only the active controller reports metrics derived from cluster metadata, because standbys may lag.
+// Only the active controller reports metrics derived from cluster metadata, because the others may lag.
 import type { ControllerNode } from '../../controller/controller-node.ts'
-import { type ClusterImage, nonObserverReplicas } from '../../core/metadata/cluster-image.ts'
+import { type ClusterImage, nonObserverReplicas, ordinaryBrokers } from '../../core/metadata/cluster-image.ts'
 import { partitionsOf } from '../../core/metadata/partition-change.ts'
 import { NON_VOTER_STATES } from '../../model/non-voter-states.ts'
 import { countWhere } from './hosted-partitions.ts'
@@ -76,11 +76,11 @@ export const CONTROLLER_METRICS: readonly MetricDefinition[] = [
     ),
     type: 'counter',
   },
-  imageMetric('activebrokercount', 'Brokers that are not fenced.', ({ brokers }) =>
-    countWhere(brokers.values(), ({ fenced }) => !fenced),
+  imageMetric('activebrokercount', 'Brokers that are not fenced, without standbys.', (image) =>
+    countWhere(ordinaryBrokers(image), ({ fenced }) => !fenced),
   ),
-  imageMetric('fencedbrokercount', 'Registered brokers that are fenced.', ({ brokers }) =>
-    countWhere(brokers.values(), ({ fenced }) => fenced),
+  imageMetric('fencedbrokercount', 'Registered brokers that are fenced, without standbys.', (image) =>
+    countWhere(ordinaryBrokers(image), ({ fenced }) => fenced),
   ),
   imageMetric('globaltopiccount', 'Topics of the cluster.', ({ topics }) => topics.size),
   imageMetric('globalpartitioncount', 'Partitions of the cluster.', (image) =>

@@ -8,6 +8,7 @@ import type { ConnectionPool } from '../../client/cluster/client-context.ts'
 import { closeClientContext, createClientContext } from '../../client/cluster/create-client-context.ts'
 import { LongPolls } from '../../client/cluster/long-polls.ts'
 import { resolveCreateClientOptions } from '../../client/common/client-options.ts'
+import { isStandbyNode } from '../../core/metadata/cluster-image.ts'
 import type { AnyApi } from '../../formats/protocol/api.ts'
 import { describePermissions } from '../../formats/protocol/security/permissions.ts'
 import type { Connection } from '../../io/net/connection.ts'
@@ -50,8 +51,10 @@ export class HealthMonitor {
   async read(): Promise<ClusterHealth | null> {
     const broker = this.#broker
     const { clock, log } = broker.services.environment
-    // Without a controller, the reporter may be dead and stay unfenced, so every broker reports.
-    if (broker.isStopped || !(broker.isMetadataStale || (broker.isReady && isClusterReporter(broker)))) {
+    // Without a controller, the reporter may be dead and stay unfenced, so every broker reports. A standby does not, because it
+    // would report a cut link as the loss of the cluster.
+    const isOrphaned = broker.isMetadataStale && !isStandbyNode(broker.image, broker.services.nodeId)
+    if (broker.isStopped || !(isOrphaned || (broker.isReady && isClusterReporter(broker)))) {
       this.#latest = null
       return null
     }

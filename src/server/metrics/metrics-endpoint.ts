@@ -23,6 +23,7 @@ import { QUEUE_METRICS } from './queue-metrics.ts'
 import { measureQueues, type QueueReport } from './queue-survey.ts'
 import { QUOTA_METRICS } from './quota-metrics.ts'
 import { REMOTE_STORAGE_METRICS } from './remote-storage-metrics.ts'
+import { STANDBY_METRICS } from './standby-metrics.ts'
 import { TASK_METRICS } from './task-metrics.ts'
 import { TIMER_METRICS } from './timer-metrics.ts'
 import { TRANSACTION_METRICS } from './transaction-metrics.ts'
@@ -39,6 +40,7 @@ export const METRIC_DEFINITIONS: readonly MetricDefinition[] = [
   ...KEY_METRICS,
   ...TASK_METRICS,
   ...REMOTE_STORAGE_METRICS,
+  ...STANDBY_METRICS,
   ...AUDIT_METRICS,
   ...QUOTA_METRICS,
   ...DISK_METRICS,

@@ -44,10 +44,20 @@ export function* overdueProblems({ timers, remote, services }: BrokerNode): Iter
 export function* memoryProblems(
   nodeId: NodeId,
   uses: Iterable<readonly [budget: string, use: MemoryUse | undefined]>,
+  isStandby = false,
 ): Iterable<NodeFinding> {
   for (const [budget, use] of uses) {
     if (use === undefined || !REFUSING_BUDGETS.has(budget)) continue
     if (use.usedBytes <= use.limitBytes * MEMORY_WARNING_FRACTION) continue
+    if (isStandby && budget === 'replicas') {
+      yield {
+        code: 'memory-low',
+        message: `Standby ${nodeId} hosts ${use.usedBytes > use.limitBytes ? 'more partitions than' : 'nearly as many partitions as'} its memory allows`,
+        advice:
+          'Raise its memory limit. A standby copies every partition, and no topic is refused for its sake.',
+      }
+      continue
+    }
     yield {
       code: 'memory-low',
       message: `Node ${nodeId} has nearly used up its memory for ${budget.replace('_', ' ')}, and will refuse more`,

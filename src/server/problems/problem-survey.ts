@@ -5,6 +5,7 @@ import { settledWithin } from '../../base/async/settled-within.ts'
 import type { BrokerNode } from '../../broker/broker-node.ts'
 import { type ControllerAddress, knownControllers } from '../../broker/cluster/controller-channel.ts'
 import type { ConnectPeer } from '../../broker/common/broker-environment.ts'
+import { isStandbyNode } from '../../core/metadata/cluster-image.ts'
 import { fromReportedProblem, surveyProblems } from '../../formats/protocol/surveys/problems.ts'
 import type { LogDirectory } from '../../io/storage/log-directory.ts'
 import type { NodeId } from '../../model/ids.ts'
@@ -57,7 +58,7 @@ export function addProblemSurvey(router: AuthorizingRouter, node: ProblemSurveyO
 function* machineProblems(node: ProblemSurveyOptions): Iterable<NodeFinding> {
   const { nodeId, broker, directory, tlsProblems } = node
   yield* node.controller?.problems ?? []
-  yield* memoryProblems(nodeId, memoryUses(node))
+  yield* memoryProblems(nodeId, memoryUses(node), broker !== null && isStandbyNode(broker.image, nodeId))
   for (const finding of tlsProblems()) yield { ...finding, message: `Node ${nodeId}: ${finding.message}` }
   if (broker === null && directory.isDiskSpaceLow) {
     yield {

@@ -24,4 +24,14 @@ describe('the problems of a busy node', () => {
   ])('the budget %s with %i of %d bytes used -> %i problems', (budget, usedBytes, limitBytes, count) => {
     expect([...memoryProblems(1, [[budget, { usedBytes, limitBytes }]])]).toHaveLength(count)
   })
+
+  it('a standby hosts more partitions than its memory allows -> no advice to add brokers', () => {
+    expect([...memoryProblems(4, [['replicas', { usedBytes: 101, limitBytes: 100 }]], true)]).toEqual([
+      {
+        code: 'memory-low',
+        message: 'Standby 4 hosts more partitions than its memory allows',
+        advice: expect.stringMatching(/^Raise its memory limit\. /),
+      },
+    ])
+  })
 })

@@ -68,7 +68,7 @@ function* stateProblems(broker: ObservedBroker, cluster: ObservedCluster): Itera
   }
 }
 
-function* diskProblems(broker: ObservedBroker): Iterable<Finding> {
+export function* diskProblems(broker: ObservedBroker): Iterable<Finding> {
   const name = `Broker ${broker.brokerId}`
   if (broker.contact.kind === 'serving' && broker.contact.stats === 'unsupported') {
     // Only a warning, or the check could not gate an upgrade from that release.
@@ -102,9 +102,9 @@ function* diskProblems(broker: ObservedBroker): Iterable<Finding> {
   }
 }
 
-export function* versionProblems({ brokers, quorum }: ObservedCluster): Iterable<Finding> {
+export function* versionProblems({ brokers, standbys = [], quorum }: ObservedCluster): Iterable<Finding> {
   const versions = new Set(
-    brokers.flatMap(({ contact }) => {
+    [...brokers, ...standbys.flatMap(({ broker }) => broker ?? [])].flatMap(({ contact }) => {
       if (contact.kind !== 'serving' || contact.stats === 'denied') return []
       return contact.stats === 'unsupported' ? 'an earlier release' : contact.stats.software
     }),

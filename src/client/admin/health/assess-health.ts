@@ -8,6 +8,7 @@ import { partitionProblems } from './assess-partitions.ts'
 import { queueProblems } from './assess-queues.ts'
 import { quorumProblems } from './assess-quorum.ts'
 import { reportedProblems } from './assess-reports.ts'
+import { standbyProblems } from './assess-standbys.ts'
 import { brokerHealth } from './broker-state.ts'
 import { sumField } from './conditions.ts'
 import type { ClusterHealth, ClusterHealthStatus, ClusterNotice, ClusterProblem } from './health-report.ts'
@@ -19,6 +20,7 @@ const AREAS: readonly ((cluster: ObservedCluster) => Iterable<Finding>)[] = [
   brokerProblems,
   partitionProblems,
   versionProblems,
+  standbyProblems,
   groupProblems,
   queueProblems,
   reportedProblems,
@@ -36,7 +38,7 @@ export function assessHealth(observation: Observation, isStrict: boolean): Clust
   const verdict = { status: statusOf(problems[0]?.severity, isStrict), problems, notices }
   if ('error' in observation)
     return { ...verdict, clusterId: null, quorum: null, brokers: [], partitions: null, groups: null }
-  const { clusterId, quorum, brokers, topics, groups } = observation
+  const { clusterId, quorum, brokers, standbys = [], topics, groups } = observation
   return {
     ...verdict,
     clusterId,
@@ -45,6 +47,7 @@ export function assessHealth(observation: Observation, isStrict: boolean): Clust
         ? null
         : { leaderId: quorum.leaderId, voters: quorum.voters, silentVoters: quorum.silentVoters },
     brokers: brokers.map(brokerHealth),
+    ...(standbys.length > 0 && { standbys: standbys.map(({ status }) => status) }),
     partitions: topics && {
       total: sumField(topics.topics, 'partitions'),
       offline: sumField(topics.topics, 'offline'),

@@ -7,7 +7,7 @@ import { brokerState } from './broker-state.ts'
 import { NO_CONTROLLER_ADVICE, SILENT_VOTER_ADVICE } from './conditions.ts'
 import type { ObservedBroker, ObservedCluster } from './observation.ts'
 
-export function* quorumProblems({ quorum, brokers }: ObservedCluster): Iterable<Finding> {
+export function* quorumProblems({ quorum, brokers, standbys = [] }: ObservedCluster): Iterable<Finding> {
   if (
     quorum === 'denied' ||
     brokers.some(({ contact }) => 'stats' in contact && contact.stats === 'denied')
@@ -29,8 +29,9 @@ export function* quorumProblems({ quorum, brokers }: ObservedCluster): Iterable<
   const reported = new Set(brokers.filter((one) => brokerState(one) !== 'up').map(({ brokerId }) => brokerId))
   // The lost directory of a node that runs on a new one is reported as its missing vote.
   for (const { nodeId } of quorum.nonVoters ?? []) reported.add(nodeId)
+  const learners = quorum.learners?.filter((id) => !standbys.some(({ status }) => status.nodeId === id)) ?? []
   yield* voteProblems(
-    quorum,
+    { ...quorum, learners },
     brokers.map(({ brokerId }) => brokerId),
   )
   yield* rackProblems(quorum.voters, brokers)

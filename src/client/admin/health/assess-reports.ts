@@ -4,7 +4,7 @@ import { fromReportedProblem } from '../../../formats/protocol/surveys/problems.
 import type { Finding } from '../../../model/problems.ts'
 import type { ObservedCluster } from './observation.ts'
 
-export function* reportedProblems({ brokers }: ObservedCluster): Iterable<Finding> {
+export function* reportedProblems({ brokers }: Pick<ObservedCluster, 'brokers'>): Iterable<Finding> {
   for (const { brokerId, contact } of brokers) {
     // A broker that does not serve, hides its state or lacks all surveys is a finding of another area.
     if (contact.kind !== 'serving' || typeof contact.stats === 'string') continue

@@ -1,5 +1,6 @@
 import type { ClusterId, NodeId } from '../../../model/ids.ts'
 import type { PROBLEMS } from '../../../model/problems.ts'
+import type { StandbyDescription } from '../standby-admin.ts'
 
 /**
  * The verdict on a cluster:
@@ -98,8 +99,10 @@ export interface ClusterHealth {
   readonly clusterId: ClusterId | null
   /** The controller quorum; null if it has no leader, or could not be checked. */
   readonly quorum: QuorumHealth | null
-  /** The registered brokers, sorted by id. */
+  /** The registered brokers without the standbys, sorted by id. */
   readonly brokers: readonly BrokerHealth[]
+  /** The standbys, sorted by id; absent if none is known. Their problems are never worse than warnings. */
+  readonly standbys?: readonly StandbyDescription[]
   /** The partitions; null without current metadata, because stale counts would look healthy. */
   readonly partitions: PartitionCounts | null
   /** The consumer groups; null if no broker that supports groups responded. */

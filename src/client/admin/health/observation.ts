@@ -4,6 +4,7 @@ import type { ReportedProblem } from '../../../formats/protocol/surveys/problems
 import type { VltavaError } from '../../../model/errors.ts'
 import type { ClusterId, NodeId } from '../../../model/ids.ts'
 import type { OfflineCause } from '../../../model/offline-cause.ts'
+import type { StandbyStatus } from '../../../model/standby/standby-status.ts'
 import type { BrokerView } from '../../cluster/cluster-view.ts'
 import type { BlockingTransaction } from '../../common/blocking-transaction.ts'
 import type { TopicPartition } from '../../common/topic-partition.ts'
@@ -28,6 +29,12 @@ export type BrokerContact =
 export interface ObservedBroker extends Pick<BrokerView, 'brokerId' | 'url' | 'fenced'> {
   readonly rack?: string | null
   readonly contact: BrokerContact
+}
+
+export interface ObservedStandby {
+  readonly status: StandbyStatus
+  /** Null until it has registered. */
+  readonly broker: ObservedBroker | null
 }
 
 export interface ObservedQuorum extends QuorumHealth {
@@ -72,7 +79,9 @@ export interface StuckQueue {
 
 export interface ObservedCluster {
   readonly clusterId: ClusterId
+  /** Without the standbys, which count toward no quorum, rack or copy. */
   readonly brokers: readonly ObservedBroker[]
+  readonly standbys?: readonly ObservedStandby[]
   readonly quorum: ObservedQuorum | 'no leader' | 'denied'
   /** Null if no broker served current metadata. */
   readonly topics: ObservedTopics | null

@@ -12,15 +12,23 @@ import { PROBLEM_SURVEY_WAIT_MAX_MS, surveyProblems } from '../../../formats/pro
 import { surveyBroker } from '../../../formats/protocol/surveys/surveys.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import type { MetadataOffset, NodeId } from '../../../model/ids.ts'
+import type { StandbyStatus } from '../../../model/standby/standby-status.ts'
 import type { Call } from '../../cluster/call.ts'
 import type { BrokerView, MetadataResponse } from '../../cluster/cluster-view.ts'
 import { fetchMetadata } from '../../cluster/routes.ts'
 import { queryBroker, unlessCallEnded } from '../admin-call.ts'
 import type { QuorumDescription } from '../quorum-admin.ts'
 import { nonVotersIn } from './assess-votes.ts'
-import type { BrokerContact, Observation, ObservedCluster, ObservedQuorum } from './observation.ts'
+import type {
+  BrokerContact,
+  Observation,
+  ObservedBroker,
+  ObservedCluster,
+  ObservedQuorum,
+} from './observation.ts'
 import { observeGroups } from './observe-groups.ts'
 import { observeQueues } from './observe-queues.ts'
+import { fetchStandbyStatuses, joinStandbys } from './observe-standbys.ts'
 import { observeTopics } from './observe-topics.ts'
 
 /** The timeout is divided among the steps, so that a frozen node leaves time to check the others. The bootstrap takes two. */
@@ -60,13 +68,21 @@ export async function observeCluster(call: Call, timeoutMs: number): Promise<Obs
   const first = await fetchMetadata(call.renewed(2 * stepMs), []).catch(unlessCallEnded)
   if (first instanceof VltavaError) return { error: first }
   const probing = call.renewed(stepMs)
-  const probes = await Promise.all(first.brokers.map((broker) => probe(probing, broker)))
+  // A standby beyond a cut link would make each check of a rolling restart wait for a timeout.
+  const isSkipped = ({ isStandby, fenced }: BrokerView): boolean =>
+    isStandby === true && fenced && first.controllerId !== null
+  const allProbes = await Promise.all(
+    first.brokers.map((broker) =>
+      isSkipped(broker) ? silentProbe(broker, 'It is fenced.') : probe(probing, broker),
+    ),
+  )
   // If only the bootstrap address responds, nothing is known about the quorum.
-  const reasons = probes.flatMap(({ contact }) => (contact.kind === 'silent' ? contact.reason : []))
-  if (reasons.length > 0 && reasons.length === probes.length) {
+  const reasons = allProbes.flatMap(({ contact }) => (contact.kind === 'silent' ? contact.reason : []))
+  if (reasons.length > 0 && reasons.length === allProbes.length) {
     const detail = `No broker responds at the address of its advertised.url or advertised.listeners. Broker ${first.brokers[0]!.brokerId}: ${reasons[0]}`
     return { error: new VltavaError('CONNECTION_FAILED', detail) }
   }
+  const probes = allProbes.filter(({ broker }) => !broker.isStandby)
   const serving = probes.filter(({ contact }) => contact.kind === 'serving')
   const isRestricted = serving.some((one) => one.isRestricted)
   const silentBrokers = probes.flatMap(({ broker, contact }) =>
@@ -76,7 +92,7 @@ export async function observeCluster(call: Call, timeoutMs: number): Promise<Obs
   const hasOlderBroker = serving.some(
     ({ contact }) => 'problems' in contact && contact.problems === 'unsupported',
   )
-  const [groups, stuckQueues, { quorum, current, topics }] = await Promise.all([
+  const [groups, stuckQueues, { quorum, current, topics }, statuses] = await Promise.all([
     observeGroups(call.renewed(stepMs), {
       brokers: serving.map(({ broker }) => broker),
       isComplete,
@@ -84,24 +100,53 @@ export async function observeCluster(call: Call, timeoutMs: number): Promise<Obs
     }),
     hasOlderBroker && isComplete && first.controllerId !== null ? observeQueues(call.renewed(stepMs)) : [],
     observeMetadata(call, serving, { startMs, stepMs, isRestricted, silentBrokers }),
+    observeStandbys(call.renewed(stepMs), allProbes),
   ])
+  const registered = (current ?? first).brokers
+  const brokers = withContacts(
+    registered.filter(({ isStandby }) => !isStandby),
+    allProbes,
+  )
+  const standbys = joinStandbys(
+    statuses,
+    withContacts(
+      registered.filter(({ isStandby }) => isStandby),
+      allProbes,
+    ),
+  )
+  return { clusterId: first.clusterId, brokers, standbys, quorum, topics, groups, stuckQueues }
+}
+
+function withContacts(brokers: readonly BrokerView[], probes: readonly Probe[]): readonly ObservedBroker[] {
   const contacts = new Map(probes.map(({ broker, contact }) => [broker.brokerId, contact]))
-  const brokers = (current ?? first).brokers
+  return brokers
     .map(({ brokerId, url, fenced, rack }) => ({
       ...{ brokerId, url, fenced, rack },
       // A broker without a probe registered during this check.
       contact: contacts.get(brokerId) ?? { kind: 'starting' as const },
     }))
     .toSorted((a, b) => a.brokerId - b.brokerId)
-  return { clusterId: first.clusterId, brokers, quorum, topics, groups, stuckQueues }
+}
+
+/** Without a controller, only a standby itself knows its point. */
+async function observeStandbys(call: Call, probes: readonly Probe[]): Promise<readonly StandbyStatus[]> {
+  const sources = probes.flatMap(({ broker, contact }) =>
+    contact.kind === 'serving' && typeof contact.stats !== 'string' ? { ...contact, broker } : [],
+  )
+  const source =
+    sources.find(({ broker, hasController }) => hasController && !broker.isStandby) ??
+    sources.find(({ broker }) => broker.isStandby)
+  return source === undefined ? [] : await fetchStandbyStatuses(call, source.broker)
+}
+
+function silentProbe(broker: BrokerView, reason: string): Probe {
+  return { broker, contact: { kind: 'silent', reason }, metadataOffset: 0, isRestricted: false }
 }
 
 async function probe(call: Call, broker: BrokerView): Promise<Probe> {
   const failed = ({ code, message }: VltavaError): Probe => ({
-    broker,
-    contact: code === 'BROKER_FENCED' ? { kind: 'starting' } : { kind: 'silent', reason: message },
-    metadataOffset: 0,
-    isRestricted: false,
+    ...silentProbe(broker, message),
+    ...(code === 'BROKER_FENCED' && { contact: { kind: 'starting' } }),
   })
   const [metadata, permissions] = await Promise.all([
     queryBroker(call, broker, clusterMetadata, { topics: [] }),

@@ -1,0 +1,46 @@
+// The standbys' part of a health check.
+
+import { describeStandbys } from '../../../formats/protocol/standby.ts'
+import { VltavaError } from '../../../model/errors.ts'
+import type { StandbyStatus } from '../../../model/standby/standby-status.ts'
+import type { Call } from '../../cluster/call.ts'
+import type { BrokerView } from '../../cluster/cluster-view.ts'
+import { queryBroker } from '../admin-call.ts'
+import type { ObservedBroker, ObservedStandby } from './observation.ts'
+
+/** Returns nothing if the broker fails. Waits for the heartbeat of a running standby, which a new controller has not had yet. */
+export async function fetchStandbyStatuses(
+  call: Call,
+  broker: BrokerView,
+): Promise<readonly StandbyStatus[]> {
+  let statuses: readonly StandbyStatus[] = []
+  await call.pollUntilTrue(async () => {
+    const read = await queryBroker(call, broker, describeStandbys, {})
+    if (read instanceof VltavaError) return true
+    statuses = read.standbys
+    return statuses.every(({ state, reportAgeMs }) => state !== 'running' || reportAgeMs !== null)
+  })
+  call.abort.throwIfAborted()
+  return statuses
+}
+
+/** A registered standby without a status is listed with an unknown age, so that a failed request cannot hide it. */
+export function joinStandbys(
+  statuses: readonly StandbyStatus[],
+  registered: readonly ObservedBroker[],
+): readonly ObservedStandby[] {
+  const unknown = registered
+    .filter(({ brokerId }) => !statuses.some(({ nodeId }) => nodeId === brokerId))
+    .map(
+      ({ brokerId: nodeId, fenced }): StandbyStatus => ({
+        ...{ nodeId, state: fenced ? 'silent' : 'running' },
+        ...{ reportAgeMs: null, pointAgeMs: null, obstacle: null },
+      }),
+    )
+  return [...statuses, ...unknown]
+    .toSorted((a, b) => a.nodeId - b.nodeId)
+    .map((status) => ({
+      status,
+      broker: registered.find(({ brokerId }) => brokerId === status.nodeId) ?? null,
+    }))
+}
