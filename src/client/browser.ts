@@ -183,6 +183,7 @@ export type {
   ReplicationFactorAltered,
   ReplicationFactorProgress,
 } from './admin/replication-factor.ts'
+export type { StandbyAdmin, StandbyDescription, StandbyOptions } from './admin/standby-admin.ts'
 export type { TimerAdmin } from './admin/timers/timer-admin.ts'
 export type {
   CountTimersOptions,
@@ -335,6 +336,7 @@ export { type SchemaIssue, type StandardSchema, ValidationError } from './typed/
 export { json, text } from './typed/text-codecs.ts'
 export type { TimerCallOptions, Topic, TopicKey, TopicOptions, TopicValue } from './typed/topic.ts'
 export type { VersionedRecord } from './typed/topic-keys.ts'
+export type { TopicTableOptions } from './typed/topic-table.ts'
 export { UNCHANGED, type Unchanged, type UnchangedResult } from './typed/unchanged.ts'
 export type { RecordVersions } from './typed/versioned-stream.ts'
 export type { Worker } from './typed/worker.ts'

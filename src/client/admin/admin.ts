@@ -309,7 +309,7 @@ export class Admin {
       if (!allowReordering) await requireOrderedQueuesDrained(call, { topic, partitions })
       const { metadataOffset } = await call.send(createPartitions, { topic, partitions }, CONTROLLER)
       call.context.metadata.invalidateTopic(topic)
-      await awaitPropagation(call, metadataOffset, topic)
+      await awaitPropagation(call, metadataOffset, { awaitLeadersOf: topic })
     })
   }
 
@@ -554,13 +554,14 @@ export class Admin {
   async describeCluster(options: TimeoutOptions = {}): Promise<ClusterDescription> {
     const call = startCall(this.#context, options, 'describeCluster')
     const { clusterId, controllerId, brokers, reachableBrokers } = await freshestMetadata(call, [])
-    const views = brokers.map(({ brokerId, url, fenced, isController, rack, cordoned }) => ({
+    const views = brokers.map(({ brokerId, url, fenced, isController, rack, cordoned, isStandby }) => ({
       brokerId,
       url,
       fenced,
       isController,
       rack,
       cordoned,
+      ...(isStandby && { isStandby }),
     }))
     const cluster = { clusterId, controllerId, brokers: views }
     return controllerId === null ? { isStale: true, reachableBrokers, ...cluster } : cluster

@@ -66,9 +66,11 @@ export interface BrokerListing extends MaybeStale {
   readonly isActiveController?: true
   /** The broker's `broker.rack`; null if it has none. */
   readonly rack: string | null
-  /** A cordoned broker is assigned no new replicas. */
+  /** A cordoned broker is assigned no new replicas. Also true for a standby, which is assigned none. */
   readonly isCordoned: boolean
-  /** The number of replicas that the broker hosts. */
+  /** Present only on a standby. */
+  readonly isStandby?: true
+  /** The number of replicas that the broker hosts. The copies on a standby are no replicas. */
   readonly replicas: number
   /** The number of partitions that the broker leads. */
   readonly leaders: number
@@ -100,13 +102,19 @@ export class BrokerAdmin {
     const { brokers, topics, controllerId, reachableBrokers } = await freshestMetadata(call, null)
     const partitions = topics.flatMap((topic) => topic.partitions)
     return brokers
-      .map(({ brokerId: id, url, fenced: isFenced, isController, rack, cordoned: isCordoned }) => ({
-        ...(controllerId === null && { isStale: true as const, isReachable: reachableBrokers.includes(id) }),
-        ...{ id, url, isFenced, isController, rack, isCordoned },
-        replicas: partitions.filter(({ replicas }) => replicas.includes(id)).length,
-        leaders: partitions.filter(({ leader }) => leader === id).length,
-        ...(id === controllerId && { isActiveController: true as const }),
-      }))
+      .map(
+        ({ brokerId: id, url, fenced: isFenced, isController, rack, cordoned: isCordoned, isStandby }) => ({
+          ...(controllerId === null && {
+            isStale: true as const,
+            isReachable: reachableBrokers.includes(id),
+          }),
+          ...{ id, url, isFenced, isController, rack, isCordoned },
+          replicas: partitions.filter(({ replicas }) => replicas.includes(id)).length,
+          leaders: partitions.filter(({ leader }) => leader === id).length,
+          ...(isStandby && { isStandby }),
+          ...(id === controllerId && { isActiveController: true as const }),
+        }),
+      )
       .toSorted((a, b) => a.id - b.id)
   }
 
@@ -118,7 +126,8 @@ export class BrokerAdmin {
    * Returns once the reassignments have started; call it again to start more. The broker is empty when `moves` and `stuck` are
    * empty and `underWay` is 0. Then stop it and call `unregister`. An aborted call may leave the broker cordoned and
    * reassignments running.
-   * @throws VltavaError BROKER_ID_NOT_REGISTERED, INVALID_ARGUMENT; TOPIC_AUTHORIZATION_FAILED if ACLs hide a topic
+   * @throws VltavaError BROKER_ID_NOT_REGISTERED, INVALID_ARGUMENT; TOPIC_AUTHORIZATION_FAILED if ACLs hide a topic;
+   * INVALID_REQUEST for a standby
    */
   async drain(options: DrainOptions): Promise<Drained> {
     const {
@@ -141,8 +150,12 @@ export class BrokerAdmin {
         await call.send(cordonBroker, { brokerId: drainedBrokerId, cordoned: true }, CONTROLLER)
       const ongoingReassignments = await listMoves(call)
       const { brokers, topics, hidesTopics } = await fetchMetadata(call, null)
-      if (!brokers.some(({ brokerId }) => brokerId === drainedBrokerId))
-        throw unknownBrokerError(drainedBrokerId, brokers)
+      const drained = brokers.find(({ brokerId }) => brokerId === drainedBrokerId)
+      if (drained === undefined) throw unknownBrokerError(drainedBrokerId, brokers)
+      if (drained.isStandby) {
+        const detail = `Node ${drainedBrokerId} is a standby, which has no replicas to move. To take it away, stop it and run "vltava standby remove ${drainedBrokerId}".`
+        throw new VltavaError('INVALID_REQUEST', detail)
+      }
       // ACLs hide some topics from this client, so the drain plan could wrongly report the broker as empty.
       if (hidesTopics) {
         throw new VltavaError(

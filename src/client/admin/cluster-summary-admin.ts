@@ -107,7 +107,7 @@ export class ClusterSummaryAdmin {
         topic: topic === null ? null : requireTopicName(topic, 'surveys.logs'),
         everyReplica: false,
       },
-      { options, method: 'surveys.logs' },
+      { options, method: 'surveys.logs', isAsked: mayLead },
     )
   }
 
@@ -124,7 +124,7 @@ export class ClusterSummaryAdmin {
     return await this.#queryBrokers(
       surveyLogs,
       { topic: null, everyReplica: true },
-      { options, method, only },
+      { options, method, isAsked: ({ brokerId }) => brokerId === only },
     )
   }
 
@@ -133,7 +133,11 @@ export class ClusterSummaryAdmin {
     options: AbortOptions & { readonly withQueues?: boolean } = {},
   ): Promise<readonly BrokerResult<GroupLagSummary>[]> {
     const request = options?.withQueues === true ? { withQueues: true } : {}
-    const brokers = await this.#queryBrokers(surveyLags, request, { options, method: 'surveys.lags' })
+    const brokers = await this.#queryBrokers(surveyLags, request, {
+      options,
+      method: 'surveys.lags',
+      isAsked: mayLead,
+    })
     return brokers.map((broker) => ({ ...broker, answer: broker.answer && toGroupLagSummary(broker.answer) }))
   }
 
@@ -166,18 +170,26 @@ export class ClusterSummaryAdmin {
     {
       options,
       method,
-      only,
-    }: { readonly options: AbortOptions; readonly method: string; readonly only?: NodeId },
+      isAsked,
+    }: {
+      readonly options: AbortOptions
+      readonly method: string
+      readonly isAsked?: (broker: BrokerView) => boolean
+    },
   ): Promise<readonly BrokerResult<Response>[]> {
     const call = this.#startCall(options, method)
-    return await askBrokers(call, ({ send }) => send(api, request), only)
+    return await askBrokers(call, ({ send }) => send(api, request), isAsked)
   }
+}
+
+function mayLead({ isStandby }: BrokerView): boolean {
+  return !isStandby
 }
 
 async function askBrokers<Response>(
   call: Call,
   ask: (attempt: Attempt) => Promise<Response>,
-  only?: NodeId,
+  isAsked: (broker: BrokerView) => boolean = () => true,
 ): Promise<readonly BrokerResult<Response>[]> {
   const { brokers } = await fetchMetadata(call, [])
   const query = async (broker: BrokerView): Promise<BrokerResult<Response>> => {
@@ -189,7 +201,7 @@ async function askBrokers<Response>(
       return { ...broker, answer: null, error: toVltavaError(error) }
     }
   }
-  const queried = brokers.filter(({ brokerId }) => only === undefined || brokerId === only)
+  const queried = brokers.filter(isAsked)
   return await call.abort.step(() =>
     Promise.all(queried.toSorted((a, b) => a.brokerId - b.brokerId).map(query)),
   )

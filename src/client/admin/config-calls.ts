@@ -160,7 +160,9 @@ export async function changeConfigs(
 ): Promise<void> {
   const { metadataOffset } = await call.send(alterConfigs, request, CONTROLLER)
   if (request.validateOnly) return
-  await awaitPropagation(call, metadataOffset)
+  await awaitPropagation(call, metadataOffset, {
+    changedBroker: request.resource === 'broker' ? request.name : undefined,
+  })
   if (request.changes.some(({ name, value }) => name === KEY_INDEX && value?.trim().toLowerCase() === 'true'))
     await awaitKeyCheck(call, request.name)
 }

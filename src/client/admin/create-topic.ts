@@ -34,7 +34,7 @@ export async function requestTopicCreation(
     const response = await call.send(createTopic, { ...topic, configs, isAutomatic: false }, CONTROLLER)
     const { metadataOffset, topicId, partitions, replicationFactor } = response
     call.context.metadata.invalidateTopic(topic.name)
-    await awaitPropagation(call, metadataOffset, topic.name)
+    await awaitPropagation(call, metadataOffset, { awaitLeadersOf: topic.name })
     return { topicId, partitions, replicationFactor }
   } catch (error) {
     const { code, message } = toVltavaError(error)

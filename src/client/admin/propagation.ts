@@ -8,15 +8,21 @@ import { fetchMetadata, toBroker } from '../cluster/routes.ts'
 /** How long a call waits for its change to reach the brokers before it returns anyway. */
 const PROPAGATION_WAIT_MS = 5_000
 
+interface PropagationOptions {
+  /** A topic whose partitions must also all have a leader. */
+  readonly awaitLeadersOf?: string | undefined
+  /** The name of the broker resource whose configs were changed. */
+  readonly changedBroker?: string | undefined
+}
+
 /**
  * Waits up to 5 s until every reachable broker has applied the change. Errors, including ABORTED, only end the wait, since the
- * change is already committed.
- * @param awaitLeadersOf a topic whose partitions must also all have a leader
+ * change is already committed. A standby is awaited only for a change of its own configs, because its link may stall.
  */
 export async function awaitPropagation(
   call: Call,
   metadataOffset: MetadataOffset,
-  awaitLeadersOf?: string,
+  { awaitLeadersOf, changedBroker }: PropagationOptions = {},
 ): Promise<void> {
   const wait = call.within(PROPAGATION_WAIT_MS)
   const topics = awaitLeadersOf === undefined ? [] : [awaitLeadersOf]
@@ -32,7 +38,9 @@ export async function awaitPropagation(
   }
   await wait.pollUntilTrue(async () => {
     const { brokers } = await fetchMetadata(wait, [])
-    const alive = brokers.filter(({ fenced }) => !fenced)
+    const alive = brokers.filter(
+      ({ brokerId, fenced, isStandby }) => !fenced && (!isStandby || String(brokerId) === changedBroker),
+    )
     await Promise.all(alive.map((broker) => wait.pollUntilTrue(() => isVisibleAt(broker))))
     return true
   })

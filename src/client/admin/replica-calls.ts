@@ -8,7 +8,7 @@ const REQUEST_TIMEOUT_MS = 5_000
 
 /** A replica's progress as known to its leader. Fields are null before its first fetch in this leader epoch. */
 export interface ReplicaState {
-  /** The broker that hosts the replica. */
+  /** The broker that hosts the replica, or a standby. */
   readonly brokerId: NodeId
   /** Whether the replica is in the ISR. */
   readonly isInSync: boolean

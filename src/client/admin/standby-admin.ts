@@ -1,11 +1,18 @@
+import { deferred } from '../../base/async/deferred.ts'
+import type { ResponseOf } from '../../formats/protocol/api.ts'
 import { changeStandby, describeStandbys } from '../../formats/protocol/standby.ts'
+import { VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
+import type { Call } from '../cluster/call.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
-import { CONTROLLER } from '../cluster/routes.ts'
+import { CONTROLLER, toBroker } from '../cluster/routes.ts'
 import { requireNonNegativeInteger, requireObject } from '../common/options.ts'
-import { startCall } from './admin-call.ts'
+import { attemptWithin, startCall } from './admin-call.ts'
 import type { TimeoutOptions } from './admin-options.ts'
 import { staleFlag } from './metadata-freshness.ts'
+
+/** In a disaster, each broker of the lost region would otherwise cost a timeout before the standby is asked. */
+const CONTROLLER_WAIT_MS = 1_000
 
 /** A standby, and what a recovery on it would lose. */
 export interface StandbyDescription {
@@ -20,7 +27,7 @@ export interface StandbyDescription {
    * the standby has no consistent point, or if `reportAgeMs` is null.
    */
   readonly pointAgeMs: number | null
-  /** What held up the next point at the last report; null if nothing did. */
+  /** What held up the next point at the last report; null if nothing did. Its text needs `describe-configs` on the cluster. */
   readonly obstacle: string | null
   /** Present only if a standby responded that reaches no active controller. It knows its own point, and nothing about the others. */
   readonly isStale?: true
@@ -32,7 +39,19 @@ export interface StandbyOptions extends TimeoutOptions {
   readonly nodeId: NodeId
 }
 
-/** Manages standbys: `client.admin.standbys`. */
+/**
+ * Manages standbys: `client.admin.standbys`. A standby keeps a copy of every partition, usually in another region. It never leads,
+ * votes or delays a write.
+ * @example
+ * ```ts
+ * import { createClient } from 'vltava/client'
+ *
+ * await using client = createClient({ bootstrap: '127.0.0.1:7101' })
+ * await client.admin.standbys.add({ nodeId: 4 })
+ * for (const { nodeId, state, pointAgeMs } of await client.admin.standbys.list())
+ *   console.log(nodeId, state, pointAgeMs === null ? 'no known point' : `would lose ${pointAgeMs} ms`)
+ * ```
+ */
 export class StandbyAdmin {
   readonly #context: ClientContext
 
@@ -40,26 +59,52 @@ export class StandbyAdmin {
     this.#context = context
   }
 
-  /** Makes a node a standby. Call it before the node first starts. */
+  /**
+   * Makes a node a standby. Call it before the node first starts. It does nothing for a node that is a standby already.
+   * @throws VltavaError INVALID_REQUEST if the node has a vote or a synchronous replica; UNSUPPORTED_VERSION until an upgrade is
+   * finalized; REASSIGNMENT_IN_PROGRESS, INVALID_ARGUMENT
+   */
   add(options: StandbyOptions): Promise<void> {
     return this.#change('add', options)
   }
 
-  /** Removes a stopped standby. */
+  /**
+   * Removes a standby that has stopped, or has never started.
+   * @throws VltavaError INVALID_REQUEST while it runs, or if it is no standby (not `definite` if an attempt of this call may have
+   * removed it); INVALID_ARGUMENT
+   */
   remove(options: StandbyOptions): Promise<void> {
     return this.#change('remove', options)
   }
 
-  /** Makes a running standby an ordinary node, with a vote and a replica of every partition. */
+  /**
+   * Makes a running standby an ordinary node, with a vote and a replica of every partition. Returns once the reassignments have
+   * started. When the node has caught up, writes wait for it.
+   * @throws VltavaError INVALID_REQUEST if it does not run, or is no standby (not `definite` if an attempt of this call may have
+   * promoted it); REASSIGNMENT_IN_PROGRESS, INVALID_ARGUMENT
+   */
   promote(options: StandbyOptions): Promise<void> {
     return this.#change('promote', options)
   }
 
-  /** Lists the standbys with the age of their consistent points. */
+  /**
+   * Lists the standbys with the age of their consistent points, sorted by id. If no active controller responds within 2 s, a
+   * standby that this client reaches describes itself.
+   * @throws VltavaError REQUEST_TIMED_OUT or a connection error if neither responds; INVALID_ARGUMENT
+   */
   async list(options: TimeoutOptions = {}): Promise<readonly StandbyDescription[]> {
     const call = startCall(this.#context, options, 'standbys.list')
-    const response = await call.send(describeStandbys, {}, CONTROLLER)
-    return response.standbys.map((standby) => ({ ...standby, ...staleFlag(response) }))
+    // The request's own error says more than that of the limit, and its last dial can outlast its deadline.
+    const limitMs = call.remainingMs + this.#context.settings.connectTimeoutMs
+    const response = await attemptWithin(call, limitMs, (part) => {
+      const viaController = part.send(describeStandbys, {}, CONTROLLER)
+      return Promise.race([viaController, askStandbys(part).catch(() => viaController)])
+    })
+    if (!(response instanceof VltavaError))
+      return response.standbys.map((standby) => ({ ...standby, ...staleFlag(response) }))
+    // No standby can be added while a node runs a release without them.
+    if (response.code === 'UNSUPPORTED_VERSION') return []
+    throw response
   }
 
   async #change(change: 'add' | 'remove' | 'promote', options: StandbyOptions): Promise<void> {
@@ -71,4 +116,17 @@ export class StandbyAdmin {
       change === 'add' ? undefined : 'INVALID_REQUEST',
     )
   }
+}
+
+async function askStandbys(call: Call): Promise<ResponseOf<typeof describeStandbys>> {
+  const { anyBroker, environment } = call.context
+  const { promise, resolve } = deferred<void>()
+  const timer = environment.clock.setTimer(CONTROLLER_WAIT_MS, resolve)
+  await call.abort.step(
+    () => promise,
+    () => timer.cancel(),
+  )
+  return await Promise.any(
+    anyBroker.possibleStandbys.map((one) => call.send(describeStandbys, {}, toBroker(one))),
+  )
 }

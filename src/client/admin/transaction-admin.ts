@@ -187,7 +187,7 @@ async function sendAbort(
   }
 }
 
-/** Repeats the request at all unfenced brokers until each has responded. A release without transactions has none to report. */
+/** Repeats the request at all brokers that may lead until each has responded. A release without transactions has none to report. */
 function askAllBrokers<Request, Response>(
   call: Call,
   query: {
@@ -197,7 +197,9 @@ function askAllBrokers<Request, Response>(
   },
 ): Promise<readonly (Response & { readonly brokerId: NodeId })[]> {
   return call.retry(async () => {
-    const brokers = (await fetchMetadata(call, [])).brokers.filter(({ fenced }) => !fenced)
+    const brokers = (await fetchMetadata(call, [])).brokers.filter(
+      ({ fenced, isStandby }) => !fenced && !isStandby,
+    )
     const attempt = call.within(COORDINATOR_TIMEOUT_MS)
     const results = await Promise.all(
       brokers.map((broker) => queryBroker(attempt, broker, query.api, query.request)),

@@ -12,6 +12,10 @@ import type { BrokerAddress } from './address-hint.ts'
 import type { ClusterView, MetadataResponse } from './cluster-view.ts'
 import { isAuthenticationError, retryAction } from './retry.ts'
 
+const NO_RESPONSE: ReadonlySet<string> = new Set(['REQUEST_TIMED_OUT', 'CONNECTION_LOST'])
+/** A quicker failure, such as a refused connection, costs too little to change the order. */
+const SILENCE_MIN_MS = 1_000
+
 export type BrokerRequest<T, C = Connection> = (connection: C, timeoutMs: number) => Promise<T>
 
 export interface MetadataOptions {
@@ -45,16 +49,35 @@ export interface AnyBrokerRequest<T, C> {
   readonly abort?: CallAbort
 }
 
-export class AnyBrokerSender<C = Connection> {
+interface SilentBroker<C> {
+  readonly address: BrokerAddress
+  /** The one that gave no response. A later one shows that the broker is back. */
+  readonly connection: C | null
+  probe?: Promise<unknown>
+}
+
+export class AnyBrokerSender<C extends RequestChannel = Connection> {
   readonly #options: AnyBrokerOptions<C>
+  /**
+   * The addresses whose last attempt waited in vain, if the cluster has a standby. They are tried after it, or the timeouts of a
+   * lost region could use up every deadline before the standby's turn.
+   */
+  readonly #silent = new Map<string, SilentBroker<C>>()
 
   constructor(options: AnyBrokerOptions<C>) {
     this.#options = options
   }
 
+  /** The standbys. Before any metadata, each bootstrap server may be one. */
+  get possibleStandbys(): readonly BrokerAddress[] {
+    const { view, bootstrapUrls } = this.#options
+    return view.clusterId === null ? bootstrapUrls.map((url) => ({ url, brokerId: null })) : view.standbys
+  }
+
   /**
    * Tries brokers until one succeeds or returns a non-retriable error: first those with an open connection, then other known
-   * brokers, then the bootstrap servers, and last those in reconnect backoff.
+   * brokers, then the bootstrap servers, and last those in reconnect backoff. A standby is beyond a link that may stall, so
+   * it is tried only if no other broker responds.
    * @throws VltavaError the last broker's error. If none was reached: BOOTSTRAP_UNREACHABLE, or CONNECTION_FAILED once the
    * cluster is known, listing each address and its error.
    */
@@ -64,7 +87,10 @@ export class AnyBrokerSender<C = Connection> {
     const failures = new Map<string, string>()
     const tlsFailures: VltavaError[] = []
     let brokerError: VltavaError | null = null
+    let hasOrdinaryResponse = false
     for (const address of this.#brokersInTryOrder(args.tryLast ?? new Set())) {
+      const isStandby = this.#isStandby(address)
+      if (isStandby && hasOrdinaryResponse) continue
       const remainingMs = args.deadlineMs - clock.monotonicMs()
       if (remainingMs <= 0) break
       let isConnected = false
@@ -72,7 +98,10 @@ export class AnyBrokerSender<C = Connection> {
         const connection = await step(() => connections.dial(address))
         isConnected = true
         const timeoutMs = Math.min(args.attemptTimeoutMs, args.deadlineMs - clock.monotonicMs())
-        return await step(() => args.request(connection, Math.max(1, Math.ceil(timeoutMs))))
+        const result = await step(() => args.request(connection, Math.max(1, Math.ceil(timeoutMs))))
+        this.#silent.delete(address.url)
+        if (isStandby) this.#probeSilent(args.attemptTimeoutMs)
+        return result
       } catch (thrown) {
         const error = toVltavaError(thrown)
         if (error.code === 'ABORTED') throw error
@@ -83,6 +112,12 @@ export class AnyBrokerSender<C = Connection> {
         failures.set(address.url, error.message)
         const tlsFailure = tlsFailureCause(error)
         if (tlsFailure !== null) tlsFailures.push(tlsFailure)
+        if (isStandby) continue
+        // With BROKER_FENCED, a broker that is cut off or starting sends its clients to any other.
+        if (isConnected && !NO_RESPONSE.has(error.code))
+          hasOrdinaryResponse ||= error.code !== 'BROKER_FENCED'
+        else if (remainingMs - (args.deadlineMs - clock.monotonicMs()) >= SILENCE_MIN_MS)
+          this.#silent.set(address.url, { address, connection: connections.connectedTo(address) })
       }
     }
     if (brokerError !== null) throw brokerError
@@ -102,11 +137,19 @@ export class AnyBrokerSender<C = Connection> {
   /** The brokers to try, in order; those of equal priority are shuffled to spread the load. */
   #brokersInTryOrder(tryLast: ReadonlySet<NodeId>): readonly BrokerAddress[] {
     const { connections, view, bootstrapUrls } = this.#options
-    const known: readonly BrokerAddress[] = view.brokers().filter(({ fenced }) => !fenced)
+    // A standby that was fenced may have been recovered since.
+    const known: readonly BrokerAddress[] = view
+      .brokers()
+      .filter(({ fenced, isStandby }) => !fenced || isStandby)
+    if (view.standbys.length === 0) this.#silent.clear()
     const bootstrap: readonly BrokerAddress[] = bootstrapUrls.map((url) => ({ url, brokerId: null }))
     const tryLastUrls = new Set([...tryLast].map((brokerId) => view.broker(brokerId)?.url))
     const rank = (address: BrokerAddress): number => {
-      const isOpen = connections.connectedTo(address) !== null
+      if (this.#isStandby(address)) return 4
+      const connection = connections.connectedTo(address)
+      const isOpen = connection !== null
+      const silent = this.#silent.get(address.url)
+      if (silent !== undefined && (!isOpen || connection === silent.connection)) return 5
       if (!isOpen && connections.isBackingOff(address)) return 3
       if (tryLastUrls.has(address.url)) return 2
       return isOpen || tryLastUrls.size > 0 ? 0 : 1
@@ -118,6 +161,28 @@ export class AnyBrokerSender<C = Connection> {
     return candidates
       .filter((address) => byUrl.get(address.url) === address)
       .toSorted((a, b) => rank(a) - rank(b))
+  }
+
+  /** A bootstrap address may differ from the advertised one, so the connections are compared too. */
+  #isStandby(address: BrokerAddress): boolean {
+    const { connections, view } = this.#options
+    return view.standbys.some(
+      (standby) =>
+        standby.url === address.url ||
+        connections.connectedTo(standby) === (connections.connectedTo(address) ?? undefined),
+    )
+  }
+
+  /** Otherwise a client would stay with the standby after the other brokers have returned. */
+  #probeSilent(timeoutMs: number): void {
+    for (const [url, silent] of this.#silent)
+      silent.probe ??= this.#options.connections
+        .dial(silent.address)
+        .then((connection) => connection.request(clusterMetadata, { topics: [] }, { timeoutMs }))
+        .then(
+          () => this.#silent.delete(url),
+          () => delete silent.probe,
+        )
   }
 
   #shuffled(addresses: readonly BrokerAddress[]): readonly BrokerAddress[] {

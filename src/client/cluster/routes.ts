@@ -4,10 +4,10 @@ import type { Connection } from '../../io/net/connection.ts'
 import { tlsFailureCause } from '../../io/net/tls.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, PartitionIndex, TopicId } from '../../model/ids.ts'
+import type { BrokerAddress } from './address-hint.ts'
 import { type MetadataOptions, metadataRequest } from './any-broker.ts'
 import type { Call, Route } from './call.ts'
 import {
-  type BrokerView,
   ClusterView,
   leaderOf,
   type MetadataResponse,
@@ -61,7 +61,7 @@ export const CONTROLLER: Route = {
  * One attempt, since no other broker can take its place.
  * @param timeoutMs counts from the connection on. Default: the rest of the call's time.
  */
-export function toBroker(broker: BrokerView, timeoutMs?: number): Route {
+export function toBroker(broker: BrokerAddress, timeoutMs?: number): Route {
   return {
     retryPolicy: { mayRetry: () => false },
     attempt: (call, use) =>
@@ -92,7 +92,7 @@ export function toLeader(
   }
 }
 
-export function dial({ context, abort }: Call, broker: BrokerView): Promise<Connection> {
+export function dial({ context, abort }: Call, broker: BrokerAddress): Promise<Connection> {
   return abort.step(() => context.connections.dial(broker))
 }
 

@@ -19,6 +19,12 @@ type ErrorHandlerOptions = FetchOptions & {
   readonly confirmMembership?: ConfirmMembership | undefined
 }
 
+/**
+ * A consumer that comes from the leader is ahead of a standby by the round trips of its link. With a single retry it would fall back
+ * each time, and never return to the standby.
+ */
+const STANDBY_CATCH_UP_MS = 1_000
+
 type PositionedPartition = Pick<PartitionState, 'partition' | 'position'>
 
 interface EpochEnd {
@@ -54,12 +60,15 @@ export class PartitionErrorHandler {
   /** Falls back to the leader. OFFSET_NOT_AVAILABLE is first retried once, because a follower's high watermark lags. */
   handleFollowerError(state: PartitionState, brokerId: NodeId, error: VltavaError): void {
     const { partition, fetch, replicaSelector } = state
-    if (error.code === 'OFFSET_NOT_AVAILABLE' && fetch.retry.failures === 0) {
+    const { clock, random, log } = this.#context.environment
+    const nowMs = clock.monotonicMs()
+    const awaitsStandby =
+      this.#context.metadata.view.broker(brokerId)?.isStandby === true &&
+      nowMs - (fetch.errorStreak?.sinceMs ?? nowMs) < STANDBY_CATCH_UP_MS
+    if (error.code === 'OFFSET_NOT_AVAILABLE' && (fetch.retry.failures === 0 || awaitsStandby)) {
       this.#scheduleRetry(state, error)
       return
     }
-    const { clock, random, log } = this.#context.environment
-    const nowMs = clock.monotonicMs()
     replicaSelector.recordReplicaFailure(brokerId, nowMs, random)
     fetch.retry.endBackoff(nowMs)
     log.debug('consume-from-leader', { topic: this.#options.topic, partition, brokerId, code: error.code })

@@ -15,7 +15,7 @@ import { type BrokerView, leaderOf, type TopicView } from '../cluster/cluster-vi
 import { warnIfStateExpires } from '../cluster/expiring-state.ts'
 import type { ConsumerRecord } from '../common/records.ts'
 import { BatchCursor } from '../consumer/batch-cursor.ts'
-import type { ReadFrom } from '../reads/replica-choice.ts'
+import { hostsOf, type ReadFrom } from '../reads/replica-choice.ts'
 import { isTokenError, missingTokenRecordError, REPLICA_WAIT_MAX_MS } from '../reads/replica-read.ts'
 import type { TokenPositions } from '../reads/token-positions.ts'
 import { positionsContradictingMetadata } from '../reads/token-validation.ts'
@@ -89,9 +89,12 @@ export class GetApi implements KeyApi<Lookup, FoundRecord | null> {
     lookup.replicaFailure = null
     if (typeof readFrom !== 'number')
       return { topic, partition, broker: this.#routing.chooseReplica(topic, partition, readFrom) ?? leader }
-    if (topic.partitions[partition]!.replicas.includes(readFrom))
+    if (hostsOf(view, topic.partitions[partition]!.replicas).includes(readFrom))
       return { topic, partition, broker: view.broker(readFrom) }
-    return async () => requireReplica(await fetchFreshTopic(this.#context, lookup, []), key, readFrom)
+    return async () => {
+      const fresh = await fetchFreshTopic(this.#context, lookup, [])
+      if (!view.broker(readFrom)?.isStandby) requireReplica(fresh, key, readFrom)
+    }
   }
 
   afterFailure(lookup: Lookup, error: VltavaError, target: Target): 'fail' | 'back-off' | 'repeat' {

@@ -193,7 +193,7 @@ export class Sender {
     this.loop.dial(leader)
     if (transactional !== null || !this.#producerIds.needsFirstId) return
     for (const broker of metadata.view.brokers()) {
-      const connection = connections.connectedTo(broker)
+      const connection = broker.isStandby ? null : connections.connectedTo(broker)
       if (connection !== null) this.#producerIds.requestFirstId(broker, connection)
     }
   }

@@ -4,8 +4,8 @@ import { type BrokerView, type ClusterView, leaderOf, type TopicView } from '../
 import { customOption, isNonNegativeInteger, type Option } from '../common/options.ts'
 
 /**
- * The replica to read from. `'leader'`: the leader. `'any'`: a random in-sync follower or observer. `'nearest'`: a replica in the
- * client's `rack`, else the leader. A number: the broker with this id.
+ * The replica to read from. `'leader'`: the leader. `'any'`: a random in-sync follower or observer. `'nearest'`: a replica or a
+ * standby in the client's `rack`, else the leader. A number: the broker with this id.
  */
 export type ReadFrom = 'leader' | 'any' | 'nearest' | NodeId
 
@@ -28,7 +28,8 @@ export interface ReplicaSelectionInput {
 function isPreferred(brokerId: NodeId, partition: PartitionIndex, choice: ReplicaSelectionInput): boolean {
   const { view, topic, readFrom, rack } = choice
   if (brokerId === topic.partitions[partition]?.leader) return false
-  if (readFrom !== 'nearest') return readFrom === 'any' || readFrom === brokerId
+  if (readFrom === 'any') return !view.broker(brokerId)?.isStandby
+  if (readFrom !== 'nearest') return readFrom === brokerId
   return (
     rack !== null && view.broker(brokerId)?.rack === rack && leaderOf(view, topic, partition)?.rack !== rack
   )
@@ -44,14 +45,21 @@ export function preferredReplicas(
 
 /** Whether `readFrom` selects one or more followers, but none of them is known to be in sync. A metadata refresh may find one. */
 export function lacksPreferredReplica(partition: PartitionIndex, choice: ReplicaSelectionInput): boolean {
-  const replicas = choice.topic.partitions[partition]?.replicas ?? []
   return (
-    replicas.some((id) => isPreferred(id, partition, choice)) &&
-    preferredReplicas(partition, choice).length === 0
+    hostsOf(choice.view, choice.topic.partitions[partition]?.replicas ?? []).some((id) =>
+      isPreferred(id, partition, choice),
+    ) && preferredReplicas(partition, choice).length === 0
   )
 }
 
-/** The non-leader replicas that can serve consumers: unfenced ISR members and observers. */
+/** The brokers that keep a log of a partition: its replicas, and the standbys. */
+export function hostsOf({ standbys }: ClusterView, replicas: readonly NodeId[]): readonly NodeId[] {
+  return standbys.length === 0
+    ? replicas
+    : [...new Set([...replicas, ...standbys.map(({ brokerId }) => brokerId)])]
+}
+
+/** The brokers other than the leader that can serve consumers: unfenced ISR members, observers and standbys. */
 export function readableReplicas(
   view: ClusterView,
   topic: TopicView,
@@ -59,8 +67,9 @@ export function readableReplicas(
 ): readonly BrokerView[] {
   const known = topic.partitions[partition]
   if (known === undefined) return []
-  return known.replicas
-    .filter((id) => id !== known.leader && (known.isr.includes(id) || known.observers.includes(id)))
+  const replicas = known.replicas.filter((id) => known.isr.includes(id) || known.observers.includes(id))
+  return hostsOf(view, replicas)
+    .filter((id) => id !== known.leader)
     .map((id) => view.broker(id))
     .filter((broker) => broker !== null)
     .filter(({ fenced }) => !fenced)

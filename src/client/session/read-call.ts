@@ -10,6 +10,7 @@ import { brokerTimeoutMs, retryAction, retryDelayMs } from '../cluster/retry.ts'
 import { noSuchPartitionError } from '../cluster/start-position.ts'
 import type { CallAbort } from '../common/abort.ts'
 import { chosenPartitions, encodeFilterKeys } from '../reads/key-filter.ts'
+import { hostsOf } from '../reads/replica-choice.ts'
 import {
   isTokenError,
   REPLICA_WAIT_MAX_MS,
@@ -188,7 +189,8 @@ export class ReadCall {
       keyBytes === null ? (options.partition ?? ofKeys?.[0] ?? 0) : partitionForKey(keyBytes, partitionsCount)
     const replicas = partitions[partition]?.replicas
     if (replicas === undefined) return noSuchPartitionError(name, { partition, partitionsCount })
-    if (typeof readFrom !== 'number' || replicas.includes(readFrom)) return partition
+    if (typeof readFrom !== 'number' || hostsOf(context.metadata.view, replicas).includes(readFrom))
+      return partition
     const detail = `Broker ${readFrom} has no replica of topic "${name}" partition ${partition}; read from one of ${replicas.join(', ')}.`
     return new VltavaError('NOT_LEADER_OR_FOLLOWER', detail, { definite: true })
   }

@@ -40,7 +40,7 @@ export const TABLE_OPTIONS = {
   signal: SIGNAL_OPTION,
 } as const
 
-/** The options of `topic.table()` and `openTable()`. All are optional. */
+/** The options that `topic.table()` and `openTable()` share. All are optional. */
 export interface TableOptions<Key = string> extends Omit<OptionsInput<typeof TABLE_OPTIONS>, 'keys'> {
   /** Loads only these keys, at most 64. The brokers filter the records. Default: all keys. */
   readonly keys?: readonly Key[] | undefined

@@ -3,14 +3,32 @@ import { Call } from '../cluster/call.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import type { TopicView } from '../cluster/cluster-view.ts'
 import { fetchOffsets } from '../cluster/partition-offsets.ts'
-import type { TableSource } from '../table/table-source.ts'
+import { resolveOptions } from '../common/options.ts'
+import type { ConsumerOptions } from '../consumer/consumer-options.ts'
+import { type ReadFrom, readFromOption } from '../reads/replica-choice.ts'
+import type { TableOptions } from '../table/table-options.ts'
+import type { TableConsumer, TableSource } from '../table/table-source.ts'
 import { tableCodecs } from './table-codecs.ts'
 import type { TopicFormat } from './topic-codecs.ts'
 
+/** The options of `topic.table()`. All are optional. */
+export interface TopicTableOptions<Key = string> extends TableOptions<Key> {
+  /** The replica or standby to load and follow. The table still opens only once it has what the leaders had. Default `'leader'`. */
+  readonly readFrom?: ReadFrom | undefined
+}
+
 export function clientTableSource(
   format: TopicFormat,
-  { context, createConsumer }: { readonly context: ClientContext } & Pick<TableSource, 'createConsumer'>,
+  {
+    context,
+    createConsumer,
+  }: {
+    readonly context: ClientContext
+    readonly createConsumer: (options: ConsumerOptions) => TableConsumer
+  },
+  given: Pick<TopicTableOptions, 'readFrom'>,
 ): TableSource {
+  const { readFrom } = resolveOptions({ readFrom: readFromOption() }, given, 'table')
   const { environment, abortListeners } = context
   const lookUp: TableSource['lookUp'] = async (choose) => {
     let topic: TopicView | undefined
@@ -29,7 +47,7 @@ export function clientTableSource(
     environment,
     abortListeners,
     warnings: context.warnings,
-    createConsumer,
+    createConsumer: (options) => createConsumer({ ...options, readFrom }),
     lookUp,
   }
 }

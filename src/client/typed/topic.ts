@@ -6,7 +6,13 @@ import type { JobAddress } from '../admin/queues/job-types.ts'
 import { LIST_TIMERS_OPTIONS, type ListTimersOptions, type TimerList } from '../admin/timers/timer-types.ts'
 import type { AbortOptions } from '../common/abort.ts'
 import { resolveWithDurations } from '../common/duration-names.ts'
-import { customOption, type OptionsInput, resolveOptions, showValue } from '../common/options.ts'
+import {
+  customOption,
+  type OptionsInput,
+  requireObject,
+  resolveOptions,
+  showValue,
+} from '../common/options.ts'
 import type { Receipt } from '../common/records.ts'
 import type { Consumer } from '../consumer/consumer.ts'
 import { CONSUMER_OPTIONS, type ConsumerOptions } from '../consumer/consumer-options.ts'
@@ -23,7 +29,6 @@ import type { ErasureStatus } from '../keys/erasure-status.ts'
 import { Producer } from '../producer/producer.ts'
 import type { Delayed, DelayOptions, NotDelayed, WithOptionalDelay } from '../producer/timer-record.ts'
 import { loadTable, type Table } from '../table/table.ts'
-import type { TableOptions } from '../table/table-options.ts'
 import type { AnyTransaction, WorkerTransaction } from '../transactions/transaction.ts'
 import { type BatchHandler, createBatchDeliver, type ExactlyOnceBatchHandler } from './batch-handler.ts'
 import {
@@ -54,7 +59,7 @@ import type { ScheduleOptions } from './schedule-record.ts'
 import { CODEC_OPTIONS, type TopicCodecs, type TopicFormat, topicFormat } from './topic-codecs.ts'
 import { TopicKeys, type TopicKeysClient, type VersionedRecord } from './topic-keys.ts'
 import { TopicSender } from './topic-sender.ts'
-import { clientTableSource } from './topic-table.ts'
+import { clientTableSource, type TopicTableOptions } from './topic-table.ts'
 import type { Unchanged, UnchangedResult } from './unchanged.ts'
 import { type RecordVersions, withVersions } from './versioned-stream.ts'
 import { Worker } from './worker.ts'
@@ -526,12 +531,13 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key, _Nam
    * @throws VltavaError BUFFER_FULL beyond `maxBytes`; DECODE_FAILED, REQUEST_TIMED_OUT, TRANSACTION_STILL_OPEN; INVALID_CONFIG if
    * `delete.retention.ms` is too short; UNKNOWN_TOPIC_OR_PARTITION, TOPIC_AUTHORIZATION_FAILED, INVALID_ARGUMENT, ABORTED, CLOSED
    */
-  table(
-    options: TableOptions<KeyInput> = {},
+  async table(
+    options: TopicTableOptions<KeyInput> = {},
   ): Promise<Table<NonNullable<Value>, Key, NonNullable<ValueInput>, KeyInput>> {
-    return loadTable(
-      clientTableSource(this.#format, this.#client),
-      options,
+    const { readFrom, ...rest } = requireObject(options, 'table')
+    return await loadTable(
+      clientTableSource(this.#format, this.#client, { readFrom }),
+      rest,
       ({ key, value, signal, usesAppend }) =>
         usesAppend
           ? this.append(key as KeyInput, [value as ValueInput], { signal })

@@ -42,6 +42,7 @@ export const READS: Readonly<Record<string, Call>> = {
   'queues.list': ({ queues }, options) => queues.list(options),
   'quorum.describe': ({ quorum }, options) => quorum.describe(options),
   'quotas.describe': ({ quotas }, options) => quotas.describe({}, options),
+  'standbys.list': ({ standbys }, options) => standbys.list(options),
   'surveys.brokers': ({ surveys }, options) => surveys.brokers(options),
   'surveys.lags': ({ surveys }, options) => surveys.lags(options),
   'surveys.logs': ({ surveys }, options) => surveys.logs(null, options),
@@ -111,6 +112,9 @@ export const CHANGES: Readonly<Record<string, Call>> = {
   'quorum.addVoter': ({ quorum }, options) => quorum.addVoter({ nodeId: 3, ...options }),
   'quorum.removeVoter': ({ quorum }, options) => quorum.removeVoter({ nodeId: 9, ...options }),
   'quorum.transferController': ({ quorum }, options) => quorum.transferController({ nodeId: 9, ...options }),
+  'standbys.add': ({ standbys }, options) => standbys.add({ nodeId: 9, ...options }),
+  'standbys.promote': ({ standbys }, options) => standbys.promote({ nodeId: 9, ...options }),
+  'standbys.remove': ({ standbys }, options) => standbys.remove({ nodeId: 9, ...options }),
   'quotas.set': ({ quotas }, options) =>
     quotas.set({ user: 'ada' }, { producer_byte_rate: 1_000_000 }, options),
   'backups.create': ({ backups }, options) => backups.create(options),

@@ -324,6 +324,23 @@ export const CHANGING_METHODS: readonly Row[] = [
   ],
   ['topic.cancelTimer', 'produce', ({ client }) => topicOf(client, 't').cancelTimer('a')],
   ['topic.schedule', 'produce', ({ client }) => topicOf(client, 't').schedule('a', 'v', { every: '1d' })],
+  ['admin.standbys.add', 'change-standby', ({ admin }) => admin.standbys.add({ nodeId: 4, ...timeout })],
+  [
+    'admin.standbys.remove',
+    'change-standby',
+    ({ admin }) => admin.standbys.remove({ nodeId: 4, ...timeout }),
+  ],
+  [
+    'admin.standbys.promote',
+    'change-standby',
+    async ({ admin, other, virtual }) => {
+      await other.admin.standbys.add({ nodeId: 4 })
+      virtual.cluster.node(4).wipeDisk()
+      virtual.cluster.node(4).start()
+      await until(virtual, async () => (await other.admin.standbys.list())[0]!.state === 'running')
+      await admin.standbys.promote({ nodeId: 4, ...timeout })
+    },
+  ],
 ]
 
 async function lastReplica(admin: Stage['admin']): Promise<Parameters<Stage['admin']['demoteReplica']>[0]> {

@@ -136,7 +136,9 @@ export class BalanceRun {
   async #throwIfBlocked(ongoing: readonly OngoingReassignment[]): Promise<void> {
     const { environment } = this.#call.context
     const { brokers } = await fetchMetadata(this.#call.renewed(), [])
-    const fenced = new Set(brokers.filter((broker) => broker.fenced).map(({ brokerId }) => brokerId))
+    const fenced = new Set(
+      brokers.filter((broker) => broker.fenced && !broker.isStandby).map(({ brokerId }) => brokerId),
+    )
     const awaited =
       this.#plan === null || this.#started.size === 0 ? ongoing : ongoing.filter((move) => this.owns(move))
     const isBlocked = ({ leader, target, observers }: OngoingReassignment): boolean =>

@@ -24,7 +24,8 @@ type LogRow = ResponseOf<typeof surveyLogs>['logs'][number]
 export async function readBalanceInput(call: Call): Promise<BalanceInput> {
   // This comes from the controller, so the metadata that follows is at least as new.
   const ongoingReassignments = await listMoves(call)
-  const { brokers, topics, hidesTopics } = await fetchMetadata(call, null)
+  const { brokers: registered, topics, hidesTopics } = await fetchMetadata(call, null)
+  const brokers = registered.filter(({ isStandby }) => !isStandby)
   if (hidesTopics) {
     throw new VltavaError(
       'TOPIC_AUTHORIZATION_FAILED',
