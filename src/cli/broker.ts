@@ -83,8 +83,8 @@ export function brokerTable(
   const hasRacks = brokers.some(({ rack }) => rack !== null)
   const header = ['BROKER', 'STATE', ...(hasRacks ? ['RACK'] : []), 'REPLICAS', 'LEADS', 'ADDRESS']
   const rows = brokers.map((broker) => {
-    const { id, url, isCordoned, rack, replicas, leaders } = broker
-    const state = `${brokerStateText(broker, marksActive)}${isCordoned ? ', cordoned' : ''}`
+    const { id, url, isCordoned, isStandby, rack, replicas, leaders } = broker
+    const state = `${brokerStateText(broker, marksActive)}${isStandby ? ', standby' : isCordoned ? ', cordoned' : ''}`
     const shownRack = hasRacks ? [rack ?? '-'] : []
     return [String(id), state, ...shownRack, String(replicas), String(leaders), url]
   })

@@ -40,11 +40,11 @@ export function addQuorumCommands(quorum: Command, terminal: Terminal, run: RunA
     .action((node: string, options: CommonOptions) => run(() => transferLeadership(node, options, terminal)))
 }
 
-export function formatQuorum(description: QuorumDescription): string {
+export function formatQuorum(description: QuorumDescription, standbyIds: readonly number[] = []): string {
   const { leaderId, term, committedOffset, members, heldBackBy, nonVoters, isFinalized } = description
   const rows = members.map((member) => [
     String(member.nodeId),
-    roleOf(member, leaderId),
+    standbyIds.includes(member.nodeId) ? 'standby' : roleOf(member, leaderId),
     member.directoryId,
     formatCount(member.endOffset),
     formatCount(Math.max(0, committedOffset - member.endOffset)),
@@ -75,11 +75,13 @@ function roleOf({ nodeId, isVoter, isCaughtUp }: QuorumMember, leaderId: number)
 }
 
 async function describe(options: CommonOptions, terminal: Terminal): Promise<number> {
-  const description = await withClient(options, terminal, (client) =>
-    client.admin.quorum.describe({ timeoutMs: REQUEST_TIMEOUT_MS }),
+  const timeout = { timeoutMs: REQUEST_TIMEOUT_MS }
+  const [description, { brokers }] = await withClient(options, terminal, ({ admin }) =>
+    Promise.all([admin.quorum.describe(timeout), admin.describeCluster(timeout)]),
   )
+  const standbyIds = brokers.filter(({ isStandby }) => isStandby).map(({ brokerId }) => brokerId)
   if (options.json === true) printJson(terminal, description)
-  else terminal.stdout.write(`${formatQuorum(description)}\n`)
+  else terminal.stdout.write(`${formatQuorum(description, standbyIds)}\n`)
   return EXIT.done
 }
 

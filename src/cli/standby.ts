@@ -21,8 +21,8 @@ const DONE_MESSAGES: Readonly<Record<StandbyChange, (nodeId: NodeId) => string>>
   remove: (nodeId) =>
     `Node ${nodeId} is no longer a standby. To use it again, run "vltava standby add ${nodeId}" before you start it.`,
   promote: (nodeId) =>
-    `Node ${nodeId} is an ordinary node now. As it catches up, it gets a vote and joins the ISR of each partition, ` +
-    'and writes then wait for it. "vltava partition reassign --list" shows the progress.',
+    `Node ${nodeId} is an ordinary node now. As it catches up, it joins the ISR of each partition, ` +
+    'and writes then wait for it. It gets a vote like any new controller. "vltava partition reassign --list" shows the progress.',
 }
 
 export function addStandbyCommands(standby: Command, terminal: Terminal, run: RunAction): void {

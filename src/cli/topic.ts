@@ -327,12 +327,15 @@ function inPlaceNote({ name, partitions }: TopicDescription): string {
   return `${inPlaceText({ topic: name, state, sizeBytes })}\n`
 }
 
-/** One row per follower that lags or is not in the ISR. */
+/** One row per follower that lags or is not in the ISR. A standby is no replica, and has a status of its own. */
 function lagTable({ partitions }: TopicDescription): string {
-  const rows = partitions.flatMap(({ partition, replicaStates }) =>
+  const rows = partitions.flatMap(({ partition, replicas, replicaStates }) =>
     replicaStates
       .slice(1)
-      .filter(({ lagRecords, isInSync }) => lagRecords !== 0 || !isInSync)
+      .filter(
+        ({ brokerId, lagRecords, isInSync }) =>
+          replicas.includes(brokerId) && (lagRecords !== 0 || !isInSync),
+      )
       .map(({ brokerId, isInSync, logEndOffset, lagRecords, lagBytes, lagMs }) => [
         partition,
         brokerId,

@@ -89,7 +89,9 @@ export async function fetchState(
 
 /** Undefined if no broker says, as for a caller who may not read their settings. */
 export async function fetchHasObjectStore(admin: Admin): Promise<boolean | undefined> {
-  const broker = (await admin.surveys.metadata()).brokers.find(({ fenced }) => !fenced)
+  const broker = (await admin.surveys.metadata()).brokers.find(
+    ({ fenced, isStandby }) => !fenced && !isStandby,
+  )
   const settings = broker && (await admin.brokers.describeConfigs(broker.brokerId).catch(() => undefined))
   return settings?.some(({ name, source }) => name === 'remote.storage.url' && source !== 'default')
 }

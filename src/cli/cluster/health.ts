@@ -9,6 +9,7 @@ import type {
   ClusterNotice,
   ClusterProblem,
 } from '../../client/admin/health/health-report.ts'
+import { recoveryLossText } from '../../model/standby/standby-text.ts'
 import {
   bootstrapOption,
   type CommonOptions,
@@ -142,6 +143,7 @@ function summaryRows({
   clusterId,
   quorum,
   brokers,
+  standbys = [],
   partitions,
   groups,
 }: ClusterHealth): readonly (readonly string[])[] {
@@ -167,7 +169,10 @@ function summaryRows({
       groups &&
       counts(groups.total, { stalled: groups.stalled.length, 'falling behind': groups.fallingBehind.length }),
   }
-  return Object.entries(rows).map(([name, text]) => [name, text ?? 'unknown'])
+  return [
+    ...Object.entries(rows).map(([name, text]) => [name, text ?? 'unknown']),
+    ...standbys.map((standby) => ['standby', recoveryLossText(standby)]),
+  ]
 }
 
 function brokerRow({

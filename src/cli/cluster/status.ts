@@ -32,6 +32,7 @@ interface BrokerStatus {
   readonly kafka: string | null
   readonly pid: number | null
   readonly state: 'up' | 'fenced' | 'down'
+  readonly isStandby?: true
 }
 
 export interface ClusterStatus {
@@ -77,12 +78,13 @@ async function remoteStatus(options: CommonOptions, terminal: Terminal): Promise
     warnsOfStaleMetadata: false,
   })
   const brokers = described.brokers.map(
-    ({ brokerId: id, url }): BrokerStatus => ({
+    ({ brokerId: id, url, isStandby }): BrokerStatus => ({
       id,
       url,
       pid: null,
       state: isUp(described, id) ? 'up' : 'fenced',
       kafka: null,
+      ...(isStandby && { isStandby }),
     }),
   )
   return {
@@ -183,9 +185,11 @@ async function status(options: StatusOptions, terminal: Terminal): Promise<numbe
     `cluster ${found.clusterId ?? '(not reachable)'}, controller ${found.controller ?? '(none)'}\n`,
   )
   terminal.stdout.write(`${formatColumns([['BROKER', 'URL', 'PID', 'STATE'], ...rows])}\n`)
-  // Print the Kafka addresses below the table, because scripts expect each row to end with the broker's state.
+  // Print the Kafka addresses and the roles below the table, because scripts expect each row to end with the broker's state.
   const kafka = found.brokers.flatMap((broker) => broker.kafka ?? [])
   if (kafka.length > 0) terminal.stdout.write(`Kafka's clients connect to ${kafka.join(',')}\n`)
+  for (const { id } of found.brokers.filter(({ isStandby }) => isStandby))
+    terminal.stdout.write(`Broker ${id} is a standby; see "vltava standby status".\n`)
   for (const warning of found.warnings ?? []) terminal.stdout.write(`Warning: ${warning}\n`)
   return EXIT.done
 }

@@ -197,7 +197,7 @@ function findKafkaListeners(options: SideOptions, terminal: Terminal): Promise<s
       const { brokers, reachableBrokers } = await admin.describeCluster()
       const addresses: string[] = []
       for (const { brokerId, url } of brokers.filter(
-        (one) => reachableBrokers?.includes(one.brokerId) ?? true,
+        (one) => !one.isStandby && (reachableBrokers?.includes(one.brokerId) ?? true),
       )) {
         const settings = new Map(
           (await admin.brokers.describeConfigs(brokerId)).map(({ name, value }) => [name, value]),
