@@ -1,5 +1,5 @@
 import type { ComponentChildren, VNode } from 'preact'
-import { useCallback } from 'preact/hooks'
+import { useCallback, useMemo } from 'preact/hooks'
 import { printableLine } from '../../src/base/printable.ts'
 import type { Admin, NodeId } from '../../src/client/browser.ts'
 import { SHORT_TIMEOUT, useClient } from '../app/client.ts'
@@ -15,6 +15,7 @@ import { BrokerPartitions } from './broker-partitions.tsx'
 import { BrokerSettings } from './broker-settings.tsx'
 import { Maintenance } from './maintenance.tsx'
 import { partitionCount, type ReplicaRow, replicaRows, totalBytes } from './replica-rows.ts'
+import { StandbyCard } from './standby-status.tsx'
 
 interface Hosted {
   readonly replicas: readonly ReplicaRow[]
@@ -28,8 +29,9 @@ export function BrokerPage(props: {
   readonly tab: string | undefined
   readonly onChanged: () => void
 }): VNode {
-  const { broker, brokers, controllerId } = props
-  const { brokerId, fenced } = broker
+  const { broker, controllerId } = props
+  const { brokerId, fenced, isStandby = false } = broker
+  const brokers = useMemo(() => props.brokers.filter((one) => !one.isStandby), [props.brokers])
   const { admin } = useClient()
   const allowed = usePermissions().cluster
   const polled = usePoll(
@@ -65,16 +67,20 @@ export function BrokerPage(props: {
         </Card>
         <Storage broker={broker} replicas={replicas} />
       </div>
-      {allowed.includes('describe') && (
+      {allowed.includes('describe') && isStandby && <StandbyCard only={brokerId} />}
+      {allowed.includes('describe') && !isStandby && (
         <Maintenance
           {...{ broker, brokers, replicas, onChanged }}
           intervalMs={polled.value?.intervalMs ?? pollIntervalMs(0)}
         />
       )}
       <Tabs label="Broker" base={['brokers', String(brokerId)]} tabs={tabs} current={tab} />
-      {tab === 'partitions' && (
-        <Loaded polled={polled}>{(hosted) => <BrokerPartitions {...hosted} />}</Loaded>
-      )}
+      {tab === 'partitions' &&
+        (isStandby ? (
+          <Empty title="All partitions">A standby copies every partition of the cluster.</Empty>
+        ) : (
+          <Loaded polled={polled}>{(hosted) => <BrokerPartitions {...hosted} />}</Loaded>
+        ))}
       {tab === 'settings' &&
         (fenced ? (
           <Empty title="The broker is down">Only a running broker can report its settings.</Empty>
@@ -130,11 +136,15 @@ function Storage(props: { readonly broker: Broker; readonly replicas: readonly R
         </p>
       )}
       <dl class="facts">
-        <Fact label="Replicas">
-          {replicaCount(() => true)}
-          {!isStale && ` (${leading} leading, ${outOfSync} out of sync)`}
-        </Fact>
-        <Fact label="Their size">{byteSize(replicas && totalBytes(replicas))}</Fact>
+        {!props.broker.isStandby && (
+          <>
+            <Fact label="Replicas">
+              {replicaCount(() => true)}
+              {!isStale && ` (${leading} leading, ${outOfSync} out of sync)`}
+            </Fact>
+            <Fact label="Their size">{byteSize(replicas && totalBytes(replicas))}</Fact>
+          </>
+        )}
         <Fact label="Journal">{byteSize(journalBytes)}</Fact>
       </dl>
       {isEnforced && <small>Only the topics that you may describe are counted.</small>}

@@ -16,6 +16,7 @@ import { BalanceHint } from './balance-hint.tsx'
 import { BrokerPage } from './broker-page.tsx'
 import { BrokerSettings } from './broker-settings.tsx'
 import { Controllers } from './controllers.tsx'
+import { StandbyCard } from './standby-status.tsx'
 import './brokers.css'
 
 interface Cluster {
@@ -44,7 +45,9 @@ export function BrokersView(): VNode {
         {hasSettings && id === 'settings' ? (
           <BrokerSettings broker={null} />
         ) : mayDescribe && id === 'controllers' ? (
-          <Controllers />
+          <Controllers
+            standbyIds={polled.value?.brokers.flatMap((one) => (one.isStandby ? one.brokerId : [])) ?? []}
+          />
         ) : (
           <Loaded polled={polled}>{(cluster) => <BrokerList {...cluster} />}</Loaded>
         )}
@@ -86,16 +89,18 @@ function BrokerList({ controllerId, brokers }: Cluster): VNode {
   const replicas: Column<Broker> = {
     title: 'Replicas',
     isNumber: true,
-    cell: ({ brokerId }) => count(listed?.find(({ id }) => id === brokerId)?.replicas ?? null),
+    cell: ({ brokerId, isStandby }) =>
+      isStandby ? 'all' : count(listed?.find(({ id }) => id === brokerId)?.replicas ?? null),
   }
   const columns = brokerColumns(controllerId).flatMap((one) =>
     one.title === 'Leads' ? [replicas, one] : one,
   )
-  const mayBalance = usePermissions().cluster.includes('alter')
+  const allowed = usePermissions().cluster
   return (
     <>
-      {mayBalance && listed && <BalanceHint brokers={listed} />}
+      {allowed.includes('alter') && listed && <BalanceHint brokers={listed} />}
       <Table label="Brokers" columns={columns} rows={brokers} keyOf={({ brokerId }) => brokerId} />
+      {allowed.includes('describe') && <StandbyCard />}
     </>
   )
 }

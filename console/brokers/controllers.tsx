@@ -24,19 +24,25 @@ const COLUMNS: readonly Column<Row>[] = [
   { title: 'Lag', isNumber: true, cell: ({ lag }) => count(lag) },
 ]
 
-export function Controllers(): VNode {
+export function Controllers({ standbyIds }: { readonly standbyIds: readonly NodeId[] }): VNode {
   const { admin } = useClient()
   const polled = usePoll(useCallback(() => admin.quorum.describe(SHORT_TIMEOUT), [admin]))
   const keyOf = ({ nodeId, directoryId }: Row): string => `${nodeId} ${directoryId}`
   return (
     <Loaded polled={polled}>
-      {(quorum) => <Table label="Controllers" columns={COLUMNS} rows={rowsOf(quorum)} keyOf={keyOf} />}
+      {(quorum) => (
+        <Table label="Controllers" columns={COLUMNS} rows={rowsOf(quorum, standbyIds)} keyOf={keyOf} />
+      )}
     </Loaded>
   )
 }
 
-function rowsOf({ leaderId, committedOffset, members, nonVoters }: QuorumDescription): readonly Row[] {
+function rowsOf(
+  { leaderId, committedOffset, members, nonVoters }: QuorumDescription,
+  standbyIds: readonly NodeId[],
+): readonly Row[] {
   const noVote = (id: NodeId): string => {
+    if (standbyIds.includes(id)) return 'None: it is a standby'
     const state = nonVoters?.find(({ nodeId }) => nodeId === id)?.state
     return state === undefined ? 'None' : `None: ${NON_VOTER_REASONS[state]}`
   }

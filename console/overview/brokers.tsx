@@ -15,13 +15,17 @@ export function BrokerState(broker: Broker): VNode {
   const status = !broker.fenced && isUnreachable(broker.brokerId) ? 'no answer' : brokerStatus(broker)
   return (
     <>
-      <Badge tone={status === 'up' ? 'good' : 'bad'}>{status}</Badge>{' '}
-      {broker.cordoned && <Badge tone="plain">cordoned</Badge>}
+      <Badge tone={status === 'up' ? 'good' : broker.isStandby ? 'warn' : 'bad'}>{status}</Badge>{' '}
+      {broker.cordoned && <Badge tone="plain">{broker.isStandby ? 'standby' : 'cordoned'}</Badge>}
     </>
   )
 }
 
-export function rolesText({ brokerId, isController }: Broker, controllerId: number | null): string {
+export function rolesText(
+  { brokerId, isController, isStandby }: Broker,
+  controllerId: number | null,
+): string {
+  if (isStandby) return 'standby'
   return isController ? `broker, ${brokerId === controllerId ? 'active ' : ''}controller` : 'broker'
 }
 

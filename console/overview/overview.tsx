@@ -122,7 +122,8 @@ function Alerts({ isStale }: { readonly isStale: boolean }): VNode | null {
   )
 }
 
-function ClusterStats({ controllerId, brokers, survey: { topics } }: Cluster): VNode {
+function ClusterStats({ controllerId, brokers: all, survey: { topics } }: Cluster): VNode {
+  const brokers = all.filter(({ isStandby }) => !isStandby)
   const up = brokers.filter((broker) => brokerStatus(broker) === 'up').length
   const offline = sumField(topics, 'offline')
   const underReplicated = sumField(topics, 'underReplicated')

@@ -79,7 +79,9 @@ function useLoginSetting(): string | null {
   const mayRead = usePermissions().cluster.includes('describe-configs')
   const load = useCallback(async () => {
     const broker = mayRead
-      ? (await admin.describeCluster(SHORT_TIMEOUT)).brokers.find(({ fenced }) => !fenced)
+      ? (await admin.describeCluster(SHORT_TIMEOUT)).brokers.find(
+          ({ fenced, isStandby }) => !fenced && !isStandby,
+        )
       : undefined
     const settings = broker ? await admin.brokers.describeConfigs(broker.brokerId, SHORT_TIMEOUT) : []
     return settings.find(({ name }) => name === 'login')?.value ?? null

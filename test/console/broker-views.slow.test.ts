@@ -17,6 +17,24 @@ describeInChromium('console: brokers', (open) => {
     ).toEqual(['Active controller', expect.stringContaining('None: an operator removed it'), 'Voter'])
   })
 
+  it('a standby -> its role and the age of its point, and no drain or cordon', async () => {
+    const { cluster, admin } = await start({ brokers: 2, settings: { 'standby.point.interval.ms': 200 } })
+    await admin.quorum.transferController({ nodeId: 1 })
+    await admin.quorum.removeVoter({ nodeId: 2 })
+    await admin.standbys.add({ nodeId: 2 })
+    const page = await open(consoleUrl(cluster, '/brokers'))
+    await eventually(() => column(page, 'Brokers', 1)).toEqual(['up', 'up standby'])
+    await shows(page, 'A recovery on node 2 would lose the last')
+    await follow(page, 'Controllers')
+    await eventually(() => column(page, 'Controllers', 1)).toContain('None: it is a standby')
+
+    await cluster.kill(2)
+    await follow(page, 'Overview')
+    await follow(page, 'Open broker 2')
+    await shows(page, 'Node 2 has been silent for')
+    expect([await button(page, 'Drain').count(), await button(page, 'Uncordon').count()]).toEqual([0, 0])
+  })
+
   it('a dead broker -> a drain is offered only while it can finish', async () => {
     const { cluster, admin } = await start({ brokers: 3 })
     await admin.createTopic({ name: 'three', replicationFactor: 3 })
