@@ -1,6 +1,8 @@
 // Clients on both sides of the link to a standby.
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { type Client, json, type ReadFrom, text } from '../../../src/client/browser.ts'
+import { Connection } from '../../../src/io/net/connection.ts'
+import { VltavaError } from '../../../src/model/errors.ts'
 import { Regions } from './regions.ts'
 
 const FORMAT = { key: text(), value: json() }
@@ -27,6 +29,23 @@ async function durationMs(regions: Regions, work: () => Promise<unknown>): Promi
 async function readWith(regions: Regions, client: Client, options: { readFrom: ReadFrom; after?: string }) {
   const { records, brokerId } = await regions.done(client.read({ topic: 't', from: 'beginning', ...options }))
   return { count: records.length, brokerId }
+}
+
+/** Makes the brokers refuse one API. Returns the addresses that were asked. */
+function refuse(apiName: string, error: VltavaError): ReadonlySet<string> {
+  const asked = new Set<string>()
+  const request = Reflect.get(Connection.prototype, 'request')
+  const spy = vi.spyOn(Connection.prototype, 'request').mockImplementation(function (
+    this: Connection,
+    api,
+    ...rest
+  ) {
+    if (api.name !== apiName) return request.call(this, api, ...rest)
+    asked.add(this.remoteAddress)
+    return Promise.reject(error)
+  })
+  onTestFinished(() => spy.mockRestore())
+  return asked
 }
 
 describe('reads in the region of a standby', () => {
@@ -57,13 +76,13 @@ describe('reads in the region of a standby', () => {
     const topic = client.topic('t', FORMAT)
     const seen: string[] = []
     const consumer = { readFrom: 'nearest' } as const
-    const worker = topic.consume('g', ({ value }) => void seen.push(`group ${value}`), {
+    const worker = topic.consume('g', ({ value }) => void seen.push(`group ${String(value)}`), {
       from: 'beginning',
       consumer,
     })
     const reading = (async () => {
       for await (const { value } of topic.records({ from: 'beginning', consumer })) {
-        seen.push(`plain ${value}`)
+        seen.push(`plain ${String(value)}`)
         if (value === 'third') break
       }
     })()
@@ -163,6 +182,15 @@ describe('a client in the main region', () => {
       expect.soft(await durationMs(regions, call), name).toBeLessThan(1_000)
   })
 
+  it('the ordinary brokers respond with a retriable error -> the standby is not asked', async () => {
+    const regions = await Regions.start()
+    const { admin } = clientIn(regions, 'near').client
+    await regions.done(admin.describeCluster())
+    const asked = refuse('list-partition-reassignments', new VltavaError('NOT_CONTROLLER'))
+    await expect(regions.done(admin.listReassignments())).rejects.toMatchObject({ code: 'NOT_CONTROLLER' })
+    expect(asked.size).toBe(3)
+  })
+
   it('the link to the standby is cut -> changes that wait for all brokers still succeed', async () => {
     const regions = await Regions.start()
     const { client, setBlocked } = clientIn(regions, 'near')
@@ -216,6 +244,12 @@ describe('a client in the main region', () => {
 })
 
 describe('standbys.list', () => {
+  it('a release without standbys -> none', async () => {
+    const regions = await Regions.start({ ordinary: 1, startsStandbys: false })
+    refuse('describe-standbys', new VltavaError('UNSUPPORTED_VERSION'))
+    expect(await regions.done(regions.client.admin.standbys.list())).toEqual([])
+  })
+
   it.each([3_600_000, -3_600_000])(
     "SBY-08: the link is cut, and the standby's clock is off by %i ms -> the age grows on both sides",
     async (wallAheadMs) => {

@@ -72,8 +72,8 @@ export async function observeCluster(call: Call, timeoutMs: number): Promise<Obs
   const isSkipped = ({ isStandby, fenced }: BrokerView): boolean =>
     isStandby === true && fenced && first.controllerId !== null
   const allProbes = await Promise.all(
-    first.brokers.map((broker) =>
-      isSkipped(broker) ? silentProbe(broker, 'It is fenced.') : probe(probing, broker),
+    first.brokers.map(async (broker) =>
+      isSkipped(broker) ? silentProbe(broker, 'It is fenced.') : await probe(probing, broker),
     ),
   )
   // If only the bootstrap address responds, nothing is known about the quorum.
