@@ -125,6 +125,17 @@ export class LeaderRole implements ReadableReplica, TopicPartition {
       .some(({ replicaId }) => followerLiveness.isDiskFull(replicaId))
   }
 
+  /** Whether a consumer at `offset` may be redirected to the standby. A dead one looks caught up while nothing is written. */
+  canStandbyServe(standbyId: NodeId, offset: Offset, lagMaxMs: number): boolean {
+    const { followerLiveness, environment } = this.#options
+    if (followerLiveness.silentMs(standbyId) > followerLiveness.silenceUntilDownMs) return false
+    const nowMs = environment.clock.monotonicMs()
+    return (
+      !followerLiveness.isDiskFull(standbyId) &&
+      this.stateMachine.isStandbyCurrent(standbyId, offset, { nowMs, lagMaxMs })
+    )
+  }
+
   checkPosition({ fetchOffset, lastFetchedEpoch }: FetchPosition): ReadError | DivergingEpoch | null {
     return this.stateMachine.checkRead(fetchOffset, lastFetchedEpoch)
   }

@@ -130,6 +130,11 @@ export class PartitionFollower {
     return this.#highWatermark.offset
   }
 
+  /** The highest that the leader has reported. It can be beyond this log's end. */
+  get leaderHighWatermark(): Offset {
+    return this.#leaderHighWatermark
+  }
+
   get logStartOffset(): Offset {
     return this.#logStartOffset
   }

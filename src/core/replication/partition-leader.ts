@@ -121,6 +121,8 @@ export class PartitionLeader {
     assert(logEndOffset >= this.#logEndOffset, 'the log of a leader must not shrink')
     this.#advanceTime(nowMs)
     for (let i = 0; i < this.#followers.length; i++) this.#followers[i]!.beforeLeaderAppend(this)
+    if (this.#standbys !== null)
+      for (const standby of this.#standbys.values()) standby.beforeLeaderAppend(this)
     this.#logEndOffset = logEndOffset
     return this.#advanceHighWatermark(null)
   }
@@ -281,6 +283,18 @@ export class PartitionLeader {
     const flushedOffset =
       brokerId === this.brokerId ? this.#flushedOffset : this.#followerOf(brokerId)?.flushedOffset
     return (flushedOffset ?? UNKNOWN) >= endOffset
+  }
+
+  /** Whether a standby has copied the log up to `offset`, and was caught up at most `lagMaxMs` before `nowMs`. */
+  isStandbyCurrent(
+    standbyId: NodeId,
+    offset: Offset,
+    { nowMs, lagMaxMs }: Record<'nowMs' | 'lagMaxMs', number>,
+  ): boolean {
+    const standby = this.#standbys?.get(standbyId)
+    if (standby === undefined || standby.isDamaged) return false
+    if (offset < standby.logStartOffset || offset > standby.logEndOffset) return false
+    return standby.hasBeenCaughtUp({ logEndOffset: this.#logEndOffset, nowMs }, lagMaxMs)
   }
 
   describeReplicas(): readonly ReplicaDescription[] {

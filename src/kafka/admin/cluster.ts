@@ -1,4 +1,5 @@
 import type { BrokerServices } from '../../broker/broker-flows.ts'
+import { isStandbyNode } from '../../core/metadata/cluster-image.ts'
 import type {
   describeClusterApi,
   describeTopicPartitionsApi,
@@ -11,6 +12,7 @@ import { isCoordinatorTopic } from '../../model/topic-name.ts'
 import { kafkaBrokers } from '../serving/brokers.ts'
 import type { KafkaCall } from '../serving/call.ts'
 import { KAFKA_ERRORS } from '../serving/kafka-errors.ts'
+import { reportedControllerId } from '../serving/standbys.ts'
 import { ALL_OPERATIONS, findTopic, partitionMetadata } from '../serving/topics.ts'
 import { toEntryResult } from './entries.ts'
 import { controllerForwarder } from './forward.ts'
@@ -28,11 +30,13 @@ export function handleDescribeCluster(
       errorMessage: 'Controllers have no Kafka listener; name brokers as the bootstrap servers.',
     }
   }
-  const brokers = kafkaBrokers(broker, connection, { withFenced: request.includeFencedBrokers })
+  const all = kafkaBrokers(broker, connection, { withFenced: request.includeFencedBrokers })
+  const controllerId = reportedControllerId(broker, all)
+  // Tools count these brokers, place replicas on them, and query each one's log directories.
+  const brokers = all.filter(({ nodeId }) => nodeId === controllerId || !isStandbyNode(broker.image, nodeId))
   return {
     clusterId: broker.image.clusterId ?? '',
-    // Report this broker as the controller: clients send admin requests there, and any broker can forward them.
-    controllerId: broker.nodeId,
+    controllerId,
     brokers: brokers.map((known) => ({ ...known, brokerId: known.nodeId })),
     clusterAuthorizedOperations: request.includeClusterAuthorizedOperations
       ? ALL_OPERATIONS.cluster

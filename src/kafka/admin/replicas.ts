@@ -1,5 +1,10 @@
 import type { BrokerServices } from '../../broker/broker-flows.ts'
-import { nonObserverReplicas, type PartitionImage } from '../../core/metadata/cluster-image.ts'
+import {
+  type ClusterImage,
+  isStandbyNode,
+  nonObserverReplicas,
+  type PartitionImage,
+} from '../../core/metadata/cluster-image.ts'
 import { awaitsComparison } from '../../core/metadata/decisions/decide-log-comparison.ts'
 import type {
   alterPartitionReassignmentsApi,
@@ -86,8 +91,9 @@ export async function handleAlterReassignments(
 ): Promise<ResponseOf<typeof alterPartitionReassignmentsApi>> {
   const outcomes = await processPartitions(topics, (entry) => {
     const partition = requirePartition(broker.newestImage, entry)
-    if (entry.replicas !== null) checkTargetReplicas(partition, entry.replicas, allowReplicationFactorChange)
-    return { move: { topic: entry.topic, partition: partition.partition, replicas: entry.replicas } }
+    const replicas = entry.replicas && withoutEchoedStandbys(broker.newestImage, partition, entry.replicas)
+    if (replicas !== null) checkTargetReplicas(partition, replicas, allowReplicationFactorChange)
+    return { move: { topic: entry.topic, partition: partition.partition, replicas } }
   })
   const accepted = outcomes.filter(isAccepted)
   if (accepted.length > 0) {
@@ -98,6 +104,23 @@ export async function handleAlterReassignments(
     )
   }
   return { allowReplicationFactorChange, responses: groupRowsByTopic(outcomes) }
+}
+
+/**
+ * Java tools find standbys among the replicas in Metadata, and send them back. A target that would be left with too few replicas
+ * keeps them, for the controller to refuse: its author counted on a standby in place of a replica.
+ */
+function withoutEchoedStandbys(
+  image: ClusterImage,
+  partition: PartitionImage,
+  target: readonly number[],
+): readonly number[] {
+  const ordinary = target.filter((brokerId) => !isStandbyNode(image, brokerId))
+  return ordinary.length < replicationFactorOf(partition) ? target : ordinary
+}
+
+function replicationFactorOf({ reassignment, replicas }: PartitionImage): number {
+  return (reassignment?.target ?? replicas).length
 }
 
 /** Rejects replica lists that Vltava's own reassignment request cannot express. The controller validates the rest. */
@@ -112,7 +135,7 @@ function checkTargetReplicas(
       `Name at most ${REPLICAS_MAX} brokers, and no negative id.`,
     )
   }
-  const count = (partition.reassignment?.target ?? partition.replicas).length
+  const count = replicationFactorOf(partition)
   if (mayChangeCount || target.length === count) return
   throw new VltavaError(
     'INVALID_REPLICATION_FACTOR',

@@ -2,11 +2,11 @@
 import type { BrokerServices } from '../../broker/broker-flows.ts'
 import type { ConsumerPosition } from '../../broker/fetch/consumer-fetch.ts'
 import type { PartitionData } from '../../broker/fetch/partition-data.ts'
-import type { PartitionImage } from '../../core/metadata/cluster-image.ts'
+import { isStandbyNode, type PartitionImage } from '../../core/metadata/cluster-image.ts'
 import type { fetchApi } from '../../formats/kafka-wire/apis/fetch.ts'
 import type { ResponseOf } from '../../formats/kafka-wire/codec/api.ts'
 import { batchSizeOf, compressionOf } from '../../formats/record/batch-format.ts'
-import type { NodeId } from '../../model/ids.ts'
+import type { NodeId, Offset, TopicPartition } from '../../model/ids.ts'
 import { FETCH_RESPONSE_MAX_BYTES } from '../../model/limits.ts'
 import type { IsolationLevel } from '../../model/transactions/transaction.ts'
 import { ACTIONS } from '../../security/acl/actions.ts'
@@ -14,13 +14,23 @@ import { UNRESTRICTED } from '../../security/acl/permissions.ts'
 import { kafkaBroker } from '../serving/brokers.ts'
 import type { KafkaCall } from '../serving/call.ts'
 import { KAFKA_ERRORS, toKafkaError } from '../serving/kafka-errors.ts'
+import { readableStandbys } from '../serving/standbys.ts'
 import { findTopic } from '../serving/topics.ts'
 import { LeaderHints } from './leader-hints.ts'
 import { clamp } from './request-bounds.ts'
+import type { StandbyReads } from './standby-reads.ts'
 
 const ZSTD_FROM_VERSION = 10
 const TOPIC_IDS_FROM_VERSION = 13
 const READ_COMMITTED = 1
+/**
+ * A standby replaces these with OFFSET_NOT_AVAILABLE, after which clients go back to the leader. On the first, librdkafka would
+ * reset its offset although the leader may have the records. On the second, Java would keep asking a standby with old metadata.
+ */
+const ERRORS_LEFT_TO_LEADER: readonly number[] = [
+  KAFKA_ERRORS.OFFSET_OUT_OF_RANGE,
+  KAFKA_ERRORS.UNKNOWN_LEADER_EPOCH,
+]
 
 export type FetchCall = KafkaCall<typeof fetchApi>
 export type FetchResponse = ResponseOf<typeof fetchApi>
@@ -62,14 +72,20 @@ export class PartitionTranslator {
   readonly hints: LeaderHints
   readonly #broker: BrokerServices
   readonly #call: FetchCall
+  readonly #standbyReads: StandbyReads
+  readonly #standbysInClientRack: readonly NodeId[]
   readonly #denialsBeforeRead = new Map<TopicKey, number | null>()
   /** Topics are authorized again after the read, because an ACL may have been removed while the fetch waited (SEC-28). */
   readonly #denialsAfterRead = new Map<TopicKey, number | null>()
 
-  constructor(broker: BrokerServices, call: FetchCall) {
+  constructor(broker: BrokerServices, call: FetchCall, standbyReads: StandbyReads) {
     this.hints = new LeaderHints(broker, call.connection)
     this.#broker = broker
     this.#call = call
+    this.#standbyReads = standbyReads
+    const { rackId } = call.request
+    const standbys = rackId === '' ? [] : readableStandbys(broker, call.connection)
+    this.#standbysInClientRack = standbys.flatMap(({ nodeId, rack }) => (rack === rackId ? [nodeId] : []))
   }
 
   plan(key: TopicKey, requested: PartitionRequest): ReadPlan {
@@ -84,8 +100,15 @@ export class PartitionTranslator {
     if (topic === null && usesTopicIds(this.#call)) return KAFKA_ERRORS.UNKNOWN_TOPIC_ID
     const partition = topic?.partitions[requested.partition]
     if (topic === null || partition === undefined) return KAFKA_ERRORS.UNKNOWN_TOPIC_OR_PARTITION
-    const sameRack = this.#isrInClientRack(partition)
+    const position = {
+      topicId: topic.topicId,
+      partition: requested.partition,
+      fetchOffset: requested.fetchOffset,
+    }
+    const sameRack = this.#readSourcesInClientRack(partition, position)
     const isSameRack = sameRack.includes(this.#broker.nodeId)
+    if (isSameRack && this.#isStandby && this.#standbyReads.isLagging(position))
+      return KAFKA_ERRORS.OFFSET_NOT_AVAILABLE
     const preferredReplica = isSameRack ? null : (sameRack[0] ?? null)
     return {
       topicId: topic.topicId,
@@ -110,10 +133,14 @@ export class PartitionTranslator {
     const { error, diverging, batches, bounds, aborted = [] } = data
     if (error !== null) {
       const { errorCode } = toKafkaError(error, 'read')
+      if (this.#isStandby && ERRORS_LEFT_TO_LEADER.includes(errorCode))
+        return failedPartition(read.partition, KAFKA_ERRORS.OFFSET_NOT_AVAILABLE)
       return { ...failedPartition(read.partition, errorCode), ...this.hints.forError(errorCode, read) }
     }
     if (this.#call.version < ZSTD_FROM_VERSION && batches.some(hasZstd))
       return failedPartition(read.partition, KAFKA_ERRORS.UNSUPPORTED_COMPRESSION_TYPE)
+    if (read.preferredReplica !== null && this.#standbysInClientRack.includes(read.preferredReplica))
+      this.#standbyReads.onRedirected(this.#call.connection, read)
     const response = {
       partitionIndex: read.partition,
       highWatermark: bounds.highWatermark,
@@ -138,7 +165,22 @@ export class PartitionTranslator {
     return errorCode
   }
 
-  /** The ISR members in the client's rack, for fetching from the closest replica (KIP-392). */
+  get #isStandby(): boolean {
+    return isStandbyNode(this.#broker.image, this.#broker.nodeId)
+  }
+
+  /** The brokers in the client's rack from which it may read, for fetching from the closest replica (KIP-392). */
+  #readSourcesInClientRack(
+    partition: PartitionImage,
+    position: TopicPartition & { readonly fetchOffset: Offset },
+  ): readonly NodeId[] {
+    const standbyIds = this.#standbysInClientRack
+    if (standbyIds.length === 0) return this.#isrInClientRack(partition)
+    if (standbyIds.includes(this.#broker.nodeId)) return standbyIds
+    const chosen = this.#standbyReads.choose(this.#call.connection, position, standbyIds)
+    return chosen === null ? [] : [chosen]
+  }
+
   #isrInClientRack({ isr }: PartitionImage): readonly NodeId[] {
     const { request, connection } = this.#call
     return request.rackId === ''

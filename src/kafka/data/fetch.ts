@@ -20,24 +20,33 @@ import {
 import type { KafkaFetchSession, TopicPartitionResponse } from './fetch-session.ts'
 import { BROKER_SESSION_ID, FetchSessionSlot, NO_SESSION_ID } from './fetch-session-slot.ts'
 import { checkPartitionsCount, clamp } from './request-bounds.ts'
+import { StandbyReads } from './standby-reads.ts'
 
 export function addFetchHandler(router: KafkaRouter, broker: BrokerServices): void {
   const slots = new WeakMap<KafkaClientConnection, FetchSessionSlot>()
+  const standbyReads = new StandbyReads(broker)
   router.handle(fetchApi, (call) => {
     checkPartitionsCount(call.request.topics.map(({ partitions }) => partitions))
     const slot = slots.get(call.connection) ?? new FetchSessionSlot(broker, call.connection)
     slots.set(call.connection, slot)
     const session = slot.resolve(call)
     if (typeof session === 'number') return { errorCode: session }
-    if (session === null) return call.isThrottled === true ? {} : fetchWithoutSession(broker, call)
+    const translator = new PartitionTranslator(broker, call, standbyReads)
+    if (session === null)
+      return call.isThrottled === true ? {} : fetchWithoutSession(broker, call, translator)
     if (!slot.has(session)) return { sessionId: NO_SESSION_ID }
-    return call.isThrottled === true ? { sessionId: session.id } : fetchInSession(broker, call, slot, session)
+    return call.isThrottled === true
+      ? { sessionId: session.id }
+      : fetchInSession(broker, call, translator, slot, session)
   })
 }
 
-async function fetchWithoutSession(broker: BrokerServices, call: FetchCall): Promise<FetchResponse> {
+async function fetchWithoutSession(
+  broker: BrokerServices,
+  call: FetchCall,
+  translator: PartitionTranslator,
+): Promise<FetchResponse> {
   const { request, connection } = call
-  const translator = new PartitionTranslator(broker, call)
   const plansByTopic = request.topics.map((topic) =>
     topic.partitions.map((requested) => translator.plan(topicKey(call, topic), requested)),
   )
@@ -66,11 +75,11 @@ async function fetchWithoutSession(broker: BrokerServices, call: FetchCall): Pro
 async function fetchInSession(
   broker: BrokerServices,
   call: FetchCall,
+  translator: PartitionTranslator,
   slot: FetchSessionSlot,
   session: KafkaFetchSession,
 ): Promise<FetchResponse> {
   const { connection } = call
-  const translator = new PartitionTranslator(broker, call)
   const { epoch, reads, forgotten, failures } = session.takeChanges(translator, planInputs(broker, call))
   const request = {
     ...fetchLimits(call, session.size === 0 || failures.length > 0 || reads.some(mustNotWait)),
@@ -112,7 +121,7 @@ function fetchLimits(
   return { maxWaitMs: clamp(request.maxWaitMs, 0, KAFKA_WAIT_MAX_MS), minBytes, maxBytes }
 }
 
-/** These are compared by identity. Only a client with a rack depends on the ISRs in `topics`, which change often. */
+/** These are compared by identity. Only a client with a rack depends on the brokers, and on the ISRs in `topics`, which change often. */
 function planInputs(broker: BrokerServices, { request, connection, permissions }: FetchCall): unknown[] {
   return [
     broker.newestImage.topicIds,
@@ -121,6 +130,7 @@ function planInputs(broker: BrokerServices, { request, connection, permissions }
     request.isolationLevel,
     request.rackId,
     request.rackId !== '' && broker.newestImage.topics,
+    request.rackId !== '' && broker.image.brokers,
   ]
 }
 

@@ -13,6 +13,7 @@ import {
 import { kafkaBrokers } from '../serving/brokers.ts'
 import type { KafkaCall, KafkaRouter } from '../serving/call.ts'
 import { KAFKA_ERRORS } from '../serving/kafka-errors.ts'
+import { readableStandbys, reportedControllerId } from '../serving/standbys.ts'
 import { ALL_OPERATIONS, findTopic, partitionMetadata } from '../serving/topics.ts'
 import { AutoTopicCreator } from './auto-topic-creator.ts'
 
@@ -109,12 +110,17 @@ function buildResponse(
   const reachable = new Set(brokers.map(({ nodeId }) => nodeId))
   const noListener =
     KAFKA_ERRORS[version < LISTENER_NOT_FOUND_FROM_VERSION ? 'LEADER_NOT_AVAILABLE' : 'LISTENER_NOT_FOUND']
+  // Java's consumer ignores a preferred read replica that is not among the replicas. Other clients need no such entry, and their
+  // tools would take it for a higher replication factor and an under-replicated partition.
+  const standbyIds = connection.isJavaClient
+    ? readableStandbys(broker, connection).map(({ nodeId }) => nodeId)
+    : []
   const topicMetadata = ({ name, topicId, partitions }: TopicImage): TopicMetadata => ({
     name,
     topicId,
     isInternal: isCoordinatorTopic(name),
     partitions: partitions.map((partition) => {
-      const metadata = partitionMetadata(image, partition)
+      const metadata = partitionMetadata(image, partition, standbyIds)
       // Kafka's clients cannot be told to request metadata elsewhere. They do so once they are connected to another leader.
       const leaderId = broker.lease.redirectFor({ topicId, partition: partition.partition })
       if (leaderId !== null && reachable.has(leaderId))
@@ -139,8 +145,7 @@ function buildResponse(
   return {
     brokers,
     clusterId: image.clusterId,
-    // Report this broker as the controller: it forwards admin requests, and the real one may not be a broker.
-    controllerId: broker.nodeId,
+    controllerId: reportedControllerId(broker, brokers),
     topics,
     ...(request.includeClusterAuthorizedOperations && {
       clusterAuthorizedOperations: ALL_OPERATIONS.cluster,

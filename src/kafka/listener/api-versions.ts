@@ -6,6 +6,7 @@ import { featureFields } from './features.ts'
 import { SASL_APIS } from './sasl-authenticator.ts'
 
 const CLIENT_SOFTWARE_FROM_VERSION = 3
+const JAVA_SOFTWARE_NAME = 'apache-kafka-java'
 /** Kafka's validation of the client software name and version. */
 const CLIENT_SOFTWARE_PATTERN = /^[a-z0-9]([a-z0-9.-]*[a-z0-9])?$/i
 
@@ -13,12 +14,13 @@ export function addApiVersionsHandler(
   dispatch: Dispatcher,
   broker: Pick<BrokerServices, 'nodeId' | 'image'>,
 ): void {
-  dispatch.handle(apiVersionsApi, ({ request, version }) => {
+  dispatch.handle(apiVersionsApi, ({ request, version, connection }) => {
     const { clientSoftwareName, clientSoftwareVersion, clusterId, nodeId } = request
     const isValidSoftware =
       CLIENT_SOFTWARE_PATTERN.test(clientSoftwareName) && CLIENT_SOFTWARE_PATTERN.test(clientSoftwareVersion)
     if (version >= CLIENT_SOFTWARE_FROM_VERSION && !isValidSoftware)
       return { errorCode: KAFKA_ERRORS.INVALID_REQUEST }
+    connection.isJavaClient = clientSoftwareName === JAVA_SOFTWARE_NAME
     const isWrongBroker =
       (clusterId !== null && clusterId !== broker.image.clusterId) ||
       (nodeId >= 0 && nodeId !== broker.nodeId)

@@ -59,6 +59,7 @@ export class KafkaConnection implements KafkaClientConnection {
   readonly onAddressesGiven: KafkaClientConnection['onAddressesGiven']
   readonly openedAtMs: number
   login: Login = ANONYMOUS
+  isJavaClient = false
   readonly #stream: FrameStream
   readonly #output: ResponseOutput
   readonly #options: KafkaConnectionOptions

@@ -10,8 +10,8 @@ export interface KafkaBroker extends KafkaAddress {
   readonly isFenced: boolean
 }
 
-type Broker = Pick<BrokerServices, 'nodeId' | 'image'>
-type Caller = Pick<KafkaClientConnection, 'brokerAddress' | 'listener'>
+export type Broker = Pick<BrokerServices, 'nodeId' | 'image'>
+export type Caller = Pick<KafkaClientConnection, 'brokerAddress' | 'listener'>
 
 /** null if the broker is unknown or lacks the listener that the client used. */
 export function kafkaBroker(broker: Broker, connection: Caller, nodeId: NodeId): KafkaBroker | null {
@@ -23,7 +23,7 @@ export function kafkaBroker(broker: Broker, connection: Caller, nodeId: NodeId):
   return address === null ? null : { nodeId, ...parseKafkaAddress(address), rack, isFenced }
 }
 
-/** Always includes this broker, because it reports itself as the controller and clients mishandle an empty list. */
+/** Always includes this broker, because it may report itself as the controller and clients mishandle an empty list. */
 export function kafkaBrokers(
   broker: Broker,
   connection: Caller,

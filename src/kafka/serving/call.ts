@@ -24,6 +24,8 @@ export interface KafkaClientConnection {
   readonly listener: ClientListener
   readonly onAddressesGiven?: ((given: GivenAddresses) => void) | undefined
   readonly login: Login
+  /** Set by ApiVersions, in which the client names its library. */
+  isJavaClient?: boolean
   /** On the monotonic clock. */
   readonly openedAtMs: number
   readonly isOpen: boolean

@@ -19,14 +19,19 @@ export function findTopic({ topics, topicIds }: ClusterImage, name: string): Top
   return topics.get(topicIds.get(name) ?? '') ?? null
 }
 
-export function partitionMetadata({ brokers }: ClusterImage, partition: PartitionImage): PartitionMetadata {
+/** @param standbyIds listed after the replicas */
+export function partitionMetadata(
+  { brokers }: ClusterImage,
+  partition: PartitionImage,
+  standbyIds: readonly NodeId[] = [],
+): PartitionMetadata {
   const { leader, leaderEpoch, replicas, isr } = partition
   return {
     errorCode: leader === null ? KAFKA_ERRORS.LEADER_NOT_AVAILABLE : KAFKA_ERRORS.NONE,
     partitionIndex: partition.partition,
     leaderId: leader ?? -1,
     leaderEpoch,
-    replicaNodes: replicas,
+    replicaNodes: standbyIds.length === 0 ? replicas : [...replicas, ...standbyIds],
     isrNodes: isr,
     offlineReplicas: replicas.filter((nodeId) => brokers.get(nodeId)?.fenced !== false),
   }

@@ -28,7 +28,7 @@ export interface VirtualConnection extends Caller {
   disconnect(): void
 }
 
-class VirtualSocket implements FrameStream {
+export class VirtualSocket implements FrameStream {
   readonly remoteHost = '127.0.0.1'
   readonly localHost = '127.0.0.1'
   readonly isCongested = false
