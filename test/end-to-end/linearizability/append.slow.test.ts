@@ -115,6 +115,43 @@ async function recordHistories(release: string, faults: readonly Fault[]): Promi
   return await recorder.finish()
 }
 
+/** Standby 4 is promoted and takes the leadership. Then the old leader is drained and stopped. */
+async function recordPlannedMove(): Promise<readonly History[]> {
+  const cluster = await MixedCluster.create('linearizability', 4)
+  onTestFinished(() => cluster.destroy())
+  const addresses = cluster.bootstrap.split(',').map((url, i) => `${i + 1}@${new URL(url).host}`)
+  const start = (id: number): Promise<void> => {
+    const voters = `controller.quorum.voters=${addresses.slice(0, Math.max(3, id))}`
+    cluster.start(id, packageFile('.'), [...SETTINGS, voters])
+    return cluster.whenReady(id)
+  }
+  await Promise.all([1, 2, 3].map(start))
+  const clients = [1, 2].map(() => createClient({ bootstrap: cluster.bootstrap }))
+  onTestFinished(async () => void (await Promise.all(clients.map((client) => client.close()))))
+  const { admin } = clients[0]!
+  await admin.createTopic({
+    name: TOPIC,
+    partitions: 1,
+    replicationFactor: 3,
+    configs: { 'key.index': 'true' },
+  })
+  const recorder = new AppendRecorder(clients)
+  onTestFinished(() => recorder.stop())
+  await admin.standbys.add({ nodeId: 4 })
+  await start(4)
+  await recorder.progress(APPENDS_PER_STEP)
+  const oldLeader = await leaderOfFullIsr(clients[0]!, recorder)
+  await admin.standbys.promote({ nodeId: 4 })
+  await eventually('node 4 is in sync', async () => (await admin.listReassignments()).length === 0 || null)
+  await admin.electLeaders({ topic: TOPIC, election: { kind: 'replica', replica: 4 } })
+  await recorder.progress(APPENDS_PER_STEP)
+  await cluster.command(packageFile('.'), ['broker', 'drain', String(oldLeader), '--allow-fewer-replicas'])
+  await cluster.stop(oldLeader)
+  await recorder.progress(APPENDS_PER_STEP)
+  expect(cluster.endings).toEqual([])
+  return await recorder.finish()
+}
+
 describe.skipIf(lacksGo)('Porcupine (needs Go)', () => {
   it('appends and gets while leaders are killed and paused -> linearizable', async () => {
     const faults: readonly Fault[] = ['kill', 'pause', 'kill', 'pause', 'kill', 'pause']
@@ -136,6 +173,15 @@ describe.skipIf(lacksGo)('Porcupine (needs Go)', () => {
     for (const history of confirmed)
       expect(history.filter(({ kind }) => kind === 'get').length).toBeGreaterThan(APPENDS_PER_STEP)
     expect(await check('cuts-with-plain-gets', histories)).toContain('Illegal')
+  })
+
+  it('a standby is promoted, and the old leader drained -> linearizable', async () => {
+    const histories = await recordPlannedMove()
+    expect(await check('planned-move', histories)).toEqual(KEYS.map(() => 'Ok'))
+    for (const history of histories) {
+      const stored = history.filter(({ kind }) => kind === 'stored')
+      expect(new Set(stored.map(({ version }) => version.split('@')[1])).size).toBeGreaterThan(1)
+    }
   })
 
   it('brokers that let two writers of one version win -> rejected', async () => {
