@@ -44,8 +44,9 @@ const PARTS = {
   },
   // `npm run test:engines` also runs Connect, Debezium and Flink.
   engines: {
-    vitest: '--project slow-engines --no-file-parallelism /migration.test /mirror-maker.test /streams.test',
-    needs: ['javac', 'mvn'],
+    vitest:
+      '--project slow-engines --no-file-parallelism /migration.test /mirror-maker.test /streams.test /standby.test',
+    needs: ['javac', 'kcat', 'mvn'],
     onThisNode: true,
   },
   clients: {

@@ -27,6 +27,7 @@ class Main {
     config.put("statestore.cache.max.bytes", 0);
     // A busy machine can stall a transaction for longer than the default of 10 s.
     config.put("transaction.timeout.ms", 120_000);
+    config.put("repartition.purge.interval.ms", 1_000);
     // A static member takes over at once, without waiting for the session timeout.
     config.put("group.instance.id", "only");
     KafkaStreams streams = new KafkaStreams(builder.build(), config);
