@@ -121,7 +121,7 @@ async function recordPlannedMove(): Promise<readonly History[]> {
   onTestFinished(() => cluster.destroy())
   const addresses = cluster.bootstrap.split(',').map((url, i) => `${i + 1}@${new URL(url).host}`)
   const start = (id: number): Promise<void> => {
-    const voters = `controller.quorum.voters=${addresses.slice(0, Math.max(3, id))}`
+    const voters = `controller.quorum.voters=${addresses.slice(0, Math.max(3, id)).join(',')}`
     cluster.start(id, packageFile('.'), [...SETTINGS, voters])
     return cluster.whenReady(id)
   }
