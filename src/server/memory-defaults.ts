@@ -5,6 +5,8 @@ import type { NodeConfig } from './config.ts'
 
 /** No default is lowered below this, the smallest value that these settings work with. */
 const MEMORY_SETTING_MIN_BYTES = 1024 * 1024
+/** A follower that catches up holds a few responses of each leader. At this size, the pool of receive buffers can reuse them. */
+const REPLICA_FETCH_DIVISOR = 128
 
 export function withMemoryDefaults(config: NodeConfig, memoryMaxBytes: number): NodeConfig {
   const budgets: readonly (readonly [IntegerSettingName, number])[] = [
@@ -13,6 +15,7 @@ export function withMemoryDefaults(config: NodeConfig, memoryMaxBytes: number): 
     ['log.producer.state.bytes', budgetBytes('producer_state', memoryMaxBytes)],
     ['key.index.max.bytes', budgetBytes('key_indexes', memoryMaxBytes)],
     ['queued.max.response.bytes', budgetBytes('fetch_responses', memoryMaxBytes)],
+    ['replica.fetch.response.max.bytes', memoryMaxBytes / REPLICA_FETCH_DIVISOR],
     ['remote.log.cache.bytes', budgetBytes('remote_reads', memoryMaxBytes)],
     ['log.cleaner.dedupe.buffer.size', budgetBytes('compaction', memoryMaxBytes)],
     [

@@ -332,7 +332,7 @@ export const NODE_SETTINGS = {
   'replica.fetch.response.max.bytes': dynamicSetting(
     'broker.replicaFetchResponseMaxBytes',
     { unit: 'bytes', fallback: 10 * MIB, min: 1_024, max: 16 * MIB },
-    "The most bytes in a follower's whole fetch.",
+    "The most bytes in a follower's whole fetch. The default is capped at 1/128 of the memory limit.",
   ),
   'leader.replication.throttled.rate': dynamicByteRateSetting(
     'broker.leaderThrottledBytesPerSecond',
