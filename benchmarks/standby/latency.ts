@@ -21,7 +21,7 @@ type Turn = Readonly<Record<'sends' | 'transactions' | 'deliveries', Percentiles
 export const benchmarkStandbyLatency: Benchmark = ({ small, print }) =>
   Regions.run(small, async (regions) => {
     const { client } = regions
-    const durationMs = small ? 500 : 30_000
+    const durationMs = small ? 500 : 20_000
     const turns: Record<string, Turn> = {}
     const measure = async (name: string): Promise<void> => {
       const turn = await runTurn(client, durationMs)
