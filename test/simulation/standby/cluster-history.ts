@@ -109,7 +109,10 @@ export class ClusterHistory {
       for (const [key, history] of this.#logs) {
         const { log } = server.broker!.registry.find(key)!
         const stored = this.#read(fileSystem, key, log.bufferedTail)
-        const entries = stored.entries.filter(({ offset }) => offset >= log.localLogStartOffset)
+        // A batch is in the file a moment before the log's end passes it.
+        const entries = stored.entries.filter(
+          ({ offset }) => offset >= log.localLogStartOffset && offset < log.logEndOffset,
+        )
         const from = log.remoteRange === null ? 0 : log.localLogStartOffset
         history.checkCopy('SBY-15', `node ${id}`, entries, from)
       }
