@@ -96,7 +96,7 @@ describe('the point of a standby', () => {
 
     await regions.failOver()
     await regions.virtual.until(() => regions.logOn(4, 'done')!.logEndOffset >= names.length)
-    expect((await regions.values('done')).sort()).toEqual(names)
+    expect((await regions.values('done')).map(String).sort()).toEqual(names)
   })
 
   it('records are deleted in an idle partition -> the standby deletes them with its next point, and does not poll meanwhile', async () => {

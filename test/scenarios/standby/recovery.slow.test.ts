@@ -70,7 +70,9 @@ describe('the recovery of a standby', () => {
       expect(Math.max(...ends)).toBeGreaterThan(2 * Math.min(...ends))
 
       await regions.failOver()
-      const [first, ...others] = (await allValues(regions, 'ledger')).map((values) => values.sort())
+      const [first, ...others] = (await allValues(regions, 'ledger')).map((values) =>
+        values.map(String).sort(),
+      )
       expect(first!.length).toBeGreaterThan(10)
       expect(others).toEqual([first, first])
       for (const partition of [0, 1, 2])
@@ -365,7 +367,7 @@ describe('the recovery of a standby', () => {
         await stage.startNodes(2)
       }
       const offsets = async (topic: string) =>
-        (await regions.records(topic)).map(({ offset, value }) => `${offset} ${value}`)
+        (await regions.records(topic)).map(({ offset, value }) => `${offset} ${String(value)}`)
       expect([await offsets('orders'), await offsets('payments')], `step ${steps}`).toEqual([
         ['0 kept'],
         ['1 kept'],

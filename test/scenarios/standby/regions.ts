@@ -115,7 +115,9 @@ export class Regions {
     const sinceMs = kernel.nowMs
     const isLater = (): boolean => (this.report(nodeId)?.pointAgeMs ?? Infinity) < kernel.nowMs - sinceMs
     await this.virtual.until(isLater, limitMs).catch((error: Error) => {
-      throw new Error(`${error.message}: ${JSON.stringify(this.report(nodeId))} ${this.virtual.failures}`)
+      throw new Error(
+        `${error.message}: ${JSON.stringify(this.report(nodeId))} ${this.virtual.failures.join()}`,
+      )
     })
   }
 

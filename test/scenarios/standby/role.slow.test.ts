@@ -159,7 +159,7 @@ describe('the role of a standby', () => {
     await regions.done(standbys.remove({ nodeId: 4 }))
     stage.node(4).start()
     await virtual.pass(20_000)
-    expect([...stage.imageOn(1).brokers.keys()].sort()).toEqual([1, 2, 3])
+    expect([...stage.imageOn(1).brokers.keys()].sort((a, b) => a - b)).toEqual([1, 2, 3])
     expect(stage.imageOn(1).voters).toHaveLength(3)
 
     await regions.done(standbys.add({ nodeId: 4 }))
