@@ -15,7 +15,7 @@ export type NonVoterState = (typeof NON_VOTER_STATES)[number]
 /** Completes "Controller 3 has no vote: ...". */
 export const NON_VOTER_REASONS: Readonly<Record<NonVoterState, string>> = {
   joining: 'it is joining the voters',
-  missing: 'it stopped before its new directory became a voter',
+  missing: 'it has not joined since its disk was replaced or the cluster was recovered',
   'not-started': 'it is in controller.quorum.voters, but does not follow the quorum',
   standby: 'one more voter would not make the quorum safer',
   removed: 'an operator removed it, or did not add it under an earlier release',

@@ -33,7 +33,7 @@ function missingVoter({ nodeId, state }: NonVoter, voters: readonly NodeId[]): F
     message: `Controller ${nodeId} has no vote: ${NON_VOTER_REASONS[state]}`,
   } as const
   const replace = `run "vltava quorum remove-voter ${nodeId}" and then "vltava quorum add-voter ${nodeId}"`
-  const start = `Start it. If it is gone for good, run "vltava quorum remove-voter ${nodeId}".`
+  const remove = `If it is gone for good, run "vltava quorum remove-voter ${nodeId}".`
   switch (state) {
     case 'joining':
       return {
@@ -43,10 +43,13 @@ function missingVoter({ nodeId, state }: NonVoter, voters: readonly NodeId[]): F
         command: 'quorum describe',
       }
     case 'missing':
-      return { ...finding, advice: start }
+      return {
+        ...finding,
+        advice: `Start it. After a forced recovery, first empty its disk, or run "vltava cluster recover --join" on it. ${remove}`,
+      }
     // The quorum has lost nothing in the next two cases, and a rolling restart may be what the node waits for.
     case 'not-started':
-      return { ...finding, severity: 'warning', advice: start }
+      return { ...finding, severity: 'warning', advice: `Start it. ${remove}` }
     case 'awaits-upgrade':
       return voters.includes(nodeId)
         ? { ...finding, advice: `Before you stop another node, ${replace}.` }
