@@ -19,7 +19,7 @@ describeInChromium('console: brokers', (open) => {
 
   it('a standby -> its role and the age of its point, and no drain or cordon', async () => {
     const { cluster, admin } = await start({ brokers: 2, settings: { 'standby.point.interval.ms': 200 } })
-    await admin.quorum.transferController({ nodeId: 1 })
+    if ((await admin.quorum.describe()).leaderId !== 1) await admin.quorum.transferController({ nodeId: 1 })
     await admin.quorum.removeVoter({ nodeId: 2 })
     await admin.standbys.add({ nodeId: 2 })
     const page = await open(consoleUrl(cluster, '/brokers'))
