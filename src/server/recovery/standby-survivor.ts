@@ -56,7 +56,7 @@ export async function planRecoveryToPoint(
   const logs = await describeLogs(directory, image, (log) => {
     const at = points.get(partitionKey(log.topicId, log.partition))
     const topic = image.topics.get(log.topicId)?.name
-    if (at === undefined || topic === undefined) return
+    if (at === undefined || at.endOffset === 0 || topic === undefined) return
     if (log.localLogStartOffset <= at.startOffset && endsAsPoint(at, log)) return
     throw new VltavaError(
       'INVALID_REQUEST',

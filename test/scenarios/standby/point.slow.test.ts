@@ -236,6 +236,23 @@ describe('the point of a standby', () => {
     await expect(regions.stage.recover(4)).rejects.toThrow('Standby 4 has no consistent point')
   })
 
+  it('SBY-07: a log that was empty at the point is copied from a later start -> the point still holds', async () => {
+    const regions = await Regions.start({ ordinary: 1 })
+    const orders = await regions.topic('orders')
+    await regions.freezePoint()
+    regions.setBlocked(true)
+    await regions.virtual.pass(15_000)
+    for (const value of ['a', 'b']) await regions.done(orders.send(value))
+    await regions.done(regions.client.admin.deleteRecords({ topic: 'orders', partition: 0, before: 1 }))
+    regions.setBlocked(false)
+    await regions.virtual.until(() => regions.logOn(2, 'orders')?.flushedOffset === 2)
+    expect(regions.logOn(2, 'orders')!.localLogStartOffset).toBe(1)
+
+    await regions.failOver()
+    expect(await regions.values('orders')).toEqual([])
+    expect(regions.logOn(2, 'orders')!.logEndOffset).toBe(0)
+  })
+
   it('SBY-07: a corrupt log of the standby is repaired from a compacted replica -> the point goes first', async () => {
     const regions = await Regions.start({ settings: EAGER_CLEANUP })
     const orders = await regions.topic('orders', { configs: SMALL_SEGMENTS })

@@ -14,7 +14,7 @@ import type { ClusterImage, PartitionImage, TopicImage } from '../cluster-image.
 import type { LocalLog } from './assess-survivor.ts'
 
 export interface LogRewind extends TopicPartition {
-  /** null if the log is emptied: the partition is newer than the point, or holds the state of transactions. */
+  /** null if the log is emptied: the partition had no record up to the point, or holds the state of transactions. */
   readonly point: PartitionPoint | null
 }
 
@@ -59,10 +59,12 @@ export function planRewind(image: ClusterImage, point: StandbyPoint, logs: reado
     const unusedObjectsEnd = isAhead && remoteLog.range.manifest !== null ? remoteLog.range.endOffset : null
     if (name !== TRANSACTIONS_TOPIC && (discardedOffsets > 0 || unusedObjectsEnd !== null))
       losses.push({ topic: name, partition: current.partition, discardedOffsets, unusedObjectsEnd })
+    // The point outlasts any change of a log that had no record at it.
+    const needed = at?.endOffset === 0 ? null : at
     // A log that is missing or unreadable has lost the point's records, so its partition stays offline.
-    if (log === undefined ? at === null : log.endOffset !== null) {
-      rewinds.push({ ...target, point: at })
-      logsByKey.set(keyOf(target), rewoundLog(target, log, at))
+    if (log === undefined ? needed === null : log.endOffset !== null) {
+      rewinds.push({ ...target, point: needed })
+      logsByKey.set(keyOf(target), rewoundLog(target, log, needed))
     }
     if (!isAhead) return current
     return at?.remoteLog === undefined ? withoutObjects : { ...withoutObjects, remoteLog: at.remoteLog }
