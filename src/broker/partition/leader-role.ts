@@ -264,7 +264,9 @@ export class LeaderRole implements ReadableReplica, TopicPartition {
   }
 
   followerFetched(fetch: FollowerFetch): FollowerFetchResult {
-    const result = this.stateMachine.followerFetched(fetch)
+    const { remoteRange, firstReadableOffset } = this.log
+    const objectsEndOffset = remoteRange === null ? 0 : Math.max(remoteRange.endOffset, firstReadableOffset)
+    const result = this.stateMachine.followerFetched(fetch, objectsEndOffset)
     if (result.kind === 'accepted') this.apply(result)
     return result
   }

@@ -491,6 +491,7 @@ export class Partition implements TopicPartition, Tickable {
       brokers,
       minInsyncReplicas: limits.minInsyncReplicas,
       flushMessages: limits.flushMessages,
+      discardableBelowEpochOf: (replicaId) => discardableBelowEpoch(image, replicaId),
       logStartOffset: log.logStartOffset,
       logEndOffset: log.logEndOffset,
       flushedOffset: log.flushedOffset,

@@ -14,6 +14,8 @@ export interface PartitionLeaderOptions extends IsrManagerOptions, InitialLogSta
   readonly minInsyncReplicas: number
   /** flush.messages: if 1, only fsynced records count toward the high watermark; if higher, written records count too. */
   readonly flushMessages: number
+  /** The leader epoch of an accepted loss that the follower has yet to carry out; -1 if there is none, which is the default. */
+  readonly discardableBelowEpochOf?: (replicaId: NodeId) => LeaderEpoch
 }
 
 /** The effects of an event, for LeaderRole to execute. */

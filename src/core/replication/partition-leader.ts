@@ -40,6 +40,7 @@ export class PartitionLeader {
   #standbys: Map<NodeId, FollowerProgress> | null = null
   #brokers: BrokerStates
   readonly #isrManager: IsrManager
+  readonly #discardableBelowEpochOf: PartitionLeaderOptions['discardableBelowEpochOf']
   /** As configured; `#minIsr` is the effective value. */
   #minInsyncReplicas: number
   /** The number of replicas that are not observers. */
@@ -62,6 +63,7 @@ export class PartitionLeader {
     this.epochs = options.epochs
     this.brokerId = brokerId
     this.#brokers = options.brokers
+    this.#discardableBelowEpochOf = options.discardableBelowEpochOf
     this.#highWatermark = new HighWatermark(options.highWatermark, options)
     this.#followers = options.replicas
       .filter((id) => id !== brokerId)
@@ -145,8 +147,11 @@ export class PartitionLeader {
     this.#logStartOffset = logStartOffset
   }
 
-  /** A failed or diverging fetch does not advance the follower's progress; a newer broker epoch resets that progress. */
-  followerFetched(fetch: FollowerFetch): FollowerFetchResult {
+  /**
+   * A failed or diverging fetch does not advance the follower's progress; a newer broker epoch resets that progress.
+   * @param objectsEndOffset the end of the records that no follower needs, because the object store has them
+   */
+  followerFetched(fetch: FollowerFetch, objectsEndOffset: Offset = 0): FollowerFetchResult {
     const epochError = checkLeaderEpoch(fetch.currentLeaderEpoch, this.leaderEpoch)
     if (epochError !== null) return { kind: 'error', code: epochError }
     const follower = this.#followerOf(fetch.replicaId) ?? this.#addIfStandby(fetch.replicaId)
@@ -157,6 +162,8 @@ export class PartitionLeader {
     follower.isDamaged ||= fetch.isDamaged ?? false
     const check = checkFetchPosition(fetch, this)
     if (check.kind !== 'valid') return check
+    if (this.#skipsReusedOffsets(fetch, objectsEndOffset))
+      return { kind: 'error', code: 'OFFSET_OUT_OF_RANGE' }
     // A follower that emptied its damaged log must not join the ISR with the progress from before.
     follower.isDamaged = fetch.isDamaged ?? false
     this.#advanceTime(fetch.nowMs)
@@ -334,6 +341,20 @@ export class PartitionLeader {
       if (follower.replicaId === replicaId) return follower
     }
     return this.#standbys?.get(replicaId) ?? null
+  }
+
+  /**
+   * An empty log shows no divergence. But if it was emptied in a history that has been given up, this log has other records below
+   * its start, and it must start again at this log's start. A standby is held to that always, since it follows any leader.
+   */
+  #skipsReusedOffsets(
+    { replicaId, fetchOffset, lastFetchedEpoch }: FollowerFetch,
+    objectsEndOffset: Offset,
+  ): boolean {
+    if (lastFetchedEpoch >= 0 || fetchOffset <= Math.max(this.#logStartOffset, objectsEndOffset)) return false
+    if (this.#brokers.get(replicaId)?.isStandby === true) return true
+    const lossEpoch = this.#discardableBelowEpochOf?.(replicaId) ?? -1
+    return lossEpoch >= 0 && this.epochs.epochAt(fetchOffset - 1) >= lossEpoch
   }
 
   #addIfStandby(brokerId: NodeId): FollowerProgress | null {

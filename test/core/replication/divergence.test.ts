@@ -40,9 +40,9 @@ function leaderOptionsOf(log: MemoryLog) {
   }
 }
 
-function leaderOf(log: MemoryLog, leaderEpoch: number): PartitionLeader {
+function leaderOf(log: MemoryLog, leaderEpoch: number, options = {}): PartitionLeader {
   log.epochs.assign(leaderEpoch, log.logEndOffset)
-  return new PartitionLeader({ ...leaderOptionsOf(log), leaderEpoch })
+  return new PartitionLeader({ ...leaderOptionsOf(log), leaderEpoch, ...options })
 }
 
 function followerOf(log: MemoryLog, leaderEpoch: number): PartitionFollower {
@@ -366,5 +366,20 @@ describe('logs that do not overlap', () => {
     follower.restarted()
     expect(follower.logEndOffset).toBe(0)
     expect(follower.highWatermark).toBe(0)
+  })
+
+  // The leader has the offsets 0 and 1 from epoch 1, and has written 2 to 4 since a loss was accepted in epoch 3.
+  it.each([
+    ['among the reused offsets', { start: 3 }, 'error'],
+    ['at the end of the leader', { start: 5 }, 'error'],
+    ['before the reused offsets', { start: 2 }, 'accepted'],
+    ['within the objects', { start: 3, objectsEnd: 3 }, 'accepted'],
+    ['there, but has rejoined since', { start: 3, lossEpoch: -1 }, 'accepted'],
+  ])('REP-43: an empty log that starts %s', (_, { start, objectsEnd = 0, lossEpoch = 3 }, kind) => {
+    const log = new MemoryLog()
+    log.restartAt(start)
+    const leader = leaderOf(logOf([1, 1, 3, 3, 3], 'leader'), 3, { discardableBelowEpochOf: () => lossEpoch })
+    const fetch = { ...followerOf(log, 3).nextFetch()!, replicaId: 2, brokerEpoch: 1, nowMs: 0 }
+    expect(leader.followerFetched(fetch, objectsEnd).kind).toBe(kind)
   })
 })

@@ -74,6 +74,29 @@ describe('the way back', () => {
     expect(virtual.events).not.toContain('log-tail-saved')
   })
 
+  it('SBY-15: an old node had deleted its whole log beyond the point -> it copies the reused offsets', async () => {
+    const regions = await Regions.start({ ordinary: 1 })
+    const { stage, virtual, client } = regions
+    const orders = await regions.topic('orders')
+    await regions.done(orders.send('a'))
+    await regions.untilPoint()
+    regions.setBlocked(true)
+    await regions.done(orders.send('lost'))
+    await regions.done(client.admin.deleteRecords({ topic: 'orders', partition: 0, before: 2 }))
+    const { recoveryId } = await regions.failOver()
+    regions.setBlocked(false)
+    const recovered = stage.client()
+    for (const value of ['b', 'c'])
+      await regions.done(recovered.topic('orders', { value: json() }).send(value))
+
+    await regions.done(recovered.admin.standbys.add({ nodeId: 1 }))
+    await stage.join(1, recoveryId)
+    regions.setPeers(1, [1, 2])
+    await stage.startNodes(1)
+    await virtual.until(() => regions.logOn(1, 'orders')?.logEndOffset === 3)
+    expect(await bytesOn(regions, 1, 'orders', 0)).toBe(await bytesOn(regions, 2, 'orders', 0))
+  })
+
   it('SBY-15: another standby has a longer log -> it joins, follows the recovered node, and gets a point of the new history', async () => {
     const regions = await Regions.start({ standbys: 2 })
     const { stage } = regions
