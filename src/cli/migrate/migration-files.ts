@@ -95,12 +95,12 @@ function mirrorFileTo({ alias }: Side): string {
   return `to-${alias}.properties`
 }
 
-function toMirrorCluster({ alias, cluster }: Side): MirrorCluster {
+function toMirrorCluster({ alias, cluster, brokerCount }: Side): MirrorCluster {
   const { bootstrap, javaProperties } = cluster.endpoint
   return {
     alias,
     bootstrap: bootstrap.map(formatKafkaAddress).join(','),
-    brokers: cluster.metadata.brokers.size,
+    brokers: brokerCount,
     security: javaProperties,
   }
 }

@@ -72,7 +72,7 @@ async function takeInventory(sides: Sides, selection: Selection): Promise<Invent
     quotas: await listQuotas(source),
     hasTransactions: source.metadata.topics.has('__transaction_state'),
     targetTopics,
-    targetBrokers: sides.target.cluster.metadata.brokers.size,
+    targetBrokers: sides.target.brokerCount,
   }
 }
 

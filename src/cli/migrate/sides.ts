@@ -1,5 +1,7 @@
 // Connects to the two clusters. Vltava is reached through its Kafka listener too, as MirrorMaker will reach it.
+
 import type { Command } from 'commander'
+import { describeClusterApi } from '../../formats/kafka-wire/apis/metadata.ts'
 import { parseServerUrl } from '../../io/net/server-address.ts'
 import { formatKafkaAddress } from '../../model/kafka-address.ts'
 import {
@@ -42,6 +44,8 @@ export interface SideOptions extends CommonOptions {
 export interface Side {
   readonly alias: 'kafka' | 'vltava'
   readonly cluster: KafkaCluster
+  /** The brokers that can take replicas. */
+  readonly brokerCount: number
 }
 
 export interface Sides {
@@ -103,11 +107,21 @@ export async function withSides<T>(
     kafka: await kafkaEndpoint(options, terminal),
     vltava: await vltavaEndpoint(options, terminal),
   }
-  const kafka: Side = { alias: 'kafka', cluster: new KafkaCluster(endpoints.kafka, terminal.interrupted) }
-  const vltava: Side = { alias: 'vltava', cluster: new KafkaCluster(endpoints.vltava, terminal.interrupted) }
+  const kafkaCluster = new KafkaCluster(endpoints.kafka, terminal.interrupted)
+  const vltavaCluster = new KafkaCluster(endpoints.vltava, terminal.interrupted)
   try {
-    await kafka.cluster.refresh()
-    await vltava.cluster.refresh()
+    await kafkaCluster.refresh()
+    await vltavaCluster.refresh()
+    const kafka: Side = {
+      alias: 'kafka',
+      cluster: kafkaCluster,
+      brokerCount: kafkaCluster.metadata.brokers.size,
+    }
+    const vltava: Side = {
+      alias: 'vltava',
+      cluster: vltavaCluster,
+      brokerCount: await countOrdinaryBrokers(vltavaCluster),
+    }
     if (kafka.cluster.metadata.clusterId === vltava.cluster.metadata.clusterId)
       throw new UsageError(
         '--from names the same cluster as the target; give the address of the Kafka cluster',
@@ -116,9 +130,15 @@ export async function withSides<T>(
       options.back === true ? { source: vltava, target: kafka } : { source: kafka, target: vltava },
     )
   } finally {
-    kafka.cluster.close()
-    vltava.cluster.close()
+    kafkaCluster.close()
+    vltavaCluster.close()
   }
+}
+
+/** Unlike Metadata, DescribeCluster leaves out the standbys. */
+async function countOrdinaryBrokers(cluster: KafkaCluster): Promise<number> {
+  const { brokers } = await cluster.retrying(() => cluster.send(null, [describeClusterApi, 0, 0], {}))
+  return brokers.length
 }
 
 async function kafkaEndpoint(options: SideOptions, terminal: Terminal): Promise<Endpoint> {

@@ -89,7 +89,7 @@ function restoreConfigs({ sides, snapshot }: Verification): Promise<void> {
 async function prepareWayBack({ sides, snapshot, selection, files }: Verification): Promise<string> {
   const kafka = sides.source.cluster
   const topic = mirrorOffsetsTopicOf(sides.target.alias)
-  const replicationFactor = internalReplicationFactor(kafka.metadata.brokers.size)
+  const replicationFactor = internalReplicationFactor(sides.source.brokerCount)
   const refusals = await createTopics(kafka, [
     { name: topic, partitions: 1, replicationFactor, configs: { 'cleanup.policy': 'compact' } },
   ])

@@ -170,6 +170,18 @@ describe('vltava migrate', () => {
     )
   })
 
+  it('plan --apply, a single node with a standby -> MirrorMaker asks for one replica', async () => {
+    const [one, two] = await freePorts(2)
+    const alone = await start({ 'listener.port': one })
+    await alone.client.admin.standbys.add({ nodeId: 2 })
+    const voters = `1@127.0.0.1:${one},2@127.0.0.1:${two}`
+    await start({ 'node.id': 2, 'listener.port': two, 'controller.quorum.voters': voters })
+    await createTopic(source, 'beside')
+    expect(await json('plan', 'beside', '--apply', '--to', alone.kafka)).toMatchObject({ code: 0 })
+    const properties = readFileSync(join(directory, 'beside', 'to-vltava.properties'), 'utf8')
+    expect(new Set(properties.match(/(?<=replication\.factor=)\d+/g))).toEqual(new Set(['1']))
+  })
+
   it('plan --apply, a topic that exists with another cleanup policy -> exit 1, and no properties', async () => {
     await createTopic(source, 'clash', { 'cleanup.policy': 'compact' })
     await createTopic(target, 'clash')
