@@ -37,6 +37,11 @@ await build({
       groups: [
         // Nearly every command needs these modules, which would otherwise be split over a dozen small chunks.
         { name: 'common', test: /[\\/]dist[\\/](base|model)[\\/]/ },
+        // Most commands need these few lines each.
+        {
+          name: 'help',
+          test: /[\\/]dist[\\/]cli[\\/]terminal[\\/](help-text|option-alias|output|flag-names)\./,
+        },
         // Every command that connects needs these to find its brokers.
         { name: 'discovery', test: /[\\/]dist[\\/](cli[\\/]launch[\\/]|io[\\/]net[\\/]server-address)/ },
       ],
