@@ -51,7 +51,7 @@ export function addStandbyCommands(standby: Command, terminal: Terminal, run: Ru
     .action((options: CommonOptions) => run(() => status(options, terminal)))
   change(
     'promote',
-    'make a running standby an ordinary node, with a vote and a replica of every partition; writes then wait for it',
+    'make a running standby an ordinary node, with a replica of every partition; writes then wait for it',
   )
   change('remove', 'remove a stopped standby from the cluster')
 }

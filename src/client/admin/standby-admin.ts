@@ -78,8 +78,8 @@ export class StandbyAdmin {
   }
 
   /**
-   * Makes a running standby an ordinary node, with a vote and a replica of every partition. Returns once the reassignments have
-   * started. When the node has caught up, writes wait for it.
+   * Makes a running standby an ordinary node, with a replica of every partition. It gets a vote like any new controller. Returns
+   * once the reassignments have started. When the node has caught up, writes wait for it.
    * @throws VltavaError INVALID_REQUEST if it does not run, or is no standby (not `definite` if an attempt of this call may have
    * promoted it); REASSIGNMENT_IN_PROGRESS, INVALID_ARGUMENT
    */
