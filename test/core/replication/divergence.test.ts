@@ -369,7 +369,7 @@ describe('logs that do not overlap', () => {
   })
 
   // The leader has the offsets 0 and 1 from epoch 1, and has written 2 to 4 since a loss was accepted in epoch 3.
-  it.each([
+  it.each<[string, { start: number; objectsEnd?: number; lossEpoch?: number }, string]>([
     ['among the reused offsets', { start: 3 }, 'error'],
     ['at the end of the leader', { start: 5 }, 'error'],
     ['before the reused offsets', { start: 2 }, 'accepted'],
