@@ -59,8 +59,8 @@ interface SilentBroker<C> {
 export class AnyBrokerSender<C extends RequestChannel = Connection> {
   readonly #options: AnyBrokerOptions<C>
   /**
-   * The addresses whose last attempt waited in vain, if the cluster has a standby. They are tried after it, or the timeouts of a
-   * lost region could use up every deadline before the standby's turn.
+   * The addresses whose last attempt waited in vain: all if the cluster has a standby, and otherwise those of no running broker.
+   * They are tried last, or the timeouts of a lost region could use up every deadline before the turn of its survivor.
    */
   readonly #silent = new Map<string, SilentBroker<C>>()
 
@@ -88,19 +88,22 @@ export class AnyBrokerSender<C extends RequestChannel = Connection> {
     const tlsFailures: VltavaError[] = []
     let brokerError: VltavaError | null = null
     let hasOrdinaryResponse = false
-    for (const address of this.#brokersInTryOrder(args.tryLast ?? new Set())) {
+    const tryLast = args.tryLast ?? new Set()
+    const untried = this.#brokersInTryOrder(tryLast)
+    while (untried.length > 0) {
+      const address = this.#takeNext(untried)
       const isStandby = this.#isStandby(address)
       if (isStandby && hasOrdinaryResponse) continue
       const remainingMs = args.deadlineMs - clock.monotonicMs()
       if (remainingMs <= 0) break
       let isConnected = false
       try {
-        const connection = await step(() => connections.dial(address))
+        const connection = await step(() => this.#dial(address, untried))
         isConnected = true
         const timeoutMs = Math.min(args.attemptTimeoutMs, args.deadlineMs - clock.monotonicMs())
         const result = await step(() => args.request(connection, Math.max(1, Math.ceil(timeoutMs))))
         this.#silent.delete(address.url)
-        if (isStandby) this.#probeSilent(args.attemptTimeoutMs)
+        if (isStandby || tryLast.has(address.brokerId!)) this.#probeSilent(args.attemptTimeoutMs)
         return result
       } catch (thrown) {
         const error = toVltavaError(thrown)
@@ -116,7 +119,7 @@ export class AnyBrokerSender<C extends RequestChannel = Connection> {
         // With BROKER_FENCED, a broker that is cut off or starting sends its clients to any other.
         if (isConnected && !NO_RESPONSE.has(error.code))
           hasOrdinaryResponse ||= error.code !== 'BROKER_FENCED'
-        else if (remainingMs - (args.deadlineMs - clock.monotonicMs()) >= SILENCE_MIN_MS)
+        else if (args.deadlineMs - clock.monotonicMs() <= Math.max(0, remainingMs - SILENCE_MIN_MS))
           this.#silent.set(address.url, { address, connection: connections.connectedTo(address) })
       }
     }
@@ -134,14 +137,31 @@ export class AnyBrokerSender<C extends RequestChannel = Connection> {
     throw new VltavaError(isBootstrap ? 'BOOTSTRAP_UNREACHABLE' : 'CONNECTION_FAILED', message)
   }
 
+  #takeNext(untried: BrokerAddress[]): BrokerAddress {
+    const { connections, view } = this.#options
+    const open = view.clusterId === null ? untried.findIndex((one) => connections.connectedTo(one)) : 0
+    return untried.splice(Math.max(0, open), 1)[0]!
+  }
+
+  /** A new client that meets a silent address dials the others meanwhile, since it has no time to wait for each in turn. */
+  #dial(address: BrokerAddress, others: readonly BrokerAddress[]): Promise<C> {
+    const { clock, connections, view } = this.#options
+    const dialing = connections.dial(address)
+    if (view.clusterId !== null || others.length < 2) return dialing
+    const timer = clock.setTimer(SILENCE_MIN_MS, () => {
+      void Promise.allSettled(others.map((other) => connections.dial(other)))
+    })
+    return dialing.finally(() => timer.cancel())
+  }
+
   /** The brokers to try, in order; those of equal priority are shuffled to spread the load. */
-  #brokersInTryOrder(tryLast: ReadonlySet<NodeId>): readonly BrokerAddress[] {
+  #brokersInTryOrder(tryLast: ReadonlySet<NodeId>): BrokerAddress[] {
     const { connections, view, bootstrapUrls } = this.#options
     // A standby that was fenced may have been recovered since.
     const known: readonly BrokerAddress[] = view
       .brokers()
       .filter(({ fenced, isStandby }) => !fenced || isStandby)
-    if (view.standbys.length === 0) this.#silent.clear()
+    if (view.standbys.length === 0) for (const { url } of known) this.#silent.delete(url)
     const bootstrap: readonly BrokerAddress[] = bootstrapUrls.map((url) => ({ url, brokerId: null }))
     const tryLastUrls = new Set([...tryLast].map((brokerId) => view.broker(brokerId)?.url))
     const rank = (address: BrokerAddress): number => {
@@ -173,7 +193,7 @@ export class AnyBrokerSender<C extends RequestChannel = Connection> {
     )
   }
 
-  /** Otherwise a client would stay with the standby after the other brokers have returned. */
+  /** Otherwise a client would stay with a standby, or with a stale broker, after the other brokers have returned. */
   #probeSilent(timeoutMs: number): void {
     for (const [url, silent] of this.#silent)
       silent.probe ??= this.#options.connections

@@ -240,6 +240,32 @@ describe('the recovery of a standby', () => {
     await regions.done(worker.close())
   })
 
+  it('the old addresses drop packets -> new clients start, and a worker outlives a restart of the recovered node', async () => {
+    const regions = await Regions.start()
+    const { stage, virtual } = regions
+    await regions.topic('orders')
+    await regions.untilPoint()
+    await regions.failOver()
+    const clients = Array.from({ length: 6 }, () => virtual.cluster.client())
+    for (const { name } of clients)
+      for (const id of regions.ordinaryIds)
+        virtual.network.setLink(name, stage.node(id).name, { blocked: true })
+    const topics = clients.map(({ client }) => client.topic('orders', { value: json() }))
+    await regions.done(Promise.all(topics.map((topic) => topic.send('before'))))
+
+    const seen: unknown[] = []
+    topics[0]!.consume('billing', ({ value }) => void seen.push(value), { from: 'beginning' })
+    await virtual.until(() => seen.length === 6)
+    stage.kill(4)
+    await virtual.pass(10_000)
+    await stage.startNodes(4)
+    await virtual.pass(60_000)
+    await regions.done(topics[1]!.send('after'))
+    await virtual.until(() => seen.includes('after'))
+    const { members } = await regions.done(clients[1]!.client.admin.groups.describe('billing'))
+    expect(members).toHaveLength(1)
+  })
+
   it('SBY-09: it is recovered while the link is cut -> the old nodes exit once it heals, and a client that has moved stays away', async () => {
     const regions = await Regions.start()
     const { stage, virtual, client } = regions
