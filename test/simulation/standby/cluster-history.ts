@@ -62,13 +62,15 @@ export class ClusterHistory {
   /** Continues with the logs of a recovered node that has not started yet. @throws InvariantViolation */
   rewindTo(fileSystem: MemoryFileSystem, report: RecoveryReport, pointAtMs: number): void {
     const { world, onMark } = this.#context
-    const keys = new Set(
+    const starts = new Map(
       report.topics.flatMap(({ topicId, partitions }) =>
-        partitions.map(({ partition }) => partitionKey(topicId, partition)),
+        partitions.map(
+          ({ partition, startOffset }) => [partitionKey(topicId, partition), startOffset ?? 0] as const,
+        ),
       ),
     )
     for (const [key, history] of this.#logs) {
-      const stored = keys.has(key) ? this.#read(fileSystem, key, null) : { entries: [], endOffset: 0 }
+      const stored = starts.has(key) ? this.#read(fileSystem, key, null) : { entries: [], endOffset: 0 }
       const kept = history.keptEndOffset(stored)
       const firstLostAtMs = history.committedAtMs(kept)
       world.log(`${history.name} keeps ${kept} of ${history.endOffset} offsets`)
@@ -80,13 +82,15 @@ export class ClusterHistory {
       )
       const logStartBefore = history.logStartOffset
       const lost = history.rewindTo(stored, world.kernel.nowMs)
-      history.checkCopy('PREFIX', 'the recovered node', stored.entries, this.#requiredFrom(history, stored))
+      // The first segment may have deleted records of an earlier history below the log start.
+      const entries = stored.entries.filter(({ offset }) => offset >= starts.get(key)!)
+      history.checkCopy('PREFIX', 'the recovered node', entries, this.#requiredFrom(history, stored))
       if (lost > 0 && history.topic !== TRANSACTIONS_TOPIC) onMark('committed records lost')
       if (stored.endOffset > kept) onMark('transaction open at the point')
       if (logStartBefore > kept) onMark('leader had deleted beyond the point')
       if (lost > 0 && kept === 0 && history.topic !== TRANSACTIONS_TOPIC)
         onMark('partition newer than the point')
-      if (!keys.has(key)) this.#logs.delete(key)
+      if (!starts.has(key)) this.#logs.delete(key)
     }
   }
 
@@ -113,7 +117,8 @@ export class ClusterHistory {
         const entries = stored.entries.filter(
           ({ offset }) => offset >= log.localLogStartOffset && offset < log.logEndOffset,
         )
-        const from = log.remoteRange === null ? 0 : log.localLogStartOffset
+        // Uploaded segments leave the disk a moment before the local start passes them.
+        const from = log.remoteRange === null ? 0 : log.firstReadableOffset
         history.checkCopy('SBY-15', `node ${id}`, entries, from)
       }
   }
