@@ -131,6 +131,8 @@ describe('failover', () => {
         requests.map((request) => expectRefusal(request, 'COORDINATOR_NOT_AVAILABLE', 'waiting for broker')),
       ),
     )
+    const { registry } = coordinator.server!.broker!
+    await virtual.until(() => [...registry.hostedPartitions].some(({ isCutOff }) => isCutOff))
     await expectRefusal(group.offsets(), 'NOT_COORDINATOR', 'reaches no active controller')
     await virtual.until(() => group.coordinator !== coordinator)
     await virtual.pass(300)

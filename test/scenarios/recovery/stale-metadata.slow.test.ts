@@ -159,6 +159,9 @@ describe('a survivor with stale metadata', () => {
         .keys()
         .filter((key) => key.endsWith(suffix))
     await upload('a', 1)
+    // The uploader renews its claim on the store. If the survivor missed that, it would need a takeover.
+    const { generation } = stage.imageOn(1).storeOwnership!
+    await virtual.until(() => stage.imageOn(1).storeOwnership!.generation > generation, 120_000)
     await virtual.pass(500)
     stage.kill(1)
     await upload('lost', 2)
