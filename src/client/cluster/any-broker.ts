@@ -149,7 +149,7 @@ export class AnyBrokerSender<C extends RequestChannel = Connection> {
     const dialing = connections.dial(address)
     if (view.clusterId !== null || others.length < 2) return dialing
     const timer = clock.setTimer(SILENCE_MIN_MS, () => {
-      void Promise.allSettled(others.map((other) => connections.dial(other)))
+      for (const other of others) connections.dial(other).catch(() => {})
     })
     return dialing.finally(() => timer.cancel())
   }
