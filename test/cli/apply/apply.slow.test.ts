@@ -54,11 +54,11 @@ const topicNames = async (): Promise<string> => (await vltava('topic list')).tex
 
 async function emptyCluster(): Promise<void> {
   const file = 'brokerSettings: {}\ntopics: []\ngroups: []\nacls: []\nquotas: []'
-  expect(
-    await apply(file, `${PRUNE_ALL},group-configs --prune-topic dlq.a.b --allow-mass-delete --yes`),
-  ).toMatchObject({
-    code: 0,
-  })
+  const { code, text } = await apply(
+    file,
+    `${PRUNE_ALL},group-configs --prune-topic dlq.a.b --allow-mass-delete --yes`,
+  )
+  expect(code, text).toBe(0)
 }
 
 beforeAll(async () => {
