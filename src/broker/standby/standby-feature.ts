@@ -4,7 +4,7 @@ import { settledWithin } from '../../base/async/settled-within.ts'
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
 import { describeStandbys } from '../../formats/protocol/standby.ts'
 import { takeStandbyCut } from '../../formats/protocol/standby-cut.ts'
-import type { StandbyStatus } from '../../model/standby/standby-status.ts'
+import { unreportedStatus } from '../../model/standby/standby-status.ts'
 import type { BrokerFeature } from '../feature/broker-feature.ts'
 import { CutService } from './cut-service.ts'
 import { PointKeeper, type PointKeeperOptions } from './point-keeper.ts'
@@ -45,7 +45,7 @@ async function describe(
 ): Promise<Description> {
   if (keeper.report === undefined) return await controllerChannel.request(describeStandbys, request, request)
   let description: Description = {
-    standbys: image().standbys!.nodeIds.map(unknownStatus),
+    standbys: image().standbys!.nodeIds.map((id) => unreportedStatus(id, 'silent')),
     controllerId: null,
   }
   // Only the wait is short. The search for a controller outlasts a timeout, and an expired one drops the route of the heartbeats.
@@ -62,8 +62,4 @@ async function describe(
       status.nodeId === nodeId && own !== undefined ? { ...status, ...own, reportAgeMs: 0 } : status,
     ),
   }
-}
-
-function unknownStatus(nodeId: StandbyStatus['nodeId']): StandbyStatus {
-  return { nodeId, state: 'silent', reportAgeMs: null, pointAgeMs: null, obstacle: null }
 }

@@ -1,7 +1,12 @@
 // The last report of each standby, in the active controller's memory. No two clocks are compared: a report carries the age of the
 // point, and an earlier reading of this controller's clock. So a point grows older while its report is on the way, and afterwards.
 import type { BrokerEpoch, NodeId } from '../../model/ids.ts'
-import type { ControllerTime, StandbyReport, StandbyStatus } from '../../model/standby/standby-status.ts'
+import {
+  type ControllerTime,
+  type StandbyReport,
+  type StandbyStatus,
+  unreportedStatus,
+} from '../../model/standby/standby-status.ts'
 import type { BrokerImage, ClusterImage } from './cluster-image.ts'
 
 interface ReceivedReport extends StandbyReport {
@@ -44,7 +49,7 @@ export class StandbyReports {
       const state = broker === undefined ? 'not-started' : broker.fenced ? 'silent' : 'running'
       // A restarted standby may have another disk.
       if (report === undefined || report.brokerEpoch !== broker?.brokerEpoch)
-        return { nodeId, state, reportAgeMs: null, pointAgeMs: null, obstacle: null }
+        return unreportedStatus(nodeId, state)
       const reportAgeMs = Math.ceil(nowMs - report.atMs)
       const pointAgeMs =
         report.pointAgeMs === null ? null : report.pointAgeMs + Math.ceil(nowMs - report.sentAfterMs)

@@ -57,7 +57,7 @@ export interface AcceptorOptions extends PeerIdentity {
    * startup.
    */
   readonly secret: Uint8Array | null
-  /** No other node can have a generated secret, so they are told that one must be configured. */
+  /** No other node can have a generated secret, so the error for a peer asks for a configured one. */
   readonly isSecretGenerated?: boolean
   /** Default: no forced recovery is stated or checked. */
   readonly history?: HistoryGate

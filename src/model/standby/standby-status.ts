@@ -40,3 +40,11 @@ export const standbyStatusSchema = struct({
 })
 
 export type StandbyStatus = Infer<typeof standbyStatusSchema>
+
+/** The status of a standby from which no report is known. */
+export function unreportedStatus(
+  nodeId: StandbyStatus['nodeId'],
+  state: StandbyStatus['state'],
+): StandbyStatus {
+  return { nodeId, state, reportAgeMs: null, pointAgeMs: null, obstacle: null }
+}

@@ -2,7 +2,7 @@
 
 import { describeStandbys } from '../../../formats/protocol/standby.ts'
 import { VltavaError } from '../../../model/errors.ts'
-import type { StandbyStatus } from '../../../model/standby/standby-status.ts'
+import { type StandbyStatus, unreportedStatus } from '../../../model/standby/standby-status.ts'
 import type { Call } from '../../cluster/call.ts'
 import type { BrokerView } from '../../cluster/cluster-view.ts'
 import { queryBroker } from '../admin-call.ts'
@@ -31,12 +31,7 @@ export function joinStandbys(
 ): readonly ObservedStandby[] {
   const unknown = registered
     .filter(({ brokerId }) => !statuses.some(({ nodeId }) => nodeId === brokerId))
-    .map(
-      ({ brokerId: nodeId, fenced }): StandbyStatus => ({
-        ...{ nodeId, state: fenced ? 'silent' : 'running' },
-        ...{ reportAgeMs: null, pointAgeMs: null, obstacle: null },
-      }),
-    )
+    .map(({ brokerId, fenced }) => unreportedStatus(brokerId, fenced ? 'silent' : 'running'))
   return [...statuses, ...unknown]
     .toSorted((a, b) => a.nodeId - b.nodeId)
     .map((status) => ({
