@@ -6,22 +6,32 @@ import { integerOption, type OptionTable } from '../common/options.ts'
 import { toMs } from '../common/unit-options.ts'
 import type { AppendReceipt } from '../keys/append-api.ts'
 import { type ErasureStatus, fetchErasureStatus } from '../keys/erasure-status.ts'
-import { CALL_OPTIONS, checkOptions, TIMEOUT_DEFAULT_MS } from './key-options.ts'
+import { CALL_OPTIONS, checkOptions, ID_OPTION, TIMEOUT_DEFAULT_MS } from './key-options.ts'
 import type { TopicKeys } from './topic-keys.ts'
 
-/** The options of `topic.erase()`. */
-export interface EraseOptions {
+interface ErasureCallOptions {
   /** How long the call may take, retries included; at most 5 minutes. Default 30 seconds. */
   readonly timeout?: Duration | undefined
   /** Ends the call with ABORTED. Default: none. */
   readonly signal?: AbortSignal | null | undefined
 }
 
+/** The options of `topic.erase()`. */
+export interface EraseOptions extends ErasureCallOptions {
+  /**
+   * While the log has a record with this key and id, the call returns its receipt and erases nothing. So a repeat spares what was
+   * written since the first call. 1 to 1,024 bytes. Default: random.
+   */
+  readonly id?: string | undefined
+}
+
 /** The options of `topic.erasureStatus()`. */
-export interface ErasureStatusOptions extends EraseOptions {
+export interface ErasureStatusOptions extends ErasureCallOptions {
   /** The offset in the receipt of `erase`. It is needed once retention or compaction has removed the marker. Default: none. */
   readonly offset?: Offset | undefined
 }
+
+const ERASE_OPTIONS: OptionTable = { id: ID_OPTION, ...CALL_OPTIONS }
 
 const STATUS_OPTIONS: OptionTable = {
   ...CALL_OPTIONS,
@@ -33,12 +43,13 @@ export async function eraseKey(
   key: unknown,
   options: EraseOptions,
 ): Promise<AppendReceipt> {
-  checkOptions(CALL_OPTIONS, options, 'erase')
+  checkOptions(ERASE_OPTIONS, options, 'erase')
   const limits = topic.limitsOf(options, 'erase')
+  const item = topic.itemOptionsOf({ id: options.id }, limits)
   return await topic.afterEarlierWrites(topic.keyBytesOf(key, limits), limits, (bytes) => {
     const tombstone = { topic: topic.format.topic, key: bytes, value: null }
     return topic.client.keys.append({
-      ...topic.toItem([tombstone], topic.itemOptionsOf({}, limits), null),
+      ...topic.toItem([tombstone], item, null),
       isErasure: true,
     })
   })
