@@ -1,7 +1,7 @@
 // Implements `client.read()`: a single read of one partition, without a consumer.
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import { decompressRecords } from '../../formats/record/batch-compression.ts'
-import type { NodeId, Offset } from '../../model/ids.ts'
+import type { LeaderEpoch, NodeId, Offset } from '../../model/ids.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import { CallAbort } from '../common/abort.ts'
 import type { ConsumerRecord } from '../common/records.ts'
@@ -18,6 +18,11 @@ export interface ReadResult {
   readonly records: readonly ConsumerRecord[]
   /** Pass it as `from` to read the next page. */
   readonly nextOffset: Offset
+  /**
+   * The leader epoch before `nextOffset`; absent if it is unknown. With `from: { offset: nextOffset, leaderEpoch }`, the next read
+   * fails with LOG_TRUNCATED if the log has lost what this one returned.
+   */
+  readonly leaderEpoch?: LeaderEpoch | undefined
   /**
    * A consistency token: pass it as `after` so that a later read returns nothing older. It also covers this read's `after` token,
    * as far as the token size limit allows.
@@ -74,12 +79,13 @@ function decodePage(
   response: ReadResponse,
   { topic, limit, maxBytes }: ResolvedReadOptions,
   cpu: ChecksumsAndCodecs,
-): Pick<ReadResult, 'records' | 'nextOffset'> {
+): Pick<ReadResult, 'records' | 'nextOffset' | 'leaderEpoch'> {
   const { batches, firstOffset, leaderEpoch, committed } = response
   const { partition, offset: highWatermark } = committed
   const frame = new RefCountedResponseBuffer(batches.length)
   const records: ConsumerRecord[] = []
   let nextOffset = firstOffset
+  let lastEpoch = nextOffset === highWatermark && nextOffset > 0 ? committed.leaderEpoch : -1
   let bytes = 0
   for (const batch of readFetchedBatches(batches, { fetchOffset: firstOffset, leaderEpoch, frame, cpu })) {
     if (!batch.isControlOrEmpty) {
@@ -88,10 +94,12 @@ function decodePage(
       if (bytes > maxBytes && records.length > 0) break
       const cursor = new BatchCursor({ ...batch, topic, partition, decompressed, highWatermark }, cpu)
       while (cursor.next()) {
-        if (records.push(cursor.record()) === limit) return { records, nextOffset: cursor.offset + 1 }
+        if (records.push(cursor.record()) === limit)
+          return { records, nextOffset: cursor.offset + 1, leaderEpoch: batch.leaderEpoch }
       }
     }
     nextOffset = batch.nextOffset
+    lastEpoch = batch.leaderEpoch
   }
-  return { records, nextOffset }
+  return { records, nextOffset, ...(lastEpoch >= 0 && { leaderEpoch: lastEpoch }) }
 }
