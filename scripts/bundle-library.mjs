@@ -15,6 +15,7 @@ const ENTRIES = [
   'client/browser',
   'client/reader',
   'client/table',
+  'http/index',
   'server/index',
   'testing/index',
 ]

@@ -80,6 +80,7 @@ export const IMPORT_TABLE: ReadonlyMap<string, readonly string[]> = new Map<stri
       'io/platform',
     ],
   ],
+  ['http', ['base', 'base/async', 'model', 'formats/record', 'client']],
   ['broker', ['base/async', ...BELOW_SHELLS]],
   ['controller', ['base/async', ...BELOW_SHELLS]],
   ['kafka', ['base/async', ...BELOW_SHELLS, 'formats/kafka-wire', 'broker']],
@@ -194,6 +195,7 @@ export const SUBDIRECTORY_ORDER: ReadonlyMap<string, readonly string[]> = new Ma
       '.',
     ],
   ],
+  ['http', ['common', 'reads', 'streams', '.']],
   ['formats/kafka-wire', ['codec', 'apis']],
   ['kafka', ['serving', 'data', 'admin', 'groups', 'share', 'transactions', 'policies', 'listener']],
   ['server', ['listeners', 'metrics', 'problems', 'security', 'yaml', '.', 'recovery']],
@@ -347,6 +349,7 @@ export const PACKAGE_ENTRIES: readonly string[] = [
   'src/client/browser.ts',
   'src/client/reader.ts',
   'src/client/table.ts',
+  'src/http/index.ts',
   'src/server/index.ts',
   'src/testing/index.ts',
 ]

@@ -1,4 +1,4 @@
-// The JSON lines format of records, used by `consume --json`, `produce --input json` and the console.
+// The JSON lines format of records, used by `consume --json`, `produce --input json`, the console and `vltava/http`.
 import { isWellFormed } from '../../base/unicode.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { ConsumerRecord, ProducerHeader } from './records.ts'
@@ -36,7 +36,7 @@ export interface EncodedBytes {
 }
 
 /** Encodes losslessly: as a string if the bytes are valid UTF-8, otherwise as Base64. */
-export function encodeBytes(bytes: Uint8Array | null, codecs: JsonCodecs): EncodedBytes {
+export function encodeBytes(bytes: Uint8Array | null, codecs: Pick<JsonCodecs, 'toBase64'>): EncodedBytes {
   if (bytes === null) return { text: null, encoding: 'utf8' }
   try {
     // `ignoreBOM` keeps a leading byte-order mark in the string, so that it encodes back to the same bytes.
@@ -49,7 +49,7 @@ export function encodeBytes(bytes: Uint8Array | null, codecs: JsonCodecs): Encod
   }
 }
 
-export function recordToJson(record: ConsumerRecord, codecs: JsonCodecs): JsonRecord {
+export function recordToJson(record: ConsumerRecord, codecs: Pick<JsonCodecs, 'toBase64'>): JsonRecord {
   const key = encodeBytes(record.key, codecs)
   const value = encodeBytes(record.value, codecs)
   return {

@@ -35,7 +35,7 @@ export function parseVersion(version: string): TokenPosition {
 /** Rejects with INVALID_TOKEN if the latest metadata contradicts the positions too. */
 export function fetchFreshTopic(
   context: ClientContext,
-  { topic, limits }: KeyCall,
+  { topic, limits }: Pick<KeyCall, 'topic' | 'limits'>,
   mismatched: readonly TokenPosition[],
 ): Promise<TopicView> {
   const abort = new CallAbort(context.abortListeners, limits.signal, limits.method)

@@ -582,6 +582,11 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key, _Nam
     return findResultKey({ client: this.#client, topic: this.name, job, options })
   }
 
+  /** Internal. `vltava/http` checks request bodies with the topic's codecs. */
+  static formatOf(topic: Topic<unknown, unknown, never, never>): TopicFormat {
+    return topic.#format
+  }
+
   /** Internal. Checks the topics of `client.work()`. */
   static formatsOf(client: TopicClient, topics: unknown): readonly TopicFormat[] {
     if (Array.isArray(topics) && [...topics].every((one) => one instanceof Topic && one.#client === client))

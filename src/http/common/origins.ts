@@ -1,0 +1,63 @@
+// What browsers may do: which pages may call the handler, and the headers that keep stored content inert (HTTP-11).
+import { showValue } from '../../client/common/options.ts'
+import { HttpError, type Reply, type ReplyHeaders } from './reply.ts'
+
+export interface OriginPolicy {
+  readonly allowedOrigins: readonly string[]
+  /** False for a server without pages of its own. A page can have its origin only by DNS rebinding. */
+  readonly trustsOwnOrigin: boolean
+}
+
+const PRODUCER_HEADERS = 'producer-id, producer-epoch, producer-seq'
+const STREAM_HEADERS = 'stream-ttl, stream-expires-at, stream-closed'
+const REQUEST_HEADERS = `authorization, content-type, idempotency-key, if-match, if-none-match, last-event-id, stream-seq, ${STREAM_HEADERS}, ${PRODUCER_HEADERS}`
+const RESPONSE_HEADERS = `etag, location, retry-after, stream-next-offset, stream-cursor, stream-up-to-date, stream-sse-data-encoding, ${STREAM_HEADERS}, ${PRODUCER_HEADERS}, producer-expected-seq, producer-received-seq`
+
+/** Whether the text is an origin as a browser sends it. */
+export function isOrigin(text: unknown): boolean {
+  return typeof text === 'string' && /^[a-z][a-z\d+.-]*:\/\/[a-z\d.:[\]_-]+$/.test(text)
+}
+
+/** CORS alone would only hide the response: a form needs no preflight, and its POST carries the user's cookies. */
+export function requireAllowedOrigin({ headers, method }: Request, url: URL, policy: OriginPolicy): void {
+  const origin = headers.get('origin')
+  const site = headers.get('sec-fetch-site')
+  if (origin === null) {
+    // Without both headers, the caller is no browser. Following a link to a stream is harmless.
+    if (site === null || method === 'GET' || method === 'HEAD') return
+  } else if (policy.allowedOrigins.includes(origin)) return
+  const host = origin?.split('://')[1]
+  // Browsers send Sec-Fetch-Site only to secure origins. Behind a proxy, only the Host header may have the public name.
+  const isOwn = site === null ? host === url.host || host === headers.get('host') : site === 'same-origin'
+  if (isOwn && policy.trustsOwnOrigin) return
+  const message = `Pages of the origin ${showValue(origin)} may not call this server. Add it to the allowed origins.`
+  throw new HttpError('ORIGIN_NOT_ALLOWED', message)
+}
+
+/** It allows nothing by itself: `addBrowserHeaders` names the origin only if it is listed. */
+export function preflightReply(): Reply {
+  const headers = {
+    'access-control-allow-methods': 'GET, HEAD, POST, PUT, DELETE',
+    'access-control-allow-headers': REQUEST_HEADERS,
+    'access-control-max-age': '600',
+  }
+  return { status: 204, headers, body: null }
+}
+
+export function addBrowserHeaders(
+  headers: ReplyHeaders,
+  request: Request,
+  { allowedOrigins }: OriginPolicy,
+): void {
+  headers['cache-control'] ??= 'private, no-store'
+  headers['x-content-type-options'] = 'nosniff'
+  headers['content-security-policy'] = "sandbox; default-src 'none'"
+  headers['cross-origin-resource-policy'] = 'same-origin'
+  if (allowedOrigins.length === 0) return
+  headers['vary'] = 'origin'
+  const origin = request.headers.get('origin')
+  if (origin === null || !allowedOrigins.includes(origin)) return
+  headers['access-control-allow-origin'] = origin
+  headers['access-control-allow-credentials'] = 'true'
+  headers['access-control-expose-headers'] = RESPONSE_HEADERS
+}

@@ -1,0 +1,153 @@
+// Reads the parameters, headers and body of a request. Whatever could be read in two ways is refused.
+import { concatBytes } from '../../base/bytes.ts'
+import type { Clock } from '../../base/clock.ts'
+import { showValue } from '../../client/common/options.ts'
+import { REQUEST_TIMEOUT_MS, type Reservation } from './budgets.ts'
+import { HttpError, type Reply } from './reply.ts'
+import type { ServedTopic } from './served-topic.ts'
+
+/** A request that has been routed and authorized. */
+export interface Call<Key extends string | null = string> {
+  readonly request: Request
+  readonly url: URL
+  readonly topic: ServedTopic
+  /** The key that was authorized; null for the whole topic. */
+  readonly key: Key
+  /** Holds the request's body until the response is ready. */
+  readonly memory: Reservation
+}
+
+export type Methods<Key extends string | null = string> = ReadonlyMap<
+  string,
+  (call: Call<Key>) => Promise<Reply>
+>
+
+/** What a write takes besides its body. It limits the number of small writes. */
+const WRITE_OVERHEAD_BYTES = 4096
+
+const CONTENT_TYPE_MAX_CHARACTERS = 256
+const CONTENT_TYPE_PATTERN = /^([\w!#$&^.+-]+\/[\w!#$&^.+-]+)\s*(?:;[ -~]*)?$/
+
+export const JSON_TYPE = 'application/json'
+export const BINARY_TYPE = 'application/octet-stream'
+
+export function badRequest(message: string): HttpError {
+  return new HttpError('BAD_REQUEST', message)
+}
+
+/** An empty parameter is usually an unset variable, and must not turn into its default. */
+export function parameter(url: URL, name: string): string | null {
+  if (url.search === '') return null
+  const [value = null, ...others] = url.searchParams.getAll(name)
+  if (others.length > 0) throw badRequest(`The parameter "${name}" is given more than once.`)
+  if (value === '') throw badRequest(`The parameter "${name}" is empty. Give it a value, or leave it out.`)
+  // URLSearchParams replaces invalid UTF-8, which would give different keys the same name.
+  if (value?.includes('\ufffd')) decodeComponent(url.search)
+  return value
+}
+
+export function decodeComponent(text: string): string {
+  try {
+    return decodeURIComponent(text)
+  } catch {
+    throw badRequest('The URL is not percent-encoded UTF-8. Write a percent sign as %25.')
+  }
+}
+
+export function parseInteger(text: string, name: string): number {
+  if (/^(?:0|[1-9]\d*)$/.test(text) && Number.isSafeInteger(Number(text))) return Number(text)
+  throw badRequest(
+    `${name} must be a whole number from 0, without a sign or leading zeros; got ${showValue(text)}.`,
+  )
+}
+
+/** The type without its parameters and in lower case; null if the text is no content type. */
+export function mediaTypeOf(contentType: string): string | null {
+  if (contentType.length > CONTENT_TYPE_MAX_CHARACTERS) return null
+  return CONTENT_TYPE_PATTERN.exec(contentType)?.[1]?.toLowerCase() ?? null
+}
+
+export function contentTypeOf({ headers }: Request): string | null {
+  const contentType = headers.get('content-type') || null
+  if (contentType === null || mediaTypeOf(contentType) !== null) return contentType
+  throw badRequest(`Content-Type must be a type such as application/json, got ${showValue(contentType)}.`)
+}
+
+/** Compares as If-None-Match does. Proxies that compress a response make its ETag weak. */
+export function isNotModified({ headers }: Request, etag: string): boolean {
+  const tags = headers.get('if-none-match')?.split(',') ?? []
+  return tags.some((tag) => [etag, `W/${etag}`, '*'].includes(tag.trim()))
+}
+
+/** The result is only for checks. It must not be stored, because parsing rounds large numbers (HTTP-07). */
+export function parseJson(bytes: Uint8Array, what: string): unknown {
+  try {
+    return JSON.parse(new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(bytes))
+  } catch (cause) {
+    throw badRequest(`${what} is not JSON in UTF-8: ${(cause as Error).message}`)
+  }
+}
+
+/** Removes a byte-order mark and the white space around a JSON text. */
+export function trimJson(bytes: Uint8Array): Uint8Array {
+  const isSpace = (byte: number | undefined): boolean =>
+    byte === 0x20 || byte === 0x0a || byte === 0x0d || byte === 0x09
+  let start = bytes[0] === 0xef && bytes[1] === 0xbb && bytes[2] === 0xbf ? 3 : 0
+  let end = bytes.length
+  while (isSpace(bytes[start])) start++
+  while (end > start && isSpace(bytes[end - 1])) end--
+  return bytes.subarray(start, end)
+}
+
+/** Stops at the first byte beyond the limit. */
+export async function readBody(
+  { request, memory }: Call<string | null>,
+  maxBytes: number,
+  clock: Clock,
+): Promise<Uint8Array> {
+  const { headers } = request
+  if ((headers.get('content-encoding') ?? 'identity').toLowerCase() !== 'identity')
+    throw new HttpError('UNSUPPORTED_ENCODING', 'Send the body uncompressed, without Content-Encoding.')
+  if (Number(headers.get('content-length')) > maxBytes) throw tooLargeError(maxBytes)
+  if (request.bodyUsed)
+    throw new HttpError(
+      'INTERNAL_ERROR',
+      'The body was read before the handler got it. Read request.clone() there.',
+    )
+  memory.addNow(WRITE_OVERHEAD_BYTES)
+  const reader: ReadableStreamDefaultReader<Uint8Array> | undefined = request.body?.getReader()
+  if (reader === undefined) return new Uint8Array(0)
+  const cancel = (): void => void reader.cancel().catch(() => {})
+  let isLate = false
+  const timer = clock.setTimer(REQUEST_TIMEOUT_MS, () => {
+    isLate = true
+    cancel()
+  })
+  let parts: Uint8Array[] = []
+  let length = 0
+  try {
+    for (let next = await reader.read(); !next.done; next = await reader.read()) {
+      length += next.value.length
+      if (length > maxBytes) throw tooLargeError(maxBytes)
+      memory.addNow(next.value.length)
+      // Each part costs far more than its bytes, if a sender chooses one byte for each.
+      if (parts.push(next.value) > 1024) parts = [concatBytes(parts)]
+    }
+  } catch (thrown) {
+    cancel()
+    throw thrown instanceof HttpError ? thrown : badRequest('The body ended before it was complete.')
+  } finally {
+    timer.cancel()
+  }
+  if (isLate)
+    throw new HttpError(
+      'BODY_TIMED_OUT',
+      `The body did not arrive within ${REQUEST_TIMEOUT_MS / 1000} seconds.`,
+    )
+  return concatBytes(parts)
+}
+
+function tooLargeError(maxBytes: number): HttpError {
+  const message = `The body has more than ${maxBytes} bytes, the max.message.bytes of the topic. Send less at a time.`
+  return new HttpError('BODY_TOO_LARGE', message)
+}

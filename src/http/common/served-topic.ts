@@ -1,0 +1,113 @@
+// A topic as the handler uses it: its values as bytes, its metadata, and the codecs that check what is written to it.
+import { messageWithCauses } from '../../base/error-causes.ts'
+import type { Client } from '../../client/client.ts'
+import type { ClientContext } from '../../client/cluster/client-context.ts'
+import type { TopicView } from '../../client/cluster/cluster-view.ts'
+import { neverAborted } from '../../client/common/abort.ts'
+import type { ConsumerRecord } from '../../client/common/records.ts'
+import { fetchFreshTopic } from '../../client/keys/versions.ts'
+import { ReadRoutingCache } from '../../client/session/read-routing-cache.ts'
+import { bytes } from '../../client/typed/codec.ts'
+import { RecordDecoder } from '../../client/typed/record-decoder.ts'
+import type { Topic } from '../../client/typed/topic.ts'
+import type { TopicFormat } from '../../client/typed/topic-codecs.ts'
+import { isCodecUnavailable, VltavaError } from '../../model/errors.ts'
+import { REQUEST_TIMEOUT_MS } from './budgets.ts'
+
+/** Goes through the object's own class, because a framework can bundle the client once for each route. */
+export function contextOf(client: Client): ClientContext {
+  return (client.constructor as typeof Client).contextOf(client)
+}
+
+/** The metadata of the topics that one handler has used. */
+export class TopicViews {
+  readonly #context: ClientContext
+  readonly #cache: ReadRoutingCache
+
+  constructor(client: Client) {
+    this.#context = contextOf(client)
+    this.#cache = new ReadRoutingCache(this.#context)
+  }
+
+  async cached(name: string): Promise<TopicView> {
+    const { metadata } = this.#context
+    metadata.retain(name)
+    try {
+      return await this.#cache.topic(name, this.#deadlineMs(), neverAborted())
+    } finally {
+      metadata.release(name)
+    }
+  }
+
+  fresh(name: string): Promise<TopicView> {
+    const limits = { method: 'metadata', signal: null, deadlineMs: this.#deadlineMs() }
+    return fetchFreshTopic(this.#context, { topic: name, limits }, [])
+  }
+
+  #deadlineMs(): number {
+    return this.#context.environment.clock.monotonicMs() + REQUEST_TIMEOUT_MS
+  }
+}
+
+export class ServedTopic {
+  readonly name: string
+  readonly client: Client
+  readonly context: ClientContext
+  readonly raw: Topic<Uint8Array | null>
+  /** Whether the topic's readers can handle a deleted key. */
+  readonly allowsTombstones: boolean
+  readonly #views: TopicViews
+  readonly #decoder: RecordDecoder | null
+
+  /** @param format null if any bytes are allowed */
+  constructor(client: Client, views: TopicViews, name: string, format: TopicFormat | null = null) {
+    this.name = name
+    this.client = client
+    this.context = contextOf(client)
+    this.raw = client.topic(name, { value: bytes(), tombstones: true })
+    this.allowsTombstones = format?.tombstones ?? true
+    this.#views = views
+    this.#decoder = format && new RecordDecoder(format)
+  }
+
+  view(): Promise<TopicView> {
+    return this.#views.cached(this.name)
+  }
+
+  /** For a request that contradicts the cached metadata, which may be older than that of another gateway. */
+  freshView(): Promise<TopicView> {
+    return this.#views.fresh(this.name)
+  }
+
+  /**
+   * Decodes the records as a consumer would. The bytes are then stored as they came, because encoding them again could change them.
+   * @throws VltavaError INVALID_VALUE, CODEC_UNAVAILABLE
+   */
+  async validate(
+    key: string | null,
+    values: readonly (Uint8Array | null)[],
+    headers: Readonly<Record<string, string>>,
+  ): Promise<void> {
+    if (this.#decoder === null) return
+    const { cpu, clock } = this.context.environment
+    const record: Omit<ConsumerRecord, 'value'> = {
+      topic: this.name,
+      partition: -1,
+      offset: -1,
+      leaderEpoch: -1,
+      timestampMs: clock.wallMs(),
+      key: key === null ? null : cpu.encodeUtf8(key),
+      headers: Object.entries(headers).map(([name, text]) => ({ key: name, value: cpu.encodeUtf8(text) })),
+    }
+    for (const [index, value] of values.entries()) {
+      try {
+        await this.#decoder.decode({ ...record, value })
+      } catch (thrown) {
+        if (isCodecUnavailable(thrown)) throw thrown
+        const what = values.length === 1 ? 'The record' : `Record ${index + 1}`
+        const reason = messageWithCauses((thrown as Error).cause ?? thrown)
+        throw new VltavaError('INVALID_VALUE', `${what} does not fit topic "${this.name}": ${reason}`)
+      }
+    }
+  }
+}

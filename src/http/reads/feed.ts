@@ -1,0 +1,148 @@
+// The latest records of one key or partition, which all of its live readers share. It is only a cache: a reader that it does not
+// cover reads the log, and gets any error from there. So a stalled reader holds no records.
+import { LinkedQueue, QueueNode } from '../../base/linked-queue.ts'
+import type { ConsumerRecord } from '../../client/common/records.ts'
+import type { EpochPosition } from '../../model/errors.ts'
+import type { Offset } from '../../model/ids.ts'
+import { ERASED_HEADER } from '../../model/keys.ts'
+import { PAGE_BYTES } from '../common/budgets.ts'
+
+/** The records of all feeds together. A reader that keeps up needs them only for a moment. */
+const BUFFER_MAX_BYTES = 8 * 1024 * 1024
+
+/** The objects of one record on the heap. */
+const RECORD_OVERHEAD_BYTES = 600
+
+export interface RecordPage {
+  readonly records: readonly ConsumerRecord[]
+  /** After the last offset that was searched. */
+  readonly end: EpochPosition
+  readonly isAtEnd: boolean
+}
+
+interface Chunk {
+  readonly records: readonly ConsumerRecord[]
+  readonly end: EpochPosition
+  readonly sizeBytes: number
+}
+
+export function recordSizeBytes({ key, value, headers }: ConsumerRecord): number {
+  const headerBytes = headers.reduce(
+    (sum, header) => sum + header.key.length + (header.value?.length ?? 0),
+    0,
+  )
+  return (key?.length ?? 0) + (value?.length ?? 0) + headerBytes + RECORD_OVERHEAD_BYTES
+}
+
+/** Evicts the oldest records of all feeds. */
+export class FeedBuffer {
+  readonly #chunks = new LinkedQueue<{ readonly sizeBytes: number; readonly evict: () => void }>()
+  #sizeBytes = 0
+
+  add(sizeBytes: number, evict: () => void): void {
+    this.#chunks.add(new QueueNode({ sizeBytes, evict }))
+    this.#sizeBytes += sizeBytes
+    while (this.#sizeBytes > BUFFER_MAX_BYTES) {
+      const oldest = this.#chunks.shift()!
+      this.#sizeBytes -= oldest.sizeBytes
+      oldest.evict()
+    }
+  }
+}
+
+export class Feed {
+  /** null for the whole partition. */
+  readonly key: Uint8Array | null
+  readonly listeners = new Set<() => void>()
+  /** The feed has every record from `#startOffset` up to here. */
+  end: EpochPosition
+  isClosed = false
+  /** Whether it has had a reader since the last sweep. */
+  wasUsed = true
+  readonly #buffer: FeedBuffer
+  readonly #chunks: Chunk[] = []
+  #startOffset: Offset
+  /** Where the previous leader epoch was last seen. */
+  #previousEnd: EpochPosition | null = null
+
+  constructor(key: Uint8Array | null, start: EpochPosition, buffer: FeedBuffer) {
+    this.key = key
+    this.end = start
+    this.#startOffset = start.offset
+    this.#buffer = buffer
+  }
+
+  /** Returns null if the feed does not cover the position, or cannot tell that it is one of the same log (HTTP-06). */
+  read(from: EpochPosition): RecordPage | null {
+    const previous = this.#previousEnd
+    const isSameLog =
+      from.leaderEpoch === this.end.leaderEpoch ||
+      (from.leaderEpoch === previous?.leaderEpoch && from.offset <= previous.offset)
+    if (this.isClosed || !isSameLog || from.offset < this.#startOffset) return null
+    const chunks = this.#chunks
+    const records: ConsumerRecord[] = []
+    let index = chunks.findLastIndex(({ end }) => end.offset <= from.offset) + 1
+    for (let sizeBytes = 0; index < chunks.length && sizeBytes < PAGE_BYTES; index++) {
+      for (const record of chunks[index]!.records) if (record.offset >= from.offset) records.push(record)
+      sizeBytes += chunks[index]!.sizeBytes
+    }
+    if (index < chunks.length) return { records, end: chunks[index - 1]!.end, isAtEnd: false }
+    return { records, end: this.end.offset > from.offset ? this.end : from, isAtEnd: true }
+  }
+
+  /** Adds the feed's records of a batch that covers the log from `startOffset` to `end`. */
+  add(records: readonly ConsumerRecord[], startOffset: Offset, end: EpochPosition): void {
+    // A consumer that is shared with older feeds starts earlier, so it has not checked this feed's position.
+    if (startOffset < this.end.offset && end.leaderEpoch > this.end.leaderEpoch) this.close()
+    if (this.isClosed || end.offset <= this.end.offset) return
+    const added = records.filter(({ offset }) => offset >= this.end.offset).map(copyRecord)
+    if (end.leaderEpoch !== this.end.leaderEpoch) this.#previousEnd = this.end
+    this.end = end
+    if (added.length === 0) return
+    const erasure = added.findLast(isErasure)
+    if (erasure !== undefined) this.#dropBelow(erasure.offset)
+    const sizeBytes = added.reduce((sum, record) => sum + recordSizeBytes(record), 0)
+    this.#chunks.push({ records: added, end, sizeBytes })
+    this.#buffer.add(sizeBytes, this.#evictorOf(end.offset))
+    for (const listener of this.listeners) listener()
+  }
+
+  close(): void {
+    this.isClosed = true
+    this.#chunks.length = 0
+    for (const listener of this.listeners) listener()
+  }
+
+  /** A method of its own, so that the closure keeps no records alive. */
+  #evictorOf(offset: Offset): () => void {
+    return () => this.#dropBelow(offset)
+  }
+
+  #dropBelow(offset: Offset): void {
+    const chunks = this.#chunks
+    // Nothing lies between the last chunk and the offset, so a reader that has that chunk stays covered.
+    while (chunks.length > 0 && chunks[0]!.end.offset <= offset)
+      this.#startOffset = chunks.shift()!.records.at(-1)!.offset + 1
+  }
+}
+
+function isErasure({ value, headers }: ConsumerRecord): boolean {
+  return value === null && headers.some(({ key }) => key === ERASED_HEADER)
+}
+
+/** A consumed record is a view that would keep its whole fetch response in memory. */
+function copyRecord(record: ConsumerRecord): ConsumerRecord {
+  const { topic, partition, offset, leaderEpoch, timestampMs } = record
+  const copy = (bytes: Uint8Array | null): Uint8Array | null => bytes && new Uint8Array(bytes)
+  const headers = record.headers.map(({ key, value }) => ({ key, value: copy(value) }))
+  return {
+    topic,
+    partition,
+    offset,
+    leaderEpoch,
+    timestampMs,
+    key: copy(record.key),
+    value: copy(record.value),
+    headers,
+  }
+}

@@ -1,0 +1,130 @@
+// One reader's position in one partition. It reads the log until it reaches the end, and from then on the feed, if that covers it.
+import type { TopicView } from '../../client/cluster/cluster-view.ts'
+import { parseToken } from '../../client/common/token.ts'
+import type { EpochPosition } from '../../model/errors.ts'
+import type { NodeId, PartitionIndex } from '../../model/ids.ts'
+import { type Budgets, PAGE_BYTES, type Reservation, SMALL_PAGE_BYTES } from '../common/budgets.ts'
+import { HttpError } from '../common/reply.ts'
+import type { ServedTopic } from '../common/served-topic.ts'
+import { type Feed, type RecordPage, recordSizeBytes } from './feed.ts'
+import type { Feeds, PartitionAddress } from './partition-feeds.ts'
+
+/** How often a reader looks at the log while its feed is behind it. */
+const POLL_INTERVAL_MS = 250
+
+/** As objects, this many small records take about as much memory as a full page. */
+const PAGE_RECORDS_MAX = 2_000
+
+export interface ReadServices {
+  readonly budgets: Budgets
+  readonly feeds: Feeds
+}
+
+export interface CursorOptions {
+  readonly topic: ServedTopic
+  readonly view: TopicView
+  readonly partition: PartitionIndex
+  /** null for all records. */
+  readonly key: Uint8Array | null
+  /** A consistency token that each read of the log must include. */
+  readonly after?: string
+}
+
+export function offsetGone(cause: string): HttpError {
+  return new HttpError('OFFSET_GONE', `${cause} Start again at the offset -1, or at "now".`)
+}
+
+export class PartitionCursor {
+  /** Its leader epoch makes a replica wait until it has the position, or report that the log has lost it (HTTP-04, HTTP-06). */
+  position: EpochPosition | 'beginning' | 'end'
+  readonly address: PartitionAddress
+  readonly #services: ReadServices
+  readonly #options: Omit<CursorOptions, 'view'>
+  readonly #firstLeader: NodeId | null
+  #feed: Feed | null = null
+  #listener: () => void = () => {}
+  #isAtEnd = false
+  #wasUncovered = false
+
+  constructor(
+    services: ReadServices,
+    { view, ...options }: CursorOptions,
+    position: PartitionCursor['position'],
+  ) {
+    this.position = position
+    this.address = { topic: options.topic, topicId: view.topicId, partition: options.partition }
+    this.#services = services
+    this.#options = options
+    this.#firstLeader = view.partitions[options.partition]!.leader
+  }
+
+  /** Never waits for new records. The reservation then covers the page. */
+  async next(memory: Reservation): Promise<RecordPage> {
+    const { clock } = this.address.topic.context.environment
+    const buffered = this.#readFeed()
+    const page = buffered ?? (await this.#readLog(memory))
+    const sizeBytes = page.records.reduce((sum, record) => sum + recordSizeBytes(record), 0)
+    if (buffered === null) memory.resize(memory.amount - PAGE_BYTES + sizeBytes)
+    else if (sizeBytes > SMALL_PAGE_BYTES) await memory.add(sizeBytes, clock)
+    this.position = page.end
+    this.#isAtEnd = page.isAtEnd
+    return page
+  }
+
+  /** Calls the listener whenever there may be new records. Returns how long the reader may wait for that before it reads again. */
+  follow(listener: () => void): number {
+    if (!this.#isAtEnd) return 0
+    if (this.#feed === null || this.#feed.isClosed) {
+      this.close()
+      this.#feed = this.#services.feeds.open(this.address, this.#options.key, this.position as EpochPosition)
+      this.#feed.listeners.add(listener)
+      this.#listener = listener
+    }
+    const page = this.#readFeed()
+    const wasUncovered = this.#wasUncovered
+    this.#wasUncovered = page === null
+    if (page === null) return wasUncovered ? POLL_INTERVAL_MS : 0
+    return page.records.length > 0 ? 0 : Number.POSITIVE_INFINITY
+  }
+
+  close(): void {
+    this.#feed?.listeners.delete(this.#listener)
+    this.#feed = null
+  }
+
+  #readFeed(): RecordPage | null {
+    return typeof this.position === 'string' ? null : (this.#feed?.read(this.position) ?? null)
+  }
+
+  async #readLog(memory: Reservation): Promise<RecordPage> {
+    const { topic, partition, key, after } = this.#options
+    const { metadata, environment } = topic.context
+    const leader = metadata.view.topic(topic.name)?.partitions[partition]?.leader ?? this.#firstLeader
+    // A reader that holds memory must not wait for a turn, because the readers that have one may be waiting for memory.
+    const turns = memory.amount === 0 ? this.#services.budgets.readsAt(leader) : null
+    await turns?.take(1, environment.clock)
+    try {
+      await memory.add(PAGE_BYTES, environment.clock)
+      const {
+        records,
+        nextOffset,
+        leaderEpoch = -1,
+        highWatermark,
+        token,
+      } = await topic.client.read({
+        topic: topic.name,
+        partition,
+        keys: key === null ? undefined : [key],
+        from: this.position,
+        after,
+        limit: PAGE_RECORDS_MAX,
+        maxBytes: PAGE_BYTES,
+      })
+      if (parseToken(token).some((position) => position.topic.topicId !== this.address.topicId))
+        throw offsetGone(`Topic "${topic.name}" was created again or restored.`)
+      return { records, end: { offset: nextOffset, leaderEpoch }, isAtEnd: nextOffset >= highWatermark }
+    } finally {
+      turns?.give(1)
+    }
+  }
+}

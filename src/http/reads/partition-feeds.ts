@@ -1,0 +1,173 @@
+// Keeps the feeds of one partition up to date. Up to 64 keys share a consumer, because a client can park only 768 fetches at a broker.
+//
+// A consumer's keys are fixed, so new keys get a new one. That takes over only the consumers that have no more keys than it has. A
+// key thus moves at most six times while readers come and go, and there are few consumers.
+import { toByteString } from '../../base/byte-string.ts'
+import type { Timer } from '../../base/clock.ts'
+import { groupBy } from '../../base/group-by.ts'
+import type { Consumer } from '../../client/consumer/consumer.ts'
+import type { EpochPosition } from '../../model/errors.ts'
+import type { PartitionIndex, TopicId } from '../../model/ids.ts'
+import { FILTER_KEYS_MAX } from '../../model/keys.ts'
+import type { ServedTopic } from '../common/served-topic.ts'
+import { Feed, type FeedBuffer } from './feed.ts'
+
+/** A feed outlives its last reader by one or two of these, so that the next long poll finds it. */
+const SWEEP_INTERVAL_MS = 5_000
+
+/** Lets the keys of readers that arrive together share their first consumer. */
+const START_DELAY_MS = 2
+
+const RESTART_DELAY_MS = 500
+
+/** Small, because a gateway can have hundreds of consumers. */
+const FETCH_OPTIONS = { maxBytes: 256 * 1024, maxBufferedBytes: 256 * 1024, maxWaitMs: 5_000 } as const
+
+export interface PartitionAddress {
+  readonly topic: ServedTopic
+  readonly topicId: TopicId
+  readonly partition: PartitionIndex
+}
+
+interface FeedGroup {
+  feeds: readonly Feed[]
+  readonly consumer: Consumer
+}
+
+/** The feeds of all partitions that one client reads. */
+export class Feeds {
+  readonly #partitions = new Map<string, PartitionFeeds>()
+  readonly #buffer: FeedBuffer
+
+  constructor(buffer: FeedBuffer) {
+    this.#buffer = buffer
+  }
+
+  /** @param start where a new feed begins: a position that a read has just returned as the end of the log */
+  open(address: PartitionAddress, key: Uint8Array | null, start: EpochPosition): Feed {
+    const name = `${address.topicId}/${address.partition}`
+    const feeds =
+      this.#partitions.get(name) ??
+      new PartitionFeeds(address, this.#buffer, () => this.#partitions.delete(name))
+    this.#partitions.set(name, feeds)
+    return feeds.open(key, start)
+  }
+
+  close(): void {
+    for (const feeds of this.#partitions.values()) feeds.close()
+  }
+}
+
+class PartitionFeeds {
+  readonly #address: PartitionAddress
+  readonly #buffer: FeedBuffer
+  readonly #onClosed: () => void
+  readonly #feeds = new Map<string | null, Feed>()
+  readonly #groups = new Set<FeedGroup>()
+  readonly #unstarted: Feed[] = []
+  #startTimer: Timer | null = null
+  #sweepTimer: Timer
+  #restartAtMs = 0
+
+  constructor(address: PartitionAddress, buffer: FeedBuffer, onClosed: () => void) {
+    this.#address = address
+    this.#buffer = buffer
+    this.#onClosed = onClosed
+    this.#sweepTimer = address.topic.context.environment.clock.setTimer(SWEEP_INTERVAL_MS, () =>
+      this.#sweep(),
+    )
+  }
+
+  open(key: Uint8Array | null, start: EpochPosition): Feed {
+    const name = key && toByteString(key)
+    let feed = this.#feeds.get(name)
+    if (feed === undefined || feed.isClosed) {
+      const { clock } = this.#address.topic.context.environment
+      feed = new Feed(key, start, this.#buffer)
+      this.#feeds.set(name, feed)
+      this.#unstarted.push(feed)
+      const delayMs = Math.max(START_DELAY_MS, this.#restartAtMs - clock.monotonicMs())
+      this.#startTimer ??= clock.setTimer(delayMs, () => this.#startConsumers())
+    }
+    feed.wasUsed = true
+    return feed
+  }
+
+  close(): void {
+    this.#startTimer?.cancel()
+    this.#sweepTimer.cancel()
+    for (const group of this.#groups) this.#stop(group)
+    for (const feed of this.#feeds.values()) feed.close()
+    this.#onClosed()
+  }
+
+  #startConsumers(): void {
+    this.#startTimer = null
+    const unstarted = this.#unstarted.splice(0).filter(({ isClosed }) => !isClosed)
+    for (const feed of unstarted) if (feed.key === null) void this.#consume([feed])
+    const keyed = unstarted.filter(({ key }) => key !== null)
+    while (keyed.length > 0) {
+      const feeds = keyed.splice(0, FILTER_KEYS_MAX)
+      for (const group of [...this.#groups].toSorted((a, b) => a.feeds.length - b.feeds.length)) {
+        if (group.feeds.length > Math.min(feeds.length, FILTER_KEYS_MAX - feeds.length)) break
+        if (group.feeds[0]!.key === null) continue
+        feeds.push(...group.feeds)
+        this.#stop(group)
+      }
+      void this.#consume(feeds)
+    }
+  }
+
+  async #consume(feeds: readonly Feed[]): Promise<void> {
+    const { topic, topicId, partition } = this.#address
+    const { metadata, environment } = topic.context
+    let position = feeds.reduce((first, { end }) => (end.offset < first.offset ? end : first), feeds[0]!.end)
+    const keys = feeds[0]!.key === null ? undefined : feeds.map(({ key }) => key!)
+    let group: FeedGroup | null = null
+    try {
+      const consumer = topic.client.consumer({
+        topic: topic.name,
+        keys,
+        from: { [partition]: position },
+        ...FETCH_OPTIONS,
+      })
+      group = { feeds, consumer }
+      this.#groups.add(group)
+      for await (const { records, nextOffset, leaderEpoch } of consumer.batches()) {
+        if (!this.#groups.has(group) || metadata.view.topic(topic.name)?.topicId !== topicId) break
+        const end = { offset: nextOffset, leaderEpoch }
+        const byKey = keys && groupBy(records, ({ key }) => toByteString(key!))
+        for (const feed of group.feeds)
+          feed.add(byKey ? (byKey.get(toByteString(feed.key!)) ?? []) : records, position.offset, end)
+        position = end
+      }
+    } catch (thrown) {
+      environment.log.debug('http-feed-failed', { topic: topic.name, partition, detail: String(thrown) })
+    }
+    if (group !== null && !this.#groups.has(group)) return
+    // The readers now read the log themselves. If that works, they open new feeds, which must not fail in a tight loop.
+    this.#restartAtMs = environment.clock.monotonicMs() + RESTART_DELAY_MS
+    if (group !== null) this.#stop(group)
+    for (const feed of feeds) feed.close()
+  }
+
+  #stop(group: FeedGroup): void {
+    this.#groups.delete(group)
+    void group.consumer.close()
+  }
+
+  #sweep(): void {
+    for (const [name, feed] of this.#feeds) {
+      if (feed.listeners.size === 0 && !feed.wasUsed) feed.close()
+      if (feed.isClosed) this.#feeds.delete(name)
+      feed.wasUsed = feed.listeners.size > 0
+    }
+    for (const group of this.#groups) {
+      group.feeds = group.feeds.filter(({ isClosed }) => !isClosed)
+      if (group.feeds.length === 0) this.#stop(group)
+    }
+    const { clock } = this.#address.topic.context.environment
+    if (this.#feeds.size === 0) this.close()
+    else this.#sweepTimer = clock.setTimer(SWEEP_INTERVAL_MS, () => this.#sweep())
+  }
+}

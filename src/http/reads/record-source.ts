@@ -1,0 +1,145 @@
+// The records of a topic as a JSON stream that never closes. Its offset has a position for each partition that is read, because only
+// a key index guarantees that a key is in one partition.
+import { crc32c } from '../../base/crc32c.ts'
+import type { TopicView } from '../../client/cluster/cluster-view.ts'
+import { showValue } from '../../client/common/options.ts'
+import { recordToJson } from '../../client/common/record-json.ts'
+import type { ConsumerRecord } from '../../client/common/records.ts'
+import { chosenPartitions } from '../../client/reads/key-filter.ts'
+import type { EpochPosition } from '../../model/errors.ts'
+import type { PartitionIndex } from '../../model/ids.ts'
+import { PAGE_BYTES, type Reservation } from '../common/budgets.ts'
+import { HttpError, hasCode } from '../common/reply.ts'
+import { badRequest, type Call, JSON_TYPE, parameter, parseInteger } from '../common/request.ts'
+import { offsetGone, PartitionCursor, type ReadServices } from './partition-cursor.ts'
+import { toBase64 } from './server-sent-events.ts'
+import { NOW, type Page, padOffset, type Source, START } from './source.ts'
+
+/** Each one costs a read for each request, and a dozen characters of the offset. */
+const PARTITIONS_MAX = 64
+
+/** The sum of the positions, a checksum of what is read, and for each partition its number, offset and leader epoch plus 1. */
+const OFFSET_PATTERN = /^\d{16}_(\d{1,10})((?:_\d{1,5}-\d{1,15}-\d{1,9}){0,64})$/
+
+type Positions = ReadonlyMap<PartitionIndex, EpochPosition>
+
+export async function openRecords(
+  services: ReadServices,
+  { topic, key: keyText, url }: Call<string | null>,
+  offset: string,
+): Promise<Source> {
+  const { cpu } = topic.context.environment
+  const key = keyText === null ? null : cpu.encodeUtf8(keyText)
+  const partitionText = parameter(url, 'partition')
+  const named = partitionText === null ? null : [parseInteger(partitionText, 'The partition')]
+  const given = offset === START || offset === NOW ? null : parseOffset(offset)
+  const scopeOf = ({ topicId }: TopicView): number =>
+    crc32c(cpu.encodeUtf8(JSON.stringify([topicId, keyText, partitionText])))
+  const errorOf = (view: TopicView): HttpError | null => {
+    if (named !== null && named[0]! >= view.partitions.length)
+      return new HttpError(
+        'NOT_FOUND',
+        `Topic "${view.name}" has the partitions 0 to ${view.partitions.length - 1}.`,
+      )
+    return given === null || (given.scope === scopeOf(view) && isPossible(given.positions, view))
+      ? null
+      : offsetGone(
+          'The offset belongs to another topic, key or partition, or the topic was created again or restored.',
+        )
+  }
+  const cached = await topic.view()
+  const view = errorOf(cached) === null ? cached : await topic.freshView()
+  const error = errorOf(view)
+  if (error !== null) throw error
+  const partitions =
+    chosenPartitions({ from: 'beginning', partitions: named }, key === null ? undefined : [key], view) ??
+    view.partitions.map(({ partition }) => partition)
+  if (partitions.length > PARTITIONS_MAX)
+    throw badRequest(
+      `One request reads at most ${PARTITIONS_MAX} partitions, and topic "${view.name}" has ${partitions.length}. Add the parameter "partition".`,
+    )
+  const cursors = partitions.map((partition) => {
+    const position = offset === NOW ? 'end' : (given?.positions.get(partition) ?? 'beginning')
+    return new PartitionCursor(services, { topic, view, partition, key }, position)
+  })
+  return new RecordSource(cursors, scopeOf(view))
+}
+
+function parseOffset(text: string): { readonly scope: number; readonly positions: Positions } {
+  const parts = OFFSET_PATTERN.exec(text)
+  if (parts === null)
+    throw badRequest(
+      `The offset must be -1, "now" or the Stream-Next-Offset of a response, got ${showValue(text)}.`,
+    )
+  const positions = new Map<PartitionIndex, EpochPosition>()
+  for (const entry of parts[2]!.split('_').slice(1)) {
+    const [partition, offset, epoch] = entry.split('-').map(Number)
+    positions.set(partition!, { offset: offset!, leaderEpoch: epoch! - 1 })
+  }
+  return { scope: Number(parts[1]), positions }
+}
+
+/** A broker would wait for a leader epoch that does not exist. */
+function isPossible(positions: Positions, { partitions }: TopicView): boolean {
+  return [...positions].every(
+    ([index, { leaderEpoch }]) => leaderEpoch <= (partitions[index]?.leaderEpoch ?? -2),
+  )
+}
+
+class RecordSource implements Source {
+  readonly contentType = JSON_TYPE
+  readonly maxLiveMs = Number.POSITIVE_INFINITY
+  readonly #cursors: readonly PartitionCursor[]
+  readonly #scope: number
+
+  constructor(cursors: readonly PartitionCursor[], scope: number) {
+    this.#cursors = cursors
+    this.#scope = scope
+  }
+
+  async next(memory: Reservation): Promise<Page> {
+    const cursors = this.#cursors
+    const { cpu } = cursors[0]!.address.topic.context.environment
+    // The first partition changes from page to page, so that a busy one cannot starve the others. The same offset gives the same page.
+    const first = crc32c(cpu.encodeUtf8(this.#offset())) % cursors.length
+    const pages: (readonly ConsumerRecord[])[] = []
+    let atEndCount = 0
+    for (let i = 0; i < cursors.length && memory.amount < PAGE_BYTES; i++) {
+      const { records, isAtEnd } = await cursors[(first + i) % cursors.length]!.next(memory).catch(asGone)
+      pages.push(records)
+      if (isAtEnd) atEndCount++
+    }
+    const records = pages.flat().map((record) => recordToJson(record, { toBase64 }))
+    return {
+      data: records.length === 0 ? null : cpu.encodeUtf8(JSON.stringify(records)),
+      nextOffset: this.#offset(),
+      isUpToDate: atEndCount === cursors.length,
+      isClosed: false,
+    }
+  }
+
+  follow(listener: () => void): number {
+    return Math.min(...this.#cursors.map((cursor) => cursor.follow(listener)))
+  }
+
+  close(): void {
+    for (const cursor of this.#cursors) cursor.close()
+  }
+
+  #offset(): string {
+    let sum = 0
+    let entries = ''
+    for (const { position, address } of this.#cursors) {
+      if (typeof position === 'string') continue
+      sum += position.offset
+      entries += `_${address.partition}-${position.offset}-${position.leaderEpoch + 1}`
+    }
+    return `${padOffset(sum)}_${this.#scope}${entries}`
+  }
+}
+
+function asGone(thrown: unknown): never {
+  if (hasCode(thrown, 'OFFSET_OUT_OF_RANGE')) throw offsetGone('Records after the offset have been deleted.')
+  if (hasCode(thrown, 'LOG_TRUNCATED')) throw offsetGone('The log has lost records before the offset.')
+  throw thrown
+}

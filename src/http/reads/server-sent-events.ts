@@ -1,0 +1,67 @@
+// Encodes pages as the server-sent events of Durable Streams. Every line of data gets a prefix, so data cannot forge an event (KEY-22).
+import { toByteString } from '../../base/byte-string.ts'
+import { concatBytes } from '../../base/bytes.ts'
+import type { Failure } from '../common/reply.ts'
+import { JSON_TYPE, mediaTypeOf } from '../common/request.ts'
+import type { Page } from './source.ts'
+
+/** Ends the id of the event that announces the end. Only a reader that has seen that event may be told not to reconnect (HTTP-08). */
+export const END_ID_SUFFIX = '~end'
+
+/** Browsers would wait three seconds before they reconnect. */
+export const RETRY_FIELD = 'retry:250\n'
+
+export const KEEP_ALIVE_COMMENT = ':\n\n'
+
+export type EventEncoding = 'json' | 'text' | 'base64'
+
+export function eventEncodingOf(contentType: string): EventEncoding {
+  const type = mediaTypeOf(contentType)
+  return type === JSON_TYPE ? 'json' : type?.startsWith('text/') ? 'text' : 'base64'
+}
+
+/** Many times faster for a page than the portable encoder in base/bytes.ts. */
+export function toBase64(bytes: Uint8Array): string {
+  return btoa(toByteString(bytes))
+}
+
+/** The bytes at the end that begin a UTF-8 character without completing it. */
+export function incompleteCharacter(bytes: Uint8Array): readonly number[] {
+  for (let count = 1; count <= Math.min(3, bytes.length); count++) {
+    const byte = bytes[bytes.length - count]!
+    if (byte >= 0x80 && byte < 0xc0) continue
+    const needed = byte >= 0xf8 ? 0 : byte >= 0xf0 ? 4 : byte >= 0xe0 ? 3 : byte >= 0xc0 ? 2 : 0
+    return count < needed ? [...bytes.subarray(-count)] : []
+  }
+  return []
+}
+
+/** Both events have an id, so that a bare EventSource resumes exactly wherever the connection breaks. */
+export function encodePage(page: Page, encoding: EventEncoding, cursor: string): string {
+  const { nextOffset, isUpToDate, isClosed } = page
+  const lines = dataLinesOf(page, encoding)
+  const control = JSON.stringify({
+    streamNextOffset: nextOffset,
+    ...(isClosed ? { streamClosed: true } : { streamCursor: cursor }),
+    ...(isUpToDate && { upToDate: true }),
+  })
+  const data = lines === '' ? '' : `event: data\n${lines}id:${nextOffset}\n\n`
+  return `${data}event: control\ndata:${control}\nid:${nextOffset}${isClosed ? END_ID_SUFFIX : ''}\n\n`
+}
+
+export function encodeFailure({ status, code, message }: Failure): string {
+  return `event: error\ndata:${JSON.stringify({ status, code, message })}\n\n`
+}
+
+function dataLinesOf({ data, lead, isClosed }: Page, encoding: EventEncoding): string {
+  if (data === null) return ''
+  if (encoding === 'base64') return `data:${toBase64(data)}\n`
+  // A character that is split between two appends goes out whole, with the second (HTTP-07).
+  const bytes = lead === undefined ? data : concatBytes([Uint8Array.from(lead), data])
+  const length = bytes.length - (isClosed ? 0 : incompleteCharacter(bytes).length)
+  if (length === 0) return ''
+  const text = new TextDecoder('utf-8', { ignoreBOM: true }).decode(bytes.subarray(0, length))
+  // A reader drops the first space after the colon.
+  const lines = text.replace(/\r\n?|\n/g, '\ndata:').replaceAll('\ndata: ', '\ndata:  ')
+  return `data:${text.startsWith(' ') ? ' ' : ''}${lines}\n`
+}

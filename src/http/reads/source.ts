@@ -1,0 +1,32 @@
+// What the three read modes need from a stream, or from the records of a topic.
+import type { Reservation } from '../common/budgets.ts'
+
+export interface Page {
+  /** null if nothing is new. A JSON page is one array. */
+  readonly data: Uint8Array | null
+  /** For text: the first bytes of a character that began before `data`. */
+  readonly lead?: readonly number[] | undefined
+  readonly nextOffset: string
+  readonly isUpToDate: boolean
+  readonly isClosed: boolean
+}
+
+export interface Source {
+  readonly contentType: string
+  /** After this time a live reader must come back, because the source would expire. */
+  readonly maxLiveMs: number
+  /** Reads on from the last page. It never waits for new data. */
+  next(memory: Reservation): Promise<Page>
+  /** As `PartitionCursor.follow`. */
+  follow(listener: () => void): number
+  close(): void
+}
+
+/** The protocol's two offsets that name no position. */
+export const START = '-1'
+export const NOW = 'now'
+
+/** Offsets must sort as text. */
+export function padOffset(offset: number): string {
+  return String(offset).padStart(16, '0')
+}

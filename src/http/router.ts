@@ -1,0 +1,226 @@
+// Routes and authorizes the requests for one client, and turns errors into responses. `createHandler` has one router, and the
+// gateway one for each token.
+import { stackWithCauses } from '../base/error-causes.ts'
+import { RateLimitedLog } from '../base/rate-limited-log.ts'
+import type { Client } from '../client/client.ts'
+import { showValue } from '../client/common/options.ts'
+import type { TopicFormat } from '../client/typed/topic-codecs.ts'
+import { toVltavaError, VltavaError } from '../model/errors.ts'
+import { LOOKUP_KEY_MAX_BYTES } from '../model/keys.ts'
+import { checkTopicName, isInternalTopicName } from '../model/topic-name.ts'
+import { Budgets, Reservation } from './common/budgets.ts'
+import {
+  addBrowserHeaders,
+  type OriginPolicy,
+  preflightReply,
+  requireAllowedOrigin,
+} from './common/origins.ts'
+import { type Failure, failureReply, HttpError, type Reply, toFailure } from './common/reply.ts'
+import { badRequest, decodeComponent, type Methods, parameter } from './common/request.ts'
+import { contextOf, ServedTopic, TopicViews } from './common/served-topic.ts'
+import { FeedBuffer } from './reads/feed.ts'
+import { Feeds } from './reads/partition-feeds.ts'
+import { ReadModes } from './reads/read-modes.ts'
+import { keyMethods, recordMethods } from './record-routes.ts'
+import { StreamExpiry } from './streams/stream-expiry.ts'
+import { streamMethods } from './streams/stream-routes.ts'
+import { type HeadCache, StreamStore } from './streams/stream-store.ts'
+
+export const LONG_POLL_DEFAULT_MS = 20_000
+
+const ROUTE_PATTERN = /^\/v1\/topics\/([^/]+)\/(?:records\/?|(keys|streams)\/(.+))$/
+
+/** What a request wants to do. */
+export interface AccessRequest {
+  /** The request, for its cookies or its `Authorization` header. To check a signature of the body, read `request.clone()`. */
+  readonly request: Request
+  /** The name of the topic. */
+  readonly topic: string
+  /** The decoded key, or the path of the stream. null for a write without a key, and for a read of all keys. */
+  readonly key: string | null
+  /** `'read'` for GET and HEAD, `'write'` for POST and PUT, and `'delete'` for DELETE. */
+  readonly access: 'read' | 'write' | 'delete'
+}
+
+/** What all routers of a process share. */
+export interface SharedState {
+  readonly budgets: Budgets
+  readonly feedBuffer: FeedBuffer
+  readonly heads: HeadCache
+}
+
+export function createSharedState(maxLiveReaders: number): SharedState {
+  return { budgets: new Budgets(maxLiveReaders), feedBuffer: new FeedBuffer(), heads: new Map() }
+}
+
+export interface RouterOptions extends OriginPolicy {
+  readonly client: Client
+  readonly shared: SharedState
+  readonly basePath: string
+  /** The topics of `/records` and `/keys`, each with its codecs if it has any. `'all'` is every topic that holds no streams. */
+  readonly topics: ReadonlyMap<string, TopicFormat | null> | 'all'
+  readonly streams: readonly string[]
+  readonly authorize: (request: AccessRequest) => unknown
+  readonly longPollMs: number
+  /** A router for the same streams whose client may erase them. Default: this one. */
+  readonly owner?: Router
+  /** Default: one on the client's log. */
+  readonly log?: RateLimitedLog
+}
+
+export class Router {
+  readonly #options: RouterOptions
+  readonly #views: TopicViews
+  readonly #feeds: Feeds
+  readonly #reads: ReadModes
+  readonly #log: RateLimitedLog
+  readonly #topics = new Map<string, ServedTopic>()
+  readonly #streams = new Map<string, { readonly store: StreamStore; readonly methods: Methods }>()
+  readonly #recordMethods: Methods<string | null>
+  readonly #keyMethods: Methods
+  readonly #pending = new Set<Promise<Reply>>()
+  #expiries: ReadonlyMap<string, StreamExpiry> | null = null
+  #closing: Promise<void> | null = null
+
+  constructor(options: RouterOptions) {
+    const { client, shared, topics, streams, longPollMs, owner } = options
+    const { budgets } = shared
+    const { environment } = contextOf(client)
+    this.#options = options
+    this.#views = new TopicViews(client)
+    this.#feeds = new Feeds(shared.feedBuffer)
+    this.#log = options.log ?? new RateLimitedLog(environment)
+    const reportFailure = (thrown: unknown): Failure => this.#report(thrown, false)
+    this.#reads = new ReadModes({ environment, budgets, longPollMs, reportFailure })
+    const services = { budgets, feeds: this.#feeds }
+    this.#recordMethods = recordMethods(this.#reads, services)
+    this.#keyMethods = keyMethods(budgets)
+    for (const [name, format] of topics === 'all' ? [] : topics)
+      this.#topics.set(name, new ServedTopic(client, this.#views, name, format))
+    for (const name of streams) {
+      const ownersStore = owner === undefined ? undefined : owner.#streams.get(name)!.store
+      const store = new StreamStore(new ServedTopic(client, this.#views, name), shared.heads, ownersStore)
+      this.#streams.set(name, { store, methods: streamMethods(store, this.#reads, services) })
+    }
+  }
+
+  /** Whether no request is in progress and no live read is open. */
+  get isIdle(): boolean {
+    return this.#pending.size === 0 && this.#reads.liveReaderCount === 0
+  }
+
+  /** Never rejects. */
+  async handle(request: Request): Promise<Reply> {
+    const { method } = request
+    const pending = this.#route(request).catch((thrown: unknown) =>
+      failureReply(this.#report(thrown, method !== 'GET' && method !== 'HEAD')),
+    )
+    this.#pending.add(pending)
+    const reply = await pending
+    this.#pending.delete(pending)
+    addBrowserHeaders(reply.headers, request, this.#options)
+    return method === 'HEAD' ? { ...reply, body: null } : reply
+  }
+
+  /** Starts to erase expired streams, unless it has done so or is closed. Returns the work by topic. */
+  eraseExpiredStreams(): ReadonlyMap<string, StreamExpiry> {
+    this.#expiries ??= new Map([...this.#streams].map(([name, { store }]) => [name, new StreamExpiry(store)]))
+    return this.#expiries
+  }
+
+  /** Refuses new requests, ends the live reads, and waits for the other requests. It leaves the client open. */
+  close(): Promise<void> {
+    this.#closing ??= this.#close()
+    return this.#closing
+  }
+
+  async #close(): Promise<void> {
+    this.#expiries ??= new Map()
+    this.#reads.close()
+    await Promise.all([...this.#pending, ...[...this.#expiries.values()].map((expiry) => expiry.close())])
+    this.#feeds.close()
+  }
+
+  async #route(request: Request): Promise<Reply> {
+    const { method } = request
+    if (this.#closing !== null) throw new HttpError('BUSY', 'The server is stopping. Try again.')
+    if (method === 'OPTIONS') return preflightReply()
+    const url = new URL(request.url)
+    requireAllowedOrigin(request, url, this.#options)
+    const { topic, key, methods } = this.#resolve(url)
+    const serve = methods.get(method)
+    if (serve === undefined) {
+      const allow = [...methods.keys()].join(', ')
+      throw new HttpError('METHOD_NOT_ALLOWED', `This URL takes ${allow}.`, { allow })
+    }
+    if (key !== null && topic.context.environment.cpu.encodeUtf8(key).length > LOOKUP_KEY_MAX_BYTES)
+      throw badRequest(`A key or path has at most ${LOOKUP_KEY_MAX_BYTES} bytes.`)
+    const access = method === 'GET' || method === 'HEAD' ? 'read' : method === 'DELETE' ? 'delete' : 'write'
+    await this.#authorize({ request, topic: topic.name, key, access })
+    const memory = new Reservation(this.#options.shared.budgets.bodies)
+    try {
+      return await serve({ request, url, topic, key: key!, memory })
+    } finally {
+      memory.resize(0)
+    }
+  }
+
+  /** The key is decoded here and nowhere else, so the one that is authorized is the one that is used (HTTP-10). */
+  #resolve(url: URL): {
+    readonly topic: ServedTopic
+    readonly key: string | null
+    readonly methods: Methods
+  } {
+    const { basePath, topics, client } = this.#options
+    const { pathname } = url
+    const parts = pathname.startsWith(basePath) ? ROUTE_PATTERN.exec(pathname.slice(basePath.length)) : null
+    if (parts === null) {
+      const message = `There is no such URL. Below ${basePath}/v1/topics/{topic} are /records, /keys/{key} and /streams/{path}.`
+      throw new HttpError('NOT_FOUND', message)
+    }
+    const [, encodedName, resource, encodedKey] = parts
+    const name = decodeComponent(encodedName!)
+    const key = encodedKey === undefined ? parameter(url, 'key') : decodeComponent(encodedKey)
+    const streams = this.#streams.get(name)
+    if (resource === 'streams' && streams !== undefined) {
+      if (/^__ds(?:\/|$)/.test(key!))
+        throw new HttpError('NOT_IMPLEMENTED', 'This server has Durable Streams without subscriptions.')
+      return { topic: streams.store.topic, key, methods: streams.methods }
+    }
+    const isServed = topics === 'all' ? streams === undefined && !isInternalTopicName(name) : topics.has(name)
+    if (resource === 'streams' || !isServed) {
+      const what = resource === 'streams' ? 'streams' : 'records or keys'
+      const remedy = streams === undefined ? 'List the topic in its configuration.' : 'It holds streams.'
+      throw new HttpError('NOT_FOUND', `This server has no ${what} in topic ${showValue(name)}. ${remedy}`)
+    }
+    const topic = this.#topics.get(name) ?? new ServedTopic(client, this.#views, checkTopicName(name))
+    return { topic, key, methods: resource === 'keys' ? this.#keyMethods : this.#recordMethods }
+  }
+
+  async #authorize(wanted: AccessRequest): Promise<void> {
+    let verdict: unknown
+    try {
+      verdict = await this.#options.authorize(wanted)
+    } catch (thrown) {
+      this.#log.warn('http-authorize-failed', { detail: stackWithCauses(toVltavaError(thrown)) })
+      throw new HttpError(
+        'INTERNAL_ERROR',
+        'The server could not authorize the request; its log has the details.',
+      )
+    }
+    if (verdict === true) return
+    const what = wanted.key === null ? 'topic' : `key ${showValue(wanted.key)} of topic`
+    throw new HttpError('FORBIDDEN', `The request may not ${wanted.access} ${what} "${wanted.topic}".`)
+  }
+
+  #report(thrown: unknown, isWrite: boolean): Failure {
+    const failure = toFailure(thrown, isWrite)
+    const { status, code } = failure
+    if (status >= 500) {
+      const isExpected = thrown instanceof VltavaError || thrown instanceof HttpError
+      const detail = isExpected ? thrown.message : stackWithCauses(toVltavaError(thrown))
+      this.#log.warn('http-request-failed', { status, code, detail }, code)
+    }
+    return failure
+  }
+}

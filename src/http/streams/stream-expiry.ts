@@ -1,0 +1,135 @@
+// Erases the expired streams of one topic, also those that nobody asks for again (ADR 112).
+//
+// A consumer group sets a timer for each new stream that can expire. When it is due, a queue worker erases the stream, or sets the
+// timer again if the stream was renewed. The cluster holds all of that, so any number of gateways share the work.
+import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
+import { RateLimitedLog } from '../../base/rate-limited-log.ts'
+import { RetryLater } from '../../client/queues/retry-later.ts'
+import { bytes } from '../../client/typed/codec.ts'
+import type { TypedRecord } from '../../client/typed/record-decoder.ts'
+import { text } from '../../client/typed/text-codecs.ts'
+import type { Topic } from '../../client/typed/topic.ts'
+import { toVltavaError, type VltavaError } from '../../model/errors.ts'
+import { SHARE_DELIVERY_COUNT_MAX } from '../../model/limits.ts'
+import { hasCode } from '../common/reply.ts'
+import { expiryMsOf, parseState, STATE_HEADER } from './stream-state.ts'
+import type { StreamStore } from './stream-store.ts'
+
+/** Below the longest delay of a timer. */
+const DELAY_MAX_MS = 365 * 86_400_000
+
+const RETRY_DELAY_MS = 10_000
+
+const WORKER_OPTIONS = { from: 'beginning', shutdownTimeout: '5s' } as const
+
+export class StreamExpiry {
+  /** Why expired streams are not being erased; null while they are; undefined until that is known. */
+  problem: VltavaError | null | undefined
+  erasedCount = 0
+  readonly #store: StreamStore
+  readonly #due: Topic<string, Uint8Array>
+  readonly #stop = new AbortController()
+  readonly #sleeper: InterruptibleSleep
+  readonly #log: RateLimitedLog
+  readonly #running: Promise<void>
+
+  constructor(store: StreamStore) {
+    const { client, context, name } = store.topic
+    this.#store = store
+    this.#due = client.topic(`expiry.${name}`, { key: bytes(), value: text() })
+    this.#sleeper = new InterruptibleSleep(context.environment.clock)
+    this.#log = new RateLimitedLog(context.environment)
+    this.#running = this.#run()
+  }
+
+  close(): Promise<void> {
+    this.#stop.abort()
+    this.#sleeper.stop()
+    return this.#running
+  }
+
+  async #run(): Promise<void> {
+    while (!this.#stop.signal.aborted) {
+      try {
+        // The workers end without an error only if they or their client are closed.
+        return await this.#work(this.#stop.signal)
+      } catch (thrown) {
+        if (this.#stop.signal.aborted || hasCode(thrown, 'CLOSED')) return
+        this.#report(thrown)
+        await this.#sleeper.sleep(RETRY_DELAY_MS)
+      }
+    }
+  }
+
+  async #work(signal: AbortSignal): Promise<void> {
+    const { client, name } = this.#store.topic
+    const due = this.#due
+    await this.#store.topic.view()
+    await due.create({ queue: true, ifNotExists: true, signal })
+    const streams = client.topic(name, { key: bytes(), value: bytes(), tombstones: true })
+    const scheduler = streams.consumeBatches(
+      `${due.name}.scheduler`,
+      (records) => this.#scheduleNew(records),
+      {
+        ...WORKER_OPTIONS,
+        maxBuffered: '2MiB',
+        consumer: { autoOffsetReset: 'earliest' },
+        signal,
+      },
+    )
+    const eraser = due.work(`${due.name}.eraser`, ({ key, value }) => this.#check(key!, value), {
+      ...WORKER_OPTIONS,
+      concurrency: 32,
+      retry: { attempts: SHARE_DELIVERY_COUNT_MAX },
+      deadLetter: false,
+      signal,
+    })
+    const done = Promise.race([scheduler.done, eraser.done])
+    try {
+      await Promise.race([done, Promise.all([scheduler.ready(), eraser.ready()])])
+      this.problem = null
+      await done
+    } finally {
+      await Promise.allSettled([scheduler.close(), eraser.close()])
+    }
+  }
+
+  async #scheduleNew(records: readonly TypedRecord<Uint8Array | null, Uint8Array>[]): Promise<void> {
+    const timers: Promise<unknown>[] = []
+    for (const { key, headers, timestampMs } of records) {
+      const state = parseState(headers[STATE_HEADER])
+      // The first append passes too, and replaces the timer.
+      if (key === null || state === null || state.count > 1 || state.tail !== undefined) continue
+      const expiryMs = expiryMsOf({ state, timestampMs })
+      if (Number.isFinite(expiryMs)) timers.push(this.#schedule(key, state.id, expiryMs))
+    }
+    await Promise.all(timers)
+  }
+
+  #schedule(key: Uint8Array, id: string, expiryMs: number): Promise<string> {
+    const nowMs = this.#store.topic.context.environment.clock.wallMs()
+    return this.#due.send(id, { key, timerId: id, at: Math.floor(Math.min(expiryMs, nowMs + DELAY_MAX_MS)) })
+  }
+
+  async #check(key: Uint8Array, id: string): Promise<void> {
+    try {
+      const outcome = await this.#store.eraseIfExpired(
+        this.#store.topic.context.environment.cpu.decodeUtf8(key),
+        id,
+      )
+      if (typeof outcome === 'number') return void (await this.#schedule(key, id, outcome))
+      if (outcome === 'absent') return
+      this.erasedCount++
+      this.problem = null
+    } catch (cause) {
+      this.#report(cause)
+      throw new RetryLater(RETRY_DELAY_MS, { cause })
+    }
+  }
+
+  #report(thrown: unknown): void {
+    this.problem = toVltavaError(thrown)
+    const { code, message } = this.problem
+    this.#log.warn('stream-expiry-failed', { topic: this.#store.topic.name, code, detail: message })
+  }
+}

@@ -1,0 +1,89 @@
+// The methods of `/streams/{path}`: Durable Streams without forks and subscriptions.
+import { toBase64Url } from '../../base/bytes.ts'
+import { utcText } from '../../base/utc-text.ts'
+import { HttpError, type Reply } from '../common/reply.ts'
+import { badRequest, type Call, type Methods, readBody } from '../common/request.ts'
+import type { ReadServices } from '../reads/partition-cursor.ts'
+import type { ReadModes } from '../reads/read-modes.ts'
+import { type CreateRequest, decideAppend, decideCreate, tailHeaders } from './stream-decisions.ts'
+import { parseAppend, parseCreate, requireSupportedHeaders } from './stream-requests.ts'
+import { openStream } from './stream-source.ts'
+import type { StreamStore } from './stream-store.ts'
+
+/** 12 characters. */
+const STREAM_ID_BYTES = 9
+
+export function streamMethods(store: StreamStore, reads: ReadModes, services: ReadServices): Methods {
+  return new Map<string, (call: Call) => Promise<Reply>>([
+    ['GET', (call) => reads.serve(call, (offset) => openStream(services, store, call.key, offset))],
+    ['HEAD', (call) => describe(store, call)],
+    ['PUT', (call) => create(store, call)],
+    ['POST', (call) => append(store, call)],
+    ['DELETE', (call) => remove(store, call)],
+  ])
+}
+
+async function describe(store: StreamStore, { key }: Call): Promise<Reply> {
+  const head = await store.require(key)
+  const { type, ttl, expiresAt } = head.state
+  const headers = {
+    ...tailHeaders(head),
+    'content-type': type,
+    ...(ttl !== undefined && { 'stream-ttl': String(ttl) }),
+    ...(expiresAt !== undefined && { 'stream-expires-at': utcText(expiresAt) }),
+  }
+  return { status: 200, headers, body: null }
+}
+
+async function create(store: StreamStore, call: Call): Promise<Reply> {
+  const id = new Uint8Array(STREAM_ID_BYTES)
+  store.topic.context.environment.random.fill(id)
+  const wanted = parseCreate(call.request, await readWrite(call), toBase64Url(id))
+  await requireRetention(store, wanted)
+  const { head, hasAppended } = await store.write(call.key, (current) => decideCreate(current, wanted))
+  const headers = { ...tailHeaders(head), 'content-type': head.state.type }
+  if (!hasAppended) return { status: 200, headers, body: null }
+  return { status: 201, headers: { ...headers, location: call.url.origin + call.url.pathname }, body: null }
+}
+
+async function append(store: StreamStore, call: Call): Promise<Reply> {
+  const wanted = parseAppend(call.request, await readWrite(call))
+  const { head, hasAppended } = await store.write(call.key, (current) => decideAppend(current, wanted))
+  const headers = tailHeaders(head)
+  const producer = wanted.producer && head.state.producers?.find(([id]) => id === wanted.producer![0])
+  if (!producer) return { status: 204, headers, body: null }
+  headers['producer-epoch'] = String(producer[1])
+  headers['producer-seq'] = String(producer[2])
+  return { status: hasAppended && wanted.body !== null ? 200 : 204, headers, body: null }
+}
+
+async function remove(store: StreamStore, { request, key }: Call): Promise<Reply> {
+  requireSupportedHeaders(request)
+  await store.delete(key)
+  return { status: 204, headers: {}, body: null }
+}
+
+/** Checks that the topic can take the write, and returns its body. */
+async function readWrite(call: Call): Promise<Uint8Array> {
+  const { request, topic } = call
+  requireSupportedHeaders(request)
+  const cached = await topic.view()
+  const { isCompacted, maxMessageBytes } = cached.isCompacted ? await topic.freshView() : cached
+  if (isCompacted) {
+    const message = `Topic "${topic.name}" is compacted, so it would keep only the last append of each stream. Use a topic without compaction.`
+    throw new HttpError('NOT_A_STREAM', message)
+  }
+  return await readBody(call, maxMessageBytes, topic.context.environment.clock)
+}
+
+async function requireRetention(store: StreamStore, { ttl, expiresAt }: CreateRequest): Promise<void> {
+  const { topic } = store
+  const lifetimeMs =
+    ttl === undefined ? expiresAt && expiresAt - topic.context.environment.clock.wallMs() : ttl * 1000
+  if (lifetimeMs === undefined || !(await topic.view()).expiresRecords) return
+  const retentionMs = Number((await store.owner.topic.view()).configs.get('retention.ms') ?? -1)
+  if (retentionMs >= 0 && lifetimeMs > retentionMs)
+    throw badRequest(
+      `Topic "${topic.name}" keeps records for ${retentionMs / 1000} seconds, so the stream would lose data before it expires. Choose an earlier expiry.`,
+    )
+}

@@ -1,0 +1,187 @@
+// Reads one stream, and checks that each record continues it.
+import { concatBytes } from '../../base/bytes.ts'
+import { showValue } from '../../client/common/options.ts'
+import type { ConsumerRecord } from '../../client/common/records.ts'
+import { partitionForKey } from '../../formats/record/key-partition.ts'
+import type { Reservation } from '../common/budgets.ts'
+import { HttpError, hasCode } from '../common/reply.ts'
+import { badRequest } from '../common/request.ts'
+import type { RecordPage } from '../reads/feed.ts'
+import { offsetGone, PartitionCursor, type ReadServices } from '../reads/partition-cursor.ts'
+import { eventEncodingOf } from '../reads/server-sent-events.ts'
+import { NOW, type Page, type Source, START } from '../reads/source.ts'
+import {
+  formatOffset,
+  notAStream,
+  parseOffset,
+  parseState,
+  STATE_HEADER,
+  type StreamHead,
+  type StreamOffset,
+  type StreamState,
+  streamNotFound,
+  tailOf,
+} from './stream-state.ts'
+import type { StreamStore } from './stream-store.ts'
+
+const [OPEN_BRACKET, COMMA, CLOSE_BRACKET] = [0x5b, 0x2c, 0x5d]
+
+export async function openStream(
+  services: ReadServices,
+  store: StreamStore,
+  path: string,
+  offset: string,
+): Promise<Source> {
+  const given = offset === START || offset === NOW ? undefined : parseOffset(offset)
+  if (given === null)
+    throw badRequest(
+      `The offset must be -1, "now" or the Stream-Next-Offset of a response, got ${showValue(offset)}.`,
+    )
+  // The get is linearizable, so no reader can be ahead of it (HTTP-04).
+  const head = await store.require(path)
+  const tail = tailOf(head)
+  if (given !== undefined && given.id !== tail.id)
+    throw offsetGone('The offset belongs to another stream, or to one that was deleted.')
+  if (given !== undefined && (given.count > tail.count || given.leaderEpoch > head.leaderEpoch))
+    throw offsetGone('The stream has lost the data before the offset.')
+  await store.renew(path, head)
+  const { topic } = store
+  const { cpu, clock } = topic.context.environment
+  const view = await topic.view()
+  const key = cpu.encodeUtf8(path)
+  const start = offset === NOW || (offset === START && tail.count === 0) ? tail : (given ?? null)
+  const cursor = new PartitionCursor(
+    services,
+    { topic, view, key, partition: partitionForKey(key, view.partitions.length), after: head.version },
+    start === null ? 'beginning' : { offset: start.offset, leaderEpoch: start.leaderEpoch },
+  )
+  const { ttl, expiresAt = Number.POSITIVE_INFINITY } = head.state
+  // Each request renews a TTL, so a live reader keeps its stream alive by coming back in time.
+  return new StreamSource(cursor, head, start, ttl === undefined ? expiresAt - clock.wallMs() : ttl * 500)
+}
+
+class StreamSource implements Source {
+  readonly contentType: string
+  readonly maxLiveMs: number
+  readonly #cursor: PartitionCursor
+  readonly #isJson: boolean
+  /** The newest state that is known. */
+  #latest: Pick<StreamState, 'id' | 'count' | 'closed'>
+  /** After the last append that was read; null before the stream's first record. */
+  #position: StreamOffset | null
+  /** Set if the reader began at the end, so that its first page needs no read. */
+  #isKnownAtEnd: boolean
+  /** An error that follows the data of the last page. */
+  #pendingError: HttpError | null = null
+
+  constructor(cursor: PartitionCursor, head: StreamHead, start: StreamOffset | null, maxLiveMs: number) {
+    this.contentType = head.state.type
+    this.maxLiveMs = maxLiveMs
+    this.#cursor = cursor
+    this.#isJson = eventEncodingOf(head.state.type) === 'json'
+    this.#latest = head.state
+    this.#position = start
+    this.#isKnownAtEnd = start !== null && formatOffset(start) === formatOffset(tailOf(head))
+  }
+
+  async next(memory: Reservation): Promise<Page> {
+    const values: Uint8Array[] = []
+    let lead: Page['lead']
+    let isAtEnd = this.#isKnownAtEnd
+    this.#isKnownAtEnd = false
+    for (
+      let needsRead = !isAtEnd;
+      needsRead && this.#pendingError === null;
+      needsRead = this.#position === null
+    ) {
+      memory.resize(0)
+      const page = await this.#read(memory)
+      isAtEnd = page.isAtEnd
+      for (const record of page.records) {
+        const outcome = this.#advance(record)
+        if (outcome instanceof HttpError) this.#pendingError = outcome
+        else if (outcome !== null && values.push(record.value!) === 1) lead = outcome.lead
+        if (this.#pendingError !== null) break
+      }
+      if (isAtEnd && (this.#position?.count ?? -1) < this.#latest.count) this.#pendingError ??= gapError()
+    }
+    if (this.#pendingError !== null && values.length === 0) throw this.#pendingError
+    const position = this.#position!
+    const isClosed = this.#latest.closed !== undefined && position.count === this.#latest.count
+    return {
+      data: values.length === 0 ? null : this.#isJson ? joinArrays(values) : concatBytes(values),
+      lead,
+      nextOffset: formatOffset(position),
+      isUpToDate: isClosed || (isAtEnd && this.#pendingError === null),
+      isClosed,
+    }
+  }
+
+  follow(listener: () => void): number {
+    return this.#cursor.follow(listener)
+  }
+
+  close(): void {
+    this.#cursor.close()
+  }
+
+  async #read(memory: Reservation): Promise<RecordPage> {
+    try {
+      return await this.#cursor.next(memory)
+    } catch (thrown) {
+      if (hasCode(thrown, 'LOG_TRUNCATED', 'TOKEN_TRUNCATED', 'INVALID_TOKEN'))
+        throw offsetGone('The stream has lost the data before the offset.')
+      if (!hasCode(thrown, 'OFFSET_OUT_OF_RANGE') || this.#cursor.position === 'beginning') throw thrown
+      // The deleted records may all have had other keys. The count of the next append tells (HTTP-05).
+      this.#cursor.position = 'beginning'
+      memory.resize(0)
+      return await this.#read(memory)
+    }
+  }
+
+  /** Returns the state of a record that has data, null for one that has none, and an error if the stream does not go on. */
+  #advance(record: ConsumerRecord): StreamState | HttpError | null {
+    const { value, offset, leaderEpoch } = record
+    const header = record.headers.findLast(({ key }) => key === STATE_HEADER)?.value
+    const state = header
+      ? parseState(this.#cursor.address.topic.context.environment.cpu.decodeUtf8(header))
+      : null
+    const { id } = this.#latest
+    // A plain tombstone leaves the records of an earlier stream in the log.
+    if (this.#position === null && state?.id !== id) return null
+    if (value === null || state?.expired) return streamNotFound()
+    if (state?.id !== id) return notAStream(record)
+    const hasData = state.tail === undefined && state.count > 0
+    const expectedCount = (this.#position?.count ?? 0) + (hasData ? 1 : 0)
+    if (state.count > expectedCount) return gapError()
+    if (state.count < expectedCount || (hasData && this.#isJson && !isArrayText(value)))
+      return notAStream(record)
+    if (state.count >= this.#latest.count && this.#latest.closed === undefined) this.#latest = state
+    const [tailOffset, tailEpoch] = state.tail ?? [offset + 1, leaderEpoch]
+    if (hasData || this.#position === null)
+      this.#position = { offset: tailOffset, leaderEpoch: tailEpoch, count: state.count, id }
+    return hasData ? state : null
+  }
+}
+
+function gapError(): HttpError {
+  const message =
+    'Data after the offset has been deleted, by retention, compaction or an administrator. Go on at the offset "now".'
+  return new HttpError('OFFSET_GONE', message)
+}
+
+function isArrayText(bytes: Uint8Array): boolean {
+  return bytes.length > 2 && bytes[0] === OPEN_BRACKET && bytes.at(-1) === CLOSE_BRACKET
+}
+
+/** Joins the texts of arrays that are not empty. */
+function joinArrays(arrays: readonly Uint8Array[]): Uint8Array {
+  const joined = new Uint8Array(arrays.reduce((sum, { length }) => sum + length - 1, 1))
+  let at = 0
+  for (const array of arrays) {
+    joined.set(array, at)
+    if (at > 0) joined[at] = COMMA
+    at += array.length - 1
+  }
+  return joined
+}

@@ -1,0 +1,142 @@
+// A stream is a key, and each of its records carries the stream's whole state (docs/reference/http.md). One conditional append thus
+// commits data and state together, and gateways need to share nothing.
+import { isNonNegativeInteger } from '../../client/common/options.ts'
+import type { ConsumerRecord } from '../../client/common/records.ts'
+import type { LeaderEpoch, Offset } from '../../model/ids.ts'
+import { HttpError } from '../common/reply.ts'
+import { mediaTypeOf } from '../common/request.ts'
+import { padOffset } from '../reads/source.ts'
+
+export const STATE_HEADER = 'vltava-stream'
+
+const FORMAT_VERSION = 1
+
+/** A read renews a TTL only after this part of it, and the stream lives that much longer. */
+const RENEWAL_FRACTION = 0.1
+
+const OFFSET_PATTERN = /^(\d{16})_(\d{1,9})_(\d{1,15})_([\w-]{12})$/
+
+export type ProducerState = readonly [id: string, epoch: number, sequence: number]
+
+export interface StreamState {
+  /** Random. It tells this stream from every other, also from an earlier one at the same path (HTTP-06). */
+  readonly id: string
+  readonly type: string
+  /** The appends with data so far. Only a jump in it shows that deleted records held data (HTTP-05). */
+  readonly count: number
+  /** In a record without data: the stream's end, which that record does not move. */
+  readonly tail?: readonly [Offset, LeaderEpoch] | undefined
+  /** In a text stream: the bytes before this record that begin a character without completing it. */
+  readonly lead?: readonly number[] | undefined
+  /** In seconds. */
+  readonly ttl?: number | undefined
+  /** In milliseconds since 1970. */
+  readonly expiresAt?: number | undefined
+  /** The last Stream-Seq. */
+  readonly seq?: string | undefined
+  readonly producers?: readonly ProducerState[] | undefined
+  /** The id of the producer that closed the stream, or true if none did. */
+  readonly closed?: string | true | undefined
+  /** The stream has expired, and is about to be erased. */
+  readonly expired?: true | undefined
+}
+
+/** The latest record of a stream, without its data. */
+export interface StreamHead extends Pick<ConsumerRecord, 'offset' | 'leaderEpoch' | 'timestampMs'> {
+  readonly state: StreamState
+  readonly version: string
+  /** The `lead` of the next record. */
+  readonly nextLead: readonly number[] | undefined
+}
+
+/** The position after an append. */
+export interface StreamOffset {
+  readonly offset: Offset
+  readonly leaderEpoch: LeaderEpoch
+  readonly count: number
+  readonly id: string
+}
+
+export function formatState(state: StreamState): string {
+  return JSON.stringify({ v: FORMAT_VERSION, ...state })
+}
+
+const isText = (value: unknown): value is string => typeof value === 'string'
+const isIntegers = (value: unknown, maxLength: number): value is number[] =>
+  Array.isArray(value) && value.length <= maxLength && value.every(isNonNegativeInteger)
+const isProducer = (value: unknown): boolean =>
+  Array.isArray(value) && value.length === 3 && isText(value[0]) && isIntegers(value.slice(1), 2)
+
+const OPTIONAL_FIELDS: readonly (readonly [keyof StreamState, (value: unknown) => boolean])[] = [
+  ['tail', (value) => isIntegers(value, 2) && value.length === 2],
+  ['lead', (value) => isIntegers(value, 3)],
+  ['ttl', isNonNegativeInteger],
+  ['expiresAt', isNonNegativeInteger],
+  ['seq', isText],
+  ['producers', (value) => Array.isArray(value) && value.every(isProducer)],
+  ['closed', (value) => value === true || isText(value)],
+  ['expired', (value) => value === true],
+]
+
+/** Returns null for a record that no gateway of this format has written. Any producer can set the header, so all of it is checked. */
+export function parseState(header: string | undefined): StreamState | null {
+  try {
+    const { v, ...fields } = JSON.parse(header ?? '') as Record<string, unknown>
+    const { id, type, count } = fields
+    const isValid =
+      v === FORMAT_VERSION &&
+      isText(id) &&
+      /^[\w-]{12}$/.test(id) &&
+      isText(type) &&
+      mediaTypeOf(type) !== null &&
+      isNonNegativeInteger(count) &&
+      OPTIONAL_FIELDS.every(([name, check]) => fields[name] === undefined || check(fields[name]))
+    return isValid ? (fields as unknown as StreamState) : null
+  } catch {
+    return null
+  }
+}
+
+export function notAStream({ offset, partition }: ConsumerRecord): HttpError {
+  const message = `The record at offset ${offset} of partition ${partition} has this path as its key, but is no part of a stream. Write to this topic only through /streams. DELETE removes the stream.`
+  return new HttpError('NOT_A_STREAM', message)
+}
+
+export function streamNotFound(): HttpError {
+  return new HttpError(
+    'NOT_FOUND',
+    'The stream does not exist: it was never created with PUT, was deleted, or has expired.',
+  )
+}
+
+export function tailOf({ state, offset, leaderEpoch }: StreamHead): StreamOffset {
+  const [tailOffset, tailEpoch] = state.tail ?? [offset + 1, leaderEpoch]
+  return { offset: tailOffset, leaderEpoch: tailEpoch, count: state.count, id: state.id }
+}
+
+export function formatOffset({ offset, leaderEpoch, count, id }: StreamOffset): string {
+  return `${padOffset(offset)}_${leaderEpoch}_${count}_${id}`
+}
+
+export function parseOffset(text: string): StreamOffset | null {
+  const parts = OFFSET_PATTERN.exec(text)
+  if (parts === null || !Number.isSafeInteger(Number(parts[1]))) return null
+  return { offset: Number(parts[1]), leaderEpoch: Number(parts[2]), count: Number(parts[3]), id: parts[4]! }
+}
+
+/** The state of a record that follows `head` and has no data. */
+export function stateWithoutData(head: StreamHead): StreamState {
+  const { offset, leaderEpoch } = tailOf(head)
+  return { ...head.state, tail: [offset, leaderEpoch], lead: head.nextLead }
+}
+
+/** When the stream expires unless it is used before; infinite if it never does. */
+export function expiryMsOf({ state, timestampMs }: Pick<StreamHead, 'state' | 'timestampMs'>): number {
+  if (state.expired) return 0
+  if (state.ttl === undefined) return state.expiresAt ?? Number.POSITIVE_INFINITY
+  return timestampMs + Math.round(state.ttl * 1000 * (1 + RENEWAL_FRACTION))
+}
+
+export function needsRenewal({ state, timestampMs }: StreamHead, nowMs: number): boolean {
+  return state.ttl !== undefined && nowMs - timestampMs >= state.ttl * 1000 * RENEWAL_FRACTION
+}

@@ -1,0 +1,224 @@
+// Reads and changes the streams of one topic. Every write is a decision on the latest record, and an append on the condition that
+// this record is still the latest.
+//
+// A remembered record may be stale, which only fails that condition. Whatever writes nothing, such as a refusal, is decided on a
+// linearizable get (HTTP-03).
+import { concatBytes } from '../../base/bytes.ts'
+import type { Clock } from '../../base/clock.ts'
+import type { VersionedRecord } from '../../client/typed/topic-keys.ts'
+import { REQUEST_TIMEOUT_MS } from '../common/budgets.ts'
+import { HttpError, isConflict } from '../common/reply.ts'
+import type { ServedTopic } from '../common/served-topic.ts'
+import { eventEncodingOf, incompleteCharacter } from '../reads/server-sent-events.ts'
+import type { Decision, NewRecord } from './stream-decisions.ts'
+import {
+  expiryMsOf,
+  formatState,
+  needsRenewal,
+  notAStream,
+  parseState,
+  STATE_HEADER,
+  type StreamHead,
+  type StreamState,
+  stateWithoutData,
+  streamNotFound,
+} from './stream-state.ts'
+
+/** Each takes about 500 bytes, and at most 8 KiB. */
+const REMEMBERED_HEADS_MAX = 4096
+
+/** An append with less time would more likely end with an unknown outcome than succeed. */
+const APPEND_TIMEOUT_MIN_MS = 1_000
+
+/** A read waits this long for its renewal, because a serverless function may be frozen once it has responded. */
+const RENEWAL_TIMEOUT_MS = 2_000
+
+/** The latest record of the streams that were written last, by topic and path. It saves a write its get. */
+export type HeadCache = Map<string, StreamHead>
+
+export interface WriteResult {
+  readonly head: StreamHead
+  readonly hasAppended: boolean
+}
+
+export class StreamStore {
+  readonly topic: ServedTopic
+  /** The store whose client has the permissions for upkeep: to see the retention, and to erase expired streams. */
+  readonly owner: StreamStore
+  readonly #heads: HeadCache
+  readonly #clock: Clock
+  /** For each path that is being written: resolves when its last write has ended. */
+  readonly #lastWrites = new Map<string, Promise<unknown>>()
+  readonly #renewals = new Map<string, Promise<unknown>>()
+
+  constructor(topic: ServedTopic, heads: HeadCache, owner?: StreamStore) {
+    this.topic = topic
+    this.owner = owner ?? this
+    this.#heads = heads
+    this.#clock = topic.context.environment.clock
+  }
+
+  /** @throws HttpError NOT_FOUND, NOT_A_STREAM */
+  async require(path: string): Promise<StreamHead> {
+    const head = await this.#load(path, REQUEST_TIMEOUT_MS)
+    if (head === null || this.#hasExpired(head)) throw streamNotFound()
+    return head
+  }
+
+  /** The writes of one path take turns, in the order of the calls. */
+  write(path: string, decide: (head: StreamHead | null) => Decision): Promise<WriteResult> {
+    const deadlineMs = this.#clock.monotonicMs() + REQUEST_TIMEOUT_MS
+    const run = (): Promise<WriteResult> => this.#write(path, decide, deadlineMs)
+    const result = this.#lastWrites.get(path)?.then(run) ?? run()
+    const forget = (): boolean => this.#lastWrites.get(path) === ended && this.#lastWrites.delete(path)
+    const ended: Promise<unknown> = result.then(forget, forget)
+    this.#lastWrites.set(path, ended)
+    return result
+  }
+
+  /** A read must not fail because of this. A conflict means that another write has renewed the TTL. */
+  async renew(path: string, head: StreamHead): Promise<void> {
+    if (!needsRenewal(head, this.#clock.wallMs())) return
+    const renewal =
+      this.#renewals.get(path) ??
+      this.#append(path, head, { state: stateWithoutData(head), data: null }, RENEWAL_TIMEOUT_MS)
+        .catch(() => {})
+        .finally(() => this.#renewals.delete(path))
+    this.#renewals.set(path, renewal)
+    await renewal
+  }
+
+  /** It also removes a key that holds something else than a stream (HTTP-09). */
+  async delete(path: string): Promise<void> {
+    const record = await this.#get(path, REQUEST_TIMEOUT_MS)
+    const state = record && parseState(record.headers[STATE_HEADER])
+    if (record === null || (state !== null && this.#hasExpired({ state, timestampMs: record.timestampMs })))
+      throw streamNotFound()
+    await this.#erase(path, state, record.offset)
+  }
+
+  /** If the stream lives on, returns when it will expire. */
+  async eraseIfExpired(path: string, id: string): Promise<number | 'erased' | 'absent'> {
+    for (;;) {
+      const record = await this.#get(path, REQUEST_TIMEOUT_MS)
+      const head = record && toHead(record)
+      if (head?.state.id !== id) return 'absent'
+      if (!this.#hasExpired(head)) return expiryMsOf(head)
+      if (await this.#expire(path, head)) return 'erased'
+    }
+  }
+
+  async #write(
+    path: string,
+    decide: (head: StreamHead | null) => Decision,
+    deadlineMs: number,
+  ): Promise<WriteResult> {
+    const leftMs = (): number => {
+      const timeoutMs = Math.floor(deadlineMs - this.#clock.monotonicMs())
+      if (timeoutMs >= APPEND_TIMEOUT_MIN_MS) return timeoutMs
+      throw new HttpError(
+        'BUSY',
+        'The write has waited too long for the other writes of its stream. Try again.',
+      )
+    }
+    for (let remembered = this.#heads.get(this.#cacheKey(path)); ; remembered = undefined) {
+      const head = remembered ?? (await this.#load(path, leftMs()))
+      const current = head === null || this.#hasExpired(head) ? null : head
+      const decision = decide(current)
+      if (decision === 'done' || decision instanceof HttpError) {
+        if (remembered !== undefined) continue
+        if (decision === 'done') return { head: current!, hasAppended: false }
+        throw decision
+      }
+      if (head !== current && !(await this.owner.#expire(path, head!))) continue
+      const appended = await this.#append(path, current, decision, leftMs())
+      if (appended !== null) return { head: appended, hasAppended: true }
+    }
+  }
+
+  /** Returns null if `head` is not the latest record. A conflict that is not definite is thrown, and never retried (HTTP-02). */
+  async #append(
+    path: string,
+    head: StreamHead | null,
+    { state, data }: NewRecord,
+    timeout: number,
+  ): Promise<StreamHead | null> {
+    const cacheKey = this.#cacheKey(path)
+    // `json()` consumers of the topic can decode a record without data too.
+    const value =
+      data ?? (eventEncodingOf(state.type) === 'json' ? Uint8Array.of(0x5b, 0x5d) : new Uint8Array(0))
+    const options = {
+      ifVersion: head?.version ?? null,
+      headers: { [STATE_HEADER]: formatState(state) },
+      timeout,
+    }
+    this.#heads.delete(cacheKey)
+    try {
+      const { offset, leaderEpoch, timestampMs, version } = await this.topic.raw.append(
+        path,
+        [value],
+        options,
+      )
+      const next = { state, offset, leaderEpoch, timestampMs, version, nextLead: leadAfter(state, value) }
+      this.#heads.set(cacheKey, next)
+      if (this.#heads.size > REMEMBERED_HEADS_MAX) this.#heads.delete(this.#heads.keys().next().value!)
+      return next
+    } catch (thrown) {
+      if (isConflict(thrown)) return null
+      throw thrown
+    }
+  }
+
+  /**
+   * An erasure has no condition, so a conditional record first ends the stream. Otherwise it could take an append that a gateway with
+   * a slower clock has just acknowledged. Returns false if such an append came first.
+   */
+  async #expire(path: string, head: StreamHead): Promise<boolean> {
+    const last = { state: { ...stateWithoutData(head), expired: true }, data: null } as const
+    const ended = head.state.expired ? head : await this.#append(path, head, last, REQUEST_TIMEOUT_MS)
+    if (ended !== null) await this.#erase(path, ended.state, ended.offset)
+    return ended !== null
+  }
+
+  /** All erasures of one stream have the same id. A late one is thus a duplicate, and spares the next stream at the path (HTTP-14). */
+  async #erase(path: string, state: StreamState | null, lastOffset: number): Promise<void> {
+    this.#heads.delete(this.#cacheKey(path))
+    const { offset } = await this.topic.raw.erase(path, {
+      id: state === null ? undefined : `erase-${state.id}`,
+    })
+    // The id was used before the last record, so that is a copy of an erased one, as a replay makes it.
+    if (offset <= lastOffset && state !== null)
+      await this.topic.raw.erase(path, { id: `erase-${state.id}-${lastOffset}` })
+  }
+
+  async #load(path: string, timeoutMs: number): Promise<StreamHead | null> {
+    const record = await this.#get(path, timeoutMs)
+    const head = record && toHead(record)
+    if (record !== null && head === null) throw notAStream(record.raw)
+    return head
+  }
+
+  #get(path: string, timeout: number): Promise<VersionedRecord<Uint8Array> | null> {
+    return this.topic.raw.get(path, { linearizable: true, timeout })
+  }
+
+  #hasExpired(head: Pick<StreamHead, 'state' | 'timestampMs'>): boolean {
+    return this.#clock.wallMs() >= expiryMsOf(head)
+  }
+
+  #cacheKey(path: string): string {
+    return `${this.topic.name}/${path}`
+  }
+}
+
+function toHead({ headers, value, version, raw }: VersionedRecord<Uint8Array>): StreamHead | null {
+  const state = parseState(headers[STATE_HEADER])
+  const { offset, leaderEpoch, timestampMs } = raw
+  return state && { state, version, offset, leaderEpoch, timestampMs, nextLead: leadAfter(state, value) }
+}
+
+function leadAfter({ type, lead = [] }: StreamState, value: Uint8Array): readonly number[] | undefined {
+  if (eventEncodingOf(type) !== 'text') return undefined
+  const next = incompleteCharacter(concatBytes([Uint8Array.from(lead), value.subarray(-3)]))
+  return next.length === 0 ? undefined : next
+}
