@@ -35,6 +35,7 @@ const DEPENDENCIES = [
   'pino',
   'prom-client',
   're2js',
+  'srvx',
   'ws',
   'yaml',
 ] as const

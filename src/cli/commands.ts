@@ -47,6 +47,11 @@ export const COMMAND_GROUPS: readonly CommandGroup[] = [
         load: async () => (await import('./serve.ts')).addServeCommand,
       },
       {
+        usage: 'gateway',
+        summary: 'serve records, keys and resumable streams over HTTP',
+        load: async () => (await import('./gateway.ts')).addGatewayCommand,
+      },
+      {
         usage: 'health',
         summary: 'check whether the node on this machine is ready, for probes and rolling restarts',
         load: async () => (await import('./health.ts')).addHealthCommand,

@@ -10,8 +10,7 @@ import { createLogger } from '../server/logger.ts'
 import { createNodeEnvironment } from '../server/node-environment.ts'
 import { NodeServer } from '../server/node-server.ts'
 import { environmentVariable } from '../server/setting-names.ts'
-import { holdLaunchPipe } from './launch/launch-pipe.ts'
-import { whenStopRequested } from './launch/stop-file.ts'
+import { listenForStop } from './launch/stop-file.ts'
 import { wouldShadowListener } from './local/port-probe.ts'
 import { examples } from './terminal/help-text.ts'
 import { collectRepeatedOption } from './terminal/repeated-options.ts'
@@ -138,14 +137,6 @@ async function serve(options: ServeOptions, terminal: Terminal): Promise<number>
   }
 }
 
-/** Returns a function that waits for a signal or, in a local cluster on Windows, for the stop request that replaces it. */
-function listenForStop({ launchId, dataDir }: ServeOptions, interrupted: AbortSignal): () => Promise<void> {
-  if (process.platform !== 'win32' || launchId === undefined || dataDir === undefined)
-    return () => whenAborted(interrupted)
-  holdLaunchPipe({ pid: process.pid, launchId }, 'broker')
-  return () => whenStopRequested(dataDir, launchId, interrupted)
-}
-
 async function runNode(
   sources: ConfigSources,
   terminal: Terminal,
@@ -182,9 +173,4 @@ async function defaultKafkaPortOf(config: NodeConfig): Promise<number> {
   )
   if (isNear) return 0
   return !config.named.has('kafka.listener.port') && (await wouldShadowListener(KAFKA_PORT)) ? 0 : KAFKA_PORT
-}
-
-function whenAborted(signal: AbortSignal): Promise<void> {
-  if (signal.aborted) return Promise.resolve()
-  return new Promise((resolve) => signal.addEventListener('abort', () => resolve(), { once: true }))
 }

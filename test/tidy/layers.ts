@@ -84,7 +84,7 @@ export const IMPORT_TABLE: ReadonlyMap<string, readonly string[]> = new Map<stri
   ['broker', ['base/async', ...BELOW_SHELLS]],
   ['controller', ['base/async', ...BELOW_SHELLS]],
   ['kafka', ['base/async', ...BELOW_SHELLS, 'formats/kafka-wire', 'broker']],
-  ['server', ['base/async', ...BELOW_SHELLS, ...SHELLS, 'kafka']],
+  ['server', ['base/async', ...BELOW_SHELLS, ...SHELLS, 'kafka', 'http']],
   ['testing', ['base/async', ...BELOW_SHELLS, ...SHELLS, 'server']],
   [
     'cli',
@@ -94,6 +94,7 @@ export const IMPORT_TABLE: ReadonlyMap<string, readonly string[]> = new Map<stri
       'model',
       'server',
       'client',
+      'http',
       'core/history-checker',
       'formats/record',
       'core/metadata',
@@ -198,7 +199,7 @@ export const SUBDIRECTORY_ORDER: ReadonlyMap<string, readonly string[]> = new Ma
   ['http', ['common', 'reads', 'streams', '.']],
   ['formats/kafka-wire', ['codec', 'apis']],
   ['kafka', ['serving', 'data', 'admin', 'groups', 'share', 'transactions', 'policies', 'listener']],
-  ['server', ['listeners', 'metrics', 'problems', 'security', 'yaml', '.', 'recovery']],
+  ['server', ['listeners', 'metrics', 'problems', 'security', 'yaml', '.', 'recovery', 'gateway']],
   ['testing', ['network', 'process', 'recording', 'time', 'cluster', 'simulation', 'scenario', '.']],
   [
     'cli',
@@ -243,15 +244,21 @@ export const RESTRICTED_IMPORTS: readonly {
   {
     from: 'cli',
     to: 'io/platform',
-    files: /^src\/cli\/(kafka-client|migrate|launch)\//,
-    reason: 'only a migration and the local cluster work without the client',
+    files: /^src\/cli\/((kafka-client|migrate|launch)\/|gateway\.ts$)/,
+    reason: 'only a migration, the local cluster and the gateway work without the client',
   },
-  ...['formats/kafka-wire', 'core/security', 'io/net'].map((to) => ({
+  ...['formats/kafka-wire', 'core/security'].map((to) => ({
     from: 'cli',
     to,
     files: /^src\/cli\/(kafka-client|migrate)\//,
     reason: "only a migration speaks Kafka's protocol; other commands go through the client",
   })),
+  {
+    from: 'cli',
+    to: 'io/net',
+    files: /^src\/cli\/((kafka-client|migrate)\/|gateway\.ts$)/,
+    reason: 'only a migration dials, and only the gateway listens; other commands go through the client',
+  },
   {
     from: 'io/net',
     to: 'io/platform',
@@ -299,6 +306,7 @@ export const PACKAGE_TABLE: ReadonlyMap<string, readonly string[]> = new Map([
   ['msgpackr', ['src/formats/protocol/wire/msgpack.ts', 'src/client/typed/msgpack-codec.ts']],
   ['ws', ['src/io/net/node/']],
   ['aws4fetch', ['src/io/object-storage/node/']],
+  ['srvx', ['src/server/gateway/']],
   ['pino', ['src/server/']],
   ['prom-client', ['src/server/metrics/']],
   ['jose', ['src/server/security/jwt-check.ts', 'src/server/security/provider-keys.ts']],

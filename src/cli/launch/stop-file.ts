@@ -4,6 +4,7 @@
 import { writeFileSync } from 'node:fs'
 import { readFile, rm } from 'node:fs/promises'
 import { setTimeout as delay } from 'node:timers/promises'
+import { holdLaunchPipe } from './launch-pipe.ts'
 
 const POLL_INTERVAL_MS = 100
 
@@ -30,4 +31,20 @@ export async function takeStopRequest(nodeDataDir: string, launchId: string): Pr
   // A file that stays behind is harmless.
   await rm(path).catch(() => {})
   return true
+}
+
+/** Returns a function that waits for a signal or, in a local cluster on Windows, for the stop request that replaces it. */
+export function listenForStop(
+  { launchId, dataDir }: { readonly launchId?: string; readonly dataDir?: string },
+  interrupted: AbortSignal,
+): () => Promise<void> {
+  if (process.platform !== 'win32' || launchId === undefined || dataDir === undefined)
+    return () => whenAborted(interrupted)
+  holdLaunchPipe({ pid: process.pid, launchId }, 'broker')
+  return () => whenStopRequested(dataDir, launchId, interrupted)
+}
+
+function whenAborted(signal: AbortSignal): Promise<void> {
+  if (signal.aborted) return Promise.resolve()
+  return new Promise((resolve) => signal.addEventListener('abort', () => resolve(), { once: true }))
 }

@@ -2,7 +2,8 @@ import type { Command } from 'commander'
 import { type Log, silentLog } from '../../base/log.ts'
 import { printableLine } from '../../base/printable.ts'
 import type { Client } from '../../client/client.ts'
-import { createClient } from '../../client/node.ts'
+import type { Auth } from '../../client/common/auth.ts'
+import { type ClientTls, createClient } from '../../client/node.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { QUEUE_ORDER_EVENT } from '../../model/queues/jobs.ts'
 import { AMBIGUOUS_CRON_EVENT } from '../../model/timers/cron-dialects.ts'
@@ -83,6 +84,12 @@ export function namesCluster(options: CommonOptions): boolean {
   return bootstrapOption(options) !== undefined || (options.profile ?? NO_PROFILE) !== NO_PROFILE
 }
 
+interface Connection {
+  readonly bootstrap: string
+  readonly tls: ClientTls | undefined
+  readonly auth: Auth | null
+}
+
 interface Target {
   readonly bootstrap: string
   readonly chosen: ChosenProfile | null
@@ -147,23 +154,46 @@ export async function withClient<T>(
   task: (client: Client) => Promise<T>,
   { warnsOfStaleMetadata = true, closesOnInterrupt = true } = {},
 ): Promise<T> {
-  const target = resolveTarget(options, terminal)
-  const { onlyReads = false } = options
-  reportFallback(target, terminal)
-  await reportOtherCluster(target, terminal)
-  if (!onlyReads) reportProfile(target, terminal)
+  const target = await announceTarget(options, terminal)
   try {
     return await withClientOf(target, { options, terminal, warnsOfStaleMetadata, closesOnInterrupt }, task)
   } catch (thrown) {
-    if (onlyReads && !terminal.interrupted.aborted) reportProfile(target, terminal)
+    if (options.onlyReads === true && !terminal.interrupted.aborted) reportProfile(target, terminal)
     throw thrown
   }
 }
 
-async function withClientOf<T>(
+/** The cluster and the credentials, for a command that creates its own clients. */
+export async function resolveConnection(options: CommonOptions, terminal: Terminal): Promise<Connection> {
+  return await connectionTo(await announceTarget(options, terminal), options, terminal)
+}
+
+async function announceTarget(options: CommonOptions, terminal: Terminal): Promise<Target> {
+  const target = resolveTarget(options, terminal)
+  reportFallback(target, terminal)
+  await reportOtherCluster(target, terminal)
+  if (options.onlyReads !== true) reportProfile(target, terminal)
+  return target
+}
+
+async function connectionTo(
   { bootstrap, chosen }: Target,
+  flags: CommonOptions,
+  terminal: Terminal,
+): Promise<Connection> {
+  const { options, env } =
+    chosen === null ? { options: flags, env: terminal.env } : applyProfile(chosen, flags, terminal)
+  return {
+    bootstrap,
+    tls: await resolveTls(options, { ...terminal, env }, bootstrap),
+    auth: await resolveAuth(options, { ...terminal, env }),
+  }
+}
+
+async function withClientOf<T>(
+  target: Target,
   {
-    options: flags,
+    options,
     terminal,
     warnsOfStaleMetadata,
     closesOnInterrupt,
@@ -175,12 +205,9 @@ async function withClientOf<T>(
   },
   task: (client: Client) => Promise<T>,
 ): Promise<T> {
-  const { options, env } =
-    chosen === null ? { options: flags, env: terminal.env } : applyProfile(chosen, flags, terminal)
+  const { bootstrap, chosen } = target
   const client = createClient({
-    bootstrap,
-    tls: await resolveTls(options, { ...terminal, env }, bootstrap),
-    auth: await resolveAuth(options, { ...terminal, env }),
+    ...(await connectionTo(target, options, terminal)),
     bootstrapTimeoutMs: BOOTSTRAP_TIMEOUT_MS,
     connectTimeoutMs: CONNECT_TIMEOUT_MS,
     log: clientLog(terminal),

@@ -13,3 +13,7 @@ export function describeArguments(command: Command, ...descriptions: readonly st
   for (const [i, argument] of command.registeredArguments.entries()) argument.description = descriptions[i]!
   return command
 }
+
+export function gatewayGreeting(url: string, topic = 'TOPIC'): string {
+  return `The gateway is at ${url}\n  curl -d hello "${url}/v1/topics/${topic}/records?key=ada"\n`
+}

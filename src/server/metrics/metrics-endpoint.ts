@@ -1,7 +1,3 @@
-// prom-client is loaded on the first scrape, to save 56 ms at startup, and with `require`, because Node caches a failed `import`
-// forever, even after a transient EMFILE.
-
-import { createRequire } from 'node:module'
 import type { Counter, Gauge, Registry } from 'prom-client'
 import type { ClusterHealth } from '../../client/admin/health/health-report.ts'
 import type { HttpResponse } from '../../io/net/transport.ts'
@@ -16,7 +12,7 @@ import { HealthMonitor } from './health-monitor.ts'
 import { JOURNAL_METRICS } from './journal-metrics.ts'
 import { KEY_METRICS } from './key-metrics.ts'
 import { MEMORY_METRICS } from './memory-metrics.ts'
-import type { MetricDefinition, MetricsSource } from './metric-row.ts'
+import { loadPrometheus, type MetricDefinition, type MetricsSource, type Prometheus } from './metric-row.ts'
 import { PARTITION_METRICS } from './partition-metrics.ts'
 import { PROBLEM_METRICS } from './problem-metrics.ts'
 import { QUEUE_METRICS } from './queue-metrics.ts'
@@ -48,8 +44,6 @@ export const METRIC_DEFINITIONS: readonly MetricDefinition[] = [
   ...MEMORY_METRICS,
   ...CONTROLLER_METRICS,
 ]
-
-type Prometheus = typeof import('prom-client')
 
 export class MetricsEndpoint {
   readonly #node: MetricsSource
@@ -124,8 +118,4 @@ async function render(registry: Registry): Promise<string> {
     if (ownNames.has(name)) registry.getSingleMetric(name)!.reset()
   }
   return `${texts.join('\n\n')}\n`
-}
-
-function loadPrometheus(): Prometheus {
-  return createRequire(import.meta.url)('prom-client')
 }

@@ -19,6 +19,8 @@ const CA_EXPIRY_WARNING_MAX_MS = 30 * 24 * 60 * 60 * 1_000
 
 export interface NodeTlsOptions {
   readonly config: TlsConfig
+  /** What messages call the files. Default: the settings of a node. */
+  readonly names?: TlsFiles['names']
   readonly hasPeers: boolean
   readonly clock: Clock
   readonly log: Log
@@ -153,7 +155,7 @@ export class NodeTls {
     const nowMs = this.#options.clock.wallMs()
     if (!isEnding(certificate, nowMs)) return null
     const { validTo } = certificate
-    return `The certificate ${Date.parse(validTo) < nowMs ? 'expired' : 'expires'} on ${validTo}; renew ssl.certificate.location.`
+    return `The certificate ${Date.parse(validTo) < nowMs ? 'expired' : 'expires'} on ${validTo}; renew ${tlsFiles(this.#options).names.cert}.`
   }
 }
 
@@ -165,8 +167,8 @@ function isEnding(
   return endMs - nowMs <= (endMs - Date.parse(validFrom)) * EXPIRY_WARNING_FRACTION
 }
 
-function tlsFiles({ config }: NodeTlsOptions): TlsFiles {
-  return { paths: config.paths, names: TLS_FILE_SETTINGS, code: 'INVALID_CONFIG' }
+function tlsFiles({ config, names = TLS_FILE_SETTINGS }: NodeTlsOptions): TlsFiles {
+  return { paths: config.paths, names, code: 'INVALID_CONFIG' }
 }
 
 function isSameCredentials(a: TlsCredentials, b: TlsCredentials): boolean {

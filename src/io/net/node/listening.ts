@@ -56,11 +56,15 @@ export function resolveCapacity(settings: ListenerSettings): ListenerCapacity {
 }
 
 /** Resolves to the bound port; rejects with INVALID_ARGUMENT if listening fails. */
-export function listenOn(server: Server, { host, port }: HostPort, log: Log): Promise<number> {
+export function listenOn(
+  server: Server,
+  { host, port, backlog }: HostPort & { readonly backlog?: number },
+  log: Log,
+): Promise<number> {
   return new Promise((resolve, reject) => {
     const onError = (error: Error): void => reject(listenError(error, { host, port }))
     server.once('error', onError)
-    server.listen({ host, port }, () => {
+    server.listen({ host, port, backlog }, () => {
       server.off('error', onError)
       server.on('error', (error) => log.error('listener-failed', { error }))
       resolve((server.address() as AddressInfo).port)

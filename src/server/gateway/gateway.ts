@@ -1,0 +1,249 @@
+// The HTTP handler as a server of its own. A request acts with its own token, or anonymously. The gateway's credentials serve only to
+// erase expired streams and to check the cluster.
+import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
+import { stackWithCauses } from '../../base/error-causes.ts'
+import { type Log, silentLog } from '../../base/log.ts'
+import { RateLimitedLog } from '../../base/rate-limited-log.ts'
+import { Client } from '../../client/client.ts'
+import type { ClientContext } from '../../client/cluster/client-context.ts'
+import { type ClientTls, type CreateClientOptions, createClient } from '../../client/node.ts'
+import { REQUEST_TIMEOUT_MS } from '../../http/common/budgets.ts'
+import { addBrowserHeaders, preflightReply } from '../../http/common/origins.ts'
+import {
+  failureReply,
+  HttpError,
+  hasCode,
+  jsonReply,
+  type Reply,
+  toFailure,
+} from '../../http/common/reply.ts'
+import { createSharedState, Router, type RouterOptions } from '../../http/router.ts'
+import { type HostPort, isLoopbackHost } from '../../io/net/server-address.ts'
+import { toVltavaError, type VltavaError } from '../../model/errors.ts'
+import { GatewayMetrics } from '../metrics/gateway-metrics.ts'
+import type { NodeTls } from '../security/node-tls.ts'
+import { HttpListener } from './http-listener.ts'
+import { bearerTokenOf, parseUrl, requireKnownHost } from './request-checks.ts'
+import { probeCluster, TokenRouters } from './token-routers.ts'
+
+/** Brokers audit each refused login, so those are repeated less often. */
+const CHECK_INTERVALS = { usualMs: 1_000, refusedMs: 10_000 } as const
+
+const METRICS_CONNECTIONS_MAX = 32
+
+export interface GatewayOptions extends Pick<RouterOptions, 'streams' | 'allowedOrigins' | 'longPollMs'> {
+  readonly connection: Pick<CreateClientOptions, 'bootstrap' | 'auth'> & {
+    readonly tls?: ClientTls | undefined
+  }
+  readonly address: HostPort
+  readonly metricsAddress: HostPort | null
+  readonly tls: NodeTls | null
+  readonly topics: readonly string[] | 'all'
+  /** The names, besides those of loopback, for requests without a token. A public listener without any takes every name. */
+  readonly allowedHosts: readonly string[]
+  readonly limits: { readonly liveReaders: number; readonly tokens: number; readonly connections: number }
+  readonly log: Log
+}
+
+export class Gateway {
+  url = ''
+  metricsUrl: string | null = null
+  readonly #options: GatewayOptions
+  readonly #client: Client
+  /** The template of the callers' clients. It has neither the gateway's login nor its certificate. */
+  readonly #anonymous: ClientContext
+  readonly #routerOptions: Omit<RouterOptions, 'client'> & { readonly log: RateLimitedLog }
+  readonly #owner: Router
+  readonly #tokens: TokenRouters
+  readonly #sleeper: InterruptibleSleep
+  readonly #listeners: HttpListener[] = []
+  #metrics: GatewayMetrics | null = null
+  #pendingCount = 0
+  /** Of the last check of the cluster; undefined before the first. */
+  #checkError: VltavaError | null | undefined
+
+  private constructor(options: GatewayOptions) {
+    const { connection, topics, streams, allowedOrigins, longPollMs, limits, log } = options
+    const { bootstrap, tls } = connection
+    const shared = { bootstrap, clientId: 'vltava-gateway', tracing: false }
+    this.#options = options
+    this.#client = createClient({ ...connection, ...shared, log })
+    this.#anonymous = Client.contextOf(
+      createClient({ ...shared, tls: tls && { ca: tls.ca, servername: tls.servername }, log: silentLog }),
+    )
+    const { clock } = this.#anonymous.environment
+    this.#sleeper = new InterruptibleSleep(clock)
+    this.#routerOptions = {
+      shared: createSharedState(limits.liveReaders),
+      basePath: '',
+      topics: topics === 'all' ? topics : new Map(topics.map((name) => [name, null])),
+      streams,
+      allowedOrigins,
+      trustsOwnOrigin: false,
+      authorize: () => true,
+      longPollMs,
+      log: new RateLimitedLog({ clock, log }),
+    }
+    this.#owner = new Router({ ...this.#routerOptions, client: this.#client })
+    this.#tokens = new TokenRouters({
+      clock,
+      clientsMax: limits.tokens,
+      createClient: (token) => this.#createCallerClient(token),
+      createRouter: (client) => new Router({ ...this.#routerOptions, client, owner: this.#owner }),
+    })
+  }
+
+  /** It does not wait for the cluster. */
+  static async start(options: GatewayOptions): Promise<Gateway> {
+    const gateway = new Gateway(options)
+    await gateway.#start().catch(async (thrown: unknown) => {
+      await gateway.stop()
+      throw thrown
+    })
+    return gateway
+  }
+
+  /** Stops accepting, ends the live reads, and finishes the writes that it has accepted. */
+  async stop(): Promise<void> {
+    const [main, metrics] = this.#listeners
+    this.#sleeper.stop()
+    this.#options.tls?.stop()
+    await main?.close(() => this.#tokens.close())
+    await Promise.all([this.#owner.close(), metrics?.close()])
+    await this.#client.close()
+  }
+
+  async #start(): Promise<void> {
+    const { address, metricsAddress, tls, limits, longPollMs, log } = this.#options
+    const { clock } = this.#anonymous.environment
+    const common = { clock, log, idleTimeoutMs: longPollMs + 2 * REQUEST_TIMEOUT_MS }
+    this.#listeners[0] = new HttpListener({
+      ...common,
+      address,
+      connectionsMax: limits.connections,
+      credentials: tls?.listener.credentials,
+      handle: (request, target) => this.#handle(request, target),
+    })
+    this.url = await this.#listeners[0].listen()
+    if (metricsAddress !== null) {
+      const metrics = new GatewayMetrics({
+        budgets: this.#routerOptions.shared.budgets,
+        tokens: this.#tokens,
+        expiries: this.#owner.eraseExpiredStreams(),
+        isReady: () => this.#unreadyReason() === null,
+      })
+      this.#metrics = metrics
+      this.#listeners[1] = new HttpListener({
+        ...common,
+        address: metricsAddress,
+        connectionsMax: METRICS_CONNECTIONS_MAX,
+        handle: async (_, target) => this.#healthReply(target) ?? (await metrics.reply(target)),
+      })
+      this.metricsUrl = await this.#listeners[1].listen()
+    }
+    tls?.start()
+    this.#owner.eraseExpiredStreams()
+    void this.#watchCluster()
+  }
+
+  /** The clients share one environment, so that each costs little more than its connections. */
+  #createCallerClient(token: string | null): Client {
+    const { bootstrap, tls } = this.#options.connection
+    const { environment, settings } = this.#anonymous
+    const auth = token === null ? null : { token }
+    return new Client({ bootstrap, environment, settings: { ...settings, auth }, requiresTls: tls && true })
+  }
+
+  async #handle(request: Request, target: string): Promise<Reply> {
+    const { clock } = this.#anonymous.environment
+    const startMs = clock.monotonicMs()
+    this.#pendingCount++
+    const reply = await this.#route(request, target).catch((thrown: unknown) => this.#failureReply(thrown))
+    this.#pendingCount--
+    addBrowserHeaders(reply.headers, request, this.#routerOptions)
+    this.#metrics?.observe(request.method, target, reply.status, clock.monotonicMs() - startMs)
+    return reply
+  }
+
+  async #route(request: Request, target: string): Promise<Reply> {
+    const { address, allowedHosts, limits } = this.#options
+    const health = this.#healthReply(target)
+    if (health !== null) return health
+    // A browser sends its preflight without the token.
+    if (request.method === 'OPTIONS') return preflightReply()
+    // Pipelining lets one connection have any number of requests.
+    if (this.#pendingCount > limits.connections)
+      throw new HttpError('BUSY', 'The server has too many requests in progress. Try again.')
+    const url = parseUrl(request, target)
+    if (url.pathname === '/metrics')
+      throw new HttpError('NOT_FOUND', 'The metrics are at the address of --metrics-listen.')
+    const token = bearerTokenOf(request, url)
+    if (token === null && (isLoopbackHost(address.host) || allowedHosts.length > 0))
+      requireKnownHost(url, allowedHosts)
+    return await this.#tokens.handle(token, request, url.searchParams.has('live'))
+  }
+
+  #failureReply(thrown: unknown): Reply {
+    const failure = toFailure(thrown, false)
+    const { status, code } = failure
+    if (status >= 500) {
+      const error = toVltavaError(thrown)
+      const detail = code === 'INTERNAL_ERROR' ? stackWithCauses(error) : error.message
+      this.#routerOptions.log.warn('http-request-failed', { status, code, detail }, code)
+    }
+    return failureReply(failure)
+  }
+
+  #healthReply(target: string): Reply | null {
+    if (/^\/healthz(?:\?|$)/.test(target)) return jsonReply(200, { alive: true })
+    if (!/^\/readyz(?:\?|$)/.test(target)) return null
+    const reason = this.#unreadyReason()
+    const warnings = [...(this.#options.tls?.warnings ?? [])]
+    for (const [topic, { problem }] of this.#owner.eraseExpiredStreams()) {
+      if (problem === undefined)
+        warnings.push(`It is not known yet whether expired streams of "${topic}" are erased.`)
+      else if (problem !== null)
+        warnings.push(
+          `Expired streams of "${topic}" are not erased (${problem.code}); see stream-expiry-failed in the log.`,
+        )
+    }
+    return jsonReply(reason === null ? 200 : 503, { ready: reason === null, reason, warnings })
+  }
+
+  /** A broker that refuses the gateway's own login is reachable, and may well accept the callers' tokens. */
+  #unreadyReason(): string | null {
+    const error = this.#checkError
+    if (this.#sleeper.isStopped) return 'The gateway is stopping.'
+    if (error === undefined) return 'The gateway has not reached the cluster yet.'
+    if (error === null || error.code === 'SASL_AUTHENTICATION_FAILED') return null
+    return `The cluster is not reachable (${error.code}); see cluster-check-failed in the log.`
+  }
+
+  async #watchCluster(): Promise<void> {
+    const { address, connection, log } = this.#options
+    let needsExposureCheck = !isLoopbackHost(address.host)
+    while (!this.#sleeper.isStopped) {
+      const error = await probeCluster(this.#client).then(() => null, toVltavaError)
+      if (this.#sleeper.isStopped) return
+      const isRefused = hasCode(error, 'SASL_AUTHENTICATION_FAILED')
+      if (error?.code !== this.#checkError?.code || this.#checkError === undefined) {
+        if (error === null || (isRefused && !connection.auth)) log.info('cluster-reached')
+        else log.warn('cluster-check-failed', { code: error.code, detail: error.message })
+      }
+      this.#checkError = error
+      if (error === null && needsExposureCheck) needsExposureCheck = !(await this.#checkExposure())
+      await this.#sleeper.sleep(isRefused ? CHECK_INTERVALS.refusedMs : CHECK_INTERVALS.usualMs)
+    }
+  }
+
+  /** Warns as a broker does (SEC-06). Returns whether a broker has answered. */
+  async #checkExposure(): Promise<boolean> {
+    const { address, log } = this.#options
+    const client = this.#createCallerClient(null)
+    const error = await probeCluster(client).then(() => null, toVltavaError)
+    await client.close()
+    const reason = `The gateway serves on ${address.host}, and the cluster takes requests without a token. Set login=required on the brokers.`
+    if (error === null) log.warn('gateway-exposed', { reason })
+    return error === null || !error.retriable
+  }
+}

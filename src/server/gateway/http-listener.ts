@@ -1,0 +1,111 @@
+// A Node HTTP server for a function from `Request` to `Reply`, with the timeouts and limits that a public listener needs.
+import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
+import { createServer as createSecureServer } from 'node:https'
+import { ReadableStream } from 'node:stream/web'
+import { FastResponse, NodeRequest, sendNodeResponse } from 'srvx/node'
+import type { Clock } from '../../base/clock.ts'
+import type { Log } from '../../base/log.ts'
+import { RateLimitedLog } from '../../base/rate-limited-log.ts'
+import type { Reply } from '../../http/common/reply.ts'
+import { listenOn } from '../../io/net/node/listening.ts'
+import { secureContextOptions } from '../../io/net/node/tls-credentials.ts'
+import { type HostPort, hostInUrl } from '../../io/net/server-address.ts'
+import type { TlsCredentials } from '../../io/net/tls.ts'
+
+const TIMEOUTS = {
+  handshakeTimeout: 10_000,
+  headersTimeout: 10_000,
+  requestTimeout: 60_000,
+  connectionsCheckingInterval: 2_000,
+  /** Longer than that of load balancers, which would otherwise send a request into a connection that is closing. */
+  keepAliveTimeout: 65_000,
+} as const
+
+/** How long the rest of a refused body is discarded. Closing at once would reset the connection, and the sender could lose the response. */
+const LINGER_MS = 2_000
+
+/** How long a stop waits for readers to take their last bytes. */
+const FLUSH_TIMEOUT_MS = 3_000
+const FLUSH_POLL_MS = 25
+
+export interface HttpListenerOptions {
+  readonly address: HostPort
+  readonly clock: Clock
+  readonly log: Log
+  readonly connectionsMax: number
+  /** A connection that moves no byte for this long is closed. */
+  readonly idleTimeoutMs: number
+  /** Called for each connection, so that changed files apply. */
+  readonly credentials?: (() => TlsCredentials) | undefined
+  /** Never rejects. `target` is the path and query as they were sent. */
+  readonly handle: (request: Request, target: string) => Promise<Reply>
+}
+
+export class HttpListener {
+  readonly #options: HttpListenerOptions
+  readonly #server: Server
+
+  constructor(options: HttpListenerOptions) {
+    const { credentials, connectionsMax } = options
+    const log = new RateLimitedLog(options)
+    this.#options = options
+    this.#server = credentials === undefined ? createServer(TIMEOUTS) : createReloadingServer(credentials)
+    this.#server.maxConnections = connectionsMax
+    this.#server.timeout = options.idleTimeoutMs
+    this.#server.on('drop', () => log.warn('connection-refused', { connectionsMax }))
+    this.#server.on('request', (req, res) => {
+      this.#serve(req, res).catch((error: unknown) => {
+        log.warn('http-response-failed', { error })
+        res.destroy()
+      })
+    })
+  }
+
+  /** Resolves to the URL. */
+  async listen(): Promise<string> {
+    const { address, log, connectionsMax, credentials } = this.#options
+    const port = await listenOn(this.#server, { ...address, backlog: connectionsMax }, log)
+    return `${credentials === undefined ? 'http' : 'https'}://${hostInUrl(address.host)}:${port}`
+  }
+
+  /** Stops accepting at once, and closes the connections after `finishRequests`. */
+  async close(finishRequests?: () => Promise<unknown>): Promise<void> {
+    const { clock } = this.#options
+    const server = this.#server
+    const closed = new Promise((resolve) => server.close(resolve))
+    await finishRequests?.()
+    // An event stream that began before the stop leaves its connection open.
+    const poll = setInterval(() => server.closeIdleConnections(), FLUSH_POLL_MS)
+    const timer = clock.setTimer(FLUSH_TIMEOUT_MS, () => server.closeAllConnections())
+    await closed
+    clearInterval(poll)
+    timer.cancel()
+  }
+
+  async #serve(req: IncomingMessage, res: ServerResponse): Promise<void> {
+    const { socket } = req
+    const request = new NodeRequest({ req, res })
+    // Cancelling the adapter's own stream would destroy `req`, whose rest could then not be discarded.
+    if (req.method === 'POST' || req.method === 'PUT')
+      Object.defineProperty(request, 'body', {
+        value: ReadableStream.from(req.iterator({ destroyOnReturn: false })),
+      })
+    const { status, headers, body } = await this.#options.handle(request, req.url!)
+    if (!this.#server.listening) headers['connection'] = 'close'
+    if (!req.complete) {
+      req.resume()
+      setTimeout(() => req.complete || socket.destroy(), LINGER_MS).unref()
+    }
+    await sendNodeResponse(res, new FastResponse(body, { status, headers }))
+  }
+}
+
+function createReloadingServer(credentials: () => TlsCredentials): Server {
+  let applied = credentials()
+  const server = createSecureServer({ ...TIMEOUTS, ...secureContextOptions(applied) })
+  return server.prependListener('connection', () => {
+    if (applied === credentials()) return
+    applied = credentials()
+    server.setSecureContext(secureContextOptions(applied))
+  })
+}
