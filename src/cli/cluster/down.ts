@@ -35,7 +35,9 @@ async function down(
     )
   }
   const running = cluster.runningNodes().length
+  const hadGateway = cluster.gateway !== null && cluster.isRunning(cluster.gateway)
   const killed = await cluster.stop(STOP_TIMEOUT_MS)
+  if (hadGateway) printToStderr(terminal, 'The gateway stopped.')
   if (running === 0) printToStderr(terminal, 'No broker was running.')
   else if (killed.length === 0) printToStderr(terminal, `${plural(running, 'broker')} stopped.`)
   else {

@@ -16,7 +16,7 @@ interface LogsCommandOptions {
 export function addLogsCommand(cluster: Command, terminal: Terminal, run: RunAction): void {
   cluster
     .command('logs')
-    .argument('[broker]', 'the id of a broker (default: all brokers)')
+    .argument('[broker]', 'the id of a broker, or "gateway" (default: all)')
     .description('show the logs of all brokers, or of one')
     .option(...DATA_DIR_OPTION)
     .option('-f, --follow', 'keep printing new lines')
@@ -34,7 +34,12 @@ async function logs(
   terminal: Terminal,
 ): Promise<number> {
   const wanted = {
-    broker: broker === undefined ? null : parseId(broker, 'the broker'),
+    broker:
+      broker === undefined
+        ? null
+        : broker === 'gateway'
+          ? ('gateway' as const)
+          : parseId(broker, 'the broker'),
     lines: parseInteger(options.lines, { option: '--lines', min: 0, max: 1_000_000 }),
     isFollowing: options.follow === true,
     isJson: options.json === true,

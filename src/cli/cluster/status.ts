@@ -3,6 +3,7 @@ import type { Command } from 'commander'
 import type { ClusterDescription } from '../../client/admin/admin.ts'
 import { createClient } from '../../client/node.ts'
 import { VltavaError } from '../../model/errors.ts'
+import { type LocalNode, nameOf } from '../local/cluster-file.ts'
 import { kafkaAddressOf } from '../local/kafka-ports.ts'
 import { LocalCluster } from '../local/local-cluster.ts'
 import { requiresAuth, secretFilePath } from '../local/local-lock.ts'
@@ -35,12 +36,18 @@ interface BrokerStatus {
   readonly isStandby?: true
 }
 
+interface GatewayStatus extends Pick<BrokerStatus, 'url' | 'pid'> {
+  readonly state: 'up' | 'not ready' | 'down'
+}
+
 export interface ClusterStatus {
   /** Set if brokers are running but none of them can reach an active controller. */
   readonly isStale?: true
   readonly clusterId: string | null
   readonly controller: number | null
   readonly brokers: readonly BrokerStatus[]
+  /** Set if the local cluster has one. */
+  readonly gateway?: GatewayStatus
   readonly warnings?: readonly string[]
 }
 
@@ -119,17 +126,32 @@ export async function clusterStatus(cluster: LocalCluster): Promise<ClusterStatu
     clusterId: described?.clusterId ?? null,
     controller: isAlive ? controller : null,
     brokers,
+    ...(cluster.gateway !== null && { gateway: await gatewayStatus(cluster, cluster.gateway) }),
     ...(warnings.length > 0 && { warnings }),
   }
 }
 
-export async function fetchWarnings(cluster: LocalCluster): Promise<readonly string[]> {
-  const running = cluster.runningNodes()
+async function gatewayStatus(cluster: LocalCluster, gateway: LocalNode): Promise<GatewayStatus> {
+  const { url, port, process } = gateway
+  if (!cluster.isRunning(gateway)) return { url, pid: null, state: 'down' }
+  const response = await fetchReadyz(port)
+  return {
+    url,
+    pid: process!.pid,
+    state: typeof response !== 'string' && response.ready ? 'up' : 'not ready',
+  }
+}
+
+export async function fetchWarnings(
+  cluster: LocalCluster,
+  nodes = cluster.nodesAndGateway,
+): Promise<readonly string[]> {
+  const running = nodes.filter((node) => cluster.isRunning(node))
   const responses = await Promise.all(running.map(({ port }) => fetchReadyz(port)))
   return responses.flatMap((response, i) =>
     typeof response === 'string'
       ? []
-      : (response.warnings ?? []).map((text) => `broker ${running[i]!.id}: ${text}`),
+      : (response.warnings ?? []).map((text) => `${nameOf(running[i]!).toLowerCase()}: ${text}`),
   )
 }
 
@@ -188,6 +210,7 @@ async function status(options: StatusOptions, terminal: Terminal): Promise<numbe
   // Print the Kafka addresses and the roles below the table, because scripts expect each row to end with the broker's state.
   const kafka = found.brokers.flatMap((broker) => broker.kafka ?? [])
   if (kafka.length > 0) terminal.stdout.write(`Kafka's clients connect to ${kafka.join(',')}\n`)
+  if (found.gateway) terminal.stdout.write(`The gateway at ${found.gateway.url} is ${found.gateway.state}.\n`)
   for (const { id } of found.brokers.filter(({ isStandby }) => isStandby))
     terminal.stdout.write(`Broker ${id} is a standby; see "vltava standby status".\n`)
   for (const warning of found.warnings ?? []) terminal.stdout.write(`Warning: ${warning}\n`)

@@ -1,6 +1,7 @@
 import { setTimeout as delay } from 'node:timers/promises'
 import type { Command } from 'commander'
 import type { NodeConfig } from '../../server/config.ts'
+import { nameOf } from '../local/cluster-file.ts'
 import {
   chooseKafkaPorts,
   expectFreeKafkaPorts,
@@ -8,12 +9,13 @@ import {
   kafkaAddressOf,
 } from '../local/kafka-ports.ts'
 import { LocalCluster } from '../local/local-cluster.ts'
+import { type GatewayChoice, portForGateway, STREAMS_TOPIC, startGateway } from '../local/local-gateway.ts'
 import { enableAuth, loginInstructions, requiresAuth } from '../local/local-lock.ts'
 import { howToTrustCaMessage } from '../local/local-tls.ts'
 import { rejectUnrelatedTlsDirectory } from '../local/own-files.ts'
 import { expectFreePorts } from '../local/port-probe.ts'
 import { expectDistinctAddresses, parseUpSettings } from '../local/up-settings.ts'
-import { examples } from '../terminal/help-text.ts'
+import { examples, gatewayGreeting } from '../terminal/help-text.ts'
 import { plural } from '../terminal/output.ts'
 import { collectRepeatedOption } from '../terminal/repeated-options.ts'
 import {
@@ -33,9 +35,8 @@ const READY_TIMEOUT_MS = 30_000
 const BROKER_EXIT_POLL_MS = 500
 const PORT_MAX = 65_535
 
-interface UpOptions {
+interface UpOptions extends GatewayChoice {
   readonly brokers?: string
-  readonly dataDir: string
   readonly basePort?: string
   readonly kafkaPort?: string
   readonly set: readonly string[]
@@ -67,6 +68,9 @@ export function addUpCommand(cluster: Command, terminal: Terminal, run: RunActio
     )
     .option('--tls', 'create a local CA and certificates, and require TLS from now on')
     .option('--locked', 'like --tls, and also require authentication and ACLs from now on')
+    .option('--gateway', `also run an HTTP gateway from now on, with streams in the topic "${STREAMS_TOPIC}"`)
+    .option('--gateway-port <port>', 'like --gateway, on this port (default: 7180, or the port that it had)')
+    .option('--no-gateway', 'stop the gateway, and do not start it again')
     .option(
       '--no-finalize',
       'keep the formats of the release that ran the cluster before, so that it can run it again',
@@ -77,6 +81,7 @@ export function addUpCommand(cluster: Command, terminal: Terminal, run: RunActio
       examples(
         'vltava cluster up --detach',
         'vltava cluster up --kafka-port 9092',
+        'vltava cluster up --gateway',
         'vltava cluster up --brokers 5 --set broker.session.timeout.ms=5s',
       ),
     )
@@ -164,12 +169,14 @@ async function up(options: UpOptions, terminal: Terminal): Promise<number> {
   const { fromSetFlags, config } = parseUpSettings(options.set, terminal.env)
   const settings = { ...fromSetFlags, 'auto.finalize': autoFinalize(options, config) }
   const kafkaPort = firstKafkaPort(options, config)
+  const gatewayPort = await portForGateway(options)
   const cluster = await createOrLoadCluster(options, config, kafkaPort)
   if (options.locked === true) prepareAuth(cluster)
   if (options.tls === true || cluster.hasTls || requiresAuth(cluster.dataDir)) prepareTls(cluster)
   await chooseKafkaPorts(cluster, kafkaPort)
-  const started = cluster.stoppedNodes()
-  if (started.length === 0) {
+  const started = [...cluster.stoppedNodes()]
+  if (options.gateway === false) await cluster.removeGateway(STOP_TIMEOUT_MS)
+  if (started.length === 0 && gatewayPort === null) {
     printToStderr(
       terminal,
       `All ${plural(cluster.nodes.length, 'broker')} of ${cluster.dataDir} run already.`,
@@ -180,6 +187,11 @@ async function up(options: UpOptions, terminal: Terminal): Promise<number> {
     for (const node of started)
       cluster.start(node.id, { ...settings, 'kafka.listener.port': String(node.kafkaPort ?? -1) })
     await cluster.whenReady(READY_TIMEOUT_MS, terminal.interrupted)
+    if (gatewayPort !== null) {
+      await startGateway(cluster, gatewayPort, terminal)
+      started.push(cluster.gateway!)
+      await cluster.whenReady(READY_TIMEOUT_MS, terminal.interrupted)
+    }
   } catch (error) {
     await cluster.stop(STOP_TIMEOUT_MS, started)
     throw error
@@ -192,9 +204,12 @@ async function up(options: UpOptions, terminal: Terminal): Promise<number> {
   if (kafka.length > 0) printToStderr(terminal, `Kafka's clients connect to ${kafka.join(',')}`)
   if (config.texts['console.enable'] === 'true')
     printToStderr(terminal, `The console is at ${cluster.nodes[0]!.url.replace(/^ws/, 'http')}/`)
+  if (cluster.gateway !== null) terminal.stderr.write(gatewayGreeting(cluster.gateway.url))
   if (cluster.hasTls) printLinesToStderr(terminal, howToTrustCaMessage(cluster.dataDir))
   if (requiresAuth(cluster.dataDir)) printLinesToStderr(terminal, loginInstructions(cluster))
-  for (const warning of await fetchWarnings(cluster)) printToStderr(terminal, `Warning: ${warning}`)
+  // A gateway that has just started does not know yet whether it can erase expired streams.
+  for (const warning of await fetchWarnings(cluster, cluster.nodes))
+    printToStderr(terminal, `Warning: ${warning}`)
   if (options.detach === true) {
     printToStderr(terminal, `Stop them with: vltava cluster down --data-dir ${options.dataDir}`)
     return EXIT.done
@@ -204,17 +219,20 @@ async function up(options: UpOptions, terminal: Terminal): Promise<number> {
 }
 
 async function reportExitsUntilInterrupted(cluster: LocalCluster, terminal: Terminal): Promise<number> {
-  const alive = new Set(cluster.nodes)
-  while (!terminal.interrupted.aborted && alive.size > 0) {
+  const alive = new Set(cluster.nodesAndGateway)
+  while (!terminal.interrupted.aborted && cluster.nodes.some((node) => alive.has(node))) {
     await delay(BROKER_EXIT_POLL_MS, undefined, { signal: terminal.interrupted }).catch(() => {})
     for (const node of alive) {
       if (cluster.isRunning(node)) continue
       alive.delete(node)
       if (!terminal.interrupted.aborted)
-        printToStderr(terminal, `Broker ${node.id} ended; its log is ${node.logFile}`)
+        printToStderr(terminal, `${nameOf(node)} ended; its log is ${node.logFile}`)
     }
   }
-  if (!terminal.interrupted.aborted) return EXIT.failed
+  if (!terminal.interrupted.aborted) {
+    await cluster.stop(STOP_TIMEOUT_MS, [...alive])
+    return EXIT.failed
+  }
   printToStderr(terminal, 'Stopping ...')
   const killed = await cluster.stop(STOP_TIMEOUT_MS)
   printToStderr(

@@ -17,11 +17,15 @@ export interface RecordedNode {
   readonly process: BrokerProcess | null
 }
 
+export type RecordedGateway = Pick<RecordedNode, 'port' | 'process'>
+
 export interface ClusterJson {
   readonly formatVersion: 1
   /** The directory's device and inode, to detect copies. Release 0.1.0 did not write this field. */
   readonly directory?: string
   readonly nodes: readonly RecordedNode[]
+  /** Set by `cluster up --gateway`. */
+  readonly gateway?: RecordedGateway | undefined
 }
 
 export function clusterFilePath(dataDir: string): string {
@@ -32,10 +36,9 @@ export function nodeDataDir(dataDir: string, id: number): string {
   return join(dataDir, `node-${id}`)
 }
 
-export function readClusterJson(dataDir: string): {
-  readonly nodes: readonly RecordedNode[]
-  readonly isCopy: boolean
-} {
+export function readClusterJson(
+  dataDir: string,
+): Pick<ClusterJson, 'nodes' | 'gateway'> & { readonly isCopy: boolean } {
   const path = clusterFilePath(dataDir)
   if (!statSync(path).isFile()) throw new Error('it is not a regular file')
   const content = JSON.parse(readFileSync(path, 'utf8')) as ClusterJson
@@ -43,7 +46,10 @@ export function readClusterJson(dataDir: string): {
     throw new Error(`format version ${String(content.formatVersion)} is not known`)
   if (!Array.isArray(content.nodes) || content.nodes.length === 0) throw new Error('it lists no nodes')
   if (!content.nodes.every(isValidNode)) throw new Error('a node has an invalid id, port or process')
-  return { nodes: content.nodes, isCopy: isCopyOf(content, dataDir) }
+  const { nodes, gateway } = content
+  if (gateway !== undefined && !isValidNode({ ...gateway, id: 1 }))
+    throw new Error('the gateway has an invalid port or process')
+  return { nodes, gateway, isCopy: isCopyOf(content, dataDir) }
 }
 
 /** The directory's device and inode, which survive a rename but differ in a copy. */
@@ -52,7 +58,7 @@ export function directoryIdentity(path: string): string {
   return `${dev}:${ino}`
 }
 
-function isValidNode({ id, port, process: broker }: RecordedNode): boolean {
+function isValidNode({ id, port, process: broker }: Omit<RecordedNode, 'dataDir'>): boolean {
   const isUpTo = (value: number, max: number): boolean => Number.isInteger(value) && value > 0 && value <= max
   if (!isUpTo(id, ID_MAX) || !isUpTo(port, PORT_MAX)) return false
   if (broker === null) return true

@@ -11,6 +11,7 @@ export interface ReadyzResponse {
   readonly nodeId?: number
   readonly clusterId?: string | null
   readonly runId?: string
+  readonly isGateway?: true
   readonly warnings?: readonly string[]
 }
 

@@ -9,7 +9,7 @@ import { packageFile } from '../../server/package-files.ts'
 import { holdLaunchPipe } from '../launch/launch-pipe.ts'
 import { type BrokerProcess, hasStartTime, type ProcessState, processState } from '../launch/process-state.ts'
 import { requestStop } from '../launch/stop-file.ts'
-import type { LocalNode } from './cluster-file.ts'
+import { type LocalNode, nameOf } from './cluster-file.ts'
 import { fetchReadyz, isInUse } from './port-probe.ts'
 
 const CLI_SCRIPT_PATH = packageFile('bin/vltava.cjs')
@@ -19,24 +19,26 @@ interface LaunchOptions {
   readonly execPath: string
   readonly args: readonly string[]
   readonly launchId: string
+  readonly env?: NodeJS.ProcessEnv
 }
 
 export class BrokerProcesses {
   readonly #children = new WeakMap<BrokerProcess, ChildProcess>()
 
-  spawn(node: LocalNode, { execPath, args, launchId }: LaunchOptions): BrokerProcess {
+  spawn(node: LocalNode, { execPath, args, launchId, env }: LaunchOptions): BrokerProcess {
     const output = openSync(node.logFile, 'a')
     // Detached, so that Ctrl-C reaches only this process, which then shuts the nodes down gracefully. On Windows it also keeps
     // the broker out of libuv's job object, which would kill it when this process exits.
     const child = spawn(execPath, [CLI_SCRIPT_PATH, ...args, '--launch-id', launchId], {
       stdio: ['ignore', output, output],
+      env,
       detached: true,
       windowsHide: true,
     })
     closeSync(output)
     child.on('error', () => {})
     if (child.pid === undefined)
-      throw new VltavaError('INVALID_ARGUMENT', `Node ${node.id} could not be started.`)
+      throw new VltavaError('INVALID_ARGUMENT', `${nameOf(node, 'Node')} could not be started.`)
     child.unref()
     const broker = { ...processIdentity(child.pid), launchId }
     if (IS_WINDOWS) child.once('exit', holdLaunchPipe(broker, 'launcher'))
@@ -80,7 +82,7 @@ export class BrokerProcesses {
       const remedy = code === 'EPERM' ? ' Run this command as the user who started it.' : ''
       throw new VltavaError(
         'INVALID_REQUEST',
-        `Broker ${node.id} (pid ${pid}) cannot be stopped: ${message}.${remedy}`,
+        `${nameOf(node)} (pid ${pid}) cannot be stopped: ${message}.${remedy}`,
         { cause },
       )
     }

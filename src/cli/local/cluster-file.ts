@@ -2,16 +2,21 @@
 // directory can be renamed or copied. The nodes of a copied directory count as stopped.
 
 import { renameSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { retryWhileBusySync } from '../../io/storage/files/node-busy-files.ts'
 import {
   type ClusterJson,
   clusterFilePath,
   directoryIdentity,
   nodeDataDir,
+  type RecordedGateway,
   readClusterJson,
 } from '../launch/cluster-json.ts'
 import type { BrokerProcess } from '../launch/process-state.ts'
 import { hasLocalTls } from './local-tls.ts'
+
+/** The gateway is started, verified and stopped as a node with this id, which no broker has. */
+export const GATEWAY_ID = 0
 
 export interface LocalNode {
   readonly id: number
@@ -27,6 +32,7 @@ export interface LocalNode {
 
 export interface ParsedClusterFile {
   readonly nodes: readonly LocalNode[]
+  readonly gateway: LocalNode | null
   /** If this directory was copied from another cluster, that cluster's node processes; otherwise null. */
   readonly copiedClusterProcesses: readonly LocalNode['process'][] | null
 }
@@ -48,15 +54,39 @@ export function localNode(
   }
 }
 
-export function readClusterFile(dataDir: string): ParsedClusterFile {
-  const { nodes: recorded, isCopy } = readClusterJson(dataDir)
-  const nodes = recorded.map((node) => localNode(dataDir, isCopy ? { ...node, process: null } : node))
-  return { nodes, copiedClusterProcesses: isCopy ? recorded.map((node) => node.process) : null }
+/** Its `dataDir` is never created; it only names the file of a stop request. */
+export function localGateway(dataDir: string, { port, process }: RecordedGateway): LocalNode {
+  const path = join(dataDir, 'gateway')
+  const url = `http://127.0.0.1:${port}`
+  return { id: GATEWAY_ID, port, kafkaPort: null, url, dataDir: path, logFile: `${path}.log`, process }
 }
 
-export function writeClusterFile(dataDir: string, nodes: readonly LocalNode[]): void {
+export function nameOf({ id }: LocalNode, kind: 'Broker' | 'Node' = 'Broker'): string {
+  return id === GATEWAY_ID ? 'The gateway' : `${kind} ${id}`
+}
+
+export function readClusterFile(dataDir: string): ParsedClusterFile {
+  const { nodes: recorded, gateway, isCopy } = readClusterJson(dataDir)
+  const own = <T>(node: T): T => (isCopy ? { ...node, process: null } : node)
+  return {
+    nodes: recorded.map((node) => localNode(dataDir, own(node))),
+    gateway: gateway === undefined ? null : localGateway(dataDir, own(gateway)),
+    copiedClusterProcesses: isCopy ? recorded.map((node) => node.process) : null,
+  }
+}
+
+export function writeClusterFile(
+  dataDir: string,
+  nodes: readonly LocalNode[],
+  gateway: LocalNode | null = null,
+): void {
   const file = clusterFilePath(dataDir)
-  const content: ClusterJson = { formatVersion: 1, directory: directoryIdentity(dataDir), nodes }
+  const content: ClusterJson = {
+    formatVersion: 1,
+    directory: directoryIdentity(dataDir),
+    nodes,
+    ...(gateway !== null && { gateway: { port: gateway.port, process: gateway.process } }),
+  }
   writeFileSync(`${file}.tmp`, `${JSON.stringify(content, null, 2)}\n`)
   retryWhileBusySync(() => renameSync(`${file}.tmp`, file))
 }

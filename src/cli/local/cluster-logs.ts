@@ -2,15 +2,15 @@
 import { closeSync, existsSync, fstatSync, openSync, readSync } from 'node:fs'
 import { setTimeout as delay } from 'node:timers/promises'
 import { readableLine } from '../../server/readable-log.ts'
-import { jsonForOutput, type Terminal, write } from '../terminal/terminal.ts'
+import { jsonForOutput, type Terminal, UsageError, write } from '../terminal/terminal.ts'
 import type { LocalCluster } from './local-cluster.ts'
 
 const TAIL_MAX_BYTES = 4 * 1024 * 1024
 const FOLLOW_INTERVAL_MS = 250
 
 export interface LogsOptions {
-  /** The broker whose log to print; null for all. */
-  readonly broker: number | null
+  /** The broker whose log to print; null for all, and the gateway. */
+  readonly broker: number | 'gateway' | null
   /** How many past lines to print, across all brokers. */
   readonly lines: number
   readonly isFollowing: boolean
@@ -62,7 +62,12 @@ export async function printLogs(
   terminal: Terminal,
 ): Promise<void> {
   const { broker, lines, isFollowing, isJson } = options
-  const nodes = broker === null ? cluster.nodes : [cluster.node(broker)]
+  if (broker === 'gateway' && cluster.gateway === null)
+    throw new UsageError('this cluster has no gateway; start one with "vltava cluster up --gateway"')
+  const nodes =
+    broker === null
+      ? cluster.nodesAndGateway
+      : [broker === 'gateway' ? cluster.gateway! : cluster.node(broker)]
   const tails = nodes.map(({ logFile }) => new LogFileFollower(logFile))
   const print = (some: readonly string[]): Promise<void> =>
     write(

@@ -11,8 +11,11 @@ import { whenExitCompletes } from '../launch/process-state.ts'
 import { wallMs } from '../terminal/terminal.ts'
 import { BrokerProcesses, canStopGracefully, readLockOwner } from './broker-processes.ts'
 import {
+  GATEWAY_ID,
   type LocalNode,
+  localGateway,
   localNode,
+  nameOf,
   type ParsedClusterFile,
   readClusterFile,
   writeClusterFile,
@@ -38,13 +41,15 @@ export interface CreateClusterOptions {
 export class LocalCluster {
   readonly dataDir: string
   #nodes: readonly LocalNode[]
+  #gateway: LocalNode | null
   /** If this directory was copied from another cluster, that cluster's node processes. Null once this copy has been started. */
   #copiedClusterProcesses: ParsedClusterFile['copiedClusterProcesses']
   readonly #processes = new BrokerProcesses()
 
-  private constructor(dataDir: string, { nodes, copiedClusterProcesses }: ParsedClusterFile) {
+  private constructor(dataDir: string, { nodes, gateway, copiedClusterProcesses }: ParsedClusterFile) {
     this.dataDir = dataDir
     this.#nodes = nodes
+    this.#gateway = gateway
     this.#copiedClusterProcesses = copiedClusterProcesses
   }
 
@@ -72,7 +77,7 @@ export class LocalCluster {
   /** Like `load`, but also forgets each process that the broker's port shows to be gone. */
   static async open(dataDir: string, otherRemedy = ''): Promise<LocalCluster> {
     const cluster = LocalCluster.load(dataDir, otherRemedy)
-    for (const node of cluster.nodes)
+    for (const node of cluster.nodesAndGateway)
       if ((await cluster.#processes.probe(node)) === 'stopped') node.process = null
     return cluster
   }
@@ -84,13 +89,21 @@ export class LocalCluster {
     const nodes = Array.from({ length: options.brokers }, (_, i) =>
       localNode(dataDir, { id: i + 1, port: options.ports[i]!, process: null }),
     )
-    const cluster = new LocalCluster(dataDir, { nodes, copiedClusterProcesses: null })
+    const cluster = new LocalCluster(dataDir, { nodes, gateway: null, copiedClusterProcesses: null })
     cluster.#saveClusterFile()
     return cluster
   }
 
   get nodes(): readonly LocalNode[] {
     return this.#nodes
+  }
+
+  get gateway(): LocalNode | null {
+    return this.#gateway
+  }
+
+  get nodesAndGateway(): readonly LocalNode[] {
+    return this.#gateway === null ? this.nodes : [...this.nodes, this.#gateway]
   }
 
   get bootstrap(): string {
@@ -153,10 +166,29 @@ export class LocalCluster {
     this.#saveClusterFile()
   }
 
+  /** The gateway must be stopped. From now on it belongs to the cluster. */
+  startGateway(port: number, flags: readonly string[], env: NodeJS.ProcessEnv): void {
+    const gateway = localGateway(this.dataDir, { port, process: null })
+    const args = ['gateway', '--listen', `127.0.0.1:${port}`, '--data-dir', gateway.dataDir, ...flags]
+    const launchId = randomBytes(16).toString('hex')
+    gateway.process = this.#processes.spawn(gateway, { execPath: process.execPath, args, launchId, env })
+    this.#gateway = gateway
+    this.#saveClusterFile()
+  }
+
+  /** Stops the gateway, deletes its log, and forgets it. */
+  async removeGateway(timeoutMs: number): Promise<void> {
+    if (this.#gateway === null) return
+    await this.#stopNode(this.#gateway, timeoutMs)
+    rmSync(this.#gateway.logFile, { force: true })
+    this.#gateway = null
+    this.#saveClusterFile()
+  }
+
   /** Waits until every started node (not another program on its port) is ready. Rejects on timeout or if a node exits. */
   async whenReady(timeoutMs: number, signal?: AbortSignal): Promise<void> {
     const deadlineMs = performance.now() + timeoutMs
-    const expected = this.nodes.filter((node) => node.process !== null)
+    const expected = this.nodesAndGateway.filter((node) => node.process !== null)
     const waiting = new Set(expected)
     while (waiting.size > 0) {
       signal?.throwIfAborted()
@@ -168,7 +200,9 @@ export class LocalCluster {
         const ids = [...waiting].map((node) => node.id).join(', ')
         throw new VltavaError(
           'REQUEST_TIMED_OUT',
-          `Nodes ${ids} were not ready within ${timeoutMs / 1_000} s. Their logs are in ${this.dataDir}/node-<id>.log.`,
+          ids === String(GATEWAY_ID)
+            ? `The gateway was not ready within ${timeoutMs / 1_000} s. Its log is ${this.#gateway!.logFile}.`
+            : `Nodes ${ids} were not ready within ${timeoutMs / 1_000} s. Their logs are in ${this.dataDir}/node-<id>.log.`,
         )
       }
       if (waiting.size > 0) await delay(READY_POLL_MS)
@@ -181,7 +215,7 @@ export class LocalCluster {
 
   /** Resolves to false on timeout. */
   async whenStopped(id: number, timeoutMs: number): Promise<boolean> {
-    const node = this.node(id)
+    const node = id === GATEWAY_ID ? this.#gateway! : this.node(id)
     const deadlineMs = performance.now() + timeoutMs
     while (this.isRunning(node)) {
       if (performance.now() > deadlineMs) return false
@@ -192,7 +226,10 @@ export class LocalCluster {
   }
 
   /** Stops the nodes gracefully, and kills them after the timeout. Returns the ids of killed nodes; rejects if one may still run. */
-  async stop(timeoutMs: number, nodes = this.nodes): Promise<readonly number[]> {
+  async stop(timeoutMs: number, processes = this.nodesAndGateway): Promise<readonly number[]> {
+    // The gateway goes first, because it needs the brokers to finish its writes.
+    for (const node of processes) if (node.id === GATEWAY_ID) await this.#stopNode(node, timeoutMs)
+    const nodes = processes.filter(({ id }) => id !== GATEWAY_ID)
     const stops = nodes.map((node) => this.#stopNode(node, timeoutMs))
     await Promise.allSettled(stops)
     const outcomes = await Promise.all(stops)
@@ -217,7 +254,7 @@ export class LocalCluster {
     if (await this.whenStopped(node.id, KILL_TIMEOUT_MS)) return 'killed'
     throw new VltavaError(
       'REQUEST_TIMED_OUT',
-      `Broker ${node.id} (pid ${node.process!.pid}) was killed but has not exited. It may be waiting for its disk; try again later.`,
+      `${nameOf(node)} (pid ${node.process!.pid}) was killed but has not exited. It may be waiting for its disk; try again later.`,
     )
   }
 
@@ -227,7 +264,7 @@ export class LocalCluster {
     if (state === 'unverified') {
       throw new VltavaError(
         'INVALID_REQUEST',
-        `Broker ${node.id} was not stopped, because nothing proves that pid ${node.process!.pid} is still that broker. ` +
+        `${nameOf(node)} was not stopped, because nothing proves that pid ${node.process!.pid} is still that ${node.id === GATEWAY_ID ? 'gateway' : 'broker'}. ` +
           `Stop the program that listens on port ${node.port} yourself, and run this command again.`,
       )
     }
@@ -238,6 +275,7 @@ export class LocalCluster {
   async #isReady(node: LocalNode): Promise<boolean> {
     const response = await fetchReadyz(node.port)
     if (typeof response === 'string' || !response.ready) return false
+    if (node.id === GATEWAY_ID) return response.isGateway === true
     // `runId` identifies the responding process, but nodes of release 0.1.0 do not report it.
     if (response.runId === undefined) return node.process?.launchId === undefined
     return response.runId === readLockOwner(node)?.id
@@ -266,10 +304,10 @@ export class LocalCluster {
 
   #exitMessage(node: LocalNode): string {
     const lines = lastLines(node.logFile, CRASH_LOG_LINES)
-    return `Node ${node.id} ended by itself. The end of ${node.logFile}:\n${lines.join('\n')}`
+    return `${nameOf(node, 'Node')} ended by itself. The end of ${node.logFile}:\n${lines.join('\n')}`
   }
 
   #saveClusterFile(): void {
-    writeClusterFile(this.dataDir, this.nodes)
+    writeClusterFile(this.dataDir, this.nodes, this.#gateway)
   }
 }

@@ -27,9 +27,10 @@ export interface DeletedFiles {
 }
 
 /** Deletes the files of a stopped cluster. */
-export function deleteClusterFiles({ dataDir, nodes }: LocalCluster): DeletedFiles {
+export function deleteClusterFiles({ dataDir, nodes, gateway }: LocalCluster): DeletedFiles {
   const paths = [
     ...nodes.flatMap((node) => [node.dataDir, node.logFile, stopFilePath(node.dataDir)]),
+    ...(gateway === null ? [] : [gateway.logFile, stopFilePath(gateway.dataDir)]),
     tlsDirectory(dataDir),
     authEnabledMarkerPath(dataDir),
     secretFilePath(dataDir),

@@ -50,7 +50,8 @@ function isBound(port: number): Promise<boolean> {
 function describeListener(response: ReadyzResponse | 'http' | 'silence'): string {
   if (response === 'silence') return 'a program that does not speak HTTP listens'
   if (response === 'http') return 'another HTTP server answers'
-  const { nodeId, clusterId } = response
+  const { nodeId, clusterId, isGateway } = response
+  if (isGateway) return 'a Vltava gateway that was not started from here answers'
   if (nodeId === undefined) return 'a Vltava node that was not started from here answers'
   const cluster = typeof clusterId === 'string' ? `of cluster ${clusterId}` : 'of a cluster that is starting'
   return `Vltava node ${nodeId} ${cluster}, which was not started from here, answers`

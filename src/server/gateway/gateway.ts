@@ -207,7 +207,12 @@ export class Gateway {
           `Expired streams of "${topic}" are not erased (${problem.code}); see stream-expiry-failed in the log.`,
         )
     }
-    return jsonReply(reason === null ? 200 : 503, { ready: reason === null, reason, warnings })
+    return jsonReply(reason === null ? 200 : 503, {
+      ready: reason === null,
+      reason,
+      warnings,
+      isGateway: true,
+    })
   }
 
   /** A broker that refuses the gateway's own login is reachable, and may well accept the callers' tokens. */

@@ -1,5 +1,5 @@
 // A Node HTTP server for a function from `Request` to `Reply`, with the timeouts and limits that a public listener needs.
-import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
+import { createServer, type IncomingMessage, type Server, type ServerResponse, STATUS_CODES } from 'node:http'
 import { createServer as createSecureServer } from 'node:https'
 import { ReadableStream } from 'node:stream/web'
 import { FastResponse, NodeRequest, sendNodeResponse } from 'srvx/node'
@@ -96,7 +96,10 @@ export class HttpListener {
       req.resume()
       setTimeout(() => req.complete || socket.destroy(), LINGER_MS).unref()
     }
-    await sendNodeResponse(res, new FastResponse(body, { status, headers }))
+    await sendNodeResponse(
+      res,
+      new FastResponse(body, { status, statusText: STATUS_CODES[status] ?? '', headers }),
+    )
   }
 }
 
