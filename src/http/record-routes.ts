@@ -5,6 +5,7 @@ import type { Receipt } from '../client/common/records.ts'
 import type { AppendReceipt } from '../client/keys/append-api.ts'
 import { VltavaError } from '../model/errors.ts'
 import { hasKeyIndex } from '../model/keys.ts'
+import { TIMER_DELAY_MAX_MS } from '../model/limits.ts'
 import { type Budgets, REQUEST_TIMEOUT_MS, Reservation, SMALL_PAGE_BYTES } from './common/budgets.ts'
 import { HttpError, isConflict, jsonReply, type Reply } from './common/reply.ts'
 import {
@@ -202,8 +203,8 @@ function guardsOf({ request: { headers }, key }: AnyCall): Guards {
 function delayOf(url: URL): number | undefined {
   const text = parameter(url, 'delay')
   const delayMs = text === null ? undefined : parseDurationMs(text)
-  if (delayMs === null) throw badRequest(`The delay must be ${DURATION_FORMS}, got ${showValue(text)}.`)
-  return delayMs
+  if (delayMs !== null && (delayMs ?? 0) <= TIMER_DELAY_MAX_MS) return delayMs
+  throw badRequest(`The delay must be ${DURATION_FORMS}, and at most 366 days; got ${showValue(text)}.`)
 }
 
 function singleValue(request: Request, body: Uint8Array): Write {

@@ -1,11 +1,8 @@
 // One reader's position in one partition. It reads the log until it reaches the end, and from then on the feed, if that covers it.
-import type { TopicView } from '../../client/cluster/cluster-view.ts'
 import { parseToken } from '../../client/common/token.ts'
 import type { EpochPosition } from '../../model/errors.ts'
-import type { NodeId, PartitionIndex } from '../../model/ids.ts'
 import { type Budgets, PAGE_BYTES, type Reservation, SMALL_PAGE_BYTES } from '../common/budgets.ts'
 import { HttpError } from '../common/reply.ts'
-import type { ServedTopic } from '../common/served-topic.ts'
 import { type Feed, type RecordPage, recordSizeBytes } from './feed.ts'
 import type { Feeds, PartitionAddress } from './partition-feeds.ts'
 
@@ -20,10 +17,7 @@ export interface ReadServices {
   readonly feeds: Feeds
 }
 
-export interface CursorOptions {
-  readonly topic: ServedTopic
-  readonly view: TopicView
-  readonly partition: PartitionIndex
+export interface CursorAddress extends PartitionAddress {
   /** null for all records. */
   readonly key: Uint8Array | null
   /** A consistency token that each read of the log must include. */
@@ -37,25 +31,17 @@ export function offsetGone(cause: string): HttpError {
 export class PartitionCursor {
   /** Its leader epoch makes a replica wait until it has the position, or report that the log has lost it (HTTP-04, HTTP-06). */
   position: EpochPosition | 'beginning' | 'end'
-  readonly address: PartitionAddress
+  readonly address: CursorAddress
   readonly #services: ReadServices
-  readonly #options: Omit<CursorOptions, 'view'>
-  readonly #firstLeader: NodeId | null
   #feed: Feed | null = null
   #listener: () => void = () => {}
   #isAtEnd = false
   #wasUncovered = false
 
-  constructor(
-    services: ReadServices,
-    { view, ...options }: CursorOptions,
-    position: PartitionCursor['position'],
-  ) {
+  constructor(services: ReadServices, address: CursorAddress, position: PartitionCursor['position']) {
     this.position = position
-    this.address = { topic: options.topic, topicId: view.topicId, partition: options.partition }
+    this.address = address
     this.#services = services
-    this.#options = options
-    this.#firstLeader = view.partitions[options.partition]!.leader
   }
 
   /** Never waits for new records. The reservation then covers the page. */
@@ -76,7 +62,7 @@ export class PartitionCursor {
     if (!this.#isAtEnd) return 0
     if (this.#feed === null || this.#feed.isClosed) {
       this.close()
-      this.#feed = this.#services.feeds.open(this.address, this.#options.key, this.position as EpochPosition)
+      this.#feed = this.#services.feeds.open(this.address, this.address.key, this.position as EpochPosition)
       this.#feed.listeners.add(listener)
       this.#listener = listener
     }
@@ -87,9 +73,9 @@ export class PartitionCursor {
     return page.records.length > 0 ? 0 : Number.POSITIVE_INFINITY
   }
 
+  /** It keeps the feed, so that the last page of a reader that has left needs no read. */
   close(): void {
     this.#feed?.listeners.delete(this.#listener)
-    this.#feed = null
   }
 
   #readFeed(): RecordPage | null {
@@ -97,32 +83,24 @@ export class PartitionCursor {
   }
 
   async #readLog(memory: Reservation): Promise<RecordPage> {
-    const { topic, partition, key, after } = this.#options
+    const { topic, partition, key, after } = this.address
     const { metadata, environment } = topic.context
-    const leader = metadata.view.topic(topic.name)?.partitions[partition]?.leader ?? this.#firstLeader
+    const { position: from } = this
+    const range = { topic: topic.name, partition, keys: key === null ? undefined : [key], from, after }
+    const known = metadata.view.topic(topic.name)?.partitions[partition]
+    // The metadata is stale, or the offset is forged. That can take the whole timeout, so it is settled without a turn.
+    if (typeof from !== 'string' && known !== undefined && from.leaderEpoch > known.leaderEpoch)
+      await topic.client.read({ ...range, limit: 1 })
     // A reader that holds memory must not wait for a turn, because the readers that have one may be waiting for memory.
-    const turns = memory.amount === 0 ? this.#services.budgets.readsAt(leader) : null
+    const turns = memory.amount === 0 ? this.#services.budgets.readsAt(known?.leader ?? null) : null
     await turns?.take(1, environment.clock)
     try {
       await memory.add(PAGE_BYTES, environment.clock)
-      const {
-        records,
-        nextOffset,
-        leaderEpoch = -1,
-        highWatermark,
-        token,
-      } = await topic.client.read({
-        topic: topic.name,
-        partition,
-        keys: key === null ? undefined : [key],
-        from: this.position,
-        after,
-        limit: PAGE_RECORDS_MAX,
-        maxBytes: PAGE_BYTES,
-      })
-      if (parseToken(token).some((position) => position.topic.topicId !== this.address.topicId))
+      const result = await topic.client.read({ ...range, limit: PAGE_RECORDS_MAX, maxBytes: PAGE_BYTES })
+      const { records, nextOffset: offset, leaderEpoch = -1 } = result
+      if (parseToken(result.token).some((position) => position.topic.topicId !== this.address.topicId))
         throw offsetGone(`Topic "${topic.name}" was created again or restored.`)
-      return { records, end: { offset: nextOffset, leaderEpoch }, isAtEnd: nextOffset >= highWatermark }
+      return { records, end: { offset, leaderEpoch }, isAtEnd: offset >= result.highWatermark }
     } finally {
       turns?.give(1)
     }

@@ -41,7 +41,7 @@ export async function openRecords(
         'NOT_FOUND',
         `Topic "${view.name}" has the partitions 0 to ${view.partitions.length - 1}.`,
       )
-    return given === null || (given.scope === scopeOf(view) && isPossible(given.positions, view))
+    return given === null || given.scope === scopeOf(view)
       ? null
       : offsetGone(
           'The offset belongs to another topic, key or partition, or the topic was created again or restored.',
@@ -60,7 +60,7 @@ export async function openRecords(
     )
   const cursors = partitions.map((partition) => {
     const position = offset === NOW ? 'end' : (given?.positions.get(partition) ?? 'beginning')
-    return new PartitionCursor(services, { topic, view, partition, key }, position)
+    return new PartitionCursor(services, { topic, topicId: view.topicId, partition, key }, position)
   })
   return new RecordSource(cursors, scopeOf(view))
 }
@@ -77,13 +77,6 @@ function parseOffset(text: string): { readonly scope: number; readonly positions
     positions.set(partition!, { offset: offset!, leaderEpoch: epoch! - 1 })
   }
   return { scope: Number(parts[1]), positions }
-}
-
-/** A broker would wait for a leader epoch that does not exist. */
-function isPossible(positions: Positions, { partitions }: TopicView): boolean {
-  return [...positions].every(
-    ([index, { leaderEpoch }]) => leaderEpoch <= (partitions[index]?.leaderEpoch ?? -2),
-  )
 }
 
 class RecordSource implements Source {

@@ -10,21 +10,16 @@ import type { TypedRecord } from '../../client/typed/record-decoder.ts'
 import { text } from '../../client/typed/text-codecs.ts'
 import type { Topic } from '../../client/typed/topic.ts'
 import { toVltavaError, type VltavaError } from '../../model/errors.ts'
-import { SHARE_DELIVERY_COUNT_MAX } from '../../model/limits.ts'
+import { SHARE_DELIVERY_COUNT_MAX, TIMER_DELAY_MAX_MS } from '../../model/limits.ts'
 import { hasCode } from '../common/reply.ts'
 import { expiryMsOf, parseState, STATE_HEADER } from './stream-state.ts'
 import type { StreamStore } from './stream-store.ts'
-
-/** Below the longest delay of a timer. */
-const DELAY_MAX_MS = 365 * 86_400_000
 
 const RETRY_DELAY_MS = 10_000
 
 const WORKER_OPTIONS = { from: 'beginning', shutdownTimeout: '5s' } as const
 
 export class StreamExpiry {
-  /** Why expired streams are not being erased; null while they are; undefined until that is known. */
-  problem: VltavaError | null | undefined
   erasedCount = 0
   readonly #store: StreamStore
   readonly #due: Topic<string, Uint8Array>
@@ -32,6 +27,8 @@ export class StreamExpiry {
   readonly #sleeper: InterruptibleSleep
   readonly #log: RateLimitedLog
   readonly #running: Promise<void>
+  #isWorking = false
+  #lastFailure: { readonly error: VltavaError; readonly atMs: number } | null = null
 
   constructor(store: StreamStore) {
     const { client, context, name } = store.topic
@@ -40,6 +37,15 @@ export class StreamExpiry {
     this.#sleeper = new InterruptibleSleep(context.environment.clock)
     this.#log = new RateLimitedLog(context.environment)
     this.#running = this.#run()
+  }
+
+  /** Why expired streams are not being erased; null while they are; undefined until that is known. */
+  get problem(): VltavaError | null | undefined {
+    const failure = this.#lastFailure
+    if (!this.#isWorking) return failure?.error
+    // Another gateway may get the retry, so a failure is over once it has stopped recurring.
+    const nowMs = this.#store.topic.context.environment.clock.monotonicMs()
+    return failure !== null && nowMs - failure.atMs < 3 * RETRY_DELAY_MS ? failure.error : null
   }
 
   close(): Promise<void> {
@@ -87,9 +93,10 @@ export class StreamExpiry {
     const done = Promise.race([scheduler.done, eraser.done])
     try {
       await Promise.race([done, Promise.all([scheduler.ready(), eraser.ready()])])
-      this.problem = null
+      this.#isWorking = true
       await done
     } finally {
+      this.#isWorking = false
       await Promise.allSettled([scheduler.close(), eraser.close()])
     }
   }
@@ -108,7 +115,11 @@ export class StreamExpiry {
 
   #schedule(key: Uint8Array, id: string, expiryMs: number): Promise<string> {
     const nowMs = this.#store.topic.context.environment.clock.wallMs()
-    return this.#due.send(id, { key, timerId: id, at: Math.floor(Math.min(expiryMs, nowMs + DELAY_MAX_MS)) })
+    return this.#due.send(id, {
+      key,
+      timerId: id,
+      at: Math.floor(Math.min(expiryMs, nowMs + TIMER_DELAY_MAX_MS / 2)),
+    })
   }
 
   async #check(key: Uint8Array, id: string): Promise<void> {
@@ -117,10 +128,8 @@ export class StreamExpiry {
         this.#store.topic.context.environment.cpu.decodeUtf8(key),
         id,
       )
-      if (typeof outcome === 'number') return void (await this.#schedule(key, id, outcome))
-      if (outcome === 'absent') return
-      this.erasedCount++
-      this.problem = null
+      if (typeof outcome === 'number') await this.#schedule(key, id, outcome)
+      if (outcome === 'erased') this.erasedCount++
     } catch (cause) {
       this.#report(cause)
       throw new RetryLater(RETRY_DELAY_MS, { cause })
@@ -128,8 +137,9 @@ export class StreamExpiry {
   }
 
   #report(thrown: unknown): void {
-    this.problem = toVltavaError(thrown)
-    const { code, message } = this.problem
-    this.#log.warn('stream-expiry-failed', { topic: this.#store.topic.name, code, detail: message })
+    const { name, context } = this.#store.topic
+    const error = toVltavaError(thrown)
+    this.#lastFailure = { error, atMs: context.environment.clock.monotonicMs() }
+    this.#log.warn('stream-expiry-failed', { topic: name, code: error.code, detail: error.message })
   }
 }

@@ -47,12 +47,12 @@ export async function openStream(
   await store.renew(path, head)
   const { topic } = store
   const { cpu, clock } = topic.context.environment
-  const view = await topic.view()
+  const { topicId, partitions } = await topic.view()
   const key = cpu.encodeUtf8(path)
   const start = offset === NOW || (offset === START && tail.count === 0) ? tail : (given ?? null)
   const cursor = new PartitionCursor(
     services,
-    { topic, view, key, partition: partitionForKey(key, view.partitions.length), after: head.version },
+    { topic, topicId, key, partition: partitionForKey(key, partitions.length), after: head.version },
     start === null ? 'beginning' : { offset: start.offset, leaderEpoch: start.leaderEpoch },
   )
   const { ttl, expiresAt = Number.POSITIVE_INFINITY } = head.state

@@ -1,0 +1,140 @@
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
+import { Client } from '../../src/client/client.ts'
+import { read } from '../../src/formats/protocol/fetch.ts'
+import { range, tap } from '../client/keys/stage.ts'
+import { EventReader, playHttp, RECORDS } from './stage.ts'
+
+const S = 't/streams/s'
+
+describe('live reads', () => {
+  it('HTTP-12: many readers of one stream -> an append reaches them all without a read', () =>
+    playHttp({}, async ({ gateway, sleep }) => {
+      const one = gateway()
+      await one.put(S)
+      const readers = await Promise.all(range(200).map(() => one.listen(S)))
+      await sleep(1_000)
+      const reads = tap(read)
+      for (const data of 'abc') await one.post(S, data)
+      await sleep(100)
+      expect(new Set(readers.map(({ data }) => data.join('')))).toEqual(new Set(['abc']))
+      expect(reads.requests).toEqual([])
+    }))
+
+  it('HTTP-12: readers of 1,000 streams arrive one by one, and the leader is killed -> few consumers, and each gets its own data once', () =>
+    playHttp({}, async ({ gateway, virtual, leader, sleep }) => {
+      const consumers = vi.spyOn(Client.prototype, 'consumer')
+      onTestFinished(() => consumers.mockRestore())
+      const openCount = () => consumers.mock.results.filter(({ value }) => !value.isClosed).length
+      const one = gateway()
+      const paths = range(1_000).map((i) => `${S}${i}`)
+      await Promise.all(paths.map((path) => one.put(path)))
+      const readers: EventReader[] = []
+      for (const path of paths) {
+        readers.push(await one.listen(path))
+        await sleep(3)
+      }
+      await Promise.all(paths.map((path) => one.post(path, `${path} `)))
+      expect(openCount()).toBeLessThan(1_000 / 32)
+      virtual.cluster.node(leader).kill()
+      await Promise.all(paths.map((path) => one.post(path, 'again')))
+      await sleep(500)
+      expect(readers.map(({ data }) => data.join(''))).toEqual(paths.map((path) => `${path} again`))
+      await Promise.all(readers.map((reader) => reader.cancel()))
+      await sleep(16_000)
+      expect(openCount()).toBe(0)
+    }))
+
+  it('HTTP-12: a reader pauses while more flows than the buffer holds -> it catches up from the log; one that stops is cut off', () =>
+    playHttp({}, async ({ gateway, sleep }) => {
+      const one = gateway({ maxLiveReaders: 3 })
+      await one.put(S)
+      const open = () => one.open('GET', `${S}?offset=-1&live=sse`)
+      const [fast, slow, stopped] = [new EventReader(await open()), await open(), await open()]
+      expect(await one.get(`${S}?offset=-1&live=long-poll`)).toMatchObject({ status: 503, code: 'BUSY' })
+      const parts = range(12).map((i) => String(i).padEnd(900_000, '.'))
+      for (const part of parts) expect((await one.post(S, part)).status).toBe(204)
+      const late = new EventReader(slow)
+      await sleep(16_000)
+      for (const reader of [fast, late]) expect(reader.data.join('') === parts.join('')).toBe(true)
+      expect(await new EventReader(stopped).ended).toMatchObject({
+        message: expect.stringContaining('took no data'),
+      })
+      expect((await one.get(`${S}?offset=-1&live=long-poll`)).status).toBe(200)
+    }))
+
+  it('HTTP-12: unread responses fill the budget for pages -> writes go on, and further reads wait until those are cut off', () =>
+    playHttp({}, async ({ gateway, sleep }) => {
+      const one = gateway()
+      await one.put(S, 'x'.repeat(1_000_000))
+      let openedCount = 0
+      const opening = range(40).map(async (i) => {
+        await sleep(i * 100)
+        const response = await one.open('GET', S)
+        openedCount++
+        return response
+      })
+      await sleep(10_000)
+      expect(openedCount).toBe(33)
+      expect((await one.post(S, 'y')).status).toBe(204)
+      const responses = await Promise.all(opening)
+      expect(new Set(responses.map(({ status }) => status))).toEqual(new Set([200]))
+      await Promise.allSettled(responses.map(({ body }) => body!.cancel()))
+    }))
+
+  it('HTTP-12: reads wait for a silent leader -> those of other partitions pass', () =>
+    playHttp({ partitions: 2 }, async ({ gateway, virtual, leader, sleep, timed }) => {
+      const one = gateway(RECORDS, { bootstrapNodes: [1] })
+      await one.get('t/records')
+      virtual.network.blockOneWay(`node-${leader}`, one.name)
+      const waiting = range(100).map(() => one.get('t/records?partition=0'))
+      await sleep(100)
+      const [{ status }, tookMs] = await timed(one.get('t/records?partition=1'))
+      expect([status, tookMs < 100]).toEqual([200, true])
+      expect(new Set((await Promise.all(waiting)).map((result) => result.status))).toEqual(new Set([503]))
+      virtual.network.heal()
+    }))
+
+  it('HTTP-13: a quiet event stream -> headers against buffering, a comment every 15 s, and an end within 60 s', () =>
+    playHttp({}, async ({ gateway, timed }) => {
+      const one = gateway()
+      await one.put(S)
+      const response = await one.open('GET', `${S}?offset=now&live=sse`)
+      expect(Object.fromEntries(response.headers)).toMatchObject({
+        'x-accel-buffering': 'no',
+        'cache-control': expect.stringMatching(/^private.*no-transform/),
+      })
+      const reader = new EventReader(response)
+      const [, tookMs] = await timed(reader.ended)
+      expect([tookMs > 45_000 && tookMs <= 60_000, reader.text.match(/^:$/gm)!.length]).toEqual([true, 4])
+    }))
+
+  it('a long poll -> 204 after 20 s; its caller goes away -> its place is free', () =>
+    playHttp({}, async ({ gateway, sleep, timed }) => {
+      const one = gateway({ maxLiveReaders: 1 })
+      const { offset } = await one.put(S)
+      const url = `${S}?offset=${offset}&live=long-poll`
+      const abort = new AbortController()
+      const request = new Request(`http://localhost/v1/topics/${url}`, { signal: abort.signal })
+      const left = one.handler(request)
+      await sleep(100)
+      abort.abort()
+      expect((await timed(left))[1]).toBeLessThan(100)
+      const [result, tookMs] = await timed(one.get(url))
+      expect([result.status, result.offset, Math.round(tookMs / 1_000)]).toEqual([204, offset, 20])
+    }))
+
+  it('close -> live reads end in order, an accepted write is stored, and later requests get 503', () =>
+    playHttp({}, async ({ gateway, sleep }) => {
+      const one = gateway()
+      const { offset } = await one.put(S, 'a')
+      await one.put('t/streams/other')
+      const [poll, events] = [one.get(`${S}?offset=${offset}&live=long-poll`), await one.listen(S)]
+      await sleep(100)
+      const write = one.post('t/streams/other', 'b')
+      await one.handler[Symbol.asyncDispose]()
+      await one.client.close()
+      expect([(await poll).status, await events.ended, (await write).status]).toEqual([204, null, 204])
+      expect(events.events.map(({ event }) => event)).toEqual(['data', 'control'])
+      expect(await one.get(S)).toMatchObject({ status: 503, code: 'BUSY' })
+    }))
+})
