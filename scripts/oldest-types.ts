@@ -4,6 +4,7 @@ import { createClient } from 'vltava'
 import { json, type Receipt } from 'vltava/client'
 import { createReader } from 'vltava/client/reader'
 import { openTable } from 'vltava/client/table'
+import { createHandler } from 'vltava/http'
 import { startBroker } from 'vltava/server'
 import { startCluster } from 'vltava/testing'
 
@@ -33,5 +34,7 @@ orders.work('copy', (record) => record.value, { results: orders })
 const table = await openTable(createReader({ bootstrap }).topic('orders', { value }))
 // @ts-expect-error it is a number
 export const cents: string | undefined = table.get('ada')?.cents
+const handler = createHandler({ client, topics: [orders], authorize: ({ key }) => key === 'ada' })
+export const status: number = (await handler(new Request('http://localhost'))).status
 await (await startBroker({ dataDir: 'data' })).stop()
 await (await startCluster({ brokers: 1 })).stop()

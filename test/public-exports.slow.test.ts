@@ -81,6 +81,7 @@ describe('package: exports', () => {
       './client',
       './client/reader',
       './client/table',
+      './http',
       './server',
       './testing',
       './package.json',

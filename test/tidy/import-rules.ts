@@ -174,6 +174,8 @@ function chainsFrom(graph: Graph, start: string): ReadonlyMap<string, readonly s
 
 export const BROWSER_ENTRY = 'src/client/browser.ts'
 export const READER_ENTRY = 'src/client/reader.ts'
+/** It also runs in Workers, which have only what browsers have. */
+const HTTP_ENTRY = 'src/http/index.ts'
 
 /** Globals that browsers lack unless a bundler polyfills them. */
 const NODE_GLOBALS: ReadonlySet<string> = new Set([
@@ -198,8 +200,8 @@ export function browserReach(tree: SourceTree): readonly Finding[] {
   }
   const findings: Finding[] = []
   const graph = importGraph(tree, (load) => !load.typeOnly)
-  const readerChains = tree.modules.has(READER_ENTRY) ? chainsFrom(graph, READER_ENTRY) : []
-  for (const [path, chain] of new Map([...readerChains, ...chainsFrom(graph, BROWSER_ENTRY)])) {
+  const entries = [HTTP_ENTRY, READER_ENTRY, BROWSER_ENTRY].filter((entry) => tree.modules.has(entry))
+  for (const [path, chain] of new Map(entries.flatMap((entry) => [...chainsFrom(graph, entry)]))) {
     const module = tree.modules.get(path)!
     const by = `the browser loads this by ${chain.join(' -> ')}`
     for (const { line, specifier, typeOnly } of loadsOf(module)) {

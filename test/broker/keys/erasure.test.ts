@@ -77,6 +77,15 @@ describe('erase', () => {
     expect(await topic.erasureStatus('bob', { offset: marker!.offset })).toBeNull()
   })
 
+  it('HTTP-14: an erasure is repeated with its id -> it spares what was written since', async () => {
+    const { topic } = await start()
+    await topic.append('ada', ['old'])
+    const { offset } = await topic.erase('ada', { id: 'once' })
+    await topic.append('ada', ['new'])
+    expect(await topic.erase('ada', { id: 'once' })).toMatchObject({ offset, duplicate: true })
+    expect(await valuesOf(topic, ['ada'])).toEqual(['new'])
+  })
+
   it('an erasure just before the pass -> its ids stay until no retry can arrive', async () => {
     const { cluster, topic } = await start({}, { 'log.cleaner.erase.max.lag.ms': 30 * 60_000 })
     await topic.erase('bob')

@@ -84,6 +84,14 @@ export const PAGES: readonly Page[] = [
     main: ['DeadLetters'],
   },
   {
+    file: 'http.md',
+    title: 'HTTP handler',
+    purpose: 'Serve records, keys and resumable streams from your own server.',
+    intro: `\`vltava/http\` has one function. For a walkthrough, see ${guide('the guide to HTTP', 'http')}. [The HTTP reference](../http.md) has the routes.`,
+    sources: /^src\/http\//,
+    main: ['createHandler', 'HandlerOptions'],
+  },
+  {
     file: 'producer.md',
     title: 'Producer',
     purpose: 'Send bytes or strings to any topic, with control over batching, acks and compression.',
