@@ -12,6 +12,8 @@ const TO_STDERR = { stdio: ['ignore', 2, 2] }
  * The bundled manifest must not list the addon either: npm would pack it, or else `npm ci` would fail in users' projects.
  */
 function dropMsgpackrAddon() {
+  // npm's cache of the installed manifests. Each `npm install` puts the addon back there, even if it leaves the manifest alone.
+  rmSync(inNodeModules('.package-lock.json'), { force: true })
   const file = inNodeModules('msgpackr/package.json')
   const { optionalDependencies, ...manifest } = JSON.parse(readFileSync(file, 'utf8'))
   if (optionalDependencies === undefined) return
@@ -19,8 +21,6 @@ function dropMsgpackrAddon() {
   const draft = inNodeModules('msgpackr/package.json.new')
   writeFileSync(draft, `${JSON.stringify(manifest, null, 2)}\n`)
   renameSync(draft, file)
-  // npm's cache of the installed manifests.
-  rmSync(inNodeModules('.package-lock.json'), { force: true })
 }
 
 // pnpm prepares a git dependency by running `npm install` in its clone.
