@@ -8,6 +8,7 @@ import { warnOnConsole } from '../io/platform/web/web-console.ts'
 import { createWebCpu } from '../io/platform/web/web-cpu.ts'
 import { createWebHashing } from '../io/platform/web/web-hashing.ts'
 import { createWebRandom } from '../io/platform/web/web-random.ts'
+import { createRequestCheck } from '../io/platform/web/worker-request.ts'
 import { Client } from './client.ts'
 import { type CreateClientOptions, resolveCreateClientOptions } from './common/client-options.ts'
 import { createDefaultLog } from './common/default-log.ts'
@@ -376,6 +377,7 @@ export function createClient(options: CreateClientOptions): Client {
     cpu: createWebCpu(),
     hashing: createWebHashing(),
     transport: new WebTransport({ clock, WebSocket }),
+    crossRequestError: createRequestCheck(),
   }
   return new Client(
     {

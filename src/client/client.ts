@@ -7,6 +7,7 @@ import type { ClientContext } from './cluster/client-context.ts'
 import type { ClientInit } from './cluster/client-init.ts'
 import { closeClientContext, createClientContext } from './cluster/create-client-context.ts'
 import { closedError, requireTopicName, resolveOptions } from './common/options.ts'
+import { requireOwnRequest } from './common/own-request.ts'
 import { Consumer } from './consumer/consumer.ts'
 import { type ConsumerOptions, resolveConsumerOptions } from './consumer/consumer-options.ts'
 import { countPendingLetters, DeadLetters } from './dead-letters/dead-letters.ts'
@@ -247,6 +248,7 @@ export class Client {
    */
   async close(options: { readonly timeoutMs?: number | undefined } = {}): Promise<void> {
     const { timeoutMs } = resolveOptions(CLOSE_OPTIONS, options, 'client.close')
+    requireOwnRequest(this.#context)
     this.#closing ??= this.#close(timeoutMs)
     await this.#closing
   }
@@ -274,6 +276,7 @@ export class Client {
     onClosed?: () => void,
   ): GroupConsumer {
     if (this.#closing !== null) throw closedError('client')
+    requireOwnRequest(this.#context)
     const consumer = new GroupConsumer(this.#context, {
       options,
       session,
@@ -288,6 +291,7 @@ export class Client {
 
   #addQueueConsumer(create: () => QueueConsumer): QueueConsumer {
     if (this.#closing !== null) throw closedError('client')
+    requireOwnRequest(this.#context)
     const consumer = create()
     this.#groupConsumers.add(consumer)
     const forget = (): boolean => this.#groupConsumers.delete(consumer)
@@ -315,6 +319,7 @@ export class Client {
 
   #checkOpen(): void {
     if (!this.#isOpen) throw closedError('client')
+    requireOwnRequest(this.#context)
   }
 }
 

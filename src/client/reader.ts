@@ -8,6 +8,7 @@ import { createWebCodecLoader } from '../io/platform/web/web-codec-loader.ts'
 import { warnOnConsole } from '../io/platform/web/web-console.ts'
 import { createWebHashing } from '../io/platform/web/web-hashing.ts'
 import { createWebRandom } from '../io/platform/web/web-random.ts'
+import { createRequestCheck } from '../io/platform/web/worker-request.ts'
 import { VltavaError } from '../model/errors.ts'
 import { createDefaultLog } from './common/default-log.ts'
 import { Reader } from './reader/reader.ts'
@@ -71,6 +72,7 @@ export function createReader(options: CreateReaderOptions): Reader {
     cpu: { ...createWebChecksums(), codec },
     hashing: createWebHashing(),
     transport: new WebTransport({ clock, WebSocket }),
+    crossRequestError: createRequestCheck(),
   }
   return new Reader({ ...resolved, environment, loadCodec })
 }

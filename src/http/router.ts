@@ -1,9 +1,11 @@
 // Routes and authorizes the requests for one client, and turns errors into responses. `createHandler` has one router, and the
 // gateway one for each token.
+
 import { stackWithCauses } from '../base/error-causes.ts'
 import { RateLimitedLog } from '../base/rate-limited-log.ts'
 import type { Client } from '../client/client.ts'
 import { showValue } from '../client/common/options.ts'
+import { requireOwnRequest } from '../client/common/own-request.ts'
 import type { TopicFormat } from '../client/typed/topic-codecs.ts'
 import { toVltavaError, VltavaError } from '../model/errors.ts'
 import { LOOKUP_KEY_MAX_BYTES } from '../model/keys.ts'
@@ -145,6 +147,7 @@ export class Router {
     const { method } = request
     if (this.#closing !== null) throw new HttpError('BUSY', 'The server is stopping. Try again.')
     if (method === 'OPTIONS') return preflightReply()
+    requireOwnRequest(contextOf(this.#options.client))
     const url = new URL(request.url)
     requireAllowedOrigin(request, url, this.#options)
     const { topic, key, methods } = this.#resolve(url)

@@ -284,6 +284,12 @@ export const ERRORS = {
   DECODE_FAILED: row(1141, false, true, 'A stored record does not match the codec or schema of its topic.'),
   ABORTED: row(1142, false, false, 'The signal of the call was aborted.'),
   CODEC_UNAVAILABLE: row(1143, true, true, 'The codec is not available.'),
+  CROSS_REQUEST_IO: row(
+    1144,
+    false,
+    true,
+    'A Worker cannot use the client of another request. Create one client for each request.',
+  ),
   TRANSACTION_ABORTED: row(1150, false, true, 'The transaction was aborted, so none of its writes count.'),
   TRANSACTION_OUTCOME_UNKNOWN: row(
     1151,

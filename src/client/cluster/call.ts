@@ -1,4 +1,5 @@
 // One call to the cluster: its deadline, its signal, its retries, and whether any of its requests may have changed something.
+
 import type { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
 import { ProcessFreezeDetector } from '../../base/async/process-freeze-detector.ts'
 import type { AnyApi, Api } from '../../formats/protocol/api.ts'
@@ -7,6 +8,7 @@ import type { ErrorName } from '../../model/error-codes.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import { type CallAbort, CHANGE_WAS_SENT, neverAborted } from '../common/abort.ts'
 import { closedError } from '../common/options.ts'
+import { requireOwnRequest } from '../common/own-request.ts'
 import type { ClientContext } from './client-context.ts'
 import type { ClusterView } from './cluster-view.ts'
 import { brokerTimeoutMs, retryDelayMs } from './retry.ts'
@@ -72,6 +74,7 @@ export class Call {
     abort: CallAbort = neverAborted(),
     parent?: Call,
   ) {
+    requireOwnRequest(context)
     const { clock } = context.environment
     this.context = context
     this.abort = abort

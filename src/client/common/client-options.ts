@@ -9,6 +9,7 @@ import { isLogger, type Logger, toLog } from '../../base/logger-adapter.ts'
 import type { Random } from '../../base/random.ts'
 import { CLIENT_ID_DEFAULT } from '../../formats/protocol/hello.ts'
 import type { Transport } from '../../io/net/transport.ts'
+import type { VltavaError } from '../../model/errors.ts'
 import { GROUP_NAME_MAX_CHARACTERS } from '../../model/limits.ts'
 import { RACK_PATTERN } from '../../model/rack.ts'
 import { AUTH_OPTION } from './auth.ts'
@@ -35,6 +36,8 @@ export interface ClientEnvironment {
   readonly transport: Transport
   /** Lets a read recognize the transactions whose callback has called it. Absent in a client that only reads. */
   readonly transactionScope?: AsyncScope<{ readonly producerId: number | null }>
+  /** Only in Cloudflare Workers: returns an error if the client belongs to another request than the caller. */
+  readonly crossRequestError?: (() => VltavaError | null) | undefined
 }
 
 export const CLIENT_OPTIONS = {

@@ -11,6 +11,7 @@ import { fetchOffsets, type PartitionOffsets } from '../cluster/partition-offset
 import { parseSeekTarget, startingPositions } from '../cluster/start-position.ts'
 import { type AbortOptions, CallAbort, resolveSignal } from '../common/abort.ts'
 import { closedError, resolveOptions, showValue } from '../common/options.ts'
+import { requireOwnRequest } from '../common/own-request.ts'
 import type { ConsumerRecord } from '../common/records.ts'
 import { recordToken } from '../common/token.ts'
 import { chosenPartitions, encodeFilterKeys } from '../reads/key-filter.ts'
@@ -380,6 +381,7 @@ export class Consumer implements AsyncIterable<ConsumerRecord> {
   }
 
   #start(): void {
+    requireOwnRequest(this.#context)
     this.#topic ??= this.#fetcher.addTopic(
       new TopicDiscovery({
         context: this.#context,

@@ -1,5 +1,6 @@
 // All of a client's calls of `topic.waitForGroup()` (ADR 76). They share their requests, so that any number of them leaves the
 // connections free for other calls.
+
 import { type Deferred, deferred } from '../../base/async/deferred.ts'
 import type { Timer } from '../../base/clock.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
@@ -7,6 +8,7 @@ import type { Admin } from '../admin/admin.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import { CallAbort } from '../common/abort.ts'
 import { closedError } from '../common/options.ts'
+import { requireOwnRequest } from '../common/own-request.ts'
 import { OffsetWatch, type Waiter, type WatchedGroup } from './offset-watch.ts'
 import { SharedLookups } from './shared-lookups.ts'
 import { type GroupFinding, timeoutError } from './timeout-cause.ts'
@@ -56,6 +58,7 @@ export class GroupWaits {
     const abort = new CallAbort(abortListeners, args.signal, 'waitForGroup')
     abort.throwIfAborted()
     if (this.#isClosed) throw closedError('client')
+    requireOwnRequest(this.#context)
     if (this.#waits.size >= WAITS_MAX) throw overLimitError(`has ${WAITS_MAX} waits in progress`)
     const wait: Wait = {
       args,

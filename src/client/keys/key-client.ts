@@ -5,6 +5,7 @@ import type { ClientContext } from '../cluster/client-context.ts'
 import { abortedError } from '../common/abort.ts'
 import { AcceptedWrites } from '../common/accepted-writes.ts'
 import { closedError } from '../common/options.ts'
+import { requireOwnRequest } from '../common/own-request.ts'
 import { AppendApi, type AppendReceipt } from './append-api.ts'
 import type { AppendItem } from './append-item.ts'
 import { type FoundRecord, GetApi, type Lookup } from './get-api.ts'
@@ -46,12 +47,14 @@ export class KeyClient {
 
   append(item: AppendItem): Promise<AppendReceipt> {
     if (this.#isClosed) throw closedError('client')
+    requireOwnRequest(this.#context)
     this.#appends ??= new KeyDispatcher(this.#context, new AppendApi(this.#context))
     return this.#appends.submit(item)
   }
 
   get(lookup: Lookup): Promise<FoundRecord | null> {
     if (this.#isClosed) throw closedError('client')
+    requireOwnRequest(this.#context)
     if (lookup.linearizable) {
       this.#linearizableGets ??= new KeyDispatcher(this.#context, new GetApi(this.#context))
       return this.#linearizableGets.submit(lookup)
@@ -62,6 +65,7 @@ export class KeyClient {
 
   /** Waits for a step that writes nothing, such as a codec. The deadline, the signal and `close` end the wait with a definite error. */
   async wait<T>(step: PromiseLike<T>, { method, deadlineMs, signal }: CallLimits, what: string): Promise<T> {
+    requireOwnRequest(this.#context)
     const {
       environment: { clock },
       abortListeners,

@@ -11,6 +11,7 @@ import { type AbortOptions, abortedError, CallAbort, resolveSignal } from '../co
 import { AcceptedWrites } from '../common/accepted-writes.ts'
 import { refuseAppendOptions } from '../common/append-only-options.ts'
 import { closedError, integerOption, resolveOptions, showValue } from '../common/options.ts'
+import { requireOwnRequest } from '../common/own-request.ts'
 import type { OnSettled, ProducerRecord, Receipt } from '../common/records.ts'
 import { sendAbortably } from './abortable-send.ts'
 import { Accumulator } from './accumulator.ts'
@@ -235,6 +236,7 @@ export class Producer {
         )
       if (signal?.aborted) throw abortedError(signal, { call: 'send' })
       if (signal === null || this.#isClosed) return this.#send(record)
+      requireOwnRequest(this.#context)
       return sendAbortably({
         record,
         signal,
@@ -245,6 +247,10 @@ export class Producer {
     } catch (error) {
       return Promise.reject(error)
     }
+  }
+
+  #refusal(): VltavaError | null | undefined {
+    return this.#isClosed ? closedError('producer') : this.#context.environment.crossRequestError?.()
   }
 
   #send(record: ProducerRecord): Promise<Receipt> {
@@ -273,8 +279,9 @@ export class Producer {
       const detail = `enqueue: needs a function that takes the outcome, got ${showValue(onSettled)}. Give one, or use send.`
       throw new VltavaError('INVALID_ARGUMENT', detail)
     }
-    if (this.#isClosed) {
-      failInMicrotask(onSettled, closedError('producer'))
+    const refusal = this.#refusal()
+    if (refusal) {
+      failInMicrotask(onSettled, refusal)
       return true
     }
     return this.#bufferWaiters.isEmpty && this.#append(record, onSettled)
@@ -306,7 +313,8 @@ export class Producer {
 
   /** @param onWaiting receives a function that gives up the call's place in the queue for buffer space */
   #writable(onWaiting: (stopWaiting: () => void) => void): Promise<void> {
-    if (this.#isClosed) return Promise.reject(closedError('producer'))
+    const refusal = this.#refusal()
+    if (refusal) return Promise.reject(refusal)
     const { batchBytes, bufferBytes } = this.#options
     const neededBytes = Math.max(
       this.#appender.lastRejectedRecordBytes,
@@ -341,6 +349,8 @@ export class Producer {
   }
 
   #flush(): Promise<void> {
+    const refusal = this.#context.environment.crossRequestError?.()
+    if (refusal) return Promise.reject(refusal)
     return this.#accepted.isEmpty
       ? this.#flushBuffer()
       : this.#awaitAccepted().then(() => this.#flushBuffer())
@@ -398,6 +408,7 @@ export class Producer {
    */
   async close(options: { readonly timeoutMs?: number | undefined } = {}): Promise<void> {
     const { timeoutMs } = resolveOptions(CLOSE_OPTIONS, options, 'producer.close')
+    requireOwnRequest(this.#context)
     this.#closing ??= this.#close(timeoutMs)
     await this.#closing
   }

@@ -1,8 +1,10 @@
 // The platform-independent reader. It shares the formats, the option checks and the typed layer with Client, but has a smaller
 // connection and consumer of its own. docs/adr/0041-the-reader-has-a-consumer-of-its-own.md says why.
+
 import { ASYNC_DISPOSE } from '../../base/async/dispose.ts'
 import { checkExistingTopicName } from '../../model/topic-name.ts'
 import { closedError, type OptionsInput, requireTopicName, resolveOptions } from '../common/options.ts'
+import { requireOwnRequest } from '../common/own-request.ts'
 import { RecordStream, type RecordsOptions } from '../typed/record-stream.ts'
 import { CODEC_OPTIONS, type TopicCodecs, topicFormat, type WithTombstones } from '../typed/topic-codecs.ts'
 import { ReaderConsumer } from './reader-consumer.ts'
@@ -79,6 +81,7 @@ export class Reader {
           recordsOptions,
           (consumerOptions) => {
             if (this.#closing !== null) throw closedError('reader')
+            requireOwnRequest(this.#context)
             return new ReaderConsumer(this.#context, resolveReaderConsumerOptions(consumerOptions))
           },
           this.#context.environment.log,

@@ -1,9 +1,11 @@
 // Implements `client.read()`: a single read of one partition, without a consumer.
+
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import { decompressRecords } from '../../formats/record/batch-compression.ts'
 import type { LeaderEpoch, NodeId, Offset } from '../../model/ids.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import { CallAbort } from '../common/abort.ts'
+import { requireOwnRequest } from '../common/own-request.ts'
 import type { ConsumerRecord } from '../common/records.ts'
 import { BatchCursor } from '../consumer/batch-cursor.ts'
 import { RefCountedResponseBuffer, readFetchedBatches } from '../consumer/fetched-batches.ts'
@@ -49,6 +51,7 @@ export class OneShotReader {
     const context = this.#context
     const abort = new CallAbort(context.abortListeners, options.signal, 'read')
     abort.throwIfAborted()
+    requireOwnRequest(context)
     const own = new TokenPositions().addToken(options.after)
     const tokenPositions = session?.addToken(options.after) ?? own
     context.metadata.retain(options.topic)

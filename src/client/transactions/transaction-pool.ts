@@ -7,6 +7,7 @@ import type { ClientContext } from '../cluster/client-context.ts'
 import { abortedError } from '../common/abort.ts'
 import { TRANSACTIONAL_ID_PREFIX_DEFAULT } from '../common/client-options.ts'
 import { closedError, showValue } from '../common/options.ts'
+import { requireOwnRequest } from '../common/own-request.ts'
 import { ChangeNotifier } from '../consumer/change-notifier.ts'
 import { OpenTransaction, type TransactionListener } from './open-transaction.ts'
 import { ProducerLender } from './producer-lender.ts'
@@ -149,6 +150,7 @@ export class TransactionPool {
   async #borrow(options: ResolvedTransactionOptions): Promise<TransactionalProducer> {
     const { signal, transactionalId } = options
     if (this.#phase !== 'open') throw closedError('client')
+    requireOwnRequest(this.#context)
     if (signal?.aborted) throw abortedError(signal, { call: 'transaction' })
     this.#sweepIfDue()
     const lender = this.#lenders.get(transactionalId) ?? this.#addLender(transactionalId)

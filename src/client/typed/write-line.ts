@@ -86,8 +86,9 @@ export class WriteLine {
 
   /** Calls `submit` in order; synchronously if possible. Later writes, and `close`, wait until it has resolved. */
   enqueue<T extends Records>(write: Write<T>, submit: (encoded: T) => Promise<void> | void): Promise<void> {
-    const { keys } = this.#options
-    if (keys.isClosing) return Promise.reject(closedError('client'))
+    const { keys, context } = this.#options
+    const refusal = keys.isClosing ? closedError('client') : context.environment.crossRequestError?.()
+    if (refusal) return Promise.reject(refusal)
     const producer = write.engine === 'producer' || write.engine === 'timers' ? this.producer : null
     const submitting = this.#inOrder(write, submit)
     if (this.#isBusy) {
