@@ -24,7 +24,7 @@ const PARTS = {
   'package-lint': { command: 'npm run --silent lint:package' },
   // Node 20 has no zstd.
   zstd: { command: 'vitest run node-zstd.test node-codecs.test node-compressors.test', landing: {} },
-  slow: { vitest: '--project "slow:*"', needs: ['chromium', 'minio', 'postgres'], landing: {} },
+  slow: { vitest: '--project "slow:*"', needs: ['chromium', 'minio', 'nginx', 'postgres'], landing: {} },
   'end-to-end': {
     vitest: '--project slow-end-to-end',
     needs: ['go', 'minio'],
@@ -55,7 +55,7 @@ const PARTS = {
     landing: { command: `${CLIENTS} kcat`, needs: ['kcat'] },
   },
   installs: {
-    command: `${INSTALLS} 20 22 bun`,
+    command: `${INSTALLS} 20 22 bun deno workerd`,
     landing: { command: `${INSTALLS} --tarball-only`, onThisNode: true },
   },
   mutants: { command: `${SIMULATION}/mutants/run-mutants.js` },

@@ -1,5 +1,6 @@
 // Installs the package into empty projects as users do, from a tarball and from a git URL, starts a broker, and produces and consumes
 // with the CLI and the client. Runs on this Node and on the runtimes in the arguments: `node scripts/try-package.mjs 22 24 bun`.
+// `deno` and `workerd` run the client and the HTTP handler of the tarball.
 // Both are also installed with pnpm. The tarball is bundled, used from TypeScript, and tested under Jest.
 // With --tarball-only, it installs only the tarball, with npm and for this Node.
 import { deepStrictEqual } from 'node:assert'
@@ -20,6 +21,7 @@ import { basename, join } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import { npm } from './npm.mjs'
 import { bundleMainJob, checkOldestCompilers, compileTypedJob, installTools, runJest } from './toolchains.mjs'
+import { tryWebRuntimes, WEB_RUNTIMES } from './web-runtimes.mjs'
 
 const checkout = fileURLToPath(new URL('..', import.meta.url))
 const work = mkdtempSync(join(tmpdir(), 'vltava-package-'))
@@ -149,7 +151,10 @@ async function mainJob(directory, { name, program }, { bundles = [], typedJob = 
 }
 
 async function tryEveryInstall(packed) {
-  const runtimes = ['node', ...process.argv.slice(2)].map((name) => ({ name, program: programOf(name) }))
+  const names = ['node', ...process.argv.slice(2)]
+  const runtimes = names
+    .filter((name) => !(name in WEB_RUNTIMES))
+    .map((name) => ({ name, program: programOf(name) }))
   const gitUrl = `git+${pathToFileURL(checkout).href.replace(/\/$/, '')}`
   const [fromPack, fromGit] = [projectWith('packed', packed), projectWith('by-git-url', gitUrl)]
   // Use a separate project, because the tools bring packages that could hide a missing dependency.
@@ -163,6 +168,11 @@ async function tryEveryInstall(packed) {
     await mainJob(fromPack, runtime, { bundles, typedJob })
     await mainJob(fromGit, runtime)
   }
+  await tryWebRuntimes(
+    fromPack,
+    join(work, 'web-runtimes'),
+    names.filter((name) => name in WEB_RUNTIMES),
+  )
   await mainJob(projectFromReadme(), runtimes[0])
   await mainJob(projectWith('by-pnpm', packed, installWithPnpm), runtimes[0])
   await mainJob(projectWith('by-pnpm-from-git', gitUrl, installFromGitWithPnpm), runtimes[0])

@@ -117,16 +117,21 @@ describe('package: exports', () => {
     expect(
       modules.filter(([path]) => path.startsWith('./client browser')).map(([, target]) => sourceOf(target)),
     ).toEqual([BROWSER_ENTRY, BROWSER_ENTRY])
-    expect(Object.keys(client as object).slice(0, 2)).toEqual(['bun', 'browser'])
+    expect(Object.keys(client as object).slice(0, 3)).toEqual(['bun', 'workerd', 'browser'])
   })
 })
 
-describe('package: Bun', () => {
-  it('the client -> the one for browsers, which needs a WebSocket and no sockets of Node', () => {
-    // The ws that Bun puts in place of the package has none: `socket` is null there.
-    const targets = modules.filter(([path]) => path.includes(' bun ')).map(([, target]) => sourceOf(target))
-    expect(targets).toEqual([BROWSER_ENTRY, BROWSER_ENTRY, BROWSER_ENTRY, BROWSER_ENTRY])
-  })
+describe('package: Bun and workerd', () => {
+  it.each(['bun', 'workerd'])(
+    'the client on %s -> the one for browsers, which needs no sockets of Node',
+    (name) => {
+      // The ws that Bun puts in place of the package has none: `socket` is null there.
+      const targets = modules
+        .filter(([path]) => path.includes(` ${name} `))
+        .map(([, target]) => sourceOf(target))
+      expect(targets).toEqual([BROWSER_ENTRY, BROWSER_ENTRY, BROWSER_ENTRY, BROWSER_ENTRY])
+    },
+  )
 })
 
 describe('package: the command', () => {

@@ -10,6 +10,7 @@ export const CLAIMS: Claims = {
     'Write a program',
     'Run jobs from a queue',
   ]),
+  'docs/start/installation.md': runBy('scripts/web-runtimes.mjs', ['Deno and Cloudflare Workers']),
   'docs/operations/security.md': runBy('test/docs/security.slow.test.ts', [
     'Try a secure cluster in ten minutes',
   ]),
