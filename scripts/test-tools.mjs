@@ -18,6 +18,7 @@ export const TOOL_ENV = {
   REQUIRE_DEPLOY_TOOLS: '1',
   REQUIRE_GO: '1',
   REQUIRE_MINIO: '1',
+  REQUIRE_NGINX: '1',
   REQUIRE_POSTGRES: '1',
 }
 
@@ -45,6 +46,7 @@ const TOOLS = {
   javac: { debian: 'default-jdk-headless' },
   kcat: { debian: 'kcat' },
   mvn: { debian: 'maven' },
+  nginx: { debian: 'nginx', isFound: () => has('nginx', '/usr/sbin') },
   openssl: { debian: 'openssl' },
   postgres: { debian: 'postgresql', isFound: hasPostgres },
   python3: { debian: 'python3-venv' },
