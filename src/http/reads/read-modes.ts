@@ -140,7 +140,7 @@ export class ReadModes {
     const { source, live, finish } = await this.#startLive(open, offset, durationMs)
     const encoding = eventEncodingOf(source.contentType)
     let last: Omit<Page, 'data'> | null = null
-    let hasFailed = false
+    let isOver = false
     const readEvents = async (): Promise<string> => {
       const page = await live.next(memory, last?.isUpToDate ? KEEP_ALIVE_MS : 0)
       const { nextOffset, isUpToDate, isClosed } = page
@@ -149,9 +149,11 @@ export class ReadModes {
       return isNews ? encodePage(page, encoding, cursor) : KEEP_ALIVE_COMMENT
     }
     const next = async (): Promise<Uint8Array | null> => {
-      if (hasFailed || last!.isClosed || live.hasEnded) return null
+      if (isOver || last!.isClosed || live.hasEnded) return null
       const events = await readEvents().catch((thrown: unknown) => {
-        hasFailed = true
+        // Once the reader has left, the client may be closed under this read.
+        if (isOver) return ''
+        isOver = true
         return encodeFailure(reportFailure(thrown))
       })
       return cpu.encodeUtf8(events)
@@ -168,7 +170,11 @@ export class ReadModes {
       'x-accel-buffering': 'no',
       ...(encoding === 'base64' && { 'stream-sse-data-encoding': 'base64' }),
     }
-    const body = streamBody(cpu.encodeUtf8(RETRY_FIELD + first), { next, onEnd: finish }, memory, clock)
+    const onEnd = (): void => {
+      isOver = true
+      finish()
+    }
+    const body = streamBody(cpu.encodeUtf8(RETRY_FIELD + first), { next, onEnd }, memory, clock)
     return { status: 200, headers, body }
   }
 
