@@ -20,10 +20,10 @@ import { expandHome } from './terminal/secret-file.ts'
 import { EXIT, type RunAction, type Terminal, UsageError } from './terminal/terminal.ts'
 import { parseChoice, parseDuration, parseOptionalInteger } from './terminal/text-options.ts'
 
-const TOKENS_DEFAULT = 5_000
+const TOKENS_DEFAULT = 2_000
 
-/** The memory of the process that each one needs, together with its share of everything else. */
-const MEMORY_BYTES_PER = { liveReader: 40 * 1024, token: 512 * 1024 } as const
+/** A live reader takes about half of this, and a token with TLS connections a fifth. The rest is for the budgets and Node itself. */
+const MEMORY_BYTES_PER = { liveReader: 40 * 1024, token: 2 * 1024 * 1024 } as const
 
 /** For writes, catch-up reads and idle connections, beside those of the live readers. */
 const OTHER_CONNECTIONS_MAX = 2_048

@@ -1,12 +1,12 @@
 // The HTTP handler as a server of its own. A request acts with its own token, or anonymously. The gateway's credentials serve only to
 // erase expired streams and to check the cluster.
 import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
+import type { Clock } from '../../base/clock.ts'
 import { stackWithCauses } from '../../base/error-causes.ts'
-import { type Log, silentLog } from '../../base/log.ts'
+import type { Log } from '../../base/log.ts'
 import { RateLimitedLog } from '../../base/rate-limited-log.ts'
 import { Client } from '../../client/client.ts'
-import type { ClientContext } from '../../client/cluster/client-context.ts'
-import { type ClientTls, type CreateClientOptions, createClient } from '../../client/node.ts'
+import { createClient } from '../../client/node.ts'
 import { REQUEST_TIMEOUT_MS } from '../../http/common/budgets.ts'
 import { addBrowserHeaders, preflightReply } from '../../http/common/origins.ts'
 import {
@@ -22,9 +22,16 @@ import { type HostPort, isLoopbackHost } from '../../io/net/server-address.ts'
 import { toVltavaError, type VltavaError } from '../../model/errors.ts'
 import { GatewayMetrics } from '../metrics/gateway-metrics.ts'
 import type { NodeTls } from '../security/node-tls.ts'
+import {
+  CLIENT_ID,
+  type ClusterConnection,
+  type ConnectCaller,
+  createCallerConnector,
+  probeCluster,
+} from './caller-clients.ts'
 import { HttpListener } from './http-listener.ts'
 import { bearerTokenOf, parseUrl, requireKnownHost } from './request-checks.ts'
-import { probeCluster, TokenRouters } from './token-routers.ts'
+import { TokenRouters } from './token-routers.ts'
 
 /** Brokers audit each refused login, so those are repeated less often. */
 const CHECK_INTERVALS = { usualMs: 1_000, refusedMs: 10_000 } as const
@@ -32,9 +39,7 @@ const CHECK_INTERVALS = { usualMs: 1_000, refusedMs: 10_000 } as const
 const METRICS_CONNECTIONS_MAX = 32
 
 export interface GatewayOptions extends Pick<RouterOptions, 'streams' | 'allowedOrigins' | 'longPollMs'> {
-  readonly connection: Pick<CreateClientOptions, 'bootstrap' | 'auth'> & {
-    readonly tls?: ClientTls | undefined
-  }
+  readonly connection: ClusterConnection
   readonly address: HostPort
   readonly metricsAddress: HostPort | null
   readonly tls: NodeTls | null
@@ -50,8 +55,8 @@ export class Gateway {
   metricsUrl: string | null = null
   readonly #options: GatewayOptions
   readonly #client: Client
-  /** The template of the callers' clients. It has neither the gateway's login nor its certificate. */
-  readonly #anonymous: ClientContext
+  readonly #clock: Clock
+  readonly #connectCaller: ConnectCaller
   readonly #routerOptions: Omit<RouterOptions, 'client'> & { readonly log: RateLimitedLog }
   readonly #owner: Router
   readonly #tokens: TokenRouters
@@ -64,14 +69,11 @@ export class Gateway {
 
   private constructor(options: GatewayOptions) {
     const { connection, topics, streams, allowedOrigins, longPollMs, limits, log } = options
-    const { bootstrap, tls } = connection
-    const shared = { bootstrap, clientId: 'vltava-gateway', tracing: false }
     this.#options = options
-    this.#client = createClient({ ...connection, ...shared, log })
-    this.#anonymous = Client.contextOf(
-      createClient({ ...shared, tls: tls && { ca: tls.ca, servername: tls.servername }, log: silentLog }),
-    )
-    const { clock } = this.#anonymous.environment
+    this.#client = createClient({ ...connection, clientId: CLIENT_ID, tracing: false, log })
+    this.#connectCaller = createCallerConnector(connection)
+    const { clock } = Client.contextOf(this.#client).environment
+    this.#clock = clock
     this.#sleeper = new InterruptibleSleep(clock)
     this.#routerOptions = {
       shared: createSharedState(limits.liveReaders),
@@ -88,7 +90,7 @@ export class Gateway {
     this.#tokens = new TokenRouters({
       clock,
       clientsMax: limits.tokens,
-      createClient: (token) => this.#createCallerClient(token),
+      connect: this.#connectCaller,
       createRouter: (client) => new Router({ ...this.#routerOptions, client, owner: this.#owner }),
     })
   }
@@ -115,8 +117,7 @@ export class Gateway {
 
   async #start(): Promise<void> {
     const { address, metricsAddress, tls, limits, longPollMs, log } = this.#options
-    const { clock } = this.#anonymous.environment
-    const common = { clock, log, idleTimeoutMs: longPollMs + 2 * REQUEST_TIMEOUT_MS }
+    const common = { clock: this.#clock, log, idleTimeoutMs: longPollMs + 2 * REQUEST_TIMEOUT_MS }
     this.#listeners[0] = new HttpListener({
       ...common,
       address,
@@ -146,16 +147,8 @@ export class Gateway {
     void this.#watchCluster()
   }
 
-  /** The clients share one environment, so that each costs little more than its connections. */
-  #createCallerClient(token: string | null): Client {
-    const { bootstrap, tls } = this.#options.connection
-    const { environment, settings } = this.#anonymous
-    const auth = token === null ? null : { token }
-    return new Client({ bootstrap, environment, settings: { ...settings, auth }, requiresTls: tls && true })
-  }
-
   async #handle(request: Request, target: string): Promise<Reply> {
-    const { clock } = this.#anonymous.environment
+    const clock = this.#clock
     const startMs = clock.monotonicMs()
     this.#pendingCount++
     const reply = await this.#route(request, target).catch((thrown: unknown) => this.#failureReply(thrown))
@@ -244,9 +237,9 @@ export class Gateway {
   /** Warns as a broker does (SEC-06). Returns whether a broker has answered. */
   async #checkExposure(): Promise<boolean> {
     const { address, log } = this.#options
-    const client = this.#createCallerClient(null)
-    const error = await probeCluster(client).then(() => null, toVltavaError)
-    await client.close()
+    const error = await this.#connectCaller(null)
+      .then((client) => client.close())
+      .then(() => null, toVltavaError)
     const reason = `The gateway serves on ${address.host}, and the cluster takes requests without a token. Set login=required on the brokers.`
     if (error === null) log.warn('gateway-exposed', { reason })
     return error === null || !error.retriable

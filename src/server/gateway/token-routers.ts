@@ -2,14 +2,16 @@
 // broker has accepted it, so invalid ones never displace valid ones (HTTP-12).
 import type { Clock, Timer } from '../../base/clock.ts'
 import type { Client } from '../../client/client.ts'
-import { metadataRequest } from '../../client/cluster/any-broker.ts'
 import { Budget } from '../../http/common/budgets.ts'
 import { HttpError, hasCode, type Reply } from '../../http/common/reply.ts'
-import { contextOf } from '../../http/common/served-topic.ts'
 import type { Router } from '../../http/router.ts'
+import type { ConnectCaller } from './caller-clients.ts'
 
 /** Each has a connection to a broker. Further tokens wait for their turn. */
 const LOGINS_MAX = 32
+
+/** Unless there may be more clients. Each waiting token holds a connection, which the known ones need too. */
+const WAITING_TOKENS_MAX = 1_024
 
 /** An unused client is closed after one or two of these. */
 const SWEEP_INTERVAL_MS = 60_000
@@ -17,15 +19,13 @@ const SWEEP_INTERVAL_MS = 60_000
 /** Live reads keep their clients in use for minutes, so they leave some places to writers. */
 const LIVE_READS_SHARE = 0.9
 
-const PROBE_TIMEOUTS = { attemptMs: 2_000, totalMs: 6_000 } as const
-
 /** The token null stands for all requests without one. */
 type Token = string | null
 
 export interface TokenRoutersOptions {
   readonly clock: Clock
   readonly clientsMax: number
-  readonly createClient: (token: Token) => Client
+  readonly connect: ConnectCaller
   readonly createRouter: (client: Client) => Router
 }
 
@@ -33,16 +33,6 @@ interface Entry {
   readonly client: Client
   readonly router: Router
   wasUsed: boolean
-}
-
-/** Logs in if necessary, and asks for the metadata of no topic, which needs no ACL. It tries each broker once. */
-export async function probeCluster(client: Client): Promise<void> {
-  const { anyBroker, metadata, environment } = contextOf(client)
-  await anyBroker.send({
-    request: metadataRequest(metadata.view, []),
-    attemptTimeoutMs: PROBE_TIMEOUTS.attemptMs,
-    deadlineMs: environment.clock.monotonicMs() + PROBE_TIMEOUTS.totalMs,
-  })
 }
 
 export class TokenRouters {
@@ -90,13 +80,14 @@ export class TokenRouters {
   }
 
   async #logIn(token: Token): Promise<void> {
-    const { clock, clientsMax, createClient, createRouter } = this.#options
+    const { clock, clientsMax, connect, createRouter } = this.#options
+    if (this.#logins.size >= Math.max(clientsMax, WAITING_TOKENS_MAX))
+      throw new HttpError('BUSY', 'The server has too many new tokens to check. Try again.')
     await this.#loginSlots.take(1, clock)
     let client: Client | null = null
     try {
       this.#requireOpen()
-      client = createClient(token)
-      await probeCluster(client)
+      client = await connect(token)
       this.#requireOpen()
       if (this.#entries.size >= clientsMax) this.#evict()
       this.#entries.set(token, { client, router: createRouter(client), wasUsed: true })
