@@ -81,7 +81,8 @@ async function requireRetention(store: StreamStore, { ttl, expiresAt }: CreateRe
   const lifetimeMs =
     ttl === undefined ? expiresAt && expiresAt - topic.context.environment.clock.wallMs() : ttl * 1000
   if (lifetimeMs === undefined || !(await topic.view()).expiresRecords) return
-  const retentionMs = Number((await store.owner.topic.view()).configs.get('retention.ms') ?? -1)
+  const { configs } = await store.asOwner((owner) => owner.topic.view())
+  const retentionMs = Number(configs.get('retention.ms') ?? -1)
   if (retentionMs >= 0 && lifetimeMs > retentionMs)
     throw badRequest(
       `Topic "${topic.name}" keeps records for ${retentionMs / 1000} seconds, so the stream would lose data before it expires. Choose an earlier expiry.`,

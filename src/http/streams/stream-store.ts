@@ -7,7 +7,7 @@ import { concatBytes } from '../../base/bytes.ts'
 import type { Clock } from '../../base/clock.ts'
 import type { VersionedRecord } from '../../client/typed/topic-keys.ts'
 import { REQUEST_TIMEOUT_MS } from '../common/budgets.ts'
-import { HttpError, isConflict } from '../common/reply.ts'
+import { HttpError, hasCode, isConflict } from '../common/reply.ts'
 import type { ServedTopic } from '../common/served-topic.ts'
 import { eventEncodingOf, incompleteCharacter } from '../reads/server-sent-events.ts'
 import type { Decision, NewRecord } from './stream-decisions.ts'
@@ -44,7 +44,7 @@ export interface WriteResult {
 export class StreamStore {
   readonly topic: ServedTopic
   /** The store whose client has the permissions for upkeep: to see the retention, and to erase expired streams. */
-  readonly owner: StreamStore
+  readonly #owner: StreamStore
   readonly #heads: HeadCache
   readonly #clock: Clock
   /** For each path that is being written: resolves when its last write has ended. */
@@ -53,9 +53,24 @@ export class StreamStore {
 
   constructor(topic: ServedTopic, heads: HeadCache, owner?: StreamStore) {
     this.topic = topic
-    this.owner = owner ?? this
+    this.#owner = owner ?? this
     this.#heads = heads
     this.#clock = topic.context.environment.clock
+  }
+
+  /** If the brokers refuse the owner, that is no 401 or 403: another token would not help. */
+  async asOwner<T>(task: (owner: StreamStore) => Promise<T>): Promise<T> {
+    try {
+      return await task(this.#owner)
+    } catch (thrown) {
+      if (
+        this.#owner === this ||
+        !hasCode(thrown, 'SASL_AUTHENTICATION_FAILED', 'TOPIC_AUTHORIZATION_FAILED')
+      )
+        throw thrown
+      const message = `The gateway's own login cannot manage the expiry of streams in topic "${this.topic.name}" (${thrown.code}). Give it a user with ACLs for that.`
+      throw new HttpError('INTERNAL_ERROR', message)
+    }
   }
 
   /** @throws HttpError NOT_FOUND, NOT_A_STREAM */
@@ -130,7 +145,7 @@ export class StreamStore {
         if (decision === 'done') return { head: current!, hasAppended: false }
         throw decision
       }
-      if (head !== current && !(await this.owner.#expire(path, head!))) continue
+      if (head !== current && !(await this.asOwner((owner) => owner.#expire(path, head!)))) continue
       const appended = await this.#append(path, current, decision, leftMs())
       if (appended !== null) return { head: appended, hasAppended: true }
     }
