@@ -252,3 +252,17 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} is overloaded."
           description: "Give it a core of its own, or move partitions away."
+      - alert: VltavaGatewayFailing
+        expr: sum by (job, instance) (rate(vltava_gateway_requests_total{job=~"vltava.*",status=~"5.."}[5m])) / sum by (job, instance) (rate(vltava_gateway_requests_total{job=~"vltava.*"}[5m])) > 0.05
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Gateway {{ $labels.instance }} fails {{ $value | humanizePercentage }} of its requests."
+          description: "The event http-request-failed in its log has the cause, such as a limit or an unreachable cluster."
+      - alert: VltavaStreamExpiryFailing
+        expr: max by (job, topic) (vltava_gateway_stream_expiry_failing{job=~"vltava.*"}) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "Expired streams of topic {{ $labels.topic }} are not being erased."
+          description: "The event stream-expiry-failed in the gateway's log has the cause, such as a missing ACL."

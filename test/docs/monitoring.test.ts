@@ -5,6 +5,7 @@ import { collectDefaultMetrics, Registry } from 'prom-client'
 import { describe, expect, it } from 'vitest'
 import { parse } from 'yaml'
 import { PROBLEM_SEVERITIES, PROBLEMS } from '../../src/model/problems.ts'
+import { GATEWAY_METRICS } from '../../src/server/metrics/gateway-metrics.ts'
 import { METRIC_DEFINITIONS } from '../../src/server/metrics/metrics-endpoint.ts'
 
 interface Dashboard {
@@ -26,6 +27,7 @@ const register = new Registry()
 collectDefaultMetrics({ register })
 const METRICS: readonly { name: string; type: string; labels: readonly string[] }[] = [
   ...METRIC_DEFINITIONS,
+  ...GATEWAY_METRICS,
   ...register.getMetricsAsArray().map(({ name, type }) => ({ name, type: String(type), labels: [] })),
   { name: 'ALERTS', type: 'gauge', labels: ['alertname'] },
   { name: 'up', type: 'gauge', labels: [] },
