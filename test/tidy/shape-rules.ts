@@ -50,6 +50,7 @@ function isOneSwitch(body: ts.Node): boolean {
 const KEBAB_CASE = /^[a-z0-9]+(?:[-.][a-z0-9]+)*$/
 const INDEX_FILES: ReadonlySet<string> = new Set([
   'src/index.ts',
+  'src/http/index.ts',
   'src/server/index.ts',
   'src/testing/index.ts',
 ])

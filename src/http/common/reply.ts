@@ -48,7 +48,7 @@ export class HttpError extends Error {
 }
 
 /** The statuses of the client's definite errors. Any other is 503 if it is retriable, and else 500. */
-const CLIENT_ERROR_STATUSES: Partial<Record<ErrorName, number>> = {
+const CLIENT_ERROR_STATUSES: Readonly<Partial<Record<ErrorName, number>>> = {
   INVALID_ARGUMENT: 400,
   INVALID_RECORD: 400,
   INVALID_TOPIC: 400,

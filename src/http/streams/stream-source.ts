@@ -24,7 +24,9 @@ import {
 } from './stream-state.ts'
 import type { StreamStore } from './stream-store.ts'
 
-const [OPEN_BRACKET, COMMA, CLOSE_BRACKET] = [0x5b, 0x2c, 0x5d]
+const OPEN_BRACKET = 0x5b
+const COMMA = 0x2c
+const CLOSE_BRACKET = 0x5d
 
 export async function openStream(
   services: ReadServices,

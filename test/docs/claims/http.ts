@@ -35,13 +35,13 @@ export const CLAIMS: Claims = {
   'docs/guides/http.md': {
     'Read and change a key': async ({ client, run }) => {
       const url = `${await served(client, 'counters', 'topics')}/keys/home`
-      const sample = await run()
+      const sample = await run({ globals: { fetch } })
       await Promise.all([1, 2, 3].map(() => sample.call('addVisit', url)))
       expect(await stored(client, 'counters')).toEqual(['1', '2', '3'])
     },
     'Stream an answer that survives a reload': async ({ client, run }) => {
       const url = `${await served(client, 'streams', 'streams')}/streams/ada/answer-1`
-      await (await run()).call('streamAnswer', url, ['Dobrý', ' den'])
+      await (await run({ globals: { fetch } })).call('streamAnswer', url, ['Dobrý', ' den'])
       const response = await fetch(url)
       expect([await response.json(), response.headers.get('stream-closed')]).toEqual([
         ['Dobrý', ' den'],
@@ -55,10 +55,11 @@ export const CLAIMS: Claims = {
         sources[sources.push(new EventSource(address!)) - 1]!
       await post(url, 'PUT', 'Dobrý')
       let shown = ''
-      const sample = await run({ globals: { EventSource: new Proxy(EventSource, { construct }) } })
-      await sample.call('showAnswer', url, (text: string) => {
-        shown += text
-      })
+      const append = (...words: string[]): void => {
+        shown += words.join('')
+      }
+      const globals = { EventSource: new Proxy(EventSource, { construct }), document: { body: { append } } }
+      await (await run({ globals })).call('showAnswer', url)
       await expect.poll(() => shown, { timeout: 60_000 }).toBe('Dobrý')
       await post(url, 'POST', ' den', { 'stream-closed': 'true' })
       await expect.poll(() => sources[0]!.readyState, { timeout: 60_000 }).toBe(EventSource.CLOSED)
