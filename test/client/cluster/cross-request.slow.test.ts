@@ -3,7 +3,7 @@ import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from 'vitest
 import { Client } from '../../../src/client/client.ts'
 import { json } from '../../../src/client/node.ts'
 import { createHandler } from '../../../src/http/index.ts'
-import { createRequestCheck } from '../../../src/io/platform/web/worker-request.ts'
+import { createRequestCheck } from '../../../src/io/net/web/worker-request.ts'
 import { startCluster, type TestCluster } from '../../../src/testing/index.ts'
 import { CHANGES, READS } from '../admin/admin-methods.ts'
 
