@@ -108,6 +108,28 @@ describe('erasure', () => {
       expect(await history(stage, 's')).toBe('ab')
     }))
 
+  it.each([
+    ['fast', 3_600_000],
+    ['slow', -20_000],
+  ])(
+    'HTTP-14: the clock of the gateway that erases is %s -> a stream in use stays, and goes after its expiry',
+    (_, skewMs) =>
+      playHttp(OPTIONS, async (stage) => {
+        const { gateway, client, sleep } = stage
+        const [user, skewed] = [gateway(), gateway(ERASING)]
+        skewed.clock.jumpWall(skewMs)
+        await user.put(S, 'a', ttl(10))
+        expect((await skewed.put(S, 'b', ttl(10))).status).toBe(skewMs > 0 ? 503 : 200)
+        for (let count = 0; count < 6; count++) {
+          await sleep(5_000)
+          expect((await user.get(S)).text).toBe('a')
+        }
+        await sleep(40_000)
+        expect(await history(stage, 's')).toBe('')
+        expect((await client.read({ topic: 'expiry.t' })).records.length).toBeLessThan(30)
+      }),
+  )
+
   it('the topic of the streams comes later -> a warning, and the erasures start then', () =>
     playHttp(OPTIONS, async ({ gateway, client, sleep }) => {
       const one = gateway({ ...ERASING, streams: ['later'] })

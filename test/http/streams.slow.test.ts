@@ -4,6 +4,7 @@ import { bytes, json, text } from '../../src/index.ts'
 import { RandomStreams } from '../../src/testing/simulation/random-streams.ts'
 import { connectionLost, range, tap } from '../client/keys/stage.ts'
 import { toArray } from '../client/typed/stage.ts'
+import { FEW_INTERNAL_PARTITIONS } from '../scenarios/recovery/stage.ts'
 import { sweepCount } from '../support/sweeps.ts'
 import { CLOSE, type Gateway, JSON_BODY, parseEvents, playHttp, producer, UNCLEAN } from './stage.ts'
 
@@ -240,7 +241,23 @@ describe('offsets', () => {
       expect(JSON.parse(events.events.at(-1)!.data)).toMatchObject(GONE)
     }))
 
-  it('HTTP-06: the topic is a copy with other offsets, as a restore or a migration can make it -> the data is whole, and old offsets are never misread', () =>
+  it('HTTP-06: the topic is restored, and the stream goes on -> offsets within the backup hold, and later ones are 410', () =>
+    playHttp(
+      { settings: { ...FEW_INTERNAL_PARTITIONS, 'remote.storage.url': 'memory://store' } },
+      async ({ gateway, client }) => {
+        const one = gateway()
+        const kept = await one.put(S, 'a')
+        await client.admin.backups.create()
+        const lost = await one.post(S, 'lost')
+        await client.admin.deleteTopic('t')
+        await client.admin.restores.wait(await client.admin.restores.start({ topic: 't' }))
+        for (const data of 'bc') expect((await one.post(S, data)).status).toBe(204)
+        expect((await one.get(`${S}?offset=${kept.offset}`)).text).toBe('bc')
+        expect(await one.get(`${S}?offset=${lost.offset}`)).toMatchObject(GONE)
+      },
+    ))
+
+  it('HTTP-06: the topic is a copy with other offsets, as a migration can make it -> the data is whole, and old offsets are never misread', () =>
     playHttp({}, async ({ gateway, client }) => {
       const one = gateway({ streams: ['t', 'copy'] })
       const offsets = [(await one.put(S)).offset]

@@ -17,6 +17,8 @@ import type { StreamStore } from './stream-store.ts'
 
 const RETRY_DELAY_MS = 10_000
 
+const RECHECK_DELAY_MIN_MS = 1_000
+
 const WORKER_OPTIONS = { from: 'beginning', shutdownTimeout: '5s' } as const
 
 export class StreamExpiry {
@@ -83,7 +85,7 @@ export class StreamExpiry {
         signal,
       },
     )
-    const eraser = due.work(`${due.name}.eraser`, ({ key, value }) => this.#check(key!, value), {
+    const eraser = due.work(`${due.name}.eraser`, (timer) => this.#check(timer), {
       ...WORKER_OPTIONS,
       concurrency: 32,
       retry: { attempts: SHARE_DELIVERY_COUNT_MAX },
@@ -122,13 +124,16 @@ export class StreamExpiry {
     })
   }
 
-  async #check(key: Uint8Array, id: string): Promise<void> {
+  async #check({ key, value: id, timestampMs }: TypedRecord<string, Uint8Array>): Promise<void> {
+    if (key === null) return
     try {
       const outcome = await this.#store.eraseIfExpired(
         this.#store.topic.context.environment.cpu.decodeUtf8(key),
         id,
       )
-      if (typeof outcome === 'number') await this.#schedule(key, id, outcome)
+      // With a slow clock, the expiry can already have passed for the broker that fires the timer.
+      if (typeof outcome === 'number')
+        await this.#schedule(key, id, Math.max(outcome, timestampMs + RECHECK_DELAY_MIN_MS))
       if (outcome === 'erased') this.erasedCount++
     } catch (cause) {
       this.#report(cause)

@@ -12,6 +12,7 @@ import { eventEncodingOf } from '../reads/server-sent-events.ts'
 import { NOW, type Page, type Source, START } from '../reads/source.ts'
 import {
   formatOffset,
+  hasEnded,
   notAStream,
   parseOffset,
   parseState,
@@ -143,7 +144,7 @@ class StreamSource implements Source {
 
   /** Returns the state of a record that has data, null for one that has none, and an error if the stream does not go on. */
   #advance(record: ConsumerRecord): StreamState | HttpError | null {
-    const { value, offset, leaderEpoch } = record
+    const { value, offset, leaderEpoch, timestampMs } = record
     const header = record.headers.findLast(({ key }) => key === STATE_HEADER)?.value
     const state = header
       ? parseState(this.#cursor.address.topic.context.environment.cpu.decodeUtf8(header))
@@ -151,7 +152,7 @@ class StreamSource implements Source {
     const { id } = this.#latest
     // A plain tombstone leaves the records of an earlier stream in the log.
     if (this.#position === null && state?.id !== id) return null
-    if (value === null || state?.expired) return streamNotFound()
+    if (value === null || (state !== null && hasEnded({ state, timestampMs }))) return streamNotFound()
     if (state?.id !== id) return notAStream(record)
     const hasData = state.tail === undefined && state.count > 0
     const expectedCount = (this.#position?.count ?? 0) + (hasData ? 1 : 0)

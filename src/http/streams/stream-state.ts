@@ -37,8 +37,8 @@ export interface StreamState {
   readonly producers?: readonly ProducerState[] | undefined
   /** The id of the producer that closed the stream, or true if none did. */
   readonly closed?: string | true | undefined
-  /** The stream has expired, and is about to be erased. */
-  readonly expired?: true | undefined
+  /** In a record that a gateway writes before an erasure: when the stream expires. Only the leader's clock can confirm that it has. */
+  readonly endsAt?: number | undefined
 }
 
 /** The latest record of a stream, without its data. */
@@ -75,7 +75,7 @@ const OPTIONAL_FIELDS: readonly (readonly [keyof StreamState, (value: unknown) =
   ['seq', isText],
   ['producers', (value) => Array.isArray(value) && value.every(isProducer)],
   ['closed', (value) => value === true || isText(value)],
-  ['expired', (value) => value === true],
+  ['endsAt', isNonNegativeInteger],
 ]
 
 /** Returns null for a record that no gateway of this format has written. Any producer can set the header, so all of it is checked. */
@@ -127,16 +127,22 @@ export function parseOffset(text: string): StreamOffset | null {
 /** The state of a record that follows `head` and has no data. */
 export function stateWithoutData(head: StreamHead): StreamState {
   const { offset, leaderEpoch } = tailOf(head)
-  return { ...head.state, tail: [offset, leaderEpoch], lead: head.nextLead }
+  return { ...head.state, tail: [offset, leaderEpoch], lead: head.nextLead, endsAt: undefined }
+}
+
+/** Whether this is the last record of a stream that has expired. */
+export function hasEnded({ state, timestampMs }: Pick<StreamHead, 'state' | 'timestampMs'>): boolean {
+  return state.endsAt !== undefined && timestampMs >= state.endsAt
 }
 
 /** When the stream expires unless it is used before; infinite if it never does. */
 export function expiryMsOf({ state, timestampMs }: Pick<StreamHead, 'state' | 'timestampMs'>): number {
-  if (state.expired) return 0
+  if (state.endsAt !== undefined) return hasEnded({ state, timestampMs }) ? 0 : state.endsAt
   if (state.ttl === undefined) return state.expiresAt ?? Number.POSITIVE_INFINITY
   return timestampMs + Math.round(state.ttl * 1000 * (1 + RENEWAL_FRACTION))
 }
 
 export function needsRenewal({ state, timestampMs }: StreamHead, nowMs: number): boolean {
-  return state.ttl !== undefined && nowMs - timestampMs >= state.ttl * 1000 * RENEWAL_FRACTION
+  if (state.ttl === undefined) return false
+  return state.endsAt !== undefined || nowMs - timestampMs >= state.ttl * 1000 * RENEWAL_FRACTION
 }

@@ -14,6 +14,7 @@ import type { Decision, NewRecord } from './stream-decisions.ts'
 import {
   expiryMsOf,
   formatState,
+  hasEnded,
   needsRenewal,
   notAStream,
   parseState,
@@ -119,7 +120,8 @@ export class StreamStore {
       const head = record && toHead(record)
       if (head?.state.id !== id) return 'absent'
       if (!this.#hasExpired(head)) return expiryMsOf(head)
-      if (await this.#expire(path, head)) return 'erased'
+      const outcome = await this.#expire(path, head)
+      if (outcome !== 'conflict') return outcome === 'erased' ? outcome : expiryMsOf(head)
     }
   }
 
@@ -145,7 +147,13 @@ export class StreamStore {
         if (decision === 'done') return { head: current!, hasAppended: false }
         throw decision
       }
-      if (head !== current && !(await this.asOwner((owner) => owner.#expire(path, head!)))) continue
+      const outcome = head === current ? null : await this.asOwner((owner) => owner.#expire(path, head!))
+      if (outcome === 'conflict') continue
+      if (outcome === 'early')
+        throw new HttpError(
+          'BUSY',
+          "The stream has expired by this server's clock, but not by the broker's. Try again.",
+        )
       const appended = await this.#append(path, current, decision, leftMs())
       if (appended !== null) return { head: appended, hasAppended: true }
     }
@@ -185,14 +193,16 @@ export class StreamStore {
   }
 
   /**
-   * An erasure has no condition, so a conditional record first ends the stream. Otherwise it could take an append that a gateway with
-   * a slower clock has just acknowledged. Returns false if such an append came first.
+   * An erasure has no condition, so a conditional record first ends the stream. No wrong clock of a gateway can then cost data: the
+   * append of a slower one is a conflict, and the record of a faster one has too early a timestamp to end anything.
    */
-  async #expire(path: string, head: StreamHead): Promise<boolean> {
-    const last = { state: { ...stateWithoutData(head), expired: true }, data: null } as const
-    const ended = head.state.expired ? head : await this.#append(path, head, last, REQUEST_TIMEOUT_MS)
-    if (ended !== null) await this.#erase(path, ended.state, ended.offset)
-    return ended !== null
+  async #expire(path: string, head: StreamHead): Promise<'erased' | 'conflict' | 'early'> {
+    const end = { state: { ...stateWithoutData(head), endsAt: expiryMsOf(head) }, data: null }
+    const last = hasEnded(head) ? head : await this.#append(path, head, end, REQUEST_TIMEOUT_MS)
+    if (last === null) return 'conflict'
+    if (!hasEnded(last)) return 'early'
+    await this.#erase(path, last.state, last.offset)
+    return 'erased'
   }
 
   /** All erasures of one stream have the same id. A late one is thus a duplicate, and spares the next stream at the path (HTTP-14). */
