@@ -6,6 +6,7 @@ import { promisify } from 'node:util'
 import { beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import { freePorts } from '../../src/cli/local/free-ports.ts'
 import { createClient, json } from '../../src/client/node.ts'
+import { createHandler } from '../../src/http/index.ts'
 import { METADATA_VERSION } from '../../src/model/metadata-format-changes.ts'
 import { startBroker } from '../../src/server/index.ts'
 import { makeDirectory, removeDirectory } from './command.ts'
@@ -62,6 +63,13 @@ describe.skipIf(!isThere)(`an upgrade from 0.4.0${isThere ? '' : WITHOUT}`, () =
     }
     const notices = async () => (await admin.cluster.health()).notices?.map(({ code }) => code)
 
+    // Over HTTP, old brokers serve records, and refuse by name what needs a linearizable get.
+    await using handler = createHandler({ client, topics: ['counters'], authorize: () => true })
+    const statusOf = async (path: string, init?: RequestInit) =>
+      (await handler(new Request(`http://localhost/v1/topics/counters/${path}`, init))).status
+    expect(await statusOf('records?key=http', { method: 'POST', body: '1' })).toBe(200)
+    expect([await statusOf('records?key=http'), await statusOf('keys/http')]).toEqual([200, 501])
+
     for (const id of [1, 2]) await restart(id, PRESENT)
     await expect(admin.cluster.finalize()).rejects.toMatchObject({ code: 'UNSUPPORTED_VERSION' })
     await restart(3, PRESENT)
@@ -86,6 +94,7 @@ describe.skipIf(!isThere)(`an upgrade from 0.4.0${isThere ? '' : WITHOUT}`, () =
     expect([stream.failures, cluster.endings]).toEqual([[], []])
     expect(await readNumbers(client, 'orders')).toEqual(stream.acknowledged)
     expect((await counters.get('restarts'))?.value).toBe(restarts)
+    expect(await statusOf('keys/http')).toBe(200)
   }, 300_000)
 
   it('cluster up -> finalizes, unless it has --no-finalize', async () => {
