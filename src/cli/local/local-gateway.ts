@@ -47,9 +47,11 @@ export async function startGateway(cluster: LocalCluster, port: number, { env }:
   const tls = await localClientTls(dataDir)
   const auth = await clusterSecretAuth(secretFile, 'the cluster secret')
   const client = createClient({ bootstrap, tls, auth, log: null })
-  await client.admin
-    .createTopic({ name: STREAMS_TOPIC, keyIndex: true, ifNotExists: true })
-    .finally(() => client.close())
+  try {
+    await client.admin.createTopic({ name: STREAMS_TOPIC, keyIndex: true, ifNotExists: true })
+  } finally {
+    await client.close()
+  }
   const args = ['--streams', STREAMS_TOPIC, '--bootstrap', bootstrap, '--cluster-secret-file', secretFile]
   if (hasTls) args.push('--ca', localCaFileOf(dataDir))
   // The variables of the user's shell may name the CA, certificate or profile of another cluster.

@@ -38,6 +38,8 @@ const CHECK_INTERVALS = { usualMs: 1_000, refusedMs: 10_000 } as const
 
 const METRICS_CONNECTIONS_MAX = 32
 
+const CLOSE_TIMEOUT_MS = 3_000
+
 export interface GatewayOptions extends Pick<RouterOptions, 'streams' | 'allowedOrigins' | 'longPollMs'> {
   readonly connection: ClusterConnection
   readonly address: HostPort
@@ -64,6 +66,7 @@ export class Gateway {
   readonly #listeners: HttpListener[] = []
   #metrics: GatewayMetrics | null = null
   #pendingCount = 0
+  #watching: Promise<void> | null = null
   /** Of the last check of the cluster; undefined before the first. */
   #checkError: VltavaError | null | undefined
 
@@ -111,8 +114,13 @@ export class Gateway {
     this.#sleeper.stop()
     this.#options.tls?.stop()
     await main?.close(() => this.#tokens.close())
-    await Promise.all([this.#owner.close(), metrics?.close()])
-    await this.#client.close()
+    // Closing the client ends a wait for an unreachable cluster. The queue repeats an erasure that is cut off.
+    await Promise.all([
+      this.#owner.close(),
+      this.#client.close({ timeoutMs: CLOSE_TIMEOUT_MS }),
+      this.#watching,
+      metrics?.close(),
+    ])
   }
 
   async #start(): Promise<void> {
@@ -144,7 +152,7 @@ export class Gateway {
     }
     tls?.start()
     this.#owner.eraseExpiredStreams()
-    void this.#watchCluster()
+    this.#watching = this.#watchCluster()
   }
 
   async #handle(request: Request, target: string): Promise<Reply> {
