@@ -13,6 +13,7 @@ import { benchmarkIdle } from './groups/idle.js'
 import { benchmarkMemory } from './groups/memory.js'
 import { benchmarkRebalance } from './groups/rebalance.js'
 import { benchmarkWait } from './groups/wait.js'
+import { benchmarkHttp } from './http/http.js'
 import { benchmarkImport } from './import.js'
 import { benchmarkKafka } from './kafka/kafka.js'
 import { benchmarkTransactions } from './kafka/transactions.js'
@@ -106,13 +107,14 @@ async function main(args: readonly string[]): Promise<void> {
   const { small } = values
   // Validate the flags before running any benchmark.
   if (
-    !['job-ids', 'kafka', 'keys', 'queues', 'round-trips', 'transactions', 'work'].some((name) =>
+    !['http', 'job-ids', 'kafka', 'keys', 'queues', 'round-trips', 'transactions', 'work'].some((name) =>
       names.includes(name),
     )
   )
     planOf(values)
   const all: typeof BENCHMARKS = {
     ...BENCHMARKS,
+    http: ({ print }) => benchmarkHttp(names.includes('http') ? values : { small }, print),
     kafka: ({ print }) => benchmarkKafka(names.includes('kafka') ? values : { small }, print),
     keys: ({ print }) => benchmarkKeys(names.includes('keys') ? values : { small }, print),
     peers: ({ print }) => benchmarkPeers(planOf(values), print),

@@ -50,7 +50,7 @@ export class Processes {
     return [...this.#logs.keys()].flatMap(({ pid }) => pid ?? [])
   }
 
-  start([program, ...args]: CommandLine, { pipes = false } = {}): ChildProcess {
+  start([program, ...args]: CommandLine, { pipes = false, env = {} } = {}): ChildProcess {
     const file = join(this.directory, `process-${this.#logs.size}.log`)
     const log = openSync(file, 'a')
     const child = spawn(program, args, {
@@ -59,7 +59,7 @@ export class Processes {
       detached: true,
       stdio: pipes ? ['pipe', 'pipe', log] : ['ignore', log, log],
       // The stripped pipeline gets as many threads for files as Vltava's launcher sets.
-      env: { UV_THREADPOOL_SIZE: '16', ...process.env },
+      env: { UV_THREADPOOL_SIZE: '16', ...env, ...process.env },
     })
     closeSync(log)
     // `check` reports a process that has ended or never began.
