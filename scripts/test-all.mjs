@@ -39,7 +39,7 @@ const PARTS = {
   },
   deployment: {
     vitest: '--project slow-deploy',
-    needs: ['deploy-tools', 'ip', 'openssl', 'strace', 'systemd-analyze'],
+    needs: ['curl', 'deploy-tools', 'ip', 'openssl', 'strace', 'systemd-analyze'],
     needsRoot: true,
   },
   // `npm run test:engines` also runs Connect, Debezium and Flink.

@@ -41,6 +41,7 @@ const TOOLS = {
       'CHROMIUM_PATH' in process.env ||
       ['chromium-headless-shell', 'chromium', 'chromium-browser', 'google-chrome'].some((name) => has(name)),
   },
+  curl: { debian: 'curl' },
   go: { debian: 'golang-go' },
   ip: { debian: 'iproute2' },
   javac: { debian: 'default-jdk-headless' },

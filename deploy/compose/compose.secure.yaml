@@ -27,6 +27,24 @@ services:
       VLTAVA_PASSWORD_FILE: /run/secrets/admin.password
     secrets: [ca.pem, admin.password, prometheus.password]
 
+  gateway:
+    command:
+      - gateway
+      - --listen=0.0.0.0:7180
+      - --streams=streams
+      - --https-cert=/run/secrets/gateway.pem
+      - --https-key=/run/secrets/gateway.key
+    environment:
+      VLTAVA_BOOTSTRAP: wss://vltava-1:7101,wss://vltava-2:7101,wss://vltava-3:7101
+      VLTAVA_CA: /run/secrets/ca.pem
+      VLTAVA_USER: gateway
+      VLTAVA_PASSWORD_FILE: /run/secrets/gateway.password
+      NODE_EXTRA_CA_CERTS: /run/secrets/ca.pem # for the health check
+    healthcheck:
+      test:
+        [CMD, node, -e, "fetch('https://127.0.0.1:7180/readyz').then(({ ok }) => process.exit(ok ? 0 : 1))"]
+    secrets: [ca.pem, gateway.pem, gateway.key, gateway.password]
+
   prometheus:
     volumes:
       - ./monitoring/prometheus.secure.yml:/etc/prometheus/prometheus.yml:ro
@@ -43,3 +61,9 @@ secrets:
     file: secrets/admin.password
   prometheus.password:
     file: secrets/prometheus.password
+  gateway.pem:
+    file: secrets/gateway.pem
+  gateway.key:
+    file: secrets/gateway.key
+  gateway.password:
+    file: secrets/gateway.password

@@ -100,6 +100,29 @@ services:
     healthcheck:
       disable: true
 
+  # Records, keys and streams over HTTP: docker compose up --wait gateway
+  gateway:
+    <<: *vltava
+    profiles: [gateway]
+    restart: unless-stopped
+    # --allow-host refuses other names than this one and loopback's, so a web page cannot reach it by DNS rebinding.
+    command: [gateway, "--listen=0.0.0.0:7180", --streams=streams, --allow-host=gateway, --allow-plaintext]
+    environment:
+      VLTAVA_BOOTSTRAP: ws://vltava-1:7101,ws://vltava-2:7101,ws://vltava-3:7101
+    ports: ["127.0.0.1:7180:7180"]
+    # It derives its limits on readers and tokens from these two.
+    mem_limit: 512m
+    ulimits:
+      nofile: 16384
+    # A write that it has accepted may take 30 s at the brokers.
+    stop_grace_period: 40s
+    healthcheck:
+      test:
+        [CMD, node, -e, "fetch('http://127.0.0.1:7180/readyz').then(({ ok }) => process.exit(ok ? 0 : 1))"]
+      interval: 5s
+      timeout: 10s
+      start_period: 1m
+
   prometheus:
     <<: *hardened
     profiles: [monitoring]

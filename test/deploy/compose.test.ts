@@ -6,6 +6,7 @@ import { parse } from 'yaml'
 import { SUBPROTOCOL } from '../../src/io/net/transport.ts'
 import { type ClientOptions, httpGet, restartUnderLoad, roundTrip, startLoad } from './support/clients.ts'
 import { ComposeProject, copyComposeFiles, renderCompose } from './support/compose.ts'
+import { expectSecuredGateway } from './support/gateway.ts'
 import { builtImage } from './support/image.ts'
 import { createNetwork, type Host, type Network } from './support/network.ts'
 import { pageBlock, runPageBlock } from './support/page.ts'
@@ -28,6 +29,7 @@ describeWith(['docker-compose'], 'docker-compose config', () => {
     [[], SECURE].flatMap((files) => [
       { options: files, added: [] },
       { options: [...files, '--profile=cli'], added: ['cli'] },
+      { options: [...files, '--profile=gateway'], added: ['gateway'] },
       { options: [...files, '--profile=monitoring'], added: ['grafana', 'prometheus'] },
     ]),
   )('$options -> hardened services, on loopback only, whose files exist', async ({ options, added }) => {
@@ -61,7 +63,7 @@ describeWith(['docker-compose'], 'docker-compose config', () => {
 })
 
 // The tests follow the deployment page, so each builds on the one before.
-describeWith(['namespaces', 'docker-compose', 'openssl', 'prometheus'], 'the Compose cluster', () => {
+describeWith(['namespaces', 'curl', 'docker-compose', 'openssl', 'prometheus'], 'the Compose cluster', () => {
   let network: Network
   let application: Host
   let directory: string
@@ -126,6 +128,14 @@ describeWith(['namespaces', 'docker-compose', 'openssl', 'prometheus'], 'the Com
     expect(await network.outside.run([process.execPath, '-e', script])).toMatchObject({ code: 0, stderr: '' })
   })
 
+  it('the gateway profile -> the host writes a record and reads it', async () => {
+    await project.execute(pageBlock('Compose: start the gateway'))
+    expect(await runPageBlock('Compose: use the gateway', network, network.outside, directory)).toContain(
+      '3 apples',
+    )
+    await project.stop('gateway')
+  })
+
   it('the monitoring profile -> Prometheus loads the alerts and scrapes every broker', () =>
     expectPrometheusToScrapeAllBrokers())
 
@@ -166,6 +176,19 @@ describeWith(['namespaces', 'docker-compose', 'openssl', 'prometheus'], 'the Com
       ),
     )
     expect(await project.execute('docker compose run --rm cli topic list')).not.toContain('anonymous')
+  })
+
+  it('the secure override with the gateway -> it serves a token over HTTPS', async () => {
+    await project.execute(pageBlock('Compose: create the user of the gateway'))
+    await runPageBlock('Compose: create the certificate of the gateway', network, network.outside, directory)
+    await project.start('gateway')
+    await expectSecuredGateway(network.outside, {
+      url: 'https://127.0.0.1:7180',
+      caFile: join(directory, 'secrets/ca.pem'),
+      token: await project.execute('docker compose run --rm cli token create --read streams --write streams'),
+      topic: 'streams',
+    })
+    await project.stop('gateway')
   })
 
   it('the secure override with monitoring -> Prometheus logs in over TLS', async () => {

@@ -97,7 +97,44 @@ external:
   # Annotations of each Service.
   annotations: {}
 
-# A ServiceMonitor for the Prometheus Operator.
+# The HTTP gateway: a Deployment and a Service. It shares `image`, `imagePullSecrets` and both security contexts with the brokers.
+gateway:
+  enabled: false
+  replicas: 2
+  # The topics whose records and keys it serves. All if empty.
+  topics: []
+  # The topics of Durable Streams. Each needs a key index.
+  streams: []
+  # The origins whose pages may call it, such as https://shop.example.com.
+  allowedOrigins: []
+  # A Secret with the `username` and `password` with which it erases expired streams. Requests never act as that user.
+  credentialsSecret: ""
+  tls:
+    # Turn it off only behind a proxy that ends TLS.
+    enabled: true
+    # A Secret with tls.crt and tls.key. If empty, the CA that the chart generates signs a certificate for the Service.
+    existingSecret: ""
+  # More options of `vltava gateway`, such as --long-poll=30s.
+  extraArgs: []
+  # A gateway derives its limits on readers and tokens from the memory limit.
+  resources:
+    requests:
+      cpu: 500m
+      memory: 512Mi
+    limits:
+      memory: 512Mi
+  # A stopping pod accepts connections for 5 s more, and a write that it has accepted may take 30 s at the brokers.
+  terminationGracePeriodSeconds: 45
+  startupProbe: { periodSeconds: 2, timeoutSeconds: 5, failureThreshold: 60 }
+  livenessProbe: { periodSeconds: 20, timeoutSeconds: 15, failureThreshold: 3 }
+  # Passes while the gateway reaches a broker.
+  readinessProbe: { periodSeconds: 5, timeoutSeconds: 5, failureThreshold: 3 }
+  nodeSelector: {}
+  tolerations: []
+  podAnnotations: {}
+  podLabels: {}
+
+# A ServiceMonitor for the Prometheus Operator, and a second one for the gateway.
 serviceMonitor:
   enabled: false
   # A Secret with the `username` and `password` of a user that may describe the cluster.

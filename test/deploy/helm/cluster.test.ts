@@ -3,7 +3,8 @@ import { randomBytes } from 'node:crypto'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterAll, beforeAll, expect, it } from 'vitest'
-import { type ClientOptions, roundTrip, startLoad } from '../support/clients.ts'
+import { type ClientOptions, httpGet, roundTrip, startLoad } from '../support/clients.ts'
+import { expectSecuredGateway } from '../support/gateway.ts'
 import { pageBlock } from '../support/page.ts'
 import { succeed } from '../support/processes.ts'
 import { describeWith } from '../support/tools.ts'
@@ -114,6 +115,32 @@ describeWith(['helm', 'namespaces'], 'the Helm chart: three brokers with generat
       .join(':')
     expect(await get(request)).toMatch(/^401\n/)
     expect(await get({ ...request, auth })).toMatch(/^200\n.*activecontrollercount/s)
+  })
+
+  it('the gateway, prepared as in the manual -> serves a token through its Service, has metrics, and stops gracefully', async () => {
+    const { files } = await runExecCommands(
+      kubernetes,
+      pageBlock('prepare the gateway', 'docs/operations/kubernetes.md'),
+    )
+    kubernetes.add(
+      secret('vltava-gateway', { username: 'gateway', password: files.get('gateway.password')! }),
+    )
+    await upgrade({ gateway: { enabled: true, streams: ['chats'], credentialsSecret: 'vltava-gateway' } })
+    const certificate = one(kubernetes.objects, 'Secret', 'vltava-gateway-tls')
+    const pod = await kubernetes.startDeployment()
+    await expectSecuredGateway(kubernetes.inside, {
+      url: /gateway is at (\S+)/.exec(kubernetes.notes)![1]!,
+      caFile,
+      token: await kubernetes.exec(0, 'vltava token create --read chats --write chats'),
+      topic: 'chats',
+    })
+    const [{ port, path }] = one(kubernetes.objects, 'ServiceMonitor', 'vltava-gateway').spec.endpoints
+    const metricsUrl = `http://${pod.container.host.address}:${containerPort(pod.template, port)}${path}`
+    expect(await httpGet(kubernetes.inside, metricsUrl)).toContain('vltava_gateway_ready 1')
+    expect((await pod.delete()).code).toBe(0)
+    await upgrade({})
+    expect(one(kubernetes.objects, 'Secret', 'vltava-gateway-tls')).toEqual(certificate)
+    await upgrade({ gateway: { enabled: false } })
   })
 
   it('a rolling update under load -> each broker is in every ISR when its probe passes; no send fails', async () => {

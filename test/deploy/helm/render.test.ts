@@ -19,6 +19,12 @@ const LOAD_BALANCER = { enabled: true, domain: 'kafka.example.com' }
 const NODE_PORT = { enabled: true, type: 'NodePort', host: '192.0.2.7' }
 const MONITOR = { enabled: true, credentialsSecret: 'metrics' }
 const STORE = { url: 's3://bucket/prod', credentialsSecret: 'my-keys' }
+const GATEWAY = {
+  enabled: true,
+  streams: ['chats'],
+  credentialsSecret: 'my-gateway',
+  tls: { existingSecret: 'my-https' },
+}
 
 const podTemplate = (manifests: readonly Manifest[]) => one(manifests, 'StatefulSet').spec.template
 
@@ -44,7 +50,13 @@ describeWith(['helm'], 'the Helm chart: valid values', () => {
     ['the defaults', {}],
     [
       'every option',
-      { ...WITH_SECRETS, external: LOAD_BALANCER, serviceMonitor: MONITOR, objectStore: STORE },
+      {
+        ...WITH_SECRETS,
+        external: LOAD_BALANCER,
+        serviceMonitor: MONITOR,
+        objectStore: STORE,
+        gateway: GATEWAY,
+      },
     ],
   ])('%s -> helm lint --strict passes', async (_, values) => {
     expect(await succeed(helm(['lint', '--strict', CHART], values))).toContain('0 chart(s) failed')
@@ -82,19 +94,21 @@ describeWith(['helm'], 'the Helm chart: valid values', () => {
     expect(brokerConfig(manifests, 0).texts['remote.storage.s3.credentials.provider']).toBe('aws-chain')
   })
 
-  it('reused values of a chart without an object store -> the same pods as with the defaults', async () => {
+  it('reused values of a chart without an object store or a gateway -> the same pods as with the defaults', async () => {
     const reused = await template({
       ...WITH_SECRETS,
       objectStore: null,
       backup: null,
+      gateway: null,
       serviceAccountName: null,
     })
     expect(podTemplate(reused)).toEqual(podTemplate(await template(WITH_SECRETS)))
   })
 
-  it('the defaults -> a secured cluster of restricted pods, with the resources of the sizing page', async () => {
+  it('the defaults -> a secured cluster of restricted pods and no gateway, with the resources of the sizing page', async () => {
     const manifests = await template({})
     expect(brokerConfig(manifests, 0).texts).toMatchObject({ login: 'required', authorizer: 'on' })
+    expect(manifests.filter(({ metadata }) => metadata.name.includes('gateway'))).toEqual([])
     const sizing = readDocument('docs/operations/sizing.md')
     const cpu = Number(/\[CPU\].*\| (\d+) cores \|/.exec(sizing)![1])
     const memory = `${/\[Memory limit\].*\| (\d+) GiB \|/.exec(sizing)![1]}Gi`
@@ -262,6 +276,55 @@ describeWith(['helm'], 'the Helm chart: valid values', () => {
     expect(job?.replacement).toMatch(new RegExp(`^${jobs}$`))
   })
 
+  it('a gateway -> the same brokers; restricted pods without their secrets, outside their selectors, in their Prometheus job', async () => {
+    const values = { ...WITH_SECRETS, serviceMonitor: MONITOR }
+    const manifests = await template({ ...values, gateway: GATEWAY })
+    const brokers = podTemplate(manifests)
+    expect(brokers).toEqual(podTemplate(await template(values)))
+    const { metadata, spec } = one(manifests, 'Deployment').spec.template
+    expect(spec).toMatchObject({
+      automountServiceAccountToken: false,
+      securityContext: brokers.spec.securityContext,
+      containers: [{ securityContext: { readOnlyRootFilesystem: true } }],
+    })
+    expect(
+      spec.volumes.flatMap(({ secret }) => secret!.items.map(({ key }) => `${secret!.secretName}/${key}`)),
+    ).toEqual(['my-https/tls.crt', 'my-https/tls.key', 'my-tls/ca.crt', 'my-gateway/password'])
+    expect(selects(brokers.metadata.labels, metadata.labels)).toBe(false)
+    const { selector, endpoints } = one(manifests, 'ServiceMonitor', 'vltava-gateway').spec
+    const scraped = all(manifests, 'Service').filter((service) =>
+      selects(selector.matchLabels, service.metadata.labels),
+    )
+    expect(scraped.map((service) => service.spec.selector)).toEqual([metadata.labels])
+    expect(endpoints[0].relabelings).toEqual(
+      one(manifests, 'ServiceMonitor', 'vltava').spec.endpoints[0].relabelings,
+    )
+  })
+
+  it('a gateway without TLS, on IPv6 -> each value is an option of its command', async () => {
+    const gateway = {
+      enabled: true,
+      tls: { enabled: false },
+      topics: ['orders'],
+      streams: ['chats'],
+      allowedOrigins: ['https://shop.example.com'],
+      extraArgs: ['--long-poll=30s'],
+    }
+    const manifests = await template({ ...OPEN, listenerHost: '::', gateway })
+    expect(one(manifests, 'Deployment').spec.template.spec.containers[0]).toMatchObject({
+      args: [
+        'gateway',
+        '--listen=[::]:7180',
+        '--allow-plaintext',
+        '--allow-origin=https://shop.example.com',
+        '--streams=chats',
+        '--topic=orders',
+        '--long-poll=30s',
+      ],
+      readinessProbe: { httpGet: { path: '/readyz', scheme: 'HTTP' } },
+    })
+  })
+
   it('values.yaml -> the manual describes every key', () => {
     const page = readDocument('docs/operations/kubernetes.md')
     const keys = Object.keys(parse(readFileSync(`${CHART}/values.yaml`, 'utf8')) as object)
@@ -320,6 +383,15 @@ describeWith(['helm'], 'the Helm chart: invalid values', () => {
     [{ backup: { interval: '1h' } }, /backup.interval: .*Set objectStore.url/],
     [{ objectStore: STORE, backup: { interval: 'daily' } }, /\/backup\/interval/],
     [{ config: { 'remote.storage.url': STORE.url } }, /the chart decides .*use the value objectStore/],
+    [{ gateway: { ...GATEWAY, credentialsSecret: '' } }, /gateway.credentialsSecret: is needed/],
+    [
+      { gateway: GATEWAY, tls: { clientAuth: 'required' } },
+      /gateway.enabled: .*Set tls.clientAuth to requested/,
+    ],
+    [{ gateway: { enabled: true }, ...WITH_SECRETS }, /gateway.tls.existingSecret: is needed/],
+    [{ gateway: { ...GATEWAY, tls: { ...GATEWAY.tls, enabled: false } } }, /gateway.tls.enabled: is false/],
+    [{ gateway: { ...GATEWAY, topics: ['chats'] } }, /gateway.streams: chats is in gateway.topics too/],
+    [{ gateway: { allowedOrigins: ['*'] } }, /\/gateway\/allowedOrigins/],
     [{ config: { login: 'off' } }, /config.login: the chart decides .*use the value auth/],
     [{ extraEnv: [{ name: 'VLTAVA_NODE_ID', value: '1' }] }, /extraEnv: the chart decides VLTAVA_NODE_ID/],
   ])('%j -> refused with %s', async (values, message) => {

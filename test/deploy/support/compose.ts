@@ -1,5 +1,5 @@
 // Renders the Compose files with docker-compose, and runs their services as containers of a test network.
-import { cpSync } from 'node:fs'
+import { cpSync, writeFileSync } from 'node:fs'
 import { basename, join } from 'node:path'
 import { type Container, type ContainerOptions, createVolume, startContainer } from './container.ts'
 import { unsupported } from './dockerfile.ts'
@@ -127,10 +127,18 @@ export class ComposeProject {
   async execute(block: string): Promise<string> {
     let output = ''
     for (const line of block.split('\n').filter((text) => text !== 'cd deploy/compose')) {
+      const [, service] = /^docker compose up --wait (\w+)$/.exec(line) ?? []
       if (line === 'docker compose up --wait') await this.up()
+      else if (service !== undefined) await this.start(service)
       else {
-        const [, name, args] = /^docker compose run --rm (\S+) ([\w ./-]+)$/.exec(line) ?? unsupported(line)
-        output += await succeed((await this.#create(name!, { args: args!.split(' ') })).exited)
+        const [, name, args, file] =
+          /^docker compose run --rm (?:-T )?(\S+) ((?:[\w ./-]|'[\w.*]+')+)(?: > (\S+))?$/.exec(line) ??
+          unsupported(line)
+        const text = await succeed(
+          (await this.#create(name!, { args: args!.replaceAll("'", '').split(' ') })).exited,
+        )
+        if (file === undefined) output += text
+        else writeFileSync(join(this.#directory, file), text)
       }
     }
     return output

@@ -10,6 +10,7 @@ export const CHECKOUT: string = fileURLToPath(new URL('../../../', import.meta.u
 /** `namespaces` stands for root and the programs with which the harness makes networks and containers. */
 export type Requirement =
   | 'namespaces'
+  | 'curl'
   | 'docker-compose'
   | 'helm'
   | 'openssl'

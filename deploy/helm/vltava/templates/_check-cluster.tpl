@@ -25,6 +25,14 @@
 {{- if .Values.tls.existingSecret -}}
   {{- range list "tls.crt" "tls.key" "ca.crt" }}{{ $needed = append $needed (list "tls" $.Values.tls.existingSecret .) }}{{ end -}}
 {{- end -}}
+{{- if (.Values.gateway).enabled -}}
+  {{- with $secret := .Values.gateway.credentialsSecret -}}
+    {{- range list "username" "password" }}{{ $needed = append $needed (list "gateway.credentialsSecret" $secret .) }}{{ end -}}
+  {{- end -}}
+  {{- with $secret := .Values.gateway.tls.existingSecret -}}
+    {{- range list "tls.crt" "tls.key" }}{{ $needed = append $needed (list "gateway.tls" $secret .) }}{{ end -}}
+  {{- end -}}
+{{- end -}}
 {{- range $needed -}}
   {{- $secret := lookup "v1" "Secret" $.Release.Namespace (index . 1) -}}
   {{- if and $secret (not (dig "data" (index . 2) "" $secret)) -}}

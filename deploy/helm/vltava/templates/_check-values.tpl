@@ -96,6 +96,29 @@
 {{- end -}}
 {{- end -}}
 
+{{- define "vltava.checkGateway" -}}
+{{- if (.Values.gateway).enabled -}}
+  {{- $gateway := .Values.gateway -}}
+  {{- if eq .Values.tls.clientAuth "required" -}}
+    {{- fail "gateway.enabled: a gateway connects with each caller's token and without a certificate, which tls.clientAuth=required refuses. Set tls.clientAuth to requested." -}}
+  {{- end -}}
+  {{- if and .Values.auth.enabled $gateway.streams (not $gateway.credentialsSecret) -}}
+    {{- fail "gateway.credentialsSecret: is needed with gateway.streams, to erase expired streams. Name a Secret with a username and a password." -}}
+  {{- end -}}
+  {{- if and $gateway.tls.existingSecret (not $gateway.tls.enabled) -}}
+    {{- fail "gateway.tls.enabled: is false, but gateway.tls.existingSecret is set. Set it to true, or remove the Secret." -}}
+  {{- end -}}
+  {{- if and $gateway.tls.enabled (not $gateway.tls.existingSecret) (or .Values.tls.existingSecret (not .Values.tls.enabled)) -}}
+    {{- fail "gateway.tls.existingSecret: is needed, because the chart has no CA of its own to sign a certificate. Name a Secret with tls.crt and tls.key, or set gateway.tls.enabled to false behind a proxy that ends TLS." -}}
+  {{- end -}}
+  {{- range $gateway.streams -}}
+    {{- if has . $gateway.topics -}}
+      {{- fail (printf "gateway.streams: %s is in gateway.topics too, and a plain record would break a stream. Remove it from one of them." .) -}}
+    {{- end -}}
+  {{- end -}}
+{{- end -}}
+{{- end -}}
+
 {{/* A broker would refuse a wrong setting too, but only after the rolling update has stopped it. */}}
 {{- define "vltava.checkConfig" -}}
 {{- $known := .Files.Get "settings.yaml" | fromYaml -}}

@@ -9,6 +9,12 @@ app.kubernetes.io/name: vltava
 app.kubernetes.io/instance: {{ .Release.Name | quote }}
 {{- end -}}
 
+{{/* Another name than the brokers', so that their Services, disruption budget and anti-affinity select no gateway. */}}
+{{- define "vltava.gatewayLabels" -}}
+app.kubernetes.io/name: vltava-gateway
+app.kubernetes.io/instance: {{ .Release.Name | quote }}
+{{- end -}}
+
 {{- define "vltava.labels" -}}
 {{ include "vltava.selectorLabels" . }}
 app.kubernetes.io/managed-by: {{ .Release.Service }}
@@ -36,6 +42,14 @@ labels:
 {{- .Values.tls.existingSecret | default (printf "%s-tls" (include "vltava.fullname" .)) -}}
 {{- end -}}
 
+{{- define "vltava.gatewayTlsSecretName" -}}
+{{- .Values.gateway.tls.existingSecret | default (printf "%s-gateway-tls" (include "vltava.fullname" .)) -}}
+{{- end -}}
+
+{{- define "vltava.image" -}}
+{{- printf "%s:%s" .Values.image.repository (.Values.image.tag | default .Chart.AppVersion) -}}
+{{- end -}}
+
 {{- define "vltava.scheme" -}}
 {{- ternary "wss" "ws" .Values.tls.enabled -}}
 {{- end -}}
@@ -47,6 +61,19 @@ labels:
 {{/* The DNS name of a pod is its name, a dot and this domain. */}}
 {{- define "vltava.podDomain" -}}
 {{- printf "%s-headless.%s.svc.%s" (include "vltava.fullname" .) .Release.Namespace .Values.clusterDomain -}}
+{{- end -}}
+
+{{- define "vltava.gatewayHost" -}}
+{{- printf "%s-gateway.%s.svc.%s" (include "vltava.fullname" .) .Release.Namespace .Values.clusterDomain -}}
+{{- end -}}
+
+{{/* The URLs of the pods that always exist, separated by commas. */}}
+{{- define "vltava.controllerUrls" -}}
+{{- $urls := list -}}
+{{- range $id := until (int .Values.controllers) -}}
+  {{- $urls = append $urls (printf "%s://%s-%d.%s:7101" (include "vltava.scheme" $) (include "vltava.fullname" $) $id (include "vltava.podDomain" $)) -}}
+{{- end -}}
+{{- join "," $urls -}}
 {{- end -}}
 
 {{/* The subject alternative names of the brokers' certificate, separated by commas. Wildcards keep them the same when the cluster is scaled. */}}

@@ -6,11 +6,9 @@ them too. Nothing here may depend on `replicas`, or scaling would restart every 
 {{- $name := include "vltava.fullname" . -}}
 {{- $podDomain := include "vltava.podDomain" . -}}
 {{- $voters := list -}}
-{{- $bootstrap := list -}}
 {{- range $id := until (int .Values.controllers) -}}
   {{- $address := printf "%s-%d.%s:7101" $name $id $podDomain -}}
   {{- $voters = append $voters (printf "%d@%s" $id $address) -}}
-  {{- $bootstrap = append $bootstrap (printf "%s://%s" (include "vltava.scheme" $) $address) -}}
 {{- end -}}
 {{- $listeners := "INTERNAL://:7101" -}}
 {{- $kafkaListeners := "INTERNAL://:9092" -}}
@@ -119,7 +117,7 @@ them too. Nothing here may depend on `replicas`, or scaling would restart every 
 {{- end }}
 # The broker ignores the rest. It connects the commands that you run with `kubectl exec`.
 - name: VLTAVA_BOOTSTRAP
-  value: {{ join "," $bootstrap | quote }}
+  value: {{ include "vltava.controllerUrls" . | quote }}
 {{- if .Values.tls.enabled }}
 - name: VLTAVA_CA
   value: /etc/vltava/tls/ca.crt

@@ -78,4 +78,24 @@ metadata:
 type: kubernetes.io/tls
 data:
   {{- toYaml $data | nindent 2 }}
+{{- if and (.Values.gateway).enabled .Values.gateway.tls.enabled (not .Values.gateway.tls.existingSecret) }}
+{{- $host := include "vltava.gatewayHost" . }}
+{{- $kept := lookup "v1" "Secret" $namespace (include "vltava.gatewayTlsSecretName" .) }}
+{{- $data := $kept.data }}
+{{- if or (ne $host (dig "metadata" "annotations" "vltava/names" "" $kept)) (ne (b64enc $ca.Cert) (dig "data" "ca.crt" "" $kept)) }}
+{{- $service := print $name "-gateway" }}
+{{- $certificate := genSignedCert $service nil (list $host (printf "%s.%s.svc" $service $namespace) (print $service "." $namespace) $service) $validDays $ca }}
+{{- $data = dict "tls.crt" (b64enc $certificate.Cert) "tls.key" (b64enc $certificate.Key) "ca.crt" (b64enc $ca.Cert) }}
+{{- end }}
+---
+apiVersion: v1
+kind: Secret
+metadata:
+  {{- include "vltava.metadata" (list . "-gateway-tls") | nindent 2 }}
+  annotations:
+    vltava/names: {{ quote $host }}
+type: kubernetes.io/tls
+data:
+  {{- toYaml $data | nindent 2 }}
+{{- end }}
 {{- end }}

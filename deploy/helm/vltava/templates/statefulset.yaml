@@ -58,7 +58,7 @@ spec:
         {{- end }}
       containers:
         - name: vltava
-          image: {{ printf "%s:%s" .Values.image.repository (.Values.image.tag | default .Chart.AppVersion) | quote }}
+          image: {{ include "vltava.image" . | quote }}
           imagePullPolicy: {{ .Values.image.pullPolicy }}
           args: [serve, --config, /etc/vltava/config/vltava.json]
           env:

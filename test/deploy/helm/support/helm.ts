@@ -21,7 +21,7 @@ export const WITH_SECRETS = {
 
 const KINDS_BY_GROUP: Readonly<Record<string, readonly string[]>> = {
   v1: ['ConfigMap', 'PersistentVolumeClaim', 'Secret', 'Service'],
-  'apps/v1': ['StatefulSet'],
+  'apps/v1': ['Deployment', 'StatefulSet'],
   'policy/v1': ['PodDisruptionBudget'],
   'monitoring.coreos.com/v1': ['ServiceMonitor'],
 }

@@ -28,7 +28,7 @@ export class Kubernetes {
   readonly pods: Map<number, Pod> = new Map()
   objects: readonly Manifest[]
   notes = ''
-  readonly #given: readonly Manifest[]
+  readonly #given: Manifest[]
   readonly #ready = new Set<Pod>()
   readonly #claims = new Map<number, string>()
   readonly #exposed = new Set<string>()
@@ -37,7 +37,7 @@ export class Kubernetes {
     this.network = network
     this.inside = inside
     this.objects = given
-    this.#given = given
+    this.#given = [...given]
   }
 
   /** `given` are the objects that the user has created. */
@@ -104,6 +104,36 @@ export class Kubernetes {
     this.pods.set(ordinal, pod)
     this.#updateNames(pod)
     return pod
+  }
+
+  /** Starts one pod of the Deployment and waits until it is ready. The Services that select it then resolve to it alone. */
+  async startDeployment(): Promise<Pod> {
+    const { network, objects } = this
+    const {
+      metadata,
+      spec: { template },
+    } = one(objects, 'Deployment')
+    const identity = { name: `${metadata.name}-7d9c5b6f4-x2k8p`, labels: template.metadata.labels }
+    const host = await network.addHost(identity.name, [])
+    const pod = startPod({
+      ...identity,
+      image: await builtImage(),
+      network,
+      host,
+      template,
+      claims: new Map(),
+      objects,
+    })
+    await pod.waitUntilReady()
+    for (const service of all(objects, 'Service').filter(({ spec }) => selects(spec.selector, pod.labels)))
+      network.setName(`${service.metadata.name}.${DOMAIN}`, [host])
+    return pod
+  }
+
+  /** `kubectl create` */
+  add(object: Manifest): void {
+    this.#given.push(object)
+    this.objects = [...this.objects, object]
   }
 
   async waitUntilReady(ordinal: number): Promise<void> {

@@ -10,7 +10,7 @@ export interface Manifest {
 
 export interface Probe {
   readonly exec?: { readonly command: readonly string[] }
-  readonly httpGet?: { readonly path: string; readonly port: string }
+  readonly httpGet?: { readonly path: string; readonly port: string; readonly scheme?: 'HTTP' | 'HTTPS' }
 }
 
 export interface ContainerSpec {
@@ -19,7 +19,9 @@ export interface ContainerSpec {
   readonly env: readonly {
     readonly name: string
     readonly value?: string
-    readonly valueFrom?: { readonly fieldRef: { readonly fieldPath: string } }
+    readonly valueFrom?:
+      | { readonly fieldRef: { readonly fieldPath: string } }
+      | { readonly secretKeyRef: SecretKey }
   }[]
   readonly ports: readonly { readonly name: string; readonly containerPort: number }[]
   readonly volumeMounts: readonly {
@@ -58,6 +60,7 @@ interface SecretKey {
 }
 
 interface Kinds {
+  readonly Deployment: { readonly spec: { readonly template: PodTemplate } }
   readonly StatefulSet: {
     readonly spec: {
       readonly replicas: number

@@ -1,5 +1,5 @@
 // Computes the environment of a container as the kubelet does.
-import type { ContainerSpec, PodTemplate, Strings } from './manifests.ts'
+import { type ContainerSpec, type Manifest, type PodTemplate, type Strings, secretText } from './manifests.ts'
 
 export interface PodIdentity {
   readonly name: string
@@ -14,7 +14,11 @@ export function podIdentity(setName: string, template: PodTemplate, ordinal: num
 }
 
 /** `$(NAME)` refers to an earlier variable, and stays as it is if there is none. `$$` is one dollar sign. */
-export function podEnvironment(container: ContainerSpec, pod: PodIdentity): Strings {
+export function podEnvironment(
+  container: ContainerSpec,
+  pod: PodIdentity,
+  objects: readonly Manifest[] = [],
+): Strings {
   const env: Record<string, string> = {}
   for (const { name, value = '', valueFrom } of container.env) {
     env[name] =
@@ -22,7 +26,9 @@ export function podEnvironment(container: ContainerSpec, pod: PodIdentity): Stri
         ? value.replaceAll(/\$\$|\$\(([^)]*)\)/g, (text, variable?: string) =>
             variable === undefined ? '$' : (env[variable] ?? text),
           )
-        : fieldValue(valueFrom.fieldRef.fieldPath, pod)
+        : 'secretKeyRef' in valueFrom
+          ? secretText(objects, valueFrom.secretKeyRef)
+          : fieldValue(valueFrom.fieldRef.fieldPath, pod)
   }
   return env
 }

@@ -1,4 +1,4 @@
-// A stand-in for the kubelet: runs one pod of a rendered StatefulSet as a real process, and its probes.
+// A stand-in for the kubelet: runs one pod of a rendered template as a real process, and its probes.
 import { type Container, startContainer } from '../../support/container.ts'
 import type { Image } from '../../support/image.ts'
 import type { Host, Network } from '../../support/network.ts'
@@ -7,7 +7,9 @@ import type { Manifest, PodTemplate, Probe } from './manifests.ts'
 import { type PodIdentity, podEnvironment } from './pod-environment.ts'
 import { projectVolume } from './volumes.ts'
 
-const HTTP_GET = 'fetch(process.argv[1]).then(({ status }) => process.exit(status < 400 ? 0 : 1))'
+/** The kubelet verifies no certificate. */
+const HTTP_GET = `const url = new URL(process.argv[1])
+require(url.protocol.slice(0, -1)).get(url, { rejectUnauthorized: false }, ({ statusCode }) => process.exit(statusCode < 400 ? 0 : 1))`
 
 export interface PodOptions extends PodIdentity {
   readonly image: Image
@@ -53,7 +55,7 @@ export function startPod(options: PodOptions): Pod {
     network,
     host,
     args: spec.args,
-    env: podEnvironment(spec, options),
+    env: podEnvironment(spec, options, options.objects),
     user: `${securityContext.runAsUser}:${securityContext.runAsGroup}`,
     groups: [securityContext.fsGroup],
     mounts: spec.volumeMounts.map((mount) => ({
@@ -67,7 +69,7 @@ export function startPod(options: PodOptions): Pod {
 
   function runProbe({ exec, httpGet }: Probe): Promise<Outcome> {
     if (httpGet === undefined) return container.exec(exec!.command)
-    const url = `http://${host.address}:${containerPort(template, httpGet.port)}${httpGet.path}`
+    const url = `${httpGet.scheme ?? 'HTTP'}://${host.address}:${containerPort(template, httpGet.port)}${httpGet.path}`
     return network.gateway.run([process.execPath, '-e', HTTP_GET, url])
   }
 
@@ -83,7 +85,12 @@ export function startPod(options: PodOptions): Pod {
         async () => hasExited || (await runProbe(spec.startupProbe)).code === 0,
         () => `the startup probe of ${name}:\n${container.logs()}`,
       )
-      await container.waitUntilHealthy(spec.readinessProbe.exec!.command)
+      const { exec } = spec.readinessProbe
+      if (exec !== undefined) return container.waitUntilHealthy(exec.command)
+      await until(
+        async () => (await runProbe(spec.readinessProbe)).code === 0,
+        () => `the readiness probe of ${name}:\n${container.logs()}`,
+      )
     },
     async delete(signal) {
       await container.stop(signal)
