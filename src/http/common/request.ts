@@ -22,11 +22,16 @@ export type Methods<Key extends string | null = string> = ReadonlyMap<
   (call: Call<Key>) => Promise<Reply>
 >
 
+/** All that is used of a request's body. The gateway provides no more. */
+export type BodyReader = Pick<ReadableStreamDefaultReader<Uint8Array>, 'read' | 'cancel'>
+
 /** What a write takes besides its body. It limits the number of small writes. */
 const WRITE_OVERHEAD_BYTES = 4096
 
 const CONTENT_TYPE_MAX_CHARACTERS = 256
 const CONTENT_TYPE_PATTERN = /^([\w!#$&^.+-]+\/[\w!#$&^.+-]+)\s*(?:;[ -~]*)?$/
+
+const STRICT_UTF8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
 
 export const JSON_TYPE = 'application/json'
 export const BINARY_TYPE = 'application/octet-stream'
@@ -82,7 +87,7 @@ export function isNotModified({ headers }: Request, etag: string): boolean {
 /** The result is only for checks. It must not be stored, because parsing rounds large numbers (HTTP-07). */
 export function parseJson(bytes: Uint8Array, what: string): unknown {
   try {
-    return JSON.parse(new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(bytes))
+    return JSON.parse(STRICT_UTF8.decode(bytes))
   } catch (cause) {
     throw badRequest(`${what} is not JSON in UTF-8: ${(cause as Error).message}`)
   }
@@ -115,7 +120,7 @@ export async function readBody(
       'The body was read before the handler got it. Read request.clone() there.',
     )
   memory.addNow(WRITE_OVERHEAD_BYTES)
-  const reader: ReadableStreamDefaultReader<Uint8Array> | undefined = request.body?.getReader()
+  const reader: BodyReader | undefined = request.body?.getReader()
   if (reader === undefined) return new Uint8Array(0)
   const cancel = (): void => void reader.cancel().catch(() => {})
   let isLate = false

@@ -50,6 +50,7 @@ export function streamBody(
   }
   const pull = async (controller: ReadableStreamDefaultController<Uint8Array>): Promise<void> => {
     stallTimer?.cancel()
+    stallTimer = null
     if (unsent?.length === 0) {
       // While `unsent` is null, the reservation belongs to `next`.
       unsent = null

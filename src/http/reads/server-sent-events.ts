@@ -13,6 +13,8 @@ export const RETRY_FIELD = 'retry:250\n'
 
 export const KEEP_ALIVE_COMMENT = ':\n\n'
 
+const UTF8 = new TextDecoder('utf-8', { ignoreBOM: true })
+
 export type EventEncoding = 'json' | 'text' | 'base64'
 
 export function eventEncodingOf(contentType: string): EventEncoding {
@@ -60,7 +62,7 @@ function dataLinesOf({ data, lead, isClosed }: Page, encoding: EventEncoding): s
   const bytes = lead === undefined ? data : concatBytes([Uint8Array.from(lead), data])
   const length = bytes.length - (isClosed ? 0 : incompleteCharacter(bytes).length)
   if (length === 0) return ''
-  const text = new TextDecoder('utf-8', { ignoreBOM: true }).decode(bytes.subarray(0, length))
+  const text = UTF8.decode(bytes.subarray(0, length))
   // A reader drops the first space after the colon.
   const lines = text.replace(/\r\n?|\n/g, '\ndata:').replaceAll('\ndata: ', '\ndata:  ')
   return `data:${text.startsWith(' ') ? ' ' : ''}${lines}\n`

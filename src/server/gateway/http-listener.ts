@@ -2,11 +2,13 @@
 import { createServer, type IncomingMessage, type Server, type ServerResponse, STATUS_CODES } from 'node:http'
 import { createServer as createSecureServer } from 'node:https'
 import { ReadableStream } from 'node:stream/web'
+import { setImmediate } from 'node:timers/promises'
 import { FastResponse, NodeRequest, sendNodeResponse } from 'srvx/node'
 import type { Clock } from '../../base/clock.ts'
 import type { Log } from '../../base/log.ts'
 import { RateLimitedLog } from '../../base/rate-limited-log.ts'
 import type { Reply } from '../../http/common/reply.ts'
+import type { BodyReader } from '../../http/common/request.ts'
 import { listenOn } from '../../io/net/node/listening.ts'
 import { secureContextOptions } from '../../io/net/node/tls-credentials.ts'
 import { type HostPort, hostInUrl } from '../../io/net/server-address.ts'
@@ -28,6 +30,9 @@ const LINGER_MS = 2_000
 const FLUSH_TIMEOUT_MS = 3_000
 const FLUSH_POLL_MS = 25
 
+/** The most connections that are accepted while a request waits. Each takes about 0.1 ms. */
+const GATHER_TURNS_MAX = 512
+
 export interface HttpListenerOptions {
   readonly address: HostPort
   readonly clock: Clock
@@ -44,6 +49,8 @@ export interface HttpListenerOptions {
 export class HttpListener {
   readonly #options: HttpListenerOptions
   readonly #server: Server
+  #gathering: Promise<void> | null = null
+  #hasAccepted = false
 
   constructor(options: HttpListenerOptions) {
     const { credentials, connectionsMax } = options
@@ -52,6 +59,7 @@ export class HttpListener {
     this.#server = credentials === undefined ? createServer(TIMEOUTS) : createReloadingServer(credentials)
     this.#server.maxConnections = connectionsMax
     this.#server.timeout = options.idleTimeoutMs
+    this.#server.on('connection', () => (this.#hasAccepted = true))
     this.#server.on('drop', () => log.warn('connection-refused', { connectionsMax }))
     this.#server.on('request', (req, res) => {
       this.#serve(req, res).catch((error: unknown) => {
@@ -82,14 +90,26 @@ export class HttpListener {
     timer.cancel()
   }
 
+  /**
+   * Lets the requests that are ready start together. The client sends in a microtask, so each would otherwise get its own request to a
+   * broker. Node also accepts only one connection in each turn of the event loop, so busy turns would keep new readers out (HTTP-12).
+   */
+  async #gather(): Promise<void> {
+    for (let turn = 0; turn < GATHER_TURNS_MAX; turn++) {
+      await setImmediate()
+      if (!this.#hasAccepted) break
+      this.#hasAccepted = false
+    }
+    this.#gathering = null
+  }
+
   async #serve(req: IncomingMessage, res: ServerResponse): Promise<void> {
     const { socket } = req
+    this.#gathering ??= this.#gather()
+    await this.#gathering
     const request = new NodeRequest({ req, res })
-    // Cancelling the adapter's own stream would destroy `req`, whose rest could then not be discarded.
     if (req.method === 'POST' || req.method === 'PUT')
-      Object.defineProperty(request, 'body', {
-        value: ReadableStream.from(req.iterator({ destroyOnReturn: false })),
-      })
+      Object.defineProperty(request, 'body', { value: bodyOf(req) })
     const { status, headers, body } = await this.#options.handle(request, req.url!)
     if (!this.#server.listening) headers['connection'] = 'close'
     if (!req.complete) {
@@ -101,6 +121,19 @@ export class HttpListener {
       new FastResponse(body, { status, statusText: STATUS_CODES[status] ?? '', headers }),
     )
   }
+}
+
+/** Cancelling the adapter's own stream would destroy `req`, whose rest could then not be discarded. */
+function bodyOf(req: IncomingMessage): { getReader(): BodyReader } {
+  if (!req.complete || req.destroyed) return ReadableStream.from(req.iterator({ destroyOnReturn: false }))
+  // A body that has arrived needs no web stream, which is costly beside a small write.
+  const chunks: Uint8Array[] = []
+  for (let chunk = req.read(); chunk !== null; chunk = req.read()) chunks.push(chunk)
+  const read: BodyReader['read'] = () => {
+    const value = chunks.shift()
+    return Promise.resolve(value === undefined ? { done: true, value } : { done: false, value })
+  }
+  return { getReader: () => ({ read, cancel: () => Promise.resolve() }) }
 }
 
 function createReloadingServer(credentials: () => TlsCredentials): Server {
