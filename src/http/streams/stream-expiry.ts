@@ -72,7 +72,8 @@ export class StreamExpiry {
   async #work(signal: AbortSignal): Promise<void> {
     const { client, name } = this.#store.topic
     const due = this.#due
-    await this.#store.topic.view()
+    // Unlike the cached view, this call ends when the client closes.
+    await this.#store.topic.freshView()
     await due.create({ queue: true, ifNotExists: true, signal })
     const streams = client.topic(name, { key: bytes(), value: bytes(), tombstones: true })
     const scheduler = streams.consumeBatches(
