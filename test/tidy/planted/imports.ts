@@ -144,7 +144,7 @@ export const PLANTED_IMPORTS: readonly Planted[] = [
     },
     findings: [
       'src/cli/topics.ts:1 import-table: cli may not import testing here: only chaos runs and stories drive testing',
-      'src/server/c.ts:1 import-table: server may import base/async, base, base/schema, model, formats/protocol, formats/record, core/log, core/raft, core/replication, core/metadata, core/groups, core/transactions, core/queues, core/timers, core/keys, core/object-storage, core/history-checker, core/security, io/storage, io/net, io/platform, security, io/object-storage, broker, controller, client, kafka; not testing',
+      'src/server/c.ts:1 import-table: server may import base/async, base, base/schema, model, formats/protocol, formats/record, core/log, core/raft, core/replication, core/metadata, core/groups, core/transactions, core/queues, core/timers, core/keys, core/object-storage, core/history-checker, core/security, io/storage, io/net, io/platform, security, io/object-storage, broker, controller, client, kafka, http; not testing',
     ],
   },
   {
