@@ -83,10 +83,14 @@ export class HttpListener {
     const closed = new Promise((resolve) => server.close(resolve))
     await finishRequests?.()
     // An event stream that began before the stop leaves its connection open.
-    const poll = setInterval(() => server.closeIdleConnections(), FLUSH_POLL_MS)
+    const closeIdle = (): void => {
+      server.closeIdleConnections()
+      poll = clock.setTimer(FLUSH_POLL_MS, closeIdle)
+    }
+    let poll = clock.setTimer(FLUSH_POLL_MS, closeIdle)
     const timer = clock.setTimer(FLUSH_TIMEOUT_MS, () => server.closeAllConnections())
     await closed
-    clearInterval(poll)
+    poll.cancel()
     timer.cancel()
   }
 
@@ -114,7 +118,10 @@ export class HttpListener {
     if (!this.#server.listening) headers['connection'] = 'close'
     if (!req.complete) {
       req.resume()
-      setTimeout(() => req.complete || socket.destroy(), LINGER_MS).unref()
+      const timer = this.#options.clock.setTimer(LINGER_MS, () => {
+        if (!req.complete) socket.destroy()
+      })
+      req.once('end', () => timer.cancel())
     }
     await sendNodeResponse(
       res,

@@ -22,7 +22,7 @@ interface GatewayMetric {
 
 const METHODS: ReadonlySet<string> = new Set(['GET', 'HEAD', 'POST', 'PUT', 'DELETE', 'OPTIONS'])
 const RESOURCE_PATTERN = /^\/v1\/topics\/[^/?]+\/(records|keys|streams)\b/
-const DURATION_BUCKETS = [0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 1, 5, 30]
+const DURATION_BUCKETS: readonly number[] = [0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 1, 5, 30]
 
 const REQUESTS: GatewayMetric = {
   name: 'vltava_gateway_requests_total',
@@ -107,7 +107,7 @@ export class GatewayMetrics {
     prometheus.collectDefaultMetrics({ register: registry })
     this.#registry = registry
     this.#requests = new prometheus.Counter(configOf(REQUESTS))
-    this.#duration = new prometheus.Histogram({ ...configOf(DURATION), buckets: DURATION_BUCKETS })
+    this.#duration = new prometheus.Histogram({ ...configOf(DURATION), buckets: [...DURATION_BUCKETS] })
     for (const metric of GATEWAY_METRICS) {
       const { type, samples } = metric
       if (samples === undefined) continue
