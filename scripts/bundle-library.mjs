@@ -15,7 +15,6 @@ const ENTRIES = [
   'client/browser',
   'client/reader',
   'client/table',
-  'http/index',
   'server/index',
   'testing/index',
 ]
@@ -80,9 +79,7 @@ const asciiOnly = {
   },
 }
 
-const inputs = [...ENTRIES.map((name) => [name, name]), ...Object.entries(FIXED_CHUNKS)]
-await build({
-  input: Object.fromEntries(inputs.map(([name, module]) => [name, modulePath(module)])),
+const OPTIONS = {
   platform: 'neutral',
   external: isPackage,
   makeAbsoluteExternalsRelative: false,
@@ -92,6 +89,21 @@ await build({
       { external: true, sideEffects: false },
     ],
   },
+}
+
+// The handler uses a few modules of each chunk, and would split them all. It gets its client as an argument, so a copy does no harm.
+// This build comes first, because the next one replaces modules in dist.
+await build({
+  ...OPTIONS,
+  input: modulePath('http/index'),
+  plugins: [asciiOnly],
+  output: { file: modulePath('http/index'), comments: { jsdoc: false } },
+})
+
+const inputs = [...ENTRIES.map((name) => [name, name]), ...Object.entries(FIXED_CHUNKS)]
+await build({
+  ...OPTIONS,
+  input: Object.fromEntries(inputs.map(([name, module]) => [name, modulePath(module)])),
   plugins: [lazyWs, asciiOnly],
   output: {
     dir: pathOf('dist'),

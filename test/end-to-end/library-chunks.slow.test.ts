@@ -52,6 +52,19 @@ describe('the chunks of the library', () => {
     expect(names).toEqual(['VltavaError'])
   })
 
+  it("vltava/http -> one file, which takes the client's topics and recognizes its errors", async () => {
+    const files = (await scriptsLoadedBy('vltava/http')).filter((url) => url.startsWith('file:'))
+    const result = await evaluate(`
+      const { createClient, text } = await import('vltava')
+      const { createHandler } = await import('vltava/http')
+      const client = createClient({ bootstrap: '127.0.0.1:1', log: null })
+      const handler = createHandler({ client, topics: [client.topic('t', { value: text() })], authorize: () => true })
+      await client.close()
+      const response = await handler(new Request('http://localhost/v1/topics/t/keys/a'))
+      return [response.status, (await response.json()).code]`)
+    expect([files.length, result]).toEqual([1, [503, 'CLOSED']])
+  })
+
   it('an error of the client -> stack frames with names, in short lines', async () => {
     const stack = await evaluate(`
       const { createClient } = await import('vltava')
