@@ -115,7 +115,7 @@ export class Simulation {
       }
       this.#heal()
     } catch (thrown) {
-      const replay = `SIMULATION_SEED=${this.#seed} npx vitest run test/core/replication/simulation.test.ts`
+      const replay = `SIMULATION_SEED=${this.#seed} npx vitest run test/core/replication/simulation.slow.test.ts`
       throw new Error(`${String(thrown)}\nreplay: ${replay}\n${this.#trace.slice(-40).join('\n')}`, {
         cause: thrown,
       })

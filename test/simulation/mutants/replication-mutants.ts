@@ -26,7 +26,10 @@ export const REPLICATION_MUTANTS: readonly Mutant[] = [
     },
     killer: {
       kind: 'tests',
-      files: ['test/core/replication/simulation.test.ts', 'test/core/replication/in-sync-scenarios.test.ts'],
+      files: [
+        'test/core/replication/simulation.slow.test.ts',
+        'test/core/replication/in-sync-scenarios.test.ts',
+      ],
       expected: /^INV-1|REP-18/,
       reason:
         'whole clusters find it (INV-5), but at about one seed in a hundred: a leader also waits for replicas that are about to join',
