@@ -2,7 +2,6 @@
 import { createServer, type IncomingMessage, type Server, type ServerResponse, STATUS_CODES } from 'node:http'
 import { createServer as createSecureServer } from 'node:https'
 import { ReadableStream } from 'node:stream/web'
-import { setImmediate } from 'node:timers/promises'
 import { FastResponse, NodeRequest, sendNodeResponse } from 'srvx/node'
 import type { Clock } from '../../base/clock.ts'
 import type { Log } from '../../base/log.ts'
@@ -30,8 +29,8 @@ const LINGER_MS = 2_000
 const FLUSH_TIMEOUT_MS = 3_000
 const FLUSH_POLL_MS = 25
 
-/** The most connections that are accepted while a request waits. Each takes about 0.1 ms. */
-const GATHER_TURNS_MAX = 512
+/** Bounds how long a request waits while connections are accepted. Each step accepts two. */
+const GATHER_STEPS_MAX = 256
 
 export interface HttpListenerOptions {
   readonly address: HostPort
@@ -99,8 +98,8 @@ export class HttpListener {
    * broker. Node also accepts only one connection in each turn of the event loop, so busy turns would keep new readers out (HTTP-12).
    */
   async #gather(): Promise<void> {
-    for (let turn = 0; turn < GATHER_TURNS_MAX; turn++) {
-      await setImmediate()
+    for (let step = 0; step < GATHER_STEPS_MAX; step++) {
+      await new Promise<void>((resolve) => this.#options.clock.afterPendingIo(resolve))
       if (!this.#hasAccepted) break
       this.#hasAccepted = false
     }
