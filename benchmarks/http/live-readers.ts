@@ -84,11 +84,7 @@ async function measure(
     stalled.resume()
     await requireAllDelivered(all, new Map([...writer.counts, ...flood.counts]))
     const refusals = all.reduce((sum, reader) => sum + reader.refusals, writer.retries + flood.retries)
-    const peak = peakMebibytes(pid)
-    if (peak > LIMIT_BYTES / MIB) {
-      stage.print(`http, ${name} streams: FAILED, because the gateway took ${amountText(peak, ' MiB')}`)
-      process.exitCode = 1
-    }
+    const peak = checkedPeak(stage, name, pid)
     return {
       "peak of the gateway's memory": amountText(peak, ' MiB'),
       ...cells,
@@ -98,4 +94,14 @@ async function measure(
     for (const reader of all) reader.close()
     gateway.stop()
   }
+}
+
+/** A miss fails the run only at its end, so that the tables are printed. */
+function checkedPeak({ print }: Stage, name: string, pid: number): number {
+  const peak = peakMebibytes(pid)
+  if (peak > LIMIT_BYTES / MIB) {
+    print(`http, ${name} streams: FAILED, because the gateway took ${amountText(peak, ' MiB')}`)
+    process.exitCode = 1
+  }
+  return peak
 }
