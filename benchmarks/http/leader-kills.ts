@@ -18,7 +18,7 @@ import {
 const STREAMS = 50
 /** Of each stream. A pause includes up to one of these. */
 const INTERVAL_MS = 50
-const KILLS = 6
+const KILLS = 3
 
 export async function measureLeaderKills(stage: Stage): Promise<Table> {
   const { cluster, client, small, print } = stage
