@@ -130,6 +130,16 @@ describe('erasure', () => {
       }),
   )
 
+  it('the cluster is unreachable -> close does not wait for it', () =>
+    playHttp({}, async ({ gateway, virtual, sleep, timed }) => {
+      const one = gateway(ERASING)
+      virtual.network.partition([[one.name], virtual.cluster.nodes.map(({ name }) => name)])
+      await one.get('/')
+      await sleep(100)
+      expect((await timed(one.handler.close()))[1]).toBeLessThan(100)
+      virtual.network.heal()
+    }))
+
   it('the topic of the streams comes later -> a warning, and the erasures start then', () =>
     playHttp(OPTIONS, async ({ gateway, client, sleep }) => {
       const one = gateway({ ...ERASING, streams: ['later'] })

@@ -10,7 +10,7 @@ afterAll(() => client.close())
 /** It denies everything, so that a FORBIDDEN shows that the request came as far as `authorize`. */
 function start(options: Partial<HandlerOptions> = {}) {
   const asked: Omit<AccessRequest, 'request'>[] = []
-  const authorize = ({ request: _, ...rest }: AccessRequest): boolean => asked.push(rest) < 0
+  const authorize = ({ topic, key, access }: AccessRequest): boolean => asked.push({ topic, key, access }) < 0
   const handler = createHandler({
     client,
     topics: ['t'],

@@ -39,8 +39,8 @@ export class TopicViews {
     }
   }
 
-  fresh(name: string): Promise<TopicView> {
-    const limits = { method: 'metadata', signal: null, deadlineMs: this.#deadlineMs() }
+  fresh(name: string, signal: AbortSignal | null): Promise<TopicView> {
+    const limits = { method: 'metadata', signal, deadlineMs: this.#deadlineMs() }
     return fetchFreshTopic(this.#context, { topic: name, limits }, [])
   }
 
@@ -75,8 +75,8 @@ export class ServedTopic {
   }
 
   /** For a request that contradicts the cached metadata, which may be older than that of another gateway. */
-  freshView(): Promise<TopicView> {
-    return this.#views.fresh(this.name)
+  freshView(signal: AbortSignal | null = null): Promise<TopicView> {
+    return this.#views.fresh(this.name, signal)
   }
 
   /**

@@ -5,7 +5,6 @@
 import { toByteString } from '../../base/byte-string.ts'
 import type { Timer } from '../../base/clock.ts'
 import { groupBy } from '../../base/group-by.ts'
-import type { Consumer } from '../../client/consumer/consumer.ts'
 import type { EpochPosition } from '../../model/errors.ts'
 import type { PartitionIndex, TopicId } from '../../model/ids.ts'
 import { FILTER_KEYS_MAX } from '../../model/keys.ts'
@@ -31,7 +30,8 @@ export interface PartitionAddress {
 
 interface FeedGroup {
   feeds: readonly Feed[]
-  readonly consumer: Consumer
+  /** Closes its consumer. */
+  readonly stop: AbortController
 }
 
 /** The feeds of all partitions that one client reads. */
@@ -104,7 +104,7 @@ class PartitionFeeds {
   #startConsumers(): void {
     this.#startTimer = null
     const unstarted = this.#unstarted.splice(0).filter(({ isClosed }) => !isClosed)
-    for (const feed of unstarted) if (feed.key === null) void this.#consume([feed])
+    for (const feed of unstarted) if (feed.key === null) this.#start([feed])
     const keyed = unstarted.filter(({ key }) => key !== null)
     while (keyed.length > 0) {
       const feeds = keyed.splice(0, FILTER_KEYS_MAX)
@@ -114,46 +114,49 @@ class PartitionFeeds {
         feeds.push(...group.feeds)
         this.#stop(group)
       }
-      void this.#consume(feeds)
+      this.#start(feeds)
     }
   }
 
-  async #consume(feeds: readonly Feed[]): Promise<void> {
+  #start(feeds: readonly Feed[]): void {
+    const { topic, partition } = this.#address
+    const { clock, log } = topic.context.environment
+    const group = { feeds, stop: new AbortController() }
+    const onEnd = (cause: unknown): void => {
+      if (group.stop.signal.aborted) return
+      log.debug('http-feed-ended', { topic: topic.name, partition, cause })
+      // The readers now read the log themselves. If that works, they open new feeds, which must not fail in a tight loop.
+      this.#restartAtMs = clock.monotonicMs() + RESTART_DELAY_MS
+      this.#stop(group)
+      for (const feed of feeds) feed.close()
+    }
+    this.#groups.add(group)
+    this.#consume(group).then(onEnd, onEnd)
+  }
+
+  async #consume(group: FeedGroup): Promise<void> {
     const { topic, topicId, partition } = this.#address
-    const { metadata, environment } = topic.context
+    const {
+      feeds,
+      stop: { signal },
+    } = group
     let position = feeds.reduce((first, { end }) => (end.offset < first.offset ? end : first), feeds[0]!.end)
     const keys = feeds[0]!.key === null ? undefined : feeds.map(({ key }) => key!)
-    let group: FeedGroup | null = null
-    try {
-      const consumer = topic.client.consumer({
-        topic: topic.name,
-        keys,
-        from: { [partition]: position },
-        ...FETCH_OPTIONS,
-      })
-      group = { feeds, consumer }
-      this.#groups.add(group)
-      for await (const { records, nextOffset, leaderEpoch } of consumer.batches()) {
-        if (!this.#groups.has(group) || metadata.view.topic(topic.name)?.topicId !== topicId) break
-        const end = { offset: nextOffset, leaderEpoch }
-        const byKey = keys && groupBy(records, ({ key }) => toByteString(key!))
-        for (const feed of group.feeds)
-          feed.add(byKey ? (byKey.get(toByteString(feed.key!)) ?? []) : records, position.offset, end)
-        position = end
-      }
-    } catch (thrown) {
-      environment.log.debug('http-feed-failed', { topic: topic.name, partition, detail: String(thrown) })
+    const from = { [partition]: position }
+    const consumer = topic.client.consumer({ topic: topic.name, keys, from, signal, ...FETCH_OPTIONS })
+    for await (const { records, nextOffset, leaderEpoch } of consumer.batches()) {
+      if (signal.aborted || topic.context.metadata.view.topic(topic.name)?.topicId !== topicId) return
+      const end = { offset: nextOffset, leaderEpoch }
+      const byKey = keys && groupBy(records, ({ key }) => toByteString(key!))
+      for (const feed of group.feeds)
+        feed.add(byKey ? (byKey.get(toByteString(feed.key!)) ?? []) : records, position.offset, end)
+      position = end
     }
-    if (group !== null && !this.#groups.has(group)) return
-    // The readers now read the log themselves. If that works, they open new feeds, which must not fail in a tight loop.
-    this.#restartAtMs = environment.clock.monotonicMs() + RESTART_DELAY_MS
-    if (group !== null) this.#stop(group)
-    for (const feed of feeds) feed.close()
   }
 
   #stop(group: FeedGroup): void {
     this.#groups.delete(group)
-    void group.consumer.close()
+    group.stop.abort()
   }
 
   #sweep(): void {

@@ -72,8 +72,8 @@ export class StreamExpiry {
   async #work(signal: AbortSignal): Promise<void> {
     const { client, name } = this.#store.topic
     const due = this.#due
-    // Unlike the cached view, this call ends when the client closes.
-    await this.#store.topic.freshView()
+    // A misspelt name must not leave a topic for timers behind.
+    await this.#store.topic.freshView(signal)
     await due.create({ queue: true, ifNotExists: true, signal })
     const streams = client.topic(name, { key: bytes(), value: bytes(), tombstones: true })
     const scheduler = streams.consumeBatches(
