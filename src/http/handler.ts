@@ -15,7 +15,10 @@ import { VltavaError } from '../model/errors.ts'
 import { checkTopicName } from '../model/topic-name.ts'
 import { LIVE_READERS_DEFAULT } from './common/budgets.ts'
 import { isOrigin } from './common/origins.ts'
+import { isStreamed, type StreamedBody } from './common/reply.ts'
 import { type AccessRequest, createSharedState, LONG_POLL_DEFAULT_MS, Router } from './router.ts'
+
+const UTF8 = new TextEncoder()
 
 type AnyTopic = Topic<unknown, unknown, never, never>
 
@@ -132,10 +135,27 @@ export function createHandler(options: HandlerOptions): Handler {
   const handle = async (request: Request): Promise<Response> => {
     if (eraseExpired) router.eraseExpiredStreams()
     const { status, headers, body } = await router.handle(request)
-    return new Response(body, { status, headers })
+    return new Response(isStreamed(body) ? toWebStream(body) : body, { status, headers })
   }
   const close = (): Promise<void> => router.close()
   return Object.assign(handle, { close, [ASYNC_DISPOSE]: close })
+}
+
+function toWebStream(body: StreamedBody): ReadableStream<Uint8Array> {
+  let hasStarted = false
+  const pull = (controller: ReadableStreamDefaultController<Uint8Array>): void => {
+    if (hasStarted) {
+      body.resume()
+      return
+    }
+    hasStarted = true
+    const write = (chunk: string | Uint8Array): boolean => {
+      controller.enqueue(typeof chunk === 'string' ? UTF8.encode(chunk) : chunk)
+      return false
+    }
+    body.start({ write, end: () => controller.close(), fail: (error) => controller.error(error) })
+  }
+  return new ReadableStream({ pull, cancel: () => body.cancel() }, { highWaterMark: 0 })
 }
 
 /** A plain record would break the stream of its key, so no topic serves both. */

@@ -120,7 +120,7 @@ async function getKey({ request, topic, key }: Call, budgets: Budgets): Promise<
   if (request.method === 'HEAD') return { status: 200, headers, body: null }
   const memory = new Reservation(budgets.pages)
   if (value.length > SMALL_PAGE_BYTES) memory.addNow(value.length)
-  return { status: 200, headers, body: bodyOf(value, memory, topic.context.environment.clock) }
+  return { status: 200, headers, body: bodyOf(value, memory, topic.context.environment) }
 }
 
 async function putKey(call: Call): Promise<Reply> {

@@ -8,7 +8,27 @@ export type ReplyHeaders = Record<string, string>
 export interface Reply {
   readonly status: number
   readonly headers: ReplyHeaders
-  readonly body: string | Uint8Array | ReadableStream<Uint8Array> | null
+  readonly body: string | Uint8Array | StreamedBody | null
+}
+
+/** A body that comes in parts. A web stream would take a third of the memory of a live reader, so the gateway does without one. */
+export interface StreamedBody {
+  start(sink: BodySink): void
+  /** The sink takes data again. */
+  resume(): void
+  /** The reader has left. */
+  cancel(): void
+}
+
+export interface BodySink {
+  /** Returns false if it takes no more until `resume`. */
+  write(chunk: string | Uint8Array): boolean
+  end(): void
+  fail(error: Error): void
+}
+
+export function isStreamed(body: Reply['body']): body is StreamedBody {
+  return typeof body === 'object' && body !== null && 'resume' in body
 }
 
 /** The errors that only HTTP has, with their statuses. */

@@ -8,10 +8,10 @@ import { ERASED_HEADER } from '../../model/keys.ts'
 import { PAGE_BYTES } from '../common/budgets.ts'
 
 /** The records of all feeds together. A reader that keeps up needs them only for a moment. */
-const BUFFER_MAX_BYTES = 8 * 1024 * 1024
+const BUFFER_MAX_BYTES = 4 * 1024 * 1024
 
 /** The objects of one record on the heap. */
-const RECORD_OVERHEAD_BYTES = 600
+const RECORD_OVERHEAD_BYTES = 1024
 
 export interface RecordPage {
   readonly records: readonly ConsumerRecord[]
@@ -51,8 +51,8 @@ export class FeedBuffer {
 }
 
 export class Feed {
-  /** null for the whole partition. */
-  readonly key: Uint8Array | null
+  /** As a byte string; null for the whole partition. */
+  readonly key: string | null
   readonly listeners = new Set<() => void>()
   /** The feed has every record from `#startOffset` up to here. */
   end: EpochPosition
@@ -65,7 +65,7 @@ export class Feed {
   /** Where the previous leader epoch was last seen. */
   #previousEnd: EpochPosition | null = null
 
-  constructor(key: Uint8Array | null, start: EpochPosition, buffer: FeedBuffer) {
+  constructor(key: string | null, start: EpochPosition, buffer: FeedBuffer) {
     this.key = key
     this.end = start
     this.#startOffset = start.offset
@@ -95,10 +95,15 @@ export class Feed {
     // A consumer that is shared with older feeds starts earlier, so it has not checked this feed's position.
     if (startOffset < this.end.offset && end.leaderEpoch > this.end.leaderEpoch) this.close()
     if (this.isClosed || end.offset <= this.end.offset) return
-    const added = records.filter(({ offset }) => offset >= this.end.offset).map(copyRecord)
+    const { offset: firstOffset } = this.end
     if (end.leaderEpoch !== this.end.leaderEpoch) this.#previousEnd = this.end
     this.end = end
+    if (records.length > 0) this.#keep(records.filter(({ offset }) => offset >= firstOffset).map(copyRecord))
+  }
+
+  #keep(added: readonly ConsumerRecord[]): void {
     if (added.length === 0) return
+    const { end } = this
     const erasure = added.findLast(isErasure)
     if (erasure !== undefined) this.#dropBelow(erasure.offset)
     const sizeBytes = added.reduce((sum, record) => sum + recordSizeBytes(record), 0)

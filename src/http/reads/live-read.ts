@@ -1,50 +1,119 @@
-// Waits for the next page of a source, for a long poll or an event stream.
-import type { Clock } from '../../base/clock.ts'
+// Reads a source whenever it may have changed, for a long poll or an event stream.
+//
+// A waiting reader holds no promise and keeps its timer. Whatever it allocated anew for each page would live long enough to reach
+// V8's old generation, and with thousands of readers the collections would take most of the time.
+import type { Clock, Timer } from '../../base/clock.ts'
 import type { Reservation } from '../common/budgets.ts'
 import type { Page, Source } from './source.ts'
 
+/** So many readers run in one turn of the event loop. Writes go on between the turns (HTTP-12). */
+const READERS_PER_TURN = 32
+
+export interface PageListener {
+  /** The page may be empty. Unless it is the last, the listener calls `wait` when it is ready for another. */
+  onPage(page: Page, isLast: boolean): void
+  onError(thrown: unknown): void
+}
+
+/** The live reads of one router. */
+export class LiveReads {
+  readonly clock: Clock
+  readonly open = new Set<LiveRead>()
+  readonly #due: LiveRead[] = []
+  #isScheduled = false
+
+  constructor(clock: Clock) {
+    this.clock = clock
+  }
+
+  schedule(read: LiveRead): void {
+    this.#due.push(read)
+    if (this.#isScheduled) return
+    this.#isScheduled = true
+    this.clock.afterPendingIo(() => this.#run())
+  }
+
+  #run(): void {
+    const reads = this.#due.splice(0, READERS_PER_TURN)
+    this.#isScheduled = this.#due.length > 0
+    if (this.#isScheduled) this.clock.afterPendingIo(() => this.#run())
+    for (const read of reads) read.read()
+  }
+}
+
 export class LiveRead {
-  readonly #source: Source
-  readonly #clock: Clock
+  readonly source: Source
+  readonly memory: Reservation
+  readonly #reads: LiveReads
+  readonly #onClosed: () => void
+  #listener: PageListener | null = null
   #endMs: number
-  #resume: (() => void) | null = null
-  readonly #wake = (): void => this.#resume?.()
-
-  constructor(source: Source, clock: Clock, durationMs: number) {
-    this.#source = source
-    this.#clock = clock
-    this.#endMs = clock.monotonicMs() + Math.min(durationMs, source.maxLiveMs)
+  #isWaiting = false
+  #timer: Timer | null = null
+  #timerAtMs = 0
+  readonly #wake = (): void => {
+    if (this.#isWaiting) this.#reads.schedule(this)
+    this.#isWaiting = false
   }
 
-  get hasEnded(): boolean {
-    return this.#clock.monotonicMs() >= this.#endMs
+  constructor(
+    reads: LiveReads,
+    source: Source,
+    memory: Reservation,
+    durationMs: number,
+    onClosed: () => void,
+  ) {
+    this.source = source
+    this.memory = memory
+    this.#reads = reads
+    this.#onClosed = onClosed
+    this.#endMs = reads.clock.monotonicMs() + Math.min(durationMs, source.maxLiveMs)
+    reads.open.add(this)
   }
 
-  /** Returns as soon as there is data or the source has closed, and otherwise with an empty page after `waitMs`. */
-  async next(memory: Reservation, waitMs = Number.POSITIVE_INFINITY): Promise<Page> {
-    const untilMs = this.#clock.monotonicMs() + waitMs
-    for (;;) {
-      const page = await this.#source.next(memory)
-      const leftMs = Math.min(untilMs, this.#endMs) - this.#clock.monotonicMs()
-      if (page.data !== null || page.isClosed || leftMs <= 0) return page
-      memory.resize(0)
-      const sleepMs = Math.min(leftMs, this.#source.follow(this.#wake))
-      if (sleepMs > 0) await this.#sleep(sleepMs)
-    }
+  start(listener: PageListener): void {
+    this.#listener = listener
+    this.read()
   }
 
-  /** A pending `next` then returns what there is. */
+  read(): void {
+    if (!this.#reads.open.has(this)) return
+    const listener = this.#listener!
+    this.source
+      .next(this.memory)
+      .then((page) => listener.onPage(page, page.isClosed || this.#reads.clock.monotonicMs() >= this.#endMs))
+      .catch((thrown: unknown) => listener.onError(thrown))
+  }
+
+  /** Reads again when there may be new data, and at the latest at `untilMs`. */
+  wait(untilMs = Number.POSITIVE_INFINITY): void {
+    const { clock } = this.#reads
+    const nowMs = clock.monotonicMs()
+    const latestMs = Math.min(untilMs, this.#endMs)
+    const atMs = latestMs <= nowMs ? nowMs : Math.min(latestMs, nowMs + this.source.follow(this.#wake))
+    this.#isWaiting = true
+    if (atMs <= nowMs) this.#wake()
+    if (atMs <= nowMs || (this.#timer !== null && this.#timerAtMs <= atMs)) return
+    this.#timer?.cancel()
+    this.#timerAtMs = atMs
+    this.#timer = clock.setTimer(atMs - nowMs, () => {
+      this.#timer = null
+      this.#wake()
+    })
+  }
+
+  /** The next page is the last. It is read at once, before the client may be closed. */
   end(): void {
     this.#endMs = Number.NEGATIVE_INFINITY
-    this.#wake()
+    if (this.#isWaiting) this.read()
+    this.#isWaiting = false
   }
 
-  async #sleep(delayMs: number): Promise<void> {
-    const timer = this.#clock.setTimer(delayMs, this.#wake)
-    await new Promise<void>((resolve) => {
-      this.#resume = resolve
-    })
-    this.#resume = null
-    timer.cancel()
+  close(): void {
+    if (!this.#reads.open.delete(this)) return
+    this.#isWaiting = false
+    this.#timer?.cancel()
+    this.source.close()
+    this.#onClosed()
   }
 }

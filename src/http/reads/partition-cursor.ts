@@ -73,7 +73,6 @@ export class PartitionCursor {
     return page.records.length > 0 ? 0 : Number.POSITIVE_INFINITY
   }
 
-  /** It keeps the feed, so that the last page of a reader that has left needs no read. */
   close(): void {
     this.#feed?.listeners.delete(this.#listener)
   }

@@ -2,7 +2,7 @@
 //
 // A consumer's keys are fixed, so new keys get a new one. That takes over only the consumers that have no more keys than it has. A
 // key thus moves at most six times while readers come and go, and there are few consumers.
-import { toByteString } from '../../base/byte-string.ts'
+import { fromByteString, toByteString } from '../../base/byte-string.ts'
 import type { Timer } from '../../base/clock.ts'
 import { groupBy } from '../../base/group-by.ts'
 import type { EpochPosition } from '../../model/errors.ts'
@@ -21,6 +21,8 @@ const RESTART_DELAY_MS = 500
 
 /** Small, because a gateway can have hundreds of consumers. */
 const FETCH_OPTIONS = { maxBytes: 256 * 1024, maxBufferedBytes: 256 * 1024, maxWaitMs: 5_000 } as const
+
+const NO_RECORDS = [] as const
 
 export interface PartitionAddress {
   readonly topic: ServedTopic
@@ -83,7 +85,7 @@ class PartitionFeeds {
     let feed = this.#feeds.get(name)
     if (feed === undefined || feed.isClosed) {
       const { clock } = this.#address.topic.context.environment
-      feed = new Feed(key, start, this.#buffer)
+      feed = new Feed(name, start, this.#buffer)
       this.#feeds.set(name, feed)
       this.#unstarted.push(feed)
       const delayMs = Math.max(START_DELAY_MS, this.#restartAtMs - clock.monotonicMs())
@@ -141,7 +143,7 @@ class PartitionFeeds {
       stop: { signal },
     } = group
     let position = feeds.reduce((first, { end }) => (end.offset < first.offset ? end : first), feeds[0]!.end)
-    const keys = feeds[0]!.key === null ? undefined : feeds.map(({ key }) => key!)
+    const keys = feeds[0]!.key === null ? undefined : feeds.map(({ key }) => fromByteString(key!))
     const from = { [partition]: position }
     const consumer = topic.client.consumer({ topic: topic.name, keys, from, signal, ...FETCH_OPTIONS })
     for await (const { records, nextOffset, leaderEpoch } of consumer.batches()) {
@@ -149,7 +151,7 @@ class PartitionFeeds {
       const end = { offset: nextOffset, leaderEpoch }
       const byKey = keys && groupBy(records, ({ key }) => toByteString(key!))
       for (const feed of group.feeds)
-        feed.add(byKey ? (byKey.get(toByteString(feed.key!)) ?? []) : records, position.offset, end)
+        feed.add(byKey ? (byKey.get(feed.key!) ?? NO_RECORDS) : records, position.offset, end)
       position = end
     }
   }

@@ -1,73 +1,116 @@
-// Hands pages to the server only as fast as it sends them, and cuts off a reader that has stopped (HTTP-12).
-import type { Clock, Timer } from '../../base/clock.ts'
+// Hands data to the server only as fast as it sends it, and cuts off a reader that has stopped (HTTP-12).
+import type { Timer } from '../../base/clock.ts'
+import type { ClientEnvironment } from '../../client/common/client-options.ts'
 import { type Reservation, SMALL_PAGE_BYTES } from '../common/budgets.ts'
-import type { Reply } from '../common/reply.ts'
+import type { BodySink, Reply, StreamedBody } from '../common/reply.ts'
 
 const CHUNK_BYTES = 64 * 1024
 
 /** How long a reader may take for one chunk. */
-export const STALL_TIMEOUT_MS = 15_000
+const STALL_TIMEOUT_MS = 15_000
 
-export interface BodySource {
-  /** null ends the body. It never rejects. */
-  readonly next: () => Promise<Uint8Array | null>
+export interface BodyListener {
+  /** Everything that was given to `send` has been taken. */
+  onSent(): void
   /** Called once, however the body ends. */
-  readonly onEnd?: () => void
+  onEnd(): void
 }
 
 /** The body of a response that is complete. The reservation lasts until it is sent. */
-export function bodyOf(bytes: Uint8Array, memory: Reservation, clock: Clock): Reply['body'] {
+export function bodyOf(
+  bytes: Uint8Array,
+  memory: Reservation,
+  environment: ClientEnvironment,
+): Reply['body'] {
   if (bytes.length <= SMALL_PAGE_BYTES) {
     memory.resize(0)
     // The bytes may be a view into a large response of a broker.
     return new Uint8Array(bytes)
   }
-  return streamBody(bytes, { next: () => Promise.resolve(null) }, memory, clock)
+  const body = new PacedBody(memory, environment, null)
+  body.send(bytes, true)
+  return body
 }
 
-export function streamBody(
-  first: Uint8Array,
-  { next, onEnd }: BodySource,
-  memory: Reservation,
-  clock: Clock,
-): ReadableStream<Uint8Array> {
-  let unsent: Uint8Array | null = first
-  let stallTimer: Timer | null = null
-  let hasEnded = false
-  const end = (): void => {
-    if (hasEnded) return
-    hasEnded = true
-    stallTimer?.cancel()
-    if (unsent !== null) memory.resize(0)
-    unsent = null
-    onEnd?.()
+export class PacedBody implements StreamedBody {
+  readonly #memory: Reservation
+  readonly #environment: ClientEnvironment
+  readonly #listener: BodyListener | null
+  #sink: BodySink | null = null
+  #unsent: string | Uint8Array = ''
+  #isLast = false
+  #hasEnded = false
+  /** Set while the sink takes no more. */
+  #stallTimer: Timer | null = null
+
+  constructor(memory: Reservation, environment: ClientEnvironment, listener: BodyListener | null) {
+    this.#memory = memory
+    this.#environment = environment
+    this.#listener = listener
   }
-  const watch = (controller: ReadableStreamDefaultController<Uint8Array>): void => {
-    stallTimer = clock.setTimer(STALL_TIMEOUT_MS, () => {
-      end()
-      controller.error(new Error(`The reader took no data for ${STALL_TIMEOUT_MS / 1000} seconds.`))
-    })
-  }
-  const pull = async (controller: ReadableStreamDefaultController<Uint8Array>): Promise<void> => {
-    stallTimer?.cancel()
-    stallTimer = null
-    if (unsent?.length === 0) {
-      // While `unsent` is null, the reservation belongs to `next`.
-      unsent = null
-      memory.resize(0)
-      const bytes = await next()
-      memory.resize(hasEnded ? 0 : (bytes?.length ?? 0))
-      if (hasEnded) return
-      unsent = bytes
+
+  /** Call it again only after `onSent`. The reservation is free by then. */
+  send(data: string | Uint8Array, isLast: boolean): void {
+    if (this.#hasEnded) {
+      this.#memory.resize(0)
+      return
     }
-    if (unsent === null) {
-      end()
-      return controller.close()
-    }
-    controller.enqueue(unsent.subarray(0, CHUNK_BYTES))
-    unsent = unsent.subarray(CHUNK_BYTES)
-    watch(controller)
+    const isLongText = typeof data === 'string' && data.length > CHUNK_BYTES
+    this.#unsent = isLongText ? this.#environment.cpu.encodeUtf8(data) : data
+    this.#isLast = isLast
+    this.#memory.resize(this.#unsent.length)
+    this.#flush()
   }
-  memory.resize(first.length)
-  return new ReadableStream({ start: watch, pull, cancel: end }, { highWaterMark: 0 })
+
+  start(sink: BodySink): void {
+    this.#sink = sink
+    if (this.#hasEnded) sink.fail(stallError())
+    else this.resume()
+  }
+
+  resume(): void {
+    if (this.#stallTimer === null) return
+    this.#stallTimer.cancel()
+    this.#stallTimer = null
+    this.#flush()
+  }
+
+  cancel(): void {
+    if (this.#hasEnded) return
+    this.#hasEnded = true
+    this.#stallTimer?.cancel()
+    this.#stallTimer = null
+    this.#unsent = ''
+    this.#memory.resize(0)
+    this.#listener?.onEnd()
+  }
+
+  #flush(): void {
+    const sink = this.#sink
+    let takesMore = sink !== null
+    while (takesMore && this.#unsent.length > 0) {
+      const data = this.#unsent
+      const isWhole = typeof data === 'string' || data.length <= CHUNK_BYTES
+      this.#unsent = isWhole ? '' : data.subarray(CHUNK_BYTES)
+      takesMore = sink!.write(isWhole ? data : data.subarray(0, CHUNK_BYTES))
+    }
+    if (!takesMore) {
+      this.#stallTimer = this.#environment.clock.setTimer(STALL_TIMEOUT_MS, () => this.#cutOff())
+    } else if (this.#isLast) {
+      this.cancel()
+      sink!.end()
+    } else {
+      this.#memory.resize(0)
+      this.#listener?.onSent()
+    }
+  }
+
+  #cutOff(): void {
+    this.cancel()
+    this.#sink?.fail(stallError())
+  }
+}
+
+function stallError(): Error {
+  return new Error(`The reader took no data for ${STALL_TIMEOUT_MS / 1000} seconds.`)
 }

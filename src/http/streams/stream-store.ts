@@ -25,8 +25,8 @@ import {
   streamNotFound,
 } from './stream-state.ts'
 
-/** Each takes about 500 bytes, and at most 8 KiB. */
-const REMEMBERED_HEADS_MAX = 4096
+/** Each takes about 700 bytes. One with a long path or many producers is not remembered. */
+const REMEMBERED_HEADS = { countMax: 10_000, charactersMax: 600 } as const
 
 /** An append with less time would more likely end with an unknown outcome than succeed. */
 const APPEND_TIMEOUT_MIN_MS = 1_000
@@ -170,11 +170,8 @@ export class StreamStore {
     // `json()` consumers of the topic can decode a record without data too.
     const value =
       data ?? (eventEncodingOf(state.type) === 'json' ? Uint8Array.of(0x5b, 0x5d) : new Uint8Array(0))
-    const options = {
-      ifVersion: head?.version ?? null,
-      headers: { [STATE_HEADER]: formatState(state) },
-      timeout,
-    }
+    const header = formatState(state)
+    const options = { ifVersion: head?.version ?? null, headers: { [STATE_HEADER]: header }, timeout }
     this.#heads.delete(cacheKey)
     try {
       const { offset, leaderEpoch, timestampMs, version } = await this.topic.raw.append(
@@ -183,8 +180,8 @@ export class StreamStore {
         options,
       )
       const next = { state, offset, leaderEpoch, timestampMs, version, nextLead: leadAfter(state, value) }
-      this.#heads.set(cacheKey, next)
-      if (this.#heads.size > REMEMBERED_HEADS_MAX) this.#heads.delete(this.#heads.keys().next().value!)
+      if (cacheKey.length + header.length <= REMEMBERED_HEADS.charactersMax) this.#heads.set(cacheKey, next)
+      if (this.#heads.size > REMEMBERED_HEADS.countMax) this.#heads.delete(this.#heads.keys().next().value!)
       return next
     } catch (thrown) {
       if (isConflict(thrown)) return null

@@ -6,7 +6,7 @@ import { FastResponse, NodeRequest, sendNodeResponse } from 'srvx/node'
 import type { Clock } from '../../base/clock.ts'
 import type { Log } from '../../base/log.ts'
 import { RateLimitedLog } from '../../base/rate-limited-log.ts'
-import type { Reply } from '../../http/common/reply.ts'
+import { isStreamed, type Reply, type StreamedBody } from '../../http/common/reply.ts'
 import type { BodyReader } from '../../http/common/request.ts'
 import { listenOn } from '../../io/net/node/listening.ts'
 import { secureContextOptions } from '../../io/net/node/tls-credentials.ts'
@@ -122,11 +122,16 @@ export class HttpListener {
       })
       req.once('end', () => timer.cancel())
     }
-    await sendNodeResponse(
-      res,
-      new FastResponse(body, { status, statusText: STATUS_CODES[status] ?? '', headers }),
-    )
+    const init = { status, statusText: STATUS_CODES[status] ?? '', headers }
+    if (isStreamed(body)) pipeBody(body, res.writeHead(status, headers))
+    else await sendNodeResponse(res, new FastResponse(body, init))
   }
+}
+
+function pipeBody(body: StreamedBody, res: ServerResponse): void {
+  res.on('drain', () => body.resume()).on('close', () => body.cancel())
+  if (res.destroyed) body.cancel()
+  else body.start({ write: (chunk) => res.write(chunk), end: () => res.end(), fail: () => res.destroy() })
 }
 
 /** Cancelling the adapter's own stream would destroy `req`, whose rest could then not be discarded. */

@@ -1,0 +1,91 @@
+// Sends the pages of a live read as server-sent events.
+import type { ClientEnvironment } from '../../client/common/client-options.ts'
+import type { Failure } from '../common/reply.ts'
+import type { LiveRead, PageListener } from './live-read.ts'
+import { type BodyListener, PacedBody } from './response-body.ts'
+import {
+  type EventEncoding,
+  encodeFailure,
+  encodePage,
+  eventEncodingOf,
+  KEEP_ALIVE_COMMENT,
+  RETRY_FIELD,
+} from './server-sent-events.ts'
+import type { Page } from './source.ts'
+
+/** Below the idle timeouts of common proxies. */
+const KEEP_ALIVE_MS = 15_000
+
+export interface EventStreamServices {
+  readonly environment: ClientEnvironment
+  /** For an error after the response has begun. */
+  readonly reportFailure: (thrown: unknown) => Failure
+}
+
+export class EventStream implements PageListener, BodyListener {
+  readonly body: PacedBody
+  readonly encoding: EventEncoding
+  readonly #services: EventStreamServices
+  readonly #live: LiveRead
+  readonly #cursor: string
+  #opening: { readonly resolve: () => void; readonly reject: (thrown: unknown) => void } | null = null
+  #sentOffset = ''
+  #isSentUpToDate = false
+  #keepAliveAtMs: number
+  #hasEnded = false
+
+  constructor(services: EventStreamServices, live: LiveRead, cursor: string) {
+    this.body = new PacedBody(live.memory, services.environment, this)
+    this.encoding = eventEncodingOf(live.source.contentType)
+    this.#services = services
+    this.#live = live
+    this.#cursor = cursor
+    this.#keepAliveAtMs = services.environment.clock.monotonicMs() + KEEP_ALIVE_MS
+  }
+
+  /** Resolves with the first page, which comes before the status so that a wrong offset is an ordinary error. */
+  open(): Promise<void> {
+    return new Promise((resolve, reject) => {
+      this.#opening = { resolve, reject }
+      this.#live.start(this)
+    })
+  }
+
+  onPage(page: Page, isLast: boolean): void {
+    const nowMs = this.#services.environment.clock.monotonicMs()
+    const isDue = isLast || nowMs >= this.#keepAliveAtMs || this.#opening !== null
+    const isNews =
+      page.data !== null ||
+      page.isClosed ||
+      (page.isUpToDate && !this.#isSentUpToDate) ||
+      (isDue && page.nextOffset !== this.#sentOffset)
+    const text = isNews ? encodePage(page, this.encoding, this.#cursor) : isDue ? KEEP_ALIVE_COMMENT : ''
+    if (isDue) this.#keepAliveAtMs = nowMs + KEEP_ALIVE_MS
+    if (isNews) {
+      this.#sentOffset = page.nextOffset
+      this.#isSentUpToDate = page.isUpToDate
+    }
+    this.body.send(this.#opening === null ? text : RETRY_FIELD + text, isLast)
+    this.#opening?.resolve()
+    this.#opening = null
+  }
+
+  onError(thrown: unknown): void {
+    if (this.#opening !== null) {
+      this.body.cancel()
+      this.#opening.reject(thrown)
+    } else {
+      // Once the reader has left, its client may be closed, which is no failure.
+      this.body.send(this.#hasEnded ? '' : encodeFailure(this.#services.reportFailure(thrown)), true)
+    }
+  }
+
+  onSent(): void {
+    this.#live.wait(this.#keepAliveAtMs)
+  }
+
+  onEnd(): void {
+    this.#hasEnded = true
+    this.#live.close()
+  }
+}
