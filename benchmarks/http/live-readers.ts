@@ -11,14 +11,14 @@ import { createStreams, latencyText, type Stage, startGateway, type Table, table
 const FULL = { readers: 5_000, warmMs: 3_000, calmMs: 5_000, stallMs: 20_000 } as const
 const SMALL = { readers: 20, warmMs: 0, calmMs: 400, stallMs: 400 } as const
 
-/** 16 MiB/s. Over the whole stall, that is more than the gateway's memory. */
-const FLOOD = { perSecond: 32, sizeBytes: MIB / 2 } as const
+/** 4 MiB/s. Over the whole stall, that is more than the socket's buffers and the gateway's budgets hold. */
+const FLOOD = { perSecond: 8, sizeBytes: MIB / 2 } as const
 
 export async function measureLiveReaders(stage: Stage): Promise<Table> {
   const { readers } = stage.small ? SMALL : FULL
   const columns = new Map([
-    ['Each on its own stream, 1,000 appends/s', await measure(stage, 'own', readers, 1_000)],
-    ['All on one stream, 2 appends/s', await measure(stage, 'shared', 1, 2)],
+    ['Each on its own stream, 200 appends/s', await measure(stage, 'own', readers, 200)],
+    ['All on one stream, 1 append/s', await measure(stage, 'shared', 1, 1)],
   ])
   return tableOf(`${amountText(readers)} live readers`, columns)
 }
