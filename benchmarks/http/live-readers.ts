@@ -8,7 +8,7 @@ import { EventReader, requireAllDelivered, whenLive } from './event-reader.js'
 import { PacedWriter } from './paced-writer.js'
 import { createStreams, latencyText, type Stage, startGateway, type Table, tableOf } from './stage.js'
 
-const FULL = { readers: 5_000, warmMs: 3_000, calmMs: 5_000, stallMs: 20_000 } as const
+const FULL = { readers: 5_000, warmMs: 8_000, calmMs: 5_000, stallMs: 20_000 } as const
 const SMALL = { readers: 20, warmMs: 0, calmMs: 400, stallMs: 400 } as const
 
 /** 4 MiB/s. Over the whole stall, that is more than the socket's buffers and the gateway's budgets hold. */

@@ -36,7 +36,7 @@ export class PacedWriter {
       const connection = new Connection(port)
       for (let turn = first; !this.#isStopped; turn += connections) {
         const dueMs = startMs + (1_000 * turn) / perSecond
-        while (dueMs > performance.now()) await delay(dueMs - performance.now())
+        while (dueMs > performance.now()) await delay(Math.max(1, dueMs - performance.now()))
         await this.#append(connection, paths[turn % paths.length]!, dueMs)
       }
       connection.close()

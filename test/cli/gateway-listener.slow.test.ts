@@ -1,6 +1,7 @@
 import { connect } from 'node:net'
 import { text } from 'node:stream/consumers'
 import { expect, it } from 'vitest'
+import { deferred } from '../../src/base/async/deferred.ts'
 import { silentLog } from '../../src/base/log.ts'
 import { createNodeClock } from '../../src/io/platform/node/node-clock.ts'
 import { HttpListener } from '../../src/server/gateway/http-listener.ts'
@@ -38,3 +39,42 @@ it.runIf(process.platform === 'linux')(
     }
   },
 )
+
+it('HTTP-12: many event streams are requested at once -> they open in turns, beside writes, also if some never do', async () => {
+  const clock = createNodeClock()
+  const turnEnds: (() => void)[] = []
+  const mayRespond = deferred<void>()
+  let openingCount = 0
+  const listener = new HttpListener({
+    address: { host: '127.0.0.1', port: 0 },
+    clock: {
+      ...clock,
+      setTimer: (delayMs, callback) =>
+        delayMs === 1_000 && turnEnds.push(callback) > 0
+          ? { cancel() {} }
+          : clock.setTimer(delayMs, callback),
+    },
+    log: silentLog,
+    connectionsMax: 1_000,
+    idleTimeoutMs: 60_000,
+    async handle({ method }) {
+      if (method === 'GET' && ++openingCount > 0) await mayRespond.promise
+      return { status: 204, headers: { opening: String(openingCount) }, body: null }
+    },
+  })
+  const socket = connect(Number(new URL(await listener.listen()).port), '127.0.0.1')
+  try {
+    const request = (line: string, more = '') => `${line} HTTP/1.1\r\nhost: localhost\r\n${more}\r\n`
+    const streams = request('GET /?live=sse').repeat(300)
+    socket.write(streams + request('DELETE /', 'connection: close\r\n'))
+    await expect.poll(() => openingCount, { timeout: 60_000 }).toBe(128)
+    for (const end of turnEnds.splice(0)) end()
+    await expect.poll(() => openingCount, { timeout: 60_000 }).toBe(256)
+    mayRespond.resolve()
+    const counts = [...(await text(socket)).matchAll(/opening: (\d+)/g)].map(([, count]) => Number(count))
+    expect([counts.length, Math.max(...counts), counts.at(-1)! <= 256]).toEqual([301, 300, true])
+  } finally {
+    mayRespond.resolve()
+    await listener.close()
+  }
+})

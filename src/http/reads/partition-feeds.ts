@@ -14,10 +14,8 @@ import { Feed, type FeedBuffer } from './feed.ts'
 /** A feed outlives its last reader by one or two of these, so that the next long poll finds it. */
 const SWEEP_INTERVAL_MS = 5_000
 
-/** Lets the keys of readers that arrive together share their first consumer. */
-const START_DELAY_MS = 2
-
-const RESTART_DELAY_MS = 500
+/** The least time between two starts of consumers. The keys of readers that arrive together then share their first one. */
+const START_INTERVAL_MS = 100
 
 /** Small, because a gateway can have hundreds of consumers. */
 const FETCH_OPTIONS = { maxBytes: 256 * 1024, maxBufferedBytes: 256 * 1024, maxWaitMs: 5_000 } as const
@@ -69,7 +67,7 @@ class PartitionFeeds {
   readonly #unstarted: Feed[] = []
   #startTimer: Timer | null = null
   #sweepTimer: Timer
-  #restartAtMs = 0
+  #nextStartMs = 0
 
   constructor(address: PartitionAddress, buffer: FeedBuffer, onClosed: () => void) {
     this.#address = address
@@ -88,8 +86,9 @@ class PartitionFeeds {
       feed = new Feed(name, start, this.#buffer)
       this.#feeds.set(name, feed)
       this.#unstarted.push(feed)
-      const delayMs = Math.max(START_DELAY_MS, this.#restartAtMs - clock.monotonicMs())
-      this.#startTimer ??= clock.setTimer(delayMs, () => this.#startConsumers())
+      this.#startTimer ??= clock.setTimer(this.#nextStartMs - clock.monotonicMs(), () =>
+        this.#startConsumers(),
+      )
     }
     feed.wasUsed = true
     return feed
@@ -105,6 +104,7 @@ class PartitionFeeds {
 
   #startConsumers(): void {
     this.#startTimer = null
+    this.#nextStartMs = this.#address.topic.context.environment.clock.monotonicMs() + START_INTERVAL_MS
     const unstarted = this.#unstarted.splice(0).filter(({ isClosed }) => !isClosed)
     for (const feed of unstarted) if (feed.key === null) this.#start([feed])
     const keyed = unstarted.filter(({ key }) => key !== null)
@@ -122,13 +122,12 @@ class PartitionFeeds {
 
   #start(feeds: readonly Feed[]): void {
     const { topic, partition } = this.#address
-    const { clock, log } = topic.context.environment
+    const { log } = topic.context.environment
     const group = { feeds, stop: new AbortController() }
     const onEnd = (cause: unknown): void => {
       if (group.stop.signal.aborted) return
       log.debug('http-feed-ended', { topic: topic.name, partition, cause })
-      // The readers now read the log themselves. If that works, they open new feeds, which must not fail in a tight loop.
-      this.#restartAtMs = clock.monotonicMs() + RESTART_DELAY_MS
+      // The readers now read the log themselves. If that works, they open new feeds.
       this.#stop(group)
       for (const feed of feeds) feed.close()
     }

@@ -3,6 +3,7 @@ import { createServer, type IncomingMessage, type Server, type ServerResponse, S
 import { createServer as createSecureServer } from 'node:https'
 import { ReadableStream } from 'node:stream/web'
 import { FastResponse, NodeRequest, sendNodeResponse } from 'srvx/node'
+import { settledWithin } from '../../base/async/settled-within.ts'
 import type { Clock } from '../../base/clock.ts'
 import type { Log } from '../../base/log.ts'
 import { RateLimitedLog } from '../../base/rate-limited-log.ts'
@@ -32,6 +33,9 @@ const FLUSH_POLL_MS = 25
 /** Bounds how long a request waits while connections are accepted. Each step accepts two. */
 const GATHER_STEPS_MAX = 256
 
+/** Event streams that are being opened. A turn ends in time, so that the readers of an offline partition cannot keep the others out. */
+const OPENING = { countMax: 128, turnMs: 1_000 } as const
+
 export interface HttpListenerOptions {
   readonly address: HostPort
   readonly clock: Clock
@@ -50,6 +54,8 @@ export class HttpListener {
   readonly #server: Server
   #gathering: Promise<void> | null = null
   #hasAccepted = false
+  readonly #unopenedStreams: (() => Promise<void>)[] = []
+  #openingCount = 0
 
   constructor(options: HttpListenerOptions) {
     const { credentials, connectionsMax } = options
@@ -61,10 +67,16 @@ export class HttpListener {
     this.#server.on('connection', () => (this.#hasAccepted = true))
     this.#server.on('drop', () => log.warn('connection-refused', { connectionsMax }))
     this.#server.on('request', (req, res) => {
-      this.#serve(req, res).catch((error: unknown) => {
-        log.warn('http-response-failed', { error })
-        res.destroy()
-      })
+      const serve = (): Promise<void> =>
+        this.#serve(req, res).catch((error: unknown) => {
+          log.warn('http-response-failed', { error })
+          res.destroy()
+        })
+      if (req.method !== 'GET' || !req.url!.includes('live=sse')) serve().catch(() => {})
+      else {
+        this.#unopenedStreams.push(serve)
+        this.#openStreams()
+      }
     })
   }
 
@@ -104,6 +116,21 @@ export class HttpListener {
       this.#hasAccepted = false
     }
     this.#gathering = null
+  }
+
+  /** A request takes much more memory until its first event than after it, so readers that reload together take turns (HTTP-12). */
+  #openStreams(): void {
+    const { clock, connectionsMax } = this.#options
+    const waiting = this.#unopenedStreams
+    // Pipelining can make the queue longer than there are connections. The handler refuses those requests.
+    while (waiting.length > (this.#openingCount < OPENING.countMax ? 0 : connectionsMax)) {
+      this.#openingCount++
+      const release = (): void => {
+        this.#openingCount--
+        this.#openStreams()
+      }
+      settledWithin(clock, [waiting.shift()!()], OPENING.turnMs).then(release, release)
+    }
   }
 
   async #serve(req: IncomingMessage, res: ServerResponse): Promise<void> {
