@@ -11,7 +11,7 @@ export interface Reply {
   readonly body: string | Uint8Array | StreamedBody | null
 }
 
-/** A body that comes in parts. A web stream would take a third of the memory of a live reader, so the gateway does without one. */
+/** A body that comes in parts. A web stream allocates too much for thousands of live readers, so the gateway does without one. */
 export interface StreamedBody {
   start(sink: BodySink): void
   /** The sink takes data again. */
