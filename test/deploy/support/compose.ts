@@ -132,7 +132,7 @@ export class ComposeProject {
       else if (service !== undefined) await this.start(service)
       else {
         const [, name, args, file] =
-          /^docker compose run --rm (?:-T )?(\S+) ((?:[\w ./-]|'[\w.*]+')+)(?: > (\S+))?$/.exec(line) ??
+          /^docker compose run --rm (?:-T )?(\S+) ((?:[\w .,/-]|'[\w.*]+')+)(?: > (\S+))?$/.exec(line) ??
           unsupported(line)
         const text = await succeed(
           (await this.#create(name!, { args: args!.replaceAll("'", '').split(' ') })).exited,
