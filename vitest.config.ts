@@ -30,7 +30,6 @@ const GROUPS: readonly Group[] = [
     files: ['tidy', 'browser/*-size', 'console/serving', 'end-to-end/loaded-modules'],
     slowName: 'slow-structure',
   },
-  { name: 'browser', files: ['{browser,console}/**/*'] },
   {
     name: 'end-to-end',
     files: ['end-to-end/**/*', 'io/object-storage/node/real-broker'],
@@ -58,22 +57,10 @@ const GROUPS: readonly Group[] = [
     isolate: true,
   },
   {
-    name: 'docs',
-    files: ['docs/**/*', 'public-exports', 'simulation/mutants/*', 'testing/guide*'],
-  },
-  {
-    // `client` and `server` are apart from `cluster` to get new workers: a worker keeps the top-level variables of all its files.
-    name: 'client',
-    files: ['{cli,client}/**/*'],
-  },
-  {
-    name: 'server',
-    files: ['{kafka,security,server}/**/*'],
-  },
-  {
-    // Nodes, clients and whole clusters inside the test's process, mostly on virtual time.
+    // Each project starts new workers, which take seconds to load the source, so there are few projects. This one is apart from `unit`
+    // only to limit memory: a worker keeps the top-level variables of all its files.
     name: 'cluster',
-    files: ['{broker,controller,scenarios,simulation,testing}/**/*', 'core/raft/simulation'],
+    files: ['{broker,cli,client,controller,scenarios,simulation,testing}/**/*', 'core/raft/simulation'],
   },
   {
     name: 'unit',
