@@ -32,3 +32,10 @@ export const JOB_HEADER = 'vltava-job'
 
 /** Tells readers that a tombstone is an erasure marker. Brokers ignore it, because any producer can set a header (ADR 100). */
 export const ERASED_HEADER = 'vltava-erased'
+
+export function isErasure(record: {
+  readonly value?: unknown
+  readonly headers?: readonly { readonly key: string }[] | undefined
+}): boolean {
+  return record.value === null && record.headers?.some(({ key }) => key === ERASED_HEADER) === true
+}

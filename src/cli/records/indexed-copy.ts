@@ -6,7 +6,7 @@ import type { Producer } from '../../client/producer/producer.ts'
 import { bytes } from '../../client/typed/codec.ts'
 import type { Topic } from '../../client/typed/topic.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
-import { APPEND_TIMEOUT_MAX_MS, ERASED_HEADER, ID_HEADER } from '../../model/keys.ts'
+import { APPEND_TIMEOUT_MAX_MS, ID_HEADER, isErasure } from '../../model/keys.ts'
 import { toBytes } from './append-run.ts'
 import type { InputRecord } from './record-reader.ts'
 
@@ -43,7 +43,7 @@ export async function* refusingPendingErasures(
   for await (const records of input) {
     let start = 0
     for (const [i, { record, line }] of records.entries()) {
-      if (record?.value !== null || !record.headers?.some(({ key }) => key === ERASED_HEADER)) continue
+      if (!record || !isErasure(record)) continue
       yield records.slice(start, i)
       start = i
       const key = toBytes(record.key ?? null)

@@ -4,7 +4,7 @@ import { isPromiseLike, type MaybeAsync } from '../../base/async/maybe-async.ts'
 import { messageWithCauses } from '../../base/error-causes.ts'
 import { isCodecUnavailable, VltavaError } from '../../model/errors.ts'
 import type { Offset, PartitionIndex } from '../../model/ids.ts'
-import { ERASED_HEADER } from '../../model/keys.ts'
+import { isErasure } from '../../model/keys.ts'
 import { stripPeriod } from '../common/options.ts'
 import type { ConsumerRecord } from '../common/records.ts'
 import type { TopicFormat } from './topic-codecs.ts'
@@ -41,9 +41,7 @@ export class RecordDecoder {
 
   /** An erasure marker must not stop the readers of a topic that has no tombstones otherwise. */
   skips(raw: ConsumerRecord): boolean {
-    return (
-      raw.value === null && !this.#format.tombstones && raw.headers.some(({ key }) => key === ERASED_HEADER)
-    )
+    return isErasure(raw) && !this.#format.tombstones
   }
 
   /** Throws or rejects with DECODE_FAILED or CODEC_UNAVAILABLE. */

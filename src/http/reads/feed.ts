@@ -4,7 +4,7 @@ import { LinkedQueue, QueueNode } from '../../base/linked-queue.ts'
 import type { ConsumerRecord } from '../../client/common/records.ts'
 import type { EpochPosition } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
-import { ERASED_HEADER } from '../../model/keys.ts'
+import { isErasure } from '../../model/keys.ts'
 import { PAGE_BYTES } from '../common/budgets.ts'
 
 /** The records of all feeds together. A reader that keeps up needs them only for a moment. */
@@ -129,10 +129,6 @@ export class Feed {
     while (chunks.length > 0 && chunks[0]!.end.offset <= offset)
       this.#startOffset = chunks.shift()!.records.at(-1)!.offset + 1
   }
-}
-
-function isErasure({ value, headers }: ConsumerRecord): boolean {
-  return value === null && headers.some(({ key }) => key === ERASED_HEADER)
 }
 
 /** A consumed record is a view that would keep its whole fetch response in memory. */
