@@ -1,4 +1,5 @@
 // Byte helpers that avoid Buffer, so that they also run in browsers.
+import { toByteString } from './byte-string.ts'
 
 /** An alias for exported types: tsc would infer `Uint8Array<...>`, which TypeScript before 5.7 rejects. */
 export type Bytes = Uint8Array
@@ -55,8 +56,7 @@ export function fromBase64Url(text: string): Uint8Array {
 
 /** base64 with padding (RFC 4648 section 4). */
 export function toBase64(bytes: Uint8Array): string {
-  const text = toBase64Url(bytes).replaceAll('-', '+').replaceAll('_', '/')
-  return text.padEnd(Math.ceil(text.length / 4) * 4, '=')
+  return btoa(toByteString(bytes))
 }
 
 /** Decodes base64 that the caller has validated. */

@@ -33,7 +33,7 @@ const JSON_LINES_TYPES: readonly (string | null)[] = [
   'application/jsonl',
 ]
 
-/** curl sends this type unless it is told another, so it says nothing about the body. */
+/** curl sends this type by default, so it says nothing about the body. */
 const FORM_TYPE = 'application/x-www-form-urlencoded'
 
 const LINES_MAX = 10_000

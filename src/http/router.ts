@@ -7,7 +7,7 @@ import type { Client } from '../client/client.ts'
 import { showValue } from '../client/common/options.ts'
 import { requireOwnRequest } from '../client/common/own-request.ts'
 import type { TopicFormat } from '../client/typed/topic-codecs.ts'
-import { toVltavaError, VltavaError } from '../model/errors.ts'
+import { toVltavaError } from '../model/errors.ts'
 import { LOOKUP_KEY_MAX_BYTES } from '../model/keys.ts'
 import { checkTopicName, isInternalTopicName } from '../model/topic-name.ts'
 import { Budgets, Reservation } from './common/budgets.ts'
@@ -17,7 +17,7 @@ import {
   preflightReply,
   requireAllowedOrigin,
 } from './common/origins.ts'
-import { type Failure, failureReply, HttpError, type Reply, toFailure } from './common/reply.ts'
+import { failureReply, HttpError, type Reply, toLoggedFailure } from './common/reply.ts'
 import { badRequest, decodeComponent, type Methods, parameter } from './common/request.ts'
 import { contextOf, ServedTopic, TopicViews } from './common/served-topic.ts'
 import { FeedBuffer } from './reads/feed.ts'
@@ -92,8 +92,7 @@ export class Router {
     this.#views = new TopicViews(client)
     this.#feeds = new Feeds(shared.feedBuffer)
     this.#log = options.log ?? new RateLimitedLog(environment)
-    const reportFailure = (thrown: unknown): Failure => this.#report(thrown, false)
-    this.#reads = new ReadModes({ environment, budgets, longPollMs, reportFailure })
+    this.#reads = new ReadModes({ environment, budgets, longPollMs, log: this.#log })
     const services = { budgets, feeds: this.#feeds }
     this.#recordMethods = recordMethods(this.#reads, services)
     this.#keyMethods = keyMethods(budgets)
@@ -115,7 +114,7 @@ export class Router {
   async handle(request: Request): Promise<Reply> {
     const { method } = request
     const pending = this.#route(request).catch((thrown: unknown) =>
-      failureReply(this.#report(thrown, method !== 'GET' && method !== 'HEAD')),
+      failureReply(toLoggedFailure(this.#log, thrown, method !== 'GET' && method !== 'HEAD')),
     )
     this.#pending.add(pending)
     const reply = await pending
@@ -214,16 +213,5 @@ export class Router {
     if (verdict === true) return
     const what = wanted.key === null ? 'topic' : `key ${showValue(wanted.key)} of topic`
     throw new HttpError('FORBIDDEN', `The request may not ${wanted.access} ${what} "${wanted.topic}".`)
-  }
-
-  #report(thrown: unknown, isWrite: boolean): Failure {
-    const failure = toFailure(thrown, isWrite)
-    const { status, code } = failure
-    if (status >= 500) {
-      const isExpected = thrown instanceof VltavaError || thrown instanceof HttpError
-      const detail = isExpected ? thrown.message : stackWithCauses(toVltavaError(thrown))
-      this.#log.warn('http-request-failed', { status, code, detail }, code)
-    }
-    return failure
   }
 }

@@ -1,6 +1,8 @@
 // Responses and errors. A 4xx means that nothing was stored, so the status depends on `definite` before it depends on the code.
+import { stackWithCauses } from '../../base/error-causes.ts'
+import type { RateLimitedLog } from '../../base/rate-limited-log.ts'
 import { ERRORS, type ErrorName } from '../../model/error-codes.ts'
-import { VltavaError } from '../../model/errors.ts'
+import { toVltavaError, VltavaError } from '../../model/errors.ts'
 
 export type ReplyHeaders = Record<string, string>
 
@@ -115,6 +117,18 @@ export function toFailure(thrown: unknown, isWrite: boolean): Failure {
   const status = CLIENT_ERROR_STATUSES[code] ?? (retriable ? 503 : 500)
   const message = status === 503 ? ERRORS[code].message : thrown.message
   return { status, code, message, definite: true, headers: {} }
+}
+
+/** As `toFailure`, and logs the details of a 5xx, which its response leaves out. */
+export function toLoggedFailure(log: RateLimitedLog, thrown: unknown, isWrite: boolean): Failure {
+  const failure = toFailure(thrown, isWrite)
+  const { status, code } = failure
+  if (status >= 500) {
+    const isExpected = thrown instanceof VltavaError || thrown instanceof HttpError
+    const detail = isExpected ? thrown.message : stackWithCauses(toVltavaError(thrown))
+    log.warn('http-request-failed', { status, code, detail }, code)
+  }
+  return failure
 }
 
 export function failureReply({ status, code, message, definite, headers }: Failure): Reply {

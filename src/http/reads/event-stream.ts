@@ -1,6 +1,7 @@
 // Sends the pages of a live read as server-sent events.
+import type { RateLimitedLog } from '../../base/rate-limited-log.ts'
 import type { ClientEnvironment } from '../../client/common/client-options.ts'
-import type { Failure } from '../common/reply.ts'
+import { toLoggedFailure } from '../common/reply.ts'
 import type { LiveRead, PageListener } from './live-read.ts'
 import { type BodyListener, PacedBody } from './response-body.ts'
 import {
@@ -19,7 +20,7 @@ const KEEP_ALIVE_MS = 15_000
 export interface EventStreamServices {
   readonly environment: ClientEnvironment
   /** For an error after the response has begun. */
-  readonly reportFailure: (thrown: unknown) => Failure
+  readonly log: RateLimitedLog
 }
 
 export class EventStream implements PageListener, BodyListener {
@@ -76,7 +77,10 @@ export class EventStream implements PageListener, BodyListener {
       this.#opening.reject(thrown)
     } else {
       // Once the reader has left, its client may be closed, which is no failure.
-      this.body.send(this.#hasEnded ? '' : encodeFailure(this.#services.reportFailure(thrown)), true)
+      this.body.send(
+        this.#hasEnded ? '' : encodeFailure(toLoggedFailure(this.#services.log, thrown, false)),
+        true,
+      )
     }
   }
 

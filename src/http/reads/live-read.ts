@@ -19,24 +19,20 @@ export interface PageListener {
 export class LiveReads {
   readonly clock: Clock
   readonly open = new Set<LiveRead>()
+  /** A turn is scheduled whenever this is not empty. */
   readonly #due: LiveRead[] = []
-  #isScheduled = false
 
   constructor(clock: Clock) {
     this.clock = clock
   }
 
   schedule(read: LiveRead): void {
-    this.#due.push(read)
-    if (this.#isScheduled) return
-    this.#isScheduled = true
-    this.clock.afterPendingIo(() => this.#run())
+    if (this.#due.push(read) === 1) this.clock.afterPendingIo(() => this.#run())
   }
 
   #run(): void {
     const reads = this.#due.splice(0, READERS_PER_TURN)
-    this.#isScheduled = this.#due.length > 0
-    if (this.#isScheduled) this.clock.afterPendingIo(() => this.#run())
+    if (this.#due.length > 0) this.clock.afterPendingIo(() => this.#run())
     for (const read of reads) read.read()
   }
 }

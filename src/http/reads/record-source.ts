@@ -1,8 +1,8 @@
 // The records of a topic as a JSON stream that never closes. Its offset has a position for each partition that is read, because only
 // a key index guarantees that a key is in one partition.
+import { toBase64 } from '../../base/bytes.ts'
 import { crc32c } from '../../base/crc32c.ts'
 import type { TopicView } from '../../client/cluster/cluster-view.ts'
-import { showValue } from '../../client/common/options.ts'
 import { recordToJson } from '../../client/common/record-json.ts'
 import type { ConsumerRecord } from '../../client/common/records.ts'
 import { chosenPartitions } from '../../client/reads/key-filter.ts'
@@ -12,8 +12,7 @@ import { PAGE_BYTES, type Reservation } from '../common/budgets.ts'
 import { HttpError, hasCode } from '../common/reply.ts'
 import { badRequest, type Call, JSON_TYPE, parameter, parseInteger } from '../common/request.ts'
 import { offsetGone, PartitionCursor, type ReadServices } from './partition-cursor.ts'
-import { toBase64 } from './server-sent-events.ts'
-import { NOW, type Page, padOffset, type Source, START } from './source.ts'
+import { invalidOffset, NOW, type Page, padOffset, type Source, START } from './source.ts'
 
 /** Each one costs a read for each request, and a dozen characters of the offset. */
 const PARTITIONS_MAX = 64
@@ -67,10 +66,7 @@ export async function openRecords(
 
 function parseOffset(text: string): { readonly scope: number; readonly positions: Positions } {
   const parts = OFFSET_PATTERN.exec(text)
-  if (parts === null)
-    throw badRequest(
-      `The offset must be -1, "now" or the Stream-Next-Offset of a response, got ${showValue(text)}.`,
-    )
+  if (parts === null) throw invalidOffset(text)
   const positions = new Map<PartitionIndex, EpochPosition>()
   for (const entry of parts[2]!.split('_').slice(1)) {
     const [partition, offset, epoch] = entry.split('-').map(Number)

@@ -1,6 +1,5 @@
 // Encodes pages as the server-sent events of Durable Streams. Every line of data gets a prefix, so data cannot forge an event (KEY-22).
-import { toByteString } from '../../base/byte-string.ts'
-import { concatBytes } from '../../base/bytes.ts'
+import { concatBytes, toBase64 } from '../../base/bytes.ts'
 import type { Failure } from '../common/reply.ts'
 import { JSON_TYPE, mediaTypeOf } from '../common/request.ts'
 import type { Page } from './source.ts'
@@ -20,11 +19,6 @@ export type EventEncoding = 'json' | 'text' | 'base64'
 export function eventEncodingOf(contentType: string): EventEncoding {
   const type = mediaTypeOf(contentType)
   return type === JSON_TYPE ? 'json' : type?.startsWith('text/') ? 'text' : 'base64'
-}
-
-/** Many times faster for a page than the portable encoder in base/bytes.ts. */
-export function toBase64(bytes: Uint8Array): string {
-  return btoa(toByteString(bytes))
 }
 
 /** The bytes at the end that begin a UTF-8 character without completing it. */

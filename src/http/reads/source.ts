@@ -1,5 +1,8 @@
 // What the three read modes need from a stream, or from the records of a topic.
+import { showValue } from '../../client/common/options.ts'
 import type { Reservation } from '../common/budgets.ts'
+import type { HttpError } from '../common/reply.ts'
+import { badRequest } from '../common/request.ts'
 
 export interface Page {
   /** null if nothing is new. A JSON page is one array. */
@@ -25,6 +28,12 @@ export interface Source {
 /** The protocol's two offsets that name no position. */
 export const START = '-1'
 export const NOW = 'now'
+
+export function invalidOffset(text: string): HttpError {
+  return badRequest(
+    `The offset must be -1, "now" or the Stream-Next-Offset of a response, got ${showValue(text)}.`,
+  )
+}
 
 /** Offsets must sort as text. */
 export function padOffset(offset: number): string {

@@ -1,15 +1,13 @@
 // Reads one stream, and checks that each record continues it.
 import { concatBytes } from '../../base/bytes.ts'
-import { showValue } from '../../client/common/options.ts'
 import type { ConsumerRecord } from '../../client/common/records.ts'
 import { partitionForKey } from '../../formats/record/key-partition.ts'
 import type { Reservation } from '../common/budgets.ts'
 import { HttpError, hasCode } from '../common/reply.ts'
-import { badRequest } from '../common/request.ts'
 import type { RecordPage } from '../reads/feed.ts'
 import { offsetGone, PartitionCursor, type ReadServices } from '../reads/partition-cursor.ts'
 import { eventEncodingOf } from '../reads/server-sent-events.ts'
-import { NOW, type Page, type Source, START } from '../reads/source.ts'
+import { invalidOffset, NOW, type Page, type Source, START } from '../reads/source.ts'
 import {
   formatOffset,
   hasEnded,
@@ -36,10 +34,7 @@ export async function openStream(
   offset: string,
 ): Promise<Source> {
   const given = offset === START || offset === NOW ? undefined : parseOffset(offset)
-  if (given === null)
-    throw badRequest(
-      `The offset must be -1, "now" or the Stream-Next-Offset of a response, got ${showValue(offset)}.`,
-    )
+  if (given === null) throw invalidOffset(offset)
   // The get is linearizable, so no reader can be ahead of it (HTTP-04).
   const head = await store.require(path)
   const tail = tailOf(head)
@@ -160,9 +155,7 @@ class StreamSource implements Source {
     if (state.count < expectedCount || (hasData && this.#isJson && !isArrayText(value)))
       return notAStream(record)
     if (state.count >= this.#latest.count && this.#latest.closed === undefined) this.#latest = state
-    const [tailOffset, tailEpoch] = state.tail ?? [offset + 1, leaderEpoch]
-    if (hasData || this.#position === null)
-      this.#position = { offset: tailOffset, leaderEpoch: tailEpoch, count: state.count, id }
+    if (hasData || this.#position === null) this.#position = tailOf({ state, offset, leaderEpoch })
     return hasData ? state : null
   }
 }

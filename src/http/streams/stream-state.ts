@@ -109,7 +109,11 @@ export function streamNotFound(): HttpError {
   )
 }
 
-export function tailOf({ state, offset, leaderEpoch }: StreamHead): StreamOffset {
+export function tailOf({
+  state,
+  offset,
+  leaderEpoch,
+}: Pick<StreamHead, 'state' | 'offset' | 'leaderEpoch'>): StreamOffset {
   const [tailOffset, tailEpoch] = state.tail ?? [offset + 1, leaderEpoch]
   return { offset: tailOffset, leaderEpoch: tailEpoch, count: state.count, id: state.id }
 }

@@ -2,7 +2,6 @@
 // erase expired streams and to check the cluster.
 import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
 import type { Clock } from '../../base/clock.ts'
-import { stackWithCauses } from '../../base/error-causes.ts'
 import type { Log } from '../../base/log.ts'
 import { RateLimitedLog } from '../../base/rate-limited-log.ts'
 import { Client } from '../../client/client.ts'
@@ -15,7 +14,7 @@ import {
   hasCode,
   jsonReply,
   type Reply,
-  toFailure,
+  toLoggedFailure,
 } from '../../http/common/reply.ts'
 import { createSharedState, Router, type RouterOptions } from '../../http/router.ts'
 import { type HostPort, isLoopbackHost } from '../../io/net/server-address.ts'
@@ -159,7 +158,9 @@ export class Gateway {
     const clock = this.#clock
     const startMs = clock.monotonicMs()
     this.#pendingCount++
-    const reply = await this.#route(request, target).catch((thrown: unknown) => this.#failureReply(thrown))
+    const reply = await this.#route(request, target).catch((thrown: unknown) =>
+      failureReply(toLoggedFailure(this.#routerOptions.log, thrown, false)),
+    )
     this.#pendingCount--
     addBrowserHeaders(reply.headers, request, this.#routerOptions)
     this.#metrics?.observe(request.method, target, reply.status, clock.monotonicMs() - startMs)
@@ -182,17 +183,6 @@ export class Gateway {
     if (token === null && (isLoopbackHost(address.host) || allowedHosts.length > 0))
       requireKnownHost(url, allowedHosts)
     return await this.#tokens.handle(token, request, url.searchParams.has('live'))
-  }
-
-  #failureReply(thrown: unknown): Reply {
-    const failure = toFailure(thrown, false)
-    const { status, code } = failure
-    if (status >= 500) {
-      const error = toVltavaError(thrown)
-      const detail = code === 'INTERNAL_ERROR' ? stackWithCauses(error) : error.message
-      this.#routerOptions.log.warn('http-request-failed', { status, code, detail }, code)
-    }
-    return failureReply(failure)
   }
 
   #healthReply(target: string): Reply | null {
