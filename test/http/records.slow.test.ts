@@ -227,6 +227,19 @@ describe('/keys', () => {
       expect(await stored(one)).toEqual(['1', '3', '4', '4', null])
     }))
 
+  it('a stored content type that no header may hold -> the value as application/octet-stream', () =>
+    playHttp({}, async ({ gateway }) => {
+      const one = gateway(RECORDS)
+      const topic = one.client.topic('t', { value: text() })
+      const typeOf = async (type: string) => {
+        await topic.append('a', ['x'], { headers: { 'content-type': type } })
+        return (await one.get('t/keys/a')).headers['content-type']
+      }
+      expect(await typeOf('text/plain ; charset=utf-8')).toBe('text/plain ; charset=utf-8')
+      for (const type of ['text/plain\r\n;a: b', 'text/plain\u2028', 'text/plain;\n', 'text/plain;č', ''])
+        expect(await typeOf(type)).toBe('application/octet-stream')
+    }))
+
   it('a large value -> whole', () =>
     playHttp({}, async ({ gateway }) => {
       const one = gateway(RECORDS)

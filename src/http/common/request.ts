@@ -29,7 +29,9 @@ export type BodyReader = Pick<ReadableStreamDefaultReader<Uint8Array>, 'read' | 
 const WRITE_OVERHEAD_BYTES = 4096
 
 const CONTENT_TYPE_MAX_CHARACTERS = 256
-const CONTENT_TYPE_PATTERN = /^([\w!#$&^.+-]+\/[\w!#$&^.+-]+)\s*(?:;[ -~]*)?$/
+
+/** Any producer can store a content type, so this admits only what a response header may hold. */
+const CONTENT_TYPE_PATTERN = /^([\w!#$&^.+-]+\/[\w!#$&^.+-]+)[ \t]*(?:;[ -~]*)?$/
 
 const STRICT_UTF8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
 
