@@ -407,7 +407,7 @@ components:
     LastEventId:
       name: Last-Event-ID
       in: header
-      description: With live=sse, it takes the place of offset.
+      description: With live=sse, it takes the place of offset. If Accept is text/event-stream, a 503 then comes as a 200 without events.
       schema: { type: string }
     IfNoneMatch:
       name: If-None-Match

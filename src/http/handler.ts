@@ -16,6 +16,7 @@ import { checkTopicName } from '../model/topic-name.ts'
 import { LIVE_READERS_DEFAULT } from './common/budgets.ts'
 import { isOrigin } from './common/origins.ts'
 import { isStreamed, type StreamedBody } from './common/reply.ts'
+import { withEventSourceRetry } from './reads/server-sent-events.ts'
 import { type AccessRequest, createSharedState, LONG_POLL_DEFAULT_MS, Router } from './router.ts'
 
 const UTF8 = new TextEncoder()
@@ -134,7 +135,7 @@ export function createHandler(options: HandlerOptions): Handler {
   })
   const handle = async (request: Request): Promise<Response> => {
     if (eraseExpired) router.eraseExpiredStreams()
-    const { status, headers, body } = await router.handle(request)
+    const { status, headers, body } = withEventSourceRetry(request, await router.handle(request))
     return new Response(isStreamed(body) ? toWebStream(body) : body, { status, headers })
   }
   const close = (): Promise<void> => router.close()

@@ -27,24 +27,27 @@ async function listen(fetch: Fetch): Promise<string> {
   return new URL(server.url!).origin
 }
 
-async function startHandler(): Promise<Handler> {
+async function startHandlers(count: number): Promise<Handler[]> {
   const cluster = await startCluster({ brokers: 1 })
   const client = cluster.client()
   for (const name of ['pages', 'answers'])
     await client.admin.createTopic({ name, partitions: 1, keyIndex: true })
-  const handler = createHandler({
+  const options = {
     client,
     topics: ['pages'],
     streams: ['answers'],
     authorize: () => true,
     eraseExpired: false,
-  })
+  }
+  const handlers = Array.from({ length: count }, () => createHandler(options))
   onTestFinished(async () => {
-    await handler.close()
+    await Promise.all(handlers.map((handler) => handler.close()))
     await cluster.stop()
   })
-  return handler
+  return handlers
 }
+
+const startHandler = async (): Promise<Handler> => (await startHandlers(1))[0]!
 
 const html = (body: string): Response => new Response(body, { headers: { 'content-type': 'text/html' } })
 
@@ -122,6 +125,28 @@ describeInChromium('HTTP in a browser', (open) => {
     expect((await page.request.delete(stream)).status()).toBe(403)
     expect((await (await open(origin)).request.get(stream)).status()).toBe(403)
     expect((await fetch(stream)).status).toBe(403)
+  })
+
+  it('a server that stops, and another that takes over later -> a bare EventSource goes on without a repeat', async () => {
+    const [first, second] = await startHandlers(2)
+    let current = first!
+    let stoppedCount = 0
+    const origin = await listen((request) => {
+      if (!request.url.includes('/v1/')) return html('<p></p>')
+      // A second refusal shows that the first has left the last event id as it was.
+      if (request.headers.has('last-event-id') && ++stoppedCount > 2) current = second!
+      return current(request)
+    })
+    const url = `${origin}/v1/topics/answers/streams/a`
+    await fetch(url, { method: 'PUT', body: 'one' })
+    const page = await open(origin)
+    await page.evaluate(`new EventSource('${url}?offset=-1&live=sse')
+      .addEventListener('data', ({ data }) => document.querySelector('p').append(data))`)
+    const shown = () => eventually(() => page.locator('p').textContent())
+    await shown().toBe('one')
+    await first!.close()
+    await second!(new Request(url, { method: 'POST', body: ', two' }))
+    await shown().toBe('one, two')
   })
 
   it('HTTP-11: a stream and a key of text/html, opened -> their script does not run', async () => {

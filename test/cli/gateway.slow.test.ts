@@ -124,6 +124,22 @@ describe('gateway: requests', () => {
     expect(await metric(own, 'requests_total{resource="records",method="POST",status="200"}')).toBe(24)
   })
 
+  it('no place for a reader -> 503, but an EventSource that reconnects is told to try again', async () => {
+    const own = await ownGateway({ limits: { liveReaders: 1, tokens: 2, connections: 10 } })
+    const url = `${own.url}${RECORDS}?key=idle&offset=-1&live=sse`
+    const open = await fetch(url)
+    onTestFinished(() => open.body!.cancel())
+    const [accept, resumed] = [{ accept: 'text/event-stream' }, { 'last-event-id': '-1' }]
+    for (const headers of [accept, resumed]) expect(await statusOf(fetch(url, { headers }))).toBe(503)
+    const response = await fetch(url, { headers: { ...accept, ...resumed } })
+    expect([response.status, response.headers.get('content-type'), await response.text()]).toEqual([
+      200,
+      'text/event-stream',
+      expect.stringMatching(/^retry:1000\n:\{"code":"BUSY".*\}\n$/),
+    ])
+    expect(await metric(own, 'requests_total{resource="records",method="GET",status="503"}')).toBe(3)
+  })
+
   it('more connections than the limit -> the further ones are closed', async () => {
     const own = await ownGateway({ limits: { liveReaders: 1, tokens: 2, connections: 1 } })
     await once(send(own, headOf('GET /healthz')).socket, 'data')

@@ -6,7 +6,7 @@ import { badRequest, type Call, isNotModified, parameter } from '../common/reque
 import { EventStream, type EventStreamServices } from './event-stream.ts'
 import { LiveRead, LiveReads } from './live-read.ts'
 import { bodyOf } from './response-body.ts'
-import { END_ID_SUFFIX, eventEncodingOf } from './server-sent-events.ts'
+import { END_ID_SUFFIX, EVENT_STREAM_TYPE, eventEncodingOf } from './server-sent-events.ts'
 import { NOW, type Page, type Source, START } from './source.ts'
 
 /** Each new request is authorized again. The random part spreads readers that came together. */
@@ -127,7 +127,7 @@ export class ReadModes {
     const events = new EventStream(this.#options, live, cursor)
     await events.open()
     const headers = {
-      'content-type': 'text/event-stream',
+      'content-type': EVENT_STREAM_TYPE,
       // Proxies must neither buffer nor compress the events (HTTP-13).
       'cache-control': 'private, no-cache, no-store, no-transform',
       'x-accel-buffering': 'no',

@@ -1,6 +1,6 @@
 // Encodes pages as the server-sent events of Durable Streams. Every line of data gets a prefix, so data cannot forge an event (KEY-22).
 import { concatBytes, toBase64 } from '../../base/bytes.ts'
-import type { Failure } from '../common/reply.ts'
+import type { Failure, Reply } from '../common/reply.ts'
 import { JSON_TYPE, mediaTypeOf } from '../common/request.ts'
 import type { Page } from './source.ts'
 
@@ -9,6 +9,8 @@ export const END_ID_SUFFIX = '~end'
 
 /** Browsers would wait three seconds before they reconnect. */
 export const RETRY_FIELD = 'retry:250\n'
+
+export const EVENT_STREAM_TYPE = 'text/event-stream'
 
 export const KEEP_ALIVE_COMMENT = ':\n\n'
 
@@ -47,6 +49,17 @@ export function encodePage(page: Page, encoding: EventEncoding, cursor: string):
 
 export function encodeFailure({ status, code, message }: Failure): string {
   return `event: error\ndata:${JSON.stringify({ status, code, message })}\n\n`
+}
+
+/**
+ * An EventSource gives up for good at any error status. So one that reconnects gets, in place of a 503, a stream that ends at once.
+ * The stream has no event, which leaves the reader's last event id as it is.
+ */
+export function withEventSourceRetry({ method, headers }: Request, reply: Reply): Reply {
+  if (reply.status !== 503 || method !== 'GET') return reply
+  if (!headers.has('last-event-id') || headers.get('accept') !== EVENT_STREAM_TYPE) return reply
+  const body = `retry:${Number(reply.headers['retry-after']) * 1_000}\n:${reply.body as string}`
+  return { status: 200, headers: { ...reply.headers, 'content-type': EVENT_STREAM_TYPE }, body }
 }
 
 function dataLinesOf({ data, lead, isClosed }: Page, encoding: EventEncoding): string {

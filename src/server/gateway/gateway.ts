@@ -16,6 +16,7 @@ import {
   type Reply,
   toLoggedFailure,
 } from '../../http/common/reply.ts'
+import { withEventSourceRetry } from '../../http/reads/server-sent-events.ts'
 import { createSharedState, Router, type RouterOptions } from '../../http/router.ts'
 import { type HostPort, isLoopbackHost } from '../../io/net/server-address.ts'
 import { toVltavaError, type VltavaError } from '../../model/errors.ts'
@@ -164,7 +165,7 @@ export class Gateway {
     this.#pendingCount--
     addBrowserHeaders(reply.headers, request, this.#routerOptions)
     this.#metrics?.observe(request.method, target, reply.status, clock.monotonicMs() - startMs)
-    return reply
+    return withEventSourceRetry(request, reply)
   }
 
   async #route(request: Request, target: string): Promise<Reply> {
