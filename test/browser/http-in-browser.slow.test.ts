@@ -130,11 +130,11 @@ describeInChromium('HTTP in a browser', (open) => {
   it('a server that stops, and another that takes over later -> a bare EventSource goes on without a repeat', async () => {
     const [first, second] = await startHandlers(2)
     let current = first!
-    let stoppedCount = 0
+    let reconnectionCount = 0
     const origin = await listen((request) => {
       if (!request.url.includes('/v1/')) return html('<p></p>')
       // A second refusal shows that the first has left the last event id as it was.
-      if (request.headers.has('last-event-id') && ++stoppedCount > 2) current = second!
+      if (request.headers.has('last-event-id') && ++reconnectionCount > 2) current = second!
       return current(request)
     })
     const url = `${origin}/v1/topics/answers/streams/a`

@@ -124,7 +124,7 @@ describe('gateway: requests', () => {
     expect(await metric(own, 'requests_total{resource="records",method="POST",status="200"}')).toBe(24)
   })
 
-  it('no place for a reader -> 503, but an EventSource that reconnects is told to try again', async () => {
+  it('too many live readers -> 503, but an EventSource that reconnects gets a 200 with a retry delay', async () => {
     const own = await ownGateway({ limits: { liveReaders: 1, tokens: 2, connections: 10 } })
     const url = `${own.url}${RECORDS}?key=idle&offset=-1&live=sse`
     const open = await fetch(url)
