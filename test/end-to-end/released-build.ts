@@ -5,8 +5,8 @@ import { isAbsolute, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { build } from 'rolldown'
 
-/** The commit of 0.4.0. */
-export const LAST_RELEASE = '1a87fedd09477f0bc299f3fd8eb67949d2ce1fb7'
+/** The commit of 0.5.0. */
+export const LAST_RELEASE = '7b530254d002c2bf6ceff015d3641d43b0983e4a'
 
 const CHECKOUT = fileURLToPath(new URL('../..', import.meta.url))
 /** Inside of the checkout, so that the packages of this one are found. */
