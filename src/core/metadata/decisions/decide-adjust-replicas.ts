@@ -20,6 +20,7 @@ import {
   maybeCompleteReassignment,
   type TopicAndPartitionImage,
 } from '../partition-change.ts'
+import { replicaCountsByBroker, replicaLimit } from '../placement/replica-limit.ts'
 import { withFewerReplicas, withMoreReplicas } from '../placement/resize-replicas.ts'
 import { combinedReplicas } from '../reassignment.ts'
 import {
@@ -29,8 +30,8 @@ import {
   reachableReplicationFactor,
   settledReplicationFactor,
 } from '../replication-factor.ts'
-import { replicaCountsByBroker, startReassignment } from './decide-reassign.ts'
-import { partitionsLeft, replicaLimit } from './decide-replication-factor.ts'
+import { startReassignment } from './decide-reassign.ts'
+import { partitionsLeft } from './decide-replication-factor.ts'
 import { causeOf, type Decision, type DecisionContext } from './decision.ts'
 
 /** Partitions that are copied at the same time, for automatic growth and again for the changes that operators asked for. */

@@ -4,11 +4,11 @@ import { checkTopicName } from '../../../model/topic-name.ts'
 import { type TopicImage, topicNamed } from '../cluster-image.ts'
 import { type Assignments, checkedAssignments } from '../placement/manual-placement.ts'
 import { placeNewPartitions } from '../placement/place-new-partitions.ts'
+import { checkReplicasPerBrokerLimit } from '../placement/replica-limit.ts'
 import { addedPartitionsRefusal } from '../settings/key-index-rules.ts'
 import { topicConfigOf } from '../settings/topic-configs.ts'
 import {
   checkedReplicationFactor,
-  checkReplicasPerBrokerLimit,
   type PlacementContext,
   partitionCreatedRecord,
 } from './decide-create-topic.ts'

@@ -4,15 +4,15 @@ import { toBase64Url } from '../../../base/bytes.ts'
 import type { Random } from '../../../base/random.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import type { NodeId, TopicId } from '../../../model/ids.ts'
-import { PARTITIONS_PER_TOPIC_MAX, REPLICAS_MAX, REPLICAS_PER_BROKER_MAX } from '../../../model/limits.ts'
+import { PARTITIONS_PER_TOPIC_MAX, REPLICAS_MAX } from '../../../model/limits.ts'
 import { checkNameNotBeingRestored } from '../../../model/object-storage/restore-state.ts'
 import { checkTopicName, isCoordinatorTopic } from '../../../model/topic-name.ts'
 import { type BrokerImage, type ClusterImage, isBrokerActive, mayTakeReplicas } from '../cluster-image.ts'
 import type { MetadataRecord, MetadataRecordOf } from '../metadata-records.ts'
-import { partitionsOf } from '../partition-change.ts'
 import { type BrokersExpectedToRegister, NO_BROKERS_EXPECTED } from '../placement/awaited-brokers.ts'
 import { type Assignments, checkedAssignments } from '../placement/manual-placement.ts'
 import { placeNewPartitions } from '../placement/place-new-partitions.ts'
+import { checkReplicasPerBrokerLimit } from '../placement/replica-limit.ts'
 import {
   type ConfigEntry,
   checkTopicConfigs,
@@ -209,35 +209,6 @@ function brokerStateText({ fenced, shuttingDown, cordoned, isStandby }: BrokerIm
   if (isStandby) return 'standby'
   const state = fenced ? 'fenced' : shuttingDown ? 'stopping' : 'alive'
   return cordoned ? `${state}, cordoned` : state
-}
-
-export function checkReplicasPerBrokerLimit(
-  { image, replicasMax }: Pick<DecisionContext, 'image' | 'replicasMax'>,
-  placed: readonly (readonly NodeId[])[],
-): void {
-  const replicaCounts = new Map<NodeId, number>()
-  const count = (replicas: readonly NodeId[]): void => {
-    for (const brokerId of replicas) replicaCounts.set(brokerId, (replicaCounts.get(brokerId) ?? 0) + 1)
-  }
-  for (const replicas of placed) count(replicas)
-  const growing = new Set(replicaCounts.keys())
-  for (const { partition } of partitionsOf(image)) count(partition.replicas)
-  for (const [brokerId, replicas] of replicaCounts) {
-    const memoryLimit = replicasMax?.get(brokerId) ?? REPLICAS_PER_BROKER_MAX
-    if (growing.has(brokerId) && memoryLimit < REPLICAS_PER_BROKER_MAX && replicas > memoryLimit) {
-      throw new VltavaError(
-        'INVALID_PARTITIONS',
-        `Broker ${brokerId} would host ${replicas} replicas, but its memory limit allows ${memoryLimit}. ` +
-          'Ask for fewer partitions, delete topics, add brokers or give them more memory.',
-      )
-    }
-    if (replicas <= REPLICAS_PER_BROKER_MAX) continue
-    throw new VltavaError(
-      'INVALID_PARTITIONS',
-      `Broker ${brokerId} would host ${replicas} replicas, at most ${REPLICAS_PER_BROKER_MAX} are allowed. ` +
-        'Ask for fewer partitions, delete topics or add brokers.',
-    )
-  }
 }
 
 export function newTopicId(image: ClusterImage, random: Random): TopicId {

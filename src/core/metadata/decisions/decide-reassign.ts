@@ -17,10 +17,10 @@ import {
   changeRecordIfDifferent,
   maybeCompleteReassignment,
   type PartitionChanged,
-  partitionsOf,
   sameOrder,
   type TopicAndPartitionImage,
 } from '../partition-change.ts'
+import { replicaCountsByBroker, replicaLimit } from '../placement/replica-limit.ts'
 import { combinedReplicas } from '../reassignment.ts'
 import { explicitMinIsr, settledReplicationFactor } from '../replication-factor.ts'
 import { causeOf, type Decision, type DecisionContext, type PartitionError } from './decision.ts'
@@ -270,20 +270,9 @@ function invalidTargetBrokerReason(
   if (broker.shuttingDown) return 'is stopping.'
   if (broker.cordoned)
     return `is cordoned: it gets no new replicas. Uncordon it first (vltava broker uncordon ${brokerId}).`
-  const replicaCount = replicaCounts.get(brokerId) ?? 0
-  const memoryLimit = replicasMax?.get(brokerId) ?? REPLICAS_PER_BROKER_MAX
-  if (memoryLimit < REPLICAS_PER_BROKER_MAX && replicaCount >= memoryLimit)
-    return `hosts all the replicas that its memory limit allows (${memoryLimit}). Give it more memory.`
-  return replicaCount >= REPLICAS_PER_BROKER_MAX
-    ? `hosts ${REPLICAS_PER_BROKER_MAX} replicas already, which is the limit.`
-    : null
-}
-
-export function replicaCountsByBroker(image: ClusterImage): Map<NodeId, number> {
-  const replicaCounts = new Map<NodeId, number>()
-  for (const { partition } of partitionsOf(image)) {
-    for (const brokerId of partition.replicas)
-      replicaCounts.set(brokerId, (replicaCounts.get(brokerId) ?? 0) + 1)
-  }
-  return replicaCounts
+  const limit = replicaLimit(replicasMax, brokerId)
+  if ((replicaCounts.get(brokerId) ?? 0) < limit) return null
+  return limit < REPLICAS_PER_BROKER_MAX
+    ? `hosts all the replicas that its memory limit allows (${limit}). Give it more memory.`
+    : `hosts ${limit} replicas already, which is the limit.`
 }

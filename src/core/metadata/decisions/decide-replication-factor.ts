@@ -1,12 +1,12 @@
 // Accepts a change of a topic's replication factor. decide-adjust-replicas.ts then carries it out, a few partitions at a time.
 import { operand } from '../../../base/printable.ts'
 import { VltavaError } from '../../../model/errors.ts'
-import type { NodeId } from '../../../model/ids.ts'
-import { REPLICAS_MAX, REPLICAS_PER_BROKER_MAX } from '../../../model/limits.ts'
+import { REPLICAS_MAX } from '../../../model/limits.ts'
 import { REPLICATION_FACTOR_METADATA_VERSION } from '../../../model/metadata-format-changes.ts'
 import { checkExistingTopicName, isCoordinatorTopic } from '../../../model/topic-name.ts'
 import type { InternalTopicFactors } from '../../../model/topic-replication.ts'
 import { type ClusterImage, mayTakeReplicas, type TopicImage, topicNamed } from '../cluster-image.ts'
+import { replicaCountsByBroker, replicaLimit } from '../placement/replica-limit.ts'
 import {
   configuredReplicationFactor,
   explicitMinIsr,
@@ -14,7 +14,6 @@ import {
   settledReplicationFactor,
 } from '../replication-factor.ts'
 import { requireMetadataVersion } from './decide-feature-gate.ts'
-import { replicaCountsByBroker } from './decide-reassign.ts'
 import { causeOf, type Decision, type DecisionContext, type MetadataChangeResponse } from './decision.ts'
 
 export interface AlterReplicationFactor {
@@ -118,10 +117,6 @@ function checkBrokers(
       `Replication factor ${replicationFactor} adds ${added} replicas to ${topic.name}, but the brokers can host only ${free} more. ` +
         'Delete topics, add brokers or give them more memory.',
     )
-}
-
-export function replicaLimit(replicasMax: DecisionContext['replicasMax'], brokerId: NodeId): number {
-  return Math.min(REPLICAS_PER_BROKER_MAX, replicasMax?.get(brokerId) ?? REPLICAS_PER_BROKER_MAX)
 }
 
 /** The effective min.insync.replicas falls with the replication factor, which must not silently weaken a value that somebody set. */

@@ -7,6 +7,7 @@ import { STANDBYS_MAX } from '../../../model/standby/standby-status.ts'
 import { type ClusterImage, isBrokerActive, isStandbyNode, type StandbysImage } from '../cluster-image.ts'
 import { type MetadataRecord, REMOVED_STANDBYS_MAX } from '../metadata-records.ts'
 import { partitionsOf, type TopicAndPartitionImage, unconditionalChangeRecord } from '../partition-change.ts'
+import { checkReplicasPerBrokerLimit, type LimitRefusal } from '../placement/replica-limit.ts'
 import { type IncarnationLiveness, stillRunningMessage } from './decide-broker-removal.ts'
 import { requireMetadataVersion } from './decide-feature-gate.ts'
 import { startReassignment } from './decide-reassign.ts'
@@ -25,6 +26,14 @@ export interface ChangeStandby {
 }
 
 const NO_STANDBYS: StandbysImage = { nodeIds: [], removedDirectoryIds: [] }
+
+const PROMOTION_OVER_LIMIT: LimitRefusal = {
+  code: 'INVALID_REQUEST',
+  remedy:
+    'A promoted standby gets a replica of every partition. Delete topics first, or keep the node as a standby.',
+  memoryRemedy:
+    'A promoted standby gets a replica of every partition. Give it more memory, or delete topics first.',
+}
 
 export function decideStandbyChange(
   context: DecisionContext,
@@ -113,6 +122,11 @@ function promoteRecords(context: DecisionContext, nodeId: NodeId): MetadataRecor
     throw refusal(
       `${partitionName(full)} has ${REPLICAS_MAX} replicas, which is the limit. Remove one first.`,
     )
+  checkReplicasPerBrokerLimit(
+    context,
+    all.map(() => [nodeId]),
+    PROMOTION_OVER_LIMIT,
+  )
   const cause = causeOf(context, 'operator', `an operator promoted standby ${nodeId}`)
   return [
     { type: 'standbys-changed', ...standbysWithout(image, nodeId) },

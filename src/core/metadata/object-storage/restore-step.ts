@@ -10,7 +10,6 @@ import { isCoordinatorTopic } from '../../../model/topic-name.ts'
 import { type ClusterImage, mayTakeReplicas } from '../cluster-image.ts'
 import {
   checkedReplicationFactor,
-  checkReplicasPerBrokerLimit,
   type PlacementContext,
   partitionCreatedRecord,
 } from '../decisions/decide-create-topic.ts'
@@ -19,6 +18,7 @@ import { overridesOfNewTopic, topicRuleRecords } from '../decisions/decide-topic
 import { causeOf } from '../decisions/decision.ts'
 import type { MetadataRecord } from '../metadata-records.ts'
 import { placeNewPartitions } from '../placement/place-new-partitions.ts'
+import { checkReplicasPerBrokerLimit } from '../placement/replica-limit.ts'
 import { inheritedConfigs, RETENTION_CONFIGS } from '../settings/indexed-defaults.ts'
 import {
   type ConfigMap,

@@ -5,6 +5,7 @@ import { decideReplicaRole } from '../../../../src/core/metadata/decisions/decid
 import { decideStandbyChange } from '../../../../src/core/metadata/decisions/decide-standby.ts'
 import { imageDeltaForBroker } from '../../../../src/core/metadata/image-delta.ts'
 import { imageOfRecords, recordsOfImage } from '../../../../src/core/metadata/image-snapshot.ts'
+import { REPLICAS_PER_BROKER_MAX } from '../../../../src/model/limits.ts'
 import { METADATA_VERSION } from '../../../../src/model/metadata-format-changes.ts'
 import { STANDBYS_MAX } from '../../../../src/model/standby/standby-status.ts'
 import {
@@ -97,6 +98,20 @@ describe('changes of the standbys', () => {
     const after = change(before, 4, 'add')
     expect(imageDeltaForBroker(4, before, after).follow).toHaveLength(1)
     expect(imageDeltaForBroker(5, before, after).newOrChangedPartitions).toEqual([])
+  })
+
+  it.each([
+    [REPLICAS_PER_BROKER_MAX + 1, undefined, 'Broker 4 would host 10001 replicas, at most 10000 are allowed'],
+    [3, 2, 'Broker 4 would host 3 replicas, but its memory limit allows 2'],
+    [3, 3, null],
+  ])('one is promoted with %i partitions and the memory limit %s -> refusal: %s', (count, limit, refusal) => {
+    const others = Array.from({ length: count - 1 }, (_, i) => ({ replicas: [1 + (i % 3)] }))
+    const image = withTopic(change(cluster(), 4, 'add'), others, 'b'.repeat(22))
+    const context = { ...contextOf(image), replicasMax: new Map(limit === undefined ? [] : [[4, limit]]) }
+    const promote = () =>
+      decideStandbyChange(context, { nodeId: 4, change: 'promote', incarnationLiveness: () => 'silent' })
+    if (refusal === null) expect(partition(decided(image, promote())).replicas).toContain(4)
+    else expect(promote).toThrow(refusal)
   })
 
   it('one is promoted -> a reassignment adds it, and it is outside the ISR until it has caught up', () => {
