@@ -63,7 +63,7 @@ import { addObjectStoreHandlers } from './object-storage/object-store-handlers.t
 import { addRemoteLogHandlers } from './object-storage/remote-log-handlers.ts'
 import { addRestoreHandlers } from './object-storage/restore-handlers.ts'
 import type { OwnVote } from './own-vote.ts'
-import { RaftLogStore, segmentBytesFor } from './raft-log-store.ts'
+import { RaftLogStore, type StoredLog, segmentBytesFor } from './raft-log-store.ts'
 import { SnapshotFiles } from './snapshot-files.ts'
 import { addStandbyHandlers } from './standby-flows.ts'
 import { Voter, type VoterOptions } from './voter.ts'
@@ -80,6 +80,8 @@ export interface ControllerNodeOptions extends ControllerEnvironment, Pick<Forma
   readonly connectPeer: ConnectPeer
   readonly settings: ControllerSettings
   readonly authorizer: AuthorizerConfig
+  /** The controller neither votes nor campaigns until this resolves, and does not start if it rejects. */
+  readonly beforeJoiningQuorum?: (storedLog: StoredLog) => Promise<void>
 }
 
 export class ControllerNode {
@@ -324,6 +326,7 @@ export class ControllerNode {
         segmentBytes: segmentBytesFor(settings.bytesBetweenSnapshots),
       })
       const storedLog = await store.open()
+      await this.#options.beforeJoiningQuorum?.(storedLog)
       const checkpoint = new MetadataCheckpoint(this.#options, metadataPathOf(directory))
       await checkpoint.load()
       if (this.#stopped) return

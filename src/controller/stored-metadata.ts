@@ -3,17 +3,19 @@
 import { concatBytes } from '../base/bytes.ts'
 import { type ClusterImage, EMPTY_IMAGE } from '../core/metadata/cluster-image.ts'
 import { applyBatch } from '../core/metadata/image-apply.ts'
-import { metadataBatchSchema } from '../core/metadata/metadata-records.ts'
+import { type MetadataRecord, metadataBatchSchema } from '../core/metadata/metadata-records.ts'
+import { standbyAddressesOf } from '../core/metadata/recovery/decide-rejoin.ts'
 import type { RecoveredState } from '../core/metadata/recovery/recovered-image.ts'
 import { decodeWire } from '../formats/protocol/wire/codec.ts'
 import { maxTimestampOf } from '../formats/record/batch-format.ts'
 import { joinPath } from '../io/storage/files/file-system.ts'
 import type { DirectoryId } from '../model/ids.ts'
+import type { NodeAddress } from '../model/recovery.ts'
 import type { ControllerDirectory, ControllerEnvironment } from './controller-environment.ts'
 import { FormationFile } from './formation-file.ts'
 import { HardStateFile } from './hard-state-file.ts'
 import { encodeSnapshot } from './metadata-snapshot.ts'
-import { RaftLogStore } from './raft-log-store.ts'
+import { RaftLogStore, type StoredLog } from './raft-log-store.ts'
 import { SnapshotFiles } from './snapshot-files.ts'
 
 export interface StoredMetadata {
@@ -28,6 +30,14 @@ export interface StoredMetadata {
   readonly voterDirectoryId: DirectoryId
   /** Makes the state the node's snapshot, and drops the log. After a crash the files hold the old or the new image. */
   readonly replace: (state: RecoveredState) => Promise<void>
+}
+
+/** The standbys according to a log that has been opened, but not applied. */
+export function storedStandbysOf({ loadedSnapshot, entries }: StoredLog): NodeAddress[] {
+  function* records(): Generator<MetadataRecord> {
+    for (const { data } of entries) if (data !== null) yield* decodeWire(metadataBatchSchema, data)
+  }
+  return standbyAddressesOf(loadedSnapshot?.image ?? EMPTY_IMAGE, records())
 }
 
 /** Resolves to null if the directory has no metadata. Throws as a start would if the metadata is damaged. */

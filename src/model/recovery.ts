@@ -2,7 +2,7 @@
 // exchange a message (docs/adr/0068-a-recovery-starts-a-new-history.md).
 import { type Infer, integer, list, optional, struct } from '../base/schema.ts'
 import { leaderEpochSchema, metadataOffsetSchema, nodeIdSchema } from './id-schemas.ts'
-import type { ClusterId } from './ids.ts'
+import type { ClusterId, NodeId } from './ids.ts'
 import { NODES_MAX } from './limits.ts'
 import { recoveryIdSchema } from './recovery-id-schema.ts'
 
@@ -24,6 +24,20 @@ export const recoverySchema = struct({
 })
 
 export type Recovery = Infer<typeof recoverySchema>
+
+export interface NodeAddress {
+  readonly nodeId: NodeId
+  readonly url: string
+}
+
+/** A node of a later recovery has proved the cluster secret, and has refused this node. */
+export interface Refusal {
+  /** The later recovery. */
+  readonly recoveryId: string
+  readonly by: NodeAddress
+  /** The cause and the remedy, for the operator. */
+  readonly reason: string
+}
 
 /** Ends the advice for a lost controller quorum. */
 export const RECOVERY_LAST_RESORT =

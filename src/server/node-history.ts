@@ -1,49 +1,160 @@
-// What a starting node does about forced recoveries.
+// What a node does about forced recoveries (ADR 68). While it starts, it asks its standbys whether one of them was recovered, and
+// rejoins if the recovered cluster lists it as a standby. While it runs, it exits when it learns of a recovery.
 
 import { settledWithin } from '../base/async/settled-within.ts'
-import { HistoryGate } from '../io/net/history-gate.ts'
-import { SupersededMarker } from '../io/storage/directory/superseded-marker.ts'
+import type { StoredLog } from '../controller/raft-log-store.ts'
+import { SnapshotFiles } from '../controller/snapshot-files.ts'
+import { openStoredMetadata, storedStandbysOf } from '../controller/stored-metadata.ts'
+import type { ClusterImage } from '../core/metadata/cluster-image.ts'
+import {
+  decideRejoin,
+  type Rejoin,
+  standbyAddressesOf,
+  votersForStandby,
+} from '../core/metadata/recovery/decide-rejoin.ts'
+import { HistoryGate, type PeerHistory } from '../io/net/history-gate.ts'
+import { type StoredRefusal, SupersededMarker } from '../io/storage/directory/superseded-marker.ts'
+import { joinPath } from '../io/storage/files/file-system.ts'
 import type { LogDirectory } from '../io/storage/log-directory.ts'
 import { VltavaError } from '../model/errors.ts'
 import type { NodeId } from '../model/ids.ts'
+import type { NodeAddress, Refusal } from '../model/recovery.ts'
+import { enterRecovery } from './enter-recovery.ts'
 import type { Environment } from './node-environment.ts'
+import { askForRecoveries, type InquiryOptions } from './recovery-inquiry.ts'
 
 /** A stuck disk must not keep a superseded node running. */
 const MARKER_WRITE_TIMEOUT_MS = 5_000
 
-/** @throws VltavaError INVALID_REQUEST if a recovery of the directory was interrupted, INCONSISTENT_CLUSTER_ID if it was superseded */
-export async function openHistoryGate(
-  directory: LogDirectory,
-  nodeId: NodeId,
-  environment: Environment,
-): Promise<HistoryGate> {
-  if (directory.recovery?.stage === 'unfinished')
-    throw new VltavaError(
-      'INVALID_REQUEST',
-      `The recovery of ${directory.path} was interrupted. Run \`vltava cluster recover --data-dir DIR --yes\` again, with the same options.`,
-    )
-  const recoveryId = (): string | null => directory.recovery?.recoveryId ?? null
-  const marker = new SupersededMarker({ ...environment, fileSystem: directory.fileSystem }, directory.path)
-  await marker.check(recoveryId())
-  let ending: Promise<void> | undefined
-  const end = async (reason: string): Promise<void> => {
-    const stored = marker
-      .write({ recoveryId: recoveryId(), reason })
-      .catch((error: unknown) =>
-        environment.log.error('refusal-not-stored', { error, advice: 'keep this node stopped' }),
-      )
-    await settledWithin(environment.clock, [stored], MARKER_WRITE_TIMEOUT_MS)
-    environment.process.fail(reason, null)
+export interface NodeHistoryOptions extends Omit<InquiryOptions, 'own' | 'secret'> {
+  readonly directory: LogDirectory
+  readonly nodeId: NodeId
+  /** null if the node has generated its secret, so that no other node can prove it. */
+  readonly secret: Uint8Array | null
+  readonly configuredPeers: readonly NodeAddress[]
+  /** The newest metadata of the node's roles; null until they exist. */
+  readonly image: () => ClusterImage | null
+  /** Called just before the start fails. The caller may then start again, and begin with `rejoinAsStandby`. */
+  readonly onMayRejoin: (rejoin: Rejoin) => void
+}
+
+export class NodeHistory {
+  readonly gate: HistoryGate
+  readonly #options: NodeHistoryOptions
+  readonly #marker: SupersededMarker
+  #ending: Promise<void> | undefined
+
+  constructor(options: NodeHistoryOptions) {
+    const { environment, directory, configuredPeers } = options
+    this.#options = options
+    this.#marker = new SupersededMarker({ ...environment, fileSystem: directory.fileSystem }, directory.path)
+    this.gate = new HistoryGate({
+      own: () => this.#own,
+      adopt: (recoveryId) => directory.adoptRecovery(recoveryId),
+      onSuperseded: (refusal) =>
+        (this.#ending ??= this.#store(refusal).then(() => environment.process.fail(refusal.reason, null))),
+      votersForStandby: (nodeId) => {
+        const image = options.image()
+        return image && votersForStandby(image, nodeId, configuredPeers)
+      },
+    })
+    directory.onClusterJoined = () => this.gate.closeOtherHistories()
   }
-  const gate = new HistoryGate({
-    own: () => ({
-      nodeId,
-      clusterId: directory.clusterId,
-      recoveryId: recoveryId(),
-    }),
-    adopt: (recoveryId) => directory.adoptRecovery(recoveryId),
-    onSuperseded: (reason) => (ending ??= end(reason)),
+
+  /**
+   * Call before the node listens. A node that was refused asks again, because it may have been made a standby since.
+   * @throws VltavaError INVALID_REQUEST if a recovery of the directory was interrupted, INCONSISTENT_CLUSTER_ID if it was superseded
+   */
+  async checkDirectory(): Promise<void> {
+    const { environment, directory, configuredPeers } = this.#options
+    if (directory.recovery?.stage === 'unfinished')
+      throw new VltavaError(
+        'INVALID_REQUEST',
+        `The recovery of ${directory.path} was interrupted. Run \`vltava cluster recover --data-dir DIR --yes\` again, with the same options.`,
+      )
+    const stored = await this.#marker.read(this.#own.recoveryId)
+    if (stored === null) return
+    const metadata = await openStoredMetadata({ ...environment, fileSystem: directory.fileSystem }, directory)
+    const standbys = metadata === null ? [] : standbyAddressesOf(metadata.image, [])
+    await this.#ask([...configuredPeers, ...standbys, ...(stored.by ? [stored.by] : [])], stored)
+    throw new VltavaError('INCONSISTENT_CLUSTER_ID', stored.reason)
+  }
+
+  /**
+   * Call before the controller takes part in an election. No broker serves without an elected controller.
+   * @throws VltavaError INCONSISTENT_CLUSTER_ID if a standby belongs to a later recovery
+   */
+  askStandbys(storedLog: StoredLog): Promise<void> {
+    return this.#ask(storedStandbysOf(storedLog), null)
+  }
+
+  /**
+   * The voters that were named to this node when it rejoined, and that its configuration lacks. A controller needs them only until
+   * it has the recovered metadata, which begins with a snapshot, and which has the voters of the day.
+   */
+  async unlistedVoters(): Promise<readonly NodeAddress[]> {
+    const { environment, directory, configuredPeers, nodeId: ownId } = this.#options
+    const unlisted = (directory.recovery?.voters ?? []).filter(
+      ({ nodeId }) => nodeId !== ownId && !configuredPeers.some((peer) => peer.nodeId === nodeId),
+    )
+    const path = joinPath(directory.path, 'metadata')
+    if (unlisted.length === 0 || !(await directory.fileSystem.exists(path))) return unlisted
+    return (await new SnapshotFiles({ ...environment, path }).list()).length === 0 ? unlisted : []
+  }
+
+  get #own(): PeerHistory {
+    const { nodeId, directory } = this.#options
+    return { nodeId, clusterId: directory.clusterId, recoveryId: directory.recovery?.recoveryId ?? null }
+  }
+
+  /** Resolves if no node knows of a recovery that counts. */
+  async #ask(nodes: readonly NodeAddress[], stored: StoredRefusal | null): Promise<void> {
+    const { secret, configuredPeers, nodeId: ownId, onMayRejoin } = this.#options
+    if (secret === null) return
+    // As for every connection between nodes, a configured address wins over an advertised one.
+    const byId = new Map(
+      nodes.map((node) => [
+        node.nodeId,
+        configuredPeers.find(({ nodeId }) => nodeId === node.nodeId) ?? node,
+      ]),
+    )
+    byId.delete(ownId)
+    const answers = await askForRecoveries({ ...this.#options, secret, own: this.#own }, [...byId.values()])
+    const answer = decideRejoin(answers, stored?.recoveryId ?? null)
+    if (answer === null) return
+    // The refusal is stored before a rejoin too. After a crash in the middle of that, it tells the next start whom to ask.
+    const isStored = await this.#store(answer)
+    if (isStored && answer.voters !== null) onMayRejoin({ ...answer, voters: answer.voters })
+    throw new VltavaError('INCONSISTENT_CLUSTER_ID', answer.reason)
+  }
+
+  async #store(refusal: Refusal): Promise<boolean> {
+    const { clock, log } = this.#options.environment
+    let isStored = false
+    const written = this.#marker.write(this.#own.recoveryId, refusal).then(
+      () => {
+        isStored = true
+      },
+      (error: unknown) => log.error('refusal-not-stored', { error, advice: 'keep this node stopped' }),
+    )
+    await settledWithin(clock, [written], MARKER_WRITE_TIMEOUT_MS)
+    return isStored
+  }
+}
+
+/** Does what `vltava cluster recover --join` does, on a directory that has just been opened. */
+export async function rejoinAsStandby(
+  environment: Environment,
+  directory: LogDirectory,
+  { recoveryId, by, voters }: Rejoin,
+): Promise<void> {
+  // The node that answered is known to be in reach at this address, even if the voters advertise addresses that are not.
+  const addresses = voters.map((voter) => (voter.nodeId === by.nodeId ? by : voter))
+  const oldMetadataPath = await enterRecovery(environment, directory, { recoveryId, voters: addresses })
+  environment.log.warn('rejoined-as-standby', {
+    recoveryId,
+    voters: voters.map(({ nodeId }) => nodeId),
+    oldMetadataPath,
+    reason: 'The cluster was recovered without this node, and now lists it as a standby.',
   })
-  directory.onClusterJoined = () => gate.closeOtherHistories()
-  return gate
 }

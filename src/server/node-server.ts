@@ -9,6 +9,8 @@ import type { BrokerIdentity } from '../broker/common/broker-environment.ts'
 import { PointFile } from '../broker/partition/point-file.ts'
 import { PointGuard } from '../broker/partition/point-guard.ts'
 import { ControllerNode } from '../controller/controller-node.ts'
+import type { ClusterImage } from '../core/metadata/cluster-image.ts'
+import type { Rejoin } from '../core/metadata/recovery/decide-rejoin.ts'
 import { CurrentSettings } from '../core/metadata/settings/current-settings.ts'
 import { isTopicDefault } from '../core/metadata/settings/topic-default-settings.ts'
 import type { AnyApi } from '../formats/protocol/api.ts'
@@ -16,7 +18,6 @@ import { readMetadataLog } from '../formats/protocol/metadata-log.ts'
 import { APIS } from '../formats/protocol/wire/api-table.ts'
 import type { Connection } from '../io/net/connection.ts'
 import { type Acceptor, registerHandshake } from '../io/net/handshake.ts'
-import type { HistoryGate } from '../io/net/history-gate.ts'
 import { MemoryNetwork } from '../io/net/memory-transport.ts'
 import { type Handler, Router } from '../io/net/router.ts'
 import type { Channel, Listener, Transport } from '../io/net/transport.ts'
@@ -47,7 +48,7 @@ import { addStatsHandlers } from './metrics/surveys.ts'
 import type { TrafficSampler } from './metrics/traffic-sampler.ts'
 import type { Environment } from './node-environment.ts'
 import { makeSecurityServices } from './node-guard.ts'
-import { openHistoryGate } from './node-history.ts'
+import { NodeHistory, rejoinAsStandby } from './node-history.ts'
 import { PeerConnections } from './peer-connections.ts'
 import { addProblemSurvey } from './problems/problem-survey.ts'
 import { brokerSettings, controllerSettings, roundTripTimeoutMs, storageSettings } from './role-settings.ts'
@@ -85,6 +86,7 @@ export interface NodeServerOptions {
 interface OptionsWithSecuredNetwork extends NodeServerOptions {
   readonly network: SecuredNetwork | null
   readonly bootstrapAdmin: BootstrapAdmin | null
+  readonly onMayRejoin: (rejoin: Rejoin) => void
 }
 
 type Roles = Pick<MetricsSource, 'broker' | 'controller'>
@@ -143,6 +145,7 @@ export class NodeServer {
 
   /**
    * Opens the data directory, listens, and starts the roles. Resolves before the node is ready; check `isReady` or GET /readyz.
+   * If the cluster was recovered without this node, and lists it as a standby, the node rejoins that cluster first.
    * @throws VltavaError INVALID_CONFIG (no data directory, no secret, a directory of another node), INVALID_ARGUMENT
    *   (port in use), INVALID_REQUEST (directory in use), INCONSISTENT_CLUSTER_ID, STORAGE_ERROR.
    */
@@ -159,6 +162,27 @@ export class NodeServer {
         names: ignored.join(','),
         reason: 'This node is no broker. Topic defaults are taken from the configurations of the brokers.',
       })
+    const offered: Rejoin[] = []
+    const attempt = (rejoin?: Rejoin): Promise<NodeServer> =>
+      NodeServer.#open({ ...options, config }, { rejoin, onMayRejoin: (offer) => void offered.push(offer) })
+    try {
+      return await attempt()
+    } catch (error) {
+      // `startBroker` runs a cluster of one, so it could not use the directory of a standby.
+      if (offered.length === 0 || options.defersBrokerRole === true) throw error
+      return await attempt(offered[0])
+    }
+  }
+
+  /** One attempt to start. If it fails, it leaves nothing open. */
+  static async #open(
+    options: NodeServerOptions,
+    {
+      rejoin,
+      onMayRejoin,
+    }: Pick<OptionsWithSecuredNetwork, 'onMayRejoin'> & { readonly rejoin: Rejoin | undefined },
+  ): Promise<NodeServer> {
+    const { environment, config } = options
     const path = config.texts['log.dir']
     if (path === null)
       throw new VltavaError('INVALID_CONFIG', 'log.dir: is needed; name the data directory with --data-dir.')
@@ -168,7 +192,7 @@ export class NodeServer {
     const network = await secureNetwork(environment, config)
     const secured = {
       ...options,
-      config,
+      onMayRejoin,
       environment: network?.environment ?? environment,
       network,
       bootstrapAdmin,
@@ -191,6 +215,7 @@ export class NodeServer {
       onFailure: (error) => environment.process.fail(`the data directory ${path} failed`, error),
     })
     try {
+      if (rejoin !== undefined) await rejoinAsStandby(environment, directory, rejoin)
       return new NodeServer(await assembleNodeComponents(secured, directory, secret, current), network)
     } catch (error) {
       network?.stop()
@@ -312,6 +337,11 @@ function readiness({ broker, controller }: Roles, bootstrapAdmin: BootstrapAdmin
   })
 }
 
+function newestImageOf({ broker, controller }: Roles): ClusterImage | null {
+  if (broker === null || controller === null) return (broker ?? controller)?.image ?? null
+  return broker.image.metadataOffset > controller.image.metadataOffset ? broker.image : controller.image
+}
+
 async function assembleNodeComponents(
   options: OptionsWithSecuredNetwork,
   directory: LogDirectory,
@@ -321,7 +351,18 @@ async function assembleNodeComponents(
   const { environment, config, software, bootstrapAdmin } = options
   const { clock, log } = environment
   const identity = { nodeId: config.integers['node.id'], incarnationId: randomId(environment) }
-  const history = await openHistoryGate(directory, identity.nodeId, environment)
+  const connectTimeoutMs = 2 * roundTripTimeoutMs(new CurrentSettings(config))
+  const nodeHistory = new NodeHistory({
+    ...options,
+    ...identity,
+    directory,
+    timeoutMs: connectTimeoutMs,
+    configuredPeers: config.peers ?? [],
+    image: () => newestImageOf(roles),
+  })
+  await nodeHistory.checkDirectory()
+  const unlistedVoters = await nodeHistory.unlistedVoters()
+  const history = nodeHistory.gate
   const metadataCheckpoint = new MetadataCheckpoint(
     { ...environment, fileSystem: directory.fileSystem },
     directory.path,
@@ -368,9 +409,9 @@ async function assembleNodeComponents(
   const { url } = native.find(({ isDefault }) => isDefault)!
   const isSingleNode = options.secret === null
   if (!isSingleNode) warnOfGuessedUrls(log, native)
-  const voters = config.peers ?? [{ nodeId: identity.nodeId, url }]
+  const voters = [...(config.peers ?? [{ nodeId: identity.nodeId, url }]), ...unlistedVoters]
   const peers = new PeerConnections({
-    connectTimeoutMs: 2 * roundTripTimeoutMs(new CurrentSettings(config)),
+    connectTimeoutMs,
     environment,
     router,
     ...identity,
@@ -396,7 +437,7 @@ async function assembleNodeComponents(
         peers,
         voters,
         guard,
-        history,
+        history: nodeHistory,
         metadataCheckpoint,
         pointGuard,
         identity: broker,
@@ -490,7 +531,7 @@ function makeRoles(parts: {
   readonly voters: readonly PeerAddress[]
   readonly guard: SecurityServices
   readonly identity: BrokerIdentity
-  readonly history: HistoryGate
+  readonly history: NodeHistory
   readonly metadataCheckpoint: MetadataCheckpoint
   readonly pointGuard: PointGuard
 }): Roles {
@@ -515,8 +556,9 @@ function makeRoles(parts: {
         connectPeer,
         settings: controllerSettings(currentOfController),
         authorizer: config.rules,
+        beforeJoiningQuorum: (storedLog) => parts.history.askStandbys(storedLog),
         callers: {
-          member: () => parts.history.firstClusterMember,
+          member: () => parts.history.gate.firstClusterMember,
           areAwaited: mayBeKnownToCluster(parts.options),
         },
       })

@@ -10,7 +10,7 @@ import {
   withOmittedFallback,
 } from '../../base/schema.ts'
 import { clusterIdSchema, incarnationIdSchema, nodeIdSchema } from '../../model/id-schemas.ts'
-import { GROUP_NAME_MAX_CHARACTERS } from '../../model/limits.ts'
+import { GROUP_NAME_MAX_CHARACTERS, QUORUM_MEMBERS_MAX } from '../../model/limits.ts'
 import { recoveryIdSchema } from '../../model/recovery-id-schema.ts'
 import { defineApi } from './api.ts'
 
@@ -91,7 +91,14 @@ export const authenticate = defineApi({
   servedBy: 'node',
   oneWay: false,
   doc: 'Proves the cluster secret: HMAC-SHA256 over both nonces, the cluster id, both node ids and incarnations.',
-  request: struct({ mac: bytes(PROOF_BYTES, PROOF_BYTES) }),
-  response: struct({}),
+  request: struct({
+    mac: bytes(PROOF_BYTES, PROOF_BYTES),
+    /** Set by a caller from before the server's recovery. It is not admitted, but gets `voters` if it is a standby of the recovered cluster. */
+    asksToRejoin: optional(boolean()),
+  }),
+  response: struct({
+    /** The voters of the recovered cluster, in response to `asksToRejoin`. */
+    voters: optional(list(struct({ nodeId: nodeIdSchema, url: text(500) }), QUORUM_MEMBERS_MAX)),
+  }),
   errors: ['AUTHENTICATION_FAILED', 'INVALID_REQUEST', 'INCONSISTENT_CLUSTER_ID'],
 })

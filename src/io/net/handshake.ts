@@ -213,7 +213,12 @@ function verifyClusterSecretProof(
     throw wrongSecretError(transcript.dialer.nodeId, options.nodeId)
   }
   const refusal = options.history?.refusalOf(transcript.history)
-  if (refusal) throw refusal
+  if (refusal) {
+    const voters = body.asksToRejoin ? options.history?.votersForOldNode(transcript.history) : null
+    // The connection stays unadmitted, so it serves nothing else.
+    if (voters) return { voters }
+    throw refusal
+  }
   options.history?.onCallerAdmitted(transcript.history)
   const { nodeId, incarnationId } = transcript.dialer
   connection.admitPeer({ nodeId, incarnationId })

@@ -2,19 +2,33 @@
 // the handshake, and on both ends, so it also stops a node of an older release, which sends no recovery id.
 import { VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
-import { compareHistories, generationOf, type NodeHistory } from '../../model/recovery.ts'
+import {
+  compareHistories,
+  generationOf,
+  type NodeAddress,
+  type NodeHistory,
+  type Refusal,
+} from '../../model/recovery.ts'
 import type { Connection } from './connection.ts'
 
 export interface PeerHistory extends NodeHistory {
   readonly nodeId: NodeId
 }
 
+/**
+ * Ends the handshake with a node of a later recovery. Resolves to the voters of its cluster if that lists this node as a standby.
+ * Otherwise it resolves to null, or rejects with the refusal.
+ */
+export type AskToRejoin = () => Promise<readonly NodeAddress[] | null>
+
 export interface HistoryGateOptions {
   readonly own: () => PeerHistory
   /** Durably stores the recovery id, unless the node has joined a cluster or a later recovery meanwhile. */
   readonly adopt: (recoveryId: string) => Promise<void>
   /** Must end the node, and keep it from starting again: with other old nodes, it could serve clients a second history. */
-  readonly onSuperseded: (reason: string) => Promise<void> | void
+  readonly onSuperseded: (refusal: Refusal, askToRejoin: AskToRejoin) => Promise<void> | void
+  /** The voters of this node's cluster; null if it does not list the given node as a standby. Default: null. */
+  readonly votersForStandby?: (nodeId: NodeId) => readonly NodeAddress[] | null
 }
 
 export class HistoryGate {
@@ -55,12 +69,22 @@ export class HistoryGate {
     return relation === 'compatible' || relation === 'adopt' ? null : historyMismatchError(own, peer)
   }
 
+  /** For a refused caller that has proved the cluster secret: the voters through which it may rejoin, or null if it may not. */
+  votersForOldNode(peer: PeerHistory): readonly NodeAddress[] | null {
+    const { own, votersForStandby } = this.#options
+    return compareHistories(peer, own()) === 'superseded' ? (votersForStandby?.(peer.nodeId) ?? null) : null
+  }
+
   /**
    * Checks a node that this one has dialed, and that has proved the cluster secret. Only such a node can make this one change its
    * history or stop. So a recovered copy that dials in from another address disturbs nobody.
    * @throws VltavaError INCONSISTENT_CLUSTER_ID
    */
-  async checkDialed(connection: Connection, peer: PeerHistory): Promise<void> {
+  async checkDialed(
+    connection: Connection,
+    peer: PeerHistory & NodeAddress,
+    askToRejoin: AskToRejoin,
+  ): Promise<void> {
     const { own, adopt, onSuperseded } = this.#options
     this.track(connection, peer)
     if (compareHistories(own(), peer) === 'adopt') {
@@ -70,7 +94,9 @@ export class HistoryGate {
     const relation = compareHistories(own(), peer)
     if (relation === 'compatible') return
     const error = historyMismatchError(own(), peer)
-    if (relation === 'superseded') await onSuperseded(error.message)
+    const by = { nodeId: peer.nodeId, url: peer.url }
+    if (relation === 'superseded')
+      await onSuperseded({ recoveryId: peer.recoveryId!, by, reason: error.message }, askToRejoin)
     throw error
   }
 
@@ -92,7 +118,9 @@ function historyMismatchError(one: PeerHistory, other: PeerHistory): VltavaError
       ? `Nodes ${old.nodeId} and ${recovered.nodeId} come from separate recoveries of one cluster (${old.recoveryId} and ` +
         `${recovered.recoveryId}), which cannot be merged. Keep one of them, and give the other an empty data directory.`
       : `The cluster was recovered (recovery ${recovered.recoveryId}, on node ${recovered.nodeId}), and the data directory of ` +
-        `node ${old.nodeId} is from before that. Its data is untouched. To bring it back with its logs, stop it and run ` +
+        `node ${old.nodeId} is from before that. Its data is untouched. To bring it back as a standby, run \`vltava standby add ${old.nodeId}\` ` +
+        `on the recovered cluster, unless it is a standby there already, and start node ${old.nodeId} again. To bring it back as an ` +
+        `ordinary node with its logs, stop it and run ` +
         `\`vltava cluster recover --data-dir DIR --join ${recovered.recoveryId}\` with the current release. If the recovery ` +
         `was a mistake, stop node ${recovered.nodeId} and the nodes that have joined it instead, and delete the file DIR/superseded ` +
         `of node ${old.nodeId}.`

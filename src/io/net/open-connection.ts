@@ -13,7 +13,7 @@ import type { ClusterId, NodeId } from '../../model/ids.ts'
 import { checkClusterId } from './cluster-id-check.ts'
 import { Connection, type PeerIdentity, type RequestChannel } from './connection.ts'
 import { subprotocolsOffering } from './early-hello.ts'
-import type { HistoryGate } from './history-gate.ts'
+import type { AskToRejoin, HistoryGate } from './history-gate.ts'
 import {
   checkClusterSecret,
   computeProof,
@@ -143,12 +143,16 @@ async function performHandshake(
   if (asPeer === null || claim === null) return server
   const transcript = verifyServerProof({ options, asPeer, claim, server })
   const recoveryId = server.proof?.recoveryId ?? null
-  await asPeer.history?.checkDialed(connection, { ...transcript.acceptor, recoveryId })
+  const { mac, secret } = asPeer
+  const proof = { mac: computeProof({ mac, secret, prover: 'dialer', transcript }) }
+  const askToRejoin: AskToRejoin = async () => {
+    const asking = { ...proof, asksToRejoin: true }
+    return (await connection.request(authenticate, asking, { timeoutMs: remainingMs() })).body.voters ?? null
+  }
+  await asPeer.history?.checkDialed(connection, { ...transcript.acceptor, recoveryId, url }, askToRejoin)
   // Accept peer requests now: the first ones may arrive in the same read as the authenticate response.
   const { nodeId, incarnationId } = transcript.acceptor
   connection.admitPeer({ nodeId, incarnationId })
-  const { mac, secret } = asPeer
-  const proof = { mac: computeProof({ mac, secret, prover: 'dialer', transcript }) }
   await connection.request(authenticate, proof, { timeoutMs: remainingMs() })
   return server
 }

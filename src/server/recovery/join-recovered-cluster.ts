@@ -1,12 +1,10 @@
-// Lets a stopped node from before a forced recovery join the recovered cluster with its logs. Its old metadata is renamed first, so
-// after a crash it is either still refused or has nothing left of the old quorum.
-import { PointFile } from '../../broker/partition/point-file.ts'
+// Lets a stopped node from before a forced recovery join the recovered cluster with its logs.
 import { EMPTY_IMAGE } from '../../core/metadata/cluster-image.ts'
 import type { LocalLog } from '../../core/metadata/recovery/assess-survivor.ts'
-import { joinPath } from '../../io/storage/files/file-system.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { ClusterId, NodeId } from '../../model/ids.ts'
 import { generationOf } from '../../model/recovery.ts'
+import { enterRecovery, oldMetadataPathOf } from '../enter-recovery.ts'
 import { isRecoveryIdOf } from './recovery-id.ts'
 import {
   describeLogs,
@@ -46,14 +44,9 @@ export async function joinRecoveredCluster(
     planJoin(stopped, recoveryId),
   )
   if (!apply || report.wasMember) return report
-  await withStoppedDirectory(given, options, async ({ environment, directory }) => {
-    const { fileSystem } = environment
-    await new PointFile(environment, directory).remove()
-    if (report.oldMetadataPath !== null)
-      await fileSystem.rename(joinPath(path, 'metadata'), report.oldMetadataPath)
-    await fileSystem.syncDirectory(path)
-    await directory.setRecovery({ recoveryId, stage: 'unsorted' })
-  })
+  await withStoppedDirectory(given, options, ({ environment, directory }) =>
+    enterRecovery(environment, directory, { recoveryId }),
+  )
   return report
 }
 
@@ -61,7 +54,7 @@ async function planJoin(
   { environment, directory, nodeId }: StoppedDirectory,
   recoveryId: string,
 ): Promise<JoinReport> {
-  const { fileSystem, cpu } = environment
+  const { cpu } = environment
   const { path, clusterId, recovery } = directory
   if (clusterId === null)
     throw new VltavaError('INVALID_REQUEST', `${path} belongs to no cluster yet. Just start node ${nodeId}.`)
@@ -80,16 +73,13 @@ async function planJoin(
       `Node ${nodeId} has run in recovery ${recovery?.recoveryId}, which is not older than ${recoveryId}, and the two cannot ` +
         'be merged. To add it to that cluster, keep this directory and start the node on an empty one.',
     )
-  const hasMetadata = !wasMember && (await fileSystem.exists(joinPath(path, 'metadata')))
-  let oldMetadataPath = joinPath(path, `metadata.before-${recoveryId}`)
-  while (await fileSystem.exists(oldMetadataPath)) oldMetadataPath += '+'
   return {
     path,
     nodeId,
     clusterId,
     recoveryId,
     wasMember,
-    oldMetadataPath: hasMetadata ? oldMetadataPath : null,
+    oldMetadataPath: wasMember ? null : await oldMetadataPathOf(directory, recoveryId),
     logs: await describeLogs(directory, EMPTY_IMAGE),
   }
 }

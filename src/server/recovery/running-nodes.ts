@@ -5,8 +5,8 @@ import { Router } from '../../io/net/router.ts'
 import { tlsFailureCause } from '../../io/net/tls.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { ClusterId, NodeId } from '../../model/ids.ts'
+import type { NodeAddress } from '../../model/recovery.ts'
 import type { Environment } from '../node-environment.ts'
-import type { NodeAddress } from './standby-survivor.ts'
 
 /** Many round trips between regions. A lost region often drops packets, so every recovery may wait this long. */
 const TIMEOUT_MS = 3_000

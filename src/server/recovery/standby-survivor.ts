@@ -5,12 +5,8 @@ import { planRewind, type RewindPlan } from '../../core/metadata/recovery/rewind
 import { endsAsPoint } from '../../core/replication/point-check.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { type ClusterId, type NodeId, partitionKey } from '../../model/ids.ts'
+import type { NodeAddress } from '../../model/recovery.ts'
 import { describeLogs, type StoppedDirectory } from './stopped-directory.ts'
-
-export interface NodeAddress {
-  readonly nodeId: NodeId
-  readonly url: string
-}
 
 /** Resolves to the nodes that respond as members of the cluster. */
 export type FindRunningNodes = (

@@ -5,6 +5,7 @@ import type { Random } from '../../../base/random.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import type { ClusterId, DirectoryId, NodeId } from '../../../model/ids.ts'
 import { METADATA_VERSION } from '../../../model/metadata-format-changes.ts'
+import type { NodeAddress } from '../../../model/recovery.ts'
 import { RECOVERY_ID_FORMAT } from '../../../model/recovery-id-schema.ts'
 import { AtomicFile, type FileDependencies, isNonNegativeInteger, isObject } from '../files/atomic-file.ts'
 import { joinPath } from '../files/file-system.ts'
@@ -23,6 +24,8 @@ export interface DirectoryRecovery {
   readonly stage: (typeof RECOVERY_STAGES)[number]
   /** The wall time at which the first start after the command had sorted the logs. */
   readonly sortedAtMs?: number
+  /** The voters that the recovered cluster named when this node rejoined by itself. Its configuration need not list them. */
+  readonly voters?: readonly NodeAddress[]
 }
 
 export interface DirectoryMeta {
@@ -148,9 +151,18 @@ function parseMeta(data: unknown): DirectoryMeta | null {
 
 function parseRecovery(data: unknown): DirectoryRecovery | null {
   if (!isObject(data)) return null
-  const { recoveryId, sortedAtMs } = data
+  const { recoveryId, sortedAtMs, voters } = data
   const stage = RECOVERY_STAGES.find((known) => known === data['stage'])
   const isValid = typeof recoveryId === 'string' && RECOVERY_ID_FORMAT.regex.test(recoveryId)
   if (!isValid || stage === undefined) return null
-  return { recoveryId, stage, ...(typeof sortedAtMs === 'number' && { sortedAtMs }) }
+  return {
+    recoveryId,
+    stage,
+    ...(typeof sortedAtMs === 'number' && { sortedAtMs }),
+    ...(Array.isArray(voters) && { voters: voters.filter(isNodeAddress) }),
+  }
+}
+
+export function isNodeAddress(data: unknown): data is NodeAddress {
+  return isObject(data) && isNonNegativeInteger(data['nodeId']) && typeof data['url'] === 'string'
 }

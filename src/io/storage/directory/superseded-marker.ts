@@ -1,8 +1,13 @@
 // Remembers that a recovered cluster has refused this directory. Otherwise a supervisor would restart the old nodes until, at some
 // moment when the recovered ones are down, they form their old majority.
 import { VltavaError } from '../../../model/errors.ts'
+import type { Refusal } from '../../../model/recovery.ts'
 import { AtomicFile, type FileDependencies, isObject } from '../files/atomic-file.ts'
 import { joinPath } from '../files/file-system.ts'
+import { isNodeAddress } from './meta-file.ts'
+
+/** Up to 0.5.0, only the reason was stored. */
+export type StoredRefusal = Pick<Refusal, 'reason'> & Partial<Refusal>
 
 export class SupersededMarker {
   readonly #file: AtomicFile
@@ -12,23 +17,30 @@ export class SupersededMarker {
     this.#file = new AtomicFile({ ...dependencies, path: joinPath(dataPath, format), format, version: 1 })
   }
 
-  /** `recoveryId` names the history that was refused. So `cluster recover` of any release ends the refusal, by changing that id. */
-  write(refusal: { readonly recoveryId: string | null; readonly reason: string }): Promise<void> {
-    return this.#file.write(refusal)
+  /** `ownRecoveryId` names the history that was refused. So `cluster recover` of any release ends the refusal, by changing that id. */
+  write(ownRecoveryId: string | null, { reason, recoveryId, by }: Refusal): Promise<void> {
+    return this.#file.write({ recoveryId: ownRecoveryId, reason, laterRecoveryId: recoveryId, by })
   }
 
-  /** @throws VltavaError INCONSISTENT_CLUSTER_ID if the directory is still of the history that was refused */
-  async check(recoveryId: string | null): Promise<void> {
+  /**
+   * Resolves to null unless the directory is still of the history that was refused. A marker of an earlier history is removed.
+   * @throws VltavaError INCONSISTENT_CLUSTER_ID if the file is unreadable
+   */
+  async read(ownRecoveryId: string | null): Promise<StoredRefusal | null> {
     const content = await this.#file.read()
-    if (content.status === 'absent') return
+    if (content.status === 'absent') return null
     if (content.status !== 'ok' || !isObject(content.data))
       throw new VltavaError(
         'INCONSISTENT_CLUSTER_ID',
         `A recovered cluster has refused this node, and ${this.#file.path} is unreadable. Delete that file while the recovered ` +
           'cluster runs, and start this node to see how it can join.',
       )
-    if (content.data['recoveryId'] === recoveryId)
-      throw new VltavaError('INCONSISTENT_CLUSTER_ID', String(content.data['reason']))
-    await this.#file.remove()
+    const { recoveryId, reason, laterRecoveryId, by } = content.data
+    if (recoveryId !== ownRecoveryId) {
+      await this.#file.remove()
+      return null
+    }
+    const isComplete = typeof laterRecoveryId === 'string' && isNodeAddress(by)
+    return { reason: String(reason), ...(isComplete && { recoveryId: laterRecoveryId, by }) }
   }
 }

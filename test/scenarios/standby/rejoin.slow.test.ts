@@ -1,0 +1,154 @@
+import { describe, expect, it } from 'vitest'
+import { json } from '../../../src/client/browser.ts'
+import { Regions } from './regions.ts'
+
+/** The record `lost` is only on the old nodes, which are down. The first standby is recovered, and has taken `new`. */
+async function failedOver(options: Parameters<typeof Regions.start>[0] = {}) {
+  const regions = await Regions.start(options)
+  const orders = await regions.topic('orders')
+  await regions.done(orders.send('kept'))
+  await regions.untilPoint()
+  regions.setBlocked(true)
+  await regions.done(orders.send('lost'))
+  regions.stage.kill(...regions.virtual.cluster.nodes.map(({ id }) => id))
+  const { recoveryId } = await regions.failOver()
+  regions.setBlocked(false)
+  await send(regions, regions.standbyId, 'new')
+  return { regions, stage: regions.stage, virtual: regions.virtual, recoveryId }
+}
+
+function send(regions: Regions, via: number, value: string): Promise<unknown> {
+  return regions.done(regions.clientOf(via).topic('orders', { value: json() }).send(value))
+}
+
+async function addStandbys(regions: Regions, via: number, ids: readonly number[]): Promise<void> {
+  for (const nodeId of ids) await regions.done(regions.clientOf(via).admin.standbys.add({ nodeId }))
+}
+
+async function startAsStandbys(regions: Regions, ids: readonly number[]): Promise<void> {
+  await regions.stage.startNodes(...ids)
+  for (const id of ids) await regions.untilPoint(id)
+}
+
+/** Resolves to the messages with which the nodes have exited. */
+async function exits({ virtual }: Regions, count: number): Promise<string[]> {
+  await virtual.until(() => virtual.failures.length === count)
+  return virtual.failures.splice(0)
+}
+
+describe('a starting cluster with a standby', () => {
+  it.each([1, 3])(
+    '%i old nodes boot after the recovery -> none elects a controller, and the message leads back',
+    async (ordinary) => {
+      const { regions, stage, virtual } = await failedOver({ ordinary })
+      const eventCount = virtual.events.length
+      for (const id of regions.ordinaryIds) stage.node(id).start()
+      const messages = await exits(regions, ordinary)
+      for (const id of regions.ordinaryIds) expect(messages.join()).toContain(`\`vltava standby add ${id}\``)
+      expect(
+        virtual.events.slice(eventCount).filter((event) => /raft|controller|broker/.test(event)),
+      ).toEqual([])
+      expect(Object.keys(await stage.files(1)).filter((path) => path.includes('.before-'))).toEqual([])
+    },
+  )
+
+  it('the standby drops all packets -> the start waits for it for two seconds', async () => {
+    const regions = await Regions.start({ ordinary: 1 })
+    const { stage, virtual } = regions
+    regions.setBlocked(true)
+    stage.kill(1)
+    stage.node(1).start()
+    await virtual.until(() => stage.node(1).server !== null, 2_500)
+    await virtual.until(() => stage.node(1).isReady)
+  })
+
+  it('a recovered copy of the standby runs on another port, and dials in -> the cluster starts as usual', async () => {
+    const regions = await Regions.start({ ordinary: 1 })
+    const { stage, virtual } = regions
+    stage.kill(1, 2)
+    await stage.recover(2)
+    stage.node(2).settings = {
+      ...stage.node(2).settings,
+      'listener.port': 7201,
+      'advertised.url': 'ws://node-2:7201',
+    }
+    await stage.startNodes(2, 1)
+    await virtual.pass(10_000)
+    expect([stage.node(1).isReady, stage.imageOn(1).recovery]).toEqual([true, undefined])
+  })
+})
+
+describe('old nodes that the recovered cluster lists as standbys', () => {
+  it.each([1, 3])(
+    '%i start as they are -> they rejoin, restart in order, and can take over again',
+    async (ordinary) => {
+      const { regions, stage } = await failedOver({ ordinary })
+      const { ordinaryIds: ids, standbyId } = regions
+      await addStandbys(regions, standbyId, ids)
+      await startAsStandbys(regions, ids)
+      for (const id of ids) await regions.stop(id)
+      await send(regions, standbyId, 'while they restart')
+      await startAsStandbys(regions, ids)
+
+      stage.kill(...ids, standbyId)
+      const { recoveryId } = await stage.recover(1)
+      await stage.startNodes(1)
+      const others = [...ids.slice(1), standbyId]
+      await addStandbys(regions, 1, [standbyId])
+      await startAsStandbys(regions, others)
+      for (const id of others) expect(stage.imageOn(id).recovery!.recoveryId).toBe(recoveryId)
+      expect(await regions.values('orders')).toEqual(['kept', 'new', 'while they restart'])
+    },
+  )
+
+  it('they booted before they were added -> they stay out while the recovered node is down, and rejoin when it runs', async () => {
+    const { regions, stage } = await failedOver()
+    for (const id of [1, 2, 3]) stage.node(id).start()
+    await exits(regions, 3)
+    await addStandbys(regions, 4, [1, 2, 3])
+    stage.kill(4)
+    for (const id of [1, 2, 3]) stage.node(id).start()
+    await exits(regions, 3)
+    await stage.startNodes(4)
+    await startAsStandbys(regions, [1, 2, 3])
+  })
+
+  it('they still run behind a cut link -> they exit when it heals, and rejoin at their restart', async () => {
+    const regions = await Regions.start()
+    const { stage } = regions
+    await regions.topic('orders')
+    await regions.untilPoint()
+    regions.setBlocked(true)
+    stage.kill(4)
+    await stage.recover(4)
+    await stage.startNodes(4)
+    await addStandbys(regions, 4, [1, 2, 3])
+    regions.setBlocked(false)
+    await exits(regions, 3)
+    await startAsStandbys(regions, [1, 2, 3])
+  })
+
+  it('another old standby starts as it is -> it rejoins without a command', async () => {
+    const { regions, stage, recoveryId } = await failedOver({ standbys: 2 })
+    await startAsStandbys(regions, [5])
+    expect(stage.imageOn(5).recovery!.recoveryId).toBe(recoveryId)
+  })
+
+  it('the power fails again and again during the rejoin -> it completes, and the old metadata is kept once', async () => {
+    const { regions, stage, virtual, recoveryId } = await failedOver({ ordinary: 1 })
+    await addStandbys(regions, 2, [1])
+    const node = stage.node(1)
+    const has = (name: string) => (): boolean => node.disk.fileSystem.peekNames('/data').includes(name)
+    const hasRejoined = (): boolean => virtual.events.includes('rejoined-as-standby')
+    for (const isDue of [has('superseded'), has(`metadata.before-${recoveryId}`), hasRejoined]) {
+      node.start()
+      await virtual.until(isDue)
+      node.losePower()
+    }
+    await startAsStandbys(regions, [1])
+    expect(node.disk.fileSystem.peekNames('/data').filter((name) => name.startsWith('metadata.'))).toEqual([
+      `metadata.before-${recoveryId}`,
+    ])
+    expect(regions.logOn(1, 'orders')!.logEndOffset).toBe(2)
+  })
+})
