@@ -2,27 +2,24 @@ import type { Command } from 'commander'
 import { printableLine } from '../base/printable.ts'
 import type { StandbyDescription } from '../client/admin/standby-admin.ts'
 import type { NodeId } from '../model/ids.ts'
-import { recoveryLossText } from '../model/standby/standby-text.ts'
+import { nodesText, recoveryLossText } from '../model/standby/standby-text.ts'
 import { type CommonOptions, withClient, withConnectionOptions } from './terminal/client-options.ts'
 import { examples } from './terminal/help-text.ts'
 import { EXIT, printJson, printToStderr, type RunAction, type Terminal } from './terminal/terminal.ts'
-import { parseId } from './terminal/text-options.ts'
+import { parseId, parseNodeIds } from './terminal/text-options.ts'
 
 /** Request timeout; shorter than the client's default because the command is interactive. */
 const REQUEST_TIMEOUT_MS = 15_000
 
-type StandbyChange = 'add' | 'remove' | 'promote'
+type StandbyChange = 'remove' | 'promote'
 
 const DONE_MESSAGES: Readonly<Record<StandbyChange, (nodeId: NodeId) => string>> = {
-  add: (nodeId) =>
-    `Node ${nodeId} is a standby. Start it with "vltava serve --node-id ${nodeId} --peers ...", where --peers lists the voters ` +
-    `and node ${nodeId} itself. It needs the cluster secret, so restart a single node with --cluster-secret-file if it has none. ` +
-    '"vltava standby status" shows when it has its first consistent point.',
   remove: (nodeId) =>
     `Node ${nodeId} is no longer a standby. To use it again, run "vltava standby add ${nodeId}" before you start it.`,
   promote: (nodeId) =>
     `Node ${nodeId} is an ordinary node now. As it catches up, it joins the ISR of each partition, ` +
-    'and writes then wait for it. It gets a vote like any new controller. "vltava partition reassign --list" shows the progress.',
+    'and writes then wait for it. It gets a vote like any new controller. "vltava partition reassign --list" shows the progress. ' +
+    'To move the whole cluster to other nodes, run "vltava cluster move-to".',
 }
 
 export function addStandbyCommands(standby: Command, terminal: Terminal, run: RunAction): void {
@@ -35,10 +32,11 @@ export function addStandbyCommands(standby: Command, terminal: Terminal, run: Ru
         run(() => changeStandby(kind, { node, options }, terminal)),
       )
   }
-  change(
-    'add',
-    'make a node a standby before it first starts: a whole copy that never leads, votes or delays a write',
-  )
+  withConnectionOptions(standby.command('add').argument('<node...>', 'the node ids of the standbys'))
+    .description('make nodes standbys before they start: whole copies that never lead, vote or delay a write')
+    .option('--json', 'print one JSON object for each node')
+    .addHelpText('after', examples('vltava standby add 4', 'vltava standby add 1 2 3'))
+    .action((nodes: string[], options: CommonOptions) => run(() => add(nodes, options, terminal)))
   withConnectionOptions(standby.command('status'))
     .description(
       'show what a recovery on each standby would lose; a standby also responds when it is cut off',
@@ -56,6 +54,32 @@ export function addStandbyCommands(standby: Command, terminal: Terminal, run: Ru
   change('remove', 'remove a stopped standby from the cluster')
 }
 
+async function add(nodes: readonly string[], options: CommonOptions, terminal: Terminal): Promise<number> {
+  const nodeIds = parseNodeIds(nodes, '<node>')
+  await withClient(options, terminal, ({ admin }) =>
+    admin.standbys.add({ nodeIds, timeoutMs: REQUEST_TIMEOUT_MS }),
+  )
+  if (options.json === true) for (const nodeId of nodeIds) printJson(terminal, { nodeId, isStandby: true })
+  else printToStderr(terminal, addedText(nodeIds))
+  return EXIT.done
+}
+
+export function addedText(nodeIds: readonly NodeId[]): string {
+  const [nodeId] = nodeIds
+  if (nodeIds.length === 1)
+    return (
+      `Node ${nodeId} is a standby. Start it with "vltava serve --node-id ${nodeId} --peers ...", where --peers lists the voters ` +
+      `and node ${nodeId} itself. It needs the cluster secret, so restart a single node with --cluster-secret-file if it has none. ` +
+      '"vltava standby status" shows when it has its first consistent point. ' +
+      `If it was in this cluster before a recovery, start it as it is; "vltava cluster move-to ${nodeId}" then moves the cluster back.`
+    )
+  return (
+    `The cluster now has ${nodesText(nodeIds)} as standbys. If they were in this cluster before a recovery, start them as they are. ` +
+    'A new node needs the cluster secret, and --peers with the voters and itself. "vltava standby status" shows when they have ' +
+    `their consistent points. Then "vltava cluster move-to ${nodeIds.join(',')}" can move the cluster to them.`
+  )
+}
+
 async function changeStandby(
   kind: StandbyChange,
   { node, options }: { readonly node: string; readonly options: CommonOptions },
@@ -65,7 +89,7 @@ async function changeStandby(
   await withClient(options, terminal, ({ admin }) =>
     admin.standbys[kind]({ nodeId, timeoutMs: REQUEST_TIMEOUT_MS }),
   )
-  if (options.json === true) printJson(terminal, { nodeId, isStandby: kind === 'add' })
+  if (options.json === true) printJson(terminal, { nodeId, isStandby: false })
   else printToStderr(terminal, DONE_MESSAGES[kind](nodeId))
   return EXIT.done
 }

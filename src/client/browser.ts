@@ -28,6 +28,7 @@ export type { JobStatusState } from '../model/queues/jobs.ts'
 export type { QueuePolicy, QueuePolicyConflict, QueueRateLimit } from '../model/queues/queue-policy.ts'
 export type { ShareHold, SharePauseReason } from '../model/queues/share-state.ts'
 export type { Quota, QuotaEntity, QuotaName, QuotaValues } from '../model/quotas.ts'
+export type { MoveProgress } from '../model/standby/move-progress.ts'
 export type { TimerSchedule } from '../model/timers/schedule.ts'
 export type { IsolationLevel, TransactionState } from '../model/transactions/transaction.ts'
 export type { ScramMechanism, UserListing } from '../model/users.ts'
@@ -107,6 +108,7 @@ export type {
   PartitionCounts,
   QuorumHealth,
 } from './admin/health/health-report.ts'
+export type { MoveToOptions } from './admin/move-cluster.ts'
 export type { BackupAdmin } from './admin/object-storage/backup-admin.ts'
 export type {
   BackupDescription,
@@ -184,7 +186,12 @@ export type {
   ReplicationFactorAltered,
   ReplicationFactorProgress,
 } from './admin/replication-factor.ts'
-export type { StandbyAdmin, StandbyDescription, StandbyOptions } from './admin/standby-admin.ts'
+export type {
+  AddStandbysOptions,
+  StandbyAdmin,
+  StandbyDescription,
+  StandbyOptions,
+} from './admin/standby-admin.ts'
 export type { TimerAdmin } from './admin/timers/timer-admin.ts'
 export type {
   CountTimersOptions,

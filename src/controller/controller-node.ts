@@ -228,7 +228,7 @@ export class ControllerNode {
     this.#addQuorumHandlers(router)
     const handlerOptions = { ...this.#options, controller: () => this.#requireVoter().controller }
     addAccessHandlers(router, handlerOptions)
-    addStandbyHandlers(router, handlerOptions)
+    addStandbyHandlers(router, { ...this.#options, voter: () => this.#requireVoter() })
     addObjectStoreHandlers(router, handlerOptions)
     addRemoteLogHandlers(router, handlerOptions)
     addBackupHandlers(router, handlerOptions)

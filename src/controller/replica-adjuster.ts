@@ -116,7 +116,7 @@ export class ReplicaAdjuster {
   }: Call<typeof alterReplicationFactor>): Reply<typeof alterReplicationFactor> {
     const { controller, log } = this.#options
     const accepted = await controller.run((context) => {
-      const { internalFactors } = this.#facts(context.image)
+      const { internalFactors } = this.facts(context.image)
       if (
         body.replicationFactor === null &&
         isCoordinatorTopic(body.topic) &&
@@ -144,7 +144,7 @@ export class ReplicaAdjuster {
         partitions: topic.partitions.length,
         partitionsLeft: partitionsLeft(topic, replicationFactor),
         target: topic.replication?.target ?? null,
-        obstacle: obstacleTo(context, { topic, replicationFactor }, this.#facts(image)),
+        obstacle: obstacleTo(context, { topic, replicationFactor }, this.facts(image)),
       }
       return { records: [], response }
     }, timeoutMs)
@@ -165,13 +165,13 @@ export class ReplicaAdjuster {
       if (untilMs <= this.#lastStepMs) this.#pausedUntilMs.delete(topicId)
     const { image, activeTerm } = controller
     if (activeTerm === null) return
-    const facts = this.#facts(image)
+    const facts = this.facts(image)
     this.#hasWork = [...image.topics.values()].some((topic) => needsAdjustment(image, topic, facts))
     if (!this.#hasWork) return
-    await controller.runForTask(run, (context) => decideAdjustReplicas(context, this.#facts(context.image)))
+    await controller.runForTask(run, (context) => decideAdjustReplicas(context, this.facts(context.image)))
   }
 
-  #facts(image: ClusterImage): AdjustmentFacts {
+  facts(image: ClusterImage): AdjustmentFacts {
     const { controller } = this.#options
     for (const brokerId of this.#reports.keys())
       if (!image.brokers.has(brokerId)) this.#reports.delete(brokerId)

@@ -1,40 +1,67 @@
 import type { Clock } from '../base/clock.ts'
 import type { Log } from '../base/log.ts'
+import type { ClusterImage } from '../core/metadata/cluster-image.ts'
+import { decideMoveStep } from '../core/metadata/decisions/decide-move.ts'
 import { decideStandbyChange } from '../core/metadata/decisions/decide-standby.ts'
-import { changeStandby, describeStandbys } from '../formats/protocol/standby.ts'
+import type { MoveFacts } from '../core/metadata/decisions/move-checks.ts'
+import { changeStandby, describeStandbys, moveCluster } from '../formats/protocol/standby.ts'
 import type { Router } from '../io/net/router.ts'
 import type { NodeId } from '../model/ids.ts'
-import type { Controller } from './controller.ts'
+import type { Voter } from './voter.ts'
 
 export interface StandbyHandlerOptions {
   readonly nodeId: NodeId
   /** Throws NOT_CONTROLLER if this node is not a running quorum member. */
-  readonly controller: () => Controller
+  readonly voter: () => Pick<Voter, 'controller' | 'autoJoiner' | 'replicaAdjuster' | 'peers'>
   readonly clock: Clock
   readonly log: Log
 }
 
 export function addStandbyHandlers(router: Pick<Router, 'handle'>, options: StandbyHandlerOptions): void {
   const { clock, log } = options
-  router.handle(changeStandby, async ({ body: { nodeId, change, timeoutMs } }) => {
-    const controller = options.controller()
+  router.handle(changeStandby, async ({ body: { nodeId, otherNodeIds, change, timeoutMs } }) => {
+    const { controller } = options.voter()
     const body = await controller.runNonIdempotent(
       (context) =>
         decideStandbyChange(context, {
           nodeId,
+          otherNodeIds,
           change,
           incarnationLiveness: (id) => controller.sessions?.incarnationLiveness(id) ?? 'unknown',
         }),
       timeoutMs,
     )
-    log.info('standby-changed', { standbyId: nodeId, change })
+    log.info('standby-changed', { standbyId: nodeId, otherNodeIds, change })
+    return { body }
+  })
+  router.handle(moveCluster, async ({ body: { nodeIds, timeoutMs } }) => {
+    let records = 0
+    const body = await options.voter().controller.run((context) => {
+      const decision = decideMoveStep(context, nodeIds, moveFacts(options, context.image))
+      records = decision.records.length
+      return decision
+    }, timeoutMs)
+    if (records > 0) log.info('cluster-move-step', { nodeIds, stage: body.progress.stage, records })
     return { body }
   })
   router.handle(describeStandbys, () => {
-    const controller = options.controller()
+    const { controller } = options.voter()
     const { sessions, image } = controller
     if (sessions === null) throw controller.notControllerError()
     const standbys = sessions.standbyReports.describe(image, clock.monotonicMs())
     return { body: { standbys, controllerId: options.nodeId } }
   })
+}
+
+/** Only the active controller runs commands, so it has sessions. */
+function moveFacts({ voter, clock }: StandbyHandlerOptions, image: ClusterImage): MoveFacts {
+  const { controller, autoJoiner, replicaAdjuster, peers } = voter()
+  const { standbyReports, health } = controller.sessions!
+  return {
+    ...replicaAdjuster.facts(image),
+    quorum: autoJoiner.observe(),
+    standbys: standbyReports.describe(image, clock.monotonicMs()),
+    hasReported: (brokerId) => health.hasReported(brokerId),
+    isOutdated: (nodeId) => peers.lacksApi(nodeId, moveCluster),
+  }
 }

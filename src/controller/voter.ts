@@ -55,6 +55,7 @@ export class Voter {
   readonly quorumHandlers: QuorumHandlers
   readonly replicaAdjuster: ReplicaAdjuster
   readonly driver: RaftDriver
+  readonly peers: RaftPeers
   readonly autoJoiner: AutoJoiner
   readonly lineageGuard: LineageGuard
   readonly brokerConflicts: BrokerConflicts
@@ -63,7 +64,6 @@ export class Voter {
   readonly #replicaRemovals: ReplicaRemovals
   readonly #initialVoters: readonly NodeId[]
   readonly #startedAtMs: number
-  readonly #peers: RaftPeers
 
   constructor(options: VoterOptions) {
     const { environment, tasks, settings, nodeId, directoryId, url, storedLog } = options
@@ -82,7 +82,7 @@ export class Voter {
       onPeerConnected: (peer) => this.driver.onPeerConnected(peer),
       onPeerDisconnected: (peer) => this.driver.onPeerDisconnected(peer),
     })
-    this.#peers = peers
+    this.peers = peers
     this.controller = new Controller(
       { ...options, entryMaxBytes: config.entryMaxBytes, peers, loadedSnapshot: storedLog.loadedSnapshot },
       () => this.driver,
@@ -159,7 +159,7 @@ export class Voter {
     this.controller.onImage((image) => {
       if (!isSoleVoter(image, nodeId)) checkpoint.update(lastPositionOf(this.controller.lineage))
     })
-    this.#peers.start()
+    this.peers.start()
     const others = [...new Set([...this.driver.voterSet.ids, ...configuredVoters])].filter(
       (id) => id !== nodeId,
     )
@@ -175,7 +175,7 @@ export class Voter {
     this.#replicaRemovals.stop()
     const stopped = this.driver.stop()
     const written = this.controller.stop()
-    this.#peers.stop()
+    this.peers.stop()
     await stopped
     await written
     await this.#options.checkpoint.close()
@@ -183,7 +183,7 @@ export class Voter {
 
   async #querySummary(peerId: NodeId): Promise<LogSummary | undefined> {
     const { connectPeer, directoryId, configuredVoters: voters, settings } = this.#options
-    const connection = await connectPeer(peerId, this.#peers.urlOf(peerId))
+    const connection = await connectPeer(peerId, this.peers.urlOf(peerId))
     const timeoutMs = settings.electionTimeoutMs
     return (await connection.request(quorumProbe, { directoryId, voters }, { timeoutMs })).body.summary
   }

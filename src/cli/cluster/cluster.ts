@@ -5,6 +5,7 @@ import { addDownCommand } from './down.ts'
 import { addFinalizeCommand } from './finalize.ts'
 import { addHealthCommand } from './health.ts'
 import { addLogsCommand } from './logs.ts'
+import { addMoveToCommand } from './move-to.ts'
 import { addRecoverCommand } from './recover.ts'
 import { addStatusCommand } from './status.ts'
 import { addUpCommand } from './up.ts'
@@ -16,6 +17,7 @@ export function addClusterCommands(cluster: Command, terminal: Terminal, run: Ru
   addDownCommand(cluster, terminal, run)
   addHealthCommand(cluster, terminal, run)
   addBalanceCommand(cluster, terminal, run)
+  addMoveToCommand(cluster, terminal, run)
   addFinalizeCommand(cluster, terminal, run)
   addRecoverCommand(cluster, terminal, run)
 }

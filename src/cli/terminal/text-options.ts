@@ -99,6 +99,19 @@ export function parseId(text: string, option: string): number {
   return parseInteger(text, { option, min: 0, max: 2 ** 31 - 1 })
 }
 
+/** Parses different node ids, given as `1 2 3` or as `1,2,3`. */
+export function parseNodeIds(texts: readonly string[], option: string): readonly number[] {
+  const parts = texts
+    .join(',')
+    .trim()
+    .split(/[\s,]+/)
+  const ids = parts.map((part) => parseId(part, option))
+  const repeated = ids.find((id, i) => ids.indexOf(id) !== i)
+  if (repeated !== undefined)
+    throw new UsageError(`${option}: names node ${repeated} twice; name each node once`)
+  return ids
+}
+
 export function parseReadFrom(given: string): ReadFrom {
   if (given === 'leader' || given === 'any') return given
   if (/^\d{1,10}$/.test(given) && Number(given) < 2 ** 31) return Number(given)

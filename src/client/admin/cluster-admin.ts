@@ -1,4 +1,5 @@
 import { finalizeUpgrade } from '../../formats/protocol/quorum-admin.ts'
+import type { MoveProgress } from '../../model/standby/move-progress.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import { CONTROLLER } from '../cluster/routes.ts'
 import { startCall } from './admin-call.ts'
@@ -9,9 +10,10 @@ import type { BalancePlan, BalanceResult } from './balance/balance-types.ts'
 import { readBalanceInput } from './balance/read-balance-input.ts'
 import { type ClusterHealthOptions, checkHealth } from './health/check-health.ts'
 import type { ClusterHealth } from './health/health-report.ts'
+import { type MoveToOptions, moveTo } from './move-cluster.ts'
 
 /**
- * Checks, balances and finalizes the cluster as a whole: `client.admin.cluster`.
+ * Checks, balances, moves and finalizes the cluster as a whole: `client.admin.cluster`.
  * @example
  * ```ts
  * import { createClient } from 'vltava/client'
@@ -71,5 +73,17 @@ export class ClusterAdmin {
    */
   balance(options: BalanceOptions = {}): Promise<BalanceResult> {
     return balanceCluster(this.#context, options)
+  }
+
+  /**
+   * Moves all replicas, leaders and votes to these nodes, and makes the other nodes standbys, which keep their logs. Standbys among
+   * the nodes are promoted. It resolves when the former nodes that run have a consistent point. An interrupted call leaves a
+   * working cluster, and can be repeated. The client needs `alter` on the cluster.
+   * @throws VltavaError before any change, or if the obstacle lasts for a minute later on: VOTER_NOT_READY if a node is stopped, runs
+   * no controller, or is a standby without a recent point; LEADER_NOT_AVAILABLE if a partition is offline; REASSIGNMENT_IN_PROGRESS.
+   * At once: INVALID_REQUEST for an unknown node or an exceeded limit, UNSUPPORTED_VERSION, INVALID_ARGUMENT
+   */
+  moveTo(options: MoveToOptions): Promise<MoveProgress> {
+    return moveTo(this.#context, options)
   }
 }

@@ -3,10 +3,11 @@ import type { ResponseOf } from '../../formats/protocol/api.ts'
 import { changeStandby, describeStandbys } from '../../formats/protocol/standby.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
+import { STANDBYS_MAX } from '../../model/standby/standby-status.ts'
 import type { Call } from '../cluster/call.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import { CONTROLLER, toBroker } from '../cluster/routes.ts'
-import { requireNonNegativeInteger, requireObject } from '../common/options.ts'
+import { requireNonNegativeInteger, requireObject, showValue } from '../common/options.ts'
 import { attemptWithin, startCall } from './admin-call.ts'
 import type { TimeoutOptions } from './admin-options.ts'
 import { staleFlag } from './metadata-freshness.ts'
@@ -39,6 +40,12 @@ export interface StandbyOptions extends TimeoutOptions {
   readonly nodeId: NodeId
 }
 
+/** The options of `standbys.add` for several nodes. */
+export interface AddStandbysOptions extends TimeoutOptions {
+  /** The node ids of the standbys; 1 to 8 different ones. */
+  readonly nodeIds: readonly NodeId[]
+}
+
 /**
  * Manages standbys: `client.admin.standbys`. A standby keeps a copy of every partition, usually in another region. It never leads,
  * votes or delays a write.
@@ -60,12 +67,26 @@ export class StandbyAdmin {
   }
 
   /**
-   * Makes a node a standby. Call it before the node first starts. It does nothing for a node that is a standby already.
+   * Makes a node a standby, or several. Call it before the node first starts. It does nothing for a node that is a standby already.
+   * If one of the nodes is refused, none is added.
    * @throws VltavaError INVALID_REQUEST if the node has a vote or a synchronous replica; UNSUPPORTED_VERSION until an upgrade is
    * finalized; REASSIGNMENT_IN_PROGRESS, INVALID_ARGUMENT
    */
-  add(options: StandbyOptions): Promise<void> {
-    return this.#change('add', options)
+  async add(options: StandbyOptions | AddStandbysOptions): Promise<void> {
+    const method = 'standbys.add'
+    const given = requireObject(options, method)
+    if (!('nodeIds' in given)) return await this.#change('add', given)
+    const { nodeIds, ...rest } = given
+    requireNodeIds(nodeIds, STANDBYS_MAX, method)
+    await startCall(this.#context, rest, method).run(async (call) => {
+      // The first request adds all nodes. The others change nothing, unless a node of release 0.5.0 has ignored `otherNodeIds`.
+      for (const [i, nodeId] of nodeIds.entries())
+        await call.send(
+          changeStandby,
+          { nodeId, change: 'add', otherNodeIds: nodeIds.slice(i + 1) },
+          CONTROLLER,
+        )
+    })
   }
 
   /**
@@ -115,6 +136,18 @@ export class StandbyAdmin {
       (call) => call.send(changeStandby, { nodeId, change }, CONTROLLER),
       change === 'add' ? undefined : 'INVALID_REQUEST',
     )
+  }
+}
+
+export function requireNodeIds(nodeIds: readonly NodeId[], countMax: number, method: string): void {
+  const invalid = (problem: string): VltavaError =>
+    new VltavaError('INVALID_ARGUMENT', `${method}: ${problem}.`)
+  if (!Array.isArray(nodeIds)) throw invalid(`nodeIds must be a list of node ids, got ${showValue(nodeIds)}`)
+  if (nodeIds.length === 0 || nodeIds.length > countMax)
+    throw invalid(`name 1 to ${countMax} nodes, got ${nodeIds.length}`)
+  for (const [i, nodeId] of nodeIds.entries()) {
+    requireNonNegativeInteger(nodeId, `${method}: each node`)
+    if (nodeIds.indexOf(nodeId) !== i) throw invalid(`node ${nodeId} is named twice; name each node once`)
   }
 }
 

@@ -1,6 +1,8 @@
 // The requests that manage standbys (ADR 111).
-import { integer, list, nullable, oneOf, struct } from '../../base/schema.ts'
+import { integer, list, nullable, oneOf, optional, struct } from '../../base/schema.ts'
 import { metadataOffsetSchema, nodeIdSchema } from '../../model/id-schemas.ts'
+import { VOTERS_MAX } from '../../model/limits.ts'
+import { moveProgressSchema } from '../../model/standby/move-progress.ts'
 import { STANDBYS_MAX, standbyStatusSchema } from '../../model/standby/standby-status.ts'
 import { defineApi } from './api.ts'
 
@@ -21,6 +23,8 @@ export const changeStandby = defineApi({
     /** `add` does nothing for a node that is a standby already. */
     change: oneOf(['add', 'remove', 'promote']),
     timeoutMs,
+    /** Further nodes that `add` makes standbys, all or none. Release 0.5.0 ignores them. */
+    otherNodeIds: optional(list(nodeIdSchema, STANDBYS_MAX)),
   }),
   response: struct({ metadataOffset: metadataOffsetSchema }),
   errors: [
@@ -50,4 +54,36 @@ export const describeStandbys = defineApi({
     controllerId: nullable(nodeIdSchema),
   }),
   errors: ['NOT_CONTROLLER', 'REQUEST_TIMED_OUT'],
+})
+
+export const moveCluster = defineApi({
+  key: 261,
+  name: 'move-cluster',
+  effect: 'change',
+  version: 0,
+  caller: 'client',
+  servedBy: 'controller through any broker',
+  respondsAfterApply: true,
+  oneWay: false,
+  doc: 'Takes the next step of moving all replicas, leaders and votes to these nodes. The client repeats it until the stage is `done`.',
+  request: struct({ nodeIds: list(nodeIdSchema, VOTERS_MAX), timeoutMs }),
+  response: struct({
+    metadataOffset: metadataOffsetSchema,
+    /** As it was before this step. */
+    progress: moveProgressSchema,
+    /** The node to which the client sends `transfer-controller` before the next step; null if there is none. */
+    nextControllerId: nullable(nodeIdSchema),
+  }),
+  errors: [
+    'DUPLICATE_VOTER',
+    'INVALID_REQUEST',
+    'LEADER_NOT_AVAILABLE',
+    'NOT_CONTROLLER',
+    'QUORUM_AT_RISK',
+    'REASSIGNMENT_IN_PROGRESS',
+    'REQUEST_TIMED_OUT',
+    'SERVER_BUSY',
+    'UNSUPPORTED_VERSION',
+    'VOTER_NOT_READY',
+  ],
 })

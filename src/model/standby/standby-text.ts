@@ -31,3 +31,10 @@ export function recoveryLossText({ nodeId, state, reportAgeMs, pointAgeMs }: Sta
     ? `A recovery on node ${nodeId} ${loss}`
     : `${silence}If it still has the point that it last reported, a recovery on it ${loss}`
 }
+
+/** `node 4`, or `nodes 1, 2 and 3`. */
+export function nodesText(nodeIds: readonly number[]): string {
+  return nodeIds.length === 1
+    ? `node ${nodeIds[0]}`
+    : `nodes ${nodeIds.slice(0, -1).join(', ')} and ${nodeIds.at(-1)}`
+}

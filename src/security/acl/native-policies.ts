@@ -44,7 +44,7 @@ import {
 import { createToken } from '../../formats/protocol/security/create-token.ts'
 import { logIn } from '../../formats/protocol/security/login.ts'
 import { describePermissions } from '../../formats/protocol/security/permissions.ts'
-import { changeStandby, describeStandbys } from '../../formats/protocol/standby.ts'
+import { changeStandby, describeStandbys, moveCluster } from '../../formats/protocol/standby.ts'
 import { surveyProblems } from '../../formats/protocol/surveys/problems.ts'
 import { surveyBroker, surveyLags, surveyLogs, surveyTopics } from '../../formats/protocol/surveys/surveys.ts'
 import { surveyTraffic } from '../../formats/protocol/surveys/traffic.ts'
@@ -253,6 +253,7 @@ const CLUSTER_POLICIES: readonly Policy[] = [
     cordonBroker,
     unregisterBroker,
     changeStandby,
+    moveCluster,
     alterUser,
     createAcls,
     deleteAcls,

@@ -112,6 +112,7 @@ export const CHANGES: Readonly<Record<string, Call>> = {
   'quorum.addVoter': ({ quorum }, options) => quorum.addVoter({ nodeId: 3, ...options }),
   'quorum.removeVoter': ({ quorum }, options) => quorum.removeVoter({ nodeId: 9, ...options }),
   'quorum.transferController': ({ quorum }, options) => quorum.transferController({ nodeId: 9, ...options }),
+  'cluster.moveTo': ({ cluster }, options) => cluster.moveTo({ nodeIds: [9], ...options }),
   'standbys.add': ({ standbys }, options) => standbys.add({ nodeId: 9, ...options }),
   'standbys.promote': ({ standbys }, options) => standbys.promote({ nodeId: 9, ...options }),
   'standbys.remove': ({ standbys }, options) => standbys.remove({ nodeId: 9, ...options }),

@@ -341,6 +341,14 @@ export const CHANGING_METHODS: readonly Row[] = [
       await admin.standbys.promote({ nodeId: 4, ...timeout })
     },
   ],
+  [
+    'admin.cluster.moveTo',
+    'move-cluster',
+    async ({ admin, other, virtual }) => {
+      await until(virtual, async () => (await other.admin.listReassignments()).length === 0)
+      await admin.cluster.moveTo({ nodeIds: [1, 2, 3], ...timeout })
+    },
+  ],
 ]
 
 async function lastReplica(admin: Stage['admin']): Promise<Parameters<Stage['admin']['demoteReplica']>[0]> {

@@ -278,6 +278,7 @@ const NATIVE_BY_NAME: readonly Case[] = [
   ['cordon-broker', ['alter cluster'], { brokerId: 9, cordoned: false }],
   ['unregister-broker', ['alter cluster'], { brokerId: 9 }],
   ['change-standby', ['alter cluster'], { nodeId: 9, change: 'remove' }],
+  ['move-cluster', ['alter cluster'], { nodeIds: [9] }],
   ['describe-standbys', ['describe cluster'], {}],
   ['describe-users', ['describe cluster'], { after: null }],
   ['alter-user', ['alter cluster'], { name: 'none', mode: 'replace', credentials: [], removed: [] }],

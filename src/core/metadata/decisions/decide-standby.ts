@@ -4,7 +4,13 @@ import type { IncarnationId, NodeId } from '../../../model/ids.ts'
 import { REPLICAS_MAX } from '../../../model/limits.ts'
 import { STANDBY_METADATA_VERSION } from '../../../model/metadata-format-changes.ts'
 import { STANDBYS_MAX } from '../../../model/standby/standby-status.ts'
-import { type ClusterImage, isBrokerActive, isStandbyNode, type StandbysImage } from '../cluster-image.ts'
+import {
+  type ClusterImage,
+  isBrokerActive,
+  isStandbyNode,
+  nonObserverReplicas,
+  type StandbysImage,
+} from '../cluster-image.ts'
 import { type MetadataRecord, REMOVED_STANDBYS_MAX } from '../metadata-records.ts'
 import { partitionsOf, type TopicAndPartitionImage, unconditionalChangeRecord } from '../partition-change.ts'
 import { checkReplicasPerBrokerLimit, type LimitRefusal } from '../placement/replica-limit.ts'
@@ -21,6 +27,8 @@ import {
 
 export interface ChangeStandby {
   readonly nodeId: NodeId
+  /** Further nodes that `add` makes standbys in the same batch. */
+  readonly otherNodeIds?: readonly NodeId[] | undefined
   readonly change: 'add' | 'remove' | 'promote'
   readonly incarnationLiveness: (incarnationId: IncarnationId) => IncarnationLiveness
 }
@@ -39,11 +47,11 @@ export function decideStandbyChange(
   context: DecisionContext,
   request: ChangeStandby,
 ): Decision<MetadataChangeResponse> {
-  const { nodeId, change } = request
+  const { nodeId, otherNodeIds = [], change } = request
   const { nodeIds } = context.image.standbys ?? NO_STANDBYS
-  const isStandby = isStandbyNode(context.image, nodeId)
-  if (change === 'add') return decisionOf(context, isStandby ? [] : addRecords(context, nodeId))
-  if (!isStandby) throw refusal(`Node ${nodeId} is not a standby. The standbys are [${nodeIds.join(', ')}].`)
+  if (change === 'add') return decisionOf(context, addStandbyRecords(context, [nodeId, ...otherNodeIds]))
+  if (!isStandbyNode(context.image, nodeId))
+    throw refusal(`Node ${nodeId} is not a standby. The standbys are [${nodeIds.join(', ')}].`)
   return decisionOf(
     context,
     change === 'remove' ? removeRecords(context, request) : promoteRecords(context, nodeId),
@@ -51,28 +59,24 @@ export function decideStandbyChange(
 }
 
 /** An observer leaves the replicas in the same batch, and so keeps its logs. */
-function addRecords(context: DecisionContext, nodeId: NodeId): MetadataRecord[] {
+export function addStandbyRecords(context: DecisionContext, wanted: readonly NodeId[]): MetadataRecord[] {
   const { image } = context
   const standbys = image.standbys ?? NO_STANDBYS
+  const added = [...new Set(wanted)].filter((id) => !isStandbyNode(image, id))
+  if (added.length === 0) return []
   requireMetadataVersion(context, STANDBY_METADATA_VERSION, 'A standby')
-  if (standbys.nodeIds.length >= STANDBYS_MAX)
-    throw refusal(`A cluster can have ${STANDBYS_MAX} standbys. Remove one first.`)
-  if (image.voters.some((voter) => voter.nodeId === nodeId))
+  const nodeIds = [...standbys.nodeIds, ...added].sort((a, b) => a - b)
+  if (nodeIds.length > STANDBYS_MAX)
     throw refusal(
-      `Node ${nodeId} votes in the controller quorum, and a standby must not. Use a node that has not started yet, ` +
-        `or remove its vote first (vltava quorum remove-voter ${nodeId}).`,
+      `A cluster can have ${STANDBYS_MAX} standbys, and this one would have ${nodeIds.length}. Remove one first.`,
     )
-  const hosted = [...partitionsOf(image)].filter(({ partition }) => partition.replicas.includes(nodeId))
-  const synchronous = hosted.filter(({ partition }) => !partition.observers.includes(nodeId))
-  if (synchronous.length > 0)
-    throw refusal(
-      `Broker ${nodeId} has a synchronous replica of ${partitionName(synchronous[0]!)}` +
-        `${synchronous.length > 1 ? ` and ${synchronous.length - 1} more` : ''}, and a standby must have none. ` +
-        `Use a node that has not started yet, or move them first (vltava broker drain ${nodeId}).`,
-    )
+  const hosted = [...partitionsOf(image)].filter(({ partition }) =>
+    partition.replicas.some((id) => added.includes(id)),
+  )
+  for (const nodeId of added) requireNoDuties(image, nodeId, hosted)
   requireNoReassignment(hosted)
-  const cause = causeOf(context, 'operator', `an operator made observer ${nodeId} a standby`)
-  const others = (ids: readonly NodeId[]): NodeId[] => ids.filter((id) => id !== nodeId)
+  const cause = causeOf(context, 'operator', 'an observer became a standby')
+  const others = (ids: readonly NodeId[]): NodeId[] => ids.filter((id) => !added.includes(id))
   return [
     ...hosted.map(({ topic, partition }) =>
       unconditionalChangeRecord(
@@ -85,8 +89,29 @@ function addRecords(context: DecisionContext, nodeId: NodeId): MetadataRecord[] 
         },
       ),
     ),
-    { type: 'standbys-changed', ...standbys, nodeIds: [...standbys.nodeIds, nodeId].sort((a, b) => a - b) },
+    { type: 'standbys-changed', ...standbys, nodeIds },
   ]
+}
+
+function requireNoDuties(
+  image: ClusterImage,
+  nodeId: NodeId,
+  hosted: readonly TopicAndPartitionImage[],
+): void {
+  const remedy =
+    'Use a node that has not started yet, or run "vltava cluster move-to" with the nodes that are to take over, which makes all others standbys.'
+  if (image.voters.some((voter) => voter.nodeId === nodeId))
+    throw refusal(
+      `Node ${nodeId} votes in the controller quorum, and a standby must not. ${remedy} ` +
+        `To remove only its vote, run "vltava quorum remove-voter ${nodeId}".`,
+    )
+  const synchronous = hosted.filter(({ partition }) => nonObserverReplicas(partition).includes(nodeId))
+  if (synchronous.length > 0)
+    throw refusal(
+      `Broker ${nodeId} has a synchronous replica of ${partitionName(synchronous[0]!)}` +
+        `${synchronous.length > 1 ? ` and ${synchronous.length - 1} more` : ''}, and a standby must have none. ${remedy} ` +
+        `To move only its replicas, run "vltava broker drain ${nodeId}".`,
+    )
 }
 
 /** A standby that was only cut off must not return as an ordinary node, which would get a vote and replicas across the link. */
@@ -142,12 +167,12 @@ function promoteRecords(context: DecisionContext, nodeId: NodeId): MetadataRecor
 
 export function standbysWithout(
   { standbys = NO_STANDBYS, brokers }: ClusterImage,
-  nodeId: NodeId,
+  ...nodeIds: readonly NodeId[]
 ): StandbysImage {
-  const directoryId = brokers.get(nodeId)?.directoryId
+  const directoryIds = nodeIds.map((id) => brokers.get(id)?.directoryId)
   return {
-    nodeIds: standbys.nodeIds.filter((id) => id !== nodeId),
-    removedDirectoryIds: standbys.removedDirectoryIds.filter((id) => id !== directoryId),
+    nodeIds: standbys.nodeIds.filter((id) => !nodeIds.includes(id)),
+    removedDirectoryIds: standbys.removedDirectoryIds.filter((id) => !directoryIds.includes(id)),
   }
 }
 

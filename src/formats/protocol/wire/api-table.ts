@@ -87,7 +87,7 @@ import { checkReplay } from '../security/check-replay.ts'
 import { createToken } from '../security/create-token.ts'
 import { logIn } from '../security/login.ts'
 import { describePermissions } from '../security/permissions.ts'
-import { changeStandby, describeStandbys } from '../standby.ts'
+import { changeStandby, describeStandbys, moveCluster } from '../standby.ts'
 import { takeStandbyCut } from '../standby-cut.ts'
 import { surveyProblems } from '../surveys/problems.ts'
 import { surveyBroker, surveyLags, surveyLogs, surveyTopics } from '../surveys/surveys.ts'
@@ -242,6 +242,7 @@ export const APIS: readonly AnyApi[] = [
   changeStandby,
   describeStandbys,
   takeStandbyCut,
+  moveCluster,
 ]
 
 export const API_BY_KEY: ReadonlyMap<number, AnyApi> = new Map(APIS.map((api) => [api.key, api]))

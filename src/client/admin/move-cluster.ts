@@ -1,0 +1,107 @@
+// `cluster.moveTo`: asks the active controller for one step after another (ADR 116). It keeps no state that a repetition would need.
+import { transferController } from '../../formats/protocol/quorum-admin.ts'
+import { moveCluster } from '../../formats/protocol/standby.ts'
+import type { ErrorName } from '../../model/error-codes.ts'
+import { toVltavaError, VltavaError } from '../../model/errors.ts'
+import type { NodeId } from '../../model/ids.ts'
+import { VOTERS_MAX } from '../../model/limits.ts'
+import type { MoveProgress } from '../../model/standby/move-progress.ts'
+import type { Call, Route } from '../cluster/call.ts'
+import type { ClientContext } from '../cluster/client-context.ts'
+import { CONTROLLER } from '../cluster/routes.ts'
+import { customOption, requireObject, resolveOptions } from '../common/options.ts'
+import { startCall } from './admin-call.ts'
+import { TIMEOUT_OPTIONS, type TimeoutOptions } from './admin-options.ts'
+import { requireNodeIds } from './standby-admin.ts'
+
+const METHOD = 'cluster.moveTo'
+/** Writes to a partition wait for both regions until the step after its targets have caught up. */
+const PAUSE_MS = 50
+/** A step reads all partitions, so a move that waits for long asks less often. */
+const LONG_WAIT_MS = 5_000
+const LONG_PAUSE_MS = 250
+/** How long an obstacle may last before the first step. A new active controller needs a moment to hear from every node. */
+const OBSTACLE_AT_START_MAX_MS = 5_000
+/** How long an obstacle may last later. A restart takes less. */
+const OBSTACLE_MAX_MS = 60_000
+
+/** The refusals of a step that may end by themselves. */
+const OBSTACLES: readonly ErrorName[] = [
+  'VOTER_NOT_READY',
+  'LEADER_NOT_AVAILABLE',
+  'REASSIGNMENT_IN_PROGRESS',
+  'QUORUM_AT_RISK',
+]
+
+const ROUTE: Route = {
+  ...CONTROLLER,
+  retryPolicy: {
+    mayRetry: (error) => !OBSTACLES.includes(error.code) && CONTROLLER.retryPolicy!.mayRetry!(error),
+  },
+}
+
+/** The options of `cluster.moveTo`. The timeout applies to each request, and the call itself has none. */
+export interface MoveToOptions extends TimeoutOptions {
+  /** The 1 to 9 nodes that are to have all replicas and votes. Each is a standby with a consistent point, or an ordinary node. */
+  readonly nodeIds: readonly NodeId[]
+  /** Called after each step, several times a second. */
+  readonly onProgress?: ((progress: MoveProgress) => void) | null
+}
+
+const MOVE_OPTIONS = {
+  ...TIMEOUT_OPTIONS,
+  onProgress: customOption<((progress: MoveProgress) => void) | null>({
+    fallback: null,
+    allowed: 'a function or null',
+    check: (value) => value === null || typeof value === 'function',
+  }),
+} as const
+
+export async function moveTo(context: ClientContext, options: MoveToOptions): Promise<MoveProgress> {
+  const { nodeIds, ...rest } = requireObject(options, METHOD)
+  const { onProgress, ...limits } = resolveOptions(MOVE_OPTIONS, rest, METHOD)
+  requireNodeIds(nodeIds, VOTERS_MAX, METHOD)
+  const { clock } = context.environment
+  return await startCall(context, limits, METHOD).run(async (call) => {
+    let latest: MoveProgress | null = null
+    let steppedAtMs = clock.monotonicMs()
+    let advancedAtMs = steppedAtMs
+    for (;;) {
+      const outcome = await step(call, nodeIds)
+      const nowMs = clock.monotonicMs()
+      if (outcome instanceof VltavaError) {
+        if (nowMs - steppedAtMs >= (latest === null ? OBSTACLE_AT_START_MAX_MS : OBSTACLE_MAX_MS))
+          throw outcome
+        if (latest !== null) onProgress?.({ ...latest, waitingFor: outcome.message })
+      } else {
+        latest = outcome
+        steppedAtMs = nowMs
+        onProgress?.(outcome)
+        if (outcome.stage === 'done') return outcome
+        if (outcome.waitingFor === null) {
+          advancedAtMs = nowMs
+          continue
+        }
+      }
+      await call.pause(nowMs - advancedAtMs < LONG_WAIT_MS ? PAUSE_MS : LONG_PAUSE_MS)
+    }
+  })
+}
+
+/** Resolves to the progress, or to an obstacle. */
+async function step(call: Call, nodeIds: readonly NodeId[]): Promise<MoveProgress | VltavaError> {
+  try {
+    const { progress, nextControllerId } = await call.renewed().send(moveCluster, { nodeIds }, ROUTE)
+    if (nextControllerId !== null)
+      await call.renewed().send(transferController, { nodeId: nextControllerId }, ROUTE)
+    return progress
+  } catch (thrown) {
+    const error = toVltavaError(thrown)
+    // An election, or an earlier attempt, has made the target the active controller.
+    if (OBSTACLES.includes(error.code) || error.code === 'ELECTION_NOT_NEEDED') return error
+    if (error.code !== 'UNSUPPORTED_VERSION' || !error.message.includes(moveCluster.name)) throw thrown
+    const detail =
+      'A move of the cluster needs release 0.6.0 or newer on every node. Upgrade the nodes first.'
+    throw new VltavaError('UNSUPPORTED_VERSION', `${detail} ${error.message}`, { cause: error })
+  }
+}

@@ -1,0 +1,182 @@
+// One step of a move of the cluster to other nodes (ADR 116). Each step follows from the metadata, in this order:
+// 1. The standbys among the targets are promoted, and a reassignment adds the targets to each partition. It removes nothing.
+// 2. Once a partition's targets are in sync, one of them leads it and its former replicas become observers. So writes wait for
+//    both regions only between these two steps, and the former nodes keep their logs.
+// 3. The targets get votes, and then the former nodes lose theirs.
+// 4. The former nodes become standbys.
+import type { NodeId } from '../../../model/ids.ts'
+import { VOTERS_MAX } from '../../../model/limits.ts'
+import { MOVE_WAIT_MAX_CHARACTERS, type MoveProgress } from '../../../model/standby/move-progress.ts'
+import { isStandbyNode, nonObserverReplicas } from '../cluster-image.ts'
+import type { MetadataRecord } from '../metadata-records.ts'
+import {
+  brokerEligibility,
+  changeRecordIfDifferent,
+  maybeCompleteReassignment,
+  sameOrder,
+} from '../partition-change.ts'
+import { type MovedPartition, placeOnTargets, settledVoters } from '../placement/move-placement.ts'
+import { combinedReplicas } from '../reassignment.ts'
+import { hasVote } from '../vote-changes.ts'
+import { RECORDS_PER_STEP_MAX } from './decide-adjust-replicas.ts'
+import { decideAddVoter, decideRemoveVoter } from './decide-change-voters.ts'
+import { addStandbyRecords, standbysWithout } from './decide-standby.ts'
+import {
+  causeOf,
+  type Decision,
+  type DecisionContext,
+  decisionOf,
+  type MetadataChangeResponse,
+} from './decision.ts'
+import { checkedMove, type Move, type MoveFacts } from './move-checks.ts'
+
+export interface MoveStep extends MetadataChangeResponse {
+  /** As it was before this step. */
+  readonly progress: MoveProgress
+  /** The target that must become the active controller before the next step; null if none must. */
+  readonly nextControllerId: NodeId | null
+}
+
+type Step = Pick<MoveProgress, 'stage'> &
+  Partial<Pick<Decision<unknown>, 'records' | 'voterChange'>> & {
+    readonly waitingFor?: string
+    readonly nextControllerId?: NodeId
+  }
+
+/** Short, because one batch may repeat it for 10,000 partitions. */
+const CAUSE_DETAIL = 'the cluster moves'
+
+export function decideMoveStep(
+  context: DecisionContext,
+  targets: readonly NodeId[],
+  facts: MoveFacts,
+): Decision<MoveStep> {
+  const move = checkedMove(context, targets, facts)
+  const plan = placeOnTargets({ ...context, targets, internalFactors: facts.internalFactors })
+  const left = plan.filter((moved) => !isMoved(moved))
+  const step =
+    addTargets(context, move, plan) ??
+    switchPartitions(context, move, left) ??
+    moveVotes(context, move) ??
+    makeStandbys(context, move)
+  const { stage, records = [], voterChange, waitingFor, nextControllerId = null } = step
+  const progress = {
+    stage,
+    partitions: plan.length,
+    partitionsMoved: plan.length - left.length,
+    standbys: context.image.standbys?.nodeIds ?? [],
+    waitingFor: waitingFor?.slice(0, MOVE_WAIT_MAX_CHARACTERS) ?? null,
+  }
+  const response = { ...decisionOf(context, records).response, progress, nextControllerId }
+  return { records, response, ...(voterChange && { voterChange }) }
+}
+
+function isMoved({ partition, voters }: MovedPartition): boolean {
+  return (
+    partition.reassignment === null &&
+    partition.leader === voters[0] &&
+    partition.isr.length === voters.length &&
+    sameOrder(nonObserverReplicas(partition), voters)
+  )
+}
+
+/** One batch, because a promoted node deletes the logs of which it is no replica. */
+function addTargets(
+  context: DecisionContext,
+  { targets, formers }: Move,
+  plan: readonly MovedPartition[],
+): Step | null {
+  const { image } = context
+  const cause = causeOf(context, 'operator', CAUSE_DETAIL)
+  const records: MetadataRecord[] = []
+  const promoted = targets.filter((id) => isStandbyNode(image, id))
+  if (promoted.length > 0) records.push({ type: 'standbys-changed', ...standbysWithout(image, ...promoted) })
+  // A vote now would let a failure of the link stop the quorum for as long as the copying takes.
+  for (const nodeId of promoted)
+    records.push({ type: 'vote-changed', nodeId, change: 'removed', formerDirectoryId: null })
+  // New partitions go to the targets from now on.
+  for (const brokerId of [...targets, ...formers]) {
+    const cordoned = formers.includes(brokerId)
+    if (image.brokers.get(brokerId)!.cordoned !== cordoned)
+      records.push({ type: 'broker-cordon-changed', brokerId, cordoned, cause })
+  }
+  for (const { topic, partition, voters, observers: observing } of plan) {
+    const added = voters.filter((id) => !settledVoters(partition).includes(id))
+    if (added.length === 0 && observing.every((id) => partition.replicas.includes(id))) continue
+    // An observer that becomes synchronous counts as added, so that min.insync.replicas does not wait for it.
+    const original = (partition.reassignment?.original ?? partition.replicas).filter(
+      (id) => !added.includes(id),
+    )
+    const target = combinedReplicas([...voters, ...observing], partition.replicas)
+    const observers = [...partition.observers.filter((id) => formers.includes(id)), ...observing]
+    const replicas = combinedReplicas(original, target)
+    const state = { ...partition, replicas, observers, reassignment: { original, target } }
+    const started = maybeCompleteReassignment({ partition, brokers: brokerEligibility(image) }, state)
+    records.push(changeRecordIfDifferent({ topic, partition, cause }, started)!)
+  }
+  return records.length === 0 ? null : { stage: 'partitions', records }
+}
+
+function switchPartitions(
+  context: DecisionContext,
+  { formers, facts }: Move,
+  left: readonly MovedPartition[],
+): Step | null {
+  if (left.length === 0) return null
+  const cause = causeOf(context, 'operator', CAUSE_DETAIL)
+  const ready = left.filter((moved) => whyPartitionWaits(moved, facts) === null)
+  if (ready.length === 0) return { stage: 'partitions', waitingFor: whyPartitionWaits(left[0]!, facts)! }
+  const records = ready.slice(0, RECORDS_PER_STEP_MAX).map(({ topic, partition, voters, ...moved }) => {
+    const observers = [...moved.observers, ...partition.replicas.filter((id) => formers.includes(id))]
+    const roles = { replicas: [...voters, ...observers], observers, reassignment: null }
+    const state = { ...roles, leader: voters[0]!, isr: voters, elr: [], lastKnownElr: [] }
+    return changeRecordIfDifferent({ topic, partition, cause }, state)!
+  })
+  return { stage: 'partitions', records }
+}
+
+function whyPartitionWaits({ topic, partition, voters }: MovedPartition, facts: MoveFacts): string | null {
+  const name = `${topic.name}/${partition.partition}`
+  const lagging = voters.find((id) => !partition.isr.includes(id))
+  if (lagging !== undefined) return `Node ${lagging} is not in sync with ${name} yet.`
+  const log = { topicId: topic.topicId, partition: partition.partition }
+  const damaged = voters.find((id) => !facts.isKnownIntact(id, log))
+  return damaged === undefined
+    ? null
+    : `The log of ${name} on node ${damaged} is damaged. "vltava cluster health" shows its repair.`
+}
+
+/** Raft changes one voter at a time, and refuses a change that would leave no responsive majority. */
+function moveVotes(context: DecisionContext, { targets, formers, facts: { quorum } }: Move): Step | null {
+  const { image, observerId } = context
+  const voting = quorum.controllers.filter((one) => hasVote(image, one))
+  const newcomer = targets.find((id) => !voting.some(({ nodeId }) => nodeId === id))
+  const isResponsive = (id: NodeId): boolean => voting.some((one) => one.nodeId === id && one.isCaughtUp)
+  const [leaving] = formers
+    .filter((id) => image.voters.some(({ nodeId }) => nodeId === id))
+    .sort((a, b) => Number(isResponsive(a)) - Number(isResponsive(b)))
+  if (newcomer !== undefined && (image.voters.length < VOTERS_MAX || leaving === undefined))
+    return { ...decideAddVoter(context, { nodeId: newcomer, directoryId: null }, quorum), stage: 'votes' }
+  if (leaving === undefined) return null
+  // An active controller that removes itself leaves the cluster without one for an election timeout.
+  const successor = targets.find(isResponsive)
+  if (formers.includes(observerId) && successor !== undefined)
+    return { stage: 'votes', nextControllerId: successor }
+  if (newcomer === undefined && !targets.every(isResponsive)) {
+    const lagging = targets.find((id) => !isResponsive(id))
+    return { stage: 'votes', waitingFor: `The controller of node ${lagging} has not caught up yet.` }
+  }
+  return { ...decideRemoveVoter(context, { nodeId: leaving, directoryId: null }, quorum), stage: 'votes' }
+}
+
+/** Only a standby that was an ordinary node is cordoned, so the move does not wait for one that makes its first copy. */
+function makeStandbys(context: DecisionContext, { formers, facts }: Move): Step {
+  if (formers.length > 0) return { stage: 'votes', records: addStandbyRecords(context, formers) }
+  const awaited = facts.standbys.find(
+    ({ nodeId, state, pointAgeMs }) =>
+      state === 'running' && pointAgeMs === null && context.image.brokers.get(nodeId)?.cordoned === true,
+  )
+  if (awaited === undefined) return { stage: 'done' }
+  const waitingFor = `Standby ${awaited.nodeId} has no consistent point yet. ${awaited.obstacle ?? ''}`
+  return { stage: 'points', waitingFor: waitingFor.trimEnd() }
+}

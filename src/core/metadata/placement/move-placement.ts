@@ -1,0 +1,124 @@
+// Chooses the replicas and the leader that each partition has after a move of the cluster (ADR 116). The first step of a move
+// writes this choice into the partitions, and planning again then gives the same result. So nothing else has to remember it.
+import { operand } from '../../../base/printable.ts'
+import { VltavaError } from '../../../model/errors.ts'
+import type { NodeId } from '../../../model/ids.ts'
+import { isCoordinatorTopic } from '../../../model/topic-name.ts'
+import type { InternalTopicFactors } from '../../../model/topic-replication.ts'
+import { nonObserverReplicas, ordinaryBrokers, type PartitionImage } from '../cluster-image.ts'
+import { partitionsOf, type TopicAndPartitionImage } from '../partition-change.ts'
+import { expectedReplicationFactor, explicitMinIsr } from '../replication-factor.ts'
+import { type LimitedCluster, replicaCountsByBroker, replicaLimit } from './replica-limit.ts'
+import { withMoreReplicas } from './resize-replicas.ts'
+
+export interface MoveInput extends LimitedCluster {
+  /** The nodes to which the cluster moves. */
+  readonly targets: readonly NodeId[]
+  readonly internalFactors: InternalTopicFactors
+}
+
+export interface MovedPartition extends TopicAndPartitionImage {
+  /** The synchronous replicas after the move, the preferred leader first. */
+  readonly voters: readonly NodeId[]
+  readonly observers: readonly NodeId[]
+}
+
+interface SizedPartition extends TopicAndPartitionImage {
+  readonly factor: number
+}
+
+interface Placement extends MoveInput {
+  /** No move has cordoned a node, so every replica is one that an operator or the creation of its topic chose. */
+  readonly isFirstStep: boolean
+  readonly loads: Map<NodeId, number>
+}
+
+/** @throws VltavaError INVALID_REQUEST if the targets cannot host the replicas */
+export function placeOnTargets(input: MoveInput): readonly MovedPartition[] {
+  const { image } = input
+  const isFirstStep = !ordinaryBrokers(image).some(({ cordoned }) => cordoned)
+  const placement = { ...input, isFirstStep, loads: replicaCountsByBroker(image) }
+  // Partitions with few replicas have few possible leaders, so they choose first.
+  const sized = [...partitionsOf(image)]
+    .map((target) => ({ ...target, factor: factorAfterMove(placement, target) }))
+    .sort((a, b) => a.factor - b.factor)
+  return withEvenLeaders(sized.map((target) => place(placement, target)))
+}
+
+/** The synchronous replicas that the partition has once its reassignment, if any, has ended. */
+export function settledVoters({ reassignment, replicas, observers }: PartitionImage): readonly NodeId[] {
+  return nonObserverReplicas({ replicas: reassignment?.target ?? replicas, observers })
+}
+
+/** During a move a partition has a full set of replicas on each side, so the larger side counts, and not the sum. */
+function factorAfterMove(
+  { image, targets, internalFactors, isFirstStep }: Placement,
+  { topic, partition }: TopicAndPartitionImage,
+): number {
+  const voters = settledVoters(partition)
+  const onTargets = voters.filter((id) => targets.includes(id)).length
+  const isRequested = (topic.replication?.requested ?? null) !== null
+  const current = isFirstStep && !isRequested ? voters.length : Math.max(onTargets, voters.length - onTargets)
+  const minIsr = explicitMinIsr(topic) ?? 1
+  if (targets.length < Math.min(minIsr, current))
+    throw new VltavaError(
+      'INVALID_REQUEST',
+      `Topic ${topic.name} has min.insync.replicas ${minIsr}, which the nodes [${targets.join(', ')}] cannot meet. Move to more ` +
+        `nodes, or lower it first: vltava topic alter ${operand(topic.name)} --config min.insync.replicas=${targets.length}`,
+    )
+  return Math.min(targets.length, Math.max(current, expectedReplicationFactor(image, topic, internalFactors)))
+}
+
+function place(placement: Placement, { topic, partition, factor }: SizedPartition): MovedPartition {
+  const { image, targets, loads, isFirstStep } = placement
+  const limits = isCoordinatorTopic(topic.name) ? undefined : placement.replicasMax
+  const observing = partition.observers.filter((id) => targets.includes(id))
+  const others = targets.filter((id) => !partition.replicas.includes(id))
+  const free = others.filter((id) => (loads.get(id) ?? 0) < replicaLimit(limits, id))
+  const grow = (replicas: readonly NodeId[], pool: readonly NodeId[], count: number): readonly NodeId[] => {
+    const candidates = pool.filter((id) => !replicas.includes(id))
+    const replicationFactor = Math.min(count, replicas.length + candidates.length)
+    if (replicationFactor <= replicas.length) return replicas
+    const chosen = { ...partition, replicas, observers: [], reassignment: null }
+    return withMoreReplicas({ image, partition: chosen, replicationFactor, candidates, loads })
+  }
+  const kept = settledVoters(partition).filter((id) => targets.includes(id))
+  // If a move is reversed, the observers are the replicas that the partition had before it.
+  const [preferred, further] = isFirstStep ? [free, observing] : [observing, free]
+  const voters = grow(grow(kept, preferred, factor), further, factor)
+  if (voters.length < factor) {
+    const full = others.find((id) => !free.includes(id))!
+    throw new VltavaError(
+      'INVALID_REQUEST',
+      `Node ${full} cannot host a replica of ${topic.name}/${partition.partition}, because the move would take it over its limit ` +
+        `of ${replicaLimit(limits, full)} replicas. Delete topics, move to more nodes, or give the node more memory.`,
+    )
+  }
+  const existing = [...voters, ...observing.filter((id) => !voters.includes(id))]
+  const all = isFirstStep ? grow(existing, free, factor + partition.observers.length) : existing
+  for (const id of all) if (free.includes(id)) loads.set(id, (loads.get(id) ?? 0) + 1)
+  return { topic, partition, voters, observers: all.slice(voters.length) }
+}
+
+/** A partition keeps its preferred leader if that is a target, and it gains no replica. */
+function withEvenLeaders(placed: readonly MovedPartition[]): readonly MovedPartition[] {
+  const leaderCounts = new Map<NodeId | string, number>()
+  const countOf = (key: NodeId | string): number => leaderCounts.get(key) ?? 0
+  const count = ({ topic }: MovedPartition, id: NodeId): void => {
+    for (const key of [id, `${topic.topicId}/${id}`]) leaderCounts.set(key, countOf(key) + 1)
+  }
+  const keepsLeader = ({ partition, voters }: MovedPartition): boolean => {
+    const before = settledVoters(partition)
+    return before[0] === voters[0] && voters.every((id) => before.includes(id))
+  }
+  for (const moved of placed) if (keepsLeader(moved)) count(moved, moved.voters[0]!)
+  return placed.map((moved) => {
+    if (keepsLeader(moved)) return moved
+    const inTopic = (id: NodeId): number => countOf(`${moved.topic.topicId}/${id}`)
+    const leader = moved.voters.toSorted((a, b) => countOf(a) - countOf(b) || inTopic(a) - inTopic(b))[0]!
+    count(moved, leader)
+    // Rotating keeps the order of the followers different, and with it the successors of a leader that fails.
+    const at = moved.voters.indexOf(leader)
+    return { ...moved, voters: [...moved.voters.slice(at), ...moved.voters.slice(0, at)] }
+  })
+}

@@ -1,0 +1,34 @@
+// How far a move of the cluster is (ADR 116).
+import { integer, list, nullable, oneOf, struct, text } from '../../base/schema.ts'
+import { nodeIdSchema } from '../id-schemas.ts'
+import type { NodeId } from '../ids.ts'
+import { STANDBYS_MAX } from './standby-status.ts'
+
+export const MOVE_WAIT_MAX_CHARACTERS = 1_000
+
+/** The progress of `cluster.moveTo`. */
+export interface MoveProgress {
+  /**
+   * `partitions`: the targets catch up, and take over each partition. `votes`: the controller quorum moves. `points`: the former
+   * nodes are standbys, and store their first consistent point.
+   */
+  readonly stage: 'partitions' | 'votes' | 'points' | 'done'
+  /** The number of partitions in the cluster. */
+  readonly partitions: number
+  /** The partitions whose leader and synchronous replicas are all on the targets. */
+  readonly partitionsMoved: number
+  /** The standbys of the cluster, which include the former nodes from the stage `points` on. */
+  readonly standbys: readonly NodeId[]
+  /** What the move waits for, as a sentence; null if it does not wait. */
+  readonly waitingFor: string | null
+}
+
+const countSchema = integer(0, Number.MAX_SAFE_INTEGER)
+
+export const moveProgressSchema = struct({
+  stage: oneOf(['partitions', 'votes', 'points', 'done']),
+  partitions: countSchema,
+  partitionsMoved: countSchema,
+  standbys: list(nodeIdSchema, STANDBYS_MAX),
+  waitingFor: nullable(text(MOVE_WAIT_MAX_CHARACTERS)),
+})

@@ -1,0 +1,195 @@
+import { describe, expect, it } from 'vitest'
+import { json } from '../../../src/client/browser.ts'
+import { nonObserverReplicas } from '../../../src/core/metadata/cluster-image.ts'
+import type { MoveProgress } from '../../../src/model/standby/move-progress.ts'
+import { Regions } from './regions.ts'
+
+const OLD = [1, 2, 3]
+const NEW = [4, 5, 6]
+
+/** An application that writes one number after another to `orders`, and must never see an error. */
+function startLoad(regions: Regions): () => Promise<void> {
+  const orders = regions.stage.client().topic('orders', { value: json() })
+  const sent: number[] = []
+  let isStopped = false
+  const run = async (): Promise<void> => {
+    while (!isStopped) {
+      await orders.send(sent.length, { partition: 0 })
+      sent.push(sent.length)
+      await regions.sleep(20)
+    }
+  }
+  const done = run()
+  return async () => {
+    isStopped = true
+    await regions.done(done)
+    expect((await regions.values('orders')).filter((value) => typeof value === 'number')).toEqual(sent)
+  }
+}
+
+function moveTo(regions: Regions, nodeIds: readonly number[]): Promise<MoveProgress> {
+  return regions.done(regions.client.admin.cluster.moveTo({ nodeIds }), 120_000)
+}
+
+/** Interrupts the move after its next step that does not wait. Resolves to the stage of that step. */
+async function oneStep(regions: Regions, nodeIds: readonly number[]): Promise<MoveProgress['stage']> {
+  const stop = new AbortController()
+  let stage: MoveProgress['stage'] = 'partitions'
+  const onProgress = (progress: MoveProgress): void => {
+    stage = progress.stage
+    if (progress.waitingFor === null) stop.abort()
+  }
+  const moved = regions.client.admin.cluster.moveTo({ nodeIds, onProgress, signal: stop.signal })
+  await regions.done(moved.catch((error: unknown) => expect(error).toMatchObject({ code: 'ABORTED' })))
+  return stage
+}
+
+function replicasOf(regions: Regions, nodeId: number, topic: string): readonly (readonly number[])[] {
+  const { topics, topicIds } = regions.stage.imageOn(nodeId)
+  return topics.get(topicIds.get(topic)!)!.partitions.map(nonObserverReplicas)
+}
+
+async function expectRunsOn(regions: Regions, nodeIds: readonly number[], standbys: readonly number[]) {
+  const health = await regions.done(regions.client.admin.cluster.health({ waitMs: 5_000 }))
+  expect(health.problems.filter(({ code }) => code !== 'log-tails-saved')).toEqual([])
+  const image = regions.stage.imageOn(nodeIds[0]!)
+  expect(image.voters.map(({ nodeId }) => nodeId).toSorted()).toEqual(nodeIds)
+  expect(image.standbys!.nodeIds).toEqual(standbys)
+  expect(replicasOf(regions, nodeIds[0]!, 'orders').map((ids) => ids.toSorted())).toEqual(
+    Array.from({ length: 3 }, () => nodeIds),
+  )
+  const leaders = image.topics.get(image.topicIds.get('orders')!)!.partitions.map(({ leader }) => leader)
+  expect([...new Set(leaders)].toSorted()).toEqual(nodeIds)
+}
+
+/** Loses the ordinary nodes, recovers the standby, and lets the old nodes rejoin as standbys. */
+async function failOverAndRejoin(regions: Regions): Promise<void> {
+  const { stage, ordinaryIds, standbyId } = regions
+  await regions.untilPoint()
+  const { recoveryId } = await regions.failOver()
+  await regions.done(regions.client.admin.standbys.add({ nodeIds: ordinaryIds }))
+  for (const id of ordinaryIds) {
+    await stage.join(id, recoveryId)
+    regions.setPeers(id, [...ordinaryIds, standbyId])
+  }
+  await stage.startNodes(...ordinaryIds)
+  for (const id of ordinaryIds) await regions.untilPoint(id)
+}
+
+describe('a move of the cluster', () => {
+  it.each([3, 1])(
+    'back to %i old nodes, twice and under load -> every record stays, and the standby keeps its logs',
+    async (ordinary) => {
+      const regions = await Regions.start({ ordinary })
+      await regions.topic('orders', { partitions: 3 })
+      for (let round = 0; round < 2; round++) {
+        await failOverAndRejoin(regions)
+        const log = regions.logOn(regions.standbyId, 'orders')
+        const stopLoad = round === 1 ? startLoad(regions) : null
+        expect(await moveTo(regions, regions.ordinaryIds)).toMatchObject({
+          stage: 'done',
+          partitionsMoved: 3,
+        })
+        expect(regions.report()!.pointAgeMs).not.toBeNull()
+        await stopLoad?.()
+        await expectRunsOn(regions, regions.ordinaryIds, [regions.standbyId])
+        expect(regions.logOn(regions.standbyId, 'orders')).toBe(log)
+      }
+      expect(regions.virtual.events).not.toContain('partition-moved-away')
+    },
+  )
+
+  it('planned, there and back, and interrupted after every step -> topics keep their factors, and no write fails', async () => {
+    const regions = await Regions.start({ standbys: 3 })
+    await regions.topic('orders', { partitions: 3 })
+    await regions.done(regions.client.admin.createTopic({ name: 'two', partitions: 3, replicationFactor: 2 }))
+    const stopLoad = startLoad(regions)
+    for (const [to, from] of [
+      [NEW, OLD],
+      [OLD, NEW],
+    ] as const) {
+      for (const id of to) await regions.untilPoint(id)
+      const stages: string[] = []
+      while (stages.at(-1) !== 'done' && stages.length < 30) {
+        stages.push(await oneStep(regions, to))
+        await regions.done(regions.sleep(500))
+      }
+      // Three votes are added, the controller is transferred, three votes are removed, and the standbys are declared.
+      expect(stages).toEqual(['partitions', 'partitions', ...Array(8).fill('votes'), 'done'])
+      await expectRunsOn(regions, to, from)
+      expect(replicasOf(regions, to[0]!, 'two').flat().toSorted()).toEqual(to.flatMap((id) => [id, id]))
+    }
+    await stopLoad()
+  })
+
+  it('all nodes restart after every step, with unchanged settings -> the move ends', async () => {
+    const regions = await Regions.start({ standbys: 3 })
+    const orders = await regions.topic('orders', { partitions: 3 })
+    for (const id of NEW) await regions.untilPoint(id)
+    const sent: number[] = []
+    const roles = (): string => {
+      const { voters, standbys, topics } = regions.stage.imageOn(4)
+      const observers = [...topics.values()].map(({ partitions }) => partitions.map((one) => one.observers))
+      return JSON.stringify([voters, standbys, observers])
+    }
+    for (let stage = ''; stage !== 'done'; ) {
+      // A restart elects other leaders, so the move first repeats those steps.
+      for (const before = roles(); stage !== 'done' && roles() === before; ) {
+        stage = await oneStep(regions, NEW)
+        await regions.done(regions.sleep(200))
+      }
+      await regions.done(orders.send(sent.length, { partition: 0 }))
+      sent.push(sent.length)
+      regions.stage.kill(...OLD, ...NEW)
+      await regions.stage.startNodes(...OLD, ...NEW)
+    }
+    await moveTo(regions, NEW)
+    await expectRunsOn(regions, NEW, OLD)
+    expect(await regions.values('orders')).toEqual(sent)
+  })
+
+  it.each([1, 2, 4, 7, 9])('reversed after %i steps -> the cluster is as before', async (steps) => {
+    const regions = await Regions.start({ standbys: 3 })
+    await regions.topic('orders', { partitions: 3 })
+    await regions.done(regions.client.admin.createTopic({ name: 'one', partitions: 3, replicationFactor: 1 }))
+    const before = replicasOf(regions, 1, 'one')
+    const stopLoad = startLoad(regions)
+    for (const id of NEW) await regions.untilPoint(id)
+    for (let step = 0; step < steps; step++) await oneStep(regions, NEW)
+    await moveTo(regions, OLD)
+    await stopLoad()
+    await expectRunsOn(regions, OLD, NEW)
+    expect(replicasOf(regions, 1, 'one')).toEqual(before)
+  })
+
+  it('a target dies during the move -> the call says so and gives up, and a move to the other nodes ends', async () => {
+    const regions = await Regions.start({ standbys: 3 })
+    await regions.topic('orders', { partitions: 3 })
+    for (const id of NEW) await regions.untilPoint(id)
+    const stopLoad = startLoad(regions)
+    const waits = new Set<string | null>()
+    const onProgress = ({ waitingFor }: MoveProgress): void => {
+      if (waits.size === 0) regions.stage.kill(6)
+      waits.add(waitingFor)
+    }
+    const moved = regions.client.admin.cluster.moveTo({ nodeIds: NEW, onProgress })
+    const message = 'Node 6 is not running. Start it, or leave it out of the list of nodes.'
+    await expect(regions.done(moved, 120_000)).rejects.toMatchObject({ message, definite: false })
+    expect(waits).toContain(message)
+    expect(await moveTo(regions, [4, 5])).toMatchObject({ stage: 'done', standbys: [1, 2, 3, 6] })
+    await stopLoad()
+  })
+
+  it('a target is stopped -> a definite refusal, and nothing has changed', async () => {
+    const regions = await Regions.start({ standbys: 2 })
+    await regions.topic('orders')
+    await regions.stop(5)
+    await regions.virtual.until(() => regions.stage.imageOn(1).brokers.get(5)!.fenced)
+    const before = regions.stage.imageOn(1)
+    await expect(moveTo(regions, [4, 5])).rejects.toMatchObject({
+      message: expect.stringContaining('Node 5 is not running'),
+      definite: true,
+    })
+    expect(regions.stage.imageOn(1)).toBe(before)
+  })
+})
