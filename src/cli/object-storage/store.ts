@@ -62,7 +62,9 @@ export function describeTakeover(plan: TakeoverPlan, deletesUnknown: boolean): s
       endOffset - 1,
     ])
     parts.push(
-      `The store cannot serve all the history of ${plural(missingPartitionCount, 'partition')}. A takeover does not bring it back.\n` +
+      `The store cannot serve all the history of ${plural(missingPartitionCount, 'partition')} now. ` +
+        'Once this cluster owns the prefix, it restores those records that are still in a data object or on a replica. ' +
+        'Run "vltava backup check-store" to start that; "vltava cluster health" then reports the rest as lost.\n' +
         table('TOPIC PARTITION FIRST-MISSING LAST-MISSING', rows) +
         omitted(missingPartitionCount > missing.length),
     )

@@ -22,7 +22,10 @@ export interface UnknownObjects {
   readonly sizeBytes: number
 }
 
-/** Offsets that a partition expects in the store, and that cannot all be read there. */
+/**
+ * Offsets that a partition expects in the store, and that cannot all be read there now. After a takeover, the cluster restores those
+ * that are still in a data object or on a replica.
+ */
 export interface MissingHistory {
   /** The name of the topic. */
   readonly topic: string

@@ -118,6 +118,33 @@ describe('a copy of a cluster', () => {
     expect([dataKeys(cluster), cluster.problems]).toEqual([keys.slice(0, -1), []])
   })
 
+  it.each([
+    ['only its manifest was replaced', false],
+    ['its records were deleted too', true],
+  ])(
+    'a takeover finds history missing, and %s -> the repair brings back what still exists',
+    async (_, isDeleted) => {
+      const cluster = await Twin.original()
+      const snapshot = cluster.snapshot()
+      await cluster.send('d', 'e')
+      await cluster.pass(CHECK_MS)
+      cluster.kill()
+      cluster.replaceFiles(HOME, snapshot)
+      if (isDeleted) for (const key of dataKeys(cluster)) cluster.bucket.remove(key)
+      await cluster.start()
+      const missingCount = async () =>
+        (await cluster.done(cluster.admin.store.planTakeover())).missingPartitionCount
+      expect(await missingCount()).toBe(1)
+
+      await cluster.done(cluster.admin.store.takeOver())
+      await cluster.done(cluster.admin.backups.checkStore())
+      await cluster.pass(WAIT_MS + 10_000)
+      expect(await missingCount()).toBe(isDeleted ? 1 : 0)
+      expect(cluster.problems.includes('history-lost')).toBe(isDeleted)
+      if (!isDeleted) expect(await cluster.read()).toBe('abc')
+    },
+  )
+
   it('a manifest is lost after a takeover -> the repair passes over the objects of the other history', async () => {
     const original = await Twin.original()
     const copy = await original.copy(FILE_COPY).start()
