@@ -5,8 +5,10 @@ import { hasWorkerTopicPrefix, isCoordinatorTopic, TRANSACTIONS_TOPIC } from '..
 import type { InternalTopicFactors } from '../../model/topic-replication.ts'
 import {
   type ClusterImage,
+  isCordonedByRecovery,
   mayTakeReplicas,
   nonObserverReplicas,
+  ordinaryBrokers,
   type PartitionImage,
   type TopicImage,
 } from './cluster-image.ts'
@@ -34,8 +36,18 @@ export function configuredReplicationFactor(
 }
 
 /**
+ * The replicas of a new topic whose factor comes from a setting. A recovered cluster has the settings of a larger one, and its
+ * applications must go on, so it gives as many as it has brokers for. A broker that is down or that an operator cordoned still counts.
+ */
+export function factorFromSetting(image: ClusterImage, configured: number, observersCount = 0): number {
+  if (image.recovery === undefined) return configured
+  const brokers = ordinaryBrokers(image).filter((broker) => !isCordonedByRecovery(image, broker))
+  return Math.min(configured, Math.max(1, brokers.length - observersCount))
+}
+
+/**
  * The fewest replicas that a topic should have if there are enough brokers. A default above 3 does not count for existing topics:
- * it fails a creation on too few brokers, so a topic with 3 is older than that default, and does not owe its size to a small cluster.
+ * a topic with 3 is usually older than that default, and survives the loss of a broker.
  */
 export function expectedReplicationFactor(
   image: ClusterImage,

@@ -1,7 +1,9 @@
 // Finds the topics that would lose records, or refuse writes, after the loss of one broker although nobody asked for that (ADR 66).
+
 import { groupBy } from '../../base/group-by.ts'
 import {
   type ClusterImage,
+  mayTakeReplicas,
   ordinaryBrokers,
   type PartitionImage,
   type TopicImage,
@@ -9,12 +11,16 @@ import {
 import {
   assuredReplicationFactor,
   expectedReplicationFactor,
+  factorFromSetting,
   growsAutomatically,
   reachableReplicationFactor,
 } from '../../core/metadata/replication-factor.ts'
 import { topicConfigOf } from '../../core/metadata/settings/topic-configs.ts'
+import { defaultReplicationFactor, topicDefaultsOf } from '../../core/metadata/settings/topic-defaults.ts'
+import { OFFSETS_TOPIC } from '../../model/group-names.ts'
 import { FAULT_TOLERANT_COUNT } from '../../model/limits.ts'
 import type { NodeFinding } from '../../model/problems.ts'
+import { TIMERS_TOPIC, TRANSACTIONS_TOPIC } from '../../model/topic-name.ts'
 import type { InternalTopicFactors } from '../../model/topic-replication.ts'
 
 /** The names in one finding. Its texts must stay below PROBLEM_TEXT_MAX_CHARACTERS. */
@@ -52,7 +58,44 @@ export function replicaProblems(
     ({ expected, reachable }) =>
       nodes >= FAULT_TOLERANT_COUNT && reachable < Math.min(expected, FAULT_TOLERANT_COUNT),
   )
-  return [...tooFewReplicas(shortages), ...tooFewBrokers(lackBrokers, nodes), ...findings]
+  return [
+    ...tooFewReplicas(shortages),
+    ...tooFewBrokers(lackBrokers, nodes),
+    ...unmetSettings(image, internalFactors),
+    ...findings,
+  ]
+}
+
+/** The settings that ask new topics for more replicas than there are brokers. That of an internal topic counts until it exists. */
+function unmetSettings(
+  image: ClusterImage,
+  { offsets, transactions, timers }: InternalTopicFactors,
+): readonly NodeFinding[] {
+  const ifMissing = (topic: string, factor: number): number => (image.topicIds.has(topic) ? 0 : factor)
+  const settings = [
+    [
+      'default.replication.factor',
+      defaultReplicationFactor(topicDefaultsOf(image)) ?? 0,
+      'new topics that take the default',
+    ],
+    ['offsets.topic.replication.factor', ifMissing(OFFSETS_TOPIC, offsets), 'groups and queues'],
+    ['transaction.state.log.replication.factor', ifMissing(TRANSACTIONS_TOPIC, transactions), 'transactions'],
+    ['timer.topic.replication.factor', ifMissing(TIMERS_TOPIC, timers), 'delayed records'],
+  ] as const
+  const count = [...image.brokers.values()].filter(mayTakeReplicas).length
+  return settings
+    .filter(([, factor]) => factor > count)
+    .map(([setting, factor, users]) => {
+      const isRefused = factorFromSetting(image, factor) > count
+      return {
+        code: 'too-few-brokers',
+        message: `${setting} is ${factor}, but only ${count === 1 ? '1 broker' : `${count} brokers`} can take replicas, so ${users} ${isRefused ? 'are refused' : `get only ${replicasText(count)}`}`,
+        advice: isRefused
+          ? `Add a broker or uncordon one, or lower ${setting}.`
+          : 'The cluster has been smaller since its recovery. Promote its standbys, or add brokers. This check then names the topics that still lack replicas.',
+        command: 'broker list',
+      }
+    })
 }
 
 function lowest({ partitions }: TopicImage, factorOf: (partition: PartitionImage) => number): number {

@@ -13,6 +13,7 @@ import { type BrokersExpectedToRegister, NO_BROKERS_EXPECTED } from '../placemen
 import { type Assignments, checkedAssignments } from '../placement/manual-placement.ts'
 import { placeNewPartitions } from '../placement/place-new-partitions.ts'
 import { checkReplicasPerBrokerLimit } from '../placement/replica-limit.ts'
+import { factorFromSetting } from '../replication-factor.ts'
 import {
   type ConfigEntry,
   checkTopicConfigs,
@@ -88,8 +89,12 @@ export function createWithoutNameCheck(
   const observersCount = request.observers ?? 0
   const configs = overridesOfNewTopic(image, checkTopicConfigs(request.configs))
   const defaults = defaultsForTopic(topicDefaultsOf(image), name)
+  // The factor of an internal topic comes from a broker setting, which stays in force and may be raised later.
+  const isChosen = (request.replicationFactor !== null || Boolean(assignments)) && !isCoordinatorTopic(name)
+  const factor = request.replicationFactor ?? defaultReplicationFactor(defaults)
   const wanted = {
-    replicationFactor: request.replicationFactor ?? defaultReplicationFactor(defaults),
+    replicationFactor:
+      isChosen || factor === null ? factor : factorFromSetting(image, factor, observersCount),
     observersCount,
   }
   const replicationFactor = assignments?.[0]?.length ?? checkedReplicationFactor(context, wanted)
@@ -109,8 +114,6 @@ export function createWithoutNameCheck(
   const topicId = newTopicId(image, random)
   const cause = causeOf(context, 'topic-created', `topic ${name} was created`)
   const synced = topicConfigOf(configResolver(defaults)({ name, overrides: configs })).flushMessages === 1
-  // The factor of an internal topic comes from a broker setting, which stays in force and may be raised later.
-  const isChosen = (request.replicationFactor !== null || Boolean(assignments)) && !isCoordinatorTopic(name)
   const chosen = isChosen && { requestedReplicationFactor: replicationFactor }
   const records: MetadataRecord[] = [
     { type: 'topic-created', topicId, name, configs: toConfigList(configs), ...chosen },
