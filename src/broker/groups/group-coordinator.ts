@@ -25,9 +25,11 @@ import type { Heartbeat, HeartbeatResult, LeaveRequest, MemberState } from '../.
 import type { PartitionSet } from '../../core/groups/partition-sets.ts'
 import { partitionOf } from '../../core/metadata/cluster-image.ts'
 import { withGroupConfigs } from '../../core/metadata/settings/group-configs.ts'
+import type { CoordinatorPosition } from '../../model/coordinator-position.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { PartitionIndex, TopicName, TopicPartition } from '../../model/ids.ts'
 import { restoredEpochOf } from '../../model/object-storage/remote-log.ts'
+import { generationOf } from '../../model/recovery.ts'
 import { TRANSACTIONS_TOPIC } from '../../model/topic-name.ts'
 import type {
   TransactionalProducerIdentity,
@@ -40,6 +42,7 @@ import type { GroupSettings } from '../common/broker-environment.ts'
 import { CoordinatorFinder } from '../coordinator-runtime/coordinator-finder.ts'
 import { CoordinatorShards } from '../coordinator-runtime/coordinator-shards.ts'
 import type { BrokerContext } from '../feature/broker-feature.ts'
+import { recoveredEndOffset } from '../partition/recovered-end.ts'
 import type { TransactionVerification } from '../partition/verification-guards.ts'
 import type { LagMeter } from '../requests/lag-meter.ts'
 import { CommitEpochs } from './commit-epochs.ts'
@@ -195,6 +198,16 @@ export class GroupCoordinator {
 
   hasRetryProgress(groupId: string): boolean {
     return this.#shards.forKey(groupId).find(groupId)?.retryProgress.isEmpty === false
+  }
+
+  positionOf(groupId: string): CoordinatorPosition {
+    const { role } = this.#shards.forKey(groupId)
+    const { recovery } = this.#options.registry.appliedImage
+    return {
+      recoveryCount: generationOf(recovery?.recoveryId ?? null),
+      endOffset: role.log.logEndOffset,
+      endOffsetAtRecovery: recovery === undefined ? 0 : recoveredEndOffset(role, recovery.leaderEpoch),
+    }
   }
 
   isMemberReconciled(groupId: string, memberId: string): boolean {

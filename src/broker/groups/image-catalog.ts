@@ -2,15 +2,18 @@ import type { TopicCatalog, TopicInfo } from '../../core/groups/context.ts'
 import type { ClusterImage } from '../../core/metadata/cluster-image.ts'
 import { queueDeadLettersRefusal } from '../../core/metadata/settings/key-index-rules.ts'
 import { partitionKey, type TopicId, type TopicName } from '../../model/ids.ts'
+import { generationOf } from '../../model/recovery.ts'
 
 /** Looks up topics in one metadata image for the group coordinator, and caches the results. */
 export class ImageCatalog implements TopicCatalog {
   readonly restoring = new Map<TopicId, TopicName>()
+  readonly recoveryCount: number
   readonly #image: ClusterImage
   readonly #cache = new Map<TopicId, TopicInfo>()
 
   constructor(image: ClusterImage) {
     this.#image = image
+    this.recoveryCount = generationOf(image.recovery?.recoveryId ?? null)
     for (const { topic, status, stepCount } of image.restores.values())
       if (topic !== null && status === 'creating' && stepCount === 0)
         this.restoring.set(topic.topicId, topic.name)

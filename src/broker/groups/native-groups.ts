@@ -55,8 +55,9 @@ export function addGroupHandlers(
     const keepsMetadata = parts.image().metadataVersion >= REPLAY_MARKS_METADATA_VERSION || undefined
     if (isProgressGroup(body.groupId)) return { body: { positions, hasRetryProgress, keepsMetadata } }
     // The metadata of Kafka's clients could make the response too large.
+    const plain = positions.map((one) => ({ ...one, metadata: undefined }))
     return {
-      body: { positions: positions.map((one) => ({ ...one, metadata: undefined })), hasRetryProgress },
+      body: { positions: plain, hasRetryProgress, coordinatorPosition: groups.positionOf(body.groupId) },
     }
   })
   router.handle(awaitOffsets, async ({ body, connection }) => ({

@@ -14,6 +14,7 @@ import {
   writeShareState,
 } from '../../formats/protocol/queues/share-peer-apis.ts'
 import type { Connection } from '../../io/net/connection.ts'
+import { mayBeUndone } from '../../model/coordinator-position.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { AuthorizingRouter } from '../../security/acl/native-authorization.ts'
 import type { GroupCoordinator } from './group-coordinator.ts'
@@ -32,18 +33,22 @@ export function addQueueHandlers(
   addPeerHandlers(router, groups, tasks)
 }
 
-function addMemberHandlers(router: AuthorizingRouter, { shareGroups }: GroupCoordinator): void {
+function addMemberHandlers(router: AuthorizingRouter, groups: GroupCoordinator): void {
+  const { shareGroups } = groups
   const memberConnections = new WeakMap<Connection, MemberConnection>()
   router.handle(queueHeartbeat, async ({ body, connection }, permissions) => {
     if (!memberConnections.has(connection))
       memberConnections.set(connection, { onClose: (callback) => connection.onClose(callback) })
+    const isUndone = body.joinedAt && mayBeUndone(body.joinedAt, groups.positionOf(body.groupId))
     const response = await shareGroups.queueHeartbeat(
       body.groupId,
-      { ...body, host: connection.remoteAddress },
+      { ...body, host: connection.remoteAddress, isUndone },
       permissions,
       memberConnections.get(connection)!,
     )
-    return { body: { ...response, supportsBurst: true } }
+    return {
+      body: { ...response, supportsBurst: true, coordinatorPosition: groups.positionOf(body.groupId) },
+    }
   })
   router.handle(leaveQueue, async ({ body }) => {
     await shareGroups.leave(body.groupId, body.memberId)

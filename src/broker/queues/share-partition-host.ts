@@ -469,12 +469,10 @@ export class SharePartitionHost implements PartitionWatcher {
 
   async #load(): Promise<void> {
     const { role } = this.#options
-    const { stateEpoch, state, start, policy } = await this.#context.stateClient.load(
-      this.id,
-      role.leaderEpoch,
-    )
+    const loaded = await this.#context.stateClient.load(this.id, role.leaderEpoch)
+    const { stateEpoch, state, policy } = loaded
     const initial =
-      state ?? shareStateAt(await findStartOffset(this.#context.listOffsets, this.#options, start, policy))
+      state ?? shareStateAt(await findStartOffset(this.#context.listOffsets, this.#options, loaded, policy))
     if (this.endError === null) this.#install(stateEpoch, initial, policy)
   }
 

@@ -43,9 +43,9 @@ export async function viewSharePartition(
   const role = registry.require(partitionKey(id.topicId, id.partition)).requireLeader()
   const { log, leaderEpoch } = role
   const response = await readStoredState(context, id)
-  const { start, policy, stateEpoch } = response
+  const { policy, stateEpoch } = response
   const state =
-    response.state ?? shareStateAt(await findStartOffset(listOffsets, { id, role }, start, policy))
+    response.state ?? shareStateAt(await findStartOffset(listOffsets, { id, role }, response, policy))
   // This fails until a new leader knows its high watermark. Before that, committed jobs would be missing.
   await listOffsets.findOffset({ ...id, currentLeaderEpoch: leaderEpoch }, { type: 'latest' })
   if (role.hasEnded || response.leaderEpoch > leaderEpoch) throw new VltavaError('NOT_LEADER_OR_FOLLOWER')

@@ -7,13 +7,20 @@ import type { ListOffsetsHandler } from '../requests/list-offsets-flow.ts'
 export async function findStartOffset(
   listOffsets: Pick<ListOffsetsHandler, 'findOffset'>,
   { id, role }: { readonly id: TopicPartition; readonly role: LeaderRole },
-  start: QueueStart,
+  {
+    start,
+    startsByRecovery,
+  }: { readonly start: QueueStart; readonly startsByRecovery?: boolean | undefined },
   { isolation }: QueuePolicy,
 ): Promise<Offset> {
   if (start.type === 'beginning') return role.log.logStartOffset
   const target = { ...id, currentLeaderEpoch: role.leaderEpoch }
   // The end is taken first, or a record that arrives between the two lookups would be skipped.
-  const end = await listOffsets.findOffset(target, { type: 'latest' }, isolation)
+  const end = await listOffsets.findOffset(
+    target,
+    { type: 'latest', atRecovery: startsByRecovery },
+    isolation,
+  )
   const found = start.type === 'timestamp' ? await listOffsets.findOffset(target, start, isolation) : null
-  return (found ?? end!).offset
+  return found === null || (startsByRecovery && end!.offset < found.offset) ? end!.offset : found.offset
 }

@@ -18,6 +18,7 @@ import {
 } from '../partition/hidden-offsets.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
+import { recoveredEndOffset } from '../partition/recovered-end.ts'
 import { blockingTransaction, type ConsumerBound, consumerBound } from '../partition/replica-read.ts'
 import {
   findMaxTimestamp,
@@ -75,7 +76,7 @@ export class ListOffsetsHandler {
     const key = partitionKey(target.topicId, target.partition)
     await this.#registry.whenLogCreated(key, LOG_CREATION_WAIT_MS, 'read')
     const role = this.#requireLeader(target)
-    const found = await lookUpOffset(role, spec, consumerBound(isolation), timeoutMs)
+    const found = await this.#lookUp(role, spec, consumerBound(isolation), timeoutMs)
     if (role.hasEnded) throw new VltavaError('NOT_LEADER_OR_FOLLOWER')
     return found === null ? null : { ...found, leaderEpoch: role.log.epochs.epochAt(found.offset) }
   }
@@ -90,6 +91,20 @@ export class ListOffsetsHandler {
     const role = this.#registry.require(partitionKey(topicId, partition)).requireLeader()
     role.checkEpoch(currentLeaderEpoch)
     return role
+  }
+
+  #lookUp(...args: Parameters<typeof lookUpOffset>): ReturnType<typeof lookUpOffset> {
+    const [role, spec] = args
+    const { recovery } = this.#registry.appliedImage
+    const lookup = lookUpOffset(...args)
+    if (spec.type !== 'latest' || spec.atRecovery !== true || recovery === undefined) return lookup
+    return lookup.then((end) => {
+      requireEpochsFrom(role, recovery.leaderEpoch - 1)
+      return {
+        offset: Math.min(end!.offset, recoveredEndOffset(role, recovery.leaderEpoch)),
+        timestampMs: -1,
+      }
+    })
   }
 
   #findLastRecords(role: LeaderRole, search: Parameters<typeof offsetOfLastRecords>[1]): Promise<Offset> {
@@ -113,7 +128,7 @@ export class ListOffsetsHandler {
       const { spec } = request
       const bound = consumerBound(isolation)
       const searchedEndOffset = role.bounds[bound]
-      let offset = (await lookUpOffset(role, spec, bound))?.offset ?? null
+      let offset = (await this.#lookUp(role, spec, bound))?.offset ?? null
       if (offset !== null && spec.type === 'latest' && spec.minus !== undefined) {
         const maxBytes = Math.min(HIDDEN_SCAN_MAX_BYTES, REQUEST_SCAN_MAX_BYTES / partitions.length)
         offset = await this.#findLastRecords(role, {
@@ -183,14 +198,17 @@ async function lookUpOffset(
   throw searchOvertakenError()
 }
 
-function findEpochEnd({ log }: LeaderRole, epoch: LeaderEpoch): Offset {
-  const { entries } = log.epochs
-  if (lacksRemoteEpochs(log) && epoch < entries[0]!.epoch)
+function findEpochEnd(role: LeaderRole, epoch: LeaderEpoch): Offset {
+  requireEpochsFrom(role, epoch)
+  return startOfLaterEpochs(role.log.epochs.entries, epoch) ?? role.log.logEndOffset
+}
+
+function requireEpochsFrom({ log }: LeaderRole, epoch: LeaderEpoch): void {
+  if (lacksRemoteEpochs(log) && epoch < log.epochs.entries[0]!.epoch)
     throw new VltavaError(
       'OFFSET_NOT_AVAILABLE',
       'The leader has yet to load its older epochs from the object store.',
     )
-  return startOfLaterEpochs(entries, epoch) ?? log.logEndOffset
 }
 
 function offsetNotAvailableError(role: LeaderRole): VltavaError {

@@ -14,7 +14,7 @@ import type { MetadataCache } from './metadata-cache.ts'
 
 export type ConnectionPool = Pick<
   Connections,
-  'dial' | 'connectedTo' | 'isBackingOff' | 'close' | 'longPolls'
+  'dial' | 'connectedTo' | 'isBackingOff' | 'close' | 'longPolls' | 'recoveryCountOf'
 >
 
 /** State shared by all producers, consumers and admin calls of one client. */

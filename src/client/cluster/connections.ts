@@ -218,6 +218,11 @@ export class Connections {
     return opened
   }
 
+  /** How often the cluster has been recovered, as far as this client has learned. */
+  recoveryCountOf(clusterId: ClusterId | null): number {
+    return this.#recoveryCounts.get(clusterId) ?? 0
+  }
+
   /** Nodes from before a recovery may still run as a cluster of their own, and would accept changes that are then lost. */
   #isSuperseded(node: PoolEntry['history']): boolean {
     return (

@@ -19,7 +19,7 @@ import { Rebalancer, rebalanceMaxMs } from './rebalancer.ts'
 import { StartOffsetResolver } from './start-offset-resolver.ts'
 import { TopicWatcher } from './topic-watcher.ts'
 import { TransactionalOffsets } from './transactional-offsets.ts'
-import { isOutage, prepareWorker } from './worker-startup.ts'
+import { isOutage, knownRecoveryCount, prepareWorker } from './worker-startup.ts'
 
 export class ConsumerCoordinator {
   readonly #context: GroupContext
@@ -295,10 +295,14 @@ export class ConsumerCoordinator {
       ownedPartitions: () => this.#rebalancer.ownedOrTargetPartitions(),
       onAssignment: (partitions, missingTopics) => {
         this.#hasJoined = true
+        this.#startOffsetResolver!.memory.onHeartbeat(knownRecoveryCount(this.#context.client))
         this.#topicWatcher.onTopicsReportedMissing(missingTopics)
         this.#rebalancer.assign(partitions)
       },
-      onMembershipLost: () => this.#rebalancer.loseAllPartitions(),
+      onMembershipLost: () => {
+        this.#startOffsetResolver!.memory.onMembershipLost(this.#rebalancer.hasReachedTarget)
+        this.#rebalancer.loseAllPartitions()
+      },
       onOffsetsAwaited: (offsets) => this.#earlyCommits.setAwaited(offsets),
     })
   }

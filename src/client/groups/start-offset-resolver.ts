@@ -3,18 +3,22 @@
 //
 // For topics that match a pattern, `from` applies only while the group has no committed offsets at all. A match that lacks them
 // afterwards is newer than the group, even if this member has just started, so it is read from its beginning.
+//
+// If a recovery has undone the initial commit, `from` must not be applied to the present log, which has grown since.
+
 import { queueMicrotask } from '../../base/async/microtask.ts'
 import type { ResponseOf } from '../../formats/protocol/api.ts'
 import { fromWireError } from '../../formats/protocol/error-schema.ts'
 import { commitPositions, fetchPositions } from '../../formats/protocol/groups/positions.ts'
+import type { CoordinatorPosition } from '../../model/coordinator-position.ts'
 import type { ErrorName } from '../../model/error-codes.ts'
 import { type EpochPosition, toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { Offset, PartitionKey, TopicId } from '../../model/ids.ts'
 import { Call } from '../cluster/call.ts'
 import { COORDINATOR_TIMEOUT_MS } from '../cluster/coordinator.ts'
-import { queryOffsets } from '../cluster/partition-offsets.ts'
+import { type PartitionOffsets, queryOffsets } from '../cluster/partition-offsets.ts'
 import { fetchTopic, type TopicSnapshot } from '../cluster/routes.ts'
-import { resolveStartOffset, toOffsetSpec } from '../cluster/start-position.ts'
+import { type OffsetSpec, resolveStartOffset, toOffsetSpec } from '../cluster/start-position.ts'
 import type { GroupContext } from './group-context.ts'
 import type { Membership } from './membership.ts'
 import {
@@ -23,6 +27,7 @@ import {
   partitionKeyOf,
   type TopicPosition,
 } from './owned-partition.ts'
+import { StartMemory } from './start-memory.ts'
 import type { TopicWatcher } from './topic-watcher.ts'
 
 const STARTS_AT_END_WARNING =
@@ -44,6 +49,7 @@ interface PartitionStart extends AssignedPartition {
 }
 
 export class StartOffsetResolver {
+  readonly memory = new StartMemory()
   readonly #context: GroupContext
   readonly #membership: Membership
   readonly #topicWatcher: TopicWatcher
@@ -54,6 +60,8 @@ export class StartOffsetResolver {
   readonly #pendingSkipWarnings = new Map<PartitionKey, PartitionStart>()
   /** Whether the coordinator would move an initial commit past the replays that an earlier group of this name finished. */
   #hasRetryProgress = false
+  /** From the latest fetch of committed offsets; undefined if the coordinator's release does not report it. */
+  #coordinatorPosition: CoordinatorPosition | undefined
 
   constructor(context: GroupContext, membership: Membership, topicWatcher: TopicWatcher) {
     this.#context = context
@@ -119,6 +127,8 @@ export class StartOffsetResolver {
       connection.request(fetchPositions, request, { timeoutMs }),
     )
     this.#hasRetryProgress ||= body.hasRetryProgress
+    this.#coordinatorPosition = body.coordinatorPosition
+    if (body.coordinatorPosition) this.memory.onCommittedOffsets(body.positions, body.coordinatorPosition)
     return new Map(
       body.positions.map((one) => [
         partitionKeyOf(one),
@@ -169,6 +179,7 @@ export class StartOffsetResolver {
   ): Promise<{ readonly body: ResponseOf<typeof commitPositions> }> {
     for (const start of starts)
       if (start.skippedOffsetsCount > 0) this.#pendingSkipWarnings.set(partitionKeyOf(start), start)
+    if (this.#coordinatorPosition) this.memory.onInitialCommit(starts, this.#coordinatorPosition)
     const positions = starts.map(({ topicId, offset, partition }) => ({
       topicId,
       partition,
@@ -190,22 +201,53 @@ export class StartOffsetResolver {
   }
 
   async #lookUpStartOffsets(snapshot: TopicSnapshot): Promise<readonly PartitionStart[]> {
-    const { client } = this.#context
     const { name: topic, topicId, partitions } = snapshot.topic
     const starts = partitions.map(({ partition }) =>
       this.#topicWatcher.startPosition({ topic, topicId, partition }),
     )
-    const queries = new Map(
-      starts.map((start, partition) => [partition, toOffsetSpec(start) ?? { type: 'latest' as const }]),
-    )
-    const results = await queryOffsets(new Call(client), snapshot, queries, this.#context.options.isolation)
+    const specs = starts.map((start): OffsetSpec => toOffsetSpec(start) ?? { type: 'latest' })
+    const results = await this.#queryOffsets(snapshot, specs)
+    const now = this.#coordinatorPosition
+    const recovered =
+      now !== undefined && this.memory.isUndone(topicId, now)
+        ? await this.#queryOffsets(snapshot, specs.map(atRecovery))
+        : null
     return starts.map((start, partition) => {
-      const result = results.get(partition)!
-      if (result instanceof VltavaError) throw result
+      const result = results[partition]!
       const offset = resolveStartOffset(start, result)
+      if (recovered !== null) {
+        // The remembered offset may lie among the lost records, whose offsets now belong to new ones.
+        const remembered = this.memory.offsetOf(topicId, partition) ?? offset
+        const resumed = Math.min(offset, remembered, recovered[partition]!.offset!)
+        return { topic, topicId, partition, offset: resumed, skippedOffsetsCount: 0 }
+      }
       const skippedOffsetsCount =
         offset < result.highWatermark ? 0 : result.highWatermark - result.logStartOffset
       return { topic, topicId, partition, offset, skippedOffsetsCount }
     })
   }
+
+  /** @param specs one for each partition, in their order */
+  async #queryOffsets(
+    snapshot: TopicSnapshot,
+    specs: readonly OffsetSpec[],
+  ): Promise<readonly PartitionOffsets[]> {
+    const { client, options } = this.#context
+    const results = await queryOffsets(
+      new Call(client),
+      snapshot,
+      new Map(specs.entries()),
+      options.isolation,
+    )
+    return specs.map((_, partition) => {
+      const result = results.get(partition)!
+      if (result instanceof VltavaError) throw result
+      return result
+    })
+  }
+}
+
+/** The end of the log after the last recovery, less the records that `{ last }` asks for. */
+function atRecovery(spec: OffsetSpec): OffsetSpec {
+  return { type: 'latest', minus: spec.type === 'latest' ? spec.minus : undefined, atRecovery: true }
 }

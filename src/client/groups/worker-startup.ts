@@ -11,11 +11,45 @@ export function isOutage(client: ClientContext, error: VltavaError): boolean {
   return error.retriable && client.metadata.view.clusterId !== null
 }
 
-/** Repeats `prepare` through an outage. Resolves once it has succeeded, or the signal has aborted. */
+type Prepare = (signal: AbortSignal) => Promise<void>
+
+interface PrepareOptions {
+  /** Must abort when the worker closes. */
+  readonly signal: AbortSignal
+  readonly onRetry: (state: RetryState) => void
+}
+
+/** How often the cluster has been recovered, as far as the client has learned. */
+export function knownRecoveryCount({ connections, metadata }: ClientContext): number {
+  return connections.recoveryCountOf(metadata.view.clusterId)
+}
+
+/**
+ * Resolves once `prepare` has succeeded, or the signal has aborted. `prepare` runs again after each recovery of the cluster, which
+ * may lack the topics that the worker had created.
+ */
 export async function prepareWorker(
   client: ClientContext,
-  prepare: (signal: AbortSignal) => Promise<void>,
-  { signal, onRetry }: { readonly signal: AbortSignal; readonly onRetry: (state: RetryState) => void },
+  prepare: Prepare,
+  options: PrepareOptions,
+): Promise<void> {
+  const { signal } = options
+  await repeatThroughOutage(client, prepare, options)
+  if (signal.aborted) return
+  let recoveryCount = knownRecoveryCount(client)
+  const stopListening = client.metadata.onUpdate(() => {
+    if (knownRecoveryCount(client) === recoveryCount) return
+    recoveryCount = knownRecoveryCount(client)
+    // If a topic stays missing, the worker reports that when it needs the topic.
+    repeatThroughOutage(client, prepare, { signal, onRetry: () => {} }).catch(() => {})
+  })
+  signal.addEventListener('abort', stopListening)
+}
+
+async function repeatThroughOutage(
+  client: ClientContext,
+  prepare: Prepare,
+  { signal, onRetry }: PrepareOptions,
 ): Promise<void> {
   const { clock, random } = client.environment
   const abort = new CallAbort(client.abortListeners, signal, 'worker')

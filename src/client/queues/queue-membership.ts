@@ -4,6 +4,7 @@ import type { ResponseOf } from '../../formats/protocol/api.ts'
 import type { CancelledJobs } from '../../formats/protocol/queues/jobs-cancelled.ts'
 import { leaveQueue, queueHeartbeat } from '../../formats/protocol/queues/queue-membership.ts'
 import type { Connection } from '../../io/net/connection.ts'
+import type { CoordinatorPosition } from '../../model/coordinator-position.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { COORDINATOR_TIMEOUT_MS } from '../cluster/coordinator.ts'
 import { HeartbeatLoop } from '../cluster/heartbeat-loop.ts'
@@ -23,6 +24,8 @@ export class QueueMembership {
   #topics: readonly QueueSubscription[]
   #isStarted = false
   #hasJoined = false
+  /** Where the coordinator's log ended when it confirmed the subscription. A recovery to an earlier point undoes that. */
+  #joinedAt: CoordinatorPosition | undefined
   #retryState: RetryState | null = null
   #topicMissingSinceMs: number | null = null
 
@@ -76,12 +79,26 @@ export class QueueMembership {
     }
     const { groupOptions } = options
     const topics = this.#topics.map(({ topic, from, deadLetterTopic }) => ({ topic, from, deadLetterTopic }))
-    const request = { ...this.member, clientId: client.settings.clientId, topics, options: groupOptions }
+    const request = {
+      ...this.member,
+      clientId: client.settings.clientId,
+      topics,
+      options: groupOptions,
+      joinedAt: this.#joinedAt,
+    }
     return (await connection.request(queueHeartbeat, request, { timeoutMs })).body
   }
 
-  #handleResponse({ conflicts, supportsBurst }: ResponseOf<typeof queueHeartbeat>): void {
+  #handleResponse({
+    conflicts,
+    supportsBurst,
+    coordinatorPosition,
+  }: ResponseOf<typeof queueHeartbeat>): void {
     this.#policyChecks.check(conflicts, supportsBurst)
+    // While heartbeats failed, the queue may have been deleted, and then this one has created it again.
+    const mayHaveSubscribed = !this.#hasJoined || this.#retryState !== null
+    if (mayHaveSubscribed || this.#joinedAt?.recoveryCount !== coordinatorPosition?.recoveryCount)
+      this.#joinedAt = coordinatorPosition
     const { topics } = this.#context.options
     this.#hasJoined = this.#topics.length === topics.length
     this.#topics = topics

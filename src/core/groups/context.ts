@@ -23,6 +23,8 @@ export interface TopicCatalog {
   byId(topicId: TopicId): TopicInfo | null
   /** The topics that restores are about to create. Groups get their progress first, which must not pass for that of a deleted topic. */
   readonly restoring: ReadonlyMap<TopicId, TopicName>
+  /** How often the cluster has been recovered. Default 0. */
+  readonly recoveryCount?: number
 }
 
 /** The coordinator's settings, overridden by the configs of the group. */

@@ -61,12 +61,16 @@ export interface QueueHeartbeat extends MemberRequest {
   }[]
   /** null leaves the group's policy as it is. */
   readonly options: QueueOptions | null
+  /** Whether the member had joined before, and the last recovery has undone that. */
+  readonly isUndone?: boolean | undefined
 }
 
 export interface LoadedShareState {
   readonly stateEpoch: number
   readonly state: ShareState | null
   readonly start: QueueStart
+  /** Whether the group began before the last recovery, so that it must not start after the records that were written since. */
+  readonly startsByRecovery?: boolean | undefined
   readonly policy: QueuePolicy
 }
 
@@ -162,6 +166,7 @@ export class ShareGroup {
         from: startByTopic.get(topic) ?? null,
         options: optionsByTopic.get(topic) ?? null,
         setsDefaults: options !== null,
+        isUndone: request.isUndone,
       }))
       this.#subscribe({ memberId, topics }, subscriptions, caller, ctx)
     }
@@ -184,10 +189,10 @@ export class ShareGroup {
     { config, newStateEpoch }: { readonly config: QueueConfig; readonly newStateEpoch: () => number },
     ctx: CoordinatorContext,
   ): LoadedShareState {
-    const { state: initialState, start, policy } = this.read(request, config, ctx)
+    const { state: initialState, start, startsByRecovery, policy } = this.read(request, config, ctx)
     const { stateEpoch, state } = this.#states.load({ ...request, initialState }, newStateEpoch, ctx)
     this.#retryProgress.put(request, null, ctx)
-    return { stateEpoch, state, start, policy }
+    return { stateEpoch, state, start, startsByRecovery, policy }
   }
 
   /** What a load would return, without a new state epoch. */
@@ -213,6 +218,7 @@ export class ShareGroup {
       leaderEpoch,
       state: state ?? initialState,
       start,
+      startsByRecovery: (topic.startRule?.recoveryCount ?? 0) < (ctx.catalog.recoveryCount ?? 0) || undefined,
       policy,
       isProvisional: topic.isProvisional,
     }

@@ -34,6 +34,8 @@ export interface ShareCaller {
 export interface TopicSubscription {
   readonly topic: TopicName
   readonly from: QueueStart | null
+  /** Whether the member had subscribed before, and the last recovery has undone that. */
+  readonly isUndone?: boolean | undefined
   /** null keeps the group's. */
   readonly options: QueueOptions | null
   /** Whether the defaults of the caller's protocol replace those that the topic has. */
@@ -84,7 +86,7 @@ export class ShareTopics {
     const limits = overrideLimits(this.limits ?? {}, requested ?? {})
     for (const [name, topic] of this.#topics)
       if (!isSameLimits(topic.options, limits)) changes.set(name, withLimits(topic, limits))
-    for (const { topic, from, options, setsDefaults } of subscriptions) {
+    for (const { topic, from, options, setsDefaults, isUndone } of subscriptions) {
       const before = this.#topics.get(topic)
       const info = catalog.byName(topic)
       if (isPinned && before?.startRule) continue
@@ -96,6 +98,7 @@ export class ShareTopics {
           topicId: info?.topicId ?? null,
           partitionCount: info?.partitions.length ?? 0,
           start: from ?? configuredQueueStart(caller.protocol, caller.config, wallMs),
+          recoveryCount: (catalog.recoveryCount ?? 0) - Number(isUndone === true) || undefined,
         },
       }
       if (before === undefined || !isSameTopic(before, after)) changes.set(topic, after)

@@ -136,6 +136,22 @@ export function startOfLaterEpochs(entries: readonly EpochEntry[], epoch: Leader
     : entries[entries.findLastIndex((entry) => entry.epoch <= epoch) + 1]?.startOffset
 }
 
+/**
+ * Where the records begin that were written after a recovery of the cluster, which began `recoveryEpoch` in every partition. A
+ * partition whose current epoch is lower was created later, and so were all its records.
+ */
+export function endOffsetAtRecovery(
+  log: {
+    readonly entries: readonly EpochEntry[]
+    readonly logStartOffset: Offset
+    readonly logEndOffset: Offset
+  },
+  { leaderEpoch, recoveryEpoch }: { readonly leaderEpoch: LeaderEpoch; readonly recoveryEpoch: LeaderEpoch },
+): Offset {
+  if (leaderEpoch < recoveryEpoch) return log.logStartOffset
+  return Math.max(log.logStartOffset, startOfLaterEpochs(log.entries, recoveryEpoch - 1) ?? log.logEndOffset)
+}
+
 function checkEntry(entry: EpochEntry): void {
   assertSafeInteger(entry.epoch, 'a leader epoch')
   assertSafeInteger(entry.startOffset, 'the start offset of a leader epoch')

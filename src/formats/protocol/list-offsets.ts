@@ -1,4 +1,4 @@
-import { integer, list, nullable, optional, struct, union } from '../../base/schema.ts'
+import { boolean, integer, list, nullable, optional, struct, union } from '../../base/schema.ts'
 import {
   leaderEpochOrNoneSchema,
   leaderEpochSchema,
@@ -17,6 +17,8 @@ export const offsetSpecSchema = union({
   latest: struct({
     /** Go back this many offsets, not counting markers and, with read_committed, aborted records. */
     minus: optional(offsetSchema),
+    /** Take the offset at which the log ended after the last recovery of the cluster, if that is lower. `minus` counts from there. */
+    atRecovery: optional(boolean()),
   }),
   timestamp: struct({ timestampMs: integer(0, Number.MAX_SAFE_INTEGER) }),
 })

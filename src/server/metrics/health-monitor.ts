@@ -120,6 +120,7 @@ function peerPool({ services }: BrokerNode): ConnectionPool {
       return lent as Connection
     },
     connectedTo: () => null,
+    recoveryCountOf: () => 0,
     isBackingOff: () => false,
     close: () => Promise.resolve(),
   }

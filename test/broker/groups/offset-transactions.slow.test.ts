@@ -72,7 +72,7 @@ describe('offsets in transactions', () => {
           topics: [{ topicId: orders.id, partitions: [partition] }],
           ...STABLE,
         })
-      expect(await virtual.done(fetch(1))).toEqual({ positions: [], hasRetryProgress: false })
+      expect(await virtual.done(fetch(1))).toMatchObject({ positions: [], hasRetryProgress: false })
       const onFetched = vi.fn()
       const held = fetch(0).then(onFetched)
       await virtual.pass(20)

@@ -74,6 +74,7 @@ const TOPIC_VALUE = struct({
   ratePerMs: int32({ tag: 4 }),
   rateBurst: int32({ tag: 5 }),
   isProvisional: bool({ tag: 6 }),
+  startRecoveryCount: int32({ tag: 7 }),
 })
 const STATE = struct({
   startOffset: INT64,
@@ -149,6 +150,7 @@ function writeTopic(encoder: Encoder, { protocol, options, startRule, isProvisio
     ratePerMs: options.rateLimit?.perMs,
     rateBurst: options.rateLimit?.burst,
     isProvisional,
+    startRecoveryCount: startRule?.recoveryCount,
   }
   return encoder.write(TOPIC_VALUE, fields, SHARE_VALUE_VERSION, true)
 }
@@ -234,6 +236,7 @@ function readTopic(body: Decoder): ShareTopic {
       topicId: startRule.topicId === NO_UUID ? null : startRule.topicId,
       partitionCount: startRule.partitionCount,
       start: toStart(startRule.timestampMs),
+      recoveryCount: fields.startRecoveryCount || undefined,
     },
     isProvisional: fields.isProvisional || undefined,
   }

@@ -18,6 +18,11 @@ export interface StartRule {
   readonly topicId: TopicId | null
   readonly partitionCount: number
   readonly start: QueueStart
+  /**
+   * How often the cluster had been recovered when the group began; absent for 0. A later recovery can undo the first state of a
+   * partition, which must then not start after the records that were written since.
+   */
+  readonly recoveryCount?: number | undefined
 }
 
 /** What a group keeps about a topic name. It outlives the topic, so that a recreated one is read from its beginning. */

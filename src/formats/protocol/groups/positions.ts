@@ -1,4 +1,5 @@
 import { boolean, list, nullable, optional, struct, text, withOmittedFallback } from '../../../base/schema.ts'
+import { coordinatorPositionSchema } from '../../../model/coordinator-position.ts'
 import {
   leaderEpochOrNoneSchema,
   offsetSchema,
@@ -137,6 +138,8 @@ export const fetchPositions = defineApi({
     hasRetryProgress: withOmittedFallback(boolean(), false),
     /** Sent if every broker that may become the coordinator stores and returns the `metadata` of this group. */
     keepsMetadata: optional(boolean()),
+    /** Lets a member find out later whether a recovery has undone these offsets. */
+    coordinatorPosition: optional(coordinatorPositionSchema),
   }),
   errors: [...COORDINATOR_ERRORS, 'UNSTABLE_OFFSET_COMMIT'],
 })

@@ -1,4 +1,5 @@
 import { boolean, integer, list, nullable, optional, struct, text } from '../../../base/schema.ts'
+import { coordinatorPositionSchema } from '../../../model/coordinator-position.ts'
 import { GROUP_NAME_MAX_CHARACTERS, TOPICS_PER_GROUP_MAX } from '../../../model/limits.ts'
 import { defineApi } from '../api.ts'
 import { COORDINATOR_ERRORS, groupIdSchema, memberIdSchema } from '../groups/group-schemas.ts'
@@ -42,6 +43,11 @@ export const queueHeartbeat = defineApi({
      * null instead of all options keeps the group's policy as it is.
      */
     options: nullable(queueOptionsSchema),
+    /**
+     * The `coordinatorPosition` with which the member joined. If a recovery has undone that subscription, the group begins no later
+     * than at the first record that was written after the recovery.
+     */
+    joinedAt: optional(coordinatorPositionSchema),
   }),
   response: struct({
     /** The wait until the next heartbeat. */
@@ -53,6 +59,8 @@ export const queueHeartbeat = defineApi({
     conflicts: optional(policyConflictsSchema),
     /** Absent from a coordinator that ignores the `burst` of a rate limit. */
     supportsBurst: optional(boolean()),
+    /** For `joinedAt`. */
+    coordinatorPosition: optional(coordinatorPositionSchema),
   }),
   errors: [
     ...COORDINATOR_ERRORS,

@@ -52,6 +52,8 @@ export const loadShareState = defineApi({
     start: queueStartSchema,
     /** How the group treats the records of the topic. */
     policy: queuePolicySchema,
+    /** Whether `start` is no later than the first record that was written after the last recovery of the cluster. */
+    startsByRecovery: optional(boolean()),
   }),
   errors: [
     ...COORDINATOR_ERRORS,
@@ -161,6 +163,8 @@ export const readShareState = defineApi({
     policy: queuePolicySchema,
     /** The group has the topic only because a job was cancelled before its first worker. */
     isProvisional: optional(boolean()),
+    /** Whether `start` is no later than the first record that was written after the last recovery of the cluster. */
+    startsByRecovery: optional(boolean()),
   }),
   errors: [...COORDINATOR_ERRORS, 'GROUP_ID_NOT_FOUND', 'INCONSISTENT_GROUP_PROTOCOL', 'UNKNOWN_TOPIC_ID'],
 })

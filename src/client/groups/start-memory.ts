@@ -1,0 +1,75 @@
+// What a member remembers of where its group started, in case a recovery takes the cluster back to a time before that start. No I/O.
+import { type CoordinatorPosition, mayBeUndone } from '../../model/coordinator-position.ts'
+import type { Offset, PartitionIndex, TopicId } from '../../model/ids.ts'
+import { TOPICS_PER_GROUP_MAX } from '../../model/limits.ts'
+
+interface PartitionOffset {
+  readonly topicId: TopicId
+  readonly partition: PartitionIndex
+  readonly offset: Offset
+}
+
+interface TopicStart {
+  readonly recoveryCount: number
+  /** The coordinator's log end when the member first saw committed offsets; infinite while its initial commit is unconfirmed. */
+  endOffset: Offset
+  /** The lowest offset that the member has seen for each partition. */
+  readonly offsets: Map<PartitionIndex, Offset>
+  /** Whether the member has left the group since. The group may then have been deleted and started again. */
+  isOutdated: boolean
+}
+
+export class StartMemory {
+  readonly #topics = new Map<TopicId, TopicStart>()
+  /** The history in which the member first joined, or last had all its partitions; null before it has joined. */
+  #recoveryCount: number | null = null
+  #latestRecoveryCount = 0
+
+  onHeartbeat(recoveryCount: number): void {
+    this.#recoveryCount ??= recoveryCount
+    this.#latestRecoveryCount = recoveryCount
+  }
+
+  /** @param hadStarted whether the member had the start offsets of all its partitions. Earlier recoveries are then dealt with. */
+  onMembershipLost(hadStarted: boolean): void {
+    if (hadStarted) this.#recoveryCount = this.#latestRecoveryCount
+    for (const [topicId, topic] of this.#topics) {
+      topic.isOutdated = true
+      if (hadStarted && topic.recoveryCount < this.#latestRecoveryCount) this.#topics.delete(topicId)
+    }
+  }
+
+  /** Call before the commit is sent, because it may succeed without a response. */
+  onInitialCommit(starts: readonly PartitionOffset[], now: CoordinatorPosition): void {
+    const fresh = starts.filter(({ topicId }) => !this.isUndone(topicId, now))
+    for (const { topicId } of fresh) this.#topics.delete(topicId)
+    this.onCommittedOffsets(fresh, { ...now, endOffset: Number.POSITIVE_INFINITY })
+  }
+
+  onCommittedOffsets(committed: readonly PartitionOffset[], now: CoordinatorPosition): void {
+    const { recoveryCount, endOffset } = now
+    for (const { topicId, partition, offset } of committed) {
+      let topic = this.#topics.get(topicId)
+      if (topic === undefined || topic.isOutdated || topic.recoveryCount !== recoveryCount) {
+        topic = { recoveryCount, endOffset, offsets: new Map(), isOutdated: false }
+        this.#topics.delete(topicId)
+        this.#topics.set(topicId, topic)
+        // A pattern may match any number of short-lived topics.
+        if (this.#topics.size > TOPICS_PER_GROUP_MAX) this.#topics.delete(this.#topics.keys().next().value!)
+      }
+      topic.endOffset = Math.min(topic.endOffset, endOffset)
+      topic.offsets.set(partition, Math.min(offset, topic.offsets.get(partition) ?? offset))
+    }
+  }
+
+  /** For a topic without committed offsets: whether a recovery has removed them, rather than an operator or their expiry. */
+  isUndone(topicId: TopicId, now: CoordinatorPosition): boolean {
+    const topic = this.#topics.get(topicId)
+    if (topic !== undefined) return mayBeUndone(topic, now)
+    return this.#recoveryCount !== null && this.#recoveryCount < now.recoveryCount
+  }
+
+  offsetOf(topicId: TopicId, partition: PartitionIndex): Offset | undefined {
+    return this.#topics.get(topicId)?.offsets.get(partition)
+  }
+}
