@@ -381,7 +381,14 @@ export class BrokerNode {
     const storedMetadataOffset = (): MetadataOffset | null => controllerImage()?.metadataOffset ?? null
     const onChange = (): void => this.#lifecycle.heartbeatNow()
     this.standby = this.#add(
-      standbyFeature({ ...context(), pointGuard, directory, storedMetadataOffset, onChange }),
+      standbyFeature({
+        ...context(),
+        pointGuard,
+        directory,
+        storedMetadataOffset,
+        controllerImage,
+        onChange,
+      }),
     )
     const location = { dataPath: directory.path, advertisedUrl: identity.url }
     this.remote = this.#add(

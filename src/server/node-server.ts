@@ -14,6 +14,7 @@ import type { Rejoin } from '../core/metadata/recovery/decide-rejoin.ts'
 import { CurrentSettings } from '../core/metadata/settings/current-settings.ts'
 import { isTopicDefault } from '../core/metadata/settings/topic-default-settings.ts'
 import type { AnyApi } from '../formats/protocol/api.ts'
+import { describeCopy } from '../formats/protocol/describe-copy.ts'
 import { readMetadataLog } from '../formats/protocol/metadata-log.ts'
 import { APIS } from '../formats/protocol/wire/api-table.ts'
 import type { Connection } from '../io/net/connection.ts'
@@ -49,6 +50,7 @@ import type { TrafficSampler } from './metrics/traffic-sampler.ts'
 import type { Environment } from './node-environment.ts'
 import { makeSecurityServices } from './node-guard.ts'
 import { NodeHistory, rejoinAsStandby } from './node-history.ts'
+import { describeOwnCopy } from './own-copy.ts'
 import { PeerConnections } from './peer-connections.ts'
 import { addProblemSurvey } from './problems/problem-survey.ts'
 import { brokerSettings, controllerSettings, roundTripTimeoutMs, storageSettings } from './role-settings.ts'
@@ -444,6 +446,9 @@ async function assembleNodeComponents(
       }),
     )
     addHandlers(authentication.wrap(router), roles)
+    router.handle(describeCopy, async () => ({
+      body: await describeOwnCopy({ ...roles, ...identity, pointFile }),
+    }))
     kafka.serve(roles.broker)
     const traffic = roles.broker && addStatsHandlers(router, { ...options, directory, broker: roles.broker })
     Object.assign(roles, { traffic })
@@ -586,6 +591,8 @@ function makeRoles(parts: {
         adoptsClusterId: controller === null,
       })
     : null
+  // A standby that restarts while its cluster is down must still tell an operator with credentials how old its point is.
+  guard.metadata.fallback = () => (broker?.isMetadataStale === true ? broker.standby.storedImage() : null)
   return { broker, controller }
 }
 

@@ -1,10 +1,11 @@
 // Standbys, on both sides of the link: an ordinary broker takes cuts, and a standby keeps its point and reports it.
 
 import { settledWithin } from '../../base/async/settled-within.ts'
+import { type ClusterImage, isStandbyNode } from '../../core/metadata/cluster-image.ts'
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
 import { describeStandbys } from '../../formats/protocol/standby.ts'
 import { takeStandbyCut } from '../../formats/protocol/standby-cut.ts'
-import { unreportedStatus } from '../../model/standby/standby-status.ts'
+import { type StandbyReport, unreportedStatus } from '../../model/standby/standby-status.ts'
 import type { BrokerFeature } from '../feature/broker-feature.ts'
 import { CutService } from './cut-service.ts'
 import { PointKeeper, type PointKeeperOptions } from './point-keeper.ts'
@@ -16,16 +17,24 @@ const CONTROLLER_TIMEOUT_MS = 5_000
 
 type Description = ResponseOf<typeof describeStandbys>
 
-export interface StandbyFeature extends BrokerFeature {
-  readonly keeper: PointKeeper
+export interface StandbyFeatureOptions extends PointKeeperOptions {
+  /** The metadata of this node's own controller; null if the node has none. */
+  readonly controllerImage: () => ClusterImage | null
 }
 
-export function standbyFeature(options: PointKeeperOptions): StandbyFeature {
+export interface StandbyFeature extends BrokerFeature {
+  readonly keeper: PointKeeper
+  /** The metadata on a standby's own disk, while its broker has got none from an active controller; otherwise null. */
+  readonly storedImage: () => ClusterImage | null
+}
+
+export function standbyFeature(options: StandbyFeatureOptions): StandbyFeature {
   const keeper = new PointKeeper({ ...options, tasks: options.tasks.child() })
   const cuts = new CutService(options)
   const dialer = new StandbyDialer(options)
   return {
     keeper,
+    storedImage: () => storedImageOf(options),
     addHandlers(router) {
       router.handle(takeStandbyCut, async ({ body }) => ({ body: await cuts.handle(body) }))
       router.handle(describeStandbys, async ({ body }) => ({ body: await describe(options, keeper, body) }))
@@ -38,14 +47,42 @@ export function standbyFeature(options: PointKeeperOptions): StandbyFeature {
   }
 }
 
+/** A controller applies only what it knew to be committed before its restart, which may not yet name the standby. A point does. */
+function storedImageOf({
+  nodeId,
+  image,
+  controllerImage,
+  pointGuard,
+}: StandbyFeatureOptions): ClusterImage | null {
+  const stored = controllerImage()
+  if (stored === null || image().clusterId !== null) return null
+  const isStandby =
+    isStandbyNode(stored, nodeId) || (!stored.brokers.has(nodeId) && pointGuard.pointAtMs !== null)
+  return isStandby ? stored : null
+}
+
+/** undefined unless this node is a standby. */
+function ownReport(options: StandbyFeatureOptions, keeper: PointKeeper): StandbyReport | undefined {
+  if (storedImageOf(options) === null) return keeper.report
+  const { pointAtMs } = options.pointGuard
+  const ageMs =
+    pointAtMs === null ? null : Math.max(0, Math.ceil(options.environment.clock.wallMs() - pointAtMs))
+  return { pointAgeMs: ageMs, obstacle: 'The standby has reached no active controller since it started.' }
+}
+
 async function describe(
-  { nodeId, controllerChannel, image, environment }: PointKeeperOptions,
+  options: StandbyFeatureOptions,
   keeper: PointKeeper,
   request: RequestOf<typeof describeStandbys>,
 ): Promise<Description> {
-  if (keeper.report === undefined) return await controllerChannel.request(describeStandbys, request, request)
+  const { nodeId, controllerChannel, image, environment } = options
+  if (ownReport(options, keeper) === undefined)
+    return await controllerChannel.request(describeStandbys, request, request)
+  const known = (storedImageOf(options) ?? image()).standbys?.nodeIds ?? []
   let description: Description = {
-    standbys: image().standbys!.nodeIds.map((id) => unreportedStatus(id, 'silent')),
+    standbys: [...new Set([...known, nodeId])]
+      .sort((a, b) => a - b)
+      .map((id) => unreportedStatus(id, 'silent')),
     controllerId: null,
   }
   // Only the wait is short. The search for a controller outlasts a timeout, and an expired one drops the route of the heartbeats.
@@ -55,7 +92,7 @@ async function describe(
   })
   await settledWithin(environment.clock, [forwarded], Math.min(request.timeoutMs, CONTROLLER_WAIT_MS))
   const { standbys, controllerId } = description
-  const own = keeper.report
+  const own = ownReport(options, keeper)
   return {
     controllerId,
     standbys: standbys.map((status) =>

@@ -1,25 +1,18 @@
 // What vltava cluster recover adds to its output on a standby.
 import { utcText } from '../../base/utc-text.ts'
-import type { NodeId } from '../../model/ids.ts'
 import type { StandbyRecovery } from '../../server/recovery/recover-directory.ts'
 import { plural, table } from '../terminal/output.ts'
 
 /** `--json` lists all. */
 const ROWS_MAX = 50
 
-export function standbyPlanText({ pointAtMs, losses, droppedTopics, runningNodes }: StandbyRecovery): string {
-  const running =
-    runningNodes.length === 0
-      ? []
-      : [`WARNING: these nodes still respond, so --yes will be refused: ${runningNodes.join(', ')}.`]
+export function standbyPlanText({ pointAtMs, losses, droppedTopics }: StandbyRecovery): string {
   if (pointAtMs === null)
-    return [
-      'WARNING: --latest ignores the consistent point. A transaction may be incomplete or hang, and groups and queues may skip records.',
-      ...running,
-    ].join('\n')
+    return 'WARNING: --latest ignores the consistent point. A transaction may be incomplete or hang, and groups and queues may skip records.'
   const ahead = losses.filter(({ unusedObjectsEnd }) => unusedObjectsEnd !== null)
   return [
     `The consistent point is from ${utcText(pointAtMs)}. Whatever was acknowledged before then is kept, and each transaction is whole or absent.`,
+    'Erasures and deletions of records after the point are UNDONE, so repeat them after the recovery.',
     discardedText(losses),
     ...ahead.map(
       ({ topic, partition, unusedObjectsEnd }) =>
@@ -30,18 +23,16 @@ export function standbyPlanText({ pointAtMs, losses, droppedTopics, runningNodes
       : [
           `These topics were restored after the point, and are left out; restore them again: ${droppedTopics.join(', ')}.`,
         ]),
-    ...running,
   ].join('\n')
 }
 
-export function returningNodesSteps(
-  nodeId: NodeId,
-  { formerNodes, otherStandbys }: StandbyRecovery,
-): string[] {
-  const others =
-    otherStandbys.length === 0 ? '' : ` The other standbys (${otherStandbys.join(', ')}) keep their role.`
+export function wayBackSteps({ formerNodes, otherStandbys }: StandbyRecovery): string[] {
+  const others = `Start the other standbys (${otherStandbys.join(', ')}) again as they are. They rejoin by themselves.`
   return [
-    `Before an old node (${formerNodes.join(', ')}) returns, make it a standby with \`vltava standby add ID\`, and add node ${nodeId} to its --peers.${others}`,
+    ...(otherStandbys.length === 0 ? [] : [others]),
+    `Every record has one copy now. When the old nodes can return, run \`vltava standby add ${formerNodes.join(' ')}\`, and start them as they are. They rejoin as standbys.`,
+    'Wait until `vltava standby status` shows a point for each of them.',
+    `Go back with \`vltava cluster move-to ${formerNodes.join(',')}\`.`,
   ]
 }
 

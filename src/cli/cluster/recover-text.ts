@@ -10,7 +10,8 @@ import type {
 import type { JoinReport } from '../../server/recovery/join-recovered-cluster.ts'
 import type { RecoveryReport } from '../../server/recovery/recover-directory.ts'
 import { formatCount, plural, table } from '../terminal/output.ts'
-import { returningNodesSteps, standbyPlanText } from './recover-standby-text.ts'
+import { copiesText, objectionsText } from './recover-copies-text.ts'
+import { standbyPlanText, wayBackSteps } from './recover-standby-text.ts'
 
 const OUTCOMES: Readonly<Record<PartitionOutcome, { readonly label: string; readonly effect: string }>> = {
   'in-sync': {
@@ -52,25 +53,28 @@ export function recoveryPlanText(report: RecoveryReport): string {
     report.standby === undefined ? '' : standbyPlanText(report.standby),
     totals.join('\n'),
     consequencesText(report),
+    copiesText(report),
+    objectionsText(report),
   ])
 }
 
 export function recoveredText(report: RecoveryReport): string {
   const { nodeId, recoveryId, awaitedBrokers, metadata, standby } = report
+  const join = `On any other old node that still has its disk, run \`vltava cluster recover --data-dir DIR --join ${recoveryId}\` before you start it.`
+  const elect =
+    'When those nodes run, give the offline partitions leaders: `vltava partition elect --all --unclean`.'
+  const hasOffline = awaitedBrokers.length > 0
   const steps = [
     `Start node ${nodeId} with its usual settings. It is the only voter.`,
-    ...(standby === undefined ? [] : returningNodesSteps(nodeId, standby)),
-    `On ${standby === undefined ? 'any other' : 'each'} old node that still has its disk, run \`vltava cluster recover --data-dir DIR --join ${recoveryId}\` before you start it.`,
-    ...(awaitedBrokers.length > 0
-      ? [
-          'When those nodes run, give the offline partitions leaders: `vltava partition elect --all --unclean`.',
-        ]
-      : []),
+    ...(standby === undefined || hasOffline ? [join] : []),
+    ...(hasOffline ? [elect] : []),
     'Check the topic configs, users and ACLs. Retention and compaction resume after recovery.cleanup.hold.ms, by default in an hour.',
-    standby === undefined
-      ? 'Start the replacements on empty data directories, and follow `vltava cluster health --strict` until it passes.'
-      : 'Every record has one copy now. Add nodes or a standby, and follow `vltava cluster health --strict` until it passes.',
     ...(metadata.usesObjectStore ? ['When the object store is in order, take a new backup.'] : []),
+    ...(standby === undefined
+      ? [
+          'Start the replacements on empty data directories, and follow `vltava cluster health --strict` until it passes.',
+        ]
+      : wayBackSteps(standby)),
   ]
   return `Recovered. The recovery id is ${recoveryId}. Next:\n${steps.map((step, i) => `${i + 1}. ${step}`).join('\n')}`
 }
@@ -88,8 +92,8 @@ export function joinPlanText(report: JoinReport): string {
       'When the node starts:',
       '- The log of an offline partition is kept, and takes part in its election.',
       '- A log that the recovered cluster does not assign to this node is kept on the disk, but not served.',
-      '- If a partition has already been given another leader, this replica follows it, and LOSES the records that the leader lacks.',
-      '  To keep those, copy the directory first.',
+      '- If a partition has already been given another leader, this replica follows it, and no longer serves the records that the leader lacks.',
+      '  It sets them aside in files, as far as its free disk space allows, and its log output names those files.',
     ].join('\n'),
     oldMetadataPath === null ? '' : `Its own metadata is no longer used, and moves to ${oldMetadataPath}.`,
   ])
@@ -102,8 +106,8 @@ function headerText({ nodeId, clusterId, path, metadata, isProvenStale, standby 
     `Node ${nodeId} of cluster ${clusterId}, in ${path}`,
     `Its metadata ends in term ${term} at offset ${offset}${changed}. The voters were ${voters.join(', ')}.`,
     standby === undefined
-      ? 'If several controllers survive, recover the one with the highest term, and then the highest offset.'
-      : 'This node is a standby. If several survive, recover the one with the latest point.',
+      ? 'Of several surviving controllers, the one with the highest term, and then the highest offset, has the latest metadata.'
+      : 'This node is a standby.',
     ...(isProvenStale ? ['WARNING: this metadata is stale. The directory has traces of later changes.'] : []),
     ...(voters.length === 1 && voters[0] === nodeId
       ? ['This node is the only voter already, so it can start without a recovery.']
@@ -148,6 +152,7 @@ function partitionDetail(assessed: PartitionAssessment): string {
   if (outcome === 'no-replica') return [`on brokers ${replicas.join(',')}`, ...stored].join('; ')
   const hasGap = remoteEndOffset !== null && remoteEndOffset < startOffset!
   return [
+    ...(remoteEndOffset === null && startOffset! > 0 ? [`starts at ${startOffset}`] : []),
     endOffset === 0 ? 'empty' : `ends at ${endOffset}`,
     ...stored,
     ...(hasGap ? [`offsets ${remoteEndOffset} to ${startOffset! - 1} are LOST`] : []),
@@ -178,7 +183,7 @@ function consequencesText(report: RecoveryReport): string {
   )
   return [
     `The configs, the quotas, ${plural(metadata.userCount, 'user')} and ${plural(metadata.aclCount, 'ACL')} are kept as this node knows them.`,
-    'If the cluster went on without this node, all later records and changes are LOST, and revoked permissions come back.',
+    'If the cluster went on without this node, all later records and changes are LOST: revoked permissions and erased records come back.',
     ...(needsObjects
       ? [
           'The object store was not checked. If the cluster went on uploading, it may have deleted the manifests that this node names.\n' +

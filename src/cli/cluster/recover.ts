@@ -5,16 +5,18 @@ import { type Command, Option } from 'commander'
 import { silentLog } from '../../base/log.ts'
 import { printable } from '../../base/printable.ts'
 import { fileErrorCodeOf } from '../../io/storage/files/file-system.ts'
-import type { NodeId } from '../../model/ids.ts'
 import { expandTilde } from '../../server/config.ts'
 import { createNodeEnvironment } from '../../server/node-environment.ts'
-import type { FindRunningNodes } from '../../server/recovery/standby-survivor.ts'
+import { objectionError } from '../../server/recovery/objections.ts'
+import type { FindRunningNodes } from '../../server/recovery/other-nodes.ts'
 import { examples } from '../terminal/help-text.ts'
+import { type AuthOptions, addAuthOptions } from '../terminal/login-options.ts'
 import { EXIT, printJson, type RunAction, type Terminal, UsageError, write } from '../terminal/terminal.ts'
 import { parseId } from '../terminal/text-options.ts'
+import { addTlsOptions, type TlsOptions } from '../terminal/tls-options.ts'
 import { joinPlanText, recoveredText, recoveryPlanText } from './recover-text.ts'
 
-interface RecoverCommandOptions {
+interface RecoverCommandOptions extends AuthOptions, TlsOptions {
   readonly dataDir: string
   readonly keepBrokers?: string
   readonly join?: string
@@ -27,11 +29,13 @@ interface RecoverCommandOptions {
 interface Procedure<Report> {
   readonly run: (apply: boolean) => Promise<Report>
   readonly planText: (report: Report) => string
+  /** Throws if the plan must not be applied. */
+  readonly checkPlan?: (report: Report) => void
   readonly doneText: (report: Report) => string
 }
 
 export function addRecoverCommand(cluster: Command, terminal: Terminal, run: RunAction): void {
-  cluster
+  const command = cluster
     .command('recover')
     .description(
       'last resort after the loss of most controllers: make a stopped survivor or standby the only voter',
@@ -48,7 +52,10 @@ export function addRecoverCommand(cluster: Command, terminal: Terminal, run: Run
       '--latest',
       'on a standby: keep the records beyond its consistent point, although transactions may be incomplete',
     )
-    .option('--force', 'on a standby: recover although other nodes of its cluster respond')
+    .option(
+      '--force',
+      "recover although the cluster was already recovered on another node, or although the nodes of a standby's cluster respond",
+    )
     .option('--yes', 'do it; without this, only print what would be kept and lost')
     .option('--json', 'print one JSON object')
     .addHelpText(
@@ -64,6 +71,7 @@ export function addRecoverCommand(cluster: Command, terminal: Terminal, run: Run
       ),
     )
     .action((options: RecoverCommandOptions) => run(() => recover(options, terminal)))
+  addAuthOptions(addTlsOptions(command.optionsGroup('To compare the copies of the nodes that still run:')))
 }
 
 async function recover(options: RecoverCommandOptions, terminal: Terminal): Promise<number> {
@@ -85,8 +93,10 @@ async function recover(options: RecoverCommandOptions, terminal: Terminal): Prom
   const { recoverDirectory } = await import('../../server/recovery/recover-directory.ts')
   const { findRunningNodes } = await import('../../server/recovery/running-nodes.ts')
   const { latest, force } = options
-  let running: Promise<readonly NodeId[]> | undefined
-  const findOnce: FindRunningNodes = (...cluster) => (running ??= findRunningNodes(environment, ...cluster))
+  const { resolveAsker } = await import('./recover-asker.ts')
+  const asker = await resolveAsker(environment, options, terminal)
+  let running: ReturnType<FindRunningNodes> | undefined
+  const findOnce: FindRunningNodes = (...cluster) => (running ??= findRunningNodes(asker, ...cluster))
   return await planAndApply(path, options, terminal, {
     run: (apply) =>
       recoverDirectory(environment, {
@@ -94,9 +104,13 @@ async function recover(options: RecoverCommandOptions, terminal: Terminal): Prom
         keptBrokers,
         latest,
         apply,
-        findRunningNodes: force ? undefined : findOnce,
+        force,
+        findRunningNodes: findOnce,
       }),
     planText: recoveryPlanText,
+    checkPlan: ({ objections: [objection], isForced }) => {
+      if (objection !== undefined && !isForced) throw objectionError(objection)
+    },
     doneText: recoveredText,
   })
 }
@@ -106,13 +120,14 @@ async function planAndApply<Report extends object>(
   path: string,
   { yes = false, json = false }: RecoverCommandOptions,
   terminal: Terminal,
-  { run, planText, doneText }: Procedure<Report>,
+  { run, planText, checkPlan, doneText }: Procedure<Report>,
 ): Promise<number> {
   const print = (text: string): Promise<void> => write(terminal.stdout, printable(`${text}\n`))
   const plan = await run(false).catch(explainFileError)
   if (yes) requireOwner(path)
   if (!json) await print(`${planText(plan)}\n`)
   if (terminal.interrupted.aborted) return EXIT.interrupted
+  if (yes) checkPlan?.(plan)
   const report = yes ? await run(true).catch(explainFileError) : plan
   if (json) printJson(terminal, { ...report, applied: yes })
   else

@@ -6,6 +6,7 @@ import { cordonBroker, unregisterBroker } from '../../formats/protocol/broker-re
 import { clusterMetadata, PRODUCER_CONFIGS } from '../../formats/protocol/cluster-metadata.ts'
 import { alterConfigs, describeConfigs, listGroupConfigs } from '../../formats/protocol/configs.ts'
 import { deleteRecords } from '../../formats/protocol/delete-records.ts'
+import { describeCopy } from '../../formats/protocol/describe-copy.ts'
 import { describeReplicas } from '../../formats/protocol/describe-replicas.ts'
 import { electLeaders } from '../../formats/protocol/elect-leaders.ts'
 import { awaitOffsets } from '../../formats/protocol/groups/await-offsets.ts'
@@ -260,7 +261,7 @@ const CLUSTER_POLICIES: readonly Policy[] = [
   ]),
   ...policiesWithoutTarget(ACTIONS.describeQuotas, [describeQuotas]),
   ...policiesWithoutTarget(ACTIONS.alterQuotas, [alterQuotas]),
-  ...policiesWithoutTarget(ACTIONS.readMetadataLog, [readMetadataLog, listGroupConfigs]),
+  ...policiesWithoutTarget(ACTIONS.readMetadataLog, [readMetadataLog, listGroupConfigs, describeCopy]),
 ]
 
 const STATS_POLICIES: readonly Policy[] = [

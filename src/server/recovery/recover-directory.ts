@@ -15,19 +15,24 @@ import {
   isLedBySurvivor,
   type Survivor,
 } from '../../core/metadata/recovery/assess-survivor.ts'
+import {
+  type Comparing,
+  type CopyComparison,
+  compareCopy,
+  generationOfImage,
+  sumOfLogEnds,
+} from '../../core/metadata/recovery/compare-copies.ts'
 import { recoverImage } from '../../core/metadata/recovery/recovered-image.ts'
 import type { LogRewind, PartitionLoss } from '../../core/metadata/recovery/rewind-plan.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { ClusterId, MetadataOffset, NodeId, TopicName } from '../../model/ids.ts'
 import { generationOf } from '../../model/recovery.ts'
+import type { LogEnd } from '../../model/standby/copy.ts'
+import { type Objection, objectionError } from './objections.ts'
+import { type FindRunningNodes, type OtherNodes, surveyOtherNodes } from './other-nodes.ts'
 import { newRecoveryId } from './recovery-id.ts'
 import { rewindLogs } from './rewind-logs.ts'
-import {
-  type FindRunningNodes,
-  ordinaryNodesOf,
-  planRecoveryToPoint,
-  stillRunningError,
-} from './standby-survivor.ts'
+import { planRecoveryToPoint } from './standby-survivor.ts'
 import {
   describeLogs,
   type OfflineEnvironment,
@@ -45,7 +50,9 @@ export interface RecoverOptions {
   readonly keptBrokers?: readonly NodeId[]
   /** For a standby: keep the records beyond its point, or recover without one. */
   readonly latest?: boolean | undefined
-  /** For a standby, which is refused while any other node responds. Default: no check. A dry run only reports them. */
+  /** Overrides the objections. A dry run only reports them. */
+  readonly force?: boolean | undefined
+  /** Default: no other node is asked. */
   readonly findRunningNodes?: FindRunningNodes | undefined
 }
 
@@ -78,12 +85,19 @@ export interface RecoveryReport extends Assessment {
   }
   /** The backups that were running. They are not resumed. */
   readonly abandonedBackups: readonly string[]
+  /** The reasons to refuse the recovery unless it is forced. */
+  readonly objections: readonly Objection[]
+  readonly isForced: boolean
+  /** Of the logs that are kept, without those of the transactions. Of two survivors, the one with the higher sum keeps more. */
+  readonly sumOfLogEnds: number
+  /** One for each other node, except the kept brokers, whose logs are not given up. */
+  readonly otherCopies: readonly CopyComparison[]
   /** Present if the node is a standby. */
   readonly standby?: StandbyRecovery
 }
 
 /**
- * @throws VltavaError INVALID_ARGUMENT (no data directory, an unknown broker), INVALID_REQUEST (in use, no metadata, no point, other nodes respond),
+ * @throws VltavaError INVALID_ARGUMENT (no data directory, an unknown broker), INVALID_REQUEST (in use, no metadata, no point, an objection),
  * STORAGE_ERROR (damaged metadata)
  */
 export function recoverDirectory(
@@ -92,18 +106,32 @@ export function recoverDirectory(
 ): Promise<RecoveryReport> {
   return withStoppedDirectory(given, options, async (stopped) => {
     const { environment, directory, nodeId } = stopped
-    const { path, apply } = options
+    const { path, apply, force: isForced = false } = options
     const stored = await requireMetadata(stopped)
     const { image, term, voterDirectoryId } = stored
     const clusterId = image.clusterId!
-    const { survivor, rewinds, standby } = await describeSurvivor(stopped, image, options)
+    const others = await surveyOtherNodes(stopped, image, options.findRunningNodes)
+    const [objection] = others.objections
+    if (apply && !isForced && objection !== undefined) throw objectionError(objection)
+    const { survivor, rewinds, logEnds, standby } = await describeSurvivor(
+      stopped,
+      { image, others },
+      options,
+    )
     const assessment = assessSurvivor(survivor)
-    const generation = generationOf(directory.recovery?.recoveryId ?? null) + 1
+    const generation =
+      Math.max(generationOf(directory.recovery?.recoveryId ?? null), others.laterGeneration) + 1
+    // An interrupted attempt counts too, because it may have overridden a refusal that is no longer stored.
+    const missedRecoveries = generation - 1 - generationOfImage(image)
     const recoveryId = newRecoveryId(environment, clusterId, generation)
     const { directoryId, lastBrokerEpoch } = directory
     const identity = { recoveryId, directoryId, voterDirectoryId, term, lastBrokerEpoch }
     const wallMs = environment.clock.wallMs()
-    const state = recoverImage({ ...survivor, ...identity, wallMs }, assessment, environment.random)
+    const state = recoverImage(
+      { ...survivor, ...identity, wallMs, missedRecoveries },
+      assessment,
+      environment.random,
+    )
     if (apply) {
       await directory.setRecovery({ recoveryId, stage: 'unfinished' })
       if (survivor.isAtPoint) await rewindLogs(stopped, state.image, rewinds)
@@ -129,48 +157,74 @@ export function recoverDirectory(
       abandonedBackups: [...image.backups.keys()].filter((backupId) => !state.image.backups.has(backupId)),
       ...assessment,
       isProvenStale: assessment.isProvenStale || (lastBrokerEpoch ?? 0) > image.metadataOffset,
+      objections: others.objections,
+      isForced,
+      ...compareWithOthers({ image, logs: logEnds }, others, survivor.keptBrokers),
       ...(standby && { standby }),
     }
   })
 }
 
+interface DescribedSurvivor {
+  readonly survivor: Survivor
+  readonly rewinds: readonly LogRewind[]
+  readonly logEnds: readonly LogEnd[]
+  readonly standby?: StandbyRecovery
+}
+
 async function describeSurvivor(
   stopped: StoppedDirectory,
-  image: ClusterImage,
-  { apply, keptBrokers = [], latest = false, findRunningNodes }: RecoverOptions,
-): Promise<{ survivor: Survivor; rewinds: readonly LogRewind[]; standby?: StandbyRecovery }> {
+  { image, others }: { readonly image: ClusterImage; readonly others: OtherNodes },
+  { keptBrokers = [], latest = false }: RecoverOptions,
+): Promise<DescribedSurvivor> {
   const { directory, nodeId } = stopped
-  const asItIs = async (): Promise<Survivor> => ({
-    nodeId,
-    image,
-    logs: await describeLogs(directory, image),
-    keptBrokers,
-  })
-  if (!isStandbyNode(image, nodeId)) return { survivor: await asItIs(), rewinds: [] }
+  const asItIs = async (): Promise<DescribedSurvivor> => {
+    const logs = await describeLogs(directory, image)
+    const logEnds = logs.map((log) => ({
+      ...log,
+      endOffset: log.endOffset ?? 0,
+      lastEpoch: log.lastLeaderEpoch,
+    }))
+    return { survivor: { nodeId, image, logs, keptBrokers }, rewinds: [], logEnds }
+  }
+  if (!isStandbyNode(image, nodeId)) return await asItIs()
   if (keptBrokers.length > 0 && !latest)
     throw new VltavaError(
       'INVALID_ARGUMENT',
       'The logs of other brokers do not end at the consistent point of this standby. Leave out --keep-brokers, or add --latest.',
     )
-  const nodes = ordinaryNodesOf(image)
-  const runningNodes = (await findRunningNodes?.(image.clusterId!, nodes)) ?? []
-  if (apply && runningNodes.length > 0) throw stillRunningError(runningNodes)
-  const plan = latest ? null : await planRecoveryToPoint(stopped, image)
-  return {
-    survivor:
-      plan === null
-        ? await asItIs()
-        : { nodeId, image: plan.image, logs: plan.logs, keptBrokers, isAtPoint: true },
-    rewinds: plan?.rewinds ?? [],
-    standby: {
-      pointAtMs: plan?.atMs ?? null,
-      losses: plan?.losses ?? [],
-      droppedTopics: plan?.droppedTopics ?? [],
-      runningNodes,
-      formerNodes: nodes.map((node) => node.nodeId),
-      otherStandbys: standbysWithout(image, nodeId).nodeIds,
-    },
+  const isOrdinary = (id: NodeId): boolean => !isStandbyNode(image, id)
+  const nodes = {
+    runningNodes: others.running.map((node) => node.nodeId).filter(isOrdinary),
+    formerNodes: others.nodeIds.filter(isOrdinary),
+    otherStandbys: standbysWithout(image, nodeId).nodeIds,
   }
+  if (latest)
+    return { ...(await asItIs()), standby: { pointAtMs: null, losses: [], droppedTopics: [], ...nodes } }
+  const { point, losses, droppedTopics, rewinds, ...plan } = await planRecoveryToPoint(stopped, image)
+  return {
+    survivor: { nodeId, image: plan.image, logs: plan.logs, keptBrokers, isAtPoint: true },
+    rewinds,
+    logEnds: point.partitions,
+    standby: { pointAtMs: point.atMs, losses, droppedTopics, ...nodes },
+  }
+}
+
+function compareWithOthers(
+  own: Comparing,
+  { nodeIds, running }: OtherNodes,
+  keptBrokers: readonly NodeId[],
+): Pick<RecoveryReport, 'sumOfLogEnds' | 'otherCopies'> {
+  const otherCopies = nodeIds
+    .filter((id) => !keptBrokers.includes(id))
+    .map((id) =>
+      compareCopy(
+        own,
+        id,
+        running.find((node) => node.nodeId === id),
+      ),
+    )
+  return { sumOfLogEnds: sumOfLogEnds(own), otherCopies }
 }
 
 async function requireMetadata({

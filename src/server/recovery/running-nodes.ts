@@ -1,39 +1,73 @@
-// Finds out whether a standby's cluster still runs. A hello needs no credentials, so the command needs none either.
+// Asks the other nodes of a cluster before a forced recovery. A hello needs no credentials, and shows whether a node runs, and in which
+// history. Only the description of its copy needs them.
 import { VERSION } from '../../base/version.ts'
-import { openConnection } from '../../io/net/open-connection.ts'
+import type { RunningNode } from '../../core/metadata/recovery/compare-copies.ts'
+import { describeCopy } from '../../formats/protocol/describe-copy.ts'
+import { type LogIn, type OpenedConnection, openConnection } from '../../io/net/open-connection.ts'
 import { Router } from '../../io/net/router.ts'
 import { tlsFailureCause } from '../../io/net/tls.ts'
+import { toSecureUrl } from '../../io/net/tls-transport.ts'
 import { VltavaError } from '../../model/errors.ts'
-import type { ClusterId, NodeId } from '../../model/ids.ts'
+import type { ClusterId } from '../../model/ids.ts'
 import type { NodeAddress } from '../../model/recovery.ts'
 import type { Environment } from '../node-environment.ts'
 
 /** Many round trips between regions. A lost region often drops packets, so every recovery may wait this long. */
 const TIMEOUT_MS = 3_000
 
+export interface Asker extends Pick<Environment, 'transport' | 'clock' | 'log'> {
+  /** Prepares the login of one connection. Default: the connections are anonymous. */
+  readonly prepareLogIn?: (() => Promise<LogIn>) | undefined
+  /** Keeps the login off a connection without TLS, whatever the node advertises. */
+  readonly requiresTls?: boolean | undefined
+}
+
+type Open = (logIn: LogIn | undefined) => Promise<OpenedConnection>
+
 export async function findRunningNodes(
-  { transport, clock, log }: Pick<Environment, 'transport' | 'clock' | 'log'>,
+  { transport, clock, log, prepareLogIn, requiresTls }: Asker,
   clusterId: ClusterId,
   nodes: readonly NodeAddress[],
-): Promise<NodeId[]> {
+): Promise<RunningNode[]> {
   const options = { transport, clock, log, router: new Router(log), software: `vltava/${VERSION}`, clusterId }
-  const responds = async ({ url }: NodeAddress): Promise<boolean> => {
+  const ask = async ({ nodeId, url }: NodeAddress): Promise<RunningNode | null> => {
+    const openAt =
+      (url: string): Open =>
+      (logIn) =>
+        openConnection({ ...options, url, logIn, asPeer: null, timeoutMs: TIMEOUT_MS })
     try {
-      const { connection, helloResponse } = await openConnection({
-        ...options,
-        url,
-        asPeer: null,
-        timeoutMs: TIMEOUT_MS,
-      })
+      // A node that demands a login responds to a hello that announces one.
+      const { connection, helloResponse } = await openAt(url)(() => Promise.resolve())
       connection.close('NORMAL')
-      return helloResponse.clusterId === clusterId
+      if (helloResponse.clusterId !== clusterId) return null
+      const copy = await askForCopy(openAt(requiresTls === true ? toSecureUrl(url) : url), prepareLogIn)
+      return { nodeId, recoveryCount: helloResponse.recoveryCount ?? null, copy }
     } catch (error) {
       if (!(error instanceof VltavaError)) throw error
-      // A server that demands a login or a certificate, or whose own certificate is unknown here, is running all the same.
-      if (error.code === 'TLS_FAILED' || tlsFailureCause(error) !== null) return true
-      return error.code !== 'CONNECTION_FAILED' && error.code !== 'INCONSISTENT_CLUSTER_ID'
+      // A server that demands a certificate, or whose own certificate is unknown here, is running all the same.
+      const isTlsFailure = error.code === 'TLS_FAILED' || tlsFailureCause(error) !== null
+      const isAbsent = !isTlsFailure && ['CONNECTION_FAILED', 'INCONSISTENT_CLUSTER_ID'].includes(error.code)
+      const copy = `${failureText(error)}. It may even serve a recovery already, so check it, or repeat this command with --ca and --tls-cert`
+      return isAbsent ? null : { nodeId, recoveryCount: null, copy }
     }
   }
-  const results = await Promise.all(nodes.map(responds))
-  return nodes.filter((_, i) => results[i]).map(({ nodeId }) => nodeId)
+  return (await Promise.all(nodes.map(ask))).filter((node) => node !== null)
+}
+
+async function askForCopy(open: Open, prepareLogIn: Asker['prepareLogIn']): Promise<RunningNode['copy']> {
+  let opened: OpenedConnection | undefined
+  try {
+    opened = await open(await prepareLogIn?.())
+    if (!opened.connection.supports(describeCopy)) return 'it runs an older release'
+    return (await opened.connection.request(describeCopy, {}, { timeoutMs: TIMEOUT_MS })).body
+  } catch (error) {
+    if (!(error instanceof VltavaError)) throw error
+    return failureText(error)
+  } finally {
+    opened?.connection.close('NORMAL')
+  }
+}
+
+function failureText({ message }: VltavaError): string {
+  return `it runs, but could not be asked (${message.replace(/\.$/, '')})`
 }

@@ -416,6 +416,7 @@ describe('router', () => {
         'change-standby': client,
         'describe-standbys': client,
         'take-standby-cut': peer,
+        'describe-copy': client,
         'back-up-partition': peer,
         'change-restore': peer,
         'check-restore-source': peer,

@@ -78,6 +78,20 @@ describe('a starting cluster with a standby', () => {
   })
 })
 
+describe('old nodes with empty disks and their old list of voters', () => {
+  it('the recovered node has dialed the first of them -> they found no cluster, and say why', async () => {
+    const { regions, stage, virtual } = await failedOver()
+    await addStandbys(regions, 4, [1, 2, 3])
+    for (const id of [1, 2, 3]) {
+      stage.node(id).wipeDisk()
+      stage.node(id).start()
+      await virtual.pass(2_000)
+    }
+    expect([1, 2, 3].map((id) => stage.node(id).server!.directory.clusterId)).toEqual([null, null, null])
+    expect(virtual.events).toContain('cluster-exists')
+  })
+})
+
 describe('old nodes that the recovered cluster lists as standbys', () => {
   it.each([1, 3])(
     '%i start as they are -> they rejoin, restart in order, and can take over again',

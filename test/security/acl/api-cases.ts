@@ -263,6 +263,7 @@ const NATIVE_BY_NAME: readonly Case[] = [
   ['list-partition-reassignments', ['describe cluster'], {}],
   ['read-metadata-log', ['describe cluster', 'describe-configs cluster'], { fromOffset: 0, maxBytes: 1 }],
   ['list-group-configs', ['describe cluster', 'describe-configs cluster'], { after: '' }],
+  ['describe-copy', ['describe cluster', 'describe-configs cluster'], {}],
   ['survey-broker', ['describe cluster'], {}],
   ['survey-problems', ['describe cluster'], { waitMs: 0, isRelayed: false }],
   ['survey-topics', [], { knownOffset: null }],

@@ -41,6 +41,8 @@ export interface RecoveryInput extends Survivor {
   /** From the data directory. It can be ahead of the metadata log. */
   readonly lastBrokerEpoch: BrokerEpoch | null
   readonly wallMs: number
+  /** The recoveries that happened after the survivor's metadata. Each may have skipped two gaps, and have filled a third. Default 0. */
+  readonly missedRecoveries?: number
 }
 
 export interface RecoveredState {
@@ -50,8 +52,9 @@ export interface RecoveredState {
 
 /** @throws VltavaError INVALID_REQUEST if a counter has no range left */
 export function recoverImage(input: RecoveryInput, assessment: Assessment, random: Random): RecoveredState {
-  const { nodeId, image, recoveryId } = input
-  const skip = (last: number, gap: number): number => last + gap + random.below(gap)
+  const { nodeId, image, recoveryId, missedRecoveries = 0 } = input
+  const skip = (last: number, gap: number): number =>
+    last + (1 + 3 * missedRecoveries) * gap + random.below(gap)
   const metadataOffset = skip(Math.max(image.metadataOffset, input.lastBrokerEpoch ?? 0), METADATA_OFFSET_GAP)
   const leaderEpoch = skip(highestEpoch(input), EPOCH_GAP)
   const term = skip(input.term, EPOCH_GAP)

@@ -7,6 +7,7 @@ import { cordonBroker, unregisterBroker } from '../broker-removal.ts'
 import { clusterMetadata, metadataChanged } from '../cluster-metadata.ts'
 import { alterConfigs, describeConfigs, listGroupConfigs } from '../configs.ts'
 import { deleteRecords } from '../delete-records.ts'
+import { describeCopy } from '../describe-copy.ts'
 import { describeReplicas } from '../describe-replicas.ts'
 import { electLeaders } from '../elect-leaders.ts'
 import { fetch, read } from '../fetch.ts'
@@ -243,6 +244,7 @@ export const APIS: readonly AnyApi[] = [
   describeStandbys,
   takeStandbyCut,
   moveCluster,
+  describeCopy,
 ]
 
 export const API_BY_KEY: ReadonlyMap<number, AnyApi> = new Map(APIS.map((api) => [api.key, api]))

@@ -1,0 +1,127 @@
+// Compares what a forced recovery on this node keeps with what one on another node would keep, and finds the reasons to refuse it.
+import { type NodeId, partitionKey } from '../../../model/ids.ts'
+import { generationOf, type Refusal } from '../../../model/recovery.ts'
+import type { Copy, LogEnd } from '../../../model/standby/copy.ts'
+import { TRANSACTIONS_TOPIC } from '../../../model/topic-name.ts'
+import { type ClusterImage, isStandbyNode } from '../cluster-image.ts'
+
+/** Another node of the cluster that responds. */
+export interface RunningNode {
+  readonly nodeId: NodeId
+  /** The number of recoveries in its history; null if it did not get as far as saying that. */
+  readonly recoveryCount: number | null
+  /** Its copy, or why that is unknown. */
+  readonly copy: Copy | string
+}
+
+/**
+ * - `better`: it has records or metadata that this node lacks, and lacks no record of this node.
+ * - `mixed`: each of the two has records that the other lacks.
+ * - `no-better`: this node has all that it has.
+ */
+export type CopyComparison = { readonly nodeId: NodeId; readonly isStandby: boolean } & (
+  | { readonly verdict: 'unknown'; readonly reason: string }
+  | {
+      readonly verdict: 'better' | 'mixed' | 'no-better'
+      /** False for a node without metadata, whose logs can only join a recovery on another node. */
+      readonly isRecoverable: boolean
+      readonly pointAtMs: number | null
+      readonly offsetsOnlyThere: number
+      readonly offsetsOnlyHere: number
+    }
+)
+
+export interface Comparing {
+  readonly image: ClusterImage
+  /** What a recovery on this node keeps. */
+  readonly logs: readonly LogEnd[]
+}
+
+/** @param running undefined if the node does not respond */
+export function compareCopy(
+  own: Comparing,
+  nodeId: NodeId,
+  running: RunningNode | undefined,
+): CopyComparison {
+  const { image } = own
+  const node = { nodeId, isStandby: isStandbyNode(image, nodeId) }
+  const unknown = (reason: string): CopyComparison => ({ ...node, verdict: 'unknown', reason })
+  if (running === undefined) return unknown('it does not respond')
+  const { copy, recoveryCount } = running
+  if (recoveryCount !== null && recoveryCount !== generationOfImage(image))
+    return unknown('it belongs to another history of the cluster')
+  if (typeof copy === 'string') return unknown(copy)
+  if (copy.logs === null)
+    return unknown(
+      copy.isStandby ? 'it has no consistent point' : 'it has not opened its logs since it started',
+    )
+  const [here, there] = [comparableLogs(image, own.logs), comparableLogs(image, copy.logs)]
+  const offsetsOnlyThere = offsetsBeyond(there, here)
+  const offsetsOnlyHere = offsetsBeyond(here, there)
+  const hasLaterMetadata = (copy.metadataOffset ?? -1) > image.metadataOffset
+  const ifAhead = offsetsOnlyHere === 0 ? 'better' : 'mixed'
+  return {
+    nodeId,
+    isStandby: copy.isStandby,
+    verdict: offsetsOnlyThere > 0 || (hasLaterMetadata && offsetsOnlyHere === 0) ? ifAhead : 'no-better',
+    isRecoverable: copy.metadataOffset !== null,
+    pointAtMs: copy.pointAtMs,
+    offsetsOnlyThere,
+    offsetsOnlyHere,
+  }
+}
+
+/** A figure by which the previews on two stopped nodes can be compared. */
+export function sumOfLogEnds({ image, logs }: Comparing): number {
+  return offsetsBeyond(comparableLogs(image, logs), new Map())
+}
+
+/** A recovery to a point empties the log of the transactions, so that log says nothing about which copy is better. */
+function comparableLogs(image: ClusterImage, logs: readonly LogEnd[]): ReadonlyMap<string, LogEnd> {
+  const transactionsId = image.topicIds.get(TRANSACTIONS_TOPIC)
+  return new Map(
+    logs
+      .filter(({ topicId }) => topicId !== transactionsId && !image.deletedTopics.has(topicId))
+      .map((log) => [partitionKey(log.topicId, log.partition), log]),
+  )
+}
+
+function offsetsBeyond(logs: ReadonlyMap<string, LogEnd>, others: ReadonlyMap<string, LogEnd>): number {
+  let sum = 0
+  for (const [key, { endOffset, lastEpoch }] of logs) {
+    const other = others.get(key)
+    // A later leader has written over the end of this log, so the cluster had given that up already.
+    const isOverwritten = other !== undefined && lastEpoch >= 0 && lastEpoch < other.lastEpoch
+    if (!isOverwritten) sum += Math.max(0, endOffset - (other?.endOffset ?? 0))
+  }
+  return sum
+}
+
+export function generationOfImage({ recovery }: ClusterImage): number {
+  return generationOf(recovery?.recoveryId ?? null)
+}
+
+export interface LaterRecovery {
+  readonly generation: number
+  /** The nodes that respond as its members. */
+  readonly servingNodes: readonly NodeId[]
+  /** The node that has refused this one, if that is stored. */
+  readonly refusedBy: NodeId | null
+}
+
+/** The latest recovery that this node has missed, as far as its stored refusal and the running nodes tell; null if they tell of none. */
+export function findLaterRecovery(
+  image: ClusterImage,
+  refusal: Partial<Refusal> | null,
+  running: readonly RunningNode[],
+): LaterRecovery | null {
+  const own = generationOfImage(image)
+  const serving = running.filter(({ recoveryCount }) => (recoveryCount ?? 0) > own)
+  if (refusal === null && serving.length === 0) return null
+  const counts = serving.map(({ recoveryCount }) => recoveryCount!)
+  return {
+    generation: Math.max(own + 1, generationOf(refusal?.recoveryId ?? null), ...counts),
+    servingNodes: serving.map(({ nodeId }) => nodeId),
+    refusedBy: refusal?.by?.nodeId ?? null,
+  }
+}

@@ -1,0 +1,151 @@
+import { describe, expect, it } from 'vitest'
+import { recoveredText, recoveryPlanText } from '../../../src/cli/cluster/recover-text.ts'
+import { json } from '../../../src/client/browser.ts'
+import type { RecoverOptions } from '../../../src/server/recovery/recover-directory.ts'
+import { findRunningNodes } from '../../../src/server/recovery/running-nodes.ts'
+import { Regions } from './regions.ts'
+
+let operatorCount = 0
+
+/** Recovers as the command does, which asks the other nodes. */
+function recover({ stage, virtual }: Regions, id: number, options: Partial<RecoverOptions> = {}) {
+  const { clock, log } = stage.environment(id)
+  const transport = virtual.network.endpoint({ name: `operator-${operatorCount++}`, clock })
+  return stage.recover(id, {
+    findRunningNodes: findRunningNodes.bind(null, { transport, clock, log }),
+    ...options,
+  })
+}
+
+async function preview(regions: Regions, id: number, options: Partial<RecoverOptions> = {}): Promise<string> {
+  return recoveryPlanText(await recover(regions, id, { apply: false, ...options }))
+}
+
+describe('a second recovery', () => {
+  async function recoveredOn2(): Promise<Regions> {
+    const regions = await Regions.start({ ordinary: 1, standbys: 2 })
+    await regions.done((await regions.topic('orders')).send('kept'))
+    for (const id of [2, 3]) await regions.untilPoint(id)
+    regions.stage.kill(3)
+    await regions.failOver()
+    return regions
+  }
+
+  it.each([
+    ['an old node', 1],
+    ['another standby', 3],
+  ])(
+    'on %s that was never started since, while the recovered node serves -> refused, also in the preview',
+    async (_, id) => {
+      const regions = await recoveredOn2()
+      expect(await preview(regions, id)).toContain(
+        `--yes will be refused. The cluster was already recovered without node ${id}: node 2 runs in the recovered cluster.`,
+      )
+      await expect(recover(regions, id)).rejects.toThrow(`run \`vltava standby add ${id}\``)
+      expect((await recover(regions, id, { apply: false })).metadata.voters).toEqual([1])
+    },
+  )
+
+  it('the node has stored its refusal, and the recovered node is lost too -> only --force recovers, and supersedes the first', async () => {
+    const regions = await recoveredOn2()
+    const { stage, virtual } = regions
+    const first = stage.imageOn(2).recovery!
+    stage.node(1).start()
+    await virtual.until(() => virtual.failures.splice(0).length === 1)
+    stage.kill(2)
+
+    await expect(recover(regions, 1)).rejects.toThrow('node 2 of the recovered cluster has refused this one')
+    expect(await preview(regions, 1, { force: true })).toMatch(
+      /--force overrides this refusal: The cluster was already recovered.* since that recovery is LOST/,
+    )
+    await recover(regions, 1, { force: true })
+    await stage.startNodes(1)
+    const second = stage.imageOn(1).recovery!
+    expect(second.recoveryId).toMatch(/^2-/)
+    expect(second.leaderEpoch - first.leaderEpoch).toBeGreaterThan(2 ** 20)
+    expect(second.metadataOffset - first.metadataOffset).toBeGreaterThan(2 ** 26)
+    stage.node(2).start()
+    await virtual.until(() => virtual.failures.splice(0).length === 1)
+    await stage.startNodes(2)
+    await regions.untilPoint(2)
+    expect(stage.imageOn(2).recovery).toEqual(second)
+    expect(await regions.values('orders')).toEqual(['kept'])
+  })
+})
+
+describe('the preview of a recovery', () => {
+  it('a voter has survived with more than the standby -> both previews say so', async () => {
+    const regions = await Regions.start()
+    const { stage } = regions
+    const orders = await regions.topic('orders')
+    await regions.done(orders.send('a'))
+    await regions.freezePoint()
+    for (const value of ['b', 'c']) await regions.done(orders.send(value))
+    stage.kill(2, 3, 4)
+    const onStandby = await preview(regions, 4)
+    expect(onStandby).toContain(
+      'Node 1 is a BETTER copy: it has 2 offsets that this node lacks. Recover node 1 instead.',
+    )
+    expect(onStandby).toContain('Node 2 was NOT compared: it does not respond.')
+    expect(onStandby).toContain('add up to 1.')
+    expect(onStandby).toContain('Erasures and deletions of records after the point are UNDONE')
+
+    stage.kill(1)
+    for (const id of [2, 4]) stage.node(id).start()
+    await regions.virtual.pass(3_000)
+    const onVoter = await preview(regions, 1)
+    expect(onVoter).toContain('add up to 3.')
+    expect(onVoter).toMatch(/Standby 4, with its point from \S+, has no record that this node lacks/)
+    expect(onVoter).toContain('Node 2 was NOT compared: it has not opened its logs since it started.')
+  })
+
+  it('another standby has a later point -> it is named, and the hints of a recovery lead to the way back', async () => {
+    const regions = await Regions.start({ standbys: 2 })
+    const orders = await regions.topic('orders')
+    await regions.untilPoint()
+    regions.stage.kill(4)
+    await regions.done(orders.send('only on 5'))
+    await regions.untilPoint(5)
+    regions.stage.kill(1, 2, 3)
+    expect(await preview(regions, 4)).toMatch(
+      /Standby 5, with its point from \S+, is a BETTER copy: it has 1 offset /,
+    )
+    expect(recoveredText(await recover(regions, 4))).toMatch(
+      /`vltava standby add 1 2 3`.*\n.*`vltava standby status`.*\n.*`vltava cluster move-to 1,2,3`/,
+    )
+  })
+
+  it("a standby's log starts later than its point -> the point is refused", async () => {
+    const regions = await Regions.start({ ordinary: 1 })
+    const orders = await regions.topic('orders')
+    for (const value of ['a', 'b']) await regions.done(orders.send(value))
+    await regions.freezePoint()
+    await regions.done(regions.logOn(2, 'orders')!.deleteRecordsBefore(1))
+    regions.stage.kill(1, 2)
+    await expect(preview(regions, 2)).rejects.toThrow('orders/0 has lost records of the consistent point')
+    expect(await preview(regions, 2, { latest: true })).toContain(
+      'possibly behind: 0 (starts at 1; ends at 2)',
+    )
+  })
+})
+
+describe('a standby that restarts while its cluster is down', () => {
+  it('its status is asked for -> it reports the age of its point, and can be recovered', async () => {
+    const regions = await Regions.start()
+    const { stage, virtual } = regions
+    await regions.done((await regions.topic('orders')).send('kept'))
+    await regions.untilPoint()
+    stage.kill(1, 2, 3, 4)
+    stage.node(4).start()
+    await virtual.pass(20_000)
+    const status = await regions.status(regions.clientOf(4))
+    expect(status).toMatchObject({ nodeId: 4, isStale: true })
+    expect(status.pointAgeMs).toBeGreaterThan(20_000)
+    expect(status.pointAgeMs).toBeLessThan(30_000)
+    await regions.stop(4)
+    await recover(regions, 4)
+    await stage.startNodes(4)
+    await regions.done(regions.clientOf(4).topic('orders', { value: json() }).send('new'))
+    expect(await regions.values('orders')).toEqual(['kept', 'new'])
+  })
+})
