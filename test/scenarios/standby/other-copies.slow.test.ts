@@ -130,6 +130,26 @@ describe('the preview of a recovery', () => {
 })
 
 describe('a standby that restarts while its cluster is down', () => {
+  it('logins are required -> a user with a password gets its status, and a preview without one still finds it', async () => {
+    const regions = await Regions.start({ settings: { authorizer: 'on', login: 'required' } })
+    const { stage, virtual, client } = regions
+    const auth = { user: 'watcher', password: 'a-long-enough-password' }
+    await regions.done(
+      client.admin.users.create({ name: auth.user, password: auth.password, iterations: 4_096 }),
+    )
+    await regions.done(
+      client.admin.acls.add({ principal: 'User:watcher', operation: 'describe', resource: 'cluster' }),
+    )
+    await regions.untilPoint()
+    await virtual.pass(1_000)
+    stage.kill(1, 2, 3, 4)
+    stage.node(4).start()
+    await virtual.pass(5_000)
+    const watcher = virtual.cluster.client({ bootstrapNodes: [4], options: { auth } }).client
+    expect((await regions.status(watcher)).pointAgeMs).toBeGreaterThan(5_000)
+    expect(await preview(regions, 1)).toContain('Standby 4 was NOT compared: it runs, but could not be asked')
+  })
+
   it('its status is asked for -> it reports the age of its point, and can be recovered', async () => {
     const regions = await Regions.start()
     const { stage, virtual } = regions
