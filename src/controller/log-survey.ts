@@ -1,4 +1,4 @@
-// Requests the logs of leaderless partitions from their live replicas, like GetReplicaLogInfo in KIP-966.
+// Requests the logs of leaderless partitions from their live replicas and standbys, like GetReplicaLogInfo in KIP-966.
 import type { TaskScope } from '../base/async/task-scope.ts'
 import type { Clock } from '../base/clock.ts'
 import { type BrokerImage, type ClusterImage, isBrokerActive } from '../core/metadata/cluster-image.ts'
@@ -31,7 +31,12 @@ export async function surveyLogs(
   timeoutMs: number,
 ): Promise<LogSurvey> {
   const deadlineMs = options.clock.monotonicMs() + timeoutMs
-  const { brokers } = options.image()
+  const { brokers, standbys } = options.image()
+  // No election waits for a standby that is out of contact.
+  const standbyIds = (standbys?.nodeIds ?? []).filter((id) => {
+    const standby = brokers.get(id)
+    return standby !== undefined && options.sessions.connectionOf(standby.incarnationId) !== null
+  })
   const queries = new Map<NodeId, Query[]>()
   for (const { topic, partition } of targets) {
     if (partition.leader !== null) continue
@@ -40,7 +45,7 @@ export async function surveyLogs(
       partition: partition.partition,
       leaderEpoch: partition.leaderEpoch,
     }
-    for (const brokerId of partition.replicas) {
+    for (const brokerId of [...partition.replicas, ...standbyIds]) {
       if (!isBrokerActive(brokers.get(brokerId))) continue
       if (!queries.has(brokerId)) queries.set(brokerId, [])
       queries.get(brokerId)!.push(query)

@@ -251,6 +251,7 @@ export const ERRORS = {
   ),
   QUORUM_AT_RISK: row(1007, false, true, 'Too few of the voters that would be left answer.'),
   REPLICA_BEHIND: row(1020, true, true, 'The replica does not have the records that the read needs yet.'),
+  REPLICA_INCOMPLETE: row(1021, true, true, 'The log of the follower starts later than that of its leader.'),
   REMOTE_STORAGE_UNAVAILABLE: row(1030, true, true, 'The object store cannot be used.'),
   REMOTE_OBJECT_DAMAGED: row(1031, false, true, 'An object in the store is missing or damaged.'),
   BACKUP_NOT_FOUND: row(1032, false, true, 'The backup does not exist.'),

@@ -95,14 +95,22 @@ export async function hostedPartition(
   const tasks = new TaskScope(environment)
   const partition = new Partition(log, 2, {
     lease: { hasExpired: () => false, possibleLeaders: () => [] },
-    pointGuard: new PointGuard({ write: async () => {}, remove: async () => {} }, null, environment.log),
+    pointGuard: new PointGuard(
+      { write: async () => {}, remove: async () => {}, copies: { save: () => expect.unreachable() } },
+      null,
+      environment.log,
+    ),
     nodeId: 1,
     environment,
     settings: { replicaLagTimeMaxMs: 30_000 } as unknown as BrokerSettings,
     tasks,
     keyIndexes: { open: () => expect.unreachable(), close: async () => {} },
     conflicts,
-    directory: { lowerHighWatermark: () => null, saveTail: () => expect.unreachable() },
+    directory: {
+      lowerHighWatermark: () => null,
+      saveTail: () => expect.unreachable(),
+      saveGivenUpTail: () => expect.unreachable(),
+    },
     isrProposer: { propose: ignore },
     followerLiveness: contacts,
     followerNotifier: { notify: ignore },

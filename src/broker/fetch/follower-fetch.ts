@@ -1,6 +1,7 @@
 import { untilNextTickMs } from '../../base/ticks.ts'
 import { lacksRemoteEpochs } from '../../core/log/remote-part.ts'
 import { isStandbyNode } from '../../core/metadata/cluster-image.ts'
+import { mustRefill } from '../../core/replication/deletion-limits.ts'
 import { UNKNOWN } from '../../core/replication/follower-progress.ts'
 import type { RequestOf } from '../../formats/protocol/api.ts'
 import {
@@ -205,7 +206,7 @@ class FollowerStrategy implements FetchStrategy<Request, FollowerPosition, Conne
     if (role.hasEnded)
       return errorResult({ error: toPartitionError(new VltavaError('NOT_LEADER_OR_FOLLOWER')) })
     if (isOnlyInStore(role, offset)) return movedResult(role)
-    if (request.damaged && mustRefill(position, role))
+    if (request.damaged && isRefillDue(position, role))
       return movedResult(role, role.log.remoteRange!.endOffset)
     const maxBytes = this.#maxBytesUnderThrottle(position, role, limit.maxBytes)
     const { atLeastOneBatch } = limit
@@ -332,11 +333,12 @@ function isOnlyInStore({ log }: LeaderRole, offset: Offset): boolean {
   return log.remoteRange !== null && offset >= log.logStartOffset && offset < log.firstReadableOffset
 }
 
-/** A follower with a gap after the objects copies the local part again, once no clean election can need its log. */
-function mustRefill({ request, replicaId }: FollowerPosition, { log, stateMachine }: LeaderRole): boolean {
-  if (log.remoteRange === null || log.hasGap || request.logStartOffset <= log.remoteRange.endOffset)
-    return false
-  return !stateMachine.isBelowMinIsr && !stateMachine.isr.maximalIsr.includes(replicaId)
+function isRefillDue({ request, replicaId }: FollowerPosition, { log, stateMachine }: LeaderRole): boolean {
+  const { isr, isBelowMinIsr } = stateMachine
+  return mustRefill(
+    { logStartOffset: request.logStartOffset, isInMaximalIsr: isr.maximalIsr.includes(replicaId) },
+    { objectsEndOffset: log.remoteRange?.endOffset ?? null, hasGap: log.hasGap, isBelowMinIsr },
+  )
 }
 
 /** Followers never copy from the store. They start again at an object border at or after `fromOffset`. */

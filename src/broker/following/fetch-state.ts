@@ -56,6 +56,7 @@ export function toFetchResponse(
   const { error, diverging, highWatermark, logStartOffset, compactedBelow, removedBelow } = response
   if (error !== null) {
     const code = errorNameForCode(error.code)
+    if (code === 'REPLICA_INCOMPLETE') return { kind: 'outdated', logStartOffset }
     const hasStart = code === 'OFFSET_OUT_OF_RANGE' || code === 'OFFSET_MOVED_TO_TIERED_STORAGE'
     return { kind: 'error', code, logStartOffset: hasStart ? logStartOffset : null }
   }

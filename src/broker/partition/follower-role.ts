@@ -4,6 +4,7 @@
 import { AssertionError } from '../../base/assert.ts'
 import type { LogFields } from '../../base/log.ts'
 import { hasMissedRemovals } from '../../core/log/compaction-mixing.ts'
+import { doubtfulBelow, pendingLogStartOffset } from '../../core/replication/deletion-limits.ts'
 import type {
   FetchRequest,
   FetchResponse,
@@ -13,7 +14,7 @@ import type {
 import { baseOffsetOf, HEADER_BYTES, nextOffsetOf } from '../../formats/record/batch-format.ts'
 import { validateBatches } from '../../formats/record/batch-validation.ts'
 import { clipLeadingEmptyBatch } from '../../formats/record/empty-batch.ts'
-import type { Tail } from '../../io/storage/directory/saved-tails.ts'
+import type { Tail } from '../../io/storage/directory/log-copy.ts'
 import type { LocalStart } from '../../io/storage/partition-log/log-truncation.ts'
 import type { PartitionLog } from '../../io/storage/partition-log/partition-log.ts'
 import type { LeaderCompaction } from '../../io/storage/upkeep/log-compaction.ts'
@@ -56,6 +57,8 @@ export interface FollowerRoleOptions extends Omit<ReadableFollowerOptions, 'cloc
   readonly createStartLoader: () => LocalStartLoader
   readonly onTruncationRefused: (refusal: RefusedTruncation) => void
   readonly saveTail: (tail: Tail) => Promise<string | null>
+  /** For the records that a forced recovery has given up; null if the topic's records are of no use to an operator. */
+  readonly saveGivenUpTail: FollowerRoleOptions['saveTail'] | null
   /** Awaited before the next append. */
   readonly onTruncated: () => Promise<void> | null
   readonly key: PartitionKey
@@ -72,11 +75,11 @@ export class FollowerRole implements TopicPartition, WriteListener {
   readonly #createStartLoader: () => LocalStartLoader
   readonly #onTruncationRefused: FollowerRoleOptions['onTruncationRefused']
   readonly #saveTail: FollowerRoleOptions['saveTail']
+  readonly #saveGivenUpTail: FollowerRoleOptions['saveGivenUpTail']
   readonly #onTruncated: FollowerRoleOptions['onTruncated']
   readonly #key: PartitionKey
   readonly #pointGuard: FollowerRoleOptions['pointGuard']
   #comparedFromOffset: Offset = 0
-  /** Records below this offset may be neither committed nor the leader's, so not even a standby's point keeps them. */
   #doubtfulBelow: Offset = 0
   #localStartLoader: LocalStartLoader | null = null
   #hasGap: boolean
@@ -98,6 +101,7 @@ export class FollowerRole implements TopicPartition, WriteListener {
     this.#createStartLoader = options.createStartLoader
     this.#onTruncationRefused = options.onTruncationRefused
     this.#saveTail = options.saveTail
+    this.#saveGivenUpTail = options.saveGivenUpTail
     this.#onTruncated = options.onTruncated
     this.#key = options.key
     this.#pointGuard = options.pointGuard
@@ -313,10 +317,9 @@ export class FollowerRole implements TopicPartition, WriteListener {
   }
 
   #onCompared(leaderLogStartOffset: Offset): void {
-    const { endOffset } = this.#pointGuard.limitsOf(this.#key)
-    const committedEnd = Math.max(this.stateMachine.highWatermark, endOffset)
+    const log = { leaderLogStartOffset, highWatermark: this.stateMachine.highWatermark }
     this.#comparedFromOffset = leaderLogStartOffset
-    if (leaderLogStartOffset > committedEnd) this.#doubtfulBelow = leaderLogStartOffset
+    this.#doubtfulBelow = doubtfulBelow(log, this.#pointGuard.limitsOf(this.#key)) || this.#doubtfulBelow
   }
 
   /** Capped at this log's end. */
@@ -324,12 +327,14 @@ export class FollowerRole implements TopicPartition, WriteListener {
     return Math.min(this.stateMachine.logStartOffset, this.log.logEndOffset)
   }
 
-  /** The offset to which this log has yet to advance its start; null if there is none. */
   get #pendingLogStartOffset(): Offset | null {
     if (!this.hasDeletedRecords) return null
-    const keptFrom = Math.max(this.#pointGuard.limitsOf(this.#key).startOffset, this.#doubtfulBelow)
-    const offset = Math.min(this.#leaderLogStartOffset, keptFrom)
-    return offset > this.log.localLogStartOffset ? offset : null
+    const log = {
+      localLogStartOffset: this.log.localLogStartOffset,
+      leaderLogStartOffset: this.#leaderLogStartOffset,
+      doubtfulBelow: this.#doubtfulBelow,
+    }
+    return pendingLogStartOffset(log, this.#pointGuard.limitsOf(this.#key))
   }
 
   #advanceLogStartAfter(operation: Promise<void> | null): Promise<void> | null {
@@ -342,12 +347,10 @@ export class FollowerRole implements TopicPartition, WriteListener {
     const { log, topicId, partition } = this
     for (let offset = this.#pendingLogStartOffset; offset !== null; offset = this.#pendingLogStartOffset) {
       try {
-        if (offset > this.#pointGuard.limitsOf(this.#key).startOffset)
-          await this.#pointGuard.beforeDiscard(
-            this.#key,
-            0,
-            'the leader has deleted records before they were copied',
-          )
+        if (offset > this.#pointGuard.limitsOf(this.#key).startOffset) {
+          await this.#beforeDiscard(0, 'the leader has deleted records before they were copied')
+          if (this.#hasEnded) return
+        }
         await log.deleteRecordsBefore(offset)
       } catch (thrown) {
         if (thrown instanceof AssertionError) throw thrown
@@ -472,10 +475,7 @@ export class FollowerRole implements TopicPartition, WriteListener {
     const fields = { topicId, partition, offset: action.offset, logEndOffset: log.logEndOffset, leaderEpoch }
     this.replica.invalidateReads()
     if (stateMachine.mustSaveTail(action.offset)) {
-      await this.#retryTruncation(async () => {
-        const path = await this.#saveTail({ log, offset: action.offset, isCancelled: () => this.#hasEnded })
-        if (path !== null) this.#environment.log.warn('log-tail-saved', { ...fields, path })
-      }, fields)
+      await this.#save(this.#saveTail, action.offset, fields)
       if (this.#hasEnded) return
     }
     if (action.belowHighWatermark) this.#environment.log.error('log-truncated-below-high-watermark', fields)
@@ -507,13 +507,37 @@ export class FollowerRole implements TopicPartition, WriteListener {
     stateMachine.restarted()
   }
 
-  /** A standby first removes its point, if that needs the records from `offset` on. */
-  #discardFrom(offset: Offset, truncate: () => Promise<void>, fields: LogFields): Promise<boolean> {
+  async #save(save: FollowerRoleOptions['saveTail'], offset: Offset, fields: LogFields): Promise<void> {
+    await this.#retryTruncation(async () => {
+      const path = await save({ log: this.log, offset, isCancelled: () => this.#hasEnded })
+      if (path !== null) this.#environment.log.warn('log-tail-saved', { ...fields, path })
+    }, fields)
+  }
+
+  /**
+   * First saves what a forced recovery has given up, and what a standby's point needs from `offset` on.
+   * @returns false if the role ended before the truncation
+   */
+  async #discardFrom(offset: Offset, truncate: () => Promise<void>, fields: LogFields): Promise<boolean> {
+    const { givenUpFrom } = this.stateMachine
+    if (givenUpFrom !== null && this.#saveGivenUpTail !== null) {
+      await this.#save(this.#saveGivenUpTail, givenUpFrom, fields)
+      if (this.#hasEnded) return false
+    }
     const reason = offset === 0 ? 'a log is copied again' : 'the leader lacks committed records'
-    return this.#retryTruncation(
-      () => this.#pointGuard.beforeDiscard(this.#key, offset, reason)?.then(truncate) ?? truncate(),
-      fields,
-    )
+    let isCancelled = false
+    const truncateUnlessEnded = async (): Promise<void> => {
+      isCancelled = this.#hasEnded
+      if (!isCancelled) await truncate()
+    }
+    const discard = (): Promise<void> =>
+      this.#beforeDiscard(offset, reason)?.then(truncateUnlessEnded) ?? truncate()
+    return (await this.#retryTruncation(discard, fields)) && !isCancelled
+  }
+
+  #beforeDiscard(offset: Offset, reason: string): Promise<void> | null {
+    const source = { log: this.log, isCancelled: () => this.#hasEnded }
+    return this.#pointGuard.beforeDiscard(this.#key, offset, reason, source)
   }
 
   /**

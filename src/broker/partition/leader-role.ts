@@ -265,8 +265,12 @@ export class LeaderRole implements ReadableReplica, TopicPartition {
 
   followerFetched(fetch: FollowerFetch): FollowerFetchResult {
     const { remoteRange, firstReadableOffset } = this.log
-    const objectsEndOffset = remoteRange === null ? 0 : Math.max(remoteRange.endOffset, firstReadableOffset)
-    const result = this.stateMachine.followerFetched(fetch, objectsEndOffset)
+    const objectsEndOffset =
+      remoteRange === null ? null : Math.max(remoteRange.endOffset, firstReadableOffset)
+    const result = this.stateMachine.followerFetched(fetch, {
+      deletedBelow: firstReadableOffset,
+      objectsEndOffset,
+    })
     if (result.kind === 'accepted') this.apply(result)
     return result
   }

@@ -94,7 +94,9 @@ export class LogConflicts {
     const { image, log } = unconfirmed
     const { replicaId, diverging } = follower
     const isOverruled = diverging.epoch < discardableBelowEpoch(image, replicaId)
-    if (isOverruled || image.observers.includes(replicaId) || !log.holdsBack(follower, leader)) return false
+    // No comparison elects an observer or a standby. Each defends its committed records by itself.
+    const mayWin = image.replicas.includes(replicaId) && !image.observers.includes(replicaId)
+    if (isOverruled || !mayWin || !log.holdsBack(follower, leader)) return false
     this.#report(key, leader.leaderEpoch, replicaId)
     return true
   }

@@ -6,6 +6,7 @@ import { ThresholdWaiters } from '../../base/async/threshold-waiters.ts'
 import { rangeInPlace } from '../../core/log/remote-part.ts'
 import { discardableBelowEpoch } from '../../core/metadata/accepted-loss.ts'
 import type { PartitionImage } from '../../core/metadata/cluster-image.ts'
+import { compactableBelow, localDeletableBelow } from '../../core/replication/deletion-limits.ts'
 import { UNKNOWN } from '../../core/replication/follower-progress.ts'
 import type { BrokerStates } from '../../core/replication/join-eligibility.ts'
 import { PartitionFollower } from '../../core/replication/partition-follower.ts'
@@ -15,6 +16,7 @@ import type { KeyIndexes } from '../../io/storage/keys/key-indexes.ts'
 import type { LogDirectory } from '../../io/storage/log-directory.ts'
 import type { PartitionLog } from '../../io/storage/partition-log/partition-log.ts'
 import { VltavaError } from '../../model/errors.ts'
+import { OFFSETS_TOPIC } from '../../model/group-names.ts'
 import {
   type BrokerEpoch,
   type LeaderEpoch,
@@ -28,6 +30,7 @@ import {
 } from '../../model/ids.ts'
 import { untrustedRanges } from '../../model/object-storage/log-damage.ts'
 import type { RemoteLog } from '../../model/object-storage/remote-log.ts'
+import { TRANSACTIONS_TOPIC } from '../../model/topic-name.ts'
 import type { FollowerNotifier } from '../cluster/follower-notifier.ts'
 import type { LeaseKeeper } from '../cluster/lease-keeper.ts'
 import type { BrokerSettings } from '../common/broker-environment.ts'
@@ -82,7 +85,7 @@ export interface PartitionServices
   readonly fetchers: LeaderFetchers
   readonly conflicts: LogConflicts
   readonly pointGuard: PointGuard
-  readonly directory: Pick<LogDirectory, 'lowerHighWatermark' | 'saveTail'>
+  readonly directory: Pick<LogDirectory, 'lowerHighWatermark' | 'saveTail' | 'saveGivenUpTail'>
   readonly lease: Pick<LeaseKeeper, 'hasExpired' | 'possibleLeaders'>
   readonly keyIndexes: Pick<KeyIndexes, 'open' | 'close'>
   readonly tasks: TaskScope
@@ -172,23 +175,23 @@ export class Partition implements TopicPartition, Tickable {
     return this.#remoteReplica?.preparationProblem ?? null
   }
 
-  /** The local records below this offset are also in committed objects without known damage. 0 while this log might diverge from them. */
   get localDeletableBelow(): Offset {
     const role = this.#role
     const range = this.log.remoteRange
     if (role === null || range === null) return 0
-    if (role.kind === 'follower' && (!role.stateMachine.matchesLeader || role.stateMachine.isTruncating))
-      return 0
-    const damaged = untrustedRanges(this.remoteLog?.damage).find(
-      ({ endOffset }) => endOffset > this.log.firstReadableOffset,
-    )
-    const storedBelow = damaged?.startOffset ?? range.endOffset
-    return Math.min(storedBelow, role.highWatermark, this.#services.pointGuard.limitsOf(this.key).startOffset)
+    const log = {
+      firstReadableOffset: this.log.firstReadableOffset,
+      highWatermark: role.highWatermark,
+      objectsEndOffset: range.endOffset,
+      untrustedRanges: untrustedRanges(this.remoteLog?.damage),
+      mayDiverge:
+        role.kind === 'follower' && (!role.stateMachine.matchesLeader || role.stateMachine.isTruncating),
+    }
+    return localDeletableBelow(log, this.#services.pointGuard.limitsOf(this.key))
   }
 
-  /** Stands for the high watermark in compactions and erasures. A standby must not drop a record for one beyond its point. */
   get compactableBelow(): Offset {
-    return Math.min(this.highWatermark, this.#services.pointGuard.limitsOf(this.key).lastStableOffset)
+    return compactableBelow(this.highWatermark, this.#services.pointGuard.limitsOf(this.key))
   }
 
   /** Whether a standby could free disk space here without its point. */
@@ -487,6 +490,7 @@ export class Partition implements TopicPartition, Tickable {
       replicas: image.replicas,
       observers: image.observers,
       isr: image.isr,
+      elr: image.elr,
       synced: image.synced,
       brokers,
       minInsyncReplicas: limits.minInsyncReplicas,
@@ -517,12 +521,16 @@ export class Partition implements TopicPartition, Tickable {
 
   #becomeFollower(leaderId: NodeId, target: PartitionTargetState): void {
     const { image, brokers, recoveryEpoch = 0 } = target
-    const { environment, settings, nodeId } = this.#services
+    const { environment, settings, nodeId, directory, pointGuard } = this.#services
     const { log, highWatermarkWaiters } = this
+    const lossEpoch = discardableBelowEpoch(image, nodeId)
+    // A replica that has been in the ISR since a recovery has followed it, and so has a standby with a point.
+    const hasFollowedRecovery = lossEpoch < recoveryEpoch || pointGuard.pointAtMs !== null
     const stateMachine = new PartitionFollower({
       leaderId,
       leaderEpoch: image.leaderEpoch,
-      discardableBelowEpoch: discardableBelowEpoch(image, nodeId),
+      discardableBelowEpoch: lossEpoch,
+      recoveryEpoch: hasFollowedRecovery ? undefined : recoveryEpoch,
       suspectElectionEpoch: image.suspectElectionEpoch,
       savesCommittedFromEpoch: brokers.get(nodeId)?.isStandby ? recoveryEpoch : undefined,
       logStartOffset: log.localLogStartOffset,
@@ -538,12 +546,13 @@ export class Partition implements TopicPartition, Tickable {
       log,
       highWatermarkWaiters,
       key: this.key,
-      pointGuard: this.#services.pointGuard,
+      pointGuard,
       servesConsumers: servesConsumers(target, nodeId),
       remoteReads: this.#services.remoteReads,
       onTruncationRefused: (refusal) => this.#services.conflicts.onTruncationRefused(this.key, refusal),
-      saveTail: (tail) => this.#services.directory.saveTail(tail),
-      onTruncated: () => this.#services.directory.lowerHighWatermark(this.key, log.logEndOffset),
+      saveTail: (tail) => directory.saveTail(tail),
+      saveGivenUpTail: holdsOnlyProgress(target.limits) ? null : (tail) => directory.saveGivenUpTail(tail),
+      onTruncated: () => directory.lowerHighWatermark(this.key, log.logEndOffset),
       createStartLoader: () =>
         new LocalStartLoader({ ...this.#services, log, history: () => this.#requireRemote().history() }),
     })
@@ -563,6 +572,10 @@ export class Partition implements TopicPartition, Tickable {
       highWatermark: this.#highWatermark,
     })
   }
+}
+
+function holdsOnlyProgress({ topicName }: TopicLimits): boolean {
+  return topicName === OFFSETS_TOPIC || topicName === TRANSACTIONS_TOPIC
 }
 
 /** Consumers may read from ISR members, and from observers and standbys, which they expect to lag. */

@@ -1,10 +1,12 @@
 // The file in which a standby keeps its point (ADR 111).
 
 import { integer, nullable, SchemaError, struct, text } from '../../base/schema.ts'
+import { PointCopies, type PointCopy } from '../../io/storage/directory/point-copies.ts'
 import { AtomicFile, type FileDependencies, isObject } from '../../io/storage/files/atomic-file.ts'
 import { joinPath } from '../../io/storage/files/file-system.ts'
 import type { LogDirectory } from '../../io/storage/log-directory.ts'
 import { metadataOffsetSchema } from '../../model/id-schemas.ts'
+import type { PartitionKey } from '../../model/ids.ts'
 import { partitionPointsSchema, type StandbyPoint } from '../../model/standby/standby-point.ts'
 
 const NAME = 'standby-point'
@@ -17,10 +19,16 @@ const contentSchema = struct({
   partitions: partitionPointsSchema,
 })
 
-type Directory = Pick<LogDirectory, 'path' | 'fileSystem' | 'recovery'>
+type Directory = Pick<LogDirectory, 'path' | 'fileSystem' | 'recovery' | 'spareBytes'>
+
+export interface StoredPoint extends StandbyPoint {
+  /** These take the place of their logs, which no longer have the point's records. */
+  readonly copies: ReadonlyMap<PartitionKey, PointCopy>
+}
 
 /** Calls must not overlap. */
 export class PointFile {
+  readonly copies: PointCopies
   readonly #file: AtomicFile
   readonly #directory: Directory
 
@@ -28,10 +36,11 @@ export class PointFile {
     const { fileSystem, path } = directory
     this.#file = new AtomicFile({ fileSystem, cpu, path: joinPath(path, NAME), format: NAME, version: 1 })
     this.#directory = directory
+    this.copies = new PointCopies(directory, cpu)
   }
 
   /** Resolves to null if the file is absent or corrupt, or if the directory has finished or joined a recovery since. */
-  async read(): Promise<StandbyPoint | null> {
+  async read(): Promise<StoredPoint | null> {
     const content = await this.#file.read()
     if (content.status === 'newer') throw this.#file.unsupportedVersionError(content.version)
     if (content.status !== 'ok' || !isObject(content.data)) return null
@@ -39,19 +48,22 @@ export class PointFile {
       const { recoveryId, ...point } = contentSchema.decode(content.data['point'], NAME)
       const { recovery } = this.#directory
       const isCurrent = recovery?.stage === 'unfinished' || recoveryId === (recovery?.recoveryId ?? null)
-      return isCurrent ? point : null
+      return isCurrent ? { ...point, copies: await this.copies.list(point.atMs) } : null
     } catch (error) {
       if (error instanceof SchemaError) return null
       throw error
     }
   }
 
-  write(point: StandbyPoint): Promise<void> {
+  /** Also removes the copies of the previous point. */
+  async write(point: StandbyPoint): Promise<void> {
     const recoveryId = this.#directory.recovery?.recoveryId ?? null
-    return this.#file.write({ point: contentSchema.encode({ ...point, recoveryId }) })
+    await this.#file.write({ point: contentSchema.encode({ ...point, recoveryId }) })
+    await this.copies.removeAll()
   }
 
-  remove(): Promise<void> {
-    return this.#file.remove()
+  async remove(): Promise<void> {
+    await this.#file.remove()
+    await this.copies.removeAll()
   }
 }

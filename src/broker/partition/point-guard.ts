@@ -1,21 +1,27 @@
 // Keeps a standby's logs such that they can be taken back to its point, and to the cut that will be the next one (ADR 111). Deletion
-// and compaction stop at the limits given here. Whatever must go beyond them removes the point from the disk first.
+// and compaction stop at the limits given here. A log that must go beyond them is copied first, so that the point stays usable. If
+// that is impossible, the point is removed from the disk first.
 import { SerialExecutor } from '../../base/async/serial-executor.ts'
 import type { Log } from '../../base/log.ts'
+import type { PointLimits } from '../../core/replication/deletion-limits.ts'
+import type { Tail } from '../../io/storage/directory/log-copy.ts'
+import type { PointCopies } from '../../io/storage/directory/point-copies.ts'
+import { isOutOfSpace } from '../../io/storage/files/file-system.ts'
 import { type Offset, type PartitionKey, partitionKey, partitionOfKey } from '../../model/ids.ts'
 import type { PartitionPoint, StandbyCut, StandbyPoint } from '../../model/standby/standby-point.ts'
-import type { PointFile } from './point-file.ts'
+import type { PointFile, StoredPoint } from './point-file.ts'
 
-type Limits = Pick<PartitionPoint, 'startOffset' | 'lastStableOffset' | 'endOffset'>
+type File = Pick<PointFile, 'write' | 'remove'> & { readonly copies: Pick<PointCopies, 'save'> }
+type Source = Omit<Tail, 'offset'>
 type Partitions = Map<PartitionKey, PartitionPoint>
 
-const NO_LIMITS: Limits = {
+const NO_LIMITS: PointLimits = {
   startOffset: Number.POSITIVE_INFINITY,
   lastStableOffset: Number.POSITIVE_INFINITY,
   endOffset: 0,
 }
 /** For a cut whose offsets are unknown. */
-const HOLD_ALL: Limits = { startOffset: 0, lastStableOffset: 0, endOffset: 0 }
+const HOLD_ALL: PointLimits = { startOffset: 0, lastStableOffset: 0, endOffset: 0 }
 
 /** A cut on its way to becoming the point. */
 export class NextPoint {
@@ -23,8 +29,6 @@ export class NextPoint {
   partitions: Partitions | null = null
   /** The partitions that the logs are not yet known to have. */
   readonly awaited = new Set<PartitionKey>()
-  /** The logs that have lost records since the cut was requested. */
-  readonly shortened = new Set<PartitionKey>()
   isVoid = false
 
   setCut(cut: StandbyCut): void {
@@ -36,24 +40,32 @@ export class NextPoint {
 export class PointGuard {
   /** Called when the point has been removed. */
   onRemoved: () => void = () => {}
-  readonly #file: Pick<PointFile, 'write' | 'remove'>
+  readonly #file: File
   readonly #log: Log
   /** Every hosted log may wait for the same removal. */
   readonly #fileChanges = new SerialExecutor(Number.POSITIVE_INFINITY)
   #point: { readonly atMs: number; readonly partitions: Partitions } | null
+  /** The logs whose part of the point is in a copy. They are left out of `#point.partitions`. */
+  readonly #copied: Set<PartitionKey>
   /** During a write, and after a failed one, the file may hold either point. */
   #isFileInDoubt = false
   #next: NextPoint | null = null
 
-  constructor(file: Pick<PointFile, 'write' | 'remove'>, stored: StandbyPoint | null, log: Log) {
+  constructor(file: File, stored: StoredPoint | null, log: Log) {
     this.#file = file
     this.#log = log
     this.#point = stored && { atMs: stored.atMs, partitions: byKey(stored) }
+    this.#copied = new Set(stored?.copies.keys())
+    for (const key of this.#copied) this.#point?.partitions.delete(key)
   }
 
   /** The wall time of the point; null if there is none. */
   get pointAtMs(): number | null {
     return this.#point?.atMs ?? null
+  }
+
+  get hasCopies(): boolean {
+    return this.#copied.size > 0
   }
 
   /** The log's records below this offset are committed, whatever its high watermark checkpoint says. */
@@ -62,26 +74,52 @@ export class PointGuard {
   }
 
   /** No record from `startOffset` on may be deleted, and none from `lastStableOffset` on may make compaction remove another. */
-  limitsOf(key: PartitionKey): Limits {
+  limitsOf(key: PartitionKey): PointLimits {
+    const limits = this.#limitsOfLog(key)
+    // An erasure must not count as done while the copy may have its records.
+    return this.#copied.has(key) ? { ...limits, lastStableOffset: 0 } : limits
+  }
+
+  #limitsOfLog(key: PartitionKey): PointLimits {
     const known = this.#point?.partitions.get(key) ?? this.#next?.partitions?.get(key)
     return known ?? (this.#isFileInDoubt || this.#next?.partitions === null ? HOLD_ALL : NO_LIMITS)
   }
 
-  /** Await it before the log loses its records from `offset` on, or any that `limitsOf` protects. Returns null if nothing is at stake. */
-  beforeDiscard(key: PartitionKey, offset: Offset, reason: string): Promise<void> | null {
+  /**
+   * Await it before the log loses its records from `offset` on, or any that `limitsOf` protects. Returns null if nothing is at stake.
+   * @param source the log, if it still has the point's records. If its copy is cancelled, the caller must discard nothing.
+   */
+  beforeDiscard(key: PartitionKey, offset: Offset, reason: string, source?: Source): Promise<void> | null {
     const next = this.#next
     const isNextAffected =
       next !== null && offset < (next.partitions?.get(key)?.endOffset ?? Number.POSITIVE_INFINITY)
-    if (isNextAffected) {
-      next.shortened.add(key)
-      if (next.partitions?.has(key)) next.awaited.add(key)
-    }
+    if (isNextAffected && next.partitions?.has(key)) next.awaited.add(key)
     const isAffected = (): boolean => this.#isFileInDoubt || offset < this.committedEndOf(key)
     if (!isNextAffected && !isAffected()) return null
     // The next point may be on its way to the disk.
     return this.#fileChanges.run(async () => {
-      if (isAffected()) await this.#removeNow({ ...partitionOfKey(key), reason })
+      if (!isAffected()) return
+      const fields = { ...partitionOfKey(key), reason }
+      if (source !== undefined && (await this.#copyLog(key, source)))
+        this.#log.info('standby-point-log-copied', fields)
+      else if (source?.isCancelled() !== true) await this.#removeNow(fields)
     })
+  }
+
+  async #copyLog(key: PartitionKey, source: Source): Promise<boolean> {
+    const point = this.#point
+    if (point === null || this.#isFileInDoubt) return false
+    const { startOffset } = point.partitions.get(key)!
+    if (source.log.firstReadableOffset > startOffset) return false
+    try {
+      if (!(await this.#file.copies.save(point.atMs, { ...source, offset: startOffset }))) return false
+    } catch (error) {
+      if (isOutOfSpace(error)) return false
+      throw error
+    }
+    point.partitions.delete(key)
+    this.#copied.add(key)
+    return true
   }
 
   /** Await it before a repair. The other replica may have compacted beyond any earlier cut, which the log will not show. */
@@ -109,6 +147,7 @@ export class PointGuard {
       await this.#file.write({ atMs, metadataOffset, partitions: [...partitions.values()] })
       this.#isFileInDoubt = false
       this.#point = { atMs, partitions }
+      this.#copied.clear()
       return true
     })
   }
@@ -122,6 +161,7 @@ export class PointGuard {
   async #removeNow(fields: { readonly reason: string }): Promise<void> {
     await this.#file.remove()
     this.#point = null
+    this.#copied.clear()
     this.#isFileInDoubt = false
     this.#log.warn('standby-point-removed', fields)
     this.onRemoved()

@@ -21,6 +21,11 @@ const CHECK_INTERVAL_MS = 50
 const PATIENCE_MS = 1_000
 const RETRY_MS = 500
 
+const IN_CONFLICT: PointCheck = {
+  state: 'impossible',
+  reason: 'has committed records on the standby that its leader lacks. See `vltava cluster health`',
+}
+
 export interface PointKeeperOptions extends BrokerContext {
   readonly pointGuard: PointGuard
   readonly directory: Pick<LogDirectory, 'readOnlyReason'>
@@ -167,10 +172,8 @@ export class PointKeeper {
     const flushes: Promise<void>[] = []
     for (const key of next.awaited) {
       const point = next.partitions!.get(key)!
-      const check = this.#check(key, point, next)
+      const check = this.#check(key, point)
       if (check.state === 'reached') {
-        const startOffset = Math.max(point.startOffset, registry.find(key)?.log.localLogStartOffset ?? 0)
-        next.partitions!.set(key, { ...point, startOffset })
         next.awaited.delete(key)
         continue
       }
@@ -189,12 +192,13 @@ export class PointKeeper {
     return reason
   }
 
-  #check(key: PartitionKey, point: PartitionPoint, next: NextPoint): PointCheck {
+  #check(key: PartitionKey, point: PartitionPoint): PointCheck {
     const { image, registry } = this.#options
     const assigned = partitionOf(image(), point)
     if (assigned === null) return { state: 'reached' }
     const hosted = registry.find(key)
     if (hosted === null) return { state: 'waiting', reason: 'has no usable log on the standby yet' }
+    if (registry.conflicts.refusals.has(key)) return IN_CONFLICT
     const { log, follower } = hosted
     const isCompared = follower?.stateMachine.matchesLeader === true && !follower.stateMachine.isTruncating
     return checkPoint(point, {
@@ -206,7 +210,6 @@ export class PointKeeper {
       epochs: log.epochs,
       compactedBelow: log.compaction.compactedBelow,
       isDamaged: log.health.corruptRanges.length > 0 || log.hasGap,
-      wasShortened: next.shortened.has(key),
     })
   }
 
@@ -214,7 +217,7 @@ export class PointKeeper {
   async #freeDiskIfFull(): Promise<void> {
     const { directory, registry, pointGuard } = this.#options
     if (directory.readOnlyReason === null) return
-    if ([...registry.hostedPartitions].some(({ isHeldByPoint }) => isHeldByPoint))
+    if (pointGuard.hasCopies || [...registry.hostedPartitions].some(({ isHeldByPoint }) => isHeldByPoint))
       await pointGuard.remove('the disk is full of records that only the point needs')
     throw obstacle("The standby's disk is full.")
   }

@@ -1,7 +1,8 @@
 // Reports the damage that the scrubber, a read or the startup has found in this broker's logs. No I/O.
 import { messageWithCauses } from '../../base/error-causes.ts'
 import { operand, shellQuote } from '../../base/printable.ts'
-import { isBrokerActive, type PartitionImage } from '../../core/metadata/cluster-image.ts'
+import { isBrokerActive, isStandbyNode, type PartitionImage } from '../../core/metadata/cluster-image.ts'
+import { isGivenUpTail } from '../../io/storage/directory/saved-tails.ts'
 import type { LogDirectory } from '../../io/storage/log-directory.ts'
 import type { LogScrub } from '../../io/storage/upkeep/log-scrub.ts'
 import { deleteRecordsCommand } from '../../model/delete-records-command.ts'
@@ -94,16 +95,26 @@ function* conflictProblems(nodeId: NodeId, registry: PartitionRegistry): Iterabl
     const topic = registry.appliedImage.topics.get(topicId)
     if (topic === undefined) continue
     const isOffline = topic.partitions[partition]?.leader === null
+    const isStandby = isStandbyNode(registry.appliedImage, nodeId)
     yield {
       code: 'logs-conflict',
-      message: `Broker ${nodeId} keeps committed records of ${topic.name}/${partition} that broker ${leaderId} lacked as leader, at offsets ${offset} to ${highWatermark - 1}`,
-      advice: isOffline
-        ? 'A disk was probably rolled back. Start the replicas that are down. If the partition stays offline, no log contains the others: save what you need with `vltava log dump PATH --records`, and choose a log with `--to`.'
-        : 'A disk was probably rolled back. The active controller compares the logs by itself; upgrade it if it runs an older release.',
+      message: `${isStandby ? 'Standby' : 'Broker'} ${nodeId} keeps committed records of ${topic.name}/${partition} that broker ${leaderId} lacked as leader, at offsets ${offset} to ${highWatermark - 1}`,
+      advice: `A disk was probably rolled back. ${conflictAdvice(nodeId, { isOffline, isStandby })}`,
       command: isOffline ? electionCommand(topic.name, partition) : undefined,
       topics: [topic.name],
     }
   }
+}
+
+function conflictAdvice(
+  nodeId: NodeId,
+  { isOffline, isStandby }: Record<'isOffline' | 'isStandby', boolean>,
+): string {
+  if (!isOffline)
+    return 'The active controller compares the logs by itself; upgrade it if it runs an older release.'
+  return isStandby
+    ? `Start the replicas that are down. If the partition stays offline, keep these records with \`vltava standby promote ${nodeId}\`, and then elect a leader.`
+    : 'Start the replicas that are down. If the partition stays offline, no log contains the others: save what you need with `vltava log dump PATH --records`, and choose a log with `--to`.'
 }
 
 /**
@@ -136,18 +147,38 @@ export function* savedTailProblems(
   { directory, registry }: { readonly directory: LogDirectory; readonly registry: PartitionRegistry },
 ): Iterable<NodeFinding> {
   const { topics } = registry.appliedImage
-  const files = Array.from(
-    directory.topicDirectories.savedTails.files,
-    ([path, topicId]) => `${path} (${topics.get(topicId)?.name ?? 'unknown topic'})`,
-  )
-  if (files.length === 0) return
-  yield {
-    code: 'log-tails-saved',
-    message: `Broker ${nodeId} has saved records that a new leader lacked after all in-sync replicas had failed: ${listPaths(files)}`,
-    advice:
-      'If no disk was rolled back or damaged, none of them was acknowledged with acks=all. Otherwise print them with `vltava log dump FILE --records --json`, and send again what is missing. In both cases, then remove topics/*/*.tail from its data directory.',
-    mayNameAnything: true,
-  }
+  const { files, skipped } = directory.topicDirectories.savedTails
+  const nameOf = (topicId: TopicId): string => topics.get(topicId)?.name ?? 'unknown topic'
+  const filesOf = (isGivenUp: boolean): string[] =>
+    [...files]
+      .filter(([path]) => isGivenUpTail(path) === isGivenUp)
+      .map(([path, topicId]) => `${path} (${nameOf(topicId)})`)
+  const [doubtful, givenUp] = [filesOf(false), filesOf(true)]
+  const finding = { code: 'log-tails-saved', mayNameAnything: true } as const
+  if (doubtful.length > 0)
+    yield {
+      ...finding,
+      message: `Broker ${nodeId} has saved records that a new leader lacked after all in-sync replicas had failed: ${listPaths(doubtful)}`,
+      advice:
+        'If no disk was rolled back or damaged, none of them was acknowledged with acks=all. Otherwise print them with `vltava log dump FILE --records --json`, and send again what is missing. In both cases, then remove topics/*/*.tail from its data directory.',
+    }
+  // The operator has accepted the loss of these records, so they are only a notice.
+  if (givenUp.length > 0)
+    yield {
+      ...finding,
+      severity: 'notice',
+      message: `Broker ${nodeId} has set aside records that the recovery gave up: ${listPaths(givenUp)}`,
+      advice:
+        'Print them with `vltava log dump FILE --records --json`, and send again what is missing. A file may also have records that the recovery kept. Then remove topics/*/*.recovery.tail from its data directory.',
+    }
+  const unsaved = Array.from(skipped, partitionOfKey).map((one) => `${nameOf(one.topicId)}/${one.partition}`)
+  if (unsaved.length > 0)
+    yield {
+      ...finding,
+      severity: 'notice',
+      message: `Broker ${nodeId} had no disk space to set aside the records that the recovery gave up, and has deleted them: ${listPaths(unsaved)}`,
+      advice: 'Another old node may have them. This notice ends when the broker restarts.',
+    }
 }
 
 function listPaths(paths: readonly string[]): string {

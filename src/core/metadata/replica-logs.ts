@@ -42,11 +42,34 @@ export type ReportedLog = ReplicaLog & { readonly log: LogReport }
  */
 export function replicaLogs(
   image: ClusterImage,
-  { topic, partition }: TopicAndPartitionImage,
-  { reports, isRunning }: LogSurvey,
+  target: TopicAndPartitionImage,
+  survey: LogSurvey,
 ): readonly ReplicaLog[] {
+  return logsOf(target.partition.replicas, { image, target, survey })
+}
+
+/** Like `replicaLogs`. No election can choose a standby, but its log shows what the replicas lack. */
+export function standbyLogs(
+  image: ClusterImage,
+  target: TopicAndPartitionImage,
+  survey: LogSurvey,
+): readonly ReplicaLog[] {
+  return logsOf(image.standbys?.nodeIds ?? [], { image, target, survey })
+}
+
+function logsOf(
+  brokerIds: readonly NodeId[],
+  known: {
+    readonly image: ClusterImage
+    readonly target: TopicAndPartitionImage
+    readonly survey: LogSurvey
+  },
+): readonly ReplicaLog[] {
+  const { image } = known
+  const { topic, partition } = known.target
+  const { reports, isRunning } = known.survey
   const key = partitionKey(topic.topicId, partition.partition)
-  return partition.replicas.map((brokerId): ReplicaLog => {
+  return brokerIds.map((brokerId): ReplicaLog => {
     const unknown = { brokerId, isObserver: partition.observers.includes(brokerId), log: null }
     const broker = image.brokers.get(brokerId)
     if (broker === undefined || broker.shuttingDown) return { ...unknown, state: 'down' }

@@ -39,6 +39,10 @@ export class FollowerProgress {
   isObserver = false
   /** Whether the follower's last fetch reported corruption in its log. */
   isDamaged = false
+  /** Whether the follower has been in the ISR or the ELR in this leader epoch. */
+  mayBeInElr = false
+  /** Whether the leader refuses the follower's fetches until its log is empty, because that log starts too late. */
+  isToldToCopyAgain = false
 
   /** `caughtUpAtMs` is -Infinity if the follower has not been caught up in this leader epoch. */
   constructor(replicaId: NodeId, caughtUpAtMs: number) {
@@ -99,6 +103,7 @@ export class FollowerProgress {
   updateBrokerEpoch(brokerEpoch: BrokerEpoch): void {
     if (brokerEpoch <= this.#brokerEpoch) return
     this.#brokerEpoch = brokerEpoch
+    this.isToldToCopyAgain = false
     this.#fetchOffset = UNKNOWN
     this.#flushedOffset = UNKNOWN
     this.#logStartOffset = UNKNOWN
@@ -108,6 +113,7 @@ export class FollowerProgress {
 
   /** A follower that joins the ISR gets the full replica.lag.time.max.ms to reach the log end. */
   onJoinedIsr(nowMs: number): void {
+    this.mayBeInElr = true
     this.#caughtUpAtMs = nowMs
     this.#mustFetchToRejoin = false
   }

@@ -10,6 +10,8 @@ export interface PartitionLeaderOptions extends IsrManagerOptions, InitialLogSta
   /** All replicas, including this broker. */
   readonly replicas: readonly NodeId[]
   readonly observers?: readonly NodeId[]
+  /** The eligible leader replicas when this leadership began. */
+  readonly elr?: readonly NodeId[]
   /** The configured min.insync.replicas. The effective value is capped at the number of non-observer replicas. */
   readonly minInsyncReplicas: number
   /** flush.messages: if 1, only fsynced records count toward the high watermark; if higher, written records count too. */
@@ -39,6 +41,13 @@ export interface FollowerFetch extends FetchRequest {
   /** Whether the follower's log is corrupt; it cannot join the ISR until repaired. Default false. */
   readonly isDamaged?: boolean
   readonly nowMs: number
+}
+
+export interface UnneededRecords {
+  /** The start of the leader's local log. It can be ahead of `logStartMoved` while a deletion is in progress. */
+  readonly deletedBelow: Offset
+  /** The object store has the records below this offset; null if the log has no objects. */
+  readonly objectsEndOffset: Offset | null
 }
 
 /** A follower's notification of an fsync, sent while its fetch is parked. */

@@ -27,10 +27,12 @@ export interface PartitionFollowerOptions extends InitialLogState {
   /** The last leader epoch whose leader may have had a rolled-back disk. */
   readonly suspectElectionEpoch?: LeaderEpoch | undefined
   /**
-   * For a standby, whose log no election considers. It never reports a conflict, but saves the committed records that it discards,
-   * unless they are of a leader epoch below this one.
+   * For a standby, whose log no election considers. It saves the committed records that an unclean election makes it discard, unless
+   * they are of a leader epoch below this one.
    */
   readonly savesCommittedFromEpoch?: LeaderEpoch | undefined
+  /** The first leader epoch of a forced recovery that this log may not have followed yet. */
+  readonly recoveryEpoch?: LeaderEpoch | undefined
 }
 
 /** A fetch for one partition, which also reports the follower's progress: `fetchOffset` is its log end offset. */
@@ -48,7 +50,7 @@ export type FetchResponse<B> =
       readonly highWatermark: Offset
       readonly logStartOffset: Offset
     }
-  /** The leader has removed tombstones or markers that this log needs, so it must be copied again (ADR 58). */
+  /** This log must be copied again: it lacks the leader's first record, or needs tombstones or markers that the leader has removed (ADR 58). */
   | { readonly kind: 'outdated'; readonly logStartOffset: Offset }
   /** The fetch offset is only in the object store. The log must start again at this object border, which the leader has on disk. */
   | { readonly kind: 'tiered'; readonly borderOffset: Offset }
@@ -99,6 +101,8 @@ export class PartitionFollower {
   readonly #discardableBelowEpoch: LeaderEpoch
   readonly #suspectElectionEpoch: LeaderEpoch
   readonly #savesCommittedFromEpoch: LeaderEpoch | null
+  readonly #recoveryEpoch: LeaderEpoch
+  #givenUpFrom: Offset | null = null
   #highWatermark: HighWatermark
   #logStartOffset: Offset
   #logEndOffset: Offset
@@ -119,6 +123,7 @@ export class PartitionFollower {
     this.#discardableBelowEpoch = options.discardableBelowEpoch ?? -1
     this.#suspectElectionEpoch = options.suspectElectionEpoch ?? -1
     this.#savesCommittedFromEpoch = options.savesCommittedFromEpoch ?? null
+    this.#recoveryEpoch = options.recoveryEpoch ?? -1
     this.#highWatermark = new HighWatermark(options.highWatermark, options)
     this.#logStartOffset = options.logStartOffset
     this.#logEndOffset = options.logEndOffset
@@ -150,6 +155,11 @@ export class PartitionFollower {
 
   get isTruncating(): boolean {
     return this.#logOperationState === 'truncating' || this.#logOperationState === 'restarting'
+  }
+
+  /** During a `truncate` or `restart-at` step: the start of the records that a forced recovery has given up; null if there are none. */
+  get givenUpFrom(): Offset | null {
+    return this.#givenUpFrom
   }
 
   /** Null while an append, truncation or log reset is in progress. */
@@ -269,6 +279,9 @@ export class PartitionFollower {
   }
 
   #onRecords<B>(response: Extract<FetchResponse<B>, { kind: 'records' }>): FollowerAction<B> {
+    // The leader has compared no record of a log that ends at its own start.
+    if (!this.#matchesLeader) this.#noteGivenUp(this.#logEndOffset, response.logStartOffset)
+    if (this.#givenUpFrom !== null) return this.#restartAt(response.logStartOffset)
     this.#matchesLeader = true
     this.#leaderHighWatermark = Math.max(this.#leaderHighWatermark, response.highWatermark)
     this.#logStartOffset = Math.max(this.#logStartOffset, response.logStartOffset)
@@ -289,8 +302,8 @@ export class PartitionFollower {
       const reason = `leader ${this.leaderId} says that the logs part in epoch ${response.epoch}, where they agree`
       return { kind: 'retry-later', code: 'PROTOCOL_VIOLATION', reason }
     }
-    if (this.#savesCommittedFromEpoch === null && this.#isProtected(offset))
-      return { kind: 'conflict', offset }
+    if (this.#isProtected(offset)) return { kind: 'conflict', offset }
+    this.#noteGivenUp(offset, response.logStartOffset)
     // A restart would save nothing. It follows once the log is empty.
     if (offset < this.#logStartOffset && this.#savesCommittedFrom(this.#logStartOffset)) {
       this.#beginLogOperation('truncating', this.#logStartOffset)
@@ -300,6 +313,14 @@ export class PartitionFollower {
     if (offset < this.#logStartOffset) return this.#restartAt(response.logStartOffset)
     this.#beginLogOperation('truncating', offset)
     return { kind: 'truncate', offset, belowHighWatermark: offset < this.#highWatermark.offset }
+  }
+
+  /** The leader cannot compare the records below its log start. So if the logs differ from there on, any record may be lost. */
+  #noteGivenUp(offset: Offset, leaderLogStartOffset: Offset): void {
+    const from = offset > leaderLogStartOffset ? Math.max(offset, this.#logStartOffset) : this.#logStartOffset
+    const isOldHistory =
+      !this.#matchesLeader && this.#epochs.epochAt(this.#logEndOffset - 1) < this.#recoveryEpoch
+    if (from < this.#logEndOffset && isOldHistory) this.#givenUpFrom = from
   }
 
   #savesCommittedFrom(offset: Offset): boolean {
@@ -324,7 +345,10 @@ export class PartitionFollower {
     }
     // The leader's log starts after our log end, or our log is empty and starts after the leader's log end (REP-43).
     const isEmpty = this.#logStartOffset === this.#logEndOffset
-    if (logStartOffset > this.#logEndOffset || isEmpty) return this.#restartAt(logStartOffset)
+    if (logStartOffset > this.#logEndOffset || isEmpty) {
+      this.#noteGivenUp(this.#logEndOffset, logStartOffset)
+      return this.#restartAt(logStartOffset)
+    }
     const reason =
       `leader ${this.leaderId} finds offset ${this.#logEndOffset} after epoch ${this.#epochs.latestEpoch} ` +
       `out of its log, which starts at ${logStartOffset}`
@@ -347,6 +371,7 @@ export class PartitionFollower {
       `the end of ${operation} came while ${this.#logOperationState}`,
     )
     this.#logOperationState = 'ready'
+    this.#givenUpFrom = null
   }
 
   #raiseHighWatermark(): FollowerUpdate {

@@ -6,6 +6,7 @@
 import { assert, unreachable } from '../../base/assert.ts'
 import type { LeaderEpoch, NodeId, Offset } from '../../model/ids.ts'
 import type { ReadonlyEpochHistory } from '../log/epoch-history.ts'
+import { mustCopyAgain } from './deletion-limits.ts'
 import {
   checkFetchPosition,
   checkLeaderEpoch,
@@ -25,7 +26,10 @@ import type {
   LeaderUpdate,
   PartitionLeaderOptions,
   ReplicaDescription,
+  UnneededRecords,
 } from './leader-types.ts'
+
+const NONE_UNNEEDED: UnneededRecords = { deletedBelow: 0, objectsEndOffset: null }
 
 export class PartitionLeader {
   readonly brokerId: NodeId
@@ -68,6 +72,9 @@ export class PartitionLeader {
     this.#followers = options.replicas
       .filter((id) => id !== brokerId)
       .map((id) => new FollowerProgress(id, isr.includes(id) ? nowMs : Number.NEGATIVE_INFINITY))
+    for (const follower of this.#followers)
+      follower.mayBeInElr =
+        isr.includes(follower.replicaId) || (options.elr ?? []).includes(follower.replicaId)
     this.#setObservers(options.observers ?? [])
     this.#isrManager = new IsrManager(options, this.#followers)
     this.#minInsyncReplicas = options.minInsyncReplicas
@@ -149,9 +156,9 @@ export class PartitionLeader {
 
   /**
    * A failed or diverging fetch does not advance the follower's progress; a newer broker epoch resets that progress.
-   * @param objectsEndOffset the end of the records that no follower needs, because the object store has them
+   * @param unneeded the records at the start of the log that no follower needs
    */
-  followerFetched(fetch: FollowerFetch, objectsEndOffset: Offset = 0): FollowerFetchResult {
+  followerFetched(fetch: FollowerFetch, unneeded: UnneededRecords = NONE_UNNEEDED): FollowerFetchResult {
     const epochError = checkLeaderEpoch(fetch.currentLeaderEpoch, this.leaderEpoch)
     if (epochError !== null) return { kind: 'error', code: epochError }
     const follower = this.#followerOf(fetch.replicaId) ?? this.#addIfStandby(fetch.replicaId)
@@ -162,8 +169,13 @@ export class PartitionLeader {
     follower.isDamaged ||= fetch.isDamaged ?? false
     const check = checkFetchPosition(fetch, this)
     if (check.kind !== 'valid') return check
-    if (this.#skipsReusedOffsets(fetch, objectsEndOffset))
+    if (this.#skipsReusedOffsets(fetch, unneeded.objectsEndOffset ?? 0))
       return { kind: 'error', code: 'OFFSET_OUT_OF_RANGE' }
+    if (this.#refusesLateStart(follower, fetch, unneeded))
+      return {
+        kind: 'error',
+        code: fetch.lastFetchedEpoch < 0 ? 'OFFSET_OUT_OF_RANGE' : 'REPLICA_INCOMPLETE',
+      }
     // A follower that emptied its damaged log must not join the ISR with the progress from before.
     follower.isDamaged = fetch.isDamaged ?? false
     this.#advanceTime(fetch.nowMs)
@@ -345,7 +357,7 @@ export class PartitionLeader {
 
   /**
    * An empty log shows no divergence. But if it was emptied in a history that has been given up, this log has other records below
-   * its start, and it must start again at this log's start. A standby is held to that always, since it follows any leader.
+   * its start, and it must start again at this log's start. A standby is held to that always, since it never rejoins an ISR.
    */
   #skipsReusedOffsets(
     { replicaId, fetchOffset, lastFetchedEpoch }: FollowerFetch,
@@ -355,6 +367,32 @@ export class PartitionLeader {
     if (this.#brokers.get(replicaId)?.isStandby === true) return true
     const lossEpoch = this.#discardableBelowEpochOf?.(replicaId) ?? -1
     return lossEpoch >= 0 && this.epochs.epochAt(fetchOffset - 1) >= lossEpoch
+  }
+
+  /**
+   * The follower may empty its log at any time after a refusal, while another of its fetches is in flight. So the refusal holds until
+   * a fetch shows an empty log, even if this log's start catches up. Nor may the follower join the ISR with its earlier progress.
+   */
+  #refusesLateStart(follower: FollowerProgress, fetch: FollowerFetch, unneeded: UnneededRecords): boolean {
+    const { logStartOffset = 0, fetchOffset } = fetch
+    if (fetchOffset <= logStartOffset) follower.isToldToCopyAgain = false
+    // This test repeats a part of the rule, so that the usual fetch allocates nothing.
+    if (logStartOffset > this.#logStartOffset) {
+      follower.isToldToCopyAgain ||= mustCopyAgain(
+        {
+          logStartOffset,
+          isInMaximalIsr: this.isr.maximalIsr.includes(follower.replicaId),
+          mayBeInElr: follower.mayBeInElr,
+        },
+        {
+          logStartOffset: Math.max(this.#logStartOffset, unneeded.deletedBelow),
+          objectsEndOffset: unneeded.objectsEndOffset,
+          isBelowMinIsr: this.isBelowMinIsr,
+        },
+      )
+    }
+    follower.isDamaged ||= follower.isToldToCopyAgain
+    return follower.isToldToCopyAgain
   }
 
   #addIfStandby(brokerId: NodeId): FollowerProgress | null {

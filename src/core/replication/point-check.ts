@@ -18,8 +18,6 @@ export interface StandbyLog extends LogRange {
   /** How far this log, or any leader from which it has batches, was compacted. */
   readonly compactedBelow: Offset
   readonly isDamaged: boolean
-  /** Whether the log was truncated or emptied since the cut was requested. */
-  readonly wasShortened: boolean
 }
 
 /** `impossible`: this log will never have the cut, so the standby needs a later one. A reason completes "Partition 0 of orders ...". */
@@ -39,9 +37,7 @@ export function checkPoint(point: PartitionPoint, log: StandbyLog): PointCheck {
   }
   // Such a compaction may have dropped a record for one beyond the cut, or applied the outcome of a transaction that was open there.
   if (log.compactedBelow > lastStableOffset) return impossible('was compacted before it was copied')
-  // A log that already started later lacks only records that an earlier leader had deleted before the cut.
-  const wasTrimmed = log.wasShortened && log.localLogStartOffset > startOffset
-  if (wasTrimmed || comparedFromOffset > startOffset || log.localLogStartOffset > lastStableOffset)
+  if (Math.max(log.localLogStartOffset, comparedFromOffset) > startOffset)
     return impossible('had records deleted before they were copied')
   if (!endsAsPoint(point, log)) return impossible('has lost committed records')
   return { state: log.flushedOffset < endOffset ? 'unflushed' : 'reached' }

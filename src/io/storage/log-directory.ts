@@ -36,10 +36,10 @@ import { LOG_SETTINGS_DEFAULT, type LogObserver, type LogSettings } from './appe
 import { DirectoryFiles } from './directory/directory-files.ts'
 import { DirectoryLock } from './directory/directory-lock.ts'
 import { JournalManager } from './directory/journal-manager.ts'
+import type { Tail } from './directory/log-copy.ts'
 import { LogCreator } from './directory/log-creator.ts'
 import { checkClusterId, type DirectoryRecovery } from './directory/meta-file.ts'
 import { missingLogError } from './directory/missing-log-error.ts'
-import type { Tail } from './directory/saved-tails.ts'
 import { type DeletedPartition, TopicDirectories } from './directory/topic-directories.ts'
 import { DelayedRemovals } from './files/delayed-removals.ts'
 import {
@@ -500,6 +500,11 @@ export class LogDirectory {
   /** See `SavedTails.save`. */
   saveTail(tail: Tail): Promise<string | null> {
     return this.topicDirectories.savedTails.save(tail, this.spareBytes)
+  }
+
+  /** See `SavedTails.saveGivenUp`. */
+  saveGivenUpTail(tail: Tail): Promise<string | null> {
+    return this.topicDirectories.savedTails.saveGivenUp(tail, this.spareBytes)
   }
 
   /** The log stays on disk and can be opened again. */

@@ -3,6 +3,7 @@
 
 import { forEachConcurrently } from '../../base/async/for-each-concurrently.ts'
 import { toLogSettings } from '../../broker/partition/local-logs.ts'
+import { PointFile } from '../../broker/partition/point-file.ts'
 import { rangeInPlace } from '../../core/log/remote-part.ts'
 import { type ClusterImage, partitionOf } from '../../core/metadata/cluster-image.ts'
 import type { LogRewind } from '../../core/metadata/recovery/rewind-plan.ts'
@@ -11,7 +12,7 @@ import { writeBaseOffsetAndEpoch } from '../../formats/record/batch-format.ts'
 import { emptyBatch } from '../../formats/record/empty-batch.ts'
 import { buildMarker } from '../../formats/record/transaction-marker.ts'
 import type { PartitionLog } from '../../io/storage/partition-log/partition-log.ts'
-import type { LeaderEpoch } from '../../model/ids.ts'
+import { type LeaderEpoch, partitionKey } from '../../model/ids.ts'
 import type { PartitionPoint } from '../../model/standby/standby-point.ts'
 import { LOGS_AT_ONCE, type StoppedDirectory } from './stopped-directory.ts'
 
@@ -21,7 +22,9 @@ export async function rewindLogs(
   image: ClusterImage,
   rewinds: readonly LogRewind[],
 ): Promise<void> {
-  const { directory } = stopped
+  const { environment, directory } = stopped
+  const file = new PointFile(environment, directory)
+  const stored = await file.read()
   await forEachConcurrently(rewinds, LOGS_AT_ONCE, async ({ point, ...target }) => {
     const { remoteLog } = partitionOf(image, target)!
     const log = await directory.openPartition(target, {
@@ -32,6 +35,8 @@ export async function rewindLogs(
     // The markers must fit even if the standby had run out of space.
     log.grantDiskReserve('coordinator')
     if (point !== null) {
+      const copy = stored?.copies.get(partitionKey(target.topicId, target.partition))
+      if (copy !== undefined) await file.copies.restore(copy, log, point.startOffset)
       await truncateToPoint(stopped, log, point)
       await abortOpenTransactions(stopped, log, image.recovery!.leaderEpoch)
       // These were kept for an earlier point. The leader of a partition with objects trims its own log.

@@ -4,8 +4,8 @@ import type { ClusterImage } from '../../core/metadata/cluster-image.ts'
 import { planRewind, type RewindPlan } from '../../core/metadata/recovery/rewind-plan.ts'
 import { endsAsPoint } from '../../core/replication/point-check.ts'
 import { VltavaError } from '../../model/errors.ts'
-import { partitionKey } from '../../model/ids.ts'
-import type { StandbyPoint } from '../../model/standby/standby-point.ts'
+import { type PartitionKey, partitionKey, type TopicPartition } from '../../model/ids.ts'
+import type { PartitionPoint, StandbyPoint } from '../../model/standby/standby-point.ts'
 import { describeLogs, type StoppedDirectory } from './stopped-directory.ts'
 
 const USE_LATEST =
@@ -17,19 +17,37 @@ export async function planRecoveryToPoint(
   { environment, directory, nodeId }: StoppedDirectory,
   image: ClusterImage,
 ): Promise<RewindPlan & { readonly point: StandbyPoint }> {
-  const point = await new PointFile(environment, directory).read()
+  const file = new PointFile(environment, directory)
+  const point = await file.read()
   if (point === null || point.metadataOffset > image.metadataOffset)
     throw new VltavaError('INVALID_REQUEST', `Standby ${nodeId} has no consistent point. ${USE_LATEST}`)
-  const points = new Map(point.partitions.map((one) => [partitionKey(one.topicId, one.partition), one]))
-  const logs = await describeLogs(directory, image, (log) => {
-    const at = points.get(partitionKey(log.topicId, log.partition))
-    const topic = image.topics.get(log.topicId)?.name
-    if (at === undefined || at.endOffset === 0 || topic === undefined) return
-    if (log.localLogStartOffset <= at.startOffset && endsAsPoint(at, log)) return
+  const points = new Map(point.partitions.map((one) => [keyOf(one), one]))
+  const requirePoint = (target: TopicPartition, hasPoint: (at: PartitionPoint) => boolean): void => {
+    const at = points.get(keyOf(target))
+    const topic = image.topics.get(target.topicId)?.name
+    if (at === undefined || at.endOffset === 0 || topic === undefined || hasPoint(at)) return
     throw new VltavaError(
       'INVALID_REQUEST',
-      `The log of ${topic}/${log.partition} has lost records of the consistent point of standby ${nodeId}. ${USE_LATEST}`,
+      `The log of ${topic}/${target.partition} has lost records of the consistent point of standby ${nodeId}. ${USE_LATEST}`,
     )
+  }
+  for (const [key, copy] of point.copies) {
+    const at = points.get(key)!
+    const isWhole = await file.copies.isWhole(copy, at.startOffset < at.endOffset ? at.endOffset : 0)
+    requirePoint(at, () => isWhole)
+  }
+  const found = await describeLogs(directory, image, (log) => {
+    if (!point.copies.has(keyOf(log)))
+      requirePoint(log, (at) => log.localLogStartOffset <= at.startOffset && endsAsPoint(at, log))
+  })
+  const logs = found.map((log) => {
+    if (!point.copies.has(keyOf(log)) || log.endOffset === null) return log
+    const { startOffset, endOffset } = points.get(keyOf(log))!
+    return { ...log, startOffset, endOffset: Math.max(log.endOffset, endOffset), damagedRecords: 0 }
   })
   return { ...planRewind(image, point, logs), point }
+}
+
+function keyOf({ topicId, partition }: TopicPartition): PartitionKey {
+  return partitionKey(topicId, partition)
 }

@@ -2,6 +2,7 @@ import { describe, expect, it } from 'vitest'
 import { deferred } from '../../../src/base/async/deferred.ts'
 import { silentLog } from '../../../src/base/log.ts'
 import { PointGuard } from '../../../src/broker/partition/point-guard.ts'
+import type { PartitionLog } from '../../../src/io/storage/partition-log/partition-log.ts'
 import { partitionKey } from '../../../src/model/ids.ts'
 
 const KEY = partitionKey('t', 0)
@@ -16,13 +17,21 @@ function pointAt(endOffset: number) {
   }
 }
 
-function guardAt(endOffset: number | null, write: () => Promise<void> = async () => {}) {
+function guardAt(endOffset: number | null, write: () => Promise<void> = async () => {}, fits = true) {
   const changes: string[] = []
   const file = {
     write: () => write().then(() => void changes.push('written')),
     remove: async () => void changes.push('removed'),
+    copies: { save: async () => fits && changes.push('copied') > 0 },
   }
-  return { guard: new PointGuard(file, endOffset === null ? null : pointAt(endOffset), silentLog), changes }
+  return {
+    guard: new PointGuard(
+      file,
+      endOffset === null ? null : { ...pointAt(endOffset), copies: new Map() },
+      silentLog,
+    ),
+    changes,
+  }
 }
 
 function reach(guard: PointGuard, endOffset: number) {
@@ -77,6 +86,28 @@ describe('the guard of a point', () => {
     expect(guard.limitsOf(KEY).startOffset).toBe(0)
     await guard.beforeDiscard(KEY, 15, 'a test')
     expect(changes).toEqual(['removed'])
+  })
+
+  it.each([
+    ['its copy fits', { fits: true, start: 5, isCancelled: false }, ['copied'], 10],
+    ['its copy does not fit', { fits: false, start: 5, isCancelled: false }, ['removed'], null],
+    ['it has lost its first records', { fits: true, start: 6, isCancelled: false }, ['removed'], null],
+    ['its copy is cancelled', { fits: false, start: 5, isCancelled: true }, [], 10],
+  ])('SBY-07: a log is emptied twice, and %s', async (_, { fits, start, isCancelled }, expected, atMs) => {
+    const { guard, changes } = guardAt(10, undefined, fits)
+    const source = { log: { firstReadableOffset: start } as PartitionLog, isCancelled: () => isCancelled }
+    await guard.beforeDiscard(KEY, 0, 'a test', source)
+    await guard.beforeDiscard(KEY, 0, 'a test', source)
+    expect([changes, guard.pointAtMs]).toEqual([expected, atMs])
+  })
+
+  it('a log is copied -> it may delete records, but compacts and erases none until the next point', async () => {
+    const { guard } = guardAt(10)
+    const log = { firstReadableOffset: 0 } as PartitionLog
+    await guard.beforeDiscard(KEY, 0, 'a test', { log, isCancelled: () => false })
+    expect(guard.limitsOf(KEY)).toEqual({ startOffset: Infinity, lastStableOffset: 0, endOffset: 0 })
+    await guard.store(reach(guard, 20), pointAt(20))
+    expect([guard.limitsOf(KEY).lastStableOffset, guard.hasCopies]).toEqual([19, false])
   })
 
   it('SBY-07: a repair while a cut is pursued -> that cut is never stored', async () => {

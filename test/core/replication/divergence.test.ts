@@ -375,11 +375,11 @@ describe('logs that do not overlap', () => {
     ['before the reused offsets', { start: 2 }, 'accepted'],
     ['within the objects', { start: 3, objectsEnd: 3 }, 'accepted'],
     ['there, but has rejoined since', { start: 3, lossEpoch: -1 }, 'accepted'],
-  ])('REP-43: an empty log that starts %s', (_, { start, objectsEnd = 0, lossEpoch = 3 }, kind) => {
+  ])('REP-43: an empty log that starts %s', (_, { start, objectsEnd = null, lossEpoch = 3 }, kind) => {
     const log = new MemoryLog()
     log.restartAt(start)
     const leader = leaderOf(logOf([1, 1, 3, 3, 3], 'leader'), 3, { discardableBelowEpochOf: () => lossEpoch })
     const fetch = { ...followerOf(log, 3).nextFetch()!, replicaId: 2, brokerEpoch: 1, nowMs: 0 }
-    expect(leader.followerFetched(fetch, objectsEnd).kind).toBe(kind)
+    expect(leader.followerFetched(fetch, { deletedBelow: 0, objectsEndOffset: objectsEnd }).kind).toBe(kind)
   })
 })

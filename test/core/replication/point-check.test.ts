@@ -27,7 +27,6 @@ const LOG = {
   epochs: epochsOf(2),
   compactedBelow: 6,
   isDamaged: false,
-  wasShortened: false,
 }
 
 const CASES: [string, object, string][] = [
@@ -45,13 +44,8 @@ const CASES: [string, object, string][] = [
   ['it was compacted beyond the last stable offset', { compactedBelow: 7 }, 'impossible'],
   ['it has other records there', { epochs: epochsOf(3) }, 'impossible'],
   ['its leader could not compare the first records', { comparedFromOffset: 3 }, 'impossible'],
-  ['it started later before the cut', { localLogStartOffset: 3 }, 'reached'],
-  [
-    'it was restarted after the start of the cut',
-    { localLogStartOffset: 3, wasShortened: true },
-    'impossible',
-  ],
-  ['it was restarted at the start of the cut', { localLogStartOffset: 2, wasShortened: true }, 'reached'],
+  ['it starts after the start of the cut', { localLogStartOffset: 3 }, 'impossible'],
+  ['it starts at the start of the cut', { localLogStartOffset: 2 }, 'reached'],
   ['it starts inside an open transaction', { localLogStartOffset: 7 }, 'impossible'],
 ]
 

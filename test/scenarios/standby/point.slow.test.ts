@@ -159,7 +159,7 @@ describe('the point of a standby', () => {
     expect(await regions.values('orders')).toEqual(['a', 'b'])
   })
 
-  it('SBY-07: an unclean election loses records of the point -> the point goes first, and the records are saved', async () => {
+  it('SBY-07: an unclean election loses records of the point -> they are saved, and the next point lacks them', async () => {
     const regions = await Regions.start()
     const { client, stage, virtual } = regions
     const orders = await regions.topic('orders', { configs: { 'min.insync.replicas': '1' } })
@@ -173,8 +173,8 @@ describe('the point of a standby', () => {
     await virtual.pass(10_000)
     await stage.electAll()
     await virtual.until(() => virtual.events.includes('log-truncated-below-high-watermark'))
-    await virtual.until(() => regions.report()!.pointAgeMs === null)
-    expect(regions.logOn(4, 'orders')!.logEndOffset).toBe(2)
+    await virtual.until(() => regions.logOn(4, 'orders')!.logEndOffset === 1)
+    expect(virtual.events).not.toContain('standby-point-removed')
     expect(virtual.events).toContain('log-tail-saved')
 
     await regions.done(orders.send('b'))
@@ -183,45 +183,7 @@ describe('the point of a standby', () => {
     expect(await regions.values('orders')).toEqual(['a', 'b'])
   })
 
-  it('SBY-07: the only node returns on an old snapshot of a log -> it takes writes, and the standby saves what it lacks', async () => {
-    const regions = await Regions.start({ ordinary: 1 })
-    const orders = await regions.topic('orders')
-    await regions.done(orders.send('a'))
-    await regions.untilPoint()
-    const rollBack = regions.stage.node(1).disk.snapshot()
-    await regions.done(orders.send('lost'))
-    await regions.untilPoint()
-    regions.stage.kill(1)
-    rollBack()
-    await regions.stage.startNodes(1)
-
-    await regions.done(regions.stage.client().topic('orders', { value: json() }).send('b'))
-    await regions.untilPoint()
-    expect(regions.virtual.events).toContain('log-tail-saved')
-    await regions.failOver()
-    expect(await regions.values('orders')).toEqual(['a', 'b'])
-  })
-
-  it('SBY-07: the same after a crash of the standby, whose high watermark checkpoint is stale -> it still saves them', async () => {
-    const settings = { 'replica.high.watermark.checkpoint.interval.ms': 600_000 }
-    const regions = await Regions.start({ ordinary: 1, settings })
-    const orders = await regions.topic('orders')
-    await regions.done(orders.send('a'))
-    const rollBack = regions.stage.node(1).disk.snapshot()
-    await regions.done(orders.send('lost'))
-    await regions.untilPoint()
-    regions.stage.kill(1, 2)
-    rollBack()
-    await regions.stage.startNodes(1)
-    await regions.done(regions.stage.client().topic('orders', { value: json() }).send('b'))
-
-    await regions.stage.startNodes(2)
-    await regions.untilPoint()
-    expect(regions.virtual.events).toContain('log-truncated-below-high-watermark')
-    expect(regions.isOnDisk(2, 'lost')).toBe(true)
-  })
-
-  it('SBY-07: retention overtakes a standby that was away -> it has no point until the new copy is whole', async () => {
+  it('SBY-07: retention overtakes a standby that was away -> it keeps its point while it copies the log again', async () => {
     const regions = await Regions.start({ settings: EAGER_CLEANUP })
     const orders = await regions.topic('orders')
     await regions.done(orders.send('a'))
@@ -231,9 +193,9 @@ describe('the point of a standby', () => {
     await regions.done(regions.client.admin.deleteRecords({ topic: 'orders', partition: 0, before: 2 }))
     regions.stage.node(4).start()
     await regions.virtual.until(() => regions.logOn(4, 'orders')?.logStartOffset === 2)
-    regions.stage.kill(1, 2, 3, 4)
 
-    await expect(regions.stage.recover(4)).rejects.toThrow('Standby 4 has no consistent point')
+    await regions.failOver()
+    expect(await regions.values('orders')).toEqual(['a'])
   })
 
   it('SBY-07: a log that was empty at the point is copied from a later start -> the point still holds', async () => {

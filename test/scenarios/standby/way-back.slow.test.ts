@@ -25,7 +25,7 @@ async function expectEqualCopies(regions: Regions, ids: readonly number[]): Prom
 }
 
 describe('the way back', () => {
-  it('SBY-15: over to the standby and back, twice -> the lost records go, and all copies are equal', async () => {
+  it('SBY-15: over to the standby and back, twice -> the lost records are set aside, and all copies are equal', async () => {
     const regions = await Regions.start()
     const { stage, virtual } = regions
     const { admin } = regions.client
@@ -71,7 +71,7 @@ describe('the way back', () => {
       await expectEqualCopies(regions, [1, 2, 3, 4])
       expect(await regions.values('orders')).toEqual(kept)
     }
-    expect(virtual.events).not.toContain('log-tail-saved')
+    for (const round of [1, 2]) expect(regions.isOnDisk(1, `lost ${round}`)).toBe(true)
   })
 
   it('SBY-15: an old node had deleted its whole log beyond the point -> it copies the reused offsets', async () => {

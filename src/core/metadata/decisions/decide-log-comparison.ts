@@ -72,27 +72,40 @@ export function suspendLeaders(
   })
 }
 
+interface ComparedLogs {
+  readonly logs: readonly ReplicaLog[]
+  /** Their committed records count against the replicas, but they cannot win. */
+  readonly standbys?: readonly ReplicaLog[]
+  /** Whether a replica whose log is unknown may still report it in time. */
+  readonly mayGrow: boolean
+}
+
 /**
  * Removes the replicas that lack committed records from the ELR, and elects a log that contains those of the others. Without one,
  * the partition waits for the rest of its ELR, or else for an unclean election.
- * @param survey `mayGrow`: whether a replica whose log is unknown may still report it in time
  * @returns null while it must wait
  */
 export function electByComparison(
   context: DecisionContext,
   target: TopicAndPartitionImage,
-  { logs, mayGrow }: { readonly logs: readonly ReplicaLog[]; readonly mayGrow: boolean },
+  { logs, standbys = [], mayGrow }: ComparedLogs,
 ): PartitionChanged | null {
   const { image } = context
   const { partition } = target
   const isEligible = ({ brokerId }: ReplicaLog): boolean => partition.elr.includes(brokerId)
   const reported = logs.filter(isReported).sort((a, b) => Number(isEligible(b)) - Number(isEligible(a)))
   const witnesses = reported.filter((replica) => !isOverruled(partition, replica))
+  const evidence = [
+    ...witnesses,
+    ...standbys.filter(isReported).filter((one) => !isOverruled(partition, one)),
+  ]
   const distrusted = logs
-    .filter((replica) => witnesses.some(({ log }) => lacksCommitted(partition, replica, log)))
+    .filter((replica) => evidence.some(({ log }) => lacksCommitted(partition, replica, log)))
     .map(({ brokerId }) => brokerId)
   const complete = witnesses.filter(({ brokerId }) => !distrusted.includes(brokerId))
-  const ends = describeLogEnds(logs.map((one) => ({ ...one, logEndOffset: one.log?.logEndOffset ?? null })))
+  const ends = describeLogEnds(
+    [...logs, ...standbys].map((one) => ({ ...one, logEndOffset: one.log?.logEndOffset ?? null })),
+  )
   const exposed = partition.elr.filter((brokerId) => distrusted.includes(brokerId))
   const finding = exposed.length === 0 ? '' : `, and [${exposed.join(', ')}] lack committed records`
   const cause = causeOf(context, 'unclean-restart', `the logs were compared${finding}; ${ends}`)

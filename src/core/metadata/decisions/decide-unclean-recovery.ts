@@ -20,6 +20,7 @@ import {
   type ReplicaLog,
   recordsLost,
   replicaLogs,
+  standbyLogs,
 } from '../replica-logs.ts'
 import { topicConfigOf } from '../settings/topic-configs.ts'
 import { electableReplicaWithLongestLog, electFromElr, type TruncatedLogEnd } from '../truncated-log-ends.ts'
@@ -75,7 +76,7 @@ export function recoverPartition(
   if (awaitsComparison(image, partition)) {
     const isEarly = wait.waitedMs < COMPARISON_WAIT_MS
     if (isEarly && logs.some(({ state }) => state === 'starting' || state === 'silent')) return null
-    return electByComparison(context, target, { logs, mayGrow })
+    return electByComparison(context, target, { logs, standbys: standbyLogs(image, target, survey), mayGrow })
   }
   if (mayGrow) return null
   const ends = describeLogEnds(logs.map((one) => ({ ...one, logEndOffset: one.log?.logEndOffset ?? null })))

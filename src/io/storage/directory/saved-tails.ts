@@ -8,15 +8,17 @@ import {
   partitionKey,
   type TopicId,
 } from '../../../model/ids.ts'
-import { removeIfPresent, totalBytes, writeFully } from '../files/file-io.ts'
-import { directoryOf, type FileHandle, type FileSystem } from '../files/file-system.ts'
-import type { PartitionLog } from '../partition-log/partition-log.ts'
-import { offsetAfter } from '../partition-log/read-ahead.ts'
+import { removeIfPresent } from '../files/file-io.ts'
+import { directoryOf, type FileSystem, isOutOfSpace } from '../files/file-system.ts'
+import { copyTail, sizeOfTail, type Tail } from './log-copy.ts'
 
-/** `<partition>.<first offset>-<last offset>.<last leader epoch>.tail`. These determine the records, so a retry replaces its own file. */
-const TAIL_NAME = /^\d+\.(\d+)-\d+\.\d+\.tail$/
+/**
+ * `<partition>.<first offset>-<last offset>.<last leader epoch>.tail`. These determine the records, so a retry replaces its own file.
+ * The name ends in `.recovery.tail` if a forced recovery has given up the records.
+ */
+const TAIL_NAME = /^\d+\.(\d+)-\d+\.\d+(?:\.recovery)?\.tail$/
+const GIVEN_UP_SUFFIX = '.recovery.tail'
 const PARTIAL_SUFFIX = '.tail.tmp'
-const CHUNK_BYTES = 1024 * 1024
 /** A follower on a full disk learns of deletions only after it has truncated, so a tail of the usual size may use the reserve. */
 const RESERVE_USE_MAX_BYTES = 4 * 1024 * 1024
 
@@ -30,11 +32,8 @@ export function isPartialTail(name: string): boolean {
   return name.endsWith(PARTIAL_SUFFIX)
 }
 
-export interface Tail {
-  /** It must not be appended to or truncated during the copy. */
-  readonly log: PartitionLog
-  readonly offset: Offset
-  readonly isCancelled: () => boolean
+export function isGivenUpTail(path: string): boolean {
+  return path.endsWith(GIVEN_UP_SUFFIX)
 }
 
 export class SavedTails {
@@ -42,6 +41,8 @@ export class SavedTails {
   readonly files = new Map<string, TopicId>()
   /** The last leader epoch of each log whose tail could not be saved. Such a log must not be deleted by a reassignment. */
   readonly failed = new Map<PartitionKey, LeaderEpoch>()
+  /** The logs whose given-up records found no space since this process started. */
+  readonly skipped = new Set<PartitionKey>()
   readonly #fileSystem: FileSystem
 
   constructor(fileSystem: FileSystem) {
@@ -56,7 +57,14 @@ export class SavedTails {
   async save(tail: Tail, spareBytes: number | null): Promise<string | null> {
     const key = partitionKey(tail.log.topicId, tail.log.partition)
     try {
-      const path = await this.#copy(tail, spareBytes)
+      const sizeBytes = await sizeOfTail(tail)
+      if (spareBytes !== null && sizeBytes > Math.max(spareBytes, RESERVE_USE_MAX_BYTES)) {
+        throw new VltavaError(
+          'DISK_FULL',
+          `Records that may have been acknowledged are saved before they are truncated, which needs ${sizeBytes} bytes. Free that space.`,
+        )
+      }
+      const path = await this.#copy(tail, '.tail')
       if (path !== null) this.failed.delete(key)
       return path
     } catch (error) {
@@ -65,33 +73,31 @@ export class SavedTails {
     }
   }
 
-  async #copy(tail: Tail, spareBytes: number | null): Promise<string | null> {
-    const { log, offset } = tail
-    const fileSystem = this.#fileSystem
-    const sizeBytes = await sizeOfTail(tail)
-    if (spareBytes !== null && sizeBytes > Math.max(spareBytes, RESERVE_USE_MAX_BYTES)) {
-      throw new VltavaError(
-        'DISK_FULL',
-        `Records that may have been acknowledged are saved before they are truncated, which needs ${sizeBytes} bytes. Free that space.`,
-      )
+  /**
+   * Like `save`, for records that a forced recovery has given up. The operator has accepted their loss, so a lack of space must not
+   * keep the replica from following its leader.
+   * @returns the path of the copy; null if it was cancelled, or is listed in `skipped`
+   */
+  async saveGivenUp(tail: Tail, spareBytes: number | null): Promise<string | null> {
+    try {
+      if (spareBytes === null || (await sizeOfTail(tail)) <= spareBytes)
+        return await this.#copy(tail, GIVEN_UP_SUFFIX)
+    } catch (error) {
+      if (!isOutOfSpace(error)) throw error
     }
+    this.skipped.add(partitionKey(tail.log.topicId, tail.log.partition))
+    return null
+  }
+
+  async #copy(tail: Tail, suffix: string): Promise<string | null> {
+    const { log, offset } = tail
     const { directory } = log.files.segments.context
     const lastOffset = log.logEndOffset - 1
-    const path = `${directory}.${offset}-${lastOffset}.${log.epochs.epochAt(lastOffset)}.tail`
-    const partialPath = directory + PARTIAL_SUFFIX
-    try {
-      const handle = await fileSystem.open(partialPath, 'create')
-      try {
-        if (!(await copyTail(tail, handle))) return null
-      } finally {
-        await handle.close()
-      }
-      await fileSystem.rename(partialPath, path)
-    } finally {
-      await removeIfPresent(fileSystem, partialPath)
-    }
+    const path = `${directory}.${offset}-${lastOffset}.${log.epochs.epochAt(lastOffset)}${suffix}`
+    if (!(await copyTail(this.#fileSystem, tail, { path, partialPath: directory + PARTIAL_SUFFIX })))
+      return null
     this.files.set(path, log.topicId)
-    await fileSystem.syncDirectory(directoryOf(path))
+    await this.#fileSystem.syncDirectory(directoryOf(path))
     return path
   }
 
@@ -102,41 +108,4 @@ export class SavedTails {
       if (!(await this.#fileSystem.exists(path))) this.files.delete(path)
     }
   }
-}
-
-/** An upper bound, because the offset index is sparse. */
-async function sizeOfTail({ log, offset }: Tail): Promise<number> {
-  let sizeBytes = 0
-  for (const segment of log.files.segments.all.filter(({ endOffset }) => endOffset > offset)) {
-    const firstOffset = Math.max(offset, segment.baseOffset)
-    sizeBytes += await segment.use(
-      async (view) => view.sizeBytes - view.offsetIndex.floor(firstOffset).position,
-    )
-  }
-  return sizeBytes
-}
-
-/** A read that finds new corruption throws, and the next attempt skips that range. Returns false if it was cancelled. */
-async function copyTail(
-  { log, offset: firstOffset, isCancelled }: Tail,
-  handle: FileHandle,
-): Promise<boolean> {
-  const endOffset = log.logEndOffset
-  let position = 0
-  await handle.truncate(0)
-  for (let offset = firstOffset; offset < endOffset; ) {
-    if (isCancelled()) return false
-    const corrupt = log.health.corruptRangeAt(offset)
-    if (corrupt !== undefined) {
-      offset = corrupt.endOffset
-      continue
-    }
-    const batches = await log.read({ offset, endOffset, maxBytes: CHUNK_BYTES, atLeastOneBatch: true })
-    await writeFully(handle, batches, position)
-    // One large fsync would stall those of all other files.
-    await handle.sync()
-    position += totalBytes(batches)
-    offset = offsetAfter(batches)
-  }
-  return true
 }

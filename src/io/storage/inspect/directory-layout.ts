@@ -3,6 +3,7 @@ import { VltavaError } from '../../../model/errors.ts'
 import { type PartitionKey, partitionKey } from '../../../model/ids.ts'
 import { GIT_IGNORE_NAME } from '../directory/git-ignore.ts'
 import { isLockName } from '../directory/lock-owner.ts'
+import { POINT_COPIES_DIRECTORY } from '../directory/point-copies.ts'
 import { firstOffsetOfSavedTail } from '../directory/saved-tails.ts'
 import { isPartitionName, isTopicId } from '../directory/topic-directories.ts'
 import { baseNameOf, directoryOf, type FileSystem, joinPath } from '../files/file-system.ts'
@@ -48,6 +49,7 @@ async function dataDirectoryLayout(fileSystem: FileSystem, path: string): Promis
   for (const { name, isDirectory } of await fileSystem.list(path)) {
     const entryPath = joinPath(path, name)
     if (name === 'topics' && isDirectory) await collectPartitionLogs(fileSystem, entryPath, { logs, foreign })
+    else if (name === POINT_COPIES_DIRECTORY) continue
     else if (name === 'metadata' && isDirectory) logs.push({ directory: entryPath, key: METADATA_LOG_KEY })
     else if (
       isDirectory ||

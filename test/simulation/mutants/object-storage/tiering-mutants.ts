@@ -7,9 +7,9 @@ export const TIERING_MUTANTS: readonly Mutant[] = [
     name: 'local retention deletes records that are not in the store',
     item: 'OBJ-21',
     edit: {
-      file: 'src/broker/partition/partition.ts',
-      text: 'Math.min(storedBelow, role.highWatermark,',
-      replacement: 'Math.min(role.highWatermark,',
+      file: 'src/core/replication/deletion-limits.ts',
+      text: 'Math.min(storedBelow, log.highWatermark,',
+      replacement: 'Math.min(log.highWatermark,',
     },
     killer: { kind: 'simulation', expected: /NO-GAP/ },
   },

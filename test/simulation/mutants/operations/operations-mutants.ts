@@ -85,8 +85,8 @@ export const OPERATIONS_MUTANTS: readonly Mutant[] = [
     item: 'KEPT',
     edit: {
       file: 'src/core/replication/partition-follower.ts',
-      text: 'this.#savesCommittedFromEpoch === null && this.#isProtected(offset)',
-      replacement: 'false',
+      text: 'if (this.#isProtected(offset))',
+      replacement: 'if (false)',
     },
     killer: { kind: 'simulation', expected: /KEPT/ },
   },

@@ -7,9 +7,9 @@ export const STANDBY_MUTANTS: readonly Mutant[] = [
     name: 'a standby compacts beyond its point',
     item: 'PREFIX',
     edit: {
-      file: 'src/broker/partition/partition.ts',
-      text: 'Math.min(this.highWatermark, this.#services.pointGuard.limitsOf(this.key).lastStableOffset)',
-      replacement: 'this.highWatermark',
+      file: 'src/core/replication/deletion-limits.ts',
+      text: 'Math.min(highWatermark, point.lastStableOffset)',
+      replacement: 'highWatermark',
     },
     killer: { kind: 'simulation', expected: /PREFIX|POINT/ },
   },

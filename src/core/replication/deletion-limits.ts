@@ -1,0 +1,98 @@
+// Decides which records a replica may remove from its disk, and when its whole log must be copied again. Every input is a plain
+// value, so that each rule has a table test.
+import type { Offset } from '../../model/ids.ts'
+import type { PartitionPoint } from '../../model/standby/standby-point.ts'
+
+/** What the point of a standby needs of one log. On any other broker, these offsets limit nothing. */
+export type PointLimits = Pick<PartitionPoint, 'startOffset' | 'lastStableOffset' | 'endOffset'>
+
+export interface TieredLog {
+  readonly firstReadableOffset: Offset
+  readonly highWatermark: Offset
+  readonly objectsEndOffset: Offset
+  /** The ranges of the objects that may be damaged, in ascending order. */
+  readonly untrustedRanges: readonly { readonly startOffset: Offset; readonly endOffset: Offset }[]
+  /** True for a follower that its leader has not confirmed. Its records may differ from those in the objects. */
+  readonly mayDiverge: boolean
+}
+
+/** The local records below this offset may be deleted, because committed objects without known damage have them too. */
+export function localDeletableBelow(log: TieredLog, point: PointLimits): Offset {
+  if (log.mayDiverge) return 0
+  const damaged = log.untrustedRanges.find(({ endOffset }) => endOffset > log.firstReadableOffset)
+  const storedBelow = damaged?.startOffset ?? log.objectsEndOffset
+  return Math.min(storedBelow, log.highWatermark, point.startOffset)
+}
+
+/** Stands for the high watermark in compactions and erasures. A standby must not drop a record in favour of one beyond its point. */
+export function compactableBelow(highWatermark: Offset, point: PointLimits): Offset {
+  return Math.min(highWatermark, point.lastStableOffset)
+}
+
+/**
+ * A leader cannot compare the records below its own log start with those of a follower. If the follower does not know that its
+ * records are committed up to there, they may belong to another history.
+ * @returns the offset below which not even a standby's point keeps them; 0 if there are no such records
+ */
+export function doubtfulBelow(
+  log: { readonly leaderLogStartOffset: Offset; readonly highWatermark: Offset },
+  point: PointLimits,
+): Offset {
+  const committedEnd = Math.max(log.highWatermark, point.endOffset)
+  return log.leaderLogStartOffset > committedEnd ? log.leaderLogStartOffset : 0
+}
+
+export interface FollowerStart {
+  readonly localLogStartOffset: Offset
+  /** At most the end of the follower's log. */
+  readonly leaderLogStartOffset: Offset
+  readonly doubtfulBelow: Offset
+}
+
+/** The offset to which a follower has yet to advance the start of its log; null if there is none. */
+export function pendingLogStartOffset(log: FollowerStart, point: PointLimits): Offset | null {
+  const offset = Math.min(log.leaderLogStartOffset, Math.max(point.startOffset, log.doubtfulBelow))
+  return offset > log.localLogStartOffset ? offset : null
+}
+
+/** A follower as its leader sees it. */
+export interface FollowerCopy {
+  /** The start of the follower's local log. */
+  readonly logStartOffset: Offset
+  /** Whether the follower is in the ISR, or has been proposed for it. */
+  readonly isInMaximalIsr: boolean
+  /** Whether the follower may be an eligible leader replica once the ISR is below min.insync.replicas. */
+  readonly mayBeInElr: boolean
+}
+
+export interface LeaderCopy {
+  readonly logStartOffset: Offset
+  /** null unless the log continues objects. */
+  readonly objectsEndOffset: Offset | null
+  readonly isBelowMinIsr: boolean
+}
+
+/**
+ * A copy is whole only if it has the leader's first record too. A follower whose log starts later must copy the log again before it
+ * joins the ISR. Elections and the removal of other replicas trust the ISR, so this rule protects them too.
+ *
+ * A follower that a clean election could choose keeps its log. It was whole when it joined the ISR, so it lacks only records that
+ * an earlier leader had deleted. A log with objects follows `mustRefill` instead.
+ */
+export function mustCopyAgain(follower: FollowerCopy, leader: LeaderCopy): boolean {
+  if (leader.objectsEndOffset !== null || follower.logStartOffset <= leader.logStartOffset) return false
+  return !follower.isInMaximalIsr && !(leader.isBelowMinIsr && follower.mayBeInElr)
+}
+
+/**
+ * A follower with a gap between the objects and its local log reports itself as damaged, and so cannot join the ISR. It copies the
+ * local part again, once no clean election can need its log.
+ */
+export function mustRefill(
+  follower: Omit<FollowerCopy, 'mayBeInElr'>,
+  leader: Omit<LeaderCopy, 'logStartOffset'> & { readonly hasGap: boolean },
+): boolean {
+  const { objectsEndOffset } = leader
+  if (objectsEndOffset === null || leader.hasGap || follower.logStartOffset <= objectsEndOffset) return false
+  return !leader.isBelowMinIsr && !follower.isInMaximalIsr
+}

@@ -1,0 +1,204 @@
+import { describe, expect, it } from 'vitest'
+import { json, text } from '../../../src/client/browser.ts'
+import { DATA_DIR } from '../../../src/testing/simulation/simulated-cluster.ts'
+import { COMPACTED, EAGER_CLEANUP, large, Regions } from './regions.ts'
+
+const COPIES = `${DATA_DIR}/standby-point-logs`
+
+async function problemsOf(regions: Regions, code: string) {
+  const { problems, notices } = await regions.done(regions.stage.client().admin.cluster.health())
+  return [...problems, ...notices].filter((problem) => problem.code === code)
+}
+
+describe('a log that starts later than that of its leader', () => {
+  it('an unclean election brings deleted records back -> the other replica copies them before it is in sync', async () => {
+    const regions = await Regions.start()
+    const { client, stage, virtual } = regions
+    const orders = await regions.topic('orders', { configs: { 'min.insync.replicas': '1' } })
+    await regions.done(client.admin.reassignPartitions([{ topic: 'orders', partition: 0, replicas: [2, 3] }]))
+    for (const value of ['a', 'b', 'c']) await regions.done(orders.send(value))
+    await regions.stop(3)
+    await regions.done(client.admin.deleteRecords({ topic: 'orders', partition: 0, before: 2 }))
+    await virtual.until(() => regions.logOn(4, 'orders')!.logStartOffset === 2)
+    stage.kill(2)
+    await stage.startNodes(3)
+    await virtual.pass(10_000)
+    await stage.electAll()
+    await stage.startNodes(2)
+    await regions.done(client.admin.reassignPartitions([{ topic: 'orders', partition: 0, replicas: [2] }]))
+    await virtual.until(() => regions.logOn(3, 'orders') === undefined)
+    expect(await regions.values('orders')).toEqual(['a', 'b', 'c'])
+
+    await regions.untilPoint()
+    await regions.failOver()
+    expect(await regions.values('orders')).toEqual(['a', 'b', 'c'])
+  })
+})
+
+describe('the records that a recovery has given up', () => {
+  async function goBack(before: (regions: Regions) => Promise<unknown> | undefined): Promise<Regions> {
+    const regions = await Regions.start({ ordinary: 1 })
+    const { stage, client } = regions
+    const orders = await regions.topic('orders')
+    for (const value of ['first', 'second']) await regions.done(orders.send(value))
+    await regions.untilPoint()
+    regions.setBlocked(true)
+    await regions.done(orders.send('given up'))
+    await regions.done(client.admin.deleteRecords({ topic: 'orders', partition: 0, before: 1 }))
+    await regions.failOver()
+    regions.setBlocked(false)
+    await before(regions)
+    await regions.done(stage.client().admin.standbys.add({ nodeId: 1 }))
+    await stage.startNodes(1)
+    await regions.untilPoint(1)
+    return regions
+  }
+
+  it('an old node returns -> it sets them aside, health names the file, and its point has the first record too', async () => {
+    const regions = await goBack(() => undefined)
+    expect(await problemsOf(regions, 'log-tails-saved')).toMatchObject([
+      {
+        severity: 'notice',
+        message: expect.stringMatching(/Broker 1 .*\/0\.2-2\.\d+\.recovery\.tail \(orders\)$/),
+      },
+    ])
+    expect(regions.isOnDisk(1, 'given up', `${DATA_DIR}/topics`)).toBe(true)
+    regions.stage.kill(1, 2)
+    await regions.stage.recover(1)
+    await regions.stage.startNodes(1)
+    expect(await regions.values('orders')).toEqual(['first', 'second'])
+  })
+
+  it.each([3, 5])(
+    'the new leader has deleted up to offset %i -> the old node sets its whole log aside',
+    async (end) => {
+      const regions = await goBack(async (recovered) => {
+        const client = recovered.stage.client()
+        for (let i = 2; i < end; i++) await recovered.done(client.topic('orders', { value: json() }).send(i))
+        await recovered.done(client.admin.deleteRecords({ topic: 'orders', partition: 0, before: end }))
+      })
+      expect(await problemsOf(regions, 'log-tails-saved')).toMatchObject([
+        { message: expect.stringContaining('/0.1-2.') },
+      ])
+    },
+  )
+})
+
+describe('a standby whose only leader returns on an old snapshot', () => {
+  async function rollBack({ isStandbyRestarted = false } = {}): Promise<Regions> {
+    const settings = { 'replica.high.watermark.checkpoint.interval.ms': 600_000 }
+    const regions = await Regions.start({ ordinary: 1, settings })
+    const { stage, virtual } = regions
+    const orders = await regions.topic('orders')
+    await regions.done(orders.send('a'))
+    const restore = stage.node(1).disk.snapshot()
+    await regions.done(orders.send('newer'))
+    await regions.untilPoint()
+    stage.kill(1, ...(isStandbyRestarted ? [2] : []))
+    restore()
+    await stage.startNodes(1, 2)
+    await virtual.until(() => virtual.events.includes('log-conflict'))
+    await virtual.pass(20_000)
+    return regions
+  }
+
+  it.each([false, true])(
+    'SBY-07: restarted %s -> the partition stops, health reports the conflict, and a recovery has every record',
+    async (isStandbyRestarted) => {
+      const regions = await rollBack({ isStandbyRestarted })
+      expect(regions.leaderOf('orders')).toBeNull()
+      expect(await problemsOf(regions, 'logs-conflict')).toMatchObject([
+        { message: expect.stringMatching(/^Standby 2 keeps .* orders\/0 .* offsets 1 to 1$/) },
+      ])
+      await regions.failOver()
+      expect(await regions.values('orders')).toEqual(['a', 'newer'])
+    },
+  )
+
+  it('the operator promotes it, as health advises -> the partition goes on with every record', async () => {
+    const regions = await rollBack()
+    await regions.done(regions.stage.client().admin.standbys.promote({ nodeId: 2 }))
+    await regions.stage.electAll()
+    expect(await regions.values('orders')).toEqual(['a', 'newer'])
+  })
+
+  it('the operator chooses the old disk -> the standby saves its records, follows, and gets a new point', async () => {
+    const regions = await rollBack()
+    const { admin } = regions.stage.client()
+    const plans = await regions.done(
+      admin.planUncleanElections({ topic: 'orders', partitions: [0], replica: 1 }),
+    )
+    await regions.done(admin.electUncleanLeaders(plans))
+    await regions.untilPoint()
+    expect(await problemsOf(regions, 'log-tails-saved')).toHaveLength(1)
+    await regions.failOver()
+    expect(await regions.values('orders')).toEqual(['a'])
+  })
+})
+
+describe('a point whose log must be copied again', () => {
+  async function overtake(configs: Record<string, string> = {}): Promise<Regions> {
+    const regions = await Regions.start({ ordinary: 1, settings: EAGER_CLEANUP })
+    const { client, virtual } = regions
+    const orders = await regions.topic('orders', { configs })
+    const remove = (before: number | 'end') =>
+      regions.done(client.admin.deleteRecords({ topic: 'orders', partition: 0, before }))
+    await regions.done(orders.sendAll(['deleted', 'a'].map((value) => ({ key: value, value }))))
+    await remove(1)
+    for (let i = 0; i < 9; i++) await regions.done(orders.send(large(`${i}`), { key: 'hot' }))
+    const aborted = client.transaction(async (tx) => {
+      await tx.send({ topic: 'orders', key: 'aborted', value: '0' })
+      throw new Error('abort')
+    })
+    await expect(regions.done(aborted)).rejects.toThrow('abort')
+    await virtual.pass(5_000)
+    await regions.freezePoint()
+    regions.setBlocked(true)
+    await virtual.pass(15_000)
+    await regions.done(client.topic('orders', { key: text(), value: json() }).send('later', { key: 'b' }))
+    await remove('end')
+    regions.setBlocked(false)
+    await virtual.until(() => virtual.events.includes('standby-point-log-copied'))
+    await virtual.until(() => regions.logOn(2, 'orders')!.localLogStartOffset > 12)
+    return regions
+  }
+
+  const lastValues = async (regions: Regions) =>
+    Object.fromEntries((await regions.records('orders')).map(({ key, value }) => [key, String(value).trim()]))
+
+  it.each([
+    ['a plain topic', {}],
+    ['a compacted topic', { ...COMPACTED, 'cleanup.policy': 'compact,delete' }],
+  ])(
+    'SBY-07: a deletion in %s overtakes the standby -> a recovery has the records of the point',
+    async (_, configs) => {
+      const regions = await overtake(configs)
+      regions.stage.kill(1)
+      regions.stage.node(2).losePower()
+      regions.stage.node(2).start()
+      await regions.virtual.pass(5_000)
+      regions.stage.kill(2)
+      const preview = await regions.stage.recover(2, { apply: false })
+      expect((await regions.failOver()).topics).toEqual(preview.topics)
+      expect(await lastValues(regions)).toEqual({ a: 'a', hot: '8' })
+      expect(regions.isOnDisk(2, '', COPIES)).toBe(false)
+    },
+  )
+
+  it('the next point is stored -> the copy goes', async () => {
+    const regions = await overtake()
+    expect(regions.isOnDisk(2, '"a"', COPIES)).toBe(true)
+    await regions.untilPoint()
+    expect(regions.isOnDisk(2, '', COPIES)).toBe(false)
+    await regions.failOver()
+    expect(await regions.values('orders')).toEqual([])
+  })
+
+  it('the copy is corrupt -> the recovery is refused', async () => {
+    const regions = await overtake()
+    regions.stage.kill(1, 2)
+    const { fileSystem } = regions.stage.node(2).disk
+    expect(fileSystem.flip(`${COPIES}/${fileSystem.peekNames(COPIES)[0]}`, 70, 1)).toBe(true)
+    await expect(regions.stage.recover(2)).rejects.toThrow('The log of orders/0 has lost records')
+  })
+})
