@@ -61,6 +61,7 @@ export function BrokerPage(props: {
             </Fact>
             <Fact label="Roles">{rolesText(broker, controllerId)}</Fact>
             <Fact label="Rack">{printableLine(broker.rack ?? '–')}</Fact>
+            <Fact label="Host">{printableLine(broker.host ?? '–')}</Fact>
             <Fact label="Version">{versionText(broker)}</Fact>
             <Fact label="Memory">{byteSize(broker.answer?.memoryBytes ?? null)}</Fact>
           </dl>

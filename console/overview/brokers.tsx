@@ -47,6 +47,7 @@ export function brokerColumns(controllerId: number | null): readonly Column<Brok
     { title: 'Address', cell: ({ url }) => <code class="name">{printableLine(url)}</code> },
     { title: 'Roles', cell: (broker) => rolesText(broker, controllerId) },
     { title: 'Rack', cell: ({ rack }) => printableLine(rack ?? '–') },
+    { title: 'Host', cell: ({ host }) => printableLine(host ?? '–') },
     { title: 'Version', cell: versionText },
     { title: 'Leads', isNumber: true, cell: ({ answer }) => count(answer?.leaders ?? null) },
     {

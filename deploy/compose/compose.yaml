@@ -38,6 +38,8 @@ x-broker: &broker
 
 x-settings: &settings
   VLTAVA_CONTROLLER_QUORUM_VOTERS: 1@vltava-1:7101,2@vltava-2:7101,3@vltava-3:7101
+  # Each container has a host name of its own, but all of them run on this machine.
+  VLTAVA_BROKER_HOST: docker-host
   VLTAVA_CLUSTER_SECRET_FILE: /run/cluster/cluster.secret
   VLTAVA_LISTENERS: INTERNAL://:7101,EXTERNAL://:17101
   VLTAVA_KAFKA_LISTENERS: INTERNAL://:9092,EXTERNAL://:19092

@@ -81,12 +81,15 @@ export function brokerTable(
   { marksActive = false } = {},
 ): readonly (readonly string[])[] {
   const hasRacks = brokers.some(({ rack }) => rack !== null)
+  const hasHosts = new Set(brokers.flatMap(({ host }) => host ?? [])).size > 1
   const header = ['BROKER', 'STATE', ...(hasRacks ? ['RACK'] : []), 'REPLICAS', 'LEADS', 'ADDRESS']
+  if (hasHosts) header.push('HOST')
   const rows = brokers.map((broker) => {
     const { id, url, isCordoned, isStandby, rack, replicas, leaders } = broker
     const state = `${brokerStateText(broker, marksActive)}${isStandby ? ', standby' : isCordoned ? ', cordoned' : ''}`
+    const shownHost = hasHosts ? [broker.host ?? '-'] : []
     const shownRack = hasRacks ? [rack ?? '-'] : []
-    return [String(id), state, ...shownRack, String(replicas), String(leaders), url]
+    return [String(id), state, ...shownRack, String(replicas), String(leaders), url, ...shownHost]
   })
   return [header, ...rows]
 }

@@ -97,6 +97,8 @@ export const CONFIG_REFUSAL_LINES_MAX = 100
 export const TOPIC_NAME_MAX_CHARACTERS = 249
 /** Length of a rack name; the same as for topic names. */
 export const RACK_MAX_CHARACTERS = 249
+/** Length of a `broker.host`; that of a DNS name, and so of a Kubernetes node. */
+export const HOST_MAX_CHARACTERS = 253
 /** Partitions per topic. */
 export const PARTITIONS_PER_TOPIC_MAX = 10_000
 /**

@@ -25,6 +25,7 @@ import type { Channel, Listener, Transport } from '../io/net/transport.ts'
 import { MetadataCheckpoint } from '../io/storage/directory/metadata-checkpoint.ts'
 import { LogDirectory } from '../io/storage/log-directory.ts'
 import { VltavaError } from '../model/errors.ts'
+import { brokerHostOf } from '../model/host.ts'
 import type { IncarnationId, NodeId } from '../model/ids.ts'
 import { type AuthorizingRouter, nativeAuthorization } from '../security/acl/native-authorization.ts'
 import type { Permissions } from '../security/acl/permissions.ts'
@@ -429,7 +430,8 @@ async function assembleNodeComponents(
     own.listeners.push(...native, ...kafka.listeners)
     if (config.roles.broker) guard.metadata.onImage(missingListenerLogger(log, own))
     const addresses = brokerAddresses(native, kafka.listeners, { isSingleNode })
-    const broker = { ...identity, ...addresses, rack: config.texts['broker.rack'] }
+    const host = brokerHostOf(config.texts['broker.host'], options.environment.process.hostName)
+    const broker = { ...identity, ...addresses, rack: config.texts['broker.rack'], host }
     Object.assign(
       roles,
       makeRoles({

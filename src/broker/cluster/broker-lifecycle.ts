@@ -171,6 +171,7 @@ export class BrokerLifecycle {
             previousBrokerEpoch: previousRun.brokerEpoch,
             cleanShutdown: previousRun.cleanShutdown,
             rack: identity.rack,
+            host: identity.host,
             applied: previousRun.appliedMetadata,
             metadataVersion: METADATA_VERSION,
           },
@@ -229,6 +230,7 @@ export class BrokerLifecycle {
           logConflicts: logConflicts.length > 0 ? logConflicts : undefined,
           standby: this.#options.standbyReport?.(),
           sentAfter: this.#controllerTimeNow(),
+          host: this.#options.identity.host,
         },
         // The heartbeat must time out before the broker's session does, even if queued behind a large fetch response.
         {

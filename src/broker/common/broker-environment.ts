@@ -80,6 +80,7 @@ export interface BrokerIdentity {
   readonly url: string
   readonly nativeListeners?: readonly OwnListener[]
   readonly rack: string | null
+  readonly host?: string | undefined
   readonly kafkaAddress?: string | null
   /** The named listeners to record in the metadata. */
   readonly listeners?: AdvertisedListeners | null

@@ -86,16 +86,19 @@ export function describeCluster(
     metadataOffset: image.metadataOffset,
     controllerId,
     hidesTopics: false,
-    brokers: [...image.brokers.values()].map(({ brokerId, url, fenced, rack, cordoned, isStandby }) => ({
-      brokerId,
-      url,
-      fenced,
-      isController: image.voters.some(({ nodeId }) => nodeId === brokerId),
-      rack,
-      cordoned: cordoned || isStandby === true,
-      listener: null,
-      ...(isStandby && { isStandby }),
-    })),
+    brokers: [...image.brokers.values()].map(
+      ({ brokerId, url, fenced, rack, host, cordoned, isStandby }) => ({
+        brokerId,
+        url,
+        fenced,
+        isController: image.voters.some(({ nodeId }) => nodeId === brokerId),
+        rack,
+        cordoned: cordoned || isStandby === true,
+        listener: null,
+        ...(isStandby && { isStandby }),
+        ...(host !== undefined && { host }),
+      }),
+    ),
     topics,
   }
 }

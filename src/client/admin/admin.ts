@@ -554,13 +554,14 @@ export class Admin {
   async describeCluster(options: TimeoutOptions = {}): Promise<ClusterDescription> {
     const call = startCall(this.#context, options, 'describeCluster')
     const { clusterId, controllerId, brokers, reachableBrokers } = await freshestMetadata(call, [])
-    const views = brokers.map(({ brokerId, url, fenced, isController, rack, cordoned, isStandby }) => ({
+    const views = brokers.map(({ brokerId, url, fenced, isController, rack, host, cordoned, isStandby }) => ({
       brokerId,
       url,
       fenced,
       isController,
       rack,
       cordoned,
+      ...(host !== undefined && { host }),
       ...(isStandby && { isStandby }),
     }))
     const cluster = { clusterId, controllerId, brokers: views }

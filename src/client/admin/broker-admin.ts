@@ -66,6 +66,8 @@ export interface BrokerListing extends MaybeStale {
   readonly isActiveController?: true
   /** The broker's `broker.rack`; null if it has none. */
   readonly rack: string | null
+  /** The broker's `broker.host`, which is by default the name of its machine. Absent if it is unknown, as for a broker before 0.6.0. */
+  readonly host?: string | undefined
   /** A cordoned broker is assigned no new replicas. Also true for a standby, which is assigned none. */
   readonly isCordoned: boolean
   /** Present only on a standby. */
@@ -103,12 +105,22 @@ export class BrokerAdmin {
     const partitions = topics.flatMap((topic) => topic.partitions)
     return brokers
       .map(
-        ({ brokerId: id, url, fenced: isFenced, isController, rack, cordoned: isCordoned, isStandby }) => ({
+        ({
+          brokerId: id,
+          url,
+          fenced: isFenced,
+          isController,
+          rack,
+          host,
+          cordoned: isCordoned,
+          isStandby,
+        }) => ({
           ...(controllerId === null && {
             isStale: true as const,
             isReachable: reachableBrokers.includes(id),
           }),
           ...{ id, url, isFenced, isController, rack, isCordoned },
+          ...(host !== undefined && { host }),
           replicas: partitions.filter(({ replicas }) => replicas.includes(id)).length,
           leaders: partitions.filter(({ leader }) => leader === id).length,
           ...(isStandby && { isStandby }),

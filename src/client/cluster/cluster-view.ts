@@ -37,6 +37,8 @@ export interface BrokerView {
   readonly isController: boolean
   /** The broker's `broker.rack`; null if it has none. */
   readonly rack: string | null
+  /** The broker's `broker.host`, which is by default the name of its machine. Absent if it is unknown, as for a broker before 0.6.0. */
+  readonly host?: string | undefined
   /** A cordoned broker is assigned no new replicas. Also true for a standby, which is assigned none. */
   readonly cordoned: boolean
   /** True for a standby, which has a copy of every partition without being among its replicas. Otherwise absent. */

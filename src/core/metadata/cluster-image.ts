@@ -57,6 +57,8 @@ export interface BrokerImage {
   /** The metadata offset of the last change to `fenced` or `shuttingDown`, and of the leader changes that it caused. */
   readonly stateOffset: MetadataOffset
   readonly rack: string | null
+  /** The machine on which the broker runs; absent if it is unknown. */
+  readonly host?: string | undefined
   /** A cordoned broker is assigned no new replicas. Persists across registrations. */
   readonly cordoned: boolean
   /** The highest metadata version that the broker supports (model/metadata-format-changes.ts). */

@@ -232,7 +232,10 @@ function applyBrokerChange(
   assert(broker !== undefined, `${record.type} of broker ${record.brokerId}, which is not registered`)
   if (record.type === 'broker-cordon-changed') draft.setBroker({ ...broker, cordoned: record.cordoned })
   else if (record.type === 'listeners-changed') draft.setBroker({ ...broker, listeners: record.listeners })
-  else draft.setBroker({ ...broker, kafkaAddress: record.kafkaAddress })
+  else {
+    const { kafkaAddress, host } = record
+    draft.setBroker({ ...broker, kafkaAddress, ...(host !== undefined && { host }) })
+  }
 }
 
 function applyFencing(
@@ -278,6 +281,7 @@ function applyRegistration(
     shuttingDown: false,
     stateOffset: metadataOffset,
     rack: record.rack,
+    ...(record.host !== undefined && { host: record.host }),
     cordoned: previous?.cordoned === true && !isCordonedByRecovery(draft, previous),
     metadataVersion: record.metadataVersion,
     kafkaAddress: null,

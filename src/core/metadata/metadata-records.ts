@@ -14,6 +14,7 @@ import {
   withOmittedFallback,
 } from '../../base/schema.ts'
 import { aclSchema } from '../../model/acls.ts'
+import { hostSchema } from '../../model/host.ts'
 import {
   brokerEpochSchema,
   clusterIdSchema,
@@ -213,6 +214,8 @@ export const metadataRecordSchema = union({
     rack: rackSchema,
     /** The highest metadata version that the broker supports (model/metadata-format-changes.ts). */
     metadataVersion: withOmittedFallback(metadataVersionSchema, 0),
+    /** The broker's broker.host; absent if it is unknown. Releases before 0.6.0 ignore it. */
+    host: hostSchema,
   }),
   'broker-fencing-changed': struct({
     brokerId: nodeIdSchema,
@@ -318,6 +321,8 @@ export const metadataRecordSchema = union({
     brokerId: nodeIdSchema,
     /** host:port; null if the broker has no Kafka listener. */
     kafkaAddress: kafkaAddressSchema,
+    /** The broker's broker.host; absent if it stays as it is. It is in this record so that releases before 0.6.0 can ignore it. */
+    host: hostSchema,
   }),
   /** Replaces all credentials of a user. An empty list deletes the user. */
   'user-changed': userRecordSchema,

@@ -14,6 +14,7 @@ import {
   union,
   withOmittedFallback,
 } from '../../base/schema.ts'
+import { hostSchema } from '../../model/host.ts'
 import {
   brokerEpochSchema,
   clusterIdSchema,
@@ -70,25 +71,28 @@ const voterFields: FieldsOf<VoterImage> = {
   url: nullable(text(500)),
 }
 
-const brokerFields: FieldsOf<Omit<BrokerImage, 'isStandby'>> = {
-  brokerId: nodeIdSchema,
-  brokerEpoch: brokerEpochSchema,
-  incarnationId: incarnationIdSchema,
-  directoryId: directoryIdSchema,
-  url: text(500),
-  fenced: boolean(),
-  shuttingDown: boolean(),
-  /** -1 if the broker was never unfenced. */
-  unfencedEpoch: integer<BrokerEpoch>(-1, Number.MAX_SAFE_INTEGER),
-  stateOffset: metadataOffsetSchema,
-  rack: rackSchema,
-  cordoned: withOmittedFallback(boolean(), false),
-  metadataVersion: withOmittedFallback(metadataVersionSchema, 0),
-  /** host:port of the broker's Kafka listener, or null. */
-  kafkaAddress: kafkaAddressSchema,
-  /** The addresses of the broker's named listeners, or null. */
-  listeners: advertisedListenersSchema,
-}
+const brokerFields: FieldsOf<Omit<BrokerImage, 'isStandby' | 'host'>> & { readonly host: typeof hostSchema } =
+  {
+    brokerId: nodeIdSchema,
+    brokerEpoch: brokerEpochSchema,
+    incarnationId: incarnationIdSchema,
+    directoryId: directoryIdSchema,
+    url: text(500),
+    fenced: boolean(),
+    shuttingDown: boolean(),
+    /** -1 if the broker was never unfenced. */
+    unfencedEpoch: integer<BrokerEpoch>(-1, Number.MAX_SAFE_INTEGER),
+    stateOffset: metadataOffsetSchema,
+    rack: rackSchema,
+    cordoned: withOmittedFallback(boolean(), false),
+    metadataVersion: withOmittedFallback(metadataVersionSchema, 0),
+    /** host:port of the broker's Kafka listener, or null. */
+    kafkaAddress: kafkaAddressSchema,
+    /** The addresses of the broker's named listeners, or null. */
+    listeners: advertisedListenersSchema,
+    /** The broker's broker.host; absent if it is unknown. */
+    host: hostSchema,
+  }
 
 const partitionFields = {
   partition: partitionIndexSchema,

@@ -10,6 +10,7 @@ import {
   withFallback,
   withOmittedFallback,
 } from '../../base/schema.ts'
+import { hostSchema } from '../../model/host.ts'
 import {
   brokerEpochSchema,
   directoryIdSchema,
@@ -64,6 +65,8 @@ export const registerBroker = defineApi({
     metadataVersion: withOmittedFallback(metadataVersionSchema, 0),
     /** The latest committed metadata that the broker has seen, also before a restart. A controller that lacks it refuses. */
     applied: optional(metadataPositionSchema),
+    /** The broker's broker.host; absent if it is unknown. */
+    host: hostSchema,
   }),
   response: struct({ brokerEpoch: brokerEpochSchema }),
   errors: [
@@ -147,6 +150,8 @@ export const brokerHeartbeat = defineApi({
     standby: optional(standbyReportSchema),
     /** Sent by a standby: the last `controllerTime` that it got, plus the time since then. */
     sentAfter: optional(controllerTimeSchema),
+    /** The broker's broker.host, which an older controller may not have stored at registration; absent if it is unknown. */
+    host: hostSchema,
   }),
   response: struct({
     fenced: boolean(),

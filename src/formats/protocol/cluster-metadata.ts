@@ -8,6 +8,7 @@ import {
   withFallback,
   withOmittedFallback,
 } from '../../base/schema.ts'
+import { hostSchema } from '../../model/host.ts'
 import {
   clusterIdSchema,
   leaderEpochSchema,
@@ -130,6 +131,8 @@ export const clusterMetadata = defineApi({
         ),
         /** True for a standby, which has a copy of every partition without being among its replicas. */
         isStandby: optional(boolean()),
+        /** The broker's broker.host; absent if it is unknown. */
+        host: hostSchema,
       }),
       NODES_MAX,
     ),

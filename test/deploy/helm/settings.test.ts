@@ -21,6 +21,7 @@ const HEADER = `# The broker settings, for the checks of the value \`config\`. T
 /** The settings that the chart decides, and what to do instead. */
 const DECIDED_BY_CHART: readonly (readonly [RegExp, string])[] = [
   [/^node\.id/, 'the node id is the ordinal of the pod'],
+  [/^broker\.host$/, 'the host is the Kubernetes node of the pod'],
   [/^(process\.roles|controller\.quorum\.voters)$/, 'use the value controllers'],
   [/^auto\.finalize$/, 'use the value finalizedVersion'],
   [/^log\.dir$/, 'use the value persistence'],

@@ -33,6 +33,11 @@ them too. Nothing here may depend on `replicas`, or scaling would restart every 
 {{- end }}
 - name: VLTAVA_NODE_ID_FROM_HOSTNAME
   value: "true"
+# A pod has a host name of its own, so only the Kubernetes node shows which brokers share a machine.
+- name: VLTAVA_BROKER_HOST
+  valueFrom:
+    fieldRef:
+      fieldPath: spec.nodeName
 - name: VLTAVA_PROCESS_ROLES
   value: auto
 - name: VLTAVA_CONTROLLER_QUORUM_VOTERS

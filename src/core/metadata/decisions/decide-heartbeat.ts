@@ -1,6 +1,7 @@
 // Most broker heartbeats produce no records; others unfence the broker, report failed logs, or request a shutdown.
 
 import { VltavaError } from '../../../model/errors.ts'
+import { HOST_PATTERN } from '../../../model/host.ts'
 import {
   type BrokerEpoch,
   type IncarnationId,
@@ -45,6 +46,7 @@ export interface Heartbeat {
   readonly metadataVersion: number
   /** host:port of the broker's Kafka listener, if any. */
   readonly kafkaAddress?: string | null
+  readonly host?: string | undefined
   readonly listeners?: AdvertisedListeners | null
   readonly logConflicts?: readonly LogConflict[] | undefined
   /** Whether the disk may be a snapshot of a running broker: nothing has confirmed its logs since an unclean start. */
@@ -131,15 +133,33 @@ function metadataVersionRecord(
 function addressRecords(
   context: DecisionContext,
   broker: BrokerImage,
-  { kafkaAddress = null, listeners = null }: Heartbeat,
+  { kafkaAddress = null, listeners = null, host }: Heartbeat,
 ): MetadataRecord[] {
   const { brokerId } = broker
   const records: MetadataRecord[] = []
-  if (kafkaAddress !== broker.kafkaAddress)
+  if (host !== undefined && host !== broker.host && HOST_PATTERN.regex.test(host))
+    records.push(...hostRecords(context, { ...broker, kafkaAddress, host }))
+  else if (kafkaAddress !== broker.kafkaAddress)
     records.push({ type: 'kafka-address-changed', brokerId, kafkaAddress })
   if (!isSameListeners(listeners, broker.listeners))
     records.push({ type: 'listeners-changed', brokerId, listeners })
   return records.filter((record) => context.nodesBelowVersion(metadataVersionNeeded(record)).length === 0)
+}
+
+/**
+ * Releases before 0.6.0 drop the hosts: a controller from a registration, and every node from the snapshots that it writes. A broker
+ * whose host is missing may therefore lack those of the others too, so all known hosts are written again.
+ */
+function hostRecords({ image }: DecisionContext, reporter: BrokerImage): MetadataRecord[] {
+  return [...image.brokers.values()]
+    .map((broker) => (broker.brokerId === reporter.brokerId ? reporter : broker))
+    .filter(({ host }) => host !== undefined)
+    .map(({ brokerId, kafkaAddress, host }) => ({
+      type: 'kafka-address-changed',
+      brokerId,
+      kafkaAddress,
+      host,
+    }))
 }
 
 function brokerCaughtUpCause(context: DecisionContext, broker: BrokerImage): Cause {

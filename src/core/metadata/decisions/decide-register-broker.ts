@@ -1,6 +1,8 @@
 // Registers a newly started broker process (incarnation). Its broker epoch is the batch's metadata offset, so epochs are unique
 // and a quick restart is never mistaken for the previous process (KIP-380).
+
 import { VltavaError } from '../../../model/errors.ts'
+import { checkHost } from '../../../model/host.ts'
 import type { BrokerEpoch, IncarnationId, NodeId } from '../../../model/ids.ts'
 import { checkRack } from '../../../model/rack.ts'
 import {
@@ -15,7 +17,7 @@ import { checkMetadataVersion } from '../readable-records.ts'
 import { causeOf, type Decision, type DecisionContext } from './decision.ts'
 
 export interface RegisterBroker
-  extends Pick<BrokerImage, 'incarnationId' | 'directoryId' | 'url' | 'rack' | 'metadataVersion'> {
+  extends Pick<BrokerImage, 'incarnationId' | 'directoryId' | 'url' | 'rack' | 'host' | 'metadataVersion'> {
   /** The sender's id, from the authenticated connection. */
   readonly brokerId: NodeId
   readonly previousBrokerEpoch: BrokerEpoch | null
@@ -29,7 +31,7 @@ export function decideRegisterBroker(
   context: DecisionContext,
   request: RegisterBroker,
 ): Decision<{ readonly brokerEpoch: BrokerEpoch }> {
-  const { brokerId, incarnationId, directoryId, url, rack, metadataVersion } = request
+  const { brokerId, incarnationId, directoryId, url, rack, host, metadataVersion } = request
   if (!/^wss?:\/\/./.test(url)) {
     throw new VltavaError(
       'INVALID_REQUEST',
@@ -37,6 +39,7 @@ export function decideRegisterBroker(
     )
   }
   checkRack(brokerId, rack)
+  checkHost(brokerId, host)
   checkMetadataVersion(context.image, { nodeId: brokerId, metadataVersion })
   if (
     context.image.standbys?.removedDirectoryIds.includes(directoryId) &&
@@ -71,6 +74,8 @@ export function decideRegisterBroker(
     registered?.directoryId === directoryId && isRegisteredBeforeRecovery(context.image, registered)
   const trust = isRecovered ? 'all' : assessWhichLogsAreIntact(registered, request)
   const detail = `broker ${brokerId} registered: ${trust === 'none' ? possibleDataLossReason(registered, request) : 'it continues'}`
+  // A broker that had no host has just been upgraded. Its first heartbeat records the host, and repeats those of the others for it.
+  const isUpgraded = registered !== undefined && registered.host === undefined
   const records: MetadataRecord[] = [
     {
       type: 'broker-registered',
@@ -82,6 +87,7 @@ export function decideRegisterBroker(
       cause: causeOf(context, 'broker-registered', detail),
       rack,
       metadataVersion,
+      ...(host !== undefined && !isUpgraded && { host }),
     },
   ]
   if (trust !== 'all') records.push(...removeFromIsrs(context, { brokerId, trust, detail }))

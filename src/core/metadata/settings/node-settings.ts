@@ -3,6 +3,7 @@
 // environment variables use VLTAVA_ plus the name in upper case, with _ for . and -.
 
 import { VltavaError } from '../../../model/errors.ts'
+import { HOST_PATTERN } from '../../../model/host.ts'
 import { PARTITIONS_PER_TOPIC_MAX, REPLICAS_MAX } from '../../../model/limits.ts'
 import { RACK_PATTERN } from '../../../model/rack.ts'
 import { describeAllowedRange } from './allowed-range.ts'
@@ -215,7 +216,14 @@ export const NODE_SETTINGS = {
     type: 'text',
     fallback: null,
     pattern: RACK_PATTERN,
-    doc: 'The rack or availability zone of this broker, shared by brokers that can fail together. If every broker has one, the replicas of a new partition are spread over as many racks as possible.',
+    doc: 'The rack or availability zone of this broker, shared by brokers that can fail together. The replicas of a partition are spread over as many racks as possible. A broker without one is in the rack of the other brokers on its host. If that leaves a broker without a rack, racks are ignored.',
+    clusterWide: false,
+  },
+  'broker.host': {
+    type: 'text',
+    fallback: null,
+    pattern: HOST_PATTERN,
+    doc: 'The machine on which this broker runs; by default its host name. After the racks, the replicas of a partition are spread over as many hosts as possible. Set it in a container, which has a host name of its own. It is only a label, and nobody connects to it.',
     clusterWide: false,
   },
   'controller.quorum.voters': {

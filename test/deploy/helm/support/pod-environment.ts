@@ -35,6 +35,7 @@ export function podEnvironment(
 
 function fieldValue(path: string, pod: PodIdentity): string {
   if (path === 'metadata.name') return pod.name
+  if (path === 'spec.nodeName') return `node-of-${pod.name}`
   const [, label] = /^metadata\.labels\['(.+)'\]$/.exec(path) ?? []
   if (label === undefined) throw new Error(`The tests do not know the field ${path}.`)
   return pod.labels[label] ?? ''

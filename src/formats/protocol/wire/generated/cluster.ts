@@ -308,6 +308,7 @@ function writeBrokerHeartbeatRequest(writer: MsgpackWriter, value: BrokerHeartbe
   if (value.logConflicts !== undefined) length = 18
   if (value.standby !== undefined) length = 19
   if (value.sentAfter !== undefined) length = 20
+  if (value.host !== undefined) length = 21
   writer.arrayLength(length)
   writer.integer(value.brokerEpoch)
   writer.integer(value.metadataOffset)
@@ -347,6 +348,9 @@ function writeBrokerHeartbeatRequest(writer: MsgpackWriter, value: BrokerHeartbe
   if (length === 19) return
   if (value.sentAfter === undefined) writer.nil()
   else writeBrokerHeartbeatRequestSentAfter(writer, value.sentAfter)
+  if (length === 20) return
+  if (value.host === undefined) writer.nil()
+  else writer.text(value.host)
 }
 function readBrokerHeartbeatRequest(reader: MsgpackReader): BrokerHeartbeatRequest {
   const length = reader.arrayLength(7, Infinity)
@@ -371,8 +375,9 @@ function readBrokerHeartbeatRequest(reader: MsgpackReader): BrokerHeartbeatReque
     logConflicts: length <= 17 ? undefined : reader.takeNil() ? undefined : readBrokerHeartbeatRequestLogConflicts(reader),
     standby: length <= 18 ? undefined : reader.takeNil() ? undefined : readBrokerHeartbeatRequestStandby(reader),
     sentAfter: length <= 19 ? undefined : reader.takeNil() ? undefined : readBrokerHeartbeatRequestSentAfter(reader),
+    host: length <= 20 ? undefined : reader.takeNil() ? undefined : reader.text(253),
   }
-  if (length > 20) reader.skip(length - 20)
+  if (length > 21) reader.skip(length - 21)
   return value
 }
 

@@ -1,0 +1,32 @@
+// The name of the machine on which a broker runs: its `broker.host`.
+import { optional, text } from '../base/schema.ts'
+import { VltavaError } from './errors.ts'
+import type { NodeId } from './ids.ts'
+import { HOST_MAX_CHARACTERS } from './limits.ts'
+
+/** Valid host names. ASCII only, because different Unicode strings can look identical. */
+export const HOST_PATTERN = {
+  regex: new RegExp(`^[!-~]([ -~]{0,${HOST_MAX_CHARACTERS - 2}}[!-~])?$`),
+  meaning: `1 to ${HOST_MAX_CHARACTERS} printable ASCII characters without blanks at the ends, such as machine-7`,
+} as const
+
+/** Absent if the host is unknown, as for a broker of a release before 0.6.0. */
+export const hostSchema = optional(text(HOST_MAX_CHARACTERS))
+
+/** The setting, or else the name of the machine. That name is escaped if need be, so that it cannot keep a node from starting. */
+export function brokerHostOf(setting: string | null, machineName: string | undefined): string | undefined {
+  if (setting !== null) return setting
+  const escaped = machineName?.replaceAll(
+    /[^!-~]/g,
+    (character) => `%${character.charCodeAt(0).toString(16)}`,
+  )
+  return escaped?.slice(0, HOST_MAX_CHARACTERS) || undefined
+}
+
+export function checkHost(brokerId: NodeId, host: string | undefined): void {
+  if (host === undefined || HOST_PATTERN.regex.test(host)) return
+  throw new VltavaError(
+    'INVALID_REQUEST',
+    `The host of broker ${brokerId} must be ${HOST_PATTERN.meaning}, got ${JSON.stringify(host)}. Change its broker.host.`,
+  )
+}
