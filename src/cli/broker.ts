@@ -69,7 +69,7 @@ async function list(options: CommonOptions, terminal: Terminal): Promise<number>
   }
   // Scripts parse the piped table, so its cells stay as they are and the active controller is named on stderr.
   const marksActive = isOutputTty(terminal)
-  terminal.stdout.write(`${formatColumns(brokerTable(brokers, { marksActive }))}\n`)
+  terminal.stdout.write(`${formatColumns(brokerTable(brokers, { marksActive, showsHosts: marksActive }))}\n`)
   const isMarked = marksActive && brokers.some(({ isActiveController }) => isActiveController)
   if (!isMarked && controllerId !== null)
     printToStderr(terminal, `Node ${controllerId} is the active controller.`)
@@ -78,10 +78,10 @@ async function list(options: CommonOptions, terminal: Terminal): Promise<number>
 
 export function brokerTable(
   brokers: readonly BrokerListing[],
-  { marksActive = false } = {},
+  { marksActive = false, showsHosts = false } = {},
 ): readonly (readonly string[])[] {
   const hasRacks = brokers.some(({ rack }) => rack !== null)
-  const hasHosts = new Set(brokers.flatMap(({ host }) => host ?? [])).size > 1
+  const hasHosts = showsHosts && brokers.some(({ host }) => host !== undefined)
   const header = ['BROKER', 'STATE', ...(hasRacks ? ['RACK'] : []), 'REPLICAS', 'LEADS', 'ADDRESS']
   if (hasHosts) header.push('HOST')
   const rows = brokers.map((broker) => {

@@ -65,6 +65,7 @@ import { addRestoreHandlers } from './object-storage/restore-handlers.ts'
 import type { OwnVote } from './own-vote.ts'
 import { RaftLogStore, type StoredLog, segmentBytesFor } from './raft-log-store.ts'
 import { SnapshotFiles } from './snapshot-files.ts'
+import { spreadProblems } from './spread-problems.ts'
 import { addStandbyHandlers } from './standby-flows.ts'
 import { Voter, type VoterOptions } from './voter.ts'
 
@@ -169,10 +170,12 @@ export class ControllerNode {
   get problems(): readonly NodeFinding[] {
     if (this.#voter === null) return []
     const { nodeId, voters } = this.#options
+    const { sessions } = this.#voter.controller
     return [
       ...this.#voter.lineageGuard.problems,
       ...this.#voter.brokerConflicts.problems,
       ...voterListProblems(nodeId, { listed: voters, voters: this.image.voters }),
+      ...(sessions === null ? [] : spreadProblems(this.image, sessions.health)),
     ]
   }
 

@@ -85,6 +85,13 @@ export const PROBLEMS = {
   'too-few-brokers': kind('warning', 'There are too few brokers for the replicas that topics should have'),
   'min-isr-equals-replicas': kind('warning', 'A topic needs all of its replicas for acks=all'),
 
+  // The spread of replicas
+  'replicas-not-spread': kind(
+    'warning',
+    'Partitions have more replicas in one rack or on one host than necessary',
+  ),
+  'rack-missing': kind('notice', 'Racks are ignored, because a broker has none'),
+
   // The object store
   'object-store-unavailable': kind('warning', 'A broker cannot use the object store'),
   'object-store-not-owned': kind('warning', 'The cluster does not own its prefix in the object store'),

@@ -65,6 +65,16 @@ describe('the list of brokers', () => {
     expect(states).toEqual(['alive, controller', 'alive, active controller'])
   })
 
+  it('a broker has a host -> a last column, only on request', () => {
+    const brokers = [listing(1, { host: 'machine-7' }), listing(2)]
+    expect(brokerTable(brokers, { showsHosts: true }).map((row) => row.at(-1))).toEqual([
+      'HOST',
+      'machine-7',
+      '-',
+    ])
+    expect(brokerTable(brokers)[0]!.at(-1)).toBe('ADDRESS')
+  })
+
   it('a broker has one -> a column', () => {
     const brokers = [listing(1, { rack: 'eu-1a', isController: false }), listing(2)]
     expect(brokerTable(brokers)).toEqual([

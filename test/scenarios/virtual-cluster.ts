@@ -24,6 +24,8 @@ export class VirtualCluster {
     readonly voters?: number
     /** In how many racks they stand, in turns. Default: none has one. */
     readonly racks?: number
+    /** On how many hosts they run, in turns. Default: none has one. */
+    readonly hosts?: number
     readonly settings?: Readonly<Record<string, string | number>>
     /** As of SimulatedNetworkOptions. */
     readonly backsOff?: boolean
@@ -45,6 +47,7 @@ export class VirtualCluster {
       nodes: options.nodes,
       voters: options.voters ?? options.nodes,
       racks: options.racks ?? null,
+      hosts: options.hosts ?? null,
       settings: options.settings ?? {},
       buckets: options.buckets,
       diskSpeed: { syncMs: 1, otherMs: 0.1 },

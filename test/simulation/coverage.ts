@@ -55,6 +55,7 @@ export const REQUIRED_MARKS: readonly string[] = [
   'replicas moved',
   'move cancelled',
   'partitions spread over racks',
+  'placed in a rack or on a host that is down',
   'broker cordoned',
   'broker drained',
   'placed past a cordoned broker',

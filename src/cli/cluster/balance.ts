@@ -32,7 +32,7 @@ interface BalanceOptions extends CommonOptions {
 export function addBalanceCommand(cluster: Command, terminal: Terminal, run: RunAction): void {
   withConnectionOptions(cluster.command('balance'))
     .description(
-      'spread replicas evenly over the brokers by size, count and rack, such as after adding a broker',
+      'spread replicas evenly over the brokers by size, count, rack and host, such as after adding a broker',
     )
     .option('--dry-run', 'only show the moves, and each broker before and after')
     .option(
@@ -177,14 +177,24 @@ function describeMoves(plan: BalancePlan): string {
 
 function brokerTable({ brokers }: BalancePlan): string {
   const hasRacks = brokers.some(({ rack }) => rack !== null)
-  const rows = brokers.map(({ id, rack, restriction, before, after }) => [
+  const hasHosts = new Set(brokers.flatMap(({ host }) => host ?? [])).size > 1
+  const rows = brokers.map(({ id, rack, host, restriction, before, after }) => [
     restriction === null ? String(id) : `${id} (${restriction})`,
     ...(hasRacks ? [rack ?? '-'] : []),
     `${before.replicas} -> ${after.replicas}`,
     `${formatByteSize(before.bytes)} -> ${formatByteSize(after.bytes)}`,
     `${before.leaders} -> ${after.leaders}`,
+    ...(hasHosts ? [host ?? '-'] : []),
   ])
-  return `${formatColumns([['BROKER', ...(hasRacks ? ['RACK'] : []), 'REPLICAS', 'SIZE', 'LEADERS'], ...rows])}\n`
+  const header = [
+    'BROKER',
+    ...(hasRacks ? ['RACK'] : []),
+    'REPLICAS',
+    'SIZE',
+    'LEADERS',
+    ...(hasHosts ? ['HOST'] : []),
+  ]
+  return `${formatColumns([header, ...rows])}\n`
 }
 
 function reportStaying(partitions: readonly StuckPartition[], terminal: Terminal): void {

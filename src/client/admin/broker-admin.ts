@@ -19,6 +19,7 @@ import { type DrainPlan, drainPlan } from './drain-plan.ts'
 import { CONCURRENT_MOVES_MAX } from './follow-moves.ts'
 import { freshestMetadata, type MaybeStale } from './metadata-freshness.ts'
 import { listMoves, type ReassignmentStarted, startMoves } from './reassign-calls.ts'
+import { fetchReplicaLimits } from './replica-limits.ts'
 
 const DRAIN_REASSIGNMENTS_DEFAULT = 100
 
@@ -132,7 +133,7 @@ export class BrokerAdmin {
 
   /**
    * Starts moving all replicas off a broker, to decommission it. The broker is cordoned first, and stays so until `uncordon`.
-   * Each replica goes to the broker with the fewest replicas; if all brokers have racks, rack diversity takes priority. New
+   * Each replica goes to a live broker that spreads its partition best over racks and hosts, and then has the fewest replicas. New
    * replicas are voters, even if they replace an observer.
    *
    * Returns once the reassignments have started; call it again to start more. The broker is empty when `moves` and `stuck` are
@@ -175,7 +176,10 @@ export class BrokerAdmin {
           `A drain needs the right "describe" on all topics, and rules hide some (vltava acl add --topic '*').${movesMax > 0 ? ` Broker ${drainedBrokerId} stays cordoned.` : ''}`,
         )
       }
-      const plan = drainPlan({ drainedBrokerId, brokers, topics, ongoingReassignments, allowFewerReplicas })
+      const input = { drainedBrokerId, brokers, topics, ongoingReassignments, allowFewerReplicas }
+      let plan = drainPlan(input)
+      if (plan.moves.length > 0)
+        plan = drainPlan({ ...input, replicasMax: await fetchReplicaLimits(call, brokers) })
       const partitions = plan.moves.slice(0, Math.max(0, movesMax - plan.underWay))
       if (partitions.length === 0) return { ...plan, results: [] }
       return { ...plan, results: await startMoves(call, partitions) }

@@ -1,4 +1,5 @@
 import type { NodeId } from '../../model/ids.ts'
+import { leastCrowded, replicaLimit, topologyOf } from '../../model/replica-spread.ts'
 import { hasWorkerTopicPrefix, isCoordinatorTopic } from '../../model/topic-name.ts'
 import type { BrokerView, PartitionView } from '../cluster/cluster-view.ts'
 import type { TopicPartition } from '../common/topic-partition.ts'
@@ -6,7 +7,12 @@ import { type OngoingReassignment, partitionName, type WantedReplicas } from './
 
 export interface DrainInput {
   readonly drainedBrokerId: NodeId
-  readonly brokers: readonly Pick<BrokerView, 'brokerId' | 'fenced' | 'rack' | 'cordoned'>[]
+  readonly brokers: readonly Pick<
+    BrokerView,
+    'brokerId' | 'fenced' | 'rack' | 'host' | 'cordoned' | 'isStandby'
+  >[]
+  /** The memory-based replica limits of the brokers that have reported one. */
+  readonly replicasMax?: ReadonlyMap<NodeId, number>
   readonly topics: readonly {
     readonly name: string
     readonly partitions: readonly (Pick<PartitionView, 'partition' | 'replicas'> &
@@ -33,13 +39,13 @@ export interface DrainPlan {
 }
 
 /**
- * Each replica goes to a live, uncordoned broker that has no replica of the partition. The order of preference: fewest other
- * replicas of the partition in the same rack (if all candidates have racks), fewest replicas including planned ones, lowest id.
+ * Each replica goes to a live, uncordoned broker that is below its replica limit and has no replica of the partition. The order of
+ * preference: the best spread over racks and hosts, fewest replicas including planned ones, lowest id.
  */
 export function drainPlan(input: DrainInput): DrainPlan {
   const { drainedBrokerId, topics } = input
   const replicaCounts = countReplicas(input)
-  const rackOf = racksByBroker(input)
+  const pickReplacement = replacementPicker(input, replicaCounts)
   const ongoing = new Map(input.ongoingReassignments.map((move) => [partitionName(move), move]))
   const moves: WantedReplicas[] = []
   const stuck: StuckPartition[] = []
@@ -52,10 +58,7 @@ export function drainPlan(input: DrainInput): DrainPlan {
         underWay++
         continue
       }
-      const target =
-        move === undefined
-          ? pickReplacementBroker(replicaCounts, { broker: drainedBrokerId, replicas, rackOf })
-          : null
+      const target = move === undefined ? pickReplacement({ replicas, observers }) : null
       if (target === null) {
         const outcome =
           move === undefined ? withoutReplacement(input, { replicas, observers }) : whyMoveBlocks(move)
@@ -95,6 +98,11 @@ function withoutReplacement(
   const cause = `no other broker is alive and not cordoned that has none of its ${replicas.length} replicas`
   const rest = replicas.filter((brokerId) => brokerId !== drainedBrokerId)
   const voters = rest.filter((brokerId) => !observers.includes(brokerId))
+  const full = brokers.find(
+    ({ brokerId, fenced, cordoned }) => !fenced && !cordoned && !replicas.includes(brokerId),
+  )
+  if (full !== undefined)
+    return `every broker that could take it, such as broker ${full.brokerId}, is at its limit of replicas; add a broker, give them more memory or delete topics`
   // A broker that is only down could take the replica, and its restart must not cost one.
   if (brokers.some(({ brokerId, cordoned }) => !cordoned && !replicas.includes(brokerId)))
     return `${cause}; start one`
@@ -118,36 +126,22 @@ function countReplicas({ drainedBrokerId, brokers, topics }: DrainInput): Map<No
   return replicaCounts
 }
 
-/** The rack of each broker; empty if a broker that may receive replicas has no rack. */
-function racksByBroker({ drainedBrokerId, brokers }: DrainInput): ReadonlyMap<NodeId, string | null> {
-  const allHaveRacks = brokers.every(
-    ({ brokerId, fenced, cordoned, rack }) =>
-      fenced || cordoned || brokerId === drainedBrokerId || rack !== null,
-  )
-  return new Map(allHaveRacks ? brokers.map(({ brokerId, rack }) => [brokerId, rack]) : [])
-}
-
-function pickReplacementBroker(
+/** The replacement is a voter, and only voters keep a partition writable, so the observers do not count for the spread. */
+function replacementPicker(
+  { drainedBrokerId, brokers, replicasMax }: DrainInput,
   replicaCounts: ReadonlyMap<NodeId, number>,
-  move: {
-    readonly broker: NodeId
-    readonly replicas: readonly NodeId[]
-    readonly rackOf: ReadonlyMap<NodeId, string | null>
-  },
-): NodeId | null {
-  const { broker, replicas, rackOf } = move
-  const racks = replicas.filter((replica) => replica !== broker).map((replica) => rackOf.get(replica))
-  const candidates = [...replicaCounts]
-    .filter(([brokerId]) => !replicas.includes(brokerId))
-    .map(([brokerId, replicasCount]) => {
-      const rack = rackOf.get(brokerId)
-      return { brokerId, replicasCount, replicasInRack: racks.filter((other) => other === rack).length }
-    })
-  const [first] = candidates.toSorted(
-    (a, b) =>
-      a.replicasInRack - b.replicasInRack || a.replicasCount - b.replicasCount || a.brokerId - b.brokerId,
+): (partition: Pick<PartitionView, 'replicas' | 'observers'>) => NodeId | null {
+  // A preview has not cordoned the broker yet.
+  const topology = topologyOf(
+    brokers.map((broker) => (broker.brokerId === drainedBrokerId ? { ...broker, cordoned: true } : broker)),
   )
-  return first?.brokerId ?? null
+  const load = (id: NodeId): number => replicaCounts.get(id)!
+  const isBelowLimit = (id: NodeId): boolean => load(id) < replicaLimit(replicasMax, id)
+  return ({ replicas, observers }) => {
+    const candidates = [...replicaCounts.keys()].filter((id) => !replicas.includes(id) && isBelowLimit(id))
+    const others = replicas.filter((id) => id !== drainedBrokerId && !observers.includes(id))
+    return leastCrowded(topology, { candidates, others }, (a, b) => load(a) - load(b) || a - b)
+  }
 }
 
 function whyMoveBlocks({ target }: OngoingReassignment): string {

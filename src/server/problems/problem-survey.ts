@@ -6,7 +6,11 @@ import type { BrokerNode } from '../../broker/broker-node.ts'
 import { type ControllerAddress, knownControllers } from '../../broker/cluster/controller-channel.ts'
 import type { ConnectPeer } from '../../broker/common/broker-environment.ts'
 import { isStandbyNode } from '../../core/metadata/cluster-image.ts'
-import { fromReportedProblem, surveyProblems } from '../../formats/protocol/surveys/problems.ts'
+import {
+  fromReportedProblem,
+  type ReportedProblem,
+  surveyProblems,
+} from '../../formats/protocol/surveys/problems.ts'
 import type { LogDirectory } from '../../io/storage/log-directory.ts'
 import type { NodeId } from '../../model/ids.ts'
 import type { NodeFinding } from '../../model/problems.ts'
@@ -54,7 +58,7 @@ export function addProblemSurvey(router: AuthorizingRouter, node: ProblemSurveyO
   })
 }
 
-/** These name no topic or group, so a broker may pass them on to any caller. */
+/** A broker may pass these on to any caller. Only `replicas-not-spread` names topics, which `relayedFinding` accounts for. */
 function* machineProblems(node: ProblemSurveyOptions): Iterable<NodeFinding> {
   const { nodeId, broker, directory, tlsProblems } = node
   yield* node.controller?.problems ?? []
@@ -117,8 +121,13 @@ async function queryControllers(
       const connection = await connectPeer(voter.nodeId, voter.url)
       const request = { waitMs: 0, isRelayed: true }
       const { body } = await connection.request(surveyProblems, request, { timeoutMs: CONTROLLER_TIMEOUT_MS })
-      findings.push(...body.problems.map(fromReportedProblem))
+      findings.push(...body.problems.map(relayedFinding))
     })
   await settledWithin(services.environment.clock, queries, CONTROLLER_TIMEOUT_MS)
   return [...findings]
+}
+
+/** A response does not list the topics that its texts name, so the broker cannot check them one by one. */
+function relayedFinding(problem: ReportedProblem): NodeFinding {
+  return { ...fromReportedProblem(problem), mayNameAnything: problem.code === 'replicas-not-spread' }
 }

@@ -28,7 +28,8 @@ export interface FaultInjectionConfig {
 export interface NemesisOptions extends FaultHooks {
   readonly kernel: SimulationKernel
   readonly random: Random
-  readonly cluster: Pick<SimulatedCluster, 'nodes' | 'hostNames'>
+  readonly cluster: Pick<SimulatedCluster, 'nodes' | 'hostNames'> &
+    Partial<Pick<SimulatedCluster, 'failureDomainsOf'>>
   readonly network: SimulatedNetwork
   readonly config: FaultInjectionConfig
   readonly onTrace: (line: string) => void
@@ -119,7 +120,7 @@ export class Nemesis {
     const { cluster } = this.#options
     switch (name) {
       case 'kill':
-        return this.#kill(node)
+        return this.#withNeighbours(node, (each) => this.#kill(each))
       case 'kill-all':
         return this.#applyToAllNodes((each) => this.#kill(each))
       case 'power-loss':
@@ -127,7 +128,7 @@ export class Nemesis {
       case 'power-loss-all':
         return this.#applyToAllNodes((each) => this.#losePower(each))
       case 'restart':
-        return this.#restart(node)
+        return this.#withNeighbours(node, (each) => this.#restart(each))
       case 'restart-all':
         return this.#rollingRestart(cluster.nodes)
       case 'pause':
@@ -221,6 +222,16 @@ export class Nemesis {
   #pauseOthersAndKill(node: SimulatedNode): boolean {
     for (const other of this.#options.cluster.nodes) if (other !== node) this.#pause(other)
     return this.#kill(node)
+  }
+
+  /** If the nodes have hosts, the fault hits the node alone, its whole host or its whole rack. */
+  #withNeighbours(node: SimulatedNode, act: (node: SimulatedNode) => boolean): boolean {
+    const { cluster, random } = this.#options
+    const domains = cluster.failureDomainsOf?.(node) ?? []
+    if (domains.length === 0) return act(node)
+    return randomElement(random, [[node], ...domains])
+      .map(act)
+      .includes(true)
   }
 
   #applyToAllNodes(act: (node: SimulatedNode) => boolean): boolean {

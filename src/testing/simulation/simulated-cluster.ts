@@ -18,7 +18,9 @@ export const PORT = 1
 export interface SimulatedClusterOptions extends SimulatedNodeOptions {
   readonly nodes: number
   readonly voters: number
-  /** Nodes are assigned round-robin to this many racks. Default null: no racks. */
+  /** Nodes are assigned round-robin to this many hosts. Default null: no node has a `broker.host`. */
+  readonly hosts?: number | null
+  /** The hosts, or else the nodes, are assigned round-robin to this many racks. Default null: no racks. */
   readonly racks?: number | null
   readonly settings: Readonly<Record<string, string | number>>
   /** The credentials for clients without `auth`, if the nodes require authentication. Default: the cluster secret. */
@@ -83,6 +85,15 @@ export class SimulatedCluster {
     return bootstrapOf(this.nodes.map(({ id }) => id))
   }
 
+  /** The groups of nodes that can fail together with this one: its host and its rack. None unless the nodes have hosts. */
+  failureDomainsOf({ id }: SimulatedNode): readonly (readonly SimulatedNode[])[] {
+    const { hosts = null, racks = null } = this.#options
+    if (hosts === null) return []
+    const sharing = (count: number): readonly SimulatedNode[] =>
+      this.nodes.filter((other) => ((other.id - 1) % hosts) % count === ((id - 1) % hosts) % count)
+    return racks === null ? [sharing(hosts)] : [sharing(hosts), sharing(racks)]
+  }
+
   /** The names of all nodes and clients on the network. Clients in the same process share a name. */
   get hostNames(): readonly string[] {
     return [...new Set([...this.nodes, ...this.clients].map(({ name }) => name))]
@@ -144,7 +155,8 @@ export class SimulatedCluster {
   }
 
   #nodeConfig(id: NodeId): ConfigSource {
-    const { voters, settings, racks = null } = this.#options
+    const { voters, settings, racks = null, hosts = null } = this.#options
+    const machine = hosts === null ? id - 1 : (id - 1) % hosts
     const voterAddresses = Array.from({ length: voters }, (_, i) => `${i + 1}@${nodeName(i + 1)}:${PORT}`)
     return {
       ...settings,
@@ -154,7 +166,8 @@ export class SimulatedCluster {
       'listener.host': nodeName(id),
       'listener.port': PORT,
       'controller.quorum.voters': voterAddresses.join(','),
-      ...(racks === null ? {} : { 'broker.rack': `rack-${1 + ((id - 1) % racks)}` }),
+      ...(racks === null ? {} : { 'broker.rack': `rack-${1 + (machine % racks)}` }),
+      ...(hosts === null ? {} : { 'broker.host': `host-${1 + machine}` }),
     }
   }
 }

@@ -25,6 +25,8 @@ export interface EnvironmentConfig extends FaultInjectionConfig {
   readonly voters: number
   /** The number of racks, less than the number of nodes. Default: nodes have no rack. */
   readonly racks?: number
+  /** The number of hosts: at least that of the racks, and less than that of the nodes. Default: nodes have no host. */
+  readonly hosts?: number
   readonly disk: DiskSpeed
 }
 
@@ -103,6 +105,7 @@ export class SimulationEnvironment {
       nodes: config.nodes,
       voters: config.voters,
       racks: config.racks ?? null,
+      hosts: config.hosts ?? null,
       diskSpeed: config.disk,
       onDiskFault: (node, name) => {
         if (name !== 'short-write') this.#lastDiskFaultMs.set(node, kernel.nowMs)

@@ -192,7 +192,12 @@ describeWith(['helm'], 'the Helm chart: valid values', () => {
       0,
       {
         integers: { 'log.tail.cache.bytes': 33_554_432, 'replica.lag.time.max.ms': 90_000 },
-        texts: { 'log.level': 'debug', 'console.enable': 'false', 'broker.rack': null },
+        texts: {
+          'log.level': 'debug',
+          'console.enable': 'false',
+          'broker.rack': null,
+          'broker.host': expect.stringMatching(/^node-of-/),
+        },
       },
     ],
     [

@@ -71,3 +71,58 @@ describe('brokers in racks', () => {
     expect(await racksOf(virtual, client)).toEqual(Array.from({ length: 10 }, () => ['rack-1', 'rack-2']))
   })
 })
+
+describe('brokers that share hosts', () => {
+  const hostOf = (id: number): string => `host-${1 + ((id - 1) % 3)}`
+
+  async function onThreeHosts(): Promise<VirtualCluster> {
+    const virtual = new VirtualCluster({ seed: 6, nodes: 6, voters: 3, hosts: 3 })
+    for (const node of virtual.cluster.nodes) node.start()
+    await virtual.untilAllReady()
+    return virtual
+  }
+
+  it('a topic is created while a host is down -> it takes writes at once, and later survives the loss of another host', async () => {
+    const virtual = await onThreeHosts()
+    const { client } = virtual.cluster.client()
+    const onHost = (host: string) => virtual.cluster.nodes.filter(({ id }) => hostOf(id) === host)
+    const producer = client.producer()
+    const writeToAll = () =>
+      virtual.done(
+        Promise.all([0, 1, 2, 3].map((partition) => producer.send({ topic: 't', partition, value: 'x' }))),
+      )
+    for (const node of onHost('host-3')) node.kill()
+    await virtual.pass(10_000)
+    await virtual.done(client.admin.createTopic({ name: 't', partitions: 4, replicationFactor: 3 }))
+    expect((await writeToAll()).map(({ offset }) => offset)).toEqual([0, 0, 0, 0])
+    for (const node of onHost('host-3')) node.start()
+    await virtual.untilAllReady()
+    await virtual.pass(3_000)
+    for (const node of onHost('host-1')) node.kill()
+    expect((await writeToAll()).map(({ offset }) => offset)).toEqual([1, 1, 1, 1])
+  })
+
+  it('two replicas are assigned to one host -> health warns until a balance has moved one', async () => {
+    const virtual = await onThreeHosts()
+    const { admin } = virtual.cluster.client().client
+    const listed = await virtual.done(admin.brokers.list())
+    expect(listed.map(({ host }) => host)).toEqual([1, 2, 3, 4, 5, 6].map(hostOf))
+    const { brokers } = await virtual.done(admin.describeCluster())
+    for (const { brokerId, host } of brokers) expect(host).toBe(hostOf(brokerId))
+    await virtual.done(admin.createTopic({ name: 't', partitions: 1, replicationFactor: 3 }))
+    await virtual.done(admin.reassignPartitions([{ topic: 't', partition: 0, replicas: [1, 4, 2] }]))
+    await virtual.pass(5_000)
+    const problems = async () => (await virtual.done(admin.cluster.health())).problems
+    expect(await problems()).toMatchObject([
+      {
+        code: 'replicas-not-spread',
+        message: '1 partition of t has more replicas on one host than necessary',
+        command: 'vltava cluster balance',
+      },
+    ])
+    await virtual.done(admin.cluster.balance())
+    expect(await problems()).toEqual([])
+    const { partitions } = await virtual.done(admin.describeTopic('t'))
+    expect(new Set(partitions[0]!.replicas.map(hostOf)).size).toBe(3)
+  })
+})

@@ -17,7 +17,7 @@
 // - REP-20: records are committed only when `min.insync.replicas` replicas have fsynced them
 // - REP-35, CHK-19: records are committed before they are read or acknowledged
 // - REP-44: deleted records do not come back
-// - RACKS, REMOVAL: new replicas use as many racks as they can, and no cordoned broker; a removed broker hosts none
+// - RACKS, HOSTS, REMOVAL: new partitions are writable, spread as well as they can be, and on no cordoned broker; a removed broker hosts none
 // - GROWTH: topics never lose partitions
 // - GRAY: a partition that can do without a lost link or a full disk acknowledges within 8 s
 // - STALE-LEADER, SINGLE-CONNECTION: within 10 s a replaced leader stops serving, and its clients are with the new one
@@ -112,6 +112,11 @@ export class ClusterInvariants {
   /** The number of partitions that were spread over racks. */
   get spreadOverRacks(): number {
     return this.#metadata.spreadOverRacks
+  }
+
+  /** The number of partitions that got a replica on a broker that was down, although enough others were up. */
+  get placedDuringOutage(): number {
+    return this.#metadata.placedDuringOutage
   }
 
   /** The number of placements that passed over a live cordoned broker. */

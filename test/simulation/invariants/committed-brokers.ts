@@ -6,11 +6,13 @@ export interface CommittedBroker {
   readonly shuttingDown: boolean
   readonly cordoned: boolean
   readonly rack: string | null
+  readonly host: string | undefined
 }
 
 /** The state of the brokers, computed from the committed records alone and not from the images of nodes. */
 export class CommittedBrokers {
   readonly #brokers = new Map<NodeId, CommittedBroker>()
+  #standbyIds: readonly NodeId[] = []
 
   get(brokerId: NodeId): CommittedBroker | undefined {
     return this.#brokers.get(brokerId)
@@ -20,13 +22,20 @@ export class CommittedBrokers {
     return [...this.#brokers.values()]
   }
 
+  /** The brokers that may take replicas. */
+  open(): readonly CommittedBroker[] {
+    return [...this.#brokers]
+      .filter(([id, { cordoned }]) => !cordoned && !this.#standbyIds.includes(id))
+      .map(([, broker]) => broker)
+  }
+
   /** Applies a record. Call it for every record in the order of the log. */
   committed(record: MetadataRecord): void {
     switch (record.type) {
       case 'broker-registered': {
-        const { brokerId, rack } = record
+        const { brokerId, rack, host } = record
         const cordoned = this.#brokers.get(brokerId)?.cordoned ?? false
-        this.#brokers.set(brokerId, { fenced: true, shuttingDown: false, cordoned, rack })
+        this.#brokers.set(brokerId, { fenced: true, shuttingDown: false, cordoned, rack, host })
         return
       }
       case 'broker-fencing-changed': {
@@ -36,6 +45,12 @@ export class CommittedBrokers {
       }
       case 'broker-cordon-changed':
         this.#change(record.brokerId, { cordoned: record.cordoned })
+        return
+      case 'kafka-address-changed':
+        if (record.host !== undefined) this.#change(record.brokerId, { host: record.host })
+        return
+      case 'standbys-changed':
+        this.#standbyIds = record.nodeIds
         return
       case 'broker-unregistered':
         this.#brokers.delete(record.brokerId)

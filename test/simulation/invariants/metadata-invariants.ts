@@ -46,6 +46,11 @@ export class MetadataInvariants {
     return this.#placements.spread
   }
 
+  /** The number of partitions that got a replica on a broker that was down, although enough others were up. */
+  get placedDuringOutage(): number {
+    return this.#placements.duringOutage
+  }
+
   /** The number of placements that passed over a cordoned broker. */
   get passedOver(): number {
     return this.#placements.passedOver

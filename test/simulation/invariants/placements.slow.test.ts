@@ -7,14 +7,14 @@ import { Placements } from './placements.ts'
 
 const cause = CAUSE
 
-function registered(brokerId: number, rack: string | null = null): MetadataRecord {
+function registered(brokerId: number, rack: string | null = null, host?: string): MetadataRecord {
   const run = {
     brokerEpoch: brokerId,
     incarnationId: id128('run'),
     directoryId: id128('disk'),
     url: 'ws://a:1',
   }
-  return { type: 'broker-registered', brokerId, ...run, cause, rack, metadataVersion: 0 }
+  return { type: 'broker-registered', brokerId, ...run, cause, rack, host, metadataVersion: 0 }
 }
 
 function fencing(brokerId: number, fenced: boolean, shuttingDown = false): MetadataRecord {
@@ -76,7 +76,7 @@ describe('RACKS: where a new partition begins', () => {
 
   it('in as many racks as it can -> counted where it could have been in fewer', () => {
     expect(spread(created([1, 2]))).toEqual([null, 1])
-    expect(spread(created([3, 4, 1]))).toEqual([null, 1])
+    expect(spread(created([3, 4, 1]))).toEqual([null, 0])
     expect(spread(created([2]))).toEqual([null, 0])
     expect(spread(created([1, 2, 3, 4]))).toEqual([null, 0])
   })
@@ -85,15 +85,23 @@ describe('RACKS: where a new partition begins', () => {
     expect(spread(created([1, 3]))[0]).toBe('RACKS')
   })
 
-  it('a fenced, stopping or cordoned broker takes nothing -> its rack, and whether it has one, do not count', () => {
+  it('a rack is down -> it counts, unless the partition could not be written then; a cordoned one does not', () => {
     const third = registered(5, 'a third')
-    const none = [registered(5), fencing(5, false)]
-    expect(spread(third, created([1, 2, 3]))[0]).toBe(null)
-    expect(spread(third, fencing(5, false), created([1, 2, 3]))[0]).toBe('RACKS')
+    expect(spread(third, created([1, 2, 3]))[0]).toBe('RACKS')
+    expect(check([...inRacks, third, created([1, 2, 5])]).placements.duringOutage).toBe(1)
+    expect(spread(third, created([1, 2]))[0]).toBe(null)
+    expect(spread(third, created([1, 5]))[0]).toBe('RACKS')
     expect(spread(third, fencing(5, false), cordon(5), created([1, 2, 3]))[0]).toBe(null)
-    expect(spread(...none, created([1, 3]))).toEqual([null, 0])
-    expect(spread(...none, fencing(5, false, true), created([1, 3]))[0]).toBe('RACKS')
-    expect(spread(...none, cordon(5), created([1, 3]))[0]).toBe('RACKS')
+  })
+
+  it('two replicas share a host without need -> violation, unless a host is unknown', () => {
+    const onHosts = ['a', 'a', 'b'].flatMap((host, i) => [
+      registered(i + 1, null, host),
+      fencing(i + 1, false),
+    ])
+    expect(found(...onHosts, created([1, 3]))).toBe(null)
+    expect(found(...onHosts, created([1, 2]))).toBe('HOSTS')
+    expect(found(...onHosts, registered(4), created([1, 2]))).toBe(null)
   })
 
   it('a partition that is moved -> not asked', () => {

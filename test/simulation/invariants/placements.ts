@@ -1,5 +1,5 @@
-// Checks the placement of replicas in the committed records: they go to brokers that may take them, new partitions use as many
-// racks as possible, and no broker is unregistered while it hosts replicas.
+// Checks the placement of replicas in the committed records: they go to brokers that may take them, new partitions are spread
+// over racks and hosts as well as possible, and no broker is unregistered while it hosts replicas.
 import type { MetadataRecord, MetadataRecordOf } from '../../../src/core/metadata/metadata-records.ts'
 import type { NodeId, TopicId } from '../../../src/model/ids.ts'
 import { type CommittedBroker, CommittedBrokers } from './committed-brokers.ts'
@@ -7,16 +7,26 @@ import { demand } from './violation.ts'
 
 type Placed = Pick<MetadataRecordOf<'partition-created'>, 'topicId' | 'partition' | 'replicas'>
 
+const MIN_ISR_DEFAULT = 2
+
 export class Placements {
   readonly #brokers = new CommittedBrokers()
   /** By topic and partition index. */
   readonly #replicas = new Map<TopicId, (readonly NodeId[])[]>()
+  /** No simulation sets a default for the cluster. */
+  readonly #minIsrs = new Map<TopicId, number>()
   #spread = 0
+  #duringOutage = 0
   #passedOver = 0
 
   /** The number of partitions that started in as many racks as possible and could have started in fewer. */
   get spread(): number {
     return this.#spread
+  }
+
+  /** The number of partitions that got a replica on a broker that was down, although enough others were up. */
+  get duringOutage(): number {
+    return this.#duringOutage
   }
 
   /** The number of placements while a live broker was cordoned. */
@@ -26,14 +36,18 @@ export class Placements {
 
   /**
    * Checks a committed batch. Call it once for every batch in the order of the log.
-   * @throws InvariantViolation RACKS, REMOVAL
+   * @throws InvariantViolation RACKS, HOSTS, REMOVAL
    */
   committed(records: readonly MetadataRecord[], metadataOffset: number): void {
     const where = `metadata offset ${metadataOffset}`
     for (const record of records) {
       if (record.type === 'partition-created') {
-        this.#checkRacks(record, where)
         this.#place(record, where)
+        this.#checkSpread(record, where)
+      }
+      if (record.type === 'topic-created' || record.type === 'topic-configs-changed') {
+        const minIsr = record.configs.find(({ name }) => name === 'min.insync.replicas')?.value
+        this.#minIsrs.set(record.topicId, Number(minIsr ?? MIN_ISR_DEFAULT))
       }
       if (record.type === 'partition-changed' && record.replicas !== null)
         this.#place({ ...record, replicas: record.replicas }, where)
@@ -77,29 +91,51 @@ export class Placements {
   }
 
   /**
-   * Racks count when every broker that may take replicas has one. These are the live brokers, if they suffice. Otherwise all live
-   * brokers get a replica, and the others go to as many further racks as exist.
+   * Tries every choice of voters that has enough live brokers for a write, or all live ones. None may have fewer pairs in one rack,
+   * nor as many of those and fewer on one host. This shares no code with the product, which adds one replica at a time.
    */
-  #checkRacks({ topicId, partition, replicas }: Placed, where: string): void {
-    const open = this.#brokers.all().filter(({ cordoned }) => !cordoned)
-    const alive = open.filter(({ fenced, shuttingDown }) => !(fenced || shuttingDown))
-    const isEnough = alive.length >= replicas.length
-    const chosenFrom = isEnough ? alive : open
-    if (chosenFrom.some(({ rack }) => rack === null)) return
-    const racksOf = (brokers: readonly CommittedBroker[]): number =>
-      new Set(brokers.map(({ rack }) => rack)).size
-    const racksCount = racksOf(chosenFrom)
-    const used = new Set(replicas.map((id) => this.#brokers.get(id)?.rack)).size
-    const possible = isEnough
-      ? Math.min(replicas.length, racksCount)
-      : Math.min(racksOf(alive) + replicas.length - alive.length, racksCount)
+  #checkSpread(record: MetadataRecordOf<'partition-created'>, where: string): void {
+    const { topicId, partition, replicas, observers } = record
+    const open = this.#brokers.open()
+    const voters = replicas.filter((id) => !observers.includes(id)).map((id) => this.#brokers.get(id)!)
+    const placed = `${where}: ${topicId}/${partition} is placed on ${replicas.join(',')}`
+    const liveMin = Math.min(this.#minIsrs.get(topicId) ?? MIN_ISR_DEFAULT, voters.length, liveCount(open))
     demand(
-      used === possible,
+      liveCount(voters) >= liveMin,
       'RACKS',
-      () =>
-        `${where}: ${topicId}/${partition} is placed on ${replicas.join(',')} in ${used} racks of ${possible}`,
+      () => `${placed}, of which fewer than ${liveMin} voters are up`,
     )
-    if (replicas.length > 1 && racksCount < chosenFrom.length && replicas.length < chosenFrom.length)
-      this.#spread++
+    if (liveCount(voters) < voters.length && liveCount(open) >= voters.length) this.#duringOutage++
+    // The nodes of a simulation all have a rack, or none has.
+    if (new Set(open.map(({ rack }) => rack === null)).size > 1) return
+    let choices = subsets(open, voters.length).filter((choice) => liveCount(choice) >= liveMin)
+    for (const [domain, invariant] of [
+      ['rack', 'RACKS'],
+      ['host', 'HOSTS'],
+    ] as const) {
+      if (open.some((broker) => broker[domain] === undefined)) return
+      const pairs = choices.map((choice) => pairsSharing(choice, domain))
+      const [fewest, actual] = [Math.min(...pairs), pairsSharing(voters, domain)]
+      demand(
+        actual === fewest,
+        invariant,
+        () => `${placed}, where ${actual} pairs share a ${domain} instead of ${fewest}`,
+      )
+      if (domain === 'rack' && Math.max(...pairs) > fewest) this.#spread++
+      choices = choices.filter((_, i) => pairs[i] === fewest)
+    }
   }
+}
+
+function liveCount(brokers: readonly CommittedBroker[]): number {
+  return brokers.filter(({ fenced, shuttingDown }) => !fenced && !shuttingDown).length
+}
+
+function pairsSharing(brokers: readonly CommittedBroker[], domain: 'rack' | 'host'): number {
+  return subsets(brokers, 2).filter(([a, b]) => a![domain] === b![domain]).length
+}
+
+function subsets<T>(items: readonly T[], size: number): readonly (readonly T[])[] {
+  if (size === 0) return [[]]
+  return items.flatMap((item, i) => subsets(items.slice(i + 1), size - 1).map((rest) => [item, ...rest]))
 }

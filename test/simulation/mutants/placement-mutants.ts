@@ -51,9 +51,9 @@ export const PLACEMENT_MUTANTS: readonly Mutant[] = [
     name: 'replicas are placed as if no broker had a rack',
     item: 'RACKS',
     edit: {
-      file: 'src/core/metadata/placement/placement.ts',
-      text: 'const hasRacks = sorted.every(({ rack }) => rack !== null)',
-      replacement: 'const hasRacks = sorted.every(({ rack }) => rack === undefined)',
+      file: 'src/model/replica-spread.ts',
+      text: "const rackName = usesRacks ? rackOf(broker) : ''",
+      replacement: "const rackName = usesRacks && brokerId < 0 ? rackOf(broker) : ''",
     },
     killer: { kind: 'simulation', expected: /RACKS\b/ },
   },
@@ -65,8 +65,19 @@ export const PLACEMENT_MUTANTS: readonly Mutant[] = [
       file: 'src/core/metadata/placement/place-new-partitions.ts',
       text: 'const all = [...image.brokers.values()].filter(mayTakeReplicas)',
       replacement:
-        'const all = [...image.brokers.values()].filter((one) => firstPartitionReplicas !== null || mayTakeReplicas(one))',
+        'const all = [...image.brokers.values()].filter((one) => existing !== null || mayTakeReplicas(one))',
     },
     killer: { kind: 'simulation', expected: /REMOVAL\b/ },
+  },
+  {
+    id: 'P8',
+    name: 'a new partition avoids a host that is down, and so has two replicas on another',
+    item: 'HOSTS',
+    edit: {
+      file: 'src/core/metadata/placement/place-new-partitions.ts',
+      text: 'bestSpreadGain(topology, replicas, { movable: replicas, targets }) > 0',
+      replacement: 'bestSpreadGain(topology, replicas, { movable: replicas, targets }) > 64',
+    },
+    killer: { kind: 'simulation', expected: /HOSTS\b/ },
   },
 ]

@@ -54,7 +54,7 @@ export function storeSettings({ tiering }: SimulationPlan): Readonly<Record<stri
 /** Each node applies every commit of an upload, so those that the plan does not need only cost time. */
 function withFewerNodes(plan: SimulationPlan): SimulationPlan {
   const { replicationFactor, observers = 0 } = plan.topics[0]!
-  const needed = Math.max(3, replicationFactor + observers, (plan.racks ?? 0) + 1)
+  const needed = Math.max(3, replicationFactor + observers, (plan.hosts ?? plan.racks ?? 0) + 1)
   return { ...plan, nodes: Math.min(plan.nodes, needed), voters: Math.min(plan.voters, 3) }
 }
 

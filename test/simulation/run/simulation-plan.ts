@@ -189,7 +189,8 @@ export function planOf(
   const removing = withBrokerRemoval(reading, streams.stream('removals'))
   const setting = withSettingsOperator(removing, streams.stream('settings'))
   const growing = withGrowth(setting, streams.stream('growth'))
-  const failing = withGrayFailure(growing, streams.stream('gray'))
+  const hosted = withHosts(growing, streams.stream('hosts'))
+  const failing = withGrayFailure(hosted, streams.stream('gray'))
   const timed = withWrongClocks(failing, streams.stream('clocks'))
   const journaled = withJournal(timed, streams.stream('journal'))
   const locked = withAccess(withSteadyLinks(journaled, streams.stream('links')), streams.stream('access'))
@@ -346,6 +347,13 @@ export function withQuorumOperator(plan: SimulationPlan, random: Random): Simula
 export function withRacks(plan: SimulationPlan, random: Random): SimulationPlan {
   if (!randomChance(random, 30) || plan.nodes < 3) return plan
   return { ...plan, racks: randomIntBetween(random, 2, plan.nodes - 1) }
+}
+
+/** Nodes that share hosts, and can die with their host or rack. Topics and partitions are created meanwhile. */
+function withHosts(plan: SimulationPlan, random: Random): SimulationPlan {
+  if (!randomChance(random, 30) || plan.nodes < 4) return plan
+  const hosts = randomIntBetween(random, plan.racks ?? 2, plan.nodes - 1)
+  return { ...plan, hosts, makesTopics: true, addsPartitions: true }
 }
 
 /** Consumers that read from followers and observers. */

@@ -199,6 +199,7 @@ class SimulationRun {
     for (const [name, count] of Object.entries(this.#network.counts))
       this.#mark(`network ${name}`, count as number)
     this.#mark('partitions spread over racks', this.#invariants.spreadOverRacks)
+    this.#mark('placed in a rack or on a host that is down', this.#invariants.placedDuringOutage)
     this.#mark('placed past a cordoned broker', this.#invariants.passedOver)
     return {
       seed: this.#options.seed,

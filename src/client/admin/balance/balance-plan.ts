@@ -1,5 +1,7 @@
 // Plans the moves that even out a cluster. No I/O, and the same cluster always gives the same plan.
+
 import type { NodeId } from '../../../model/ids.ts'
+import { topologyOf } from '../../../model/replica-spread.ts'
 import type { StuckPartition } from '../drain-plan.ts'
 import { partitionName } from '../reassign-calls.ts'
 import type { BalanceMove, BalancePlan, BrokerLoad } from './balance-types.ts'
@@ -13,7 +15,7 @@ import {
   partitionWeigher,
 } from './layout.ts'
 import { spreadLeaders } from './spread-leaders.ts'
-import { spreadReplicas } from './spread-replicas.ts'
+import { crowdedForLackOfSpace, spreadReplicas } from './spread-replicas.ts'
 
 type Brokers = ReadonlyMap<NodeId, BrokerState>
 
@@ -24,7 +26,16 @@ export function balancePlan(input: BalanceInput): BalancePlan {
   const byId: Brokers = new Map(states.map((broker) => [broker.id, broker]))
   const { partitions, skipped } = placePartitions(input, byId)
   const before = states.map(loadOf)
-  const layout = { brokers: states.filter(mayGiveUp), partitions }
+  const topology = topologyOf(
+    states.map(({ id, rack, host, cordoned, restriction }) => ({
+      brokerId: id,
+      rack,
+      host,
+      fenced: restriction === 'fenced',
+      cordoned: cordoned ?? restriction === 'cordoned',
+    })),
+  )
+  const layout = { brokers: states.filter(mayGiveUp), partitions, topology }
   spreadReplicas(layout)
   for (const partition of partitions) restoreOrder(partition, byId)
   // Partitions that change anyway are the first to get another preferred leader.
@@ -33,12 +44,19 @@ export function balancePlan(input: BalanceInput): BalancePlan {
   spreadLeaders({ ...layout, partitions: copiedFirst })
   return {
     brokers: states.map((broker, i) => {
-      const { id, rack, restriction } = broker
-      return { id, rack, restriction, before: before[i]!, after: loadOf(broker) }
+      const { id, rack, host, restriction } = broker
+      return {
+        id,
+        rack,
+        ...(host !== undefined && { host }),
+        restriction,
+        before: before[i]!,
+        after: loadOf(broker),
+      }
     }),
     moves: copiedFirst.flatMap((partition) => toMove(partition) ?? []),
     underWay: input.ongoingReassignments.length,
-    skipped,
+    skipped: [...skipped, ...crowdedForLackOfSpace(layout)],
   }
 }
 

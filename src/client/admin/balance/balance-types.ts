@@ -18,6 +18,8 @@ export interface BrokerBalance {
   readonly id: NodeId
   /** The broker's `broker.rack`; null if it has none. */
   readonly rack: string | null
+  /** The broker's `broker.host`; absent if it is unknown. */
+  readonly host?: string | undefined
   /** Why it gets no replicas; null if it may. Replicas move off a `full` broker, but stay on the others. */
   readonly restriction: 'fenced' | 'cordoned' | 'full' | null
   /** Its load once the reassignments in progress have ended. */
@@ -44,7 +46,7 @@ export interface BalancePlan {
   readonly moves: readonly BalanceMove[]
   /** The number of reassignments that are in progress already. The plan does not change those partitions. */
   readonly underWay: number
-  /** The partitions that the plan leaves alone, because they lack a leader or an in-sync replica. */
+  /** The partitions that the plan leaves alone, because they lack a leader or an in-sync replica, or a better spread lacks disk space. */
   readonly skipped: readonly StuckPartition[]
 }
 

@@ -1,5 +1,7 @@
 // The planner's input, and the working copy of it in which replicas are moved.
+
 import type { NodeId } from '../../../model/ids.ts'
+import type { Topology } from '../../../model/replica-spread.ts'
 import type { PartitionView } from '../../cluster/cluster-view.ts'
 import type { OngoingReassignment } from '../reassign-calls.ts'
 import type { BrokerBalance } from './balance-types.ts'
@@ -9,7 +11,9 @@ const UNIT_BYTES_MIN = 64 * 1024
 /** Lighter partitions are only counted. Otherwise a broker with one huge partition would trade thousands of them for tinier ones. */
 const WEIGHT_MIN = 0.1
 
-export interface BalanceBroker extends Pick<BrokerBalance, 'id' | 'rack' | 'restriction'> {
+export interface BalanceBroker extends Pick<BrokerBalance, 'id' | 'rack' | 'host' | 'restriction'> {
+  /** Also true for a fenced broker, whose `restriction` does not show it. */
+  readonly cordoned?: boolean
   readonly replicasMax: number
   /** The bytes that it may gain; Infinity if unknown. */
   readonly spareBytes: number
@@ -49,6 +53,7 @@ export interface Layout {
   /** The brokers that may give up replicas, sorted by id. */
   readonly brokers: readonly BrokerState[]
   readonly partitions: readonly PartitionState[]
+  readonly topology: Topology
 }
 
 /** Returns the function that converts a size in bytes to a weight, where the mean partition weighs 1. */

@@ -78,7 +78,13 @@ export function sizeLookup(rows: readonly LogRow[]): (topic: string, partition: 
 
 /** @param stats null if the broker is fenced, or its release has no surveys */
 export function toBalanceBroker(
-  { brokerId: id, rack, fenced, cordoned }: Pick<BrokerView, 'brokerId' | 'rack' | 'fenced' | 'cordoned'>,
+  {
+    brokerId: id,
+    rack,
+    host,
+    fenced,
+    cordoned,
+  }: Pick<BrokerView, 'brokerId' | 'rack' | 'host' | 'fenced' | 'cordoned'>,
   stats: Pick<
     BrokerStats,
     'diskBytes' | 'diskFreeBytes' | 'isDiskFull' | 'isRoomScarce' | 'replicasMax'
@@ -92,6 +98,8 @@ export function toBalanceBroker(
   return {
     id,
     rack,
+    host,
+    cordoned,
     restriction,
     replicasMax: Math.min(REPLICAS_PER_BROKER_MAX, replicasMax ?? REPLICAS_PER_BROKER_MAX),
     spareBytes:

@@ -1,9 +1,11 @@
-// Spreads replicas by local search. A move is made if it improves the rack spread of its partition, or keeps that spread and lowers
+// Spreads replicas by local search. A move is made if it spreads its partition better over racks and hosts, or as well and lowers
 //
 //   the sum over the brokers of  replicas² + weight²,   where the weight is the size in mean partitions.
 //
 // So large partitions even out the bytes, and empty ones the counts. Every move lowers that measure, so the search ends. It ends
 // where no move is left, which depends on the layout alone: planning again finds nothing.
+import { bestSpreadGain, crowding, offersChoice, type Topology } from '../../../model/replica-spread.ts'
+import type { StuckPartition } from '../drain-plan.ts'
 import { type BrokerState, type Layout, mayGiveUp, meanOf, type PartitionState } from './layout.ts'
 
 /** A move must narrow the gap between two brokers by this part of its size, or it is not worth copying. */
@@ -28,8 +30,9 @@ const SEARCH_RULES: readonly Rule[] = [
 
 interface Search {
   readonly targets: readonly BrokerState[]
-  /** As in the placement of new partitions, racks are a goal only if every broker has one. */
-  readonly repairsRacks: boolean
+  readonly topology: Topology
+  readonly hasSpreadChoice: boolean
+  readonly ignoresRacks: boolean
   readonly meanWeight: number
   readonly meanReplicas: number
 }
@@ -37,15 +40,17 @@ interface Search {
 interface Move {
   readonly from: BrokerState
   readonly to: BrokerState
-  /** How many fewer of the other replicas share a rack with the moved one. */
-  readonly rackGain: number
+  /** How much less the moved replica shares with the others; see `crowding`. */
+  readonly spreadGain: number
   readonly gain: number
 }
 
-export function spreadReplicas({ brokers, partitions }: Layout): void {
+export function spreadReplicas({ brokers, partitions, topology }: Layout): void {
   const search: Search = {
     targets: brokers.filter(({ restriction }) => restriction === null),
-    repairsRacks: brokers.every(({ rack }) => rack !== null),
+    topology,
+    ignoresRacks: new Set([...topology.values()].map(({ rack }) => rack)).size === 1,
+    hasSpreadChoice: offersChoice(topology),
     meanWeight: meanOf(brokers, ({ weight }) => weight),
     meanReplicas: meanOf(brokers, ({ replicas }) => replicas),
   }
@@ -63,8 +68,23 @@ export function spreadReplicas({ brokers, partitions }: Layout): void {
   }
 }
 
+/** After the search: the partitions that health will go on reporting, because it does not know how much disk space a move needs. */
+export function crowdedForLackOfSpace({ brokers, partitions, topology }: Layout): readonly StuckPartition[] {
+  if (!offersChoice(topology)) return []
+  const belowLimit = brokers.filter(({ replicas, replicasMax }) => replicas < replicasMax).map(({ id }) => id)
+  return partitions.flatMap(({ topic, original: { partition, observers }, voters }) => {
+    const replicas = voters.map(({ id }) => id)
+    const movable = voters.filter(mayGiveUp).map(({ id }) => id)
+    const targets = belowLimit.filter((id) => !observers.includes(id))
+    if (bestSpreadGain(topology, replicas, { movable, targets }) === 0) return []
+    const reason =
+      'the brokers that would spread its replicas better lack disk space; free some, or enlarge their disks'
+    return [{ topic, partition, reason }]
+  })
+}
+
 function bestMove(search: Search, partition: PartitionState, rule: Rule): Move | null {
-  const { targets, repairsRacks, meanWeight, meanReplicas } = search
+  const { targets, topology, hasSpreadChoice, ignoresRacks, meanWeight, meanReplicas } = search
   const { voters, weight } = partition
   const cost = weight * (COPY_COST * weight + rule.sizeTolerance * meanWeight)
   // Each of the two brokers adds its own part to the gain, which is half the decrease of the measure.
@@ -75,20 +95,29 @@ function bestMove(search: Search, partition: PartitionState, rule: Rule): Move |
   for (const from of voters) {
     if (!mayGiveUp(from)) continue
     const sourceGain = excess(from) - halfStep
-    const sharedNow = othersInRack(voters, from, from.rack)
+    const others = voters.filter((voter) => voter !== from).map(({ id }) => id)
+    const sharedNow = crowding(topology, from.id, others)
     for (const to of targets) {
       const targetGain = -excess(to) - halfStep
       const gain = sourceGain + targetGain - cost
       const evensOut = gain > rule.gainMin && (!rule.isDirect || (sourceGain > 0 && targetGain > 0))
-      if (!(evensOut || (repairsRacks && sharedNow > 0)) || !fits(partition, to)) continue
-      const unshared = sharedNow - othersInRack(voters, from, to.rack)
-      const rackGain = repairsRacks ? unshared : 0
-      if (unshared < 0 || (rackGain === 0 && !evensOut)) continue
-      if (best === null || (rackGain - best.rackGain || gain - best.gain) > 0)
-        best = { from, to, rackGain, gain }
+      if (!(evensOut || (hasSpreadChoice && sharedNow > 0)) || !fits(partition, to)) continue
+      const spreadGain = sharedNow - crowding(topology, to.id, others)
+      if (
+        spreadGain < 0 ||
+        (spreadGain === 0 && (!evensOut || (ignoresRacks && joinsRack(voters, from, to))))
+      )
+        continue
+      if (best === null || (spreadGain - best.spreadGain || gain - best.gain) > 0)
+        best = { from, to, spreadGain, gain }
     }
   }
   return best
+}
+
+/** Even while racks are ignored, a move that only evens out the load must not undo their spread. */
+function joinsRack(voters: readonly BrokerState[], from: BrokerState, to: BrokerState): boolean {
+  return othersInRack(voters, from, to.rack) > othersInRack(voters, from, from.rack)
 }
 
 /** Brokers without a rack count as one rack. */

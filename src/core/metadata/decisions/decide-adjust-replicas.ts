@@ -1,8 +1,10 @@
 // One step of the controller toward the replication factor that topics should have (ADR 66). It starts ordinary reassignments, so
 // their safety is that of ADR 17. It depends only on the metadata and on heartbeats, so any active controller can take the next step.
+
 import type { NodeId, TopicId, TopicPartition } from '../../../model/ids.ts'
 import { REPLICAS_MAX } from '../../../model/limits.ts'
 import { REPLICATION_FACTOR_METADATA_VERSION } from '../../../model/metadata-format-changes.ts'
+import { type Topology, topologyOf } from '../../../model/replica-spread.ts'
 import { isCoordinatorTopic } from '../../../model/topic-name.ts'
 import type { InternalTopicFactors } from '../../../model/topic-replication.ts'
 import {
@@ -134,12 +136,14 @@ class Step {
   readonly #context: DecisionContext
   readonly #facts: AdjustmentFacts
   readonly #loads: Map<NodeId, number>
+  readonly #topology: Topology
   readonly #usableBrokers: readonly NodeId[]
 
   constructor(context: DecisionContext, facts: AdjustmentFacts) {
     this.#context = context
     this.#facts = facts
     this.#loads = replicaCountsByBroker(context.image)
+    this.#topology = topologyOf([...context.image.brokers.values()])
     this.#usableBrokers = [...context.image.brokers.values()]
       .filter(
         (broker) => isBrokerActive(broker) && mayTakeReplicas(broker) && !facts.isDiskFull(broker.brokerId),
@@ -165,7 +169,14 @@ class Step {
         if (missing === 0 || (missing > 0 && copies >= CONCURRENT_COPIES_MAX)) continue
         const candidates = this.candidates({ topic, partition }, goal)
         if (typeof candidates === 'string') continue
-        const resize = { image, partition, replicationFactor: goal, candidates, loads: this.#loads }
+        const resize = {
+          image,
+          topology: this.#topology,
+          partition,
+          replicationFactor: goal,
+          candidates,
+          loads: this.#loads,
+        }
         this.#start({ topic, partition }, missing > 0 ? withMoreReplicas(resize) : withFewerReplicas(resize))
         if (missing > 0) copies++
       }

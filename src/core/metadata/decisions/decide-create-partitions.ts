@@ -6,7 +6,7 @@ import { type Assignments, checkedAssignments } from '../placement/manual-placem
 import { placeNewPartitions } from '../placement/place-new-partitions.ts'
 import { checkReplicasPerBrokerLimit } from '../placement/replica-limit.ts'
 import { addedPartitionsRefusal } from '../settings/key-index-rules.ts'
-import { topicConfigOf } from '../settings/topic-configs.ts'
+import { effectiveMinInsyncReplicas, topicConfigOf } from '../settings/topic-configs.ts'
 import {
   checkedReplicationFactor,
   type PlacementContext,
@@ -29,7 +29,7 @@ export function decideCreatePartitions(
   context: PlacementContext,
   request: CreatePartitions,
 ): Decision<PartitionsCreated> {
-  const { image, random } = context
+  const { image } = context
   const { partitions: totalPartitionsCount, assignments } = request
   const topic = topicNamed(image, checkTopicName(request.topic))
   const existing = topic.partitions.length
@@ -50,24 +50,27 @@ export function decideCreatePartitions(
   const wanted = { replicationFactor: firstPartitionReplicas.length - observersCount, observersCount }
   const replicationFactor = checkedReplicationFactor(context, wanted)
   const replicasIncludingObservers = firstPartitionReplicas.length
+  const config = topicConfigOf(topic.configs)
   const placed = assignments
     ? checkedAssignments(image, assignments, {
         partitions: totalPartitionsCount - existing,
         replicasIncludingObservers,
         replicationFactor,
       })
-    : placeNewPartitions(
-        image,
-        { totalPartitionsCount, replicasCount: replicasIncludingObservers, firstPartitionReplicas },
-        random,
-      ).slice(existing)
+    : placeNewPartitions(context, {
+        totalPartitionsCount,
+        replicasCount: replicasIncludingObservers,
+        replicationFactor,
+        minIsr: effectiveMinInsyncReplicas(config, replicationFactor),
+        existing: { count: existing, firstPartitionReplicas },
+      })
   checkReplicasPerBrokerLimit(context, placed)
   const cause = causeOf(
     context,
     'operator',
     `an operator raised the partitions of ${topic.name} from ${existing} to ${totalPartitionsCount}`,
   )
-  const synced = topicConfigOf(topic.configs).flushMessages === 1
+  const synced = config.flushMessages === 1
   const { topicId } = topic
   const records = placed.map((replicas, i) =>
     partitionCreatedRecord(

@@ -17,6 +17,7 @@ import { factorFromSetting } from '../replication-factor.ts'
 import {
   type ConfigEntry,
   checkTopicConfigs,
+  effectiveMinInsyncReplicas,
   toConfigList,
   topicConfigOf,
 } from '../settings/topic-configs.ts'
@@ -99,21 +100,24 @@ export function createWithoutNameCheck(
   }
   const replicationFactor = assignments?.[0]?.length ?? checkedReplicationFactor(context, wanted)
   const replicasIncludingObservers = replicationFactor + observersCount
+  const config = topicConfigOf(configResolver(defaults)({ name, overrides: configs }))
   const placed = assignments
     ? checkedAssignments(image, assignments, {
         partitions: totalPartitionsCount,
         replicasIncludingObservers,
         replicationFactor,
       })
-    : placeNewPartitions(
-        image,
-        { totalPartitionsCount, replicasCount: replicasIncludingObservers, firstPartitionReplicas: null },
-        random,
-      )
+    : placeNewPartitions(context, {
+        totalPartitionsCount,
+        replicasCount: replicasIncludingObservers,
+        replicationFactor,
+        minIsr: effectiveMinInsyncReplicas(config, replicationFactor),
+        existing: null,
+      })
   checkReplicasPerBrokerLimit(context, placed)
   const topicId = newTopicId(image, random)
   const cause = causeOf(context, 'topic-created', `topic ${name} was created`)
-  const synced = topicConfigOf(configResolver(defaults)({ name, overrides: configs })).flushMessages === 1
+  const synced = config.flushMessages === 1
   const chosen = isChosen && { requestedReplicationFactor: replicationFactor }
   const records: MetadataRecord[] = [
     { type: 'topic-created', topicId, name, configs: toConfigList(configs), ...chosen },
@@ -143,12 +147,8 @@ export function partitionCreatedRecord(
     readonly replicationFactor: number
   },
 ): MetadataRecord {
-  const { image, replicationFactor } = placed
+  const { image, replicas, replicationFactor } = placed
   const isActive = (brokerId: NodeId): boolean => isBrokerActive(image.brokers.get(brokerId))
-  const active = placed.replicas.filter(isActive)
-  const inactive = placed.replicas.filter((brokerId) => !isActive(brokerId))
-  // If enough brokers are active to fill the replication factor, the inactive ones become the observers (asynchronous replicas).
-  const replicas = active.length >= replicationFactor ? [...active, ...inactive] : placed.replicas
   const isr = replicas.slice(0, replicationFactor).filter(isActive)
   return {
     type: 'partition-created',

@@ -18,12 +18,14 @@ import { overridesOfNewTopic, topicRuleRecords } from '../decisions/decide-topic
 import { causeOf } from '../decisions/decision.ts'
 import type { MetadataRecord } from '../metadata-records.ts'
 import { placeNewPartitions } from '../placement/place-new-partitions.ts'
-import { checkReplicasPerBrokerLimit } from '../placement/replica-limit.ts'
+import { checkReplicasPerBrokerLimit, replicaCountsByBroker } from '../placement/replica-limit.ts'
 import { inheritedConfigs, RETENTION_CONFIGS } from '../settings/indexed-defaults.ts'
 import {
   type ConfigMap,
+  effectiveMinInsyncReplicas,
   isTiered,
   TOPIC_SETTINGS,
+  type TopicConfig,
   toConfigList,
   toConfigMap,
   topicConfigOf,
@@ -32,6 +34,11 @@ import { configResolver, topicDefaultsOf } from '../settings/topic-defaults.ts'
 
 /** Every partition record repeats it, so it is kept short. */
 const CAUSE_DETAIL = 'restored from a backup'
+
+interface StepContext extends PlacementContext {
+  /** The replicas on each broker, including those that this step has placed so far. */
+  readonly replicaCounts: Map<NodeId, number>
+}
 
 export function restoreStepRecords(
   context: PlacementContext,
@@ -66,11 +73,12 @@ export function restoreStepRecords(
         .filter(({ groupId }) => !image.groupConfigs.has(groupId))
         .map((group) => ({ type: 'group-configs-changed', ...group, cause }))
     case 'topics': {
-      const records = step.topics.flatMap((part) => topicRecords(context, restore, part))
       // As at their creation, the coordinators' topics are exempt from the memory-based limit.
       const replicasMax = step.topics.every(({ name }) => isCoordinatorTopic(name))
         ? undefined
         : context.replicasMax
+      const placing = { ...context, replicasMax, replicaCounts: replicaCountsByBroker(image) }
+      const records = step.topics.flatMap((part) => topicRecords(placing, restore, part))
       const placed = records.flatMap((record) =>
         record.type === 'partition-created' ? [record.replicas] : [],
       )
@@ -109,7 +117,7 @@ export function originalConfigs({ inherited, overrides }: RestoredTopicPart): Co
 }
 
 function topicRecords(
-  context: PlacementContext,
+  context: StepContext,
   restore: RestoreState,
   part: RestoredTopicPart,
 ): MetadataRecord[] {
@@ -140,7 +148,7 @@ function topicRecords(
     synced: config.flushMessages === 1,
   }
   const download = mustDownload(restore, part) || config.cleanupCompacts
-  const { placed, replicationFactor } = place(context, part)
+  const { placed, replicationFactor } = place(context, part, config)
   for (const [i, { leaderEpoch, directory, range }] of part.partitions.entries()) {
     const partition = firstPartition + i
     const source =
@@ -187,10 +195,11 @@ function restoredOverrides(
 
 /** With fewer brokers than before, the observers are the first to go. */
 function place(
-  context: PlacementContext,
+  context: StepContext,
   part: RestoredTopicPart,
+  config: TopicConfig,
 ): { readonly placed: readonly (readonly NodeId[])[]; readonly replicationFactor: number } {
-  const { image, random } = context
+  const { image, replicaCounts } = context
   const brokerCount = Math.max(1, [...image.brokers.values()].filter(mayTakeReplicas).length)
   const replicasCount = Math.min(brokerCount, part.replicationFactor + part.observerCount)
   const voterCount = Math.min(brokerCount, part.replicationFactor)
@@ -198,6 +207,14 @@ function place(
     replicationFactor: voterCount,
     observersCount: replicasCount - voterCount,
   })
-  const wanted = { totalPartitionsCount: part.partitions.length, replicasCount, firstPartitionReplicas: null }
-  return { placed: placeNewPartitions(image, wanted, random), replicationFactor }
+  const placed = placeNewPartitions(context, {
+    totalPartitionsCount: part.partitions.length,
+    replicasCount,
+    replicationFactor,
+    minIsr: effectiveMinInsyncReplicas(config, replicationFactor),
+    existing: null,
+    replicaCounts,
+  })
+  for (const brokerId of placed.flat()) replicaCounts.set(brokerId, (replicaCounts.get(brokerId) ?? 0) + 1)
+  return { placed, replicationFactor }
 }

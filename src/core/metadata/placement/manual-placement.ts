@@ -32,7 +32,18 @@ export function checkedAssignments(
       )
     }
   }
-  return assignments
+  return assignments.map((replicas) => withActiveVoters(image, replicas, expected.replicationFactor))
+}
+
+/** If enough of the brokers are active to fill the replication factor, the inactive ones become the observers. */
+function withActiveVoters(
+  { brokers }: ClusterImage,
+  replicas: readonly NodeId[],
+  replicationFactor: number,
+): readonly NodeId[] {
+  const active = replicas.filter((brokerId) => isBrokerActive(brokers.get(brokerId)))
+  if (active.length < replicationFactor) return replicas
+  return [...active, ...replicas.filter((brokerId) => !active.includes(brokerId))]
 }
 
 function invalidAssignmentReason(

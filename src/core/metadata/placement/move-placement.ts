@@ -3,6 +3,7 @@
 import { operand } from '../../../base/printable.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import type { NodeId } from '../../../model/ids.ts'
+import { type Topology, topologyOf } from '../../../model/replica-spread.ts'
 import { isCoordinatorTopic } from '../../../model/topic-name.ts'
 import type { InternalTopicFactors } from '../../../model/topic-replication.ts'
 import { nonObserverReplicas, ordinaryBrokers, type PartitionImage } from '../cluster-image.ts'
@@ -31,13 +32,20 @@ interface Placement extends MoveInput {
   /** No move has cordoned a node, so every replica is one that an operator or the creation of its topic chose. */
   readonly isFirstStep: boolean
   readonly loads: Map<NodeId, number>
+  readonly topology: Topology
 }
 
 /** @throws VltavaError INVALID_REQUEST if the targets cannot host the replicas */
 export function placeOnTargets(input: MoveInput): readonly MovedPartition[] {
   const { image } = input
   const isFirstStep = !ordinaryBrokers(image).some(({ cordoned }) => cordoned)
-  const placement = { ...input, isFirstStep, loads: replicaCountsByBroker(image) }
+  // Only the place of each target is passed on, because one that is still a standby or cordoned will be neither after the move.
+  const topology = topologyOf(
+    [...image.brokers.values()]
+      .filter(({ brokerId }) => input.targets.includes(brokerId))
+      .map(({ brokerId, rack, host }) => ({ brokerId, rack, host })),
+  )
+  const placement = { ...input, isFirstStep, topology, loads: replicaCountsByBroker(image) }
   // Partitions with few replicas have few possible leaders, so they choose first.
   const sized = [...partitionsOf(image)]
     .map((target) => ({ ...target, factor: factorAfterMove(placement, target) }))
@@ -70,7 +78,7 @@ function factorAfterMove(
 }
 
 function place(placement: Placement, { topic, partition, factor }: SizedPartition): MovedPartition {
-  const { image, targets, loads, isFirstStep } = placement
+  const { image, targets, loads, isFirstStep, topology } = placement
   const limits = isCoordinatorTopic(topic.name) ? undefined : placement.replicasMax
   const observing = partition.observers.filter((id) => targets.includes(id))
   const others = targets.filter((id) => !partition.replicas.includes(id))
@@ -80,7 +88,7 @@ function place(placement: Placement, { topic, partition, factor }: SizedPartitio
     const replicationFactor = Math.min(count, replicas.length + candidates.length)
     if (replicationFactor <= replicas.length) return replicas
     const chosen = { ...partition, replicas, observers: [], reassignment: null }
-    return withMoreReplicas({ image, partition: chosen, replicationFactor, candidates, loads })
+    return withMoreReplicas({ image, topology, partition: chosen, replicationFactor, candidates, loads })
   }
   const kept = settledVoters(partition).filter((id) => targets.includes(id))
   // If a move is reversed, the observers are the replicas that the partition had before it.

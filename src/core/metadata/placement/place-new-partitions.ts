@@ -1,73 +1,142 @@
-// Places new partitions on active brokers. If there are too few, fenced brokers are used too, as in Kafka, so that a topic
-// created during an outage still gets its full replication factor.
+// Places new partitions. As in Kafka, the spread takes priority over which brokers are up: a partition that is created during the
+// outage of a rack or a host gets a replica there, which catches up later. But the partition always starts with a leader, and with
+// enough replicas in sync for a write if that many brokers are up.
 import type { Random } from '../../../base/random.ts'
 import type { NodeId } from '../../../model/ids.ts'
-import { type BrokerImage, type ClusterImage, isBrokerActive, mayTakeReplicas } from '../cluster-image.ts'
-import { buildRing, inferRoundRobinStart, placeReplicas, type RoundRobinStart } from './placement.ts'
+import { bestSpreadGain, leastCrowded, type Topology, topologyOf } from '../../../model/replica-spread.ts'
+import { isBrokerActive, mayTakeReplicas } from '../cluster-image.ts'
+import type { Assignments } from './manual-placement.ts'
+import { buildRing, inferRoundRobinStart, placeReplicas, rotated } from './placement.ts'
+import { type LimitedCluster, replicaCountsByBroker, replicaLimit } from './replica-limit.ts'
 
 export interface NewPartitions {
   /** The topic's total number of partitions, including existing ones. */
   readonly totalPartitionsCount: number
   /** Replicas per partition, including observers. Requires this many uncordoned brokers, at least one of them active. */
   readonly replicasCount: number
-  /** The replicas of partition 0, whose placement pattern is continued; null for a new topic. */
-  readonly firstPartitionReplicas: readonly NodeId[] | null
+  readonly replicationFactor: number
+  /** The topic's effective min.insync.replicas. */
+  readonly minIsr: number
+  /** The partitions that the topic has already, and the replicas of partition 0, whose pattern is continued; null for a new topic. */
+  readonly existing: { readonly count: number; readonly firstPartitionReplicas: readonly NodeId[] } | null
+  /** The replicas on each broker, if the batch has placed others that the image lacks. */
+  readonly replicaCounts?: ReadonlyMap<NodeId, number>
 }
 
-/** Each partition's replicas. The first is the preferred leader, which may be a fenced broker. */
-export function placeNewPartitions(
-  image: ClusterImage,
-  { totalPartitionsCount, replicasCount, firstPartitionReplicas }: NewPartitions,
-  random: Random,
-): readonly (readonly NodeId[])[] {
-  const all = [...image.brokers.values()].filter(mayTakeReplicas)
-  const active = all.filter(isBrokerActive)
-  const hasEnoughActive = active.length >= replicasCount
-  const brokers = hasEnoughActive ? active : all
-  const start = firstPartitionReplicas === null ? null : inferRoundRobinStart(firstPartitionReplicas, brokers)
-  return hasEnoughActive
-    ? placeReplicas(
-        { brokers, partitions: totalPartitionsCount, replicationFactor: replicasCount, start },
-        random,
-      )
-    : placeUsingAllActiveBrokers({ brokers, totalPartitionsCount, replicasCount, start }, random)
+interface Brokers {
+  readonly topology: Topology
+  /** Those that may take replicas, in round-robin order. */
+  readonly ids: readonly NodeId[]
+  readonly active: ReadonlySet<NodeId>
+  /** How many more replicas each may host. */
+  readonly free: ReadonlyMap<NodeId, number>
 }
 
 /**
- * Places every partition on all active brokers. The remaining replicas go to inactive brokers, preferring the least used rack and
- * then the least loaded broker. Preferred leadership is spread over all brokers, including inactive ones.
+ * The replicas of each new partition: the preferred leader, which may be a fenced broker, the other voters, and the observers.
+ * If the brokers cannot host them all, the result exceeds a limit, and `checkReplicasPerBrokerLimit` refuses it.
  */
-function placeUsingAllActiveBrokers(
-  plan: Omit<NewPartitions, 'firstPartitionReplicas'> & {
-    readonly brokers: readonly BrokerImage[]
-    readonly start: RoundRobinStart | null
-  },
-  random: Random,
-): readonly (readonly NodeId[])[] {
-  const { totalPartitionsCount, replicasCount } = plan
-  const { brokers: ids, rackNumbers } = buildRing(plan.brokers)
-  const active = new Set(plan.brokers.filter(isBrokerActive).map(({ brokerId }) => brokerId))
-  const begin = plan.start?.first ?? random.below(ids.length)
-  const replicaCounts = ids.map(() => 0)
-  const leaderCounts = ids.map(() => 0)
-  return Array.from({ length: totalPartitionsCount }, (_, partition) => {
-    const rotation = ids.map((_id, step) => (begin + partition + step) % ids.length)
-    const positions = rotation.filter((at) => active.has(ids[at]!))
-    const inactive = new Set(rotation.filter((at) => !active.has(ids[at]!)))
-    while (positions.length < replicasCount) {
-      const inRackOf = (at: number): number =>
-        positions.filter((taken) => rackNumbers[taken] === rackNumbers[at]).length
-      const next = minBy([...inactive], (at) => inRackOf(at) * totalPartitionsCount + replicaCounts[at]!)
-      inactive.delete(next)
-      positions.push(next)
-      replicaCounts[next]!++
-    }
-    const preferred = minBy(positions, (at) => leaderCounts[at]!)
-    leaderCounts[preferred]!++
-    return [preferred, ...positions.filter((at) => at !== preferred)].map((at) => ids[at]!)
+export function placeNewPartitions(
+  { image, replicasMax, random }: LimitedCluster & { readonly random: Random },
+  wanted: NewPartitions,
+): Assignments {
+  const { totalPartitionsCount, replicasCount, existing } = wanted
+  const topology = topologyOf([...image.brokers.values()])
+  const all = [...image.brokers.values()].filter(mayTakeReplicas)
+  const active = all.filter(isBrokerActive)
+  const counts = wanted.replicaCounts ?? replicaCountsByBroker(image)
+  const ids = buildRing(all, topology).brokers
+  const brokers: Brokers = {
+    topology,
+    ids,
+    active: new Set(active.map(({ brokerId }) => brokerId)),
+    free: new Map(ids.map((id) => [id, replicaLimit(replicasMax, id) - (counts.get(id) ?? 0)])),
+  }
+  if (active.length >= replicasCount) {
+    const start = existing && inferRoundRobinStart(existing.firstPartitionReplicas, active, topology)
+    const striped = placeReplicas(
+      {
+        brokers: active,
+        topology,
+        partitions: totalPartitionsCount,
+        replicationFactor: replicasCount,
+        start,
+      },
+      random,
+    ).slice(existing?.count ?? 0)
+    if (fitsLimits(brokers, striped) && !gainsFromInactive(brokers, striped, wanted)) return striped
+  }
+  const first = ids.indexOf(existing?.firstPartitionReplicas[0] ?? -1)
+  const begin = first === -1 ? random.below(ids.length) : first
+  const even = placeOneByOne(brokers, wanted, { begin, loads: new Map(ids.map((id) => [id, 0])) })
+  if (fitsLimits(brokers, even)) return even
+  // Equal shares can fill the small brokers early, and leave too few brokers for the last partitions.
+  return placeOneByOne(brokers, wanted, {
+    begin,
+    loads: new Map(ids.map((id) => [id, -brokers.free.get(id)!])),
   })
 }
 
-function minBy(positions: readonly number[], costOf: (at: number) => number): number {
-  return positions.reduce((best, at) => (costOf(at) < costOf(best) ? at : best))
+function fitsLimits({ free }: Brokers, placed: Assignments): boolean {
+  const left = new Map(free)
+  return placed.flat().every((id) => add(left, id, -1) >= 0)
+}
+
+/** Whether a broker that is down would spread the voters, or all replicas, of some partition better. */
+function gainsFromInactive(
+  { topology, ids, active }: Brokers,
+  placed: Assignments,
+  { replicationFactor }: NewPartitions,
+): boolean {
+  const targets = ids.filter((id) => !active.has(id))
+  const gains = (replicas: readonly NodeId[]): boolean =>
+    bestSpreadGain(topology, replicas, { movable: replicas, targets }) > 0
+  return (
+    targets.length > 0 &&
+    placed.some((replicas) => gains(replicas.slice(0, replicationFactor)) || gains(replicas))
+  )
+}
+
+/**
+ * Gives each replica to the broker that spreads its partition best; among equals to an active one, and then to the least loaded.
+ * Preferred leadership is spread over all brokers, including inactive ones.
+ */
+function placeOneByOne(
+  { topology, ids, active, free }: Brokers,
+  { totalPartitionsCount, replicasCount, replicationFactor, minIsr, existing }: NewPartitions,
+  { begin, loads }: { readonly begin: number; readonly loads: Map<NodeId, number> },
+): Assignments {
+  const left = new Map(free)
+  const leaderCounts = new Map<NodeId, number>()
+  const activeVotersMin = Math.min(minIsr, replicationFactor, active.size)
+  const compare = (a: NodeId, b: NodeId): number =>
+    Number(active.has(b)) - Number(active.has(a)) || loads.get(a)! - loads.get(b)!
+  const placed: (readonly NodeId[])[] = []
+  for (let partition = existing?.count ?? 0; partition < totalPartitionsCount; partition++) {
+    const rotation = rotated(ids, (begin + partition) % ids.length)
+    const replicas: NodeId[] = []
+    while (replicas.length < replicasCount) {
+      const activeMissing = activeVotersMin - replicas.filter((id) => active.has(id)).length
+      const mustBeActive = activeMissing > 0 && activeMissing >= replicationFactor - replicas.length
+      const allowed = rotation.filter((id) => !replicas.includes(id) && (!mustBeActive || active.has(id)))
+      const belowLimit = allowed.filter((id) => left.get(id)! > 0)
+      const candidates = belowLimit.length > 0 ? belowLimit : allowed
+      const next = leastCrowded(topology, { candidates, others: replicas }, compare)!
+      replicas.push(next)
+      add(loads, next, 1)
+      add(left, next, -1)
+    }
+    const preferred = replicas
+      .slice(0, replicationFactor)
+      .reduce((best, id) => ((leaderCounts.get(id) ?? 0) < (leaderCounts.get(best) ?? 0) ? id : best))
+    add(leaderCounts, preferred, 1)
+    placed.push([preferred, ...replicas.filter((id) => id !== preferred)])
+  }
+  return placed
+}
+
+function add(counts: Map<NodeId, number>, brokerId: NodeId, change: number): number {
+  const count = (counts.get(brokerId) ?? 0) + change
+  counts.set(brokerId, count)
+  return count
 }

@@ -1,8 +1,10 @@
 // The most replicas that a broker may host. Every decision that gives a broker a replica checks it here.
+
 import type { ErrorName } from '../../../model/error-codes.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import type { NodeId } from '../../../model/ids.ts'
 import { REPLICAS_PER_BROKER_MAX } from '../../../model/limits.ts'
+import { replicaLimit } from '../../../model/replica-spread.ts'
 import type { ClusterImage } from '../cluster-image.ts'
 import { partitionsOf } from '../partition-change.ts'
 
@@ -28,9 +30,7 @@ const NEW_PARTITIONS_REFUSAL: LimitRefusal = {
   memoryRemedy: 'Ask for fewer partitions, delete topics, add brokers or give them more memory.',
 }
 
-export function replicaLimit(replicasMax: MemoryLimits, brokerId: NodeId): number {
-  return Math.min(REPLICAS_PER_BROKER_MAX, replicasMax?.get(brokerId) ?? REPLICAS_PER_BROKER_MAX)
-}
+export { replicaLimit }
 
 /** A partition that is being reassigned counts on its old and its new brokers. */
 export function replicaCountsByBroker(image: ClusterImage): Map<NodeId, number> {

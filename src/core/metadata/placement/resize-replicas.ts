@@ -1,14 +1,12 @@
 // Chooses the replicas of an existing partition for another replication factor. Its observers stay as they are.
+
 import type { NodeId } from '../../../model/ids.ts'
-import {
-  type ClusterImage,
-  mayTakeReplicas,
-  nonObserverReplicas,
-  type PartitionImage,
-} from '../cluster-image.ts'
+import { leastCrowded, type Topology } from '../../../model/replica-spread.ts'
+import { type ClusterImage, nonObserverReplicas, type PartitionImage } from '../cluster-image.ts'
 
 export interface Resize {
   readonly image: ClusterImage
+  readonly topology: Topology
   readonly partition: PartitionImage
   readonly replicationFactor: number
   /** The brokers from which to choose. There must be enough. */
@@ -32,23 +30,18 @@ export function withFewerReplicas(resize: Resize): readonly NodeId[] {
   return partition.replicas.filter((id) => kept.includes(id) || partition.observers.includes(id))
 }
 
-/** Prefers brokers that are not cordoned, then the rack with the fewest of the chosen, then the broker with the fewest replicas. */
+/** Prefers brokers that are not cordoned, then the best spread, then the broker with the fewest replicas. */
 function extend(
   first: readonly NodeId[],
-  { image, replicationFactor, candidates, loads }: Resize,
+  { image, topology, replicationFactor, candidates, loads }: Resize,
 ): readonly NodeId[] {
-  const { brokers } = image
-  const hasRacks = [...brokers.values()].filter(mayTakeReplicas).every(({ rack }) => rack !== null)
   const chosen = [...first]
-  const cordoned = (id: NodeId): number => Number(brokers.get(id)!.cordoned)
-  const inRack = (id: NodeId): number =>
-    hasRacks ? chosen.filter((other) => brokers.get(other)?.rack === brokers.get(id)!.rack).length : 0
   const load = (id: NodeId): number => loads.get(id) ?? 0
   while (chosen.length < replicationFactor) {
-    const [best] = candidates
-      .filter((id) => !chosen.includes(id))
-      .sort((a, b) => cordoned(a) - cordoned(b) || inRack(a) - inRack(b) || load(a) - load(b) || a - b)
-    chosen.push(best!)
+    const rest = candidates.filter((id) => !chosen.includes(id))
+    const open = rest.filter((id) => !image.brokers.get(id)!.cordoned)
+    const choice = { candidates: open.length > 0 ? open : rest, others: chosen }
+    chosen.push(leastCrowded(topology, choice, (a, b) => load(a) - load(b) || a - b)!)
   }
   return chosen
 }

@@ -4,6 +4,7 @@ import { decideAlterPartition } from '../../../../src/core/metadata/decisions/de
 import { decideFenceBroker } from '../../../../src/core/metadata/decisions/decide-fence-broker.ts'
 import { decideHeartbeat, type Heartbeat } from '../../../../src/core/metadata/decisions/decide-heartbeat.ts'
 import { recoverablePartitions } from '../../../../src/core/metadata/decisions/decide-unclean-recovery.ts'
+import { imageOfRecords, recordsOfImage } from '../../../../src/core/metadata/image-snapshot.ts'
 import { METADATA_VERSION } from '../../../../src/model/metadata-format-changes.ts'
 import {
   clusterOf,
@@ -350,5 +351,22 @@ describe('REP-38: a heartbeat that asks for leave to stop', () => {
       records: [],
       response: { fenced: true, mayShutDown: false },
     })
+  })
+})
+
+describe('the host in a heartbeat', () => {
+  it('an older controller dropped it -> recorded once, with the other hosts again, in records that older nodes read', () => {
+    const start = clusterOf([1, 2, 3])
+    const image = decided(start, beat(start, { brokerId: 1, host: 'a', kafkaAddress: 'a:9092' }))
+    const decision = beat(image, { brokerId: 2, host: 'b' })
+    expect(decision.records).toEqual([
+      { type: 'kafka-address-changed', brokerId: 1, kafkaAddress: 'a:9092', host: 'a' },
+      { type: 'kafka-address-changed', brokerId: 2, kafkaAddress: null, host: 'b' },
+    ])
+    const next = decided(image, decision)
+    expect(beat(next, { brokerId: 2, host: 'b' }).records).toEqual([])
+    const moved = decided(next, beat(next, { brokerId: 2, host: 'b', kafkaAddress: 'b:9092' }))
+    const hosts = [...imageOfRecords(recordsOfImage(moved)).brokers.values()].map(({ host }) => host)
+    expect(hosts).toEqual(['a', 'b', undefined])
   })
 })

@@ -111,6 +111,17 @@ describe('register a broker', () => {
     )
   })
 
+  it('the host of each run is that of its broker; an older release has none; an invalid one is refused', () => {
+    const hostAfter = (image: ClusterImage, fields: Partial<RegisterBroker>): ClusterImage =>
+      decided(image, decideRegisterBroker(contextOf(image), request(fields)))
+    const first = hostAfter(clusterOf([2]), { host: 'a' })
+    const incarnationId = 'n'.repeat(22)
+    expect(first.brokers.get(1)!.host).toBe('a')
+    expect(hostAfter(first, { host: 'b', incarnationId }).brokers.get(1)!.host).toBe('b')
+    expect(hostAfter(first, { incarnationId }).brokers.get(1)!.host).toBeUndefined()
+    expect(() => hostAfter(clusterOf([2]), { host: 'a\n' })).toThrow('Change its broker.host')
+  })
+
   it.each(['', 'http://broker-1:9092', 'ws://', 'broker-1:9092'])('a URL of %j is refused', (url) => {
     expect(() => decideRegisterBroker(contextOf(clusterOf([2])), request({ url }))).toThrow(
       expect.objectContaining({ code: 'INVALID_REQUEST' }),

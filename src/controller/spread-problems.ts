@@ -1,0 +1,109 @@
+// Finds the partitions whose replicas `cluster balance` would spread better (ADR 114). The active controller reports them, because
+// only it knows the replica limit of every broker. No I/O.
+import { plural } from '../base/number-text.ts'
+import type { BrokerHealth } from '../core/metadata/broker-health.ts'
+import {
+  type ClusterImage,
+  isBrokerActive,
+  mayTakeReplicas,
+  nonObserverReplicas,
+  ordinaryBrokers,
+  type PartitionImage,
+} from '../core/metadata/cluster-image.ts'
+import { partitionsOf } from '../core/metadata/partition-change.ts'
+import { replicaCountsByBroker, replicaLimit } from '../core/metadata/placement/replica-limit.ts'
+import { REPLICAS_MAX } from '../model/limits.ts'
+import type { NodeFinding } from '../model/problems.ts'
+import {
+  bestSpreadGain,
+  brokersWithoutRack,
+  isRackGain,
+  offersChoice,
+  topologyOf,
+} from '../model/replica-spread.ts'
+
+/** The topics or brokers that one finding names. */
+const NAMES_MAX = 5
+
+type Health = Pick<BrokerHealth, 'replicasMax' | 'isDiskFull'>
+
+export function spreadProblems(image: ClusterImage, health: Health): readonly NodeFinding[] {
+  const topicsByDomain = crowdedPartitions(image, health)
+  const crowded = (['rack', 'host'] as const).flatMap((domain): readonly NodeFinding[] => {
+    const { length } = topicsByDomain[domain]
+    if (length === 0) return []
+    const topics = [...new Set(topicsByDomain[domain])].sort()
+    const where = domain === 'rack' ? 'in one rack' : 'on one host'
+    return [
+      {
+        code: 'replicas-not-spread',
+        topics: topics.slice(0, NAMES_MAX),
+        message: `${plural(length, 'partition')} of ${shortList(topics)} ${length === 1 ? 'has' : 'have'} more replicas ${where} than necessary`,
+        advice:
+          `The loss of that ${domain} can stop their writes, or lose their records. This happens when brokers are added or move, ` +
+          'when replicas are placed while brokers are down, and with manual assignments. Balance the cluster, which moves these replicas.',
+        command: 'cluster balance',
+      },
+    ]
+  })
+  return [...crowded, ...missingRacks(image)]
+}
+
+/** The topic of each partition that could be spread better, by what it would gain. */
+function crowdedPartitions(image: ClusterImage, health: Health): Record<'rack' | 'host', readonly string[]> {
+  const brokers = ordinaryBrokers(image)
+  const topology = topologyOf(brokers)
+  const found = { rack: [] as string[], host: [] as string[] }
+  if (!offersChoice(topology)) return found
+  const counts = replicaCountsByBroker(image)
+  const open = new Set(
+    brokers
+      .filter((broker) => isBrokerActive(broker) && mayTakeReplicas(broker))
+      .map(({ brokerId }) => brokerId),
+  )
+  const usable = [...open].filter(
+    (id) => !health.isDiskFull(id) && (counts.get(id) ?? 0) < replicaLimit(health.replicasMax, id),
+  )
+  for (const { topic, partition } of partitionsOf(image)) {
+    if (!mayMove(partition)) continue
+    const voters = nonObserverReplicas(partition)
+    const gain = bestSpreadGain(topology, voters, {
+      movable: voters.filter((id) => open.has(id)),
+      targets: usable.filter((id) => !partition.observers.includes(id)),
+    })
+    if (gain > 0) found[isRackGain(gain) ? 'rack' : 'host'].push(topic.name)
+  }
+  return found
+}
+
+/** A balance leaves the other partitions alone. Those that lack a replica are a problem of their own. */
+function mayMove(partition: PartitionImage): boolean {
+  const { reassignment, leader, replicas, isr } = partition
+  return (
+    reassignment === null &&
+    leader !== null &&
+    replicas.length < REPLICAS_MAX &&
+    nonObserverReplicas(partition).every((id) => isr.includes(id))
+  )
+}
+
+/** Without this finding, one forgotten setting would silently switch off both the spread over racks and its check. */
+function missingRacks(image: ClusterImage): readonly NodeFinding[] {
+  const brokers = ordinaryBrokers(image)
+  const missing = brokersWithoutRack(brokers).toSorted((a, b) => a - b)
+  if (missing.length === 0 || brokers.every(({ rack, cordoned }) => cordoned || rack === null)) return []
+  const subject = missing.length === 1 ? `Broker ${missing[0]} has` : `Brokers ${shortList(missing)} have`
+  return [
+    {
+      code: 'rack-missing',
+      message: `${subject} no broker.rack, so the racks of the other brokers are ignored when replicas are placed`,
+      advice: 'Set broker.rack on every broker and restart it. Then run "vltava cluster balance".',
+      command: 'broker list',
+    },
+  ]
+}
+
+function shortList(names: readonly (string | number)[]): string {
+  const more = names.length > NAMES_MAX ? ` and ${names.length - NAMES_MAX} more` : ''
+  return `${names.slice(0, NAMES_MAX).join(', ')}${more}`
+}

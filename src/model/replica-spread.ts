@@ -1,0 +1,145 @@
+// The one rule for where the replicas of a partition lie: in as many racks as possible, and then on as many hosts (ADR 114).
+// The controller, the drain, the balance and the health check all use it, so none of them undoes or faults the choice of another.
+import type { NodeId } from './ids.ts'
+import { REPLICAS_MAX, REPLICAS_PER_BROKER_MAX } from './limits.ts'
+
+export interface LocatedBroker {
+  readonly brokerId: NodeId
+  readonly rack: string | null
+  readonly host?: string | undefined
+  readonly fenced?: boolean | undefined
+  readonly cordoned?: boolean | undefined
+  readonly isStandby?: boolean | undefined
+}
+
+/** Brokers with the same number fail together. Each host lies in one rack. */
+export interface FailureDomains {
+  /** Null for a broker without a rack that is down or cordoned, while the racks of the others count. */
+  readonly rack: number | null
+  readonly host: number
+}
+
+export type Topology = ReadonlyMap<NodeId, FailureDomains>
+
+/** Sharing a rack with one more replica outweighs sharing a host with all of them. */
+const RACK_WEIGHT = 2 * REPLICAS_MAX
+
+/**
+ * Racks count only if every live broker that may take replicas has one. Hosts count only if those that are down have one too. A broker
+ * whose place is unknown could be anywhere, so a replica must neither be drawn to it nor be reported as better off there.
+ */
+export function topologyOf(all: readonly LocatedBroker[]): Topology {
+  const brokers = all.filter(({ isStandby }) => !isStandby)
+  const rackOf = rackLookup(brokers)
+  const usesRacks = brokers.some(({ rack }) => rack !== null) && brokersWithoutRack(brokers).length === 0
+  const usesHosts = brokers.every(({ host, cordoned }) => cordoned || host !== undefined)
+  const numbers = new Map<string, number>()
+  const numberOf = (...name: readonly (string | number | null)[]): number => {
+    const key = JSON.stringify(name)
+    if (!numbers.has(key)) numbers.set(key, numbers.size)
+    return numbers.get(key)!
+  }
+  return new Map(
+    brokers.map((broker) => {
+      const { brokerId } = broker
+      const rackName = usesRacks ? rackOf(broker) : ''
+      const rack = rackName === null ? null : numberOf(rackName)
+      return [brokerId, { rack, host: numberOf(rack, usesHosts ? (broker.host ?? brokerId) : brokerId) }]
+    }),
+  )
+}
+
+/** The live brokers that may take replicas, and have no rack of their own or of their host. */
+export function brokersWithoutRack(all: readonly LocatedBroker[]): readonly NodeId[] {
+  const brokers = all.filter(({ isStandby }) => !isStandby)
+  const rackOf = rackLookup(brokers)
+  return brokers
+    .filter((broker) => !broker.fenced && !broker.cordoned && rackOf(broker) === null)
+    .map(({ brokerId }) => brokerId)
+}
+
+/** A broker without a rack is in that of the other brokers on its host, if they agree. */
+function rackLookup(brokers: readonly LocatedBroker[]): (broker: LocatedBroker) => string | null {
+  const byHost = new Map<string | undefined, string | null>()
+  for (const { host, rack } of brokers) {
+    if (host === undefined || rack === null) continue
+    byHost.set(host, byHost.has(host) && byHost.get(host) !== rack ? null : rack)
+  }
+  return ({ rack, host }) => rack ?? byHost.get(host) ?? null
+}
+
+/** False if all placements are equally good: on one host, or in one rack with a host for each broker. */
+export function offersChoice(topology: Topology): boolean {
+  const domains = [...topology.values()]
+  const hostsCount = new Set(domains.map(({ host }) => host)).size
+  return (
+    hostsCount > 1 && (hostsCount < domains.length || domains.some(({ rack }) => rack !== domains[0]!.rack))
+  )
+}
+
+/**
+ * How much a replica on this broker would share with the `others` of its partition; lower is better. Adding replicas one at a time,
+ * each where this is lowest, gives the best spread that the brokers allow.
+ */
+export function crowding(topology: Topology, brokerId: NodeId, others: readonly NodeId[]): number {
+  const own = topology.get(brokerId)
+  if (own === undefined) return 0
+  let inRack = 0
+  let onHost = 0
+  for (const otherId of others) {
+    const other = topology.get(otherId)
+    if (other?.rack === own.rack) inRack++
+    if (other?.host === own.host) onHost++
+  }
+  return RACK_WEIGHT * (own.rack === null ? mostInOneRack(topology, others) : inRack) + onHost
+}
+
+/** A broker whose rack is unknown is assumed to be in the worst one. */
+function mostInOneRack(topology: Topology, brokerIds: readonly NodeId[]): number {
+  const racks = brokerIds.map((brokerId) => topology.get(brokerId)?.rack)
+  return Math.max(0, ...racks.map((rack) => racks.filter((other) => other === rack).length))
+}
+
+/** Whether a gain of `bestSpreadGain` is one in racks, and not only in hosts. */
+export function isRackGain(gain: number): boolean {
+  return gain > REPLICAS_MAX
+}
+
+/** The greatest gain of moving one of the `movable` replicas to one of the `targets`; 0 if no move spreads them better. */
+export function bestSpreadGain(
+  topology: Topology,
+  replicas: readonly NodeId[],
+  { movable, targets }: { readonly movable: readonly NodeId[]; readonly targets: readonly NodeId[] },
+): number {
+  let best = 0
+  for (const from of movable) {
+    const others = replicas.filter((brokerId) => brokerId !== from)
+    const now = crowding(topology, from, others)
+    if (now === 0) continue
+    for (const to of targets)
+      if (!replicas.includes(to)) best = Math.max(best, now - crowding(topology, to, others))
+  }
+  return best
+}
+
+/** The candidate that shares the least with the `others`; among equals, the first by `compare`, and then the first in the list. */
+export function leastCrowded(
+  topology: Topology,
+  { candidates, others }: { readonly candidates: readonly NodeId[]; readonly others: readonly NodeId[] },
+  compare: (a: NodeId, b: NodeId) => number,
+): NodeId | null {
+  let best: NodeId | null = null
+  let least = Number.POSITIVE_INFINITY
+  for (const brokerId of candidates) {
+    const shared = crowding(topology, brokerId, others)
+    if (best !== null && (shared - least || compare(brokerId, best)) >= 0) continue
+    best = brokerId
+    least = shared
+  }
+  return best
+}
+
+/** The most replicas that a broker may host, however well another would spread. `replicasMax` has the limits that follow from memory. */
+export function replicaLimit(replicasMax: ReadonlyMap<NodeId, number> | undefined, brokerId: NodeId): number {
+  return Math.min(REPLICAS_PER_BROKER_MAX, replicasMax?.get(brokerId) ?? REPLICAS_PER_BROKER_MAX)
+}
