@@ -66,6 +66,7 @@ log.local.retention.bytes: {"min":-2,"max":9007199254740991,"pattern":"^[0-9]+([
 log.remote.copy.lag.ms: {"min":-1,"max":9007199254740991,"pattern":"^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$","allowed":"-1 or more, as an integer or a duration such as 500ms, 30s, 15m, 12h, 7d or 2w"}
 log.remote.copy.lag.bytes: {"min":-1,"max":9007199254740991,"pattern":"^[0-9]+([.][0-9]+)? ?([KkMGT]i?)?B$","allowed":"-1 or more, as an integer or a size such as 512KiB, 64MiB, 10GiB or 500MB"}
 broker.rack: {"pattern":"^[!-~]([ -~]{0,247}[!-~])?$","allowed":"1 to 249 printable ASCII characters without blanks at the ends, such as eu-central-1a"}
+broker.host: {"instead":"the host is the Kubernetes node of the pod"}
 controller.quorum.voters: {"instead":"use the value controllers"}
 cluster.secret.file: {"instead":"use the value clusterSecret"}
 cluster.secret: {"instead":"use the value clusterSecret"}
