@@ -351,7 +351,7 @@ export function withRacks(plan: SimulationPlan, random: Random): SimulationPlan 
 
 /** Nodes that share hosts, and can die with their host or rack. Topics and partitions are created meanwhile. */
 function withHosts(plan: SimulationPlan, random: Random): SimulationPlan {
-  if (!randomChance(random, 30) || plan.nodes < 4) return plan
+  if (!randomChance(random, 60) || plan.nodes < 4) return plan
   const hosts = randomIntBetween(random, plan.racks ?? 2, plan.nodes - 1)
   return { ...plan, hosts, makesTopics: true, addsPartitions: true }
 }
