@@ -1,7 +1,6 @@
 // The credentials with which vltava cluster recover asks the other nodes. Their addresses come from the stopped node's metadata.
 import { ClientLogin } from '../../client/cluster/client-login.ts'
 import { resolveTls as resolveClientTls } from '../../client/common/tls-option.ts'
-import { withCredentials } from '../../io/net/tls-transport.ts'
 import type { Environment } from '../../server/node-environment.ts'
 import type { Asker } from '../../server/recovery/running-nodes.ts'
 import { type AuthOptions, resolveAuth } from '../terminal/login-options.ts'
@@ -19,8 +18,6 @@ export async function resolveAsker(
 ): Promise<Asker> {
   const { isRequired, credentials } = resolveClientTls(await resolveTls(options, terminal, NO_LOCAL_ADDRESS))
   const auth = await resolveAuth(options, terminal)
-  const transport =
-    isRequired === true ? withCredentials(environment.transport, () => credentials) : environment.transport
   const login = auth && new ClientLogin(auth, { environment, timeoutMs: LOGIN_TIMEOUT_MS })
-  return { ...environment, transport, requiresTls: isRequired, prepareLogIn: login?.prepare }
+  return { ...environment, tls: isRequired === true ? credentials : undefined, prepareLogIn: login?.prepare }
 }

@@ -1,5 +1,6 @@
 // What vltava cluster recover adds to its output on a standby.
 import { utcText } from '../../base/utc-text.ts'
+import type { NodeId } from '../../model/ids.ts'
 import type { StandbyRecovery } from '../../server/recovery/recover-directory.ts'
 import { plural, table } from '../terminal/output.ts'
 
@@ -26,11 +27,11 @@ export function standbyPlanText({ pointAtMs, losses, droppedTopics }: StandbyRec
   ].join('\n')
 }
 
-export function wayBackSteps({ formerNodes, otherStandbys }: StandbyRecovery): string[] {
+export function wayBackSteps(nodeId: NodeId, { formerNodes, otherStandbys }: StandbyRecovery): string[] {
   const others = `Start the other standbys (${otherStandbys.join(', ')}) again as they are. They rejoin by themselves.`
   return [
     ...(otherStandbys.length === 0 ? [] : [others]),
-    `Every record has one copy now. When the old nodes can return, run \`vltava standby add ${formerNodes.join(' ')}\`, and start them as they are. They rejoin as standbys.`,
+    `Every record has one copy now. When the old nodes can return, run \`vltava standby add ${formerNodes.join(' ')}\`, and start them as they are. They rejoin as standbys. A node that has lost its disk needs node ${nodeId} in its --peers.`,
     'Wait until `vltava standby status` shows a point for each of them.',
     `Go back with \`vltava cluster move-to ${formerNodes.join(',')}\`.`,
   ]

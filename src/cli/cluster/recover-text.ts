@@ -74,7 +74,7 @@ export function recoveredText(report: RecoveryReport): string {
       ? [
           'Start the replacements on empty data directories, and follow `vltava cluster health --strict` until it passes.',
         ]
-      : wayBackSteps(standby)),
+      : wayBackSteps(nodeId, standby)),
   ]
   return `Recovered. The recovery id is ${recoveryId}. Next:\n${steps.map((step, i) => `${i + 1}. ${step}`).join('\n')}`
 }

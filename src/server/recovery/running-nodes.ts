@@ -5,8 +5,8 @@ import type { RunningNode } from '../../core/metadata/recovery/compare-copies.ts
 import { describeCopy } from '../../formats/protocol/describe-copy.ts'
 import { type LogIn, type OpenedConnection, openConnection } from '../../io/net/open-connection.ts'
 import { Router } from '../../io/net/router.ts'
-import { tlsFailureCause } from '../../io/net/tls.ts'
-import { toSecureUrl } from '../../io/net/tls-transport.ts'
+import { type TlsCredentials, tlsFailureCause } from '../../io/net/tls.ts'
+import { toSecureUrl, withCredentials } from '../../io/net/tls-transport.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { ClusterId } from '../../model/ids.ts'
 import type { NodeAddress } from '../../model/recovery.ts'
@@ -18,17 +18,18 @@ const TIMEOUT_MS = 3_000
 export interface Asker extends Pick<Environment, 'transport' | 'clock' | 'log'> {
   /** Prepares the login of one connection. Default: the connections are anonymous. */
   readonly prepareLogIn?: (() => Promise<LogIn>) | undefined
-  /** Keeps the login off a connection without TLS, whatever the node advertises. */
-  readonly requiresTls?: boolean | undefined
+  /** If they are given, no login is sent without TLS, whatever address the node advertises. */
+  readonly tls?: TlsCredentials | undefined
 }
 
 type Open = (logIn: LogIn | undefined) => Promise<OpenedConnection>
 
 export async function findRunningNodes(
-  { transport, clock, log, prepareLogIn, requiresTls }: Asker,
+  { transport: plain, clock, log, prepareLogIn, tls }: Asker,
   clusterId: ClusterId,
   nodes: readonly NodeAddress[],
 ): Promise<RunningNode[]> {
+  const transport = tls === undefined ? plain : withCredentials(plain, () => tls)
   const options = { transport, clock, log, router: new Router(log), software: `vltava/${VERSION}`, clusterId }
   const ask = async ({ nodeId, url }: NodeAddress): Promise<RunningNode | null> => {
     const openAt =
@@ -40,7 +41,7 @@ export async function findRunningNodes(
       const { connection, helloResponse } = await openAt(url)(() => Promise.resolve())
       connection.close('NORMAL')
       if (helloResponse.clusterId !== clusterId) return null
-      const copy = await askForCopy(openAt(requiresTls === true ? toSecureUrl(url) : url), prepareLogIn)
+      const copy = await askForCopy(openAt(tls === undefined ? url : toSecureUrl(url)), prepareLogIn)
       return { nodeId, recoveryCount: helloResponse.recoveryCount ?? null, copy }
     } catch (error) {
       if (!(error instanceof VltavaError)) throw error

@@ -41,8 +41,8 @@ export const OPERATIONS_MUTANTS: readonly Mutant[] = [
     item: 'ONE-CLUSTER',
     edit: {
       file: 'src/server/node-history.ts',
-      text: 'await marker.check(recoveryId())',
-      replacement: '',
+      text: 'if (stored === null) return',
+      replacement: 'if (stored === null || stored.reason) return',
     },
     killer: { kind: 'simulation', expected: /ONE-CLUSTER/ },
   },
