@@ -81,6 +81,72 @@ function connect(regions: Regions, ids: readonly number[]): Client {
   return client
 }
 
+async function goBack(regions: Regions, client: Client): Promise<void> {
+  await regions.follow(STANDBY, 'add-old')
+  for (const id of OLD) await regions.follow(id, 'start-old')
+  await untilPoints(client)
+  expect((await regions.follow(STANDBY, 'wait')).match(/would lose the last/g)).toHaveLength(3)
+  expect(await regions.follow(STANDBY, 'move')).toMatch(
+    /Moving the replicas.*Moving the votes.*The cluster runs on nodes 1, 2 and 3\. Its standby is node 4\./s,
+  )
+  expect(await regions.follow(STANDBY, 'wait')).toContain('A recovery on node 4 would lose the last')
+  await eventually('no problem but the saved tails', async () => {
+    const { problems } = await client.admin.cluster.health()
+    return problems.every(({ code }) => code === 'log-tails-saved') || null
+  })
+}
+
+it(
+  'the runbook: two losses of the region under load, with deletions after the point -> every promised record is on the old nodes',
+  async () => {
+    const regions = await Regions.create()
+    for (const id of OLD) regions.configure(id, OLD)
+    regions.configure(STANDBY, ALL)
+    await Promise.all(OLD.map((id) => regions.follow(id, 'start')))
+    const client = connect(regions, ALL)
+    const { admin } = client
+    for (const name of TOPICS) await admin.createTopic({ name, partitions: 1 })
+    await regions.vltava('standby add 4')
+    await regions.follow(STANDBY, 'start')
+    const shop = new Shop(ALL.map((id) => regions.addressOf(id)).join(','))
+    const promised: number[] = []
+    const jobs = Array.from({ length: 25 }, (_, i) => i)
+    let recoveredAt = 0
+
+    for (const topic of ['jobs-1', 'jobs-2']) {
+      await admin.createTopic({ name: topic, partitions: 1 })
+      await regions.vltava(`produce ${topic}`, `${jobs.join('\n')}\n`)
+      await shop.progress()
+      promised.push(...shop.acknowledged.slice(recoveredAt))
+      await untilPoints(client)
+      // The point stays where it is, so the recovery gives up the deletion and the next transactions.
+      await regions.kill(STANDBY)
+      await admin.deleteRecords({ topic, partition: 0, before: 15 })
+      await shop.progress()
+      await regions.kill(...OLD)
+      await regions.follow(STANDBY, 'recover')
+      recoveredAt = shop.acknowledged.length
+      await regions.follow(STANDBY, 'start')
+      await shop.progress()
+      await goBack(regions, client)
+      await shop.progress()
+    }
+
+    await shop.stop()
+    promised.push(...shop.acknowledged.slice(recoveredAt))
+    await regions.kill(STANDBY)
+    for (const replica of OLD) {
+      for (const topic of [...TOPICS, 'jobs-1', 'jobs-2'])
+        await admin.electLeaders({ topic, election: { kind: 'replica', replica } })
+      const orders = await shop.read('orders')
+      expect(await shop.read('payments')).toEqual(orders)
+      expect(orders.filter((number) => promised.includes(number))).toEqual(promised)
+      expect([await shop.read('jobs-1'), await shop.read('jobs-2')]).toEqual([jobs, jobs])
+    }
+  },
+  TEST_TIMEOUT_MS,
+)
+
 it(
   'the runbook: a drill, the loss of three nodes, and the way back -> whole transactions, and a running client writes on',
   async () => {
@@ -125,13 +191,7 @@ it(
     await regions.follow(STANDBY, 'start')
     await shop.progress()
 
-    await regions.follow(STANDBY, 'add-old')
-    for (const id of OLD) regions.configure(id, ALL)
-    await Promise.all(OLD.map((id) => regions.follow(id, 'join')))
-    await untilPoints(admin)
-    expect((await regions.follow(STANDBY, 'wait')).match(/would lose the last/g)).toHaveLength(3)
-    for (const id of OLD) await regions.follow(id, 'promote')
-    await regions.follow(STANDBY, 'demote')
+    await goBack(regions, admin)
     await shop.progress()
     await shop.stop()
     await untilPoints(admin)
@@ -168,11 +228,15 @@ it(
     for (const step of ['stop', 'recover', 'start']) await regions.follow(STANDBY, step)
     await regions.vltava('produce orders', 'b\n')
     await regions.vltava('standby add 1')
-    regions.configure(1, [1, STANDBY])
-    await regions.follow(1, 'join')
+    await regions.follow(1, 'start-old')
     await untilPoints(client)
-    for (const step of ['promote', 'vote', 'demote']) await regions.follow(1, step)
-    await untilPoints(client)
+    expect(await regions.attempt('cluster move-to 1,7')).toEqual({
+      code: 1,
+      text: expect.stringContaining('Node 7 is not in the cluster, whose nodes are [1, 4]'),
+    })
+    const moved = await regions.vltava('cluster move-to 1 --json')
+    expect(JSON.parse(moved.split('\n')[0]!)).toEqual({ nodeIds: [1], standbys: [4], partitions: 1 })
+    await regions.vltava('cluster health --strict --wait 1m')
     await regions.kill(STANDBY)
     await regions.vltava('produce orders', 'c\n')
     expect(await regions.vltava('consume orders --exit-at-end')).toContain('a\nb\nc\n')

@@ -23,8 +23,6 @@ const QUICK = {
 export class Regions {
   readonly root = makeDirectory('regions')
   readonly secretFile = join(this.root, 'cluster.secret')
-  /** Replaces the example in the runbook. */
-  recoveryId = ''
   readonly #ports: readonly number[]
   readonly #running = new Map<number, RunningCommand>()
 
@@ -52,7 +50,9 @@ export class Regions {
 
   /** Writes the runbook's config file, with only these nodes as controllers. */
   configure(id: number, peers: readonly number[], settings: Readonly<Record<string, unknown>> = {}): void {
+    const standby = `  - ${STANDBY}@${this.addressOf(STANDBY)}`
     const lines = this.#block(id, 'config')
+      .replace('listener.host', `${standby}\nlistener.host`)
       .split('\n')
       .filter((line) => !line.startsWith('  - ') || peers.includes(Number.parseInt(line.slice(4), 10)))
       .filter((line) => peers.length > 0 || !line.startsWith('controller.quorum.voters'))
@@ -107,7 +107,6 @@ export class Regions {
       else if (verb === 'serve') this.#running.set(DRILL, startCommand([verb, ...rest]))
       else output += await this.vltava([verb, ...rest].join(' '))
     }
-    this.recoveryId = /The recovery id is ([\w-]+)/.exec(output)?.[1] ?? this.recoveryId
     return output
   }
 
@@ -141,7 +140,6 @@ export class Regions {
   #block(id: number, step: string): string {
     return pageBlock(`runbook: ${step}`, RUNBOOK)
       .replace('node.id: 1', `node.id: ${id}`)
-      .replace('promote 1', `promote ${id}`)
       .replace('0.0.0.0', '127.0.0.1')
       .replace('listener.port: 7101', `listener.port: ${this.#ports[id - 1]}`)
       .replaceAll('7201', `${this.#ports[DRILL - 1]}`)
@@ -149,7 +147,6 @@ export class Regions {
       .replaceAll('/var/lib/vltava', this.dataDirOf(id))
       .replace('/etc/vltava/cluster.secret', this.secretFile)
       .replace('/etc/vltava/node.yaml', this.#configOf(id))
-      .replace('1-5f0c2a9e7b3d41c8', this.recoveryId)
       .replaceAll('--wait 10m', '--wait 1m')
   }
 }

@@ -37,6 +37,8 @@ export interface NonVoter {
   readonly nodeId: NodeId
   /** Why it has no vote. Only a node that is `joining` gets one without further action. */
   readonly state: NonVoterState
+  /** Present on an absent voter from before a forced recovery. The cluster refuses its data directory unless it is made a standby. */
+  readonly isFromBeforeRecovery?: boolean | undefined
 }
 
 /** The result of `quorum.describe`. */

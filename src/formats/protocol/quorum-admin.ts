@@ -1,4 +1,14 @@
-import { boolean, integer, list, nullable, oneOf, struct, text, withFallback } from '../../base/schema.ts'
+import {
+  boolean,
+  integer,
+  list,
+  nullable,
+  oneOf,
+  optional,
+  struct,
+  text,
+  withFallback,
+} from '../../base/schema.ts'
 import { directoryIdSchema, metadataOffsetSchema, nodeIdSchema } from '../../model/id-schemas.ts'
 import { NODES_MAX, QUORUM_MEMBERS_MAX, VOTERS_MAX } from '../../model/limits.ts'
 import { metadataVersionSchema } from '../../model/metadata-format-changes.ts'
@@ -56,6 +66,8 @@ export const describeQuorum = defineApi({
             nodeId: nodeIdSchema,
             /** Why the node has no vote. */
             state: oneOf(NON_VOTER_STATES),
+            /** Sent for a voter that a forced recovery has left behind. */
+            isFromBeforeRecovery: optional(boolean()),
           }),
           QUORUM_MEMBERS_MAX,
         ),

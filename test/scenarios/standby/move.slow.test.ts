@@ -51,7 +51,9 @@ function replicasOf(regions: Regions, nodeId: number, topic: string): readonly (
 
 async function expectRunsOn(regions: Regions, nodeIds: readonly number[], standbys: readonly number[]) {
   const health = await regions.done(regions.client.admin.cluster.health({ waitMs: 5_000 }))
-  expect(health.problems.filter(({ code }) => code !== 'log-tails-saved')).toEqual([])
+  // No node lists the other new nodes as controllers, which it would need on an empty disk.
+  const tolerated = ['log-tails-saved', ...(nodeIds === NEW ? ['voter-list-stale'] : [])]
+  expect(health.problems.filter(({ code }) => !tolerated.includes(code))).toEqual([])
   const image = regions.stage.imageOn(nodeIds[0]!)
   expect(image.voters.map(({ nodeId }) => nodeId).toSorted()).toEqual(nodeIds)
   expect(image.standbys!.nodeIds).toEqual(standbys)
@@ -64,14 +66,16 @@ async function expectRunsOn(regions: Regions, nodeIds: readonly number[], standb
 
 /** Loses the ordinary nodes, recovers the standby, and lets the old nodes rejoin as standbys. */
 async function failOverAndRejoin(regions: Regions): Promise<void> {
-  const { stage, ordinaryIds, standbyId } = regions
+  const { stage, ordinaryIds } = regions
   await regions.untilPoint()
-  const { recoveryId } = await regions.failOver()
+  await regions.failOver()
+  const { problems } = await regions.done(regions.client.admin.cluster.health())
+  expect(problems.filter(({ code }) => code === 'voter-missing').map(({ advice }) => advice)).toEqual(
+    ordinaryIds.map(() =>
+      expect.stringMatching(`^Do not start it yet.*"vltava standby add ${ordinaryIds.join(' ')}"`),
+    ),
+  )
   await regions.done(regions.client.admin.standbys.add({ nodeIds: ordinaryIds }))
-  for (const id of ordinaryIds) {
-    await stage.join(id, recoveryId)
-    regions.setPeers(id, [...ordinaryIds, standbyId])
-  }
   await stage.startNodes(...ordinaryIds)
   for (const id of ordinaryIds) await regions.untilPoint(id)
 }
@@ -146,6 +150,17 @@ describe('a move of the cluster', () => {
     await moveTo(regions, NEW)
     await expectRunsOn(regions, NEW, OLD)
     expect(await regions.values('orders')).toEqual(sent)
+  })
+
+  it('a former node is down during the move -> it returns as a standby', async () => {
+    const regions = await Regions.start({ standbys: 3 })
+    await regions.topic('orders', { partitions: 3 })
+    await regions.stop(3)
+    for (const id of NEW) await regions.untilPoint(id)
+    expect(await moveTo(regions, NEW)).toMatchObject({ stage: 'done', standbys: OLD })
+    await regions.stage.startNodes(3)
+    await regions.untilPoint(3)
+    await expectRunsOn(regions, NEW, OLD)
   })
 
   it.each([1, 2, 4, 7, 9])('reversed after %i steps -> the cluster is as before', async (steps) => {

@@ -37,7 +37,7 @@ function* roleProblems({ status, broker }: ObservedStandby): Iterable<Finding> {
   const name = `Standby ${nodeId}`
   const removal = `If it is gone for good, run "vltava standby remove ${nodeId}".`
   if (state === 'not-started') {
-    const advice = `Start it with the voters and itself in controller.quorum.voters. ${removal}`
+    const advice = `Start it with the voters and itself in controller.quorum.voters. A node from before a recovery starts as it is. ${removal}`
     yield { code: 'standby-down', message: `${name} has never started`, advice }
   } else if (state === 'silent') {
     const loss =

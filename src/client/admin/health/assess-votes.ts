@@ -20,11 +20,29 @@ export function nonVotersIn({ members, nonVoters }: QuorumDescription): readonly
 
 export function voteProblems(quorum: ObservedQuorum, brokerIds: readonly NodeId[]): readonly Finding[] {
   const { voters, nonVoters = [] } = quorum
-  const missing = nonVoters.flatMap((nonVoter) => missingVoter(nonVoter, voters) ?? [])
+  const leftBehind = nonVoters.filter((one) => one.isFromBeforeRecovery).map(({ nodeId }) => nodeId)
+  const missing = nonVoters.flatMap((nonVoter) =>
+    nonVoter.isFromBeforeRecovery
+      ? leftBehindVoter(nonVoter.nodeId, leftBehind)
+      : (missingVoter(nonVoter, voters) ?? []),
+  )
   // A missing voter is the cause of a small quorum, and has the better remedy.
   if (missing.length > 0 || voters.length >= FAULT_TOLERANT_COUNT) return missing
   const { size } = new Set([...brokerIds, ...voters, ...(quorum.learners ?? [])])
   return size < FAULT_TOLERANT_COUNT ? [] : [fragileQuorum(quorum, size)]
+}
+
+/** The recovered cluster refuses such a node as it is, and the node then exits. */
+function leftBehindVoter(nodeId: NodeId, all: readonly NodeId[]): Finding {
+  return {
+    code: 'voter-missing',
+    severity: 'warning',
+    message: `Controller ${nodeId} has no vote: the cluster was recovered without it`,
+    advice:
+      `Do not start it yet. To go back to the old nodes, run "vltava standby add ${all.join(' ')}", and then start them as they are. ` +
+      'When "vltava standby status" shows their points, run "vltava cluster move-to" with the nodes that are to run the cluster. ' +
+      `To replace it, start a node with its id on an empty disk. If it is gone for good, run "vltava quorum remove-voter ${nodeId}".`,
+  }
 }
 
 function missingVoter({ nodeId, state }: NonVoter, voters: readonly NodeId[]): Finding | null {
@@ -45,7 +63,7 @@ function missingVoter({ nodeId, state }: NonVoter, voters: readonly NodeId[]): F
     case 'missing':
       return {
         ...finding,
-        advice: `Start it. After a forced recovery, first empty its disk, or run "vltava cluster recover --join" on it. ${remove}`,
+        advice: `Start it, unless the cluster was recovered since it last ran. In that case, first run "vltava standby add ${nodeId}", or empty its disk. ${remove}`,
       }
     // The quorum has lost nothing in the next two cases, and a rolling restart may be what the node waits for.
     case 'not-started':
@@ -90,7 +108,7 @@ function fragileQuorum(
       }
     : {
         ...finding,
-        advice: `Controller ${removed.nodeId} runs, but was removed from the voters. Add it again.`,
+        advice: `Controller ${removed.nodeId} runs, but was removed from the voters. If "vltava cluster move-to" was interrupted, repeat it. Otherwise add the controller again.`,
         command: `quorum add-voter ${removed.nodeId}`,
       }
 }

@@ -4,7 +4,13 @@ import type { DirectoryId, NodeId } from '../../../model/ids.ts'
 import { VOTERS_MAX } from '../../../model/limits.ts'
 import { AUTO_JOIN_METADATA_VERSION } from '../../../model/metadata-format-changes.ts'
 import type { NonVoterState } from '../../../model/non-voter-states.ts'
-import { isStandbyNode, type VoteChange, type VoterImage } from '../cluster-image.ts'
+import {
+  type ClusterImage,
+  isRegisteredBeforeRecovery,
+  isStandbyNode,
+  type VoteChange,
+  type VoterImage,
+} from '../cluster-image.ts'
 import { type ControllerIdentity, hasVote, isRemovedByOperator } from '../vote-changes.ts'
 import { causeOf, type Decision, type DecisionContext } from './decision.ts'
 
@@ -31,6 +37,7 @@ export interface QuorumObservation {
 export interface NonVoter {
   readonly nodeId: NodeId
   readonly state: NonVoterState
+  readonly isFromBeforeRecovery?: boolean
 }
 
 type QuorumContext = Pick<DecisionContext, 'image' | 'nodesBelowVersion'>
@@ -49,7 +56,19 @@ export function nonVotersOf(context: QuorumContext, observation: QuorumObservati
     const isRemoved = isRemovedByOperator(image, { nodeId, isNewcomer: true }, observation.initialVoters)
     states.set(nodeId, isRemoved ? 'removed' : replaced.includes(nodeId) ? 'missing' : 'not-started')
   }
-  return [...states].map(([nodeId, state]) => ({ nodeId, state })).toSorted((a, b) => a.nodeId - b.nodeId)
+  return [...states]
+    .map(([nodeId, state]) => {
+      const isLeftBehind = state === 'not-started' && isFromBeforeRecovery(image, nodeId)
+      return { nodeId, state, ...(isLeftBehind && { isFromBeforeRecovery: true }) }
+    })
+    .toSorted((a, b) => a.nodeId - b.nodeId)
+}
+
+/** A recovery records every former voter as `added`. A node that has joined since has registered, or has a later record. */
+function isFromBeforeRecovery(image: ClusterImage, nodeId: NodeId): boolean {
+  if (image.recovery === undefined || image.voteChanges.get(nodeId)?.change !== 'added') return false
+  const broker = image.brokers.get(nodeId)
+  return broker === undefined || isRegisteredBeforeRecovery(image, broker)
 }
 
 /** Takes the next step, if one is due and safe. The response is the change that it made. */
