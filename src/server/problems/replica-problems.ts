@@ -92,7 +92,7 @@ function unmetSettings(
         message: `${setting} is ${factor}, but only ${count === 1 ? '1 broker' : `${count} brokers`} can take replicas, so ${users} ${isRefused ? 'are refused' : `get only ${replicasText(count)}`}`,
         advice: isRefused
           ? `Add a broker or uncordon one, or lower ${setting}.`
-          : 'The cluster has been smaller since its recovery. Promote its standbys, or add brokers. This check then names the topics that still lack replicas.',
+          : 'The cluster has been smaller since its recovery. Go back to its old nodes with "vltava cluster move-to", or add brokers. This check then names the topics that still lack replicas.',
         command: 'broker list',
       }
     })
