@@ -38,7 +38,7 @@ export const COMMAND_GROUPS: readonly CommandGroup[] = [
     commands: [
       {
         usage: 'cluster',
-        summary: 'run a local cluster; check the health of any cluster, and balance it',
+        summary: 'run a local cluster; check, balance or move any cluster',
         load: async () => (await import('./cluster/cluster.ts')).addClusterCommands,
       },
       {

@@ -24,6 +24,15 @@ it('a standby with the lowest id -> is shown as one, and left alone, until it is
   expect(await vltava('standby add 7')).toContain('vltava serve --node-id 7 --peers')
   expect(await vltava('standby status')).toBe('Node 7 has not started yet, so it has no copy.\n')
   expect(await vltava('standby remove 7 --json')).toBe('{"nodeId":7,"isStandby":false}\n')
+  expect(await run('standby add 7 1')).toEqual({ code: 1, text: expect.stringContaining('Node 1 votes') })
+  expect(await vltava('standby status')).toContain('The cluster has no standby.')
+  for (const line of ['standby add 7,7', 'standby add 7,', 'cluster move-to 2,2', 'cluster move-to two'])
+    expect((await run(line)).code, line).toBe(2)
+  expect(await vltava('standby add 7 8')).toContain('"vltava cluster move-to 7,8"')
+  expect(await vltava('standby add 7,8 --json')).toBe(
+    '{"nodeId":7,"isStandby":true}\n{"nodeId":8,"isStandby":true}\n',
+  )
+  for (const id of [7, 8]) await vltava(`standby remove ${id}`)
 
   await vltava('quorum transfer 2')
   await vltava('quorum remove-voter 1')
@@ -53,4 +62,7 @@ it('a standby with the lowest id -> is shown as one, and left alone, until it is
 
   expect(await vltava('standby promote 1')).toContain('writes then wait for it')
   await expect.poll(() => vltava('broker list'), LONG).toMatch(/^1 +alive +1 /m)
+  expect(await vltava('cluster move-to 1')).toContain(
+    'The cluster runs on node 1. A partition has at most 1 replica there. Its standby is node 2.',
+  )
 }, 120_000)

@@ -66,7 +66,11 @@ export const moveCluster = defineApi({
   respondsAfterApply: true,
   oneWay: false,
   doc: 'Takes the next step of moving all replicas, leaders and votes to these nodes. The client repeats it until the stage is `done`.',
-  request: struct({ nodeIds: list(nodeIdSchema, VOTERS_MAX), timeoutMs }),
+  request: struct({
+    /** The nodes that are to have all replicas and votes. */
+    nodeIds: list(nodeIdSchema, VOTERS_MAX),
+    timeoutMs,
+  }),
   response: struct({
     metadataOffset: metadataOffsetSchema,
     /** As it was before this step. */

@@ -26,9 +26,14 @@ export interface MoveProgress {
 const countSchema = integer(0, Number.MAX_SAFE_INTEGER)
 
 export const moveProgressSchema = struct({
+  /** The stages follow each other in this order. */
   stage: oneOf(['partitions', 'votes', 'points', 'done']),
+  /** The number of partitions in the cluster. */
   partitions: countSchema,
+  /** The partitions whose leader and synchronous replicas are all on the targets. */
   partitionsMoved: countSchema,
+  /** The standbys of the cluster. */
   standbys: list(nodeIdSchema, STANDBYS_MAX),
+  /** What the move waits for; null if it does not wait. */
   waitingFor: nullable(text(MOVE_WAIT_MAX_CHARACTERS)),
 })

@@ -136,7 +136,8 @@ export const PAGES: readonly Page[] = [
     title: 'Admin',
     purpose: 'Manage topics, configs, partitions and replicas.',
     intro: '`client.admin` does from code what [the commands](../cli.md) do from a shell.',
-    sources: /^src\/client\/(?:admin\/|cluster\/(?:cluster-|partition-offsets))/,
+    sources:
+      /^src\/model\/standby\/move-progress|^src\/client\/(?:admin\/|cluster\/(?:cluster-|partition-offsets))/,
     main: ['Admin'],
   },
   {
