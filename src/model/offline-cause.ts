@@ -42,10 +42,15 @@ export function electionCommand(topic: string, partition: PartitionIndex): strin
   return withOptions(`partition elect ${operand(topic)}`, ` --partition ${partition} --unclean`)
 }
 
+/** How to make a standby's log the one that an unclean election chooses. */
+export function promotionAdvice(standbyId: NodeId): string {
+  return `run "vltava standby promote ${standbyId}", and repeat the election`
+}
+
 /** @param election the arguments of the command that would elect a leader, without `--yes` */
 export function offlineRemedy({ kind, down }: OfflineCause, election: string): string {
   const start = `Start ${down.length === 1 ? 'broker' : 'brokers'} ${down.join(', ')}`
-  const elect = `"vltava ${election}" compares the replicas, and shows what an election would lose.`
+  const elect = `"vltava ${election}" compares the replicas and any standbys, and shows what an election would lose.`
   switch (kind) {
     case 'complete-down':
       return `${start}, where all acknowledged records are. Only if that is impossible: ${elect}`

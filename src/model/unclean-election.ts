@@ -1,4 +1,5 @@
 // What replicas report for an unclean election, and what the controller makes of it (KIP-966, unclean recovery).
+
 import { boolean, type Infer, list, nullable, oneOf, optional, struct, text } from '../base/schema.ts'
 import {
   leaderEpochOrNoneSchema,
@@ -9,6 +10,7 @@ import {
   topicIdSchema,
 } from './id-schemas.ts'
 import { REPLICAS_MAX, TOPIC_NAME_MAX_CHARACTERS } from './limits.ts'
+import { STANDBYS_MAX } from './standby/standby-status.ts'
 
 /** A request covers at most this many partitions and replicas, which keeps it and its metadata batch far below their limits. */
 export const ELECTION_PAGE_PARTITIONS_MAX = 1_000
@@ -62,6 +64,15 @@ const replicaOutcomeSchema = struct({
   damagedRecords: nullable(offsetSchema),
   /** At most this many offsets at the end of the log are dropped, because the leader lacks them; null if that is unknown. */
   lostRecords: nullable(offsetSchema),
+  /** The offsets at the start of the log that are dropped, because the leader's log starts later. Absent if there are none. */
+  lostAtStart: optional(
+    struct({
+      /** The first offset of this log. */
+      startOffset: offsetSchema,
+      /** Exclusive. */
+      endOffset: offsetSchema,
+    }),
+  ),
 })
 
 export type ReplicaOutcome = Infer<typeof replicaOutcomeSchema>
@@ -79,7 +90,13 @@ export const ELECTION_PLAN_FIELDS = {
   replicas: list(replicaOutcomeSchema, REPLICAS_MAX),
 } as const
 
-export const electionPlanSchema = struct(ELECTION_PLAN_FIELDS)
+/** Appended to a plan, after any other fields of its message. */
+export const ELECTION_STANDBY_FIELDS = {
+  /** What each standby has that the leader lacks. Absent without standbys, and from a release that does not ask them. */
+  standbys: optional(list(replicaOutcomeSchema, STANDBYS_MAX)),
+} as const
+
+export const electionPlanSchema = struct({ ...ELECTION_PLAN_FIELDS, ...ELECTION_STANDBY_FIELDS })
 
 export type ElectionPlan = Infer<typeof electionPlanSchema>
 

@@ -1,7 +1,12 @@
 // Reports the damage that the scrubber, a read or the startup has found in this broker's logs. No I/O.
 import { messageWithCauses } from '../../base/error-causes.ts'
 import { operand, shellQuote } from '../../base/printable.ts'
-import { isBrokerActive, isStandbyNode, type PartitionImage } from '../../core/metadata/cluster-image.ts'
+import {
+  hostsOf,
+  isBrokerActive,
+  isStandbyNode,
+  type PartitionImage,
+} from '../../core/metadata/cluster-image.ts'
 import { isGivenUpTail } from '../../io/storage/directory/saved-tails.ts'
 import type { LogDirectory } from '../../io/storage/log-directory.ts'
 import type { LogScrub } from '../../io/storage/upkeep/log-scrub.ts'
@@ -47,18 +52,21 @@ export function* logProblems(
       replicas.every((id) => isBrokerActive(brokers.get(id)))
     const gap = isGapOnLeader && { advice: gapAdvice(topic.name, hosted) }
     // Another replica may have the only intact copy. Without one, stopping a node makes nothing worse.
+    const copies = hostsOf(registry.appliedImage, topic.partitions[partition]!)
+    const fromStandby = copies.length > replicas.length && range !== undefined
     yield replicas.length > 1
       ? {
           ...finding,
           advice:
-            'The broker copies them from another replica by itself, so start the brokers that are down, and keep their disks. If all replicas run and this stays, none has the records: restore them from a backup under a new topic name.',
+            'The broker copies them from another replica or a standby by itself, so start the brokers that are down, and keep their disks. If all replicas run and this stays, none has the records: restore them from a backup under a new topic name.',
           ...gap,
         }
       : {
           ...finding,
           severity: 'warning',
-          advice:
-            'There is no other replica. Keep the log, because its other records are intact. Unless the broker repairs it from the object store, restore the records from a backup under a new topic name, or accept their loss.',
+          advice: fromStandby
+            ? 'There is no other replica, but the broker copies the records from a standby that has them, so start the standbys that are down. If none does, restore the records from a backup under a new topic name, or accept their loss.'
+            : 'There is no other replica. Keep the log, because its other records are intact. Unless the broker repairs it from the object store, restore the records from a backup under a new topic name, or accept their loss.',
           ...gap,
           ...(range &&
             !isInternalTopicName(topic.name) && { command: acceptLossCommand(topic.name, partition) }),

@@ -1,8 +1,8 @@
 // Lets an operator give up corrupt records that no repair can bring back. Only the leader does so. Followers with the
 // same damage then repair it from the leader.
 import { operand } from '../../base/printable.ts'
-import { type ClusterImage, hostsOf, partitionOf } from '../../core/metadata/cluster-image.ts'
-import type { RequestOf } from '../../formats/protocol/api.ts'
+import { type ClusterImage, hostsOf, isStandbyNode, partitionOf } from '../../core/metadata/cluster-image.ts'
+import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
 import {
   acceptRecordLoss,
   describeCorruptRanges,
@@ -20,6 +20,7 @@ import type { ReplicaRepairer, ReplicaRepairerOptions } from './replica-repairer
 const REQUEST_TIMEOUT_MS = 3_000
 
 type Request = RequestOf<typeof acceptRecordLoss>
+type Description = ResponseOf<typeof describeCorruptRanges>
 type ListedRange = Request['ranges'][number]
 
 export interface RecordLossOptions extends ReplicaRepairerOptions {
@@ -37,11 +38,13 @@ export function addRecordLossHandlers(
 ): void {
   router.handle(describeCorruptRanges, async ({ body }) => {
     const { log } = options.registry.require(partitionKey(body.topicId, body.partition))
-    const ranges = log.health.corruptRanges
+    const corruptRanges = log.health.corruptRanges
       .filter(({ offset, endOffset }) => offset < endOffset)
       .slice(0, LOST_RANGES_MAX)
-      .map(({ offset, endOffset }) => ({ startOffset: offset, endOffset }))
-    return { body: { brokerId: options.identity.nodeId, logEndOffset: log.logEndOffset, ranges } }
+    const ranges = corruptRanges.map(({ offset, endOffset }) => ({ startOffset: offset, endOffset }))
+    const copies =
+      body.comparesCopies && ranges.length > 0 ? await compareCopies(options, body, corruptRanges) : undefined
+    return { body: { brokerId: options.identity.nodeId, logEndOffset: log.logEndOffset, ranges, copies } }
   })
   router.handle(acceptRecordLoss, async ({ body }) => {
     await repairer.betweenRepairs(() => acceptLoss(options, body))
@@ -90,23 +93,61 @@ async function acceptLoss(options: RecordLossOptions, request: Request): Promise
   }
 }
 
-async function requireNoCopy(
+async function compareCopies(
+  options: RecordLossOptions,
+  target: TopicPartition,
+  ranges: readonly CorruptRange[],
+): Promise<Description['copies']> {
+  const image = options.registry.appliedImage
+  const assigned = partitionOf(image, target)
+  const others = (assigned === null ? [] : hostsOf(image, assigned)).filter(
+    (id) => id !== options.identity.nodeId,
+  )
+  if (others.length === 0) return undefined
+  return await Promise.all(
+    others.map(async (brokerId) => {
+      const kept = await findKeptRange(options, brokerId, target, ranges)
+      const state =
+        kept instanceof VltavaError ? 'unknown' : kept === undefined ? 'lacks-records' : 'has-records'
+      return { brokerId, isStandby: isStandbyNode(image, brokerId), state } as const
+    }),
+  )
+}
+
+/** One of the ranges of which that broker has records, or the error with which it failed to respond. */
+async function findKeptRange(
   { peers }: RecordLossOptions,
+  brokerId: NodeId,
+  { topicId, partition }: TopicPartition,
+  ranges: readonly CorruptRange[],
+): Promise<CorruptRange | VltavaError | undefined> {
+  try {
+    const { body } = await peers.toBroker(
+      brokerId,
+      describeCorruptRanges,
+      { topicId, partition },
+      { timeoutMs: REQUEST_TIMEOUT_MS },
+    )
+    return ranges.find(
+      (range) => range.offset < body.logEndOffset && !body.ranges.some((lost) => covers(lost, range)),
+    )
+  } catch (error) {
+    if (error instanceof VltavaError) return error
+    throw error
+  }
+}
+
+async function requireNoCopy(
+  options: RecordLossOptions,
   brokerId: NodeId,
   target: TopicPartition,
   ranges: readonly CorruptRange[],
 ): Promise<void> {
-  const { body } = await peers
-    .toBroker(brokerId, describeCorruptRanges, target, { timeoutMs: REQUEST_TIMEOUT_MS })
-    .catch((error: unknown) => {
-      if (!(error instanceof VltavaError)) throw error
-      throw refusal(
-        `The replica on broker ${brokerId} may have the records, but did not report them (${error.code}). Start or upgrade that broker, and the log is repaired by itself.`,
-      )
-    })
-  const kept = ranges.find(
-    (range) => range.offset < body.logEndOffset && !body.ranges.some((lost) => covers(lost, range)),
-  )
+  const kept = await findKeptRange(options, brokerId, target, ranges)
+  if (kept instanceof VltavaError)
+    throw refusal(
+      `The replica on broker ${brokerId} may have the records, but did not report them (${kept.code}). Start or upgrade that broker, and the log is repaired by itself.`,
+    )
   if (kept !== undefined)
     throw refusal(
       `The replica on broker ${brokerId} has records at ${offsetsText(kept)}. Wait for the repair, or look for repair-failed in the leader's log.`,

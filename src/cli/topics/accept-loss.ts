@@ -70,11 +70,26 @@ export async function acceptLoss(
   return accepted || listed === '' ? EXIT.done : EXIT.failed
 }
 
-function describeLoss({ brokerId, ranges }: RecordLossPlan, name: string, listed: string): string {
+function describeLoss(
+  { brokerId, ranges, copies = [] }: RecordLossPlan,
+  name: string,
+  listed: string,
+): string {
   const count = ranges.reduce((sum, { startOffset, endOffset }) => sum + endOffset - startOffset, 0)
+  const obstacles = copies
+    .filter(({ state }) => state !== 'lacks-records')
+    .map(({ brokerId: id, isStandby, state }) => {
+      const node = `${isStandby ? 'Standby' : 'Broker'} ${id}`
+      return state === 'has-records'
+        ? `${node} has some of these records, and the log is repaired from there. If that takes long, look for repair-failed in the log of broker ${brokerId}.`
+        : `${node} did not respond, so it is unknown whether it has these records. Start it, and the log is repaired if it does.`
+    })
   return [
     `${name} on broker ${brokerId} is corrupt at offsets ${listed}: up to ${plural(count, 'record')}.`,
     'Their keys are unknown. Without them, a key has its previous value or none, and a deleted key can return.',
-    `Nothing was changed. If no backup has these records, give them up by adding: --offsets ${listed}`,
+    ...obstacles,
+    obstacles.length > 0
+      ? 'Nothing was changed. The loss cannot be accepted while another copy may have the records.'
+      : `Nothing was changed. If no backup has these records, give them up by adding: --offsets ${listed}`,
   ].join('\n')
 }

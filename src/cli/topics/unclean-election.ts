@@ -1,4 +1,5 @@
 // vltava partition elect --unclean: shows what each replica has and would lose, and elects only after a confirmation.
+import { groupBy } from '../../base/group-by.ts'
 import type { Admin } from '../../client/admin/admin.ts'
 import type {
   ReplicaInElection,
@@ -7,6 +8,7 @@ import type {
 } from '../../client/admin/unclean-elections.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { NodeId, PartitionIndex } from '../../model/ids.ts'
+import { promotionAdvice } from '../../model/offline-cause.ts'
 import { askForYes } from '../terminal/confirm.ts'
 import { plural, table } from '../terminal/output.ts'
 import { EXIT, printJson, printToStderr, type Terminal, UsageError, write } from '../terminal/terminal.ts'
@@ -60,7 +62,7 @@ export async function electUncleanly(
 function formatElectionPlans(plans: readonly UncleanElectionPlan[]): string {
   if (plans.every(({ replicas }) => replicas.length === 0)) return 'No selected partition is offline.\n'
   const rows = plans.flatMap((plan) =>
-    plan.replicas.map((replica) => [
+    copiesOf(plan).map((replica) => [
       `${plan.topic}/${plan.partition}`,
       replica.brokerId,
       replica.lastLeaderEpoch === -1 ? 'empty' : (replica.lastLeaderEpoch ?? 'unknown'),
@@ -72,9 +74,14 @@ function formatElectionPlans(plans: readonly UncleanElectionPlan[]): string {
   return `${table('PARTITION BROKER LAST-EPOCH LOG-END OUTCOME', rows)}${summary.length > 0 ? '\n' : ''}${summary.join('')}`
 }
 
-function describeOutcome({ leader }: UncleanElectionPlan, replica: ReplicaInElection): string {
+function copiesOf({ replicas, standbys = [] }: UncleanElectionPlan): readonly ReplicaInElection[] {
+  return [...replicas, ...standbys]
+}
+
+function describeOutcome({ leader, standbys }: UncleanElectionPlan, replica: ReplicaInElection): string {
   const { brokerId, state, isObserver, isEligible, logEndOffset, damagedRecords, lostRecords } = replica
   const notes = [
+    standbys?.includes(replica) === true && 'a standby',
     state !== 'reported' && UNKNOWN_STATES[state],
     isEligible && 'has every acknowledged record',
     isObserver && (brokerId === leader ? 'an observer, which becomes a voter' : 'an observer'),
@@ -84,8 +91,33 @@ function describeOutcome({ leader }: UncleanElectionPlan, replica: ReplicaInElec
   if (leader === null) return `no election${suffix}`
   if (brokerId === leader) return `becomes the leader${suffix}`
   if (lostRecords === null || logEndOffset === null) return `loss unknown${suffix}`
-  if (lostRecords === 0) return `loses nothing${suffix}`
-  return `loses ${plural(lostRecords, 'record')}, offsets ${logEndOffset - lostRecords} to ${logEndOffset - 1}${suffix}`
+  const ranges = [
+    replica.lostAtStart,
+    lostRecords > 0 ? { startOffset: logEndOffset - lostRecords, endOffset: logEndOffset } : undefined,
+  ].filter((range) => range !== undefined)
+  if (ranges.length === 0) return `loses nothing${suffix}`
+  const count = ranges.reduce((sum, { startOffset, endOffset }) => sum + endOffset - startOffset, 0)
+  const offsets = ranges
+    .map(({ startOffset, endOffset }) => `${startOffset} to ${endOffset - 1}`)
+    .join(' and ')
+  return `loses ${plural(count, 'record')}, offsets ${offsets}${suffix}`
+}
+
+function summarizeStandbys(plans: readonly UncleanElectionPlan[]): readonly string[] {
+  const outcomes = groupBy(
+    plans.flatMap(({ standbys = [] }) => standbys),
+    ({ brokerId }) => brokerId,
+  )
+  return [...outcomes].flatMap(([id, ofStandby]) => {
+    const losing = ofStandby.filter(({ lostRecords }) => lostRecords !== null && lostRecords > 0).length
+    const unknown = ofStandby.filter(({ lostRecords }) => lostRecords === null).length
+    return [
+      losing > 0 &&
+        `In ${plural(losing, 'partition')}, standby ${id} has records that the new leader lacks. To have its log compared like a replica's, ${promotionAdvice(id)} without --to.`,
+      unknown > 0 &&
+        `In ${plural(unknown, 'partition')}, it is unknown whether standby ${id} has more than the new leader.`,
+    ].filter((line) => line !== false)
+  })
 }
 
 function summarize(plans: readonly UncleanElectionPlan[]): readonly string[] {
@@ -96,6 +128,9 @@ function summarize(plans: readonly UncleanElectionPlan[]): readonly string[] {
     plans.filter((plan) => othersOf(plan).some(test)).length
   const losing = countWith(({ lostRecords }) => lostRecords !== null && lostRecords > 0)
   const unknown = countWith(({ lostRecords }) => lostRecords === null)
+  const startsLater = plans.filter((plan) =>
+    copiesOf(plan).some(({ lostAtStart }) => lostAtStart !== undefined),
+  ).length
   const empty = plans.filter(({ leader, replicas }) =>
     replicas.some((one) => one.brokerId === leader && one.lastLeaderEpoch === -1),
   ).length
@@ -112,7 +147,10 @@ function summarize(plans: readonly UncleanElectionPlan[]): readonly string[] {
         countWith(({ isEligible }) => isEligible),
         'partition',
       )}, start ${toStart.length === 1 ? 'broker' : 'brokers'} ${toStart.join(', ')} instead.`,
-    losing + unknown === 0 && 'No replica has a record that the new leader lacks.',
+    startsLater > 0 &&
+      `In ${plural(startsLater, 'partition')}, another copy has records before the start of the new leader's log. That copy has usually missed their deletion. If you need them, elect it with --to; a standby must be promoted first.`,
+    losing + unknown + startsLater === 0 && 'No replica has a record that the new leader lacks.',
+    ...summarizeStandbys(plans),
     'No live replica is known to be complete, so an unknown number of acknowledged records may be missing from all of them.',
   ].filter((line) => line !== false)
 }

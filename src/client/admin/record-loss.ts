@@ -18,6 +18,17 @@ export interface RecordLossPlan extends TopicPartition {
   readonly brokerId: NodeId
   /** The offsets that a read or the scrubber has found to be corrupt, at most 1,000 ranges. `endOffset` is exclusive. */
   readonly ranges: readonly { readonly startOffset: Offset; readonly endOffset: Offset }[]
+  /**
+   * The other replicas and the standbys, if there are any and the log is corrupt. `acceptRecordLoss` is refused unless each is in the
+   * state `lacks-records`. One that did not respond is `unknown`.
+   */
+  readonly copies?:
+    | readonly {
+        readonly brokerId: NodeId
+        readonly isStandby: boolean
+        readonly state: 'has-records' | 'lacks-records' | 'unknown'
+      }[]
+    | undefined
 }
 
 export function checkPartition(given: TopicPartition, method: string): void {
@@ -42,8 +53,12 @@ export function checkLossPlan(plan: RecordLossPlan): void {
 
 export function fetchLossPlan(call: Call, { topic, partition }: TopicPartition): Promise<RecordLossPlan> {
   return call.exchange(toLeader(topic, partition), async ({ target: { topicId }, send }) => {
-    const { brokerId, ranges } = await send(describeCorruptRanges, { topicId, partition })
-    return { topic, topicId, partition, brokerId, ranges }
+    const { brokerId, ranges, copies } = await send(describeCorruptRanges, {
+      topicId,
+      partition,
+      comparesCopies: true,
+    })
+    return { topic, topicId, partition, brokerId, ranges, ...(copies && { copies }) }
   })
 }
 

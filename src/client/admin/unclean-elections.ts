@@ -30,6 +30,8 @@ export interface ReplicaInElection {
   readonly damagedRecords: number | null
   /** At most this many offsets at the end of the log are dropped, because the new leader lacks them. null means unknown. */
   readonly lostRecords: number | null
+  /** The offsets at the start of the log that are dropped, because the new leader's log starts later. `endOffset` is exclusive. */
+  readonly lostAtStart?: { readonly startOffset: Offset; readonly endOffset: Offset } | undefined
 }
 
 /** The unclean election of one partition, as `admin.planUncleanElections` proposes it. */
@@ -46,6 +48,8 @@ export interface UncleanElectionPlan {
   readonly leader: NodeId | null
   /** All replicas, in their order. Empty if the partition has a leader. */
   readonly replicas: readonly ReplicaInElection[]
+  /** The standbys, if there are any. One that has more than every live replica must be promoted before it can be elected. */
+  readonly standbys?: readonly ReplicaInElection[] | undefined
   /** Why `leader` is null. */
   readonly error: VltavaError | null
 }

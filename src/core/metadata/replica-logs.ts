@@ -9,6 +9,7 @@ import {
   partitionKey,
 } from '../../model/ids.ts'
 import type { LogReport, ReplicaOutcome } from '../../model/unclean-election.ts'
+import { discardableBelowEpoch } from './accepted-loss.ts'
 import { type ClusterImage, isBrokerActive, type PartitionImage } from './cluster-image.ts'
 import type { TopicAndPartitionImage } from './partition-change.ts'
 
@@ -107,14 +108,57 @@ export function compareLogs(a: LogReport, b: LogReport): number {
   )
 }
 
-/** Among equal logs it prefers the least damaged, then a voter, then the first. */
-export function mostRecentLog(replicas: readonly ReportedLog[]): ReportedLog | undefined {
-  return replicas.toSorted(
-    (a, b) =>
-      compareLogs(b.log, a.log) ||
-      a.log.damagedRecords - b.log.damagedRecords ||
-      Number(a.isObserver) - Number(b.isObserver),
-  )[0]
+/** Among logs with the same end it prefers the right start, then the least damaged, then a voter, then the first. */
+export function mostRecentLog(
+  replicas: readonly ReportedLog[],
+  partition: PartitionImage,
+): ReportedLog | undefined {
+  const [latest] = replicas.toSorted((a, b) => compareLogs(b.log, a.log))
+  if (latest === undefined) return undefined
+  const equal = replicas.filter(({ log }) => compareLogs(log, latest.log) === 0)
+  const startOffset = validStartOffset(equal, partition)
+  return equal
+    .filter(({ log }) => log.logStartOffset === startOffset)
+    .sort(
+      (a, b) => a.log.damagedRecords - b.log.damagedRecords || Number(a.isObserver) - Number(b.isObserver),
+    )[0]
+}
+
+/**
+ * Where the partition starts, given logs that end alike. Every start comes from a deletion by some leader. If that leader was of the
+ * present history, the deletion may have been confirmed, and the later start must stand (REP-44). Membership of the ELR proves nothing
+ * here, because deletions go on below min.insync.replicas. But an unclean election or a recovery gives up deletions along with
+ * records. So the start of a log that has not followed that decision does not count, and an earlier one wins over it.
+ */
+export function validStartOffset(equal: readonly ReportedLog[], partition: PartitionImage): Offset {
+  const preferring = (
+    logs: readonly ReportedLog[],
+    test: (one: ReportedLog) => boolean,
+  ): readonly ReportedLog[] => (logs.some(test) ? logs.filter(test) : logs)
+  // An observer would become a voter, which a start alone is not worth.
+  const voters = preferring(equal, ({ isObserver }) => !isObserver)
+  const current = preferring(voters, (one) => !predatesAcceptedLoss(one, partition))
+  return Math.max(...current.map(({ log }) => log.logStartOffset))
+}
+
+/** Whether the replica has neither rejoined the ISR nor copied a record since the last unclean election or recovery. */
+export function predatesAcceptedLoss({ brokerId, log }: ReportedLog, partition: PartitionImage): boolean {
+  return lastEpochOf(log) < discardableBelowEpoch(partition, brokerId)
+}
+
+/** The offsets at the start of a replica's log that it would delete to follow the leader; undefined if there are none. */
+export function lostAtStart(
+  replica: LogReport,
+  leader: LogReport,
+  partition: Pick<PartitionImage, 'remoteLog'>,
+): ReplicaOutcome['lostAtStart'] {
+  // The metadata holds the start of a tiered log, whichever replica leads.
+  const startOffset = Math.max(replica.logStartOffset, partition.remoteLog?.range.endOffset ?? 0)
+  const endOffset = Math.min(
+    leader.logStartOffset,
+    replica.logEndOffset - recordsLost(replica, leader, partition),
+  )
+  return startOffset < endOffset ? { startOffset, endOffset } : undefined
 }
 
 /** An upper bound of the offsets at the end of a replica's log that neither the leader nor the object store has. */

@@ -1,5 +1,6 @@
-import { list, struct } from '../../base/schema.ts'
+import { boolean, list, oneOf, optional, struct } from '../../base/schema.ts'
 import { nodeIdSchema, offsetSchema, partitionIndexSchema, topicIdSchema } from '../../model/id-schemas.ts'
+import { NODES_MAX } from '../../model/limits.ts'
 import { defineApi } from './api.ts'
 
 /** A log with more corrupt ranges takes several rounds. */
@@ -25,12 +26,29 @@ export const describeCorruptRanges = defineApi({
   servedBy: 'broker',
   oneWay: false,
   doc: "Lists the offsets that are known to be corrupt in this broker's replica of a partition.",
-  request: struct(target),
+  request: struct({
+    ...target,
+    /** Whether to ask the other replicas and the standbys for these offsets. */
+    comparesCopies: optional(boolean()),
+  }),
   response: struct({
     brokerId: nodeIdSchema,
     logEndOffset: offsetSchema,
     /** The corrupt offsets. */
     ranges: rangesSchema,
+    /** With `comparesCopies`, if there are corrupt offsets and other copies. */
+    copies: optional(
+      list(
+        struct({
+          brokerId: nodeIdSchema,
+          /** Whether the broker is a standby. */
+          isStandby: boolean(),
+          /** `has-records`: it has some of the offsets, and knows of no damage in them. `unknown`: it did not respond. */
+          state: oneOf(['has-records', 'lacks-records', 'unknown']),
+        }),
+        NODES_MAX,
+      ),
+    ),
   }),
   errors: ['UNKNOWN_TOPIC_ID', 'NOT_LEADER_OR_FOLLOWER'],
 })

@@ -10,6 +10,7 @@ import { PARTITIONS_PER_TOPIC_MAX } from '../../model/limits.ts'
 import {
   ELECTION_PAGE_PARTITIONS_MAX,
   ELECTION_PLAN_FIELDS,
+  ELECTION_STANDBY_FIELDS,
   electionPlanSchema,
   logReportSchema,
 } from '../../model/unclean-election.ts'
@@ -87,6 +88,7 @@ export const planUncleanElections = defineApi({
         ...ELECTION_PLAN_FIELDS,
         /** Why no replica can be elected now. */
         error: errorOrNoneSchema,
+        ...ELECTION_STANDBY_FIELDS,
       }),
       ELECTION_PAGE_PARTITIONS_MAX,
     ),

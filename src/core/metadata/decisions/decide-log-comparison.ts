@@ -6,7 +6,6 @@ import { type LeaderEpoch, type NodeId, type Offset, partitionKey } from '../../
 import type { LogConflict } from '../../../model/log-conflict.ts'
 import { LOG_COMPARISON_METADATA_VERSION } from '../../../model/metadata-format-changes.ts'
 import type { LogReport } from '../../../model/unclean-election.ts'
-import { discardableBelowEpoch } from '../accepted-loss.ts'
 import { type ClusterImage, type PartitionImage, partitionOf } from '../cluster-image.ts'
 import type { MetadataRecord } from '../metadata-records.ts'
 import {
@@ -18,10 +17,12 @@ import {
   type TopicAndPartitionImage,
 } from '../partition-change.ts'
 import {
+  compareLogs,
   describeLogEnds,
   isReported,
   lastEpochOf,
   mostRecentLog,
+  predatesAcceptedLoss,
   type ReplicaLog,
   type ReportedLog,
   recordsLost,
@@ -119,8 +120,14 @@ export function electByComparison(
       (one) => isEligible(one) && !partition.droppedTails.some(({ brokerId }) => brokerId === one.brokerId),
     )
     const rivals = intact.length > 1 ? intact : complete
-    const longer = base && mostRecentLog(rivals.filter((other) => continues(partition, other, base.log)))
-    return electAsOnlyIsrMember(change, longer?.brokerId ?? inElr)
+    const longer =
+      base &&
+      mostRecentLog(
+        rivals.filter((other) => continues(partition, other, base.log)),
+        partition,
+      )
+    const best = longer ?? (base && withValidStart(partition, base, intact))
+    return electAsOnlyIsrMember(change, best?.brokerId ?? inElr)
   }
   if (exposed.length < partition.elr.length) return changePartition(change)
   if (mayGrow) return null
@@ -129,7 +136,7 @@ export function electByComparison(
     logs
       .filter(isEligible)
       .every(({ log }) => log !== null && recordsLost(log, candidate.log, partition) === 0)
-  const winner = mostRecentLog(complete.filter(containsElr))
+  const winner = mostRecentLog(complete.filter(containsElr), partition)
   return winner === undefined ? changePartition(change) : electAsOnlyIsrMember(change, winner.brokerId)
 }
 
@@ -144,8 +151,19 @@ function intactElrLeader(
 }
 
 /** Whether a recorded decision has given up this log, which must then not come back. */
-function isOverruled(partition: PartitionImage, { brokerId, log }: ReportedLog): boolean {
-  return log.refusedLeader === undefined && lastEpochOf(log) < discardableBelowEpoch(partition, brokerId)
+function isOverruled(partition: PartitionImage, replica: ReportedLog): boolean {
+  return replica.log.refusedLeader === undefined && predatesAcceptedLoss(replica, partition)
+}
+
+/** An old snapshot of a quiet partition ends like the other logs, but has the records that were deleted since. */
+function withValidStart(
+  partition: PartitionImage,
+  base: ReportedLog,
+  eligible: readonly ReportedLog[],
+): ReportedLog {
+  const equal = eligible.filter(({ log }) => compareLogs(log, base.log) === 0)
+  const best = mostRecentLog([base, ...equal], partition)!
+  return best.log.logStartOffset === base.log.logStartOffset ? base : best
 }
 
 /** True only with proof. Logs that agree in the epoch of a record agree up to it, so the last committed record decides. */

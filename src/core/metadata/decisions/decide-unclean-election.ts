@@ -1,11 +1,12 @@
 // Unclean elections that an operator orders: the plan, with what each replica would lose, and its execution (ADR 67).
+import { plural } from '../../../base/number-text.ts'
 import { withOptions } from '../../../base/printable.ts'
 import type { ErrorName } from '../../../model/error-codes.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import { type NodeId, type PartitionIndex, partitionKey } from '../../../model/ids.ts'
-import { electionCommand } from '../../../model/offline-cause.ts'
+import { electionCommand, promotionAdvice } from '../../../model/offline-cause.ts'
 import { checkExistingTopicName } from '../../../model/topic-name.ts'
-import type { ElectionPlan } from '../../../model/unclean-election.ts'
+import type { ElectionPlan, LogReport, ReplicaOutcome } from '../../../model/unclean-election.ts'
 import { type ClusterImage, noSuchPartitionMessage, topicNamed } from '../cluster-image.ts'
 import { electUnclean, type PartitionChanged, type TopicAndPartitionImage } from '../partition-change.ts'
 import {
@@ -15,10 +16,13 @@ import {
   isReported,
   type LogSurvey,
   lastEpochOf,
+  lostAtStart,
   mostRecentLog,
   type ReplicaLog,
+  type ReportedLog,
   recordsLost,
   replicaLogs,
+  standbyLogs,
 } from '../replica-logs.ts'
 import { awaitsComparison } from './decide-log-comparison.ts'
 import { causeOf, type Decision, type DecisionContext, type PartitionError } from './decision.ts'
@@ -74,6 +78,7 @@ export function planUncleanElection(
 ): ElectionPlan & { readonly error: PartitionError | null } {
   const { topic, partition } = target
   const logs = partition.leader === null ? replicaLogs(image, target, survey) : []
+  const standbys = partition.leader === null ? standbyLogs(image, target, survey) : []
   const choice =
     wanted === null && awaitsComparison(image, partition)
       ? refusal(
@@ -81,9 +86,9 @@ export function planUncleanElection(
           'an eligible replica runs, and the controller is comparing the logs. Try again if it elects none, or name the replica to elect.',
           'ELECTION_NOT_NEEDED',
         )
-      : chooseLeader(target, logs, wanted)
+      : chooseLeader(target, { logs, standbys }, wanted)
   const leader = 'code' in choice ? null : choice
-  const replicas = logs.map(({ log, ...replica }) => ({
+  const outcomeOf = ({ log, ...replica }: ReplicaLog): ReplicaOutcome => ({
     ...replica,
     isEligible:
       partition.elr.includes(replica.brokerId) &&
@@ -92,14 +97,16 @@ export function planUncleanElection(
     logEndOffset: log?.logEndOffset ?? null,
     damagedRecords: log?.damagedRecords ?? null,
     lostRecords: log && leader?.log ? recordsLost(log, leader.log, partition) : null,
-  }))
+    lostAtStart: log && leader?.log ? lostAtStart(log, leader.log, partition) : undefined,
+  })
   return {
     topic: topic.name,
     topicId: topic.topicId,
     partition: partition.partition,
     leaderEpoch: partition.leaderEpoch,
     leader: leader?.brokerId ?? null,
-    replicas,
+    replicas: logs.map(outcomeOf),
+    standbys: standbys.length === 0 ? undefined : standbys.map(outcomeOf),
     error: 'code' in choice ? choice : null,
   }
 }
@@ -139,11 +146,8 @@ export function electWithoutPlan(context: DecisionContext, election: UncleanElec
   const { log } = logs.find(({ brokerId }) => brokerId === plan.leader)!
   const running = logs.filter(({ state }) => state !== 'down' && state !== 'unreadable')
   const awaited = running.find(({ state }) => state === 'starting' || state === 'silent')
-  const longer =
-    log &&
-    logs
-      .filter(isReported)
-      .find((other) => compareLogs(other.log, log) > 0 && recordsLost(other.log, log, target.partition) > 0)
+  const copies = [...logs, ...standbyLogs(context.image, target, survey)]
+  const longer = log && betterCopy(copies, log, target)
   const risk = longer
     ? `broker ${plan.leader} lacks the last ${recordsLost(longer.log, log, target.partition)} records of broker ${longer.brokerId}`
     : awaited !== undefined && running.length > 1 && `the log of broker ${awaited.brokerId} is not known yet`
@@ -153,7 +157,44 @@ export function electWithoutPlan(context: DecisionContext, election: UncleanElec
   return { error: refusal(target, `${risk}. ${remedy}`) }
 }
 
+/** The most recent of the logs that are more recent than this one, and have records that it lacks. */
+function betterCopy(
+  copies: readonly ReplicaLog[],
+  log: LogReport,
+  { partition }: TopicAndPartitionImage,
+): ReportedLog | undefined {
+  const better = copies
+    .filter(isReported)
+    .filter((other) => compareLogs(other.log, log) > 0 && recordsLost(other.log, log, partition) > 0)
+  return mostRecentLog(better, partition)
+}
+
+/** A standby cannot be elected. If one has more, the operator must promote it, or else name the replica to give its records up. */
 function chooseLeader(
+  target: TopicAndPartitionImage,
+  { logs, standbys }: Record<'logs' | 'standbys', readonly ReplicaLog[]>,
+  wanted: NodeId | null,
+): ReplicaLog | PartitionError {
+  const choice = chooseReplica(target, logs, wanted)
+  if (wanted !== null) return choice
+  if ('code' in choice) {
+    const standby = mostRecentLog(standbys.filter(isReported), target.partition)
+    if (standby === undefined || lastEpochOf(standby.log) < 0 || logs.some(canLead)) return choice
+    const { brokerId, log } = standby
+    const offer = `Standby ${brokerId} has the records below offset ${log.logEndOffset}. If no replica can return, ${promotionAdvice(brokerId)}.`
+    return { ...choice, detail: `${choice.detail} ${offer}` }
+  }
+  const better = choice.log && betterCopy(standbys, choice.log, target)
+  if (!better) return choice
+  const count = recordsLost(better.log, choice.log!, target.partition)
+  return refusal(
+    target,
+    `standby ${better.brokerId} has ${plural(count, 'record')} that broker ${choice.brokerId}, the best live replica, lacks. ` +
+      `To keep them, ${promotionAdvice(better.brokerId)}. To give them up, name the replica to elect (--to ${choice.brokerId}).`,
+  )
+}
+
+function chooseReplica(
   target: TopicAndPartitionImage,
   logs: readonly ReplicaLog[],
   wanted: NodeId | null,
@@ -181,7 +222,7 @@ function chooseLeader(
     ({ state }) =>
       state === 'starting' || state === 'silent' || (state === 'too-old' && candidates.length > 1),
   )
-  if (unknown === undefined) return mostRecentLog(logs.filter(isReported)) ?? candidates[0]!
+  if (unknown === undefined) return mostRecentLog(logs.filter(isReported), target.partition) ?? candidates[0]!
   const problem =
     unknown.state === 'too-old'
       ? 'runs a release that cannot report its log. Upgrade it'
@@ -215,9 +256,17 @@ function changeForTheWorse(shown: ElectionPlan, now: ElectionPlan): string | nul
     } else if (lostRecords !== null) {
       if (lostRecords > (before.lostRecords ?? 0))
         return `broker ${brokerId} has reported ${lostRecords} records that broker ${now.leader} lacks`
+      if (replica.lostAtStart !== undefined && before.state !== 'reported')
+        return `broker ${brokerId} has reported records before the start of the log of broker ${now.leader}`
     } else if (before.state === 'down' && state !== 'down' && state !== 'unreadable') {
       return `broker ${brokerId} has returned`
     }
+  }
+  // A plan without standbys may be from a client that does not know the field, whose user has named the replica.
+  for (const { brokerId, lostRecords } of shown.standbys === undefined ? [] : (now.standbys ?? [])) {
+    const before = shown.standbys!.find((other) => other.brokerId === brokerId)
+    if ((lostRecords ?? 0) > (before?.lostRecords ?? 0))
+      return `standby ${brokerId} has reported ${lostRecords} records that broker ${now.leader} lacks`
   }
   return null
 }

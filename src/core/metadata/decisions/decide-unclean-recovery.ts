@@ -123,6 +123,7 @@ function longerReplica(
           (isObserver ? log.highWatermark : log.logEndOffset) > base.logEndOffset &&
           recordsLost(base, log, partition) === 0,
       ),
+    partition,
   )
   if (best === undefined) return null
   return { brokerId: best.brokerId, leaderEpoch: lastEpochOf(best.log), endOffset: best.log.logEndOffset }
@@ -135,7 +136,7 @@ function longerReplica(
 function chooseUncleanLeader(partition: PartitionImage, logs: readonly ReplicaLog[]): NodeId | undefined {
   const voters = logs.filter((replica) => canLead(replica) && !replica.isObserver)
   if (voters.length === 0) return undefined
-  const best = mostRecentLog(logs.filter(isReported))
+  const best = mostRecentLog(logs.filter(isReported), partition)
   if (best !== undefined && lastEpochOf(best.log) >= 0) return best.brokerId
   const unknown = voters.filter(({ log }) => log === null).map(({ brokerId }) => brokerId)
   const { replicas, elr, droppedTails: tails, lastKnownElr } = partition

@@ -70,6 +70,12 @@ describe('a comparison of logs', () => {
 
   it.each<[string, number[], Responses, string, number?]>([
     ['equal logs', [2, 3], { 1: FULL, 2: FULL, 3: FULL }, 'leader 2 isr 2 elr 3'],
+    [
+      'REP-44: an old disk that has missed a deletion',
+      [1, 3],
+      { 1: FULL, 2: FULL, 3: { ...FULL, logStartOffset: 10 } },
+      'leader 3 isr 3 elr 1',
+    ],
     ['an old disk', [1, 3], { 1: OLD, 2: FULL, 3: FULL }, 'leader 3 isr 3 lost 1'],
     ['stale high watermarks', [1, 3], { 1: OLD, 2: UNPROVEN, 3: UNPROVEN }, 'leader 3 isr 3 elr 1'],
     [

@@ -279,3 +279,24 @@ describe('the reassignment of an offline partition', () => {
     expect(response.partitions[0]!.error?.detail).toContain('none of them surely has all records')
   })
 })
+
+describe('logs that differ only in their start', () => {
+  const trimmed = logOf('0:30', { logStartOffset: 10 })
+
+  it('REP-44: a replica has missed a deletion -> the other leads, and the plan names the first records', () => {
+    const plan = planIn(offline(), { 1: LONG, 2: trimmed, 3: trimmed })
+    expect([plan.leader, plan.replicas.map(({ lostAtStart }) => lostAtStart)]).toEqual([
+      2,
+      [{ startOffset: 0, endOffset: 10 }, undefined, undefined],
+    ])
+  })
+
+  it('the replica with the first records returns after the plan was made -> nothing is elected', () => {
+    const shown = planIn(offline({ down: [1] }), { 2: trimmed, 3: trimmed })
+    const image = offline()
+    const survey = surveyOf(image, { 1: LONG, 2: trimmed, 3: trimmed })
+    const { records, response } = decidePlannedElections(contextOf(image), [shown], survey)
+    expect(records).toEqual([])
+    expect(JSON.stringify(response.partitions[0]!.error)).toContain('records before the start')
+  })
+})

@@ -52,7 +52,7 @@ export const OPERATIONS_MUTANTS: readonly Mutant[] = [
     item: 'REMEDY',
     edit: {
       file: 'src/core/metadata/decisions/decide-unclean-election.ts',
-      text: 'mostRecentLog(logs.filter(isReported)) ?? candidates[0]!',
+      text: 'mostRecentLog(logs.filter(isReported), target.partition) ?? candidates[0]!',
       replacement: 'candidates[0]!',
     },
     killer: { kind: 'simulation', expected: /REMEDY: .* (?:was acknowledged as|reads end before)/ },
