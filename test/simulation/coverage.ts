@@ -259,6 +259,12 @@ const STANDBY_MARKS: readonly string[] = [
   'objects beyond the point',
   'lost nodes returned as standbys',
   'standby promoted',
+  'deletion undone by the recovery',
+  'log standby-point-log-copied',
+  'log log-tail-saved',
+  'old node rejoined by itself',
+  'move interrupted',
+  'moved back',
   'second failover',
 ]
 

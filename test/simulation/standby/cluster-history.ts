@@ -2,7 +2,9 @@
 //
 // - PREFIX: a recovered log is a prefix of the committed one, plus abort markers
 // - POINT: it has everything that was committed before the reported point
+// - WHOLE-COPY: no member of an ISR lacks a record at the start of the log, unless a leader of the current history has deleted it
 // - SBY-15: at rest, every replica and standby has the history that the recoveries left
+import type { Partition } from '../../../src/broker/partition/partition.ts'
 import { nextOffsetOf } from '../../../src/formats/record/batch-format.ts'
 import { createNodeCpu } from '../../../src/io/platform/node/node-cpu.ts'
 import type { MemoryFileSystem } from '../../../src/io/storage/files/memory-file-system.ts'
@@ -52,10 +54,24 @@ export class ClusterHistory {
       // The tiered topic keeps all its records.
       if (log.remoteRange === null)
         history.logStartOffset = Math.max(history.logStartOffset, log.firstReadableOffset)
+      this.#checkStarts(hosted, history)
       if (highWatermark <= history.endOffset) continue
       const range = { topicId, partition, dataDir, from: history.endOffset, to: highWatermark }
       for (const batch of storedBatches(fileSystem, range, log.bufferedTail))
         for (const entry of entriesOf(batch, this.#cpu)) history.add(entry, this.#context.world.kernel.nowMs)
+    }
+  }
+
+  #checkStarts({ key, leader }: Partition, { name, logStartOffset }: LogHistory): void {
+    for (const id of leader!.stateMachine.isr.isr) {
+      const copy = this.#context.world.cluster.node(id).server?.broker?.registry.find(key)
+      // A node that has just restarted may not know the objects yet.
+      if (copy?.follower?.leaderEpoch !== leader!.leaderEpoch || copy.remoteLog !== null) continue
+      demand(
+        copy.log.logStartOffset <= logStartOffset,
+        'WHOLE-COPY',
+        () => `${name}: node ${id} is in sync from ${copy.log.logStartOffset}, instead of ${logStartOffset}`,
+      )
     }
   }
 
@@ -85,6 +101,10 @@ export class ClusterHistory {
       // The first segment may have deleted records of an earlier history below the log start.
       const entries = stored.entries.filter(({ offset }) => offset >= starts.get(key)!)
       history.checkCopy('PREFIX', 'the recovered node', entries, this.#requiredFrom(history, stored))
+      // The recovery has undone the deletions after the point, so every later copy must have these records too.
+      const startOffset = starts.get(key) ?? 0
+      if (startOffset < history.logStartOffset) onMark('deletion undone by the recovery')
+      history.logStartOffset = Math.min(history.logStartOffset, startOffset)
       if (lost > 0 && history.topic !== TRANSACTIONS_TOPIC) onMark('committed records lost')
       if (stored.endOffset > kept) onMark('transaction open at the point')
       if (logStartBefore > kept) onMark('leader had deleted beyond the point')

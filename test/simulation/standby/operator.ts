@@ -59,11 +59,14 @@ export class Operator {
     if (plan.ending !== 'gone') await this.#bringBack(recoveryId)
     else if (randomChance(random, 30)) await this.#injectFaults(1_500)
     if (plan.ending === 'promoted') await this.#promote()
-    if (plan.ending === 'second failover') {
+    const movesBack = plan.ending === 'moved back' || plan.ending === 'back twice'
+    if (movesBack) await this.#moveTo(ordinary)
+    if (plan.ending === 'second failover' || plan.ending === 'back twice') {
       const secondId = await this.#failOver()
       if (secondId === null) return
       onMark('second failover')
-      if (randomChance(random, 60)) await this.#bringBack(secondId)
+      if (movesBack || randomChance(random, 60)) await this.#bringBack(secondId)
+      if (movesBack) await this.#moveTo(ordinary)
     }
     await application.finish()
     await this.#checkReplicas()
@@ -129,11 +132,58 @@ export class Operator {
     const { regions, random, onMark } = this.#options
     const lost = this.#allIds.filter((id) => !regions.members.has(id))
     for (const id of lost) await this.#addStandby(id)
-    await Promise.all(lost.map((id) => joinRecovery(this.#options, regions.node(id), recoveryId)))
-    for (const id of lost) regions.start(id, this.#allIds)
+    await Promise.all(lost.map((id) => this.#restartOld(id, recoveryId)))
     if (randomChance(random, 50)) await this.#injectFaults(1_500)
     await this.#untilFreshPoints()
     onMark('lost nodes returned as standbys')
+  }
+
+  /** Faults wait until the node has rejoined, because old nodes that reach no recovered one serve their old history. */
+  async #restartOld(id: NodeId, recoveryId: string): Promise<void> {
+    const { regions, random, onMark } = this.#options
+    const node = regions.node(id)
+    if (!regions.knowsAllNodes(id) || randomChance(random, 25)) {
+      await joinRecovery(this.#options, node, recoveryId)
+      regions.start(id, this.#allIds)
+      return
+    }
+    regions.members.add(id)
+    await settle(this.#options, 'LIVENESS', () =>
+      node.server?.broker?.image.recovery?.recoveryId === recoveryId ? null : `node ${id} has not rejoined`,
+    )
+    onMark('old node rejoined by itself')
+  }
+
+  /** The first attempt may be interrupted, and may meet faults. */
+  async #moveTo(nodeIds: readonly NodeId[]): Promise<void> {
+    const { world, regions, application, clock, random, onMark } = this.#options
+    const former = regions.ordinary
+    const move = (signal?: AbortSignal): Promise<unknown> =>
+      this.#admin.cluster.moveTo({ nodeIds, ...LIMIT, ...(signal && { signal }) })
+    for (const id of nodeIds) regions.standbys.delete(id)
+    if (randomChance(random, 60)) {
+      const interruption = new AbortController()
+      const attempt = move(interruption.signal).catch((error: unknown) => {
+        world.log(`move: ${describeRefusal(error)}`)
+        onMark('move interrupted')
+      })
+      await (randomChance(random, 60) ? this.#injectFaults(2_000) : sleep(clock, random.below(1_500)))
+      interruption.abort()
+      await attempt
+    }
+    // The move ends when the former nodes have a point.
+    const pause = clock.setTimer(POINT_UNDER_LOAD_MAX_MS, () => {
+      application.isPaused = true
+    })
+    await settle(this.#options, 'LIVENESS', () => move().then(() => null))
+    pause.cancel()
+    application.isPaused = false
+    await settle(this.#options, 'LIVENESS', () => {
+      const late = former.find((id) => regions.node(id).server?.controller?.isVoter !== false)
+      return late === undefined ? null : `node ${late} still votes`
+    })
+    for (const id of former) regions.standbys.add(id)
+    onMark('moved back')
   }
 
   async #promote(): Promise<void> {

@@ -28,6 +28,7 @@ export class Regions {
   readonly #context: StandbyContext
   /** The time of the latest point that anybody has reported for each standby. */
   readonly #reportedPoints = new Map<NodeId, number>()
+  readonly #informed = new Set<NodeId>()
   readonly #checkedImages = new WeakSet<ClusterImage>()
   #nemeses: Nemesis[] = []
   #faultPeriods = 0
@@ -66,6 +67,11 @@ export class Regions {
     this.node(id).start()
   }
 
+  /** Whether the node's disk is known to have the address of every other node, which it needs to find a recovered one. */
+  knowsAllNodes(id: NodeId): boolean {
+    return this.#informed.has(id)
+  }
+
   async end(id: NodeId, how: 'kill' | 'losePower' | 'stop'): Promise<void> {
     const node = this.node(id)
     this.members.delete(id)
@@ -94,6 +100,7 @@ export class Regions {
   /** Call it after each event in which the node may have changed. @throws InvariantViolation */
   observe({ id, server: { broker, controller } }: RunningNodeView): void {
     if (broker !== null) this.#checkImage(broker.image)
+    if (controller?.image.brokers.size === this.#context.world.cluster.nodes.length) this.#informed.add(id)
     if (!this.standbys.has(id)) return
     this.notePoint(id, this.pointAtMs(id) ?? Number.NEGATIVE_INFINITY)
     demand(

@@ -68,7 +68,7 @@ export interface StandbyPlan
   /** These get tiny segments. Not all in each run, because compaction causes most of its events. */
   readonly compactedInternalTopics: readonly string[]
   /** What the lost nodes do after the first recovery. All but `gone` begin with their return as standbys. */
-  readonly ending: 'gone' | 'standbys' | 'promoted' | 'second failover'
+  readonly ending: 'gone' | 'standbys' | 'promoted' | 'second failover' | 'moved back' | 'back twice'
   readonly topics: readonly {
     readonly name: string
     readonly partitions: number
@@ -102,7 +102,16 @@ export function standbyPlan(base: SimulationPlan, random: Random, only?: readonl
     standbyClockAheadMs: randomElement(random, [0, 0, 1_500, -1_500]),
     addsStandbysUnderLoad: randomChance(random, 30),
     isExactlyOnce: randomChance(random, 60),
-    ending: randomElement(random, ['gone', 'gone', 'gone', 'standbys', 'promoted', 'second failover']),
+    ending: randomElement(random, [
+      'gone',
+      'gone',
+      'standbys',
+      'promoted',
+      'second failover',
+      'moved back',
+      'moved back',
+      'back twice',
+    ]),
     compactedInternalTopics: [OFFSETS_TOPIC, TIMERS_TOPIC, TRANSACTIONS_TOPIC].filter((topic) =>
       randomChance(random, topic === TRANSACTIONS_TOPIC ? 15 : 50),
     ),

@@ -79,4 +79,15 @@ export const STANDBY_MUTANTS: readonly Mutant[] = [
     },
     killer: { kind: 'simulation', expected: /WHOLE/ },
   },
+  {
+    id: 'SB8',
+    name: 'a log that starts later than that of its leader counts as a whole copy',
+    item: 'WHOLE-COPY',
+    edit: {
+      file: 'src/core/replication/deletion-limits.ts',
+      text: 'return !follower.isInMaximalIsr && !(leader.isBelowMinIsr && follower.mayBeInElr)',
+      replacement: 'return false',
+    },
+    killer: { kind: 'simulation', expected: /WHOLE-COPY|SBY-15|FRESH-POINT: .*had records deleted/ },
+  },
 ]
