@@ -113,6 +113,14 @@ export class Application {
     this.#keepRunning('queue', () => this.#work(outputs))
   }
 
+  /** Deletes one record, so that the log keeps some of those that a point has. */
+  async deleteOldest(): Promise<void> {
+    const before = (this.#history.logsOf(RECENT)[0]?.logStartOffset ?? 0) + 1
+    await this.#writer.client.admin
+      .deleteRecords({ topic: RECENT, partition: 0, before, ...LIMIT })
+      .catch((error: unknown) => this.#context.world.log(`last deletion: ${describeRefusal(error)}`))
+  }
+
   /** Call it once the history has gone back to the recovered logs. @throws InvariantViolation */
   checkRecovered(pointAtMs: number): void {
     this.#losses.push({ pointAtMs, recoveredAtMs: this.#nowMs })
@@ -263,7 +271,8 @@ export class Application {
 
   async #operate(producer: Producer, random: Random): Promise<void> {
     const { admin } = this.#writer.client
-    if (randomChance(random, 50)) {
+    const mayDelete = !this.#context.plan.deletesAfterPoint || this.#losses.length === 0
+    if (mayDelete && randomChance(random, 50)) {
       const before = randomChance(random, 25) ? 'end' : this.#deleteBefore
       this.#deleteBefore = this.#history.logsOf(RECENT)[0]?.endOffset ?? 0
       await admin.deleteRecords({ topic: RECENT, partition: 0, before, ...LIMIT })

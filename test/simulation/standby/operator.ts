@@ -86,6 +86,7 @@ export class Operator {
     regions.beginCuts()
     await sleep(clock, random.below(2_000))
     const standbys = shuffled(random, [...regions.standbys])
+    if (plan.deletesAfterPoint) await application.deleteOldest()
     await this.#loseRegion()
     for (const id of standbys) {
       const report = await recoverStandby(this.#options, regions.node(id))

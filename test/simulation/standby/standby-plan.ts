@@ -63,6 +63,8 @@ export interface StandbyPlan
   /** On a standby. It must repair them before the region is lost. */
   readonly flipsBits: boolean
   readonly addsStandbysUnderLoad: boolean
+  /** Records are deleted just before the region is lost, and none afterwards. So the recovered log stays longer at its start. */
+  readonly deletesAfterPoint: boolean
   readonly isExactlyOnce: boolean
   readonly flushesRarely: boolean
   /** These get tiny segments. Not all in each run, because compaction causes most of its events. */
@@ -83,13 +85,14 @@ export function standbyPlan(base: SimulationPlan, random: Random, only?: readonl
   const flushesRarely = randomChance(random, 25)
   const hasStore = randomChance(random, 25)
   const flipsBits = randomChance(random, 15) && isAllowed('bit-flip')
+  const deletesAfterPoint = randomChance(random, 50)
   const drawnSettings = Object.entries(base.settings).filter(([name]) =>
     /^(?:broker|controller|controlled|metadata|log\.journal|log\.tail|replica\.(?:high|fetch\.max))\./.test(
       name,
     ),
   )
   return {
-    ...{ latency, bytesPerMs, disk, flushesRarely, flipsBits },
+    ...{ latency, bytesPerMs, disk, flushesRarely, flipsBits, deletesAfterPoint },
     // A replica that fsyncs rarely may lose committed records in a crash. A standby may not lose its point.
     faults: base.faults.filter((name) => FAULTS.includes(name) && !(flushesRarely && CRASHES.includes(name))),
     standbyFaults: STANDBY_FAULTS.filter((name) => randomChance(random, 40) && isAllowed(name)),
@@ -121,7 +124,7 @@ export function standbyPlan(base: SimulationPlan, random: Random, only?: readonl
       'standby.point.interval.ms': randomElement(random, [300, 1_000, 2_000]),
       'replica.lag.time.max.ms': 2_000,
       'replica.fetch.wait.max.ms': 500,
-      'recovery.cleanup.hold.ms': randomElement(random, [0, 2_000]),
+      'recovery.cleanup.hold.ms': deletesAfterPoint ? 3_600_000 : randomElement(random, [0, 2_000]),
       'offsets.topic.num.partitions': 1,
       'transaction.state.log.num.partitions': 1,
       'timer.topic.num.partitions': 1,
