@@ -131,7 +131,7 @@ async function serve(options: ServeOptions, terminal: Terminal): Promise<number>
   const file = path.trim() === '' ? null : await readConfigFile(expandTilde(path, '--config'))
   const sources = { flags: settingsFromFlags(options), environment: terminal.env, file }
   try {
-    return await runNode(sources, terminal, whenStopping)
+    return await runNode(sources, terminal, { whenStopping, isLocalCluster: options.launchId !== undefined })
   } catch (error) {
     throw withFileLocation(error, sources)
   }
@@ -140,7 +140,10 @@ async function serve(options: ServeOptions, terminal: Terminal): Promise<number>
 async function runNode(
   sources: ConfigSources,
   terminal: Terminal,
-  whenStopping: () => Promise<void>,
+  {
+    whenStopping,
+    isLocalCluster,
+  }: { readonly whenStopping: () => Promise<void>; readonly isLocalCluster: boolean },
 ): Promise<number> {
   const config = readConfig(sources)
   const log = createLogger(config.texts['log.level'] ?? 'info').child({ nodeId: config.integers['node.id'] })
@@ -154,6 +157,7 @@ async function runNode(
     software: `vltava/${VERSION}`,
     threadPoolSize: Number(terminal.env['UV_THREADPOOL_SIZE'] ?? 4) || 4,
     defaultKafkaPort: await defaultKafkaPortOf(config),
+    isNewAddress: isLocalCluster,
   })
   const listeners = server.listeners.filter(({ name }) => name !== null)
   const addresses = { url: server.url, kafka: server.kafka, ...(listeners.length > 0 && { listeners }) }

@@ -50,7 +50,7 @@ export interface FormationOptions {
 interface Callers {
   /** An authenticated node that has connected as a member of a cluster, if there was one. */
   readonly member: () => { readonly nodeId: NodeId; readonly clusterId: ClusterId | null } | null
-  /** Whether a node that lists only itself gives them the time to connect. */
+  /** Whether this node gives them the time to connect before it founds a cluster. */
   readonly areAwaited: boolean
 }
 
@@ -99,13 +99,12 @@ export class ClusterFormation {
 
   /** Retries until the cluster is bootstrapped or discovered. Resolves to null after `stop`. */
   async run(): Promise<QuorumMembership | null> {
-    const { voters, callers } = this.#options
-    if (voters.length === 1 && callers?.areAwaited === true)
-      await this.#retryBackoffSleeper.sleep(CALLER_WAIT_MS)
+    const { environment, callers } = this.#options
+    const foundAtMs = environment.clock.monotonicMs() + (callers?.areAwaited === true ? CALLER_WAIT_MS : 0)
     for (let attempt = 1; !this.#retryBackoffSleeper.isStopped; attempt++) {
-      const membership = await this.#tryJoinOrBootstrap()
+      const membership = await this.#tryJoinOrBootstrap(foundAtMs)
       if (membership !== null) return membership
-      const { random } = this.#options.environment
+      const { random } = environment
       await this.#retryBackoffSleeper.sleep(backoffMs({ attempt, maxMs: BACKOFF_MAX_MS, random }))
     }
     return null
@@ -131,7 +130,8 @@ export class ClusterFormation {
     return { directoryId: directory.directoryId, voters, formation }
   }
 
-  async #tryJoinOrBootstrap(): Promise<QuorumMembership | null> {
+  /** @param foundAtMs the earliest time for a new cluster. Joining an existing one does not wait. */
+  async #tryJoinOrBootstrap(foundAtMs: number): Promise<QuorumMembership | null> {
     const { voters, nodeId } = this.#options
     const others = voters.filter((voter) => voter !== nodeId)
     const responses = (await Promise.all(others.map((other) => this.#queryVoterClusterState(other)))).filter(
@@ -140,7 +140,7 @@ export class ClusterFormation {
     if (this.#retryBackoffSleeper.isStopped) return null
     const formed = responses.filter(({ formation }) => formation !== null)
     if (formed.length > 0) return await this.#joinExistingCluster(formed)
-    return await this.#bootstrapCluster(responses)
+    return await this.#bootstrapCluster(responses, foundAtMs)
   }
 
   async #queryVoterClusterState(nodeId: NodeId): Promise<PeerDiscoveryResponse | null> {
@@ -219,8 +219,11 @@ export class ClusterFormation {
   }
 
   /** Bootstraps a new cluster if all voters responded with the same voter list and this node has the lowest id. */
-  async #bootstrapCluster(responses: readonly PeerDiscoveryResponse[]): Promise<QuorumMembership | null> {
-    const { voters, nodeId, directory } = this.#options
+  async #bootstrapCluster(
+    responses: readonly PeerDiscoveryResponse[],
+    foundAtMs: number,
+  ): Promise<QuorumMembership | null> {
+    const { voters, nodeId, directory, environment } = this.#options
     const disagreeing = responses.find((response) => !sameMembers(response.voters, voters))
     if (disagreeing !== undefined) {
       this.#warn(
@@ -238,6 +241,11 @@ export class ClusterFormation {
       return null
     }
     if (responses.length < voters.length - 1 || voters.some((voter) => voter < nodeId)) return null
+    const waitMs = foundAtMs - environment.clock.monotonicMs()
+    if (waitMs > 0) {
+      await this.#retryBackoffSleeper.sleep(waitMs)
+      if (this.#retryBackoffSleeper.isStopped) return null
+    }
     const member = this.#options.callers?.member() ?? null
     if (member !== null) {
       this.#warn(

@@ -79,14 +79,15 @@ describe('a starting cluster with a standby', () => {
 })
 
 describe('old nodes with empty disks and their old list of voters', () => {
-  it('the recovered node has dialed the first of them -> they found no cluster, and say why', async () => {
+  it.each([0, 2_000])('they start %i ms apart -> they found no cluster, and say why', async (gapMs) => {
     const { regions, stage, virtual } = await failedOver()
     await addStandbys(regions, 4, [1, 2, 3])
     for (const id of [1, 2, 3]) {
       stage.node(id).wipeDisk()
       stage.node(id).start()
-      await virtual.pass(2_000)
+      await virtual.pass(gapMs)
     }
+    await virtual.pass(5_000)
     expect([1, 2, 3].map((id) => stage.node(id).server!.directory.clusterId)).toEqual([null, null, null])
     expect(virtual.events).toContain('cluster-exists')
   })
