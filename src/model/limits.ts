@@ -155,6 +155,8 @@ export const SCRAM_ITERATIONS_MAX = 16_384
 export const SCRAM_SALT_MAX_BYTES = 128
 /** Replicas per partition. */
 export const REPLICAS_MAX = 64
+/** Each standby gets its own copy of every record from the leaders. */
+export const STANDBYS_MAX = 8
 /** Voters of the controller quorum. */
 export const VOTERS_MAX = 9
 /**

@@ -9,8 +9,7 @@ import {
   partitionIndexSchema,
   topicIdSchema,
 } from './id-schemas.ts'
-import { REPLICAS_MAX, TOPIC_NAME_MAX_CHARACTERS } from './limits.ts'
-import { STANDBYS_MAX } from './standby/standby-status.ts'
+import { REPLICAS_MAX, STANDBYS_MAX, TOPIC_NAME_MAX_CHARACTERS } from './limits.ts'
 
 /** A request covers at most this many partitions and replicas, which keeps it and its metadata batch far below their limits. */
 export const ELECTION_PAGE_PARTITIONS_MAX = 1_000

@@ -26,8 +26,13 @@ export function* logProblems(
   registry: PartitionRegistry,
   scrub: LogScrub,
 ): Iterable<NodeFinding> {
-  const { topics, brokers } = registry.appliedImage
   yield* conflictProblems(nodeId, registry)
+  yield* damageProblems(nodeId, registry)
+  yield* readProblems(nodeId, registry, scrub)
+}
+
+function* damageProblems(nodeId: NodeId, registry: PartitionRegistry): Iterable<NodeFinding> {
+  const { topics, brokers } = registry.appliedImage
   for (const { topicId, partition } of registry.damagedLogs) {
     const topic = topics.get(topicId)
     const replicas = topic?.partitions[partition]?.replicas
@@ -72,6 +77,10 @@ export function* logProblems(
             !isInternalTopicName(topic.name) && { command: acceptLossCommand(topic.name, partition) }),
         }
   }
+}
+
+function* readProblems(nodeId: NodeId, registry: PartitionRegistry, scrub: LogScrub): Iterable<NodeFinding> {
+  const { topics } = registry.appliedImage
   for (const { topicId, partition, leader, remoteProblem } of registry.hostedPartitions) {
     if (leader !== null || remoteProblem === null) continue
     const topic = topics.get(topicId)

@@ -33,6 +33,7 @@ import { keyCheckSchema } from '../../model/key-check.ts'
 import {
   GROUP_NAME_MAX_CHARACTERS,
   REPLICAS_MAX,
+  STANDBYS_MAX,
   TOPIC_NAME_MAX_CHARACTERS,
   VOTERS_MAX,
 } from '../../model/limits.ts'
@@ -47,7 +48,6 @@ import { storeOwnershipSchema } from '../../model/object-storage/store-ownership
 import { quotaEntitySchema, quotaValuesSchema } from '../../model/quotas.ts'
 import { rackSchema } from '../../model/rack.ts'
 import { recoverySchema } from '../../model/recovery.ts'
-import { STANDBYS_MAX } from '../../model/standby/standby-status.ts'
 import { replicationFactorSchema, topicReplicationSchema } from '../../model/topic-replication.ts'
 import { credentialsSchema, userNameSchema } from '../../model/users.ts'
 

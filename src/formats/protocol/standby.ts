@@ -1,9 +1,9 @@
 // The requests that manage standbys (ADR 111).
 import { integer, list, nullable, oneOf, optional, struct } from '../../base/schema.ts'
 import { metadataOffsetSchema, nodeIdSchema } from '../../model/id-schemas.ts'
-import { VOTERS_MAX } from '../../model/limits.ts'
+import { STANDBYS_MAX, VOTERS_MAX } from '../../model/limits.ts'
 import { moveProgressSchema } from '../../model/standby/move-progress.ts'
-import { STANDBYS_MAX, standbyStatusSchema } from '../../model/standby/standby-status.ts'
+import { standbyStatusSchema } from '../../model/standby/standby-status.ts'
 import { defineApi } from './api.ts'
 
 const timeoutMs = integer(0, 300_000)

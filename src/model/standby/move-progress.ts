@@ -2,7 +2,7 @@
 import { integer, list, nullable, oneOf, struct, text } from '../../base/schema.ts'
 import { nodeIdSchema } from '../id-schemas.ts'
 import type { NodeId } from '../ids.ts'
-import { STANDBYS_MAX } from './standby-status.ts'
+import { STANDBYS_MAX } from '../limits.ts'
 
 export const MOVE_WAIT_MAX_CHARACTERS = 1_000
 

@@ -2,8 +2,6 @@
 import { type Infer, integer, nullable, oneOf, struct, text } from '../../base/schema.ts'
 import { nodeIdSchema } from '../id-schemas.ts'
 
-/** Each standby gets its own copy of every record from the leaders. */
-export const STANDBYS_MAX = 8
 export const STANDBY_OBSTACLE_MAX_CHARACTERS = 500
 
 const ageSchema = nullable(integer(0, Number.MAX_SAFE_INTEGER))

@@ -55,13 +55,13 @@ async function expectRunsOn(regions: Regions, nodeIds: readonly number[], standb
   const tolerated = ['log-tails-saved', ...(nodeIds === NEW ? ['voter-list-stale'] : [])]
   expect(health.problems.filter(({ code }) => !tolerated.includes(code))).toEqual([])
   const image = regions.stage.imageOn(nodeIds[0]!)
-  expect(image.voters.map(({ nodeId }) => nodeId).toSorted()).toEqual(nodeIds)
+  expect(image.voters.map(({ nodeId }) => nodeId).toSorted((a, b) => a - b)).toEqual(nodeIds)
   expect(image.standbys!.nodeIds).toEqual(standbys)
-  expect(replicasOf(regions, nodeIds[0]!, 'orders').map((ids) => ids.toSorted())).toEqual(
+  expect(replicasOf(regions, nodeIds[0]!, 'orders').map((ids) => ids.toSorted((a, b) => a - b))).toEqual(
     Array.from({ length: 3 }, () => nodeIds),
   )
   const leaders = image.topics.get(image.topicIds.get('orders')!)!.partitions.map(({ leader }) => leader)
-  expect([...new Set(leaders)].toSorted()).toEqual(nodeIds)
+  expect([...new Set(leaders)].toSorted((a, b) => a - b)).toEqual(nodeIds)
 }
 
 /** Loses the ordinary nodes, recovers the standby, and lets the old nodes rejoin as standbys. */
@@ -121,7 +121,11 @@ describe('a move of the cluster', () => {
       // Three votes are added, the controller is transferred, three votes are removed, and the standbys are declared.
       expect(stages).toEqual(['partitions', 'partitions', ...Array(8).fill('votes'), 'done'])
       await expectRunsOn(regions, to, from)
-      expect(replicasOf(regions, to[0]!, 'two').flat().toSorted()).toEqual(to.flatMap((id) => [id, id]))
+      expect(
+        replicasOf(regions, to[0]!, 'two')
+          .flat()
+          .toSorted((a, b) => a - b),
+      ).toEqual(to.flatMap((id) => [id, id]))
     }
     await stopLoad()
   })

@@ -25,7 +25,8 @@ const consumeBatches: Start = (client, onValue) =>
   })
 const groupConsumer: Start = (client, onValue, onAssigned) => {
   const consumer = client.consumer({ group: 'g', topics: ['t'], onAssigned })
-  void consumer.run(({ value }) => onValue(JSON.parse(new TextDecoder().decode(value!))))
+  // An error shows up among the values, where the test sees it.
+  consumer.run(({ value }) => onValue(JSON.parse(new TextDecoder().decode(value!)))).catch(onValue)
   return consumer
 }
 

@@ -1,9 +1,8 @@
 // Adds, removes and promotes standbys (ADR 111). A standby is in no list of replicas, so no election, reassignment or ISR can name it.
 import { VltavaError } from '../../../model/errors.ts'
 import type { IncarnationId, NodeId } from '../../../model/ids.ts'
-import { REPLICAS_MAX } from '../../../model/limits.ts'
+import { REPLICAS_MAX, STANDBYS_MAX } from '../../../model/limits.ts'
 import { STANDBY_METADATA_VERSION } from '../../../model/metadata-format-changes.ts'
-import { STANDBYS_MAX } from '../../../model/standby/standby-status.ts'
 import {
   type ClusterImage,
   isBrokerActive,

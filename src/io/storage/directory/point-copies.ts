@@ -16,7 +16,7 @@ const COPY_NAME = /^(\d+)\.([^.]+)\.(\d+)\.(\d+)\.(\d+)\.copy$/
 /** A compaction spoils a copy. It cannot pass the point, so it soon has nothing left to do. */
 const ATTEMPTS_MAX = 3
 
-const FILE_START = { position: 0, offset: 0, leaderEpoch: -1 }
+const FILE_START = { position: 0, offset: 0, leaderEpoch: -1 } as const
 
 export interface PointCopy {
   readonly path: string

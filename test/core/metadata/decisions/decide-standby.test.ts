@@ -5,9 +5,8 @@ import { decideReplicaRole } from '../../../../src/core/metadata/decisions/decid
 import { decideStandbyChange } from '../../../../src/core/metadata/decisions/decide-standby.ts'
 import { imageDeltaForBroker } from '../../../../src/core/metadata/image-delta.ts'
 import { imageOfRecords, recordsOfImage } from '../../../../src/core/metadata/image-snapshot.ts'
-import { REPLICAS_PER_BROKER_MAX } from '../../../../src/model/limits.ts'
+import { REPLICAS_PER_BROKER_MAX, STANDBYS_MAX } from '../../../../src/model/limits.ts'
 import { METADATA_VERSION } from '../../../../src/model/metadata-format-changes.ts'
-import { STANDBYS_MAX } from '../../../../src/model/standby/standby-status.ts'
 import {
   apply,
   clusterOf,
