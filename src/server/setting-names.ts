@@ -13,6 +13,7 @@ export function environmentVariable(name: NodeSettingName): string {
 /** Common wrong names that edit distance would not find: `vltava serve` options and Kafka config names. */
 const SETTING_BY_MISTAKEN_NAME: ReadonlyMap<string, NodeSettingName> = new Map([
   ['peers', 'controller.quorum.voters'],
+  ['host', 'listener.host'],
   ['data.dir', 'log.dir'],
   ['broker.id', 'node.id'],
   ['ssl.keystore.type', 'ssl.certificate.location'],

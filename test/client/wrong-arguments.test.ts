@@ -152,6 +152,7 @@ const CALLS: readonly [string, (client: Client, wrong: never) => unknown, readon
   ['admin.planRecordLoss', ({ admin }, wrong) => admin.planRecordLoss(wrong), [undefined, ...NO_OBJECTS]],
   ['admin.acceptRecordLoss', ({ admin }, wrong) => admin.acceptRecordLoss(wrong), [undefined, ...NO_OBJECTS]],
   ['cluster.finalize', ({ admin }, wrong) => admin.cluster.finalize(wrong), NO_OBJECTS],
+  ['cluster.moveTo', ({ admin }, wrong) => admin.cluster.moveTo(wrong), [undefined, ...NO_OBJECTS]],
   ['cluster.planBalance', ({ admin }, wrong) => admin.cluster.planBalance(wrong), NO_OBJECTS],
   ['cluster.balance', ({ admin }, wrong) => admin.cluster.balance(wrong), NO_OBJECTS],
   ['surveys.logs', ({ admin }, wrong) => admin.surveys.logs(wrong), [5, {}, []]],

@@ -415,6 +415,7 @@ describe('router', () => {
         'cut-partitions': peer,
         'change-standby': client,
         'describe-standbys': client,
+        'move-cluster': client,
         'take-standby-cut': peer,
         'describe-copy': client,
         'back-up-partition': peer,

@@ -61,7 +61,7 @@ async function expectRunsOn(regions: Regions, nodeIds: readonly number[], standb
     Array.from({ length: 3 }, () => nodeIds),
   )
   const leaders = image.topics.get(image.topicIds.get('orders')!)!.partitions.map(({ leader }) => leader)
-  expect([...new Set(leaders)].toSorted((a, b) => a - b)).toEqual(nodeIds)
+  expect([...new Set(leaders)].toSorted((a, b) => a! - b!)).toEqual(nodeIds)
 }
 
 /** Loses the ordinary nodes, recovers the standby, and lets the old nodes rejoin as standbys. */
