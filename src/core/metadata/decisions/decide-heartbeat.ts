@@ -12,7 +12,7 @@ import {
 } from '../../../model/ids.ts'
 import { type AdvertisedListeners, isSameListeners } from '../../../model/listeners/advertised-listeners.ts'
 import type { LogConflict } from '../../../model/log-conflict.ts'
-import { type BrokerImage, isInIsrOrElr, type PartitionImage } from '../cluster-image.ts'
+import { type BrokerImage, type ClusterImage, isInIsrOrElr, type PartitionImage } from '../cluster-image.ts'
 import type { Cause, MetadataRecord } from '../metadata-records.ts'
 import {
   brokerEligibilityWithOverride,
@@ -137,13 +137,22 @@ function addressRecords(
 ): MetadataRecord[] {
   const { brokerId } = broker
   const records: MetadataRecord[] = []
-  if (host !== undefined && host !== broker.host && HOST_PATTERN.regex.test(host))
+  const hasNewAddress = kafkaAddress !== broker.kafkaAddress
+  const hasNewHost = host !== undefined && host !== broker.host && HOST_PATTERN.regex.test(host)
+  if (hasNewHost && (hasNewAddress || mayRepeatHosts(context.image)))
     records.push(...hostRecords(context, { ...broker, kafkaAddress, host }))
-  else if (kafkaAddress !== broker.kafkaAddress)
-    records.push({ type: 'kafka-address-changed', brokerId, kafkaAddress })
+  else if (hasNewAddress) records.push({ type: 'kafka-address-changed', brokerId, kafkaAddress })
   if (!isSameListeners(listeners, broker.listeners))
     records.push({ type: 'listeners-changed', brokerId, listeners })
   return records.filter((record) => context.nodesBelowVersion(metadataVersionNeeded(record)).length === 0)
+}
+
+/** A host alone must not raise the metadata version, because that would end the rollback to 0.1.0. */
+export function mayRepeatHosts({ metadataVersion }: ClusterImage): boolean {
+  return (
+    metadataVersion >=
+    metadataVersionNeeded({ type: 'kafka-address-changed', brokerId: 0, kafkaAddress: null })
+  )
 }
 
 /**

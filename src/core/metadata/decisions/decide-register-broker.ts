@@ -14,6 +14,7 @@ import {
 import type { MetadataRecord } from '../metadata-records.ts'
 import { brokerEligibilityWithOverride, changePartition, partitionsOf } from '../partition-change.ts'
 import { checkMetadataVersion } from '../readable-records.ts'
+import { mayRepeatHosts } from './decide-heartbeat.ts'
 import { causeOf, type Decision, type DecisionContext } from './decision.ts'
 
 export interface RegisterBroker
@@ -75,7 +76,8 @@ export function decideRegisterBroker(
   const trust = isRecovered ? 'all' : assessWhichLogsAreIntact(registered, request)
   const detail = `broker ${brokerId} registered: ${trust === 'none' ? possibleDataLossReason(registered, request) : 'it continues'}`
   // A broker that had no host has just been upgraded. Its first heartbeat records the host, and repeats those of the others for it.
-  const isUpgraded = registered !== undefined && registered.host === undefined
+  const isUpgraded =
+    registered !== undefined && registered.host === undefined && mayRepeatHosts(context.image)
   const records: MetadataRecord[] = [
     {
       type: 'broker-registered',

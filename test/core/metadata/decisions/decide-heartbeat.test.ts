@@ -357,6 +357,8 @@ describe('REP-38: a heartbeat that asks for leave to stop', () => {
 describe('the host in a heartbeat', () => {
   it('an older controller dropped it -> recorded once, with the other hosts again, in records that older nodes read', () => {
     const start = clusterOf([1, 2, 3])
+    // Release 0.1.0 can still read this cluster's metadata.
+    expect(beat(start, { brokerId: 1, host: 'a' }).records).toEqual([])
     const image = decided(start, beat(start, { brokerId: 1, host: 'a', kafkaAddress: 'a:9092' }))
     const decision = beat(image, { brokerId: 2, host: 'b' })
     expect(decision.records).toEqual([
