@@ -21,6 +21,8 @@ export interface TlsCredentials {
   readonly key?: string | undefined
   /** The name to verify the server's certificate against, instead of the host connected to. */
   readonly servername?: string | undefined
+  /** Accepts any server. Only for a connection that sends nothing secret, and whose response grants nothing. */
+  readonly skipsVerification?: true
 }
 
 export interface ListenerTls {

@@ -30,22 +30,28 @@ export async function findRunningNodes(
   nodes: readonly NodeAddress[],
 ): Promise<RunningNode[]> {
   const transport = tls === undefined ? plain : withCredentials(plain, () => tls)
-  const options = { transport, clock, log, router: new Router(log), software: `vltava/${VERSION}`, clusterId }
+  // The operator may not have named the CA. A hello sends no secret, and its response can only make the command refuse.
+  const unverified = { ...tls, skipsVerification: true } as const
+  const helloTransport = withCredentials(plain, () => unverified)
+  const options = { clock, log, router: new Router(log), software: `vltava/${VERSION}`, clusterId }
   const ask = async ({ nodeId, url }: NodeAddress): Promise<RunningNode | null> => {
     const openAt =
-      (url: string): Open =>
+      (url: string, transport: Asker['transport']): Open =>
       (logIn) =>
-        openConnection({ ...options, url, logIn, asPeer: null, timeoutMs: TIMEOUT_MS })
+        openConnection({ ...options, transport, url, logIn, asPeer: null, timeoutMs: TIMEOUT_MS })
     try {
       // A node that demands a login responds to a hello that announces one.
-      const { connection, helloResponse } = await openAt(url)(() => Promise.resolve())
+      const { connection, helloResponse } = await openAt(url, helloTransport)(() => Promise.resolve())
       connection.close('NORMAL')
       if (helloResponse.clusterId !== clusterId) return null
-      const copy = await askForCopy(openAt(tls === undefined ? url : toSecureUrl(url)), prepareLogIn)
+      const copy = await askForCopy(
+        openAt(tls === undefined ? url : toSecureUrl(url), transport),
+        prepareLogIn,
+      )
       return { nodeId, recoveryCount: helloResponse.recoveryCount ?? null, copy }
     } catch (error) {
       if (!(error instanceof VltavaError)) throw error
-      // A server that demands a certificate, or whose own certificate is unknown here, is running all the same.
+      // A server that demands a certificate is running all the same.
       const isTlsFailure = error.code === 'TLS_FAILED' || tlsFailureCause(error) !== null
       const isAbsent = !isTlsFailure && ['CONNECTION_FAILED', 'INCONSISTENT_CLUSTER_ID'].includes(error.code)
       const copy = `${failureText(error)}. It may even serve a recovery already, so check it, or repeat this command with --ca and --tls-cert`

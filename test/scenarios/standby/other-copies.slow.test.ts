@@ -1,6 +1,8 @@
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, vi } from 'vitest'
 import { recoveredText, recoveryPlanText } from '../../../src/cli/cluster/recover-text.ts'
 import { json } from '../../../src/client/browser.ts'
+import type { Transport } from '../../../src/io/net/transport.ts'
+import { VltavaError } from '../../../src/model/errors.ts'
 import type { RecoverOptions } from '../../../src/server/recovery/recover-directory.ts'
 import { findRunningNodes } from '../../../src/server/recovery/running-nodes.ts'
 import { Regions } from './regions.ts'
@@ -45,6 +47,24 @@ describe('a second recovery', () => {
       expect((await recover(regions, id, { apply: false })).metadata.voters).toEqual([1])
     },
   )
+
+  it('the certificate of the recovered node cannot be verified -> refused all the same, and no login is sent', async () => {
+    const { stage, virtual } = await recoveredOn2()
+    const { clock, log } = stage.environment(3)
+    const endpoint = virtual.network.endpoint({ name: 'operator-without-ca', clock })
+    const transport: Transport = {
+      connect: (url, options) =>
+        options.credentials?.skipsVerification
+          ? endpoint.connect(url, options)
+          : Promise.reject(new VltavaError('TLS_FAILED', 'The authority is unknown.')),
+    }
+    const logIn = vi.fn(async () => {})
+    const asker = { transport, clock, log, prepareLogIn: async () => logIn }
+    await expect(stage.recover(3, { findRunningNodes: findRunningNodes.bind(null, asker) })).rejects.toThrow(
+      'node 2 runs in the recovered cluster',
+    )
+    expect(logIn).not.toHaveBeenCalled()
+  })
 
   it('the node has stored its refusal, and the recovered node is lost too -> only --force recovers, and supersedes the first', async () => {
     const regions = await recoveredOn2()

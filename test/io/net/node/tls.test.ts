@@ -135,6 +135,14 @@ describe('the certificate of a node', () => {
     },
   )
 
+  it('of another authority, for a caller that skips the verification -> accepted', async () => {
+    own = stranger.issue()
+    await listenNative()
+    await dial({ skipsVerification: true })
+    await vi.waitUntil(() => accepted.length === 1, PATIENTLY)
+    expect(log.named('tls-refused')).toEqual([])
+  })
+
   it('behind an intermediate, dialled by name -> trusted', async () => {
     const root = testCertificate({ commonName: 'Root', use: 'authority' }, null)
     const middle = testCertificate({ commonName: 'Middle', use: 'authority' }, root)
@@ -168,15 +176,23 @@ describe('the certificate of a node', () => {
     await accepted[0]!.received(1)
   })
 
-  it('SEC-06: the sources -> none turns the check off', () => {
+  it('SEC-06: the sources -> only the hello before a recovery turns the check off', () => {
     const files = readdirSync('src', { recursive: true, encoding: 'utf8' }).filter((path) =>
       path.endsWith('.ts'),
     )
     const unchecked = /rejectUnauthorized(?!: true)|checkServerIdentity/
     // The gate judges client certificates itself, as the tests below show.
     expect(files.filter((path) => unchecked.test(readFileSync(`src/${path}`, 'utf8')))).toEqual([
+      normalize('io/net/node/tls-dialer.ts'),
       normalize('io/net/node/tls-terminator.ts'),
     ])
+    expect(
+      files.filter((path) => readFileSync(`src/${path}`, 'utf8').includes('skipsVerification')).sort(),
+    ).toEqual(
+      ['io/net/node/tls-dialer.ts', 'io/net/tls.ts', 'server/recovery/running-nodes.ts'].map((path) =>
+        normalize(path),
+      ),
+    )
   })
 })
 
