@@ -81,6 +81,7 @@ export class BrokerSessions {
 
   /** A broker with a new epoch starts with a full session timeout. */
   onImage(image: ClusterImage): void {
+    this.standbyReports.onImage(image)
     const unfencedBrokers = new Map<NodeId, BrokerImage>()
     for (const broker of image.brokers.values()) {
       if (broker.fenced) continue
@@ -166,7 +167,11 @@ export class BrokerSessions {
     },
   ): void {
     const registered = this.#registeredBrokers.get(broker.brokerId)
-    if (report.standby !== undefined && registered?.brokerEpoch === broker.brokerEpoch)
+    if (
+      report.standby !== undefined &&
+      registered?.isStandby &&
+      registered.brokerEpoch === broker.brokerEpoch
+    )
       this.standbyReports.record(
         registered,
         report.standby,

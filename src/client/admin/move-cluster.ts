@@ -82,6 +82,11 @@ export async function moveTo(context: ClientContext, options: MoveToOptions): Pr
           advancedAtMs = nowMs
           continue
         }
+        if (outcome.stage === 'points' && nowMs - advancedAtMs >= OBSTACLE_MAX_MS)
+          throw new VltavaError(
+            'VOTER_NOT_READY',
+            `The cluster has moved, but a former node is no usable standby. ${outcome.waitingFor}`,
+          )
       }
       await call.pause(nowMs - advancedAtMs < LONG_WAIT_MS ? PAUSE_MS : LONG_PAUSE_MS)
     }

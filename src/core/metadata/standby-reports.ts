@@ -42,6 +42,12 @@ export class StandbyReports {
     this.#reports.set(brokerId, { ...report, brokerEpoch, atMs: nowMs, sentAfterMs })
   }
 
+  /** A promoted node removes its point, so its last report must not count if it becomes a standby again. */
+  onImage({ standbys }: ClusterImage): void {
+    for (const nodeId of this.#reports.keys())
+      if (!standbys?.nodeIds.includes(nodeId)) this.#reports.delete(nodeId)
+  }
+
   describe({ standbys, brokers }: ClusterImage, nowMs: number): StandbyStatus[] {
     return (standbys?.nodeIds ?? []).map((nodeId) => {
       const broker = brokers.get(nodeId)

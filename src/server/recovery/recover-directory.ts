@@ -64,6 +64,8 @@ export interface StandbyRecovery {
   readonly runningNodes: readonly NodeId[]
   /** The nodes that the recovered cluster replaces. */
   readonly formerNodes: readonly NodeId[]
+  /** Those among them that had a vote. Only they can rejoin as standbys and take the cluster back. */
+  readonly formerVoters: readonly NodeId[]
   readonly otherStandbys: readonly NodeId[]
 }
 
@@ -197,6 +199,7 @@ async function describeSurvivor(
   const nodes = {
     runningNodes: others.running.map((node) => node.nodeId).filter(isOrdinary),
     formerNodes: others.nodeIds.filter(isOrdinary),
+    formerVoters: others.nodeIds.filter((id) => image.voters.some((voter) => voter.nodeId === id)),
     otherStandbys: standbysWithout(image, nodeId).nodeIds,
   }
   if (latest)

@@ -331,6 +331,11 @@ export const CHANGING_METHODS: readonly Row[] = [
     ({ admin }) => admin.standbys.remove({ nodeId: 4, ...timeout }),
   ],
   [
+    'admin.cluster.moveTo',
+    'move-cluster',
+    ({ admin }) => admin.cluster.moveTo({ nodeIds: [1, 2, 3], ...timeout }),
+  ],
+  [
     'admin.standbys.promote',
     'change-standby',
     async ({ admin, other, virtual }) => {
@@ -339,14 +344,6 @@ export const CHANGING_METHODS: readonly Row[] = [
       virtual.cluster.node(4).start()
       await until(virtual, async () => (await other.admin.standbys.list())[0]!.state === 'running')
       await admin.standbys.promote({ nodeId: 4, ...timeout })
-    },
-  ],
-  [
-    'admin.cluster.moveTo',
-    'move-cluster',
-    async ({ admin, other, virtual }) => {
-      await until(virtual, async () => (await other.admin.listReassignments()).length === 0)
-      await admin.cluster.moveTo({ nodeIds: [1, 2, 3], ...timeout })
     },
   ],
 ]

@@ -1,4 +1,5 @@
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, vi } from 'vitest'
+import { recoveredText } from '../../../src/cli/cluster/recover-text.ts'
 import { json } from '../../../src/client/browser.ts'
 import { nonObserverReplicas } from '../../../src/core/metadata/cluster-image.ts'
 import type { MoveProgress } from '../../../src/model/standby/move-progress.ts'
@@ -156,6 +157,38 @@ describe('a move of the cluster', () => {
     expect(await regions.values('orders')).toEqual(sent)
   })
 
+  it('an old broker without a vote has not returned since the recovery -> the way back goes without it', async () => {
+    const regions = await Regions.start({ ordinary: 1, standbys: 2, startsStandbys: false })
+    const { stage } = regions
+    await regions.addStandby(2)
+    stage.node(3).settings = { 'process.roles': 'broker' }
+    await stage.startNodes(3)
+    await regions.done((await regions.topic('orders', { partitions: 2 })).send('a', { partition: 0 }))
+    await regions.untilPoint()
+    stage.kill(3)
+    const advice = recoveredText(await regions.failOver())
+    expect(advice).toContain('`vltava cluster move-to 1`')
+    expect(advice).toContain('Start the old brokers without a vote (3) on empty data directories')
+
+    await regions.done(regions.client.admin.standbys.add({ nodeId: 1 }))
+    await stage.startNodes(1)
+    await regions.untilPoint(1)
+    expect(await moveTo(regions, [1])).toMatchObject({ stage: 'done', standbys: [2] })
+    await stage.replace(3)
+    await regions.done(regions.client.admin.cluster.balance())
+    expect(replicasOf(regions, 1, 'orders').flat()).toContain(3)
+    expect(await regions.values('orders')).toEqual(['a'])
+  })
+
+  it('a former node gets no point -> the call ends after a minute, and says that the cluster has moved', async () => {
+    const regions = await Regions.start({ ordinary: 1 })
+    const { keeper } = regions.stage.node(1).server!.broker!.standby
+    vi.spyOn(keeper, 'report', 'get').mockReturnValue({ pointAgeMs: null, obstacle: 'It is slow.' })
+    await expect(moveTo(regions, [2])).rejects.toThrow(
+      /^The cluster has moved, but .* Standby 1 .* It is slow\.$/,
+    )
+  })
+
   it('a former node is down during the move -> it returns as a standby', async () => {
     const regions = await Regions.start({ standbys: 3 })
     await regions.topic('orders', { partitions: 3 })
@@ -176,6 +209,9 @@ describe('a move of the cluster', () => {
     for (const id of NEW) await regions.untilPoint(id)
     for (let step = 0; step < steps; step++) await oneStep(regions, NEW)
     await moveTo(regions, OLD)
+    // The reports from before the promotion do not count as points.
+    for (const id of NEW)
+      expect(regions.stage.node(id).server!.broker!.standby.keeper.report?.pointAgeMs).toBeTypeOf('number')
     await stopLoad()
     await expectRunsOn(regions, OLD, NEW)
     expect(replicasOf(regions, 1, 'one')).toEqual(before)
@@ -192,7 +228,8 @@ describe('a move of the cluster', () => {
       waits.add(waitingFor)
     }
     const moved = regions.client.admin.cluster.moveTo({ nodeIds: NEW, onProgress })
-    const message = 'Node 6 is not running. Start it, or leave it out of the list of nodes.'
+    const message =
+      'Node 6 is not running. Start it, or leave it out of the list of nodes. If it does run, "vltava cluster health" says why the cluster has not admitted it.'
     await expect(regions.done(moved, 120_000)).rejects.toMatchObject({ message, definite: false })
     expect(waits).toContain(message)
     expect(await moveTo(regions, [4, 5])).toMatchObject({ stage: 'done', standbys: [1, 2, 3, 6] })

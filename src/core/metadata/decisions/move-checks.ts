@@ -8,7 +8,14 @@ import { STANDBY_METADATA_VERSION } from '../../../model/metadata-format-changes
 import type { StandbyStatus } from '../../../model/standby/standby-status.ts'
 import { pointAgeText, STANDBY_STALE_MS } from '../../../model/standby/standby-text.ts'
 import type { InternalTopicFactors } from '../../../model/topic-replication.ts'
-import { type ClusterImage, isBrokerActive, isStandbyNode, ordinaryBrokers } from '../cluster-image.ts'
+import {
+  type BrokerImage,
+  type ClusterImage,
+  isBrokerActive,
+  isRegisteredBeforeRecovery,
+  isStandbyNode,
+  ordinaryBrokers,
+} from '../cluster-image.ts'
 import { partitionsOf } from '../partition-change.ts'
 import { replicaLimit } from '../placement/replica-limit.ts'
 import { removingReplicas } from '../reassignment.ts'
@@ -41,7 +48,9 @@ export interface Move {
 export function checkedMove(context: DecisionContext, targets: readonly NodeId[], facts: MoveFacts): Move {
   const { image } = context
   const nodes = [
-    ...ordinaryBrokers(image).map(({ brokerId }) => brokerId),
+    ...ordinaryBrokers(image)
+      .filter((broker) => !isLeftBehind(image, broker))
+      .map(({ brokerId }) => brokerId),
     ...image.voters.map(({ nodeId }) => nodeId),
   ]
   const formers = [...new Set(nodes)].filter((id) => !targets.includes(id)).sort((a, b) => a - b)
@@ -52,6 +61,14 @@ export function checkedMove(context: DecisionContext, targets: readonly NodeId[]
   checkPartitions(image, move)
   for (const nodeId of targets) checkTarget(image, nodeId, facts)
   return move
+}
+
+/** A broker that has not returned since a recovery has no part in the cluster, so it must neither stop a move nor become a standby. */
+function isLeftBehind(image: ClusterImage, broker: BrokerImage): boolean {
+  return (
+    isRegisteredBeforeRecovery(image, broker) &&
+    ![...partitionsOf(image)].some(({ partition }) => partition.replicas.includes(broker.brokerId))
+  )
 }
 
 function checkNodeIds(image: ClusterImage, { targets, formers }: Move): void {
@@ -114,7 +131,9 @@ function checkFormer({ image, replicasMax }: DecisionContext, nodeId: NodeId, { 
 
 function checkTarget(image: ClusterImage, nodeId: NodeId, facts: MoveFacts): void {
   if (!isBrokerActive(image.brokers.get(nodeId)))
-    throw notReady(`Node ${nodeId} is not running. Start it, or leave it out of the list of nodes.`)
+    throw notReady(
+      `Node ${nodeId} is not running. Start it, or leave it out of the list of nodes. If it does run, "vltava cluster health" says why the cluster has not admitted it.`,
+    )
   if (!facts.hasReported(nodeId))
     throw notReady(`Node ${nodeId} has not reported to the active controller. Check that it runs.`)
   if (!facts.quorum.controllers.some((controller) => controller.nodeId === nodeId))
