@@ -257,6 +257,7 @@ export class BrokerNode {
       }),
       followerNotifier: new FollowerNotifier({ clock, connect }),
       fetchers: this.fetchers,
+      peers,
       lagCheck: this.#lagCheck,
       keyIndexes,
       remoteReads,

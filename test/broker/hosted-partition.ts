@@ -106,6 +106,7 @@ export async function hostedPartition(
     tasks,
     keyIndexes: { open: () => expect.unreachable(), close: async () => {} },
     conflicts,
+    peers: { toBroker: () => expect.unreachable() },
     directory: {
       lowerHighWatermark: () => null,
       saveTail: () => expect.unreachable(),

@@ -21,7 +21,7 @@ export function buildFetchState(role: FollowerRole, maxBytes: number): FetchStat
   const { topicId, partition, log } = role
   // The leader waits for deletions on this disk. Those of objects are committed in the metadata.
   const logStartOffset = role.reportedLogStartOffset
-  const damaged = log.health.corruptRanges.length > 0 || role.hasGap
+  const damaged = log.health.corruptRanges.length > 0 || role.hasGap || role.stateMachine.awaitsComparison
   const { fetchOffset, flushedOffset, lastFetchedEpoch, currentLeaderEpoch } = request
   const body = {
     topicId,

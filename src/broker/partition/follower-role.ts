@@ -6,6 +6,7 @@ import type { LogFields } from '../../base/log.ts'
 import { hasMissedRemovals } from '../../core/log/compaction-mixing.ts'
 import { doubtfulBelow, pendingLogStartOffset } from '../../core/replication/deletion-limits.ts'
 import type {
+  BatchComparison,
   FetchRequest,
   FetchResponse,
   FollowerAction,
@@ -59,6 +60,7 @@ export interface FollowerRoleOptions extends Omit<ReadableFollowerOptions, 'cloc
   readonly saveTail: (tail: Tail) => Promise<string | null>
   /** For the records that a forced recovery has given up; null if the topic's records are of no use to an operator. */
   readonly saveGivenUpTail: FollowerRoleOptions['saveTail'] | null
+  readonly compareLastBatch: () => Promise<BatchComparison>
   /** Awaited before the next append. */
   readonly onTruncated: () => Promise<void> | null
   readonly key: PartitionKey
@@ -76,6 +78,7 @@ export class FollowerRole implements TopicPartition, WriteListener {
   readonly #onTruncationRefused: FollowerRoleOptions['onTruncationRefused']
   readonly #saveTail: FollowerRoleOptions['saveTail']
   readonly #saveGivenUpTail: FollowerRoleOptions['saveGivenUpTail']
+  readonly #compareLastBatch: FollowerRoleOptions['compareLastBatch']
   readonly #onTruncated: FollowerRoleOptions['onTruncated']
   readonly #key: PartitionKey
   readonly #pointGuard: FollowerRoleOptions['pointGuard']
@@ -102,6 +105,7 @@ export class FollowerRole implements TopicPartition, WriteListener {
     this.#onTruncationRefused = options.onTruncationRefused
     this.#saveTail = options.saveTail
     this.#saveGivenUpTail = options.saveGivenUpTail
+    this.#compareLastBatch = options.compareLastBatch
     this.#onTruncated = options.onTruncated
     this.#key = options.key
     this.#pointGuard = options.pointGuard
@@ -301,6 +305,10 @@ export class FollowerRole implements TopicPartition, WriteListener {
         return localStart === null
           ? this.#truncateFullyAndStartAt(action.offset)
           : this.#startAfterObjects(localStart)
+      case 'compare':
+        return this.#compareLastBatch().then(async (result) => {
+          if (!this.#hasEnded) await this.#applyFollowerAction(this.stateMachine.compared(result), null)
+        })
       case 'conflict': {
         const { leaderId, leaderEpoch, highWatermark } = this.stateMachine
         this.#onTruncationRefused({ leaderId, leaderEpoch, offset: action.offset, highWatermark })

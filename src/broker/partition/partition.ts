@@ -6,6 +6,7 @@ import { ThresholdWaiters } from '../../base/async/threshold-waiters.ts'
 import { rangeInPlace } from '../../core/log/remote-part.ts'
 import { discardableBelowEpoch } from '../../core/metadata/accepted-loss.ts'
 import type { PartitionImage } from '../../core/metadata/cluster-image.ts'
+import { isBeingAdded } from '../../core/metadata/reassignment.ts'
 import { compactableBelow, localDeletableBelow } from '../../core/replication/deletion-limits.ts'
 import { UNKNOWN } from '../../core/replication/follower-progress.ts'
 import type { BrokerStates } from '../../core/replication/join-eligibility.ts'
@@ -33,8 +34,10 @@ import type { RemoteLog } from '../../model/object-storage/remote-log.ts'
 import { TRANSACTIONS_TOPIC } from '../../model/topic-name.ts'
 import type { FollowerNotifier } from '../cluster/follower-notifier.ts'
 import type { LeaseKeeper } from '../cluster/lease-keeper.ts'
+import type { Peers } from '../cluster/peers.ts'
 import type { BrokerSettings } from '../common/broker-environment.ts'
 import type { PartitionHistory } from '../object-storage/reads/partition-history.ts'
+import { compareLastBatch } from './batch-comparison.ts'
 import { ParkedFetches } from './delayed-requests.ts'
 import { FollowerRole } from './follower-role.ts'
 import type { Tickable } from './lag-check.ts'
@@ -83,6 +86,7 @@ export interface PartitionServices
   readonly settings: BrokerSettings
   readonly followerNotifier: Pick<FollowerNotifier, 'notify'>
   readonly fetchers: LeaderFetchers
+  readonly peers: Pick<Peers, 'toBroker'>
   readonly conflicts: LogConflicts
   readonly pointGuard: PointGuard
   readonly directory: Pick<LogDirectory, 'lowerHighWatermark' | 'saveTail' | 'saveGivenUpTail'>
@@ -532,7 +536,9 @@ export class Partition implements TopicPartition, Tickable {
       discardableBelowEpoch: lossEpoch,
       recoveryEpoch: hasFollowedRecovery ? undefined : recoveryEpoch,
       suspectElectionEpoch: image.suspectElectionEpoch,
-      savesCommittedFromEpoch: brokers.get(nodeId)?.isStandby ? recoveryEpoch : undefined,
+      // A promoted standby is being added until it joins the ISR.
+      savesCommittedFromEpoch:
+        brokers.get(nodeId)?.isStandby || isBeingAdded(image, nodeId) ? recoveryEpoch : undefined,
       logStartOffset: log.localLogStartOffset,
       logEndOffset: log.logEndOffset,
       flushedOffset: log.flushedOffset,
@@ -552,6 +558,7 @@ export class Partition implements TopicPartition, Tickable {
       onTruncationRefused: (refusal) => this.#services.conflicts.onTruncationRefused(this.key, refusal),
       saveTail: (tail) => directory.saveTail(tail),
       saveGivenUpTail: holdsOnlyProgress(target.limits) ? null : (tail) => directory.saveGivenUpTail(tail),
+      compareLastBatch: () => compareLastBatch(this.#services.peers, leaderId, log),
       onTruncated: () => directory.lowerHighWatermark(this.key, log.logEndOffset),
       createStartLoader: () =>
         new LocalStartLoader({ ...this.#services, log, history: () => this.#requireRemote().history() }),

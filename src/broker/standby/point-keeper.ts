@@ -134,7 +134,7 @@ export class PointKeeper {
   async #requestCut(): Promise<{ readonly cut: StandbyCut; readonly delayMs: number }> {
     const { peers, image, environment } = this.#options
     const brokerId = choreBrokerOf(image())
-    if (brokerId === null) throw obstacle('No ordinary broker is running.')
+    if (brokerId === null) throw obstacle("The standby's metadata shows no running ordinary broker.")
     const request = { cutId: newBackupToken(environment.random) }
     for (;;) {
       const { body } = await peers

@@ -103,10 +103,10 @@ export class FollowerProgress {
   updateBrokerEpoch(brokerEpoch: BrokerEpoch): void {
     if (brokerEpoch <= this.#brokerEpoch) return
     this.#brokerEpoch = brokerEpoch
-    this.isToldToCopyAgain = false
     this.#fetchOffset = UNKNOWN
     this.#flushedOffset = UNKNOWN
     this.#logStartOffset = UNKNOWN
+    this.isToldToCopyAgain = false
     this.#catchUpTargetOffset = UNKNOWN
     this.#steadyRounds = 0
   }

@@ -27,7 +27,7 @@ export interface PartitionFollowerOptions extends InitialLogState {
   /** The last leader epoch whose leader may have had a rolled-back disk. */
   readonly suspectElectionEpoch?: LeaderEpoch | undefined
   /**
-   * For a standby, whose log no election considers. It saves the committed records that an unclean election makes it discard, unless
+   * For a standby, also while it is being promoted. It saves the committed records that an unclean election makes it discard, unless
    * they are of a leader epoch below this one.
    */
   readonly savesCommittedFromEpoch?: LeaderEpoch | undefined
@@ -74,12 +74,17 @@ export type FollowerAction<B> =
   | { readonly kind: 'truncate'; readonly offset: Offset; readonly belowHighWatermark: boolean }
   /** Delete the whole log and its epochs, start an empty log at the offset, then call `restarted`. */
   | { readonly kind: 'restart-at'; readonly offset: Offset; readonly belowHighWatermark: boolean }
+  /** Compare the last batch with the leader's, then call `compared`. The response is dropped. */
+  | { readonly kind: 'compare' }
   /** The leader lacks the committed records from the offset on. Keep the log, report the conflict, and back off. */
   | { readonly kind: 'conflict'; readonly offset: Offset }
   /** The response is stale: the log changed after the fetch was sent. */
   | { readonly kind: 'ignore' }
   /** Fetch again after a backoff. Usually this broker or the leader has stale metadata. */
   | { readonly kind: 'retry-later'; readonly code: ErrorName; readonly reason: string }
+
+/** `incomparable`: compaction or deletion has changed one of the batches. `failed`: the leader did not supply its batch this time. */
+export type BatchComparison = 'same' | 'different' | 'incomparable' | 'failed'
 
 export interface FollowerUpdate {
   readonly highWatermark: Offset
@@ -92,7 +97,7 @@ export interface FollowerUpdate {
 }
 
 /** The log operation in progress; `ready` if there is none and the follower may fetch. */
-type LogOperationState = 'ready' | 'appending' | 'truncating' | 'restarting'
+type LogOperationState = 'ready' | 'appending' | 'truncating' | 'restarting' | 'comparing'
 
 export class PartitionFollower {
   readonly leaderId: NodeId
@@ -103,12 +108,13 @@ export class PartitionFollower {
   readonly #savesCommittedFromEpoch: LeaderEpoch | null
   readonly #recoveryEpoch: LeaderEpoch
   #givenUpFrom: Offset | null = null
+  #hasLeadersLastBatch = false
   #highWatermark: HighWatermark
   #logStartOffset: Offset
   #logEndOffset: Offset
   #flushedOffset: Offset
   #logOperationState: LogOperationState = 'ready'
-  /** The target offset of the truncation or restart in progress. */
+  /** The target offset of the truncation or restart in progress, or of the restart that a comparison may lead to. */
   #targetOffset: Offset = 0
   /** The highest high watermark received from the leader. It may exceed the local log end offset. */
   #leaderHighWatermark: Offset = 0
@@ -160,6 +166,16 @@ export class PartitionFollower {
   /** During a `truncate` or `restart-at` step: the start of the records that a forced recovery has given up; null if there are none. */
   get givenUpFrom(): Offset | null {
     return this.#givenUpFrom
+  }
+
+  /** A log from before a forced recovery must stay out of the ISR until its last batch is known to be the leader's. */
+  get awaitsComparison(): boolean {
+    return this.#isOldHistory && this.#logStartOffset < this.#logEndOffset && !this.#hasLeadersLastBatch
+  }
+
+  get #isOldHistory(): boolean {
+    if (this.#matchesLeader || this.#recoveryEpoch < 0) return false
+    return this.#epochs.epochAt(this.#logEndOffset - 1) < this.#recoveryEpoch
   }
 
   /** Null while an append, truncation or log reset is in progress. */
@@ -237,6 +253,19 @@ export class PartitionFollower {
     this.#highWatermark = new HighWatermark(this.#highWatermark.offset, this)
   }
 
+  /** Completes a `compare` step. It is unknown where two logs with the same epochs part, so all of a different log is given up. */
+  compared<B>(result: BatchComparison): FollowerAction<B> {
+    this.#endLogOperation('comparing')
+    this.#hasLeadersLastBatch = result === 'same'
+    if (result === 'same') return { kind: 'ignore' }
+    if (result === 'failed') {
+      const reason = `leader ${this.leaderId} did not supply a batch to compare`
+      return { kind: 'retry-later', code: 'OFFSET_NOT_AVAILABLE', reason }
+    }
+    if (result === 'different') this.#givenUpFrom = this.#logStartOffset
+    return this.#restartAt(this.#targetOffset)
+  }
+
   restarted(): void {
     this.#endLogOperation('restarting')
     this.#logStartOffset = this.#targetOffset
@@ -282,6 +311,10 @@ export class PartitionFollower {
     // The leader has compared no record of a log that ends at its own start.
     if (!this.#matchesLeader) this.#noteGivenUp(this.#logEndOffset, response.logStartOffset)
     if (this.#givenUpFrom !== null) return this.#restartAt(response.logStartOffset)
+    if (this.awaitsComparison) {
+      this.#beginLogOperation('comparing', response.logStartOffset)
+      return { kind: 'compare' }
+    }
     this.#matchesLeader = true
     this.#leaderHighWatermark = Math.max(this.#leaderHighWatermark, response.highWatermark)
     this.#logStartOffset = Math.max(this.#logStartOffset, response.logStartOffset)
@@ -318,9 +351,7 @@ export class PartitionFollower {
   /** The leader cannot compare the records below its log start. So if the logs differ from there on, any record may be lost. */
   #noteGivenUp(offset: Offset, leaderLogStartOffset: Offset): void {
     const from = offset > leaderLogStartOffset ? Math.max(offset, this.#logStartOffset) : this.#logStartOffset
-    const isOldHistory =
-      !this.#matchesLeader && this.#epochs.epochAt(this.#logEndOffset - 1) < this.#recoveryEpoch
-    if (from < this.#logEndOffset && isOldHistory) this.#givenUpFrom = from
+    if (from < this.#logEndOffset && this.#isOldHistory) this.#givenUpFrom = from
   }
 
   #savesCommittedFrom(offset: Offset): boolean {

@@ -122,6 +122,70 @@ describe('a standby whose only leader returns on an old snapshot', () => {
     expect(await regions.values('orders')).toEqual(['a', 'newer'])
   })
 
+  async function writeOnOldDisk(regions: Regions, restore: () => void): Promise<void> {
+    regions.stage.kill(1, 2)
+    restore()
+    await regions.stage.startNodes(1)
+    const orders = regions.clientOf(1).topic('orders', { value: json() })
+    for (const value of ['old disk 1', 'old disk 2']) await regions.done(orders.send(value))
+  }
+
+  it.each([
+    [2, ['a', 'newer'], 0],
+    [1, ['a', 'old disk 1', 'old disk 2'], 1],
+  ])(
+    'both have records of their own -> no default choice, also after the promotion; %i is named',
+    async (replica, values, saved) => {
+      const regions = await Regions.start({ ordinary: 1 })
+      const { stage, virtual } = regions
+      const orders = await regions.topic('orders')
+      await regions.done(orders.send('a'))
+      const restore = stage.node(1).disk.snapshot()
+      await regions.done(orders.send('newer'))
+      await regions.untilPoint()
+      await writeOnOldDisk(regions, restore)
+      await stage.startNodes(2)
+      await virtual.until(() => virtual.events.includes('log-conflict'))
+      await virtual.pass(20_000)
+      const { admin } = stage.client()
+      const plan = (to: number | null) =>
+        regions.done(admin.planUncleanElections({ topic: 'orders', replica: to }))
+      expect((await plan(null))[0]!.error?.message).toContain('standby 2 has 1 record that broker 1')
+
+      await regions.done(admin.standbys.promote({ nodeId: 2 }))
+      await virtual.pass(5_000)
+      expect((await plan(null))[0]!.error?.message).toContain('To keep them, name it (--to 2)')
+      await regions.done(admin.electUncleanLeaders(await plan(replica)))
+      await virtual.pass(5_000)
+      expect(await regions.values('orders')).toEqual(values)
+      expect(await problemsOf(regions, 'log-tails-saved')).toHaveLength(saved)
+    },
+  )
+
+  it('the old disk has used a leader epoch again, and rejoins after a recovery -> it keeps none of its own records', async () => {
+    const regions = await Regions.start({ ordinary: 1 })
+    const { stage } = regions
+    const orders = await regions.topic('orders')
+    await regions.done(orders.send('a'))
+    const restore = stage.node(1).disk.snapshot()
+    stage.kill(1)
+    await stage.startNodes(1)
+    await regions.done(orders.send('newer'))
+    await regions.untilPoint()
+    await writeOnOldDisk(regions, restore)
+    const lastEpochOn1 = regions.logOn(1, 'orders')!.epochs.epochAt(1)
+
+    await regions.failOver()
+    expect(regions.logOn(2, 'orders')!.epochs.epochAt(1)).toBe(lastEpochOn1)
+    const { admin } = regions.clientOf(2)
+    await regions.done(admin.standbys.add({ nodeId: 1 }))
+    await stage.startNodes(1)
+    await regions.untilPoint(1)
+    await regions.done(admin.cluster.moveTo({ nodeIds: [1] }))
+    expect(await regions.values('orders')).toEqual(['a', 'newer'])
+    expect((await problemsOf(regions, 'log-tails-saved'))[0]!.message).toMatch(/0\.0-1\.\d+\.recovery\.tail/)
+  })
+
   it('the operator chooses the old disk -> the standby saves its records, follows, and gets a new point', async () => {
     const regions = await rollBack()
     const { admin } = regions.stage.client()

@@ -9,6 +9,7 @@ import { checkExistingTopicName } from '../../../model/topic-name.ts'
 import type { ElectionPlan, LogReport, ReplicaOutcome } from '../../../model/unclean-election.ts'
 import { type ClusterImage, noSuchPartitionMessage, topicNamed } from '../cluster-image.ts'
 import { electUnclean, type PartitionChanged, type TopicAndPartitionImage } from '../partition-change.ts'
+import { isBeingAdded } from '../reassignment.ts'
 import {
   canLead,
   compareLogs,
@@ -18,6 +19,7 @@ import {
   lastEpochOf,
   lostAtStart,
   mostRecentLog,
+  predatesAcceptedLoss,
   type ReplicaLog,
   type ReportedLog,
   recordsLost,
@@ -169,7 +171,26 @@ function betterCopy(
   return mostRecentLog(better, partition)
 }
 
-/** A standby cannot be elected. If one has more, the operator must promote it, or else name the replica to give its records up. */
+/** A copy with committed records that this log lacks, even if this log has later writes, as a rolled-back disk may have. */
+function committedRival(
+  copies: readonly ReplicaLog[],
+  log: LogReport,
+  { partition }: TopicAndPartitionImage,
+): ReportedLog | undefined {
+  return copies
+    .filter(isReported)
+    .filter((other) => !predatesAcceptedLoss(other, partition))
+    .find(
+      (other) =>
+        other.log.logEndOffset - recordsLost(other.log, log, partition) <
+        Math.min(other.log.highWatermark, other.log.logEndOffset),
+    )
+}
+
+/**
+ * The records of a standby are given up only if the operator names the replica to elect. A standby cannot be elected itself, so
+ * the same holds after its promotion, until it has joined the ISR.
+ */
 function chooseLeader(
   target: TopicAndPartitionImage,
   { logs, standbys }: Record<'logs' | 'standbys', readonly ReplicaLog[]>,
@@ -184,14 +205,16 @@ function chooseLeader(
     const offer = `Standby ${brokerId} has the records below offset ${log.logEndOffset}. If no replica can return, ${promotionAdvice(brokerId)}.`
     return { ...choice, detail: `${choice.detail} ${offer}` }
   }
-  const better = choice.log && betterCopy(standbys, choice.log, target)
-  if (!better) return choice
-  const count = recordsLost(better.log, choice.log!, target.partition)
-  return refusal(
-    target,
-    `standby ${better.brokerId} has ${plural(count, 'record')} that broker ${choice.brokerId}, the best live replica, lacks. ` +
-      `To keep them, ${promotionAdvice(better.brokerId)}. To give them up, name the replica to elect (--to ${choice.brokerId}).`,
-  )
+  if (choice.log === null) return choice
+  const added = logs.filter((one) => one !== choice && isBeingAdded(target.partition, one.brokerId))
+  const better =
+    betterCopy(standbys, choice.log, target) ?? committedRival([...standbys, ...added], choice.log, target)
+  if (better === undefined) return choice
+  const records = plural(recordsLost(better.log, choice.log, target.partition), 'record')
+  const conflict = standbys.includes(better)
+    ? `standby ${better.brokerId} has ${records} that broker ${choice.brokerId}, the best live replica, lacks. To keep them, ${promotionAdvice(better.brokerId)}.`
+    : `broker ${better.brokerId} has ${records} that broker ${choice.brokerId} lacks, although that has later writes. To keep them, name it (--to ${better.brokerId}).`
+  return refusal(target, `${conflict} To give them up, name the replica to elect (--to ${choice.brokerId}).`)
 }
 
 function chooseReplica(
