@@ -22,7 +22,9 @@ it('a standby with the lowest id -> is shown as one, and left alone, until it is
   expect(await run('standby add 1')).toEqual({ code: 1, text: expect.stringContaining('remove-voter 1') })
   expect((await run('standby add one')).code).toBe(2)
   expect(await vltava('standby add 7')).toContain('vltava serve --node-id 7 --peers')
-  expect(await vltava('standby status')).toBe('Node 7 has not started yet, so it has no copy.\n')
+  expect(await vltava('standby status')).toBe(
+    'Node 7 has not started yet as a standby of this cluster, so it has no point.\n',
+  )
   expect(await vltava('standby remove 7 --json')).toBe('{"nodeId":7,"isStandby":false}\n')
   expect(await run('standby add 7 1')).toEqual({ code: 1, text: expect.stringContaining('Node 1 votes') })
   expect(await vltava('standby status')).toContain('The cluster has no standby.')

@@ -16,7 +16,7 @@ describe('vltava standby status', () => {
     [
       'not started -> no copy',
       [standby({ state: 'not-started', ...UNREPORTED })],
-      ['Node 4 has not started yet, so it has no copy.'],
+      ['Node 4 has not started yet as a standby of this cluster, so it has no point.'],
     ],
     [
       'no point -> names the obstacle, without control characters',

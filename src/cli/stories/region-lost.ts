@@ -29,8 +29,7 @@ export const regionLostScenario: DemoScenario = {
   },
   run: runScenario,
   manualSteps: {
-    purpose:
-      'add a standby; docs/operations/region-lost.md has the recovery, and the way back with "standby add", "standby status" and "cluster move-to".',
+    purpose: 'add a standby; docs/operations/region-lost.md has the recovery and the way back.',
     commands: ['vltava standby add 4 && vltava standby status && vltava standby remove 4'],
   },
 }

@@ -12,7 +12,8 @@ export function pointAgeText(ageMs: number): string {
 
 /** Says what a recovery on this standby would lose, as far as that is known. */
 export function recoveryLossText({ nodeId, state, reportAgeMs, pointAgeMs }: StandbyStatus): string {
-  if (state === 'not-started') return `Node ${nodeId} has not started yet, so it has no copy.`
+  if (state === 'not-started')
+    return `Node ${nodeId} has not started yet as a standby of this cluster, so it has no point.`
   if (reportAgeMs === null)
     return (
       `What a recovery on node ${nodeId} would lose is unknown: ` +

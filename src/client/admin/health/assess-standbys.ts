@@ -38,7 +38,7 @@ function* roleProblems({ status, broker }: ObservedStandby): Iterable<Finding> {
   const removal = `If it is gone for good, run "vltava standby remove ${nodeId}".`
   if (state === 'not-started') {
     const advice = `Start it with the voters and itself in controller.quorum.voters. A node from before a recovery starts as it is. ${removal}`
-    yield { code: 'standby-down', message: `${name} has never started`, advice }
+    yield { code: 'standby-down', message: `${name} has not started yet`, advice }
   } else if (state === 'silent') {
     const loss =
       reportAgeMs === null && broker?.contact.kind === 'serving' ? '' : `${recoveryLossText(status)} `

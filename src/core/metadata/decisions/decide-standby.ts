@@ -138,7 +138,10 @@ function removeRecords(
 function promoteRecords(context: DecisionContext, nodeId: NodeId): MetadataRecord[] {
   const { image } = context
   const broker = image.brokers.get(nodeId)
-  if (!isBrokerActive(broker)) throw refusal(`Standby ${nodeId} is not running. Start it first.`)
+  if (!isBrokerActive(broker))
+    throw refusal(
+      `Standby ${nodeId} is not running, or the cluster has not admitted it. Start it first. If it runs, "vltava cluster health" says why.`,
+    )
   const all = [...partitionsOf(image)]
   requireNoReassignment(all)
   const full = all.find(({ partition }) => partition.replicas.length >= REPLICAS_MAX)
