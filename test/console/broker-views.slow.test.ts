@@ -102,7 +102,7 @@ describeInChromium('console: brokers', (open) => {
     await button(page, 'Cordon the broker').click()
     await follow(page, 'Brokers')
     await eventually(() => column(page, 'Brokers', 1)).toEqual(['up', 'up cordoned'])
-    await eventually(() => column(page, 'Brokers', 6)).toEqual(['4', '0'])
+    await eventually(() => column(page, 'Brokers', 7)).toEqual(['4', '0'])
   })
 
   it('settings and partitions -> filtered, changed with units, and offered as the ACLs allow', async () => {

@@ -94,7 +94,12 @@ export class Invariants {
     this.#hold(highWatermark <= replica.log.logEndOffset, `INV-25: high watermark of ${replica.id}`)
     this.#agrees(replica.log, highWatermark, `INV-7 LogMatching: replica ${replica.id}`)
     const last = this.#lastHighWatermark.get(role.core) ?? 0
-    this.#hold(highWatermark >= last, `INV-16: high watermark went from ${last} to ${highWatermark}`)
+    // A follower that copies its log again has emptied it.
+    const isEmptied = role.kind === 'follower' && replica.log.logEndOffset === role.core.logStartOffset
+    this.#hold(
+      highWatermark >= last || isEmptied,
+      `INV-16: high watermark went from ${last} to ${highWatermark}`,
+    )
     this.#lastHighWatermark.set(role.core, highWatermark)
   }
 

@@ -126,6 +126,8 @@ export class ModelReplica {
     const leader = this.role.core
     const result = leader.followerFetched({ ...fetch, nowMs: options.nowMs })
     const { logStartOffset } = leader
+    if (result.kind === 'error' && result.code === 'REPLICA_INCOMPLETE')
+      return { kind: 'outdated', logStartOffset }
     if (result.kind !== 'accepted') return { ...result, logStartOffset }
     this.#take(result)
     const batches = this.log.read(fetch.fetchOffset, options.recordsMax ?? Number.POSITIVE_INFINITY)
@@ -156,13 +158,20 @@ export class ModelReplica {
         follower.truncated(this.log.logEndOffset)
         break
       case 'restart-at':
-        if (step.belowHighWatermark) this.losses++
+        // The leader has every record of a log that it tells to copy again, and an empty log has none to lose.
+        if (
+          step.belowHighWatermark &&
+          response.kind !== 'outdated' &&
+          follower.logStartOffset < follower.logEndOffset
+        )
+          this.losses++
         this.log.restartAt(step.offset)
         follower.restarted()
         break
       case 'idle':
         this.#follow(step)
         break
+      case 'compare':
       case 'conflict':
       case 'ignore':
       case 'retry-later':
