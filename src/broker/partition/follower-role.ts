@@ -4,7 +4,11 @@
 import { AssertionError } from '../../base/assert.ts'
 import type { LogFields } from '../../base/log.ts'
 import { hasMissedRemovals } from '../../core/log/compaction-mixing.ts'
-import { doubtfulBelow, pendingLogStartOffset } from '../../core/replication/deletion-limits.ts'
+import {
+  doubtfulBelow,
+  mustEmptyOnTruncation,
+  pendingLogStartOffset,
+} from '../../core/replication/deletion-limits.ts'
 import type {
   BatchComparison,
   FetchRequest,
@@ -488,8 +492,17 @@ export class FollowerRole implements TopicPartition, WriteListener {
     }
     if (action.belowHighWatermark) this.#environment.log.error('log-truncated-below-high-watermark', fields)
     else this.#environment.log.info('log-truncated', fields)
-    const emptiesLog = action.offset < Math.min(log.compaction.compactedBelow, log.logEndOffset)
-    const truncate = (): Promise<void> => log.truncateTo(action.offset)
+    const { compactedBelow } = log.compaction
+    const emptiesLog =
+      action.offset < log.logEndOffset &&
+      mustEmptyOnTruncation(action.offset, {
+        compactedBelow,
+        hasTransactions: log.producers.transactionsFlag.isSet,
+        mayLoseCommitted: stateMachine.mayLoseCommitted(action.offset),
+      })
+    // A log empties itself if it is truncated within its compacted part.
+    const offset = emptiesLog ? Math.min(action.offset, compactedBelow - 1) : action.offset
+    const truncate = (): Promise<void> => log.truncateTo(offset)
     if (!(await this.#discardFrom(emptiesLog ? 0 : action.offset, truncate, fields))) return
     this.#truncatedRecordCount += fields.logEndOffset - log.logEndOffset
     stateMachine.truncated(log.logEndOffset)

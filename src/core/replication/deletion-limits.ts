@@ -55,6 +55,23 @@ export function pendingLogStartOffset(log: FollowerStart, point: PointLimits): O
   return offset > log.localLogStartOffset ? offset : null
 }
 
+export interface TruncatedLog {
+  readonly compactedBelow: Offset
+  readonly hasTransactions: boolean
+  /** Whether an unclean election or a recovery has given up the records that go, so that they may have been committed. */
+  readonly mayLoseCommitted: boolean
+}
+
+/**
+ * Whether a truncation must empty the whole log. A compaction may have dropped a record in favour of one that goes now. It also
+ * applies the outcomes of transactions, whose markers can lie anywhere among the committed records after the compacted part.
+ */
+export function mustEmptyOnTruncation(offset: Offset, log: TruncatedLog): boolean {
+  return (
+    offset < log.compactedBelow || (log.mayLoseCommitted && log.hasTransactions && log.compactedBelow > 0)
+  )
+}
+
 /** A follower as its leader sees it. */
 export interface FollowerCopy {
   /** The start of the follower's local log. */

@@ -229,6 +229,11 @@ export class PartitionFollower {
     )
   }
 
+  /** Whether a `truncate` step may remove committed records. The high watermark alone cannot tell, because its checkpoint lags. */
+  mayLoseCommitted(offset: Offset): boolean {
+    return offset < this.#highWatermark.offset || this.#epochs.epochAt(offset) < this.#discardableBelowEpoch
+  }
+
   /** Completes an `append` step. The log may have accepted only a prefix of the batches. */
   appended(logEndOffset: Offset): FollowerUpdate {
     this.#endLogOperation('appending')

@@ -4,6 +4,7 @@ import {
   doubtfulBelow,
   localDeletableBelow,
   mustCopyAgain,
+  mustEmptyOnTruncation,
   mustRefill,
   pendingLogStartOffset,
 } from '../../../src/core/replication/deletion-limits.ts'
@@ -92,6 +93,19 @@ describe('deletion limits', () => {
         { objectsEndOffset: 5, hasGap: false, isBelowMinIsr: false, ...leader },
       ),
     ).toBe(expected)
+  })
+})
+
+describe('the truncation of a compacted log', () => {
+  const log = { compactedBelow: 20, hasTransactions: true, mayLoseCommitted: true }
+  it.each([
+    ['within the compacted part', 19, { hasTransactions: false, mayLoseCommitted: false }, true],
+    ['of a marker whose outcome compaction may have applied', 25, {}, true],
+    ['of records that were never committed', 20, { mayLoseCommitted: false }, false],
+    ['without transactions', 20, { hasTransactions: false }, false],
+    ['before its first compaction', 5, { compactedBelow: 0 }, false],
+  ])('%s, at %i with %j -> emptied: %s', (_, offset, changes, isEmptied) => {
+    expect(mustEmptyOnTruncation(offset, { ...log, ...changes })).toBe(isEmptied)
   })
 })
 
