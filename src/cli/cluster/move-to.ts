@@ -90,7 +90,9 @@ export function stopText({ stage }: MoveProgress, nodeIds: readonly NodeId[]): s
   if (stage === 'points')
     return 'The cluster has moved. "vltava standby status" shows when the former nodes have their points.'
   const cost =
-    stage === 'partitions' ? ' Until then, writes may wait for both the old and the new nodes.' : ''
+    stage === 'partitions'
+      ? ' Until then, writes may wait for both the old and the new nodes, and the new nodes have no consistent point.'
+      : ''
   return `The move is not finished, and the cluster keeps serving. Run "vltava cluster move-to ${nodeIds.join(',')}" again to continue.${cost}`
 }
 

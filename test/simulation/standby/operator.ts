@@ -23,6 +23,7 @@ import { OUTPUTS, TABLE } from './standby-plan.ts'
 const STATUS_EVERY_MS = 250
 /** Leaders do not wait for a standby, so it gets no point while they delete or compact records faster than it copies them. */
 const POINT_UNDER_LOAD_MAX_MS = 6_000
+const TAKE_OVER_AFTER_MS = 15_000
 
 export interface OperatorOptions extends StandbyContext {
   readonly regions: Regions
@@ -238,14 +239,22 @@ export class Operator {
   async #untilFreshPoints(): Promise<void> {
     const { world, regions, application, onMark } = this.#options
     const sinceMs = world.kernel.nowMs
-    await settle(this.#options, 'FRESH-POINT', () => {
+    await settle(this.#options, 'FRESH-POINT', async () => {
       application.isPaused = world.kernel.nowMs - sinceMs > POINT_UNDER_LOAD_MAX_MS
       const id = [...regions.standbys].find((one) => regions.reportedPointAtMs(one) < sinceMs)
       if (id === undefined) return null
+      if (world.kernel.nowMs - sinceMs > TAKE_OVER_AFTER_MS) await this.#takeOverStoreIfAdvised()
       return `standby ${id} has no new point: ${regions.node(id).server?.broker?.standby.keeper.report?.obstacle}`
     })
     onMark(application.isPaused ? 'new point after a pause of the load' : 'new point under load')
     application.isPaused = false
+  }
+
+  /** The lost region may have replaced manifests after the point. Only the owner of the store rebuilds those that a standby needs. */
+  async #takeOverStoreIfAdvised(): Promise<void> {
+    const { problems } = await this.#admin.cluster.health(LIMIT)
+    if (problems.some(({ code }) => code === 'object-store-not-owned'))
+      await this.#admin.store.takeOver(LIMIT)
   }
 
   /** An age counts from the request, since the response may be old when it arrives. */
