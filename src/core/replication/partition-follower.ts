@@ -109,6 +109,8 @@ export class PartitionFollower {
   readonly #recoveryEpoch: LeaderEpoch
   #givenUpFrom: Offset | null = null
   #hasLeadersLastBatch = false
+  /** Whether the records that this log has deleted from its start may be of a history that was given up. */
+  #mayHaveForeignStart: boolean
   #highWatermark: HighWatermark
   #logStartOffset: Offset
   #logEndOffset: Offset
@@ -130,6 +132,7 @@ export class PartitionFollower {
     this.#suspectElectionEpoch = options.suspectElectionEpoch ?? -1
     this.#savesCommittedFromEpoch = options.savesCommittedFromEpoch ?? null
     this.#recoveryEpoch = options.recoveryEpoch ?? -1
+    this.#mayHaveForeignStart = options.recoveryEpoch !== undefined
     this.#highWatermark = new HighWatermark(options.highWatermark, options)
     this.#logStartOffset = options.logStartOffset
     this.#logEndOffset = options.logEndOffset
@@ -273,6 +276,7 @@ export class PartitionFollower {
 
   restarted(): void {
     this.#endLogOperation('restarting')
+    this.#mayHaveForeignStart = false
     this.#logStartOffset = this.#targetOffset
     this.#logEndOffset = this.#targetOffset
     this.#flushedOffset = this.#targetOffset
@@ -320,15 +324,24 @@ export class PartitionFollower {
       this.#beginLogOperation('comparing', response.logStartOffset)
       return { kind: 'compare' }
     }
+    const mustForgetProducers = this.#mayHaveForeignState(response.logStartOffset)
     this.#matchesLeader = true
     this.#leaderHighWatermark = Math.max(this.#leaderHighWatermark, response.highWatermark)
     this.#logStartOffset = Math.max(this.#logStartOffset, response.logStartOffset)
+    // The log matches already, because the leader does not respond again to a fetch that stays the same.
+    if (mustForgetProducers) return this.#restartAt(response.logStartOffset)
     if (response.batches.length === 0) {
       const { highWatermark, highWatermarkAdvanced, logStartOffset } = this.#raiseHighWatermark()
       return { kind: 'idle', highWatermark, highWatermarkAdvanced, logStartOffset }
     }
     this.#beginLogOperation('appending', this.#logEndOffset)
     return { kind: 'append', batches: response.batches }
+  }
+
+  /** An empty log still has the producer state of its deleted records. A transaction that is open there would never end. */
+  #mayHaveForeignState(leaderLogStartOffset: Offset): boolean {
+    if (this.#matchesLeader || !this.#mayHaveForeignStart || leaderLogStartOffset === 0) return false
+    return this.#logStartOffset === leaderLogStartOffset && this.#logEndOffset === leaderLogStartOffset
   }
 
   /** Truncates to the lower of the leader's and the local end offset of the diverging epoch (REP-05). */
@@ -342,6 +355,7 @@ export class PartitionFollower {
     }
     if (this.#isProtected(offset)) return { kind: 'conflict', offset }
     this.#noteGivenUp(offset, response.logStartOffset)
+    this.#mayHaveForeignStart ||= this.mayLoseCommitted(offset)
     // A restart would save nothing. It follows once the log is empty.
     if (offset < this.#logStartOffset && this.#savesCommittedFrom(this.#logStartOffset)) {
       this.#beginLogOperation('truncating', this.#logStartOffset)

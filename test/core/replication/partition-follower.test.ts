@@ -41,6 +41,33 @@ function deliver(follower: PartitionFollower, response: FetchResponse<string>) {
   return follower.onFetchResponse(follower.nextFetch()!, response)
 }
 
+describe('a log from before a recovery', () => {
+  it.each([
+    ['same', 'ignore', null],
+    ['failed', 'retry-later', null],
+    ['incomparable', 'restart-at', null],
+    ['different', 'restart-at', 0],
+  ] as const)("its last batch and the leader's: %s -> %s, given up from %s", (result, kind, givenUpFrom) => {
+    const follower = followerOf(logOf(5), { recoveryEpoch: 3 })
+    expect(deliver(follower, records(9, 1)).kind).toBe('compare')
+    expect([follower.compared(result).kind, follower.givenUpFrom]).toEqual([kind, givenUpFrom])
+    expect([follower.awaitsComparison, follower.matchesLeader]).toEqual([result !== 'same', false])
+  })
+
+  it.each([
+    [{ recoveryEpoch: 3 }, 'restart-at'],
+    [{}, 'append'],
+  ])(
+    "empty at the leader's start, with %j -> %s, which decides whether its open transactions stay",
+    (options, kind) => {
+      const log = new MemoryLog()
+      log.restartAt(7)
+      const follower = followerOf(log, { highWatermark: 7, ...options })
+      expect([deliver(follower, records(9, 1, 7)).kind, follower.matchesLeader]).toEqual([kind, true])
+    },
+  )
+})
+
 describe('high watermark', () => {
   it("the leader's, as far as the own log reaches", () => {
     const follower = followerOf(logOf(5))

@@ -84,6 +84,24 @@ describe('the records that a recovery has given up', () => {
   )
 })
 
+describe('an old node whose log is empty at the start of the recovered one', () => {
+  it('nothing is written -> it gets a point; later records -> it copies them', async () => {
+    const regions = await Regions.start({ ordinary: 1 })
+    const { client, stage } = regions
+    const orders = await regions.topic('orders')
+    await regions.done(orders.send('deleted'))
+    await regions.done(client.admin.deleteRecords({ topic: 'orders', partition: 0, before: 'end' }))
+    await regions.untilPoint()
+    await regions.failOver()
+    await regions.done(client.admin.standbys.add({ nodeId: 1 }))
+    await stage.startNodes(1)
+    await regions.untilPoint(1)
+    await regions.done(orders.send('new'))
+    await regions.done(client.admin.cluster.moveTo({ nodeIds: [1] }))
+    expect(await regions.values('orders')).toEqual(['new'])
+  })
+})
+
 describe('a standby whose only leader returns on an old snapshot', () => {
   async function rollBack({ isStandbyRestarted = false } = {}): Promise<Regions> {
     const settings = { 'replica.high.watermark.checkpoint.interval.ms': 600_000 }

@@ -22,6 +22,8 @@ export class ClusterHistory {
   readonly #context: StandbyContext
   readonly #cpu = createNodeCpu()
   readonly #logs = new Map<PartitionKey, LogHistory>()
+  /** `node/partition` for each leader since the last recovery. A deletion that it has begun may end after its leadership. */
+  readonly #leaders = new Set<string>()
 
   constructor(context: StandbyContext) {
     this.#context = context
@@ -40,9 +42,10 @@ export class ClusterHistory {
   }
 
   /** Only leaders count, because a node that returns has the high watermarks of a lost history. */
-  observe({ server: { broker }, fileSystem, dataDir }: RunningNodeView): void {
+  observe({ id, server: { broker }, fileSystem, dataDir }: RunningNodeView): void {
     for (const hosted of broker?.registry.hostedPartitions ?? []) {
-      if (hosted.leader === null) continue
+      if (hosted.leader !== null) this.#leaders.add(`${id}/${hosted.key}`)
+      else if (!this.#leaders.has(`${id}/${hosted.key}`)) continue
       const { key, topicId, partition, highWatermark, log } = hosted
       let history = this.#logs.get(key)
       if (history === undefined) {
@@ -54,6 +57,7 @@ export class ClusterHistory {
       // The tiered topic keeps all its records.
       if (log.remoteRange === null)
         history.logStartOffset = Math.max(history.logStartOffset, log.firstReadableOffset)
+      if (hosted.leader === null) continue
       this.#checkStarts(hosted, history)
       if (highWatermark <= history.endOffset) continue
       const range = { topicId, partition, dataDir, from: history.endOffset, to: highWatermark }
@@ -78,6 +82,7 @@ export class ClusterHistory {
   /** Continues with the logs of a recovered node that has not started yet. @throws InvariantViolation */
   rewindTo(fileSystem: MemoryFileSystem, report: RecoveryReport, pointAtMs: number): void {
     const { world, onMark } = this.#context
+    this.#leaders.clear()
     const starts = new Map(
       report.topics.flatMap(({ topicId, partitions }) =>
         partitions.map(
