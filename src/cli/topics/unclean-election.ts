@@ -134,6 +134,7 @@ function summarize(plans: readonly UncleanElectionPlan[]): readonly string[] {
   const empty = plans.filter(({ leader, replicas }) =>
     replicas.some((one) => one.brokerId === leader && one.lastLeaderEpoch === -1),
   ).length
+  const ofStandbys = summarizeStandbys(plans)
   const complete = plans.flatMap(othersOf).filter(({ isEligible }) => isEligible)
   const toStart = [...new Set(complete.map(({ brokerId }) => brokerId))].sort((a, b) => a - b)
   return [
@@ -149,8 +150,9 @@ function summarize(plans: readonly UncleanElectionPlan[]): readonly string[] {
       )}, start ${toStart.length === 1 ? 'broker' : 'brokers'} ${toStart.join(', ')} instead.`,
     startsLater > 0 &&
       `In ${plural(startsLater, 'partition')}, another copy has records before the start of the new leader's log. That copy has usually missed their deletion. If you need them, elect it with --to; a standby must be promoted first.`,
-    losing + unknown + startsLater === 0 && 'No replica has a record that the new leader lacks.',
-    ...summarizeStandbys(plans),
+    losing + unknown + startsLater + ofStandbys.length === 0 &&
+      'No replica has a record that the new leader lacks.',
+    ...ofStandbys,
     'No live replica is known to be complete, so an unknown number of acknowledged records may be missing from all of them.',
   ].filter((line) => line !== false)
 }

@@ -122,7 +122,7 @@ function historyMismatchError(one: PeerHistory, other: PeerHistory): VltavaError
         `on the recovered cluster, unless it is a standby there already, and start node ${old.nodeId} again. To bring it back as an ` +
         `ordinary node with its logs, stop it and run ` +
         `\`vltava cluster recover --data-dir DIR --join ${recovered.recoveryId}\` with the current release. If the recovery ` +
-        `was a mistake, stop node ${recovered.nodeId} and the nodes that have joined it instead, and delete the file DIR/superseded ` +
+        `was a mistake, stop node ${recovered.nodeId} and the other nodes of the recovered cluster instead, and delete the file DIR/superseded ` +
         `of node ${old.nodeId}.`
   return new VltavaError('INCONSISTENT_CLUSTER_ID', detail)
 }
