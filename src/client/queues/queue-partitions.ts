@@ -202,6 +202,8 @@ export class QueuePartitions {
     if (topic.topicId !== topicId) this.#dropPartitions(topic)
     topic.topicId = topicId
     topic.missing = null
+    // A recovery of the cluster can undo added partitions. If they are added again, their leader epochs start anew.
+    for (const undone of topic.partitions.splice(partitions.length)) undone.leader = null
     for (const { partition, leader, leaderEpoch } of partitions) {
       const known = topic.partitions[partition]
       if (known === undefined) {

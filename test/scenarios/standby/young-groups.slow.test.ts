@@ -7,6 +7,7 @@ const FORMAT = { key: text(), value: json() }
 const NEW = ['new 0', 'new 1', 'new 2', 'new 3']
 
 interface Running {
+  health(): unknown
   ready(): Promise<unknown>
   close(): Promise<unknown>
 }
@@ -56,6 +57,29 @@ async function setUp(partitions = 1) {
   const untilSeen = (value: string) => virtual.until(() => seen.includes(value), 180_000)
   return { regions, send, seen, join, untilSeen }
 }
+
+describe('a worker whose added partition is undone by a recovery', () => {
+  it('the partition is added again -> it gets the jobs, and reports no problem meanwhile', async () => {
+    const { regions, send, join, untilSeen } = await setUp()
+    const { running } = await join(work)
+    const addPartition = () => regions.done(regions.client.admin.createPartitions('t', 2))
+    await regions.untilPoint()
+    regions.setBlocked(true)
+    await addPartition()
+    await send(['lost'], 1)
+    await untilSeen('lost')
+    await regions.failOver()
+    regions.setBlocked(false)
+    await send(['new 0'])
+    await untilSeen('new 0')
+    await regions.virtual.pass(120_000)
+    expect(running.health()).toMatchObject({ progressing: true })
+
+    await addPartition()
+    await send(['new 1'], 1)
+    await untilSeen('new 1')
+  })
+})
 
 describe('a running consumer whose start is undone by a recovery', () => {
   it.each([
