@@ -73,8 +73,10 @@ export class ReplicaInvariants {
     const who = (): string => `${key}: node ${node.id}`
     // A follower that starts again from the object store empties its log first, and a full disk can leave it so.
     const isEmptied = log.logEndOffset === 0 && Boolean(partition.remoteLog)
+    // So does one whose log starts later than that of its leader. It then has no record that a consumer could miss.
+    const copiesAgain = partition.leader === null && log.logEndOffset === log.logStartOffset
     demand(
-      highWatermark >= state.highWatermark || isEmptied,
+      highWatermark >= state.highWatermark || isEmptied || copiesAgain,
       'INV-16',
       () => `${who()} took its high watermark back from ${state.highWatermark} to ${highWatermark}`,
     )
