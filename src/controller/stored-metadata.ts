@@ -10,17 +10,19 @@ import { decodeWire } from '../formats/protocol/wire/codec.ts'
 import { maxTimestampOf } from '../formats/record/batch-format.ts'
 import { joinPath } from '../io/storage/files/file-system.ts'
 import type { DirectoryId } from '../model/ids.ts'
+import { EMPTY_LINEAGE, extendLineage, type Lineage } from '../model/metadata-lineage.ts'
 import type { NodeAddress } from '../model/recovery.ts'
 import type { ControllerDirectory, ControllerEnvironment } from './controller-environment.ts'
 import { FormationFile } from './formation-file.ts'
 import { HardStateFile } from './hard-state-file.ts'
-import { encodeSnapshot } from './metadata-snapshot.ts'
+import { encodeSnapshot, lineageOfSnapshot } from './metadata-snapshot.ts'
 import { RaftLogStore, type StoredLog } from './raft-log-store.ts'
 import { SnapshotFiles } from './snapshot-files.ts'
 
 export interface StoredMetadata {
   /** The state after the last entry of the log, committed or not. */
   readonly image: ClusterImage
+  readonly lineage: Lineage
   /** The term of that entry. */
   readonly lastTerm: number
   /** The highest term that the node has seen. */
@@ -73,5 +75,7 @@ export async function openStoredMetadata(
   }
   const lastTerm = entries.at(-1)?.term ?? loadedSnapshot?.snapshot.term ?? 0
   const voterDirectoryId = membership.voterDirectoryId ?? directory.directoryId
-  return { image, lastTerm, term: hardState.term, changedAtMs, voterDirectoryId, replace }
+  const ofSnapshot = loadedSnapshot && lineageOfSnapshot(loadedSnapshot.snapshot, environment.cpu)
+  const lineage = extendLineage(ofSnapshot ?? EMPTY_LINEAGE, entries, environment.cpu)
+  return { image, lineage, lastTerm, term: hardState.term, changedAtMs, voterDirectoryId, replace }
 }

@@ -4,7 +4,7 @@ import type { PointFile } from '../broker/partition/point-file.ts'
 import type { ControllerNode } from '../controller/controller-node.ts'
 import { isStandbyNode } from '../core/metadata/cluster-image.ts'
 import type { NodeId } from '../model/ids.ts'
-import type { Copy, LogEnd } from '../model/standby/copy.ts'
+import { COPY_EPOCHS_MAX, type Copy, type LogEnd } from '../model/standby/copy.ts'
 
 export interface CopySource {
   readonly nodeId: NodeId
@@ -15,7 +15,10 @@ export interface CopySource {
 
 export async function describeOwnCopy({ nodeId, broker, controller, pointFile }: CopySource): Promise<Copy> {
   const image = controller?.voter?.controller.image ?? null
-  const metadataOffset = image?.metadataOffset ?? null
+  const metadata = {
+    metadataOffset: image?.metadataOffset ?? null,
+    lineage: controller?.voter?.controller.lineage,
+  }
   // The file also serves a standby that has restarted without a controller, and so has opened no log.
   const point = await pointFile.read()
   if (point !== null) {
@@ -25,10 +28,10 @@ export async function describeOwnCopy({ nodeId, broker, controller, pointFile }:
       endOffset,
       lastEpoch,
     }))
-    return { metadataOffset, isStandby: true, pointAtMs: point.atMs, logs }
+    return { ...metadata, isStandby: true, pointAtMs: point.atMs, logs }
   }
   const isStandby = image !== null && isStandbyNode(image, nodeId)
-  return { metadataOffset, isStandby, pointAtMs: null, logs: isStandby ? null : hostedLogEnds(broker) }
+  return { ...metadata, isStandby, pointAtMs: null, logs: isStandby ? null : hostedLogEnds(broker) }
 }
 
 function hostedLogEnds(broker: BrokerNode | null): LogEnd[] | null {
@@ -39,5 +42,6 @@ function hostedLogEnds(broker: BrokerNode | null): LogEnd[] | null {
     partition,
     endOffset: log.logEndOffset,
     lastEpoch: log.logEndOffset > log.localLogStartOffset ? log.epochs.epochAt(log.logEndOffset - 1) : -1,
+    epochs: log.epochs.entries.slice(-COPY_EPOCHS_MAX),
   }))
 }

@@ -4,13 +4,14 @@ import type { CopyComparison } from '../../core/metadata/recovery/compare-copies
 import type { RecoveryReport } from '../../server/recovery/recover-directory.ts'
 import { formatCount, plural } from '../terminal/output.ts'
 
-type Compared = Exclude<CopyComparison, { verdict: 'unknown' }>
+type Compared = Exclude<CopyComparison, { verdict: 'unknown' | 'diverged' }>
 
 export function copiesText({ otherCopies, sumOfLogEnds }: RecoveryReport): string {
   const own = `The ends of the logs that a recovery here keeps add up to ${formatCount(sumOfLogEnds)}.`
-  const lines = otherCopies.map((copy) =>
-    copy.verdict === 'unknown' ? `${nameOf(copy)} was NOT compared: ${copy.reason}.` : comparisonText(copy),
-  )
+  const lines = otherCopies.map((copy) => {
+    if (copy.verdict === 'unknown') return `${nameOf(copy)} was NOT compared: ${copy.reason}.`
+    return copy.verdict === 'diverged' ? divergenceText(copy) : comparisonText(copy)
+  })
   const advice = otherCopies.some(({ verdict }) => verdict === 'unknown')
     ? [
         'If a controller or a standby that was not compared still has its disk, stop it and run this preview there. The higher sum keeps more.',
@@ -44,6 +45,13 @@ function comparisonText(copy: Compared): string {
         : ` A recovery on a voter can keep the longer logs of other brokers with --keep-brokers.`)
     )
   return `WARNING: ${name} is a BETTER copy: it has ${offsetsOnlyThere > 0 ? more : 'later metadata'}. Recover node ${nodeId} instead.`
+}
+
+function divergenceText(copy: CopyComparison): string {
+  return (
+    `WARNING: ${nameOf(copy)} and this node have DIFFERENT histories, as after a start on an old snapshot or an unclean election. The standby ` +
+    'has what was acknowledged before that, and the other node has what it has taken since. A recovery keeps only one of the two.'
+  )
 }
 
 function nameOf({ nodeId, isStandby }: CopyComparison): string {

@@ -1,15 +1,18 @@
 // What a forced recovery on one node would keep, in a form in which a standby and a voter can be compared.
-import { boolean, type Infer, integer, list, nullable, struct } from '../../base/schema.ts'
+import { boolean, type Infer, integer, list, nullable, optional, struct } from '../../base/schema.ts'
 import {
   leaderEpochOrNoneSchema,
+  leaderEpochSchema,
   metadataOffsetSchema,
   offsetSchema,
   partitionIndexSchema,
   topicIdSchema,
 } from '../id-schemas.ts'
+import { lineageSchema } from '../metadata-lineage.ts'
 
 /** Far more than one node can host. */
 const LOGS_MAX = 200_000
+export const COPY_EPOCHS_MAX = 10
 
 const logEndSchema = struct({
   topicId: topicIdSchema,
@@ -18,6 +21,18 @@ const logEndSchema = struct({
   endOffset: offsetSchema,
   /** The leader epoch of the record before `endOffset`; -1 if there is none. */
   lastEpoch: leaderEpochOrNoneSchema,
+  /** The last leader epochs of the log, oldest first. Absent for a point. */
+  epochs: optional(
+    list(
+      struct({
+        /** The leader epoch. */
+        epoch: leaderEpochSchema,
+        /** The offset of the epoch's first record. */
+        startOffset: offsetSchema,
+      }),
+      COPY_EPOCHS_MAX,
+    ),
+  ),
 })
 
 export type LogEnd = Infer<typeof logEndSchema>
@@ -31,6 +46,8 @@ export const copySchema = struct({
   pointAtMs: nullable(integer(0, Number.MAX_SAFE_INTEGER)),
   /** null if a standby has no point, or if another broker has not opened its logs since it started. */
   logs: nullable(list(logEndSchema, LOGS_MAX)),
+  /** Of the metadata that the node's controller has applied; absent if the node has none. */
+  lineage: optional(lineageSchema),
 })
 
 export type Copy = Infer<typeof copySchema>

@@ -4,7 +4,12 @@ import { findLaterRecovery, type RunningNode } from '../../core/metadata/recover
 import { SupersededMarker } from '../../io/storage/directory/superseded-marker.ts'
 import type { ClusterId, NodeId } from '../../model/ids.ts'
 import type { NodeAddress } from '../../model/recovery.ts'
-import { laterRecoveryObjection, type Objection, stillRunningObjection } from './objections.ts'
+import {
+  laterRecoveryObjection,
+  type Objection,
+  stillRunningObjection,
+  unaskedObjection,
+} from './objections.ts'
 import type { StoppedDirectory } from './stopped-directory.ts'
 
 /** Resolves to the nodes that respond as members of the cluster. */
@@ -43,9 +48,13 @@ export async function surveyOtherNodes(
     .filter(
       (id) => isStandbyNode(image, nodeId) && !isStandbyNode(image, id) && !later?.servingNodes.includes(id),
     )
+  const unasked = running
+    .filter((node) => node.isUnasked && !oldNodes.includes(node.nodeId))
+    .map((node) => node.nodeId)
   const objections = [
     ...(later === null ? [] : [laterRecoveryObjection(nodeId, later)]),
     ...(oldNodes.length === 0 ? [] : [stillRunningObjection(oldNodes)]),
+    ...(unasked.length === 0 ? [] : [unaskedObjection(unasked)]),
   ]
   return { nodeIds, running, laterGeneration: later?.generation ?? 0, objections }
 }

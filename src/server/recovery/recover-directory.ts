@@ -26,8 +26,9 @@ import { recoverImage } from '../../core/metadata/recovery/recovered-image.ts'
 import type { LogRewind, PartitionLoss } from '../../core/metadata/recovery/rewind-plan.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { ClusterId, MetadataOffset, NodeId, TopicName } from '../../model/ids.ts'
+import { type PartitionKey, partitionKey } from '../../model/ids.ts'
 import { generationOf } from '../../model/recovery.ts'
-import type { LogEnd } from '../../model/standby/copy.ts'
+import { COPY_EPOCHS_MAX, type LogEnd } from '../../model/standby/copy.ts'
 import { type Objection, objectionError } from './objections.ts'
 import { type FindRunningNodes, type OtherNodes, surveyOtherNodes } from './other-nodes.ts'
 import { newRecoveryId } from './recovery-id.ts'
@@ -161,7 +162,11 @@ export function recoverDirectory(
       isProvenStale: assessment.isProvenStale || (lastBrokerEpoch ?? 0) > image.metadataOffset,
       objections: others.objections,
       isForced,
-      ...compareWithOthers({ image, logs: logEnds }, others, survivor.keptBrokers),
+      ...compareWithOthers(
+        { image, logs: logEnds, lineage: stored.lineage, isAtPoint: survivor.isAtPoint },
+        others,
+        survivor.keptBrokers,
+      ),
       ...(standby && { standby }),
     }
   })
@@ -181,11 +186,15 @@ async function describeSurvivor(
 ): Promise<DescribedSurvivor> {
   const { directory, nodeId } = stopped
   const asItIs = async (): Promise<DescribedSurvivor> => {
-    const logs = await describeLogs(directory, image)
+    const epochs = new Map<PartitionKey, LogEnd['epochs']>()
+    const logs = await describeLogs(directory, image, (log) => {
+      epochs.set(partitionKey(log.topicId, log.partition), log.epochs.entries.slice(-COPY_EPOCHS_MAX))
+    })
     const logEnds = logs.map((log) => ({
       ...log,
       endOffset: log.endOffset ?? 0,
       lastEpoch: log.lastLeaderEpoch,
+      epochs: epochs.get(partitionKey(log.topicId, log.partition)),
     }))
     return { survivor: { nodeId, image, logs, keptBrokers }, rewinds: [], logEnds }
   }

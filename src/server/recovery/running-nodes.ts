@@ -54,8 +54,7 @@ export async function findRunningNodes(
       // A server that demands a certificate is running all the same.
       const isTlsFailure = error.code === 'TLS_FAILED' || tlsFailureCause(error) !== null
       const isAbsent = !isTlsFailure && ['CONNECTION_FAILED', 'INCONSISTENT_CLUSTER_ID'].includes(error.code)
-      const copy = `${failureText(error)}. It may even serve a recovery already, so check it, or repeat this command with --ca and --tls-cert`
-      return isAbsent ? null : { nodeId, recoveryCount: null, copy }
+      return isAbsent ? null : { nodeId, recoveryCount: null, isUnasked: true, copy: failureText(error) }
     }
   }
   return (await Promise.all(nodes.map(ask))).filter((node) => node !== null)

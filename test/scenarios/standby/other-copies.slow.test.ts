@@ -23,6 +23,37 @@ async function preview(regions: Regions, id: number, options: Partial<RecoverOpt
   return recoveryPlanText(await recover(regions, id, { apply: false, ...options }))
 }
 
+describe('the preview beside a node on an old snapshot that has taken more records', () => {
+  it.each([
+    ['the standby has followed its metadata', false],
+    ['their metadata has parted too', true],
+  ])('%s -> neither is called the better copy', async (_, hasRestarted) => {
+    const regions = await Regions.start({ ordinary: 1 })
+    const { stage, virtual } = regions
+    const orders = await regions.topic('orders')
+    await regions.done(orders.send('a'))
+    await regions.untilPoint()
+    const restore = stage.node(1).disk.snapshot()
+    if (hasRestarted) {
+      stage.kill(1)
+      await stage.startNodes(1)
+    }
+    await regions.done(orders.send('newer'))
+    await regions.untilPoint()
+    stage.kill(1, 2)
+    restore()
+    await stage.startNodes(1)
+    for (const value of ['x', 'y'])
+      await regions.done(regions.clientOf(1).topic('orders', { value: json() }).send(value))
+    expect(await preview(regions, 2)).toContain('Node 1 and this node have DIFFERENT histories')
+
+    await regions.stop(1)
+    stage.node(2).start()
+    await virtual.pass(5_000)
+    expect(await preview(regions, 1)).toContain('Standby 2 and this node have DIFFERENT histories')
+  })
+})
+
 describe('a second recovery', () => {
   async function recoveredOn2(): Promise<Regions> {
     const regions = await Regions.start({ ordinary: 1, standbys: 2 })
@@ -64,6 +95,18 @@ describe('a second recovery', () => {
       'node 2 runs in the recovered cluster',
     )
     expect(logIn).not.toHaveBeenCalled()
+  })
+
+  it('the recovered node demands a client certificate -> refused, because its history is unknown', async () => {
+    const { stage } = await recoveredOn2()
+    const { clock, log } = stage.environment(3)
+    const transport: Transport = {
+      connect: (url) =>
+        Promise.reject(new VltavaError(url.includes('node-2') ? 'TLS_FAILED' : 'CONNECTION_FAILED')),
+    }
+    const options = { findRunningNodes: findRunningNodes.bind(null, { transport, clock, log }) }
+    await expect(stage.recover(3, options)).rejects.toThrow('Node 2 runs, but could not be asked')
+    await stage.recover(3, { ...options, force: true })
   })
 
   it('the node has stored its refusal, and the recovered node is lost too -> only --force recovers, and supersedes the first', async () => {

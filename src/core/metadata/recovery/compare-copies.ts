@@ -1,5 +1,6 @@
 // Compares what a forced recovery on this node keeps with what one on another node would keep, and finds the reasons to refuse it.
 import { type NodeId, partitionKey } from '../../../model/ids.ts'
+import { type Lineage, lacksPosition, lastPositionOf } from '../../../model/metadata-lineage.ts'
 import { generationOf, type Refusal } from '../../../model/recovery.ts'
 import type { Copy, LogEnd } from '../../../model/standby/copy.ts'
 import { TRANSACTIONS_TOPIC } from '../../../model/topic-name.ts'
@@ -10,6 +11,8 @@ export interface RunningNode {
   readonly nodeId: NodeId
   /** The number of recoveries in its history; null if it did not get as far as saying that. */
   readonly recoveryCount: number | null
+  /** Set if it has refused even a hello, so that it may belong to a later recovery. */
+  readonly isUnasked?: true
   /** Its copy, or why that is unknown. */
   readonly copy: Copy | string
 }
@@ -18,9 +21,11 @@ export interface RunningNode {
  * - `better`: it has records or metadata that this node lacks, and lacks no record of this node.
  * - `mixed`: each of the two has records that the other lacks.
  * - `no-better`: this node has all that it has.
+ * - `diverged`: one of the two is a standby, and the other has not continued its history.
  */
 export type CopyComparison = { readonly nodeId: NodeId; readonly isStandby: boolean } & (
   | { readonly verdict: 'unknown'; readonly reason: string }
+  | { readonly verdict: 'diverged' }
   | {
       readonly verdict: 'better' | 'mixed' | 'no-better'
       /** False for a node without metadata, whose logs can only join a recovery on another node. */
@@ -35,6 +40,9 @@ export interface Comparing {
   readonly image: ClusterImage
   /** What a recovery on this node keeps. */
   readonly logs: readonly LogEnd[]
+  readonly lineage?: Lineage
+  /** Whether the logs are those of a standby's point. */
+  readonly isAtPoint?: boolean | undefined
 }
 
 /** @param running undefined if the node does not respond */
@@ -51,11 +59,17 @@ export function compareCopy(
   if (recoveryCount !== null && recoveryCount !== generationOfImage(image))
     return unknown('it belongs to another history of the cluster')
   if (typeof copy === 'string') return unknown(copy)
+  const hasPoint = copy.pointAtMs !== null || own.isAtPoint === true
+  if (hasPoint && haveParted(own.lineage, copy.lineage)) return { ...node, verdict: 'diverged' }
   if (copy.logs === null)
     return unknown(
       copy.isStandby ? 'it has no consistent point' : 'it has not opened its logs since it started',
     )
   const [here, there] = [comparableLogs(image, own.logs), comparableLogs(image, copy.logs)]
+  const isOverwritten = own.isAtPoint
+    ? overwritesPoint(there, here)
+    : hasPoint && overwritesPoint(here, there)
+  if (isOverwritten) return { ...node, verdict: 'diverged' }
   const offsetsOnlyThere = offsetsBeyond(there, here)
   const offsetsOnlyHere = offsetsBeyond(here, there)
   const hasLaterMetadata = (copy.metadataOffset ?? -1) > image.metadataOffset
@@ -69,6 +83,19 @@ export function compareCopy(
     offsetsOnlyThere,
     offsetsOnlyHere,
   }
+}
+
+function haveParted(a: Lineage | undefined, b: Lineage | undefined): boolean {
+  if (a === undefined || b === undefined) return false
+  return lacksPosition(a, lastPositionOf(b)) && lacksPosition(b, lastPositionOf(a))
+}
+
+/** The records of a point are committed, so a later leader that starts below its end has lost some of them. */
+function overwritesPoint(logs: ReadonlyMap<string, LogEnd>, points: ReadonlyMap<string, LogEnd>): boolean {
+  return [...points].some(([key, point]) => {
+    const later = logs.get(key)?.epochs?.find(({ epoch }) => epoch > point.lastEpoch)
+    return point.lastEpoch >= 0 && later !== undefined && later.startOffset < point.endOffset
+  })
 }
 
 /** A figure by which the previews on two stopped nodes can be compared. */
