@@ -320,6 +320,7 @@ export class BrokerNode {
       tasks: tasks.child(),
       prober: this.#peerProber,
       hasUnconfirmedLogs: () => this.hasUnconfirmedLogs,
+      appliedMetadata: () => options.metadataCheckpoint.position ?? undefined,
       standbyReport: () => this.standby.keeper.report,
       previousRun: {
         directoryId: directory.directoryId,

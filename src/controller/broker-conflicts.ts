@@ -1,10 +1,11 @@
 // Refuses brokers that have applied metadata which this controller's log lacks. Following the older history would make them delete
 // or truncate logs by assignments and leaders that were replaced long ago.
 
+import { isStandbyNode } from '../core/metadata/cluster-image.ts'
 import type { Connection } from '../io/net/connection.ts'
 import { VltavaError } from '../model/errors.ts'
 import type { NodeId } from '../model/ids.ts'
-import { lacksPosition, METADATA_CONFLICT_ADVICE, type MetadataPosition } from '../model/metadata-lineage.ts'
+import { lacksPosition, type MetadataPosition, metadataConflictAdvice } from '../model/metadata-lineage.ts'
 import type { NodeFinding } from '../model/problems.ts'
 import { peerIdentity } from './broker-flows.ts'
 import { COMMAND_TIMEOUT_MS } from './controller-environment.ts'
@@ -28,8 +29,12 @@ export class BrokerConflicts {
       .map(([brokerId]) => ({
         code: 'metadata-conflict',
         message: conflictMessage(brokerId, nodeId),
-        advice: METADATA_CONFLICT_ADVICE,
+        advice: this.#adviceFor(brokerId),
       }))
+  }
+
+  #adviceFor(brokerId: NodeId): string {
+    return metadataConflictAdvice(isStandbyNode(this.#options.controller.image, brokerId))
   }
 
   /**
@@ -58,7 +63,7 @@ export class BrokerConflicts {
     }
     throw new VltavaError(
       'INCONSISTENT_CLUSTER_ID',
-      `${conflictMessage(brokerId, nodeId)}. ${METADATA_CONFLICT_ADVICE}`,
+      `${conflictMessage(brokerId, nodeId)}. ${this.#adviceFor(brokerId)}`,
     )
   }
 }

@@ -240,7 +240,7 @@ export class ControllerNode {
       conflicts().unlessInConflict(call.connection, call.body.applied, () => brokers().registerBroker(call)),
     )
     router.handle(brokerHeartbeat, (call) =>
-      conflicts().unlessInConflict(call.connection, undefined, () => brokers().brokerHeartbeat(call)),
+      conflicts().unlessInConflict(call.connection, call.body.applied, () => brokers().brokerHeartbeat(call)),
     )
     router.handle(alterPartition, (call) =>
       conflicts().unlessInConflict(call.connection, undefined, () => brokers().alterPartition(call)),

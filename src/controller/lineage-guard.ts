@@ -2,6 +2,7 @@
 // history away from this node's log, and withholds the vote from a candidate that lacks committed entries.
 
 import type { Task, TaskScope } from '../base/async/task-scope.ts'
+import { isStandbyNode } from '../core/metadata/cluster-image.ts'
 import type { Message } from '../core/raft/messages.ts'
 import { isLeaderMessage } from '../core/raft/step-message.ts'
 import type { EntryId } from '../core/raft/types.ts'
@@ -13,8 +14,8 @@ import {
   type LogSummary,
   lacksPosition,
   lastPositionOf,
-  METADATA_CONFLICT_ADVICE,
   type MetadataPosition,
+  metadataConflictAdvice,
 } from '../model/metadata-lineage.ts'
 import type { NodeFinding } from '../model/problems.ts'
 import type { Controller } from './controller.ts'
@@ -63,10 +64,15 @@ export class LineageGuard {
     }
   }
 
+  get #advice(): string {
+    const { controller, nodeId } = this.#options
+    return metadataConflictAdvice(isStandbyNode(controller.image, nodeId))
+  }
+
   /** A node that is part of a working quorum is not the one in conflict. */
   get problems(): readonly NodeFinding[] {
     if (this.#conflict === null || this.#options.driver.leader !== null) return []
-    return [{ code: 'metadata-conflict', message: this.#conflict, advice: METADATA_CONFLICT_ADVICE }]
+    return [{ code: 'metadata-conflict', message: this.#conflict, advice: this.#advice }]
   }
 
   /**
@@ -147,7 +153,7 @@ export class LineageGuard {
       this.#options.environment.log.error('metadata-conflict', {
         ...position,
         reason: message,
-        advice: METADATA_CONFLICT_ADVICE,
+        advice: this.#advice,
       })
     this.#conflict = message
   }

@@ -40,7 +40,17 @@ export type LogSummary = Infer<typeof logSummarySchema>
 
 export const EMPTY_LINEAGE: Lineage = { base: { index: 0, term: 0 }, termEnds: [] }
 
-export const METADATA_CONFLICT_ADVICE =
+/** A standby follows and never leads, so the metadata that it has and the cluster lacks was once the cluster's own. */
+export function metadataConflictAdvice(isStandby: boolean): string {
+  return isStandby ? STANDBY_CONFLICT_ADVICE : METADATA_CONFLICT_ADVICE
+}
+
+const STANDBY_CONFLICT_ADVICE =
+  'The cluster was probably started on an old copy of its disks, and serves logs that lack records of the standby. To keep those, stop ' +
+  'all nodes, and run `vltava cluster recover --data-dir DIR` on the standby; it lists the losses first. To give them up, start the ' +
+  'standby on an empty data directory, and keep the old one.'
+
+const METADATA_CONFLICT_ADVICE =
   "A controller was probably started on an old copy of its disk. To keep the cluster's history, start the node in conflict on an " +
   "empty data directory, and keep the old one. To keep that node's history or its logs, stop the nodes and run " +
   '`vltava cluster recover --data-dir DIR` on a controller with the wanted history; it lists the losses first.'

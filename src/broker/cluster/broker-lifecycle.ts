@@ -66,6 +66,7 @@ export interface BrokerLifecycleOptions {
   readonly tasks: TaskScope
   readonly previousRun: PreviousRun
   readonly hasUnconfirmedLogs: () => boolean
+  readonly appliedMetadata?: () => MetadataPosition | undefined
   readonly standbyReport?: () => StandbyReport | undefined
   readonly directory: Pick<LogDirectory, 'setBrokerEpoch' | 'readOnlyReason' | 'wantsJournal'>
   readonly registry: LogStatusSource
@@ -229,6 +230,7 @@ export class BrokerLifecycle {
           uncleanStart: this.#isFenced ? this.#options.hasUnconfirmedLogs() : undefined,
           logConflicts: logConflicts.length > 0 ? logConflicts : undefined,
           standby: this.#options.standbyReport?.(),
+          applied: this.#options.appliedMetadata?.(),
           sentAfter: this.#controllerTimeNow(),
           host: this.#options.identity.host,
         },

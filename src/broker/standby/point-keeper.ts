@@ -112,7 +112,7 @@ export class PointKeeper {
     const { clock } = environment
     if (storedMetadataOffset() === null)
       throw obstacle(
-        'The standby has no controller, and so no copy of the metadata. Add the standby itself to its controller.quorum.voters (--peers).',
+        'The standby has no controller, and so no copy of the metadata. Give it the role controller, and add the standby itself to its controller.quorum.voters (--peers).',
       )
     await this.#freeDiskIfFull()
     const requested = { wallMs: clock.wallMs(), monotonicMs: clock.monotonicMs() }

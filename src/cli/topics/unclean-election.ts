@@ -9,6 +9,7 @@ import type {
 import { VltavaError } from '../../model/errors.ts'
 import type { NodeId, PartitionIndex } from '../../model/ids.ts'
 import { promotionAdvice } from '../../model/offline-cause.ts'
+import { TRANSACTIONS_TOPIC } from '../../model/topic-name.ts'
 import { askForYes } from '../terminal/confirm.ts'
 import { plural, table } from '../terminal/output.ts'
 import { EXIT, printJson, printToStderr, type Terminal, UsageError, write } from '../terminal/terminal.ts'
@@ -194,6 +195,11 @@ function printResults(
       const subject = `Partition ${topic === null ? `${name}/` : ''}${partition}`
       printToStderr(terminal, `${subject}: ${error?.message ?? `broker ${leader} leads, elected uncleanly.`}`)
     }
+    if (results.some(({ topic: name, error }) => name === TRANSACTIONS_TOPIC && error === null))
+      printToStderr(
+        terminal,
+        'Open transactions may have been forgotten. Look for them with "vltava transaction list --hanging".',
+      )
   }
   return results.some(({ error }) => error !== null) ? EXIT.failed : EXIT.done
 }

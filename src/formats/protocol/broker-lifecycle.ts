@@ -152,6 +152,8 @@ export const brokerHeartbeat = defineApi({
     sentAfter: optional(controllerTimeSchema),
     /** The broker's broker.host, which an older controller may not have stored at registration; absent if it is unknown. */
     host: hostSchema,
+    /** As in `register-broker`. A controller on an old disk must report the conflict, and not that the broker is unknown. */
+    applied: optional(metadataPositionSchema),
   }),
   response: struct({
     fenced: boolean(),

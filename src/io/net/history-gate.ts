@@ -118,7 +118,7 @@ function historyMismatchError(one: PeerHistory, other: PeerHistory): VltavaError
       ? `Nodes ${old.nodeId} and ${recovered.nodeId} come from separate recoveries of one cluster (${old.recoveryId} and ` +
         `${recovered.recoveryId}), which cannot be merged. Keep one of them, and give the other an empty data directory.`
       : `The cluster was recovered (recovery ${recovered.recoveryId}, which node ${recovered.nodeId} serves), and the data directory of ` +
-        `node ${old.nodeId} is from before that. Its data is untouched. To bring it back as a standby, run \`vltava standby add ${old.nodeId}\` ` +
+        `node ${old.nodeId} is from before that. Its data is untouched. To bring it back as a standby, which needs the controller role, run \`vltava standby add ${old.nodeId}\` ` +
         `on the recovered cluster, unless it is a standby there already, and start node ${old.nodeId} again. To bring it back as an ` +
         `ordinary node with its logs, stop it and run ` +
         `\`vltava cluster recover --data-dir DIR --join ${recovered.recoveryId}\` with the current release. If the recovery ` +

@@ -1,5 +1,8 @@
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, vi } from 'vitest'
 import { json, text } from '../../../src/client/browser.ts'
+import { fetchMetadata } from '../../../src/formats/protocol/broker-lifecycle.ts'
+import { Connection } from '../../../src/io/net/connection.ts'
+import { VltavaError } from '../../../src/model/errors.ts'
 import { DATA_DIR } from '../../../src/testing/simulation/simulated-cluster.ts'
 import { COMPACTED, EAGER_CLEANUP, large, Regions } from './regions.ts'
 
@@ -168,7 +171,9 @@ describe('a standby whose only leader returns on an old snapshot', () => {
       const { admin } = stage.client()
       const plan = (to: number | null) =>
         regions.done(admin.planUncleanElections({ topic: 'orders', replica: to }))
-      expect((await plan(null))[0]!.error?.message).toContain('standby 2 has 1 record that broker 1')
+      expect((await plan(null))[0]!.error?.message).toMatch(
+        /standby 2 has 1 record that broker 1.* repeat the election with --to 2/,
+      )
 
       await regions.done(admin.standbys.promote({ nodeId: 2 }))
       await virtual.pass(5_000)
@@ -179,6 +184,48 @@ describe('a standby whose only leader returns on an old snapshot', () => {
       expect(await problemsOf(regions, 'log-tails-saved')).toHaveLength(saved)
     },
   )
+
+  it('the old disk lacks metadata too -> health advises the recovery on the standby first', async () => {
+    const regions = await Regions.start({ ordinary: 1 })
+    const { stage, virtual } = regions
+    await regions.topic('orders')
+    const restore = stage.node(1).disk.snapshot()
+    await regions.topic('newer')
+    await regions.untilPoint()
+    await virtual.pass(1_000)
+    await writeOnOldDisk(regions, restore)
+    stage.node(2).start()
+    await virtual.until(() => virtual.events.includes('metadata-conflict'))
+    await virtual.pass(5_000)
+    const advice = (await problemsOf(regions, 'metadata-conflict')).map((problem) => problem.advice)
+    expect([...new Set(advice)]).toEqual([
+      expect.stringMatching(/To keep those, .* recover .* on the standby/),
+    ])
+  })
+
+  it('the old disk does not know the standby, which runs -> it keeps running, and health reports the conflict', async () => {
+    const regions = await Regions.start({ ordinary: 1, startsStandbys: false })
+    const { stage, virtual } = regions
+    await regions.topic('orders')
+    const restore = stage.node(1).disk.snapshot()
+    await regions.addStandby()
+    await virtual.pass(1_000)
+    stage.kill(1)
+    restore()
+    // Its heartbeat reaches the controller before its next fetch of metadata. A sole voter sends no `applied`.
+    const { prototype } = Connection
+    const request = Reflect.get(prototype, 'request')
+    const spy = vi.spyOn(prototype, 'request').mockImplementation(function (this: Connection, api, ...rest) {
+      return api.name === fetchMetadata.name && Reflect.get(rest[0] as object, 'applied') !== undefined
+        ? Promise.reject(new VltavaError('REQUEST_TIMED_OUT'))
+        : request.call(this, api, ...rest)
+    })
+    await stage.startNodes(1)
+    await virtual.pass(10_000)
+    spy.mockRestore()
+    expect(virtual.failures).toEqual([])
+    expect(await problemsOf(regions, 'metadata-conflict')).not.toEqual([])
+  })
 
   it('the old disk has used a leader epoch again, and rejoins after a recovery -> it keeps none of its own records', async () => {
     const regions = await Regions.start({ ordinary: 1 })

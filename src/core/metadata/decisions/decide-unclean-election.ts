@@ -212,7 +212,7 @@ function chooseLeader(
   if (better === undefined) return choice
   const records = plural(recordsLost(better.log, choice.log, target.partition), 'record')
   const conflict = standbys.includes(better)
-    ? `standby ${better.brokerId} has ${records} that broker ${choice.brokerId}, the best live replica, lacks. To keep them, ${promotionAdvice(better.brokerId)}.`
+    ? `standby ${better.brokerId} has ${records} that broker ${choice.brokerId}, the best live replica, lacks. To keep them, ${promotionAdvice(better.brokerId)}${compareLogs(better.log, choice.log) > 0 ? '' : ` with --to ${better.brokerId}`}.`
     : `broker ${better.brokerId} has ${records} that broker ${choice.brokerId} lacks, although that has later writes. To keep them, name it (--to ${better.brokerId}).`
   return refusal(target, `${conflict} To give them up, name the replica to elect (--to ${choice.brokerId}).`)
 }

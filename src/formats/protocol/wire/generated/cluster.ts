@@ -295,6 +295,24 @@ function readBrokerHeartbeatRequestSentAfter(reader: MsgpackReader): BrokerHeart
   return value
 }
 
+type BrokerHeartbeatRequestApplied = NonNullable<BrokerHeartbeatRequest['applied']>
+function writeBrokerHeartbeatRequestApplied(writer: MsgpackWriter, value: BrokerHeartbeatRequestApplied): void {
+  writer.arrayLength(3)
+  writer.integer(value.index)
+  writer.integer(value.term)
+  writer.integer(value.checksum)
+}
+function readBrokerHeartbeatRequestApplied(reader: MsgpackReader): BrokerHeartbeatRequestApplied {
+  const length = reader.arrayLength(3, Infinity)
+  const value: BrokerHeartbeatRequestApplied = {
+    index: reader.integer(0, 9007199254740991),
+    term: reader.integer(0, 9007199254740991),
+    checksum: reader.integer(0, 4294967295),
+  }
+  if (length > 3) reader.skip(length - 3)
+  return value
+}
+
 type BrokerHeartbeatRequest = Infer<typeof brokerHeartbeat.request>
 function writeBrokerHeartbeatRequest(writer: MsgpackWriter, value: BrokerHeartbeatRequest): void {
   let length = 10
@@ -309,6 +327,7 @@ function writeBrokerHeartbeatRequest(writer: MsgpackWriter, value: BrokerHeartbe
   if (value.standby !== undefined) length = 19
   if (value.sentAfter !== undefined) length = 20
   if (value.host !== undefined) length = 21
+  if (value.applied !== undefined) length = 22
   writer.arrayLength(length)
   writer.integer(value.brokerEpoch)
   writer.integer(value.metadataOffset)
@@ -351,6 +370,9 @@ function writeBrokerHeartbeatRequest(writer: MsgpackWriter, value: BrokerHeartbe
   if (length === 20) return
   if (value.host === undefined) writer.nil()
   else writer.text(value.host)
+  if (length === 21) return
+  if (value.applied === undefined) writer.nil()
+  else writeBrokerHeartbeatRequestApplied(writer, value.applied)
 }
 function readBrokerHeartbeatRequest(reader: MsgpackReader): BrokerHeartbeatRequest {
   const length = reader.arrayLength(7, Infinity)
@@ -376,8 +398,9 @@ function readBrokerHeartbeatRequest(reader: MsgpackReader): BrokerHeartbeatReque
     standby: length <= 18 ? undefined : reader.takeNil() ? undefined : readBrokerHeartbeatRequestStandby(reader),
     sentAfter: length <= 19 ? undefined : reader.takeNil() ? undefined : readBrokerHeartbeatRequestSentAfter(reader),
     host: length <= 20 ? undefined : reader.takeNil() ? undefined : reader.text(253),
+    applied: length <= 21 ? undefined : reader.takeNil() ? undefined : readBrokerHeartbeatRequestApplied(reader),
   }
-  if (length > 21) reader.skip(length - 21)
+  if (length > 22) reader.skip(length - 22)
   return value
 }
 
