@@ -18,6 +18,7 @@ import { joinPath } from '../io/storage/files/file-system.ts'
 import type { LogDirectory } from '../io/storage/log-directory.ts'
 import { VltavaError } from '../model/errors.ts'
 import type { NodeId } from '../model/ids.ts'
+import type { NodeFinding } from '../model/problems.ts'
 import type { NodeAddress, Refusal } from '../model/recovery.ts'
 import { enterRecovery } from './enter-recovery.ts'
 import type { Environment } from './node-environment.ts'
@@ -25,6 +26,8 @@ import { askForRecoveries, type InquiryOptions } from './recovery-inquiry.ts'
 
 /** A stuck disk must not keep a superseded node running. */
 const MARKER_WRITE_TIMEOUT_MS = 5_000
+/** A recovered node dials its old voters every few seconds. */
+const LATER_CALLER_REPORT_MS = 60_000
 
 export interface NodeHistoryOptions extends Omit<InquiryOptions, 'own' | 'secret'> {
   readonly directory: LogDirectory
@@ -43,6 +46,7 @@ export class NodeHistory {
   readonly #options: NodeHistoryOptions
   readonly #marker: SupersededMarker
   #ending: Promise<void> | undefined
+  #laterCaller: { readonly nodeId: NodeId; readonly atMs: number } | null = null
 
   constructor(options: NodeHistoryOptions) {
     const { environment, directory, configuredPeers } = options
@@ -53,12 +57,32 @@ export class NodeHistory {
       adopt: (recoveryId) => directory.adoptRecovery(recoveryId),
       onSuperseded: (refusal) =>
         (this.#ending ??= this.#store(refusal).then(() => environment.process.fail(refusal.reason, null))),
+      onLaterCaller: ({ nodeId }) => {
+        this.#laterCaller = { nodeId, atMs: environment.clock.monotonicMs() }
+      },
       votersForStandby: (nodeId) => {
         const image = options.image()
         return image && votersForStandby(image, nodeId, configuredPeers)
       },
     })
     directory.onClusterJoined = () => this.gate.closeOtherHistories()
+  }
+
+  /** A node whose disk is older than the standby does not know whom to ask, and a caller alone must not stop it. */
+  get problems(): readonly NodeFinding[] {
+    const { environment, nodeId } = this.#options
+    const caller = this.#laterCaller
+    if (caller === null || environment.clock.monotonicMs() - caller.atMs > LATER_CALLER_REPORT_MS) return []
+    return [
+      {
+        code: 'metadata-conflict',
+        severity: 'warning',
+        message: `Node ${caller.nodeId} serves a recovery of this cluster, and node ${nodeId} still serves the history from before it`,
+        advice:
+          `If node ${caller.nodeId} is only a copy for a test, stop it. Otherwise stop node ${nodeId}, because whatever it acknowledges is ` +
+          `lost. Add node ${caller.nodeId} to its controller.quorum.voters, and start it again.`,
+      },
+    ]
   }
 
   /**

@@ -460,6 +460,7 @@ async function assembleNodeComponents(
       directory,
       voters,
       tlsProblems: () => options.network?.problems() ?? [],
+      historyProblems: () => nodeHistory.problems,
       connectPeer: (id, advertisedUrl) => peers.connect(id, advertisedUrl),
     })
     options.network?.start(guard.metadata)

@@ -214,6 +214,7 @@ function verifyClusterSecretProof(
   }
   const refusal = options.history?.refusalOf(transcript.history)
   if (refusal) {
+    options.history?.onCallerRefused(transcript.history)
     const voters = body.asksToRejoin ? options.history?.votersForOldNode(transcript.history) : null
     // The connection stays unadmitted, so it serves nothing else.
     if (voters) return { voters }

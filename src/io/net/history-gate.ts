@@ -1,5 +1,6 @@
 // Keeps the nodes from before a forced recovery apart from those of the recovered cluster, which has the same cluster id. It acts in
 // the handshake, and on both ends, so it also stops a node of an older release, which sends no recovery id.
+import { describeCopy } from '../../formats/protocol/describe-copy.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
 import {
@@ -27,6 +28,8 @@ export interface HistoryGateOptions {
   readonly adopt: (recoveryId: string) => Promise<void>
   /** Must end the node, and keep it from starting again: with other old nodes, it could serve clients a second history. */
   readonly onSuperseded: (refusal: Refusal, askToRejoin: AskToRejoin) => Promise<void> | void
+  /** A node of a later recovery has dialed this one, and has proved the cluster secret. It may be only a copy. */
+  readonly onLaterCaller?: (peer: PeerHistory) => void
   /** The voters of this node's cluster; null if it does not list the given node as a standby. Default: null. */
   readonly votersForStandby?: (nodeId: NodeId) => readonly NodeAddress[] | null
 }
@@ -52,6 +55,11 @@ export class HistoryGate {
 
   onCallerAdmitted(peer: PeerHistory): void {
     if (peer.clusterId !== null) this.#firstClusterMember ??= peer
+  }
+
+  onCallerRefused(peer: PeerHistory): void {
+    const { own, onLaterCaller } = this.#options
+    if (compareHistories(own(), peer) === 'superseded') onLaterCaller?.(peer)
   }
 
   /** Call for every handshake with another node, as soon as that node has stated its history. */
@@ -97,6 +105,9 @@ export class HistoryGate {
     const by = { nodeId: peer.nodeId, url: peer.url }
     if (relation === 'superseded')
       await onSuperseded({ recoveryId: peer.recoveryId!, by, reason: error.message }, askToRejoin)
+    // The old node can report the recovery only after a proof. A release without describe-copy would not, and might admit this node.
+    else if (compareHistories(peer, own()) === 'superseded' && connection.supports(describeCopy))
+      await askToRejoin().catch(() => null)
     throw error
   }
 

@@ -30,6 +30,7 @@ export interface ProblemSurveyOptions extends MetricsSource {
   readonly nodeId: NodeId
   readonly directory: Pick<LogDirectory, 'isDiskSpaceLow'>
   readonly tlsProblems: () => readonly NodeFinding[]
+  readonly historyProblems: () => readonly NodeFinding[]
   readonly voters: readonly Omit<ControllerAddress, 'isVoter'>[]
   readonly connectPeer: ConnectPeer
 }
@@ -62,6 +63,7 @@ export function addProblemSurvey(router: AuthorizingRouter, node: ProblemSurveyO
 function* machineProblems(node: ProblemSurveyOptions): Iterable<NodeFinding> {
   const { nodeId, broker, directory, tlsProblems } = node
   yield* node.controller?.problems ?? []
+  yield* node.historyProblems()
   yield* memoryProblems(nodeId, memoryUses(node), broker !== null && isStandbyNode(broker.image, nodeId))
   for (const finding of tlsProblems()) yield { ...finding, message: `Node ${nodeId}: ${finding.message}` }
   if (broker === null && directory.isDiskSpaceLow) {

@@ -1,5 +1,5 @@
-import { describe, expect, it } from 'vitest'
-import type { Connection } from '../../../src/io/net/connection.ts'
+import { describe, expect, it, vi } from 'vitest'
+import { Connection } from '../../../src/io/net/connection.ts'
 import { HistoryGate } from '../../../src/io/net/history-gate.ts'
 import { MemoryNetwork } from '../../../src/io/net/memory-transport.ts'
 import { openConnection } from '../../../src/io/net/open-connection.ts'
@@ -67,7 +67,12 @@ describe('the handshake after a forced recovery', () => {
   ])('%s dials %s -> %s', async (dialerKind, acceptorKind, expected) => {
     const world = new World()
     const [dialer, acceptor] = [await world.node(1, dialerKind), await world.node(2, acceptorKind)]
+    // A release without the gate lacks the newer APIs too.
+    const supports = vi
+      .spyOn(Connection.prototype, 'supports')
+      .mockReturnValue(acceptorKind !== 'old release')
     const result = await dialer.dial(2)
+    supports.mockRestore()
     const isRefused = result instanceof Error
     expect(dialer.state.hasStopped ? 'stops' : isRefused ? 'refused' : 'connected').toBe(expected)
     expect(acceptor.connections[0]!.identity === null).toBe(isRefused)

@@ -78,6 +78,31 @@ describe('a starting cluster with a standby', () => {
   })
 })
 
+describe('an old node whose disk is from before its standby', () => {
+  it('the recovered node dials it -> its health says so, and the remedy brings it back', async () => {
+    const regions = await Regions.start({ ordinary: 1, startsStandbys: false })
+    const { stage, virtual } = regions
+    await regions.done((await regions.topic('orders')).send('a'))
+    const restore = stage.node(1).disk.snapshot()
+    await regions.addStandby()
+    await regions.failOver()
+    restore()
+    await addStandbys(regions, 2, [1])
+    await stage.startNodes(1)
+    await virtual.pass(5_000)
+    const { problems } = await regions.done(regions.clientOf(1).admin.cluster.health())
+    expect(problems).toMatchObject([
+      { code: 'metadata-conflict', advice: expect.stringContaining('Add node 2') },
+    ])
+
+    await regions.stop(1)
+    regions.setPeers(1, [1, 2])
+    stage.node(1).start()
+    await exits(regions, 1)
+    await startAsStandbys(regions, [1])
+  })
+})
+
 describe('old nodes with empty disks and their old list of voters', () => {
   it.each([0, 2_000])('they start %i ms apart -> they found no cluster, and say why', async (gapMs) => {
     const { regions, stage, virtual } = await failedOver()
