@@ -33,7 +33,9 @@ export function objectionsText({ objections, isForced }: RecoveryReport): string
 function comparisonText(copy: Compared): string {
   const { nodeId, verdict, offsetsOnlyThere, offsetsOnlyHere, isRecoverable, pointAtMs } = copy
   const name = `${nameOf(copy)}${pointAtMs === null ? '' : `, with its point from ${utcText(pointAtMs)},`}`
-  if (verdict === 'no-better') return `${name} has no record that this node lacks.`
+  const beyond =
+    pointAtMs === null ? '' : ' Its records beyond the point were not compared; `--latest` keeps those there.'
+  if (verdict === 'no-better') return `${name} has no record that this node lacks.${beyond}`
   const more = `${plural(offsetsOnlyThere, 'offset')} that this node lacks`
   if (!isRecoverable)
     return `WARNING: ${name} has ${more}. It has no metadata, so recover a voter with --keep-brokers ${nodeId} to keep them.`
@@ -44,7 +46,7 @@ function comparisonText(copy: Compared): string {
         ? ''
         : ` A recovery on a voter can keep the longer logs of other brokers with --keep-brokers.`)
     )
-  return `WARNING: ${name} is a BETTER copy: it has ${offsetsOnlyThere > 0 ? more : 'later metadata'}. Recover node ${nodeId} instead.`
+  return `WARNING: ${name} is a BETTER copy: it has ${offsetsOnlyThere > 0 ? more : 'later metadata'}. Recover node ${nodeId} instead.${beyond}`
 }
 
 function divergenceText(copy: CopyComparison): string {

@@ -63,11 +63,14 @@ export function recoveredText(report: RecoveryReport): string {
   const join = `On any other old node that still has its disk, run \`vltava cluster recover --data-dir DIR --join ${recoveryId}\` before you start it.`
   const elect =
     'When those nodes run, give the offline partitions leaders: `vltava partition elect --all --unclean`.'
+  const standbys = report.otherCopies.filter(({ isStandby }) => isStandby).map((copy) => copy.nodeId)
+  const restart = `The standbys (${standbys.join(', ')}) exit when they reach it. Start them again as they are, and they rejoin by themselves.`
   const hasOffline = awaitedBrokers.length > 0
   const steps = [
     `Start node ${nodeId} with its usual settings. It is the only voter.`,
     ...(standby === undefined || hasOffline ? [join] : []),
     ...(hasOffline ? [elect] : []),
+    ...(standby === undefined && standbys.length > 0 ? [restart] : []),
     'Check the topic configs, users and ACLs. Retention and compaction resume after recovery.cleanup.hold.ms, by default in an hour.',
     ...(metadata.usesObjectStore ? ['When the object store is in order, take a new backup.'] : []),
     ...(standby === undefined

@@ -152,7 +152,7 @@ function summarize(plans: readonly UncleanElectionPlan[]): readonly string[] {
     startsLater > 0 &&
       `In ${plural(startsLater, 'partition')}, another copy has records before the start of the new leader's log. That copy has usually missed their deletion. If you need them, elect it with --to; a standby must be promoted first.`,
     losing + unknown + startsLater + ofStandbys.length === 0 &&
-      'No replica has a record that the new leader lacks.',
+      'Where a leader is elected, no replica has a record that it lacks.',
     ...ofStandbys,
     'No live replica is known to be complete, so an unknown number of acknowledged records may be missing from all of them.',
   ].filter((line) => line !== false)

@@ -46,7 +46,7 @@ export function unaskedObjection(nodeIds: readonly NodeId[]): Objection {
   const [run, they] = nodeIds.length === 1 ? ['runs', 'it'] : ['run', 'them']
   return {
     cause: `${nodesText(nodeIds)} ${run}, but could not be asked, so it is unknown whether the cluster was recovered already.`,
-    remedy: `Give this command a client certificate with --tls-cert and --tls-key, or stop ${they}. If you know that nothing was recovered, add --force.`,
+    remedy: `Give this command a client certificate with --tls-cert and --tls-key. If you know that nothing was recovered, you can stop ${they} instead, or add --force.`,
     ifForced: 'If the cluster was recovered already, there are then two clusters, which cannot be merged.',
   }
 }

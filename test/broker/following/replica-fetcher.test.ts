@@ -11,6 +11,7 @@ describe('ReplicaFetcher', () => {
     let looksLeft = looks
     let dials = 0
     const role = {
+      stateMachine: { awaitsComparison: false },
       get remainingBackoffMs(): number {
         return looksLeft-- > 0 ? 5 : 0
       },

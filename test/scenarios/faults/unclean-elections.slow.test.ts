@@ -83,7 +83,7 @@ describe('REP-30: a partition without a complete replica', () => {
     )
     expect(preview.code).toBe(2)
     expect(preview.text).toMatch(/unknown +unknown +loss unknown \(down; has every acknowledged record\)/)
-    expect(preview.text).not.toContain('No replica has a record')
+    expect(preview.text).not.toContain('no replica has a record')
 
     await restart(second)
     expect(await client.admin.electUncleanLeaders(early)).toMatchObject([
