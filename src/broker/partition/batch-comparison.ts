@@ -21,6 +21,8 @@ export async function compareLastBatch(
   const { topicId, partition, logEndOffset: endOffset } = log
   const range = { offset: endOffset - 1, endOffset, maxBytes: 1 }
   if (log.health.corruptRangeAt(range.offset) !== undefined) return 'incomparable'
+  // Compaction may have applied the outcome of a transaction whose marker a power loss has taken since.
+  if (log.compaction.compactedBelow > 0 && log.producers.transactionsFlag.isSet) return 'incomparable'
   try {
     const request = { topicId, partition, ...range }
     const { body, payload } = await peers.toBroker(leaderId, replicaRead, request, {
