@@ -10,6 +10,7 @@ import {
   decideRejoin,
   type Rejoin,
   standbyAddressesOf,
+  voterAddressesOf,
   votersForStandby,
 } from '../core/metadata/recovery/decide-rejoin.ts'
 import { HistoryGate, type PeerHistory } from '../io/net/history-gate.ts'
@@ -109,7 +110,13 @@ export class NodeHistory {
    * @throws VltavaError INCONSISTENT_CLUSTER_ID if a standby belongs to a later recovery
    */
   askStandbys(storedLog: StoredLog): Promise<void> {
-    return this.#ask(storedStandbysOf(storedLog), null)
+    const { nodeId: ownId, configuredPeers } = this.#options
+    const standbys = storedStandbysOf(storedLog)
+    // The metadata of a standby may be old, and the recovery may have been made on a voter.
+    if (!standbys.some(({ nodeId }) => nodeId === ownId)) return this.#ask(standbys, null)
+    const image = storedLog.loadedSnapshot?.image
+    const voters = image === undefined ? [] : voterAddressesOf(image, configuredPeers)
+    return this.#ask([...standbys, ...voters, ...configuredPeers], null)
   }
 
   /**

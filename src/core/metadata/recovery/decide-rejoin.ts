@@ -34,7 +34,10 @@ export function votersForStandby(
   nodeId: NodeId,
   configured: readonly NodeAddress[],
 ): NodeAddress[] | null {
-  if (!isStandbyNode(image, nodeId)) return null
+  return isStandbyNode(image, nodeId) ? voterAddressesOf(image, configured) : null
+}
+
+export function voterAddressesOf(image: ClusterImage, configured: readonly NodeAddress[]): NodeAddress[] {
   return image.voters.flatMap((voter) => {
     const url =
       voter.url ??
