@@ -386,11 +386,14 @@ export class Workload {
   /** Creates and deletes topics, and records their expected state. */
   async #changeTopics({ client, clock }: SimulatedClient): Promise<void> {
     const random = this.#random('topics')
+    // The client has probably repeated these creations. A request that a cut link held back can create the topic after its deletion.
+    const repeated = new Set<string>()
     while (!this.#isStopping) {
       const there = [...this.extraTopics].filter(([, state]) => state === 'there').map(([name]) => name)
       const isDeletion = there.length > 0 && randomChance(random, 40)
       const name = isDeletion ? randomElement(random, there) : `extra-${this.extraTopics.size + 1}`
       const wanted: ExtraTopic = isDeletion ? 'gone' : 'there'
+      const startedAtMs = clock.monotonicMs()
       try {
         if (isDeletion) await client.admin.deleteTopic(name, { timeoutMs: ADMIN_TIMEOUT_MS })
         else
@@ -408,6 +411,9 @@ export class Workload {
         else if (!isDeletion) this.extraTopics.set(name, 'gone')
         this.#options.onTrace(`topics ${wanted} ${name}: ${error.code}`)
       }
+      if (isDeletion && repeated.has(name) && this.extraTopics.get(name) === 'gone')
+        this.extraTopics.set(name, 'unknown')
+      if (!isDeletion && clock.monotonicMs() - startedAtMs > 1_000) repeated.add(name)
       this.#options.onMark(`topic ${wanted}`)
       await sleep(clock, 20 * this.#options.plan.thinkMs * randomExponential(random))
     }
