@@ -1,14 +1,35 @@
 // What the key index holds for one item: the latest record of its key, and the record with its id. Most of the search needs files.
 // Its last part, the records that arrived meanwhile, is synchronous, so that nothing comes between it and the append (KEY-02).
-import { type KeyEntry, type KeyHash, sliceOf } from '../../core/keys/key-entry.ts'
+import {
+  ANY_ERASURE,
+  type KeyEntry,
+  type KeyHash,
+  type OffsetRange,
+  sliceOf,
+} from '../../core/keys/key-entry.ts'
+import { isErasureMarker } from '../../formats/record/erasure-marker.ts'
 import type { Offset } from '../../model/ids.ts'
 import { type ItemRequest, namesVersion } from './append-item.ts'
-import { type IndexedReplica, isTransactional, type KeyLookup, type LatestEntry } from './key-lookup.ts'
+import {
+  type IndexedReplica,
+  isTombstone,
+  isTransactional,
+  type KeyLookup,
+  type LatestEntry,
+  rangeOf,
+} from './key-lookup.ts'
+
+interface SearchedItem {
+  readonly request: ItemRequest
+  readonly batch: Uint8Array
+  readonly id: Uint8Array
+  readonly sendId: Uint8Array | null
+}
 
 export class ItemSearch {
   /** Searched only for a condition on the version. It may be a tombstone. */
   latest: LatestEntry | null = null
-  /** The latest record with the id. */
+  /** The latest record with the id. An erasure and a write are never repeats of each other, so each finds only its own kind. */
   original: KeyEntry | null = null
   /** The record with the id and the send id, which an earlier attempt has stored. */
   own: KeyEntry | null = null
@@ -17,18 +38,21 @@ export class ItemSearch {
   readonly #source: IndexedReplica
   readonly #request: ItemRequest
   readonly #keyHash: KeyHash | null
+  /** null unless the item is an erasure marker. */
+  readonly #erasedKeyHash: KeyHash | null
   readonly #idHash: KeyHash
   readonly #sendId: Uint8Array | null
   #searchedBelow: Offset = 0
   #revision: number
 
-  constructor(source: IndexedReplica, request: ItemRequest, id: Uint8Array, sendId: Uint8Array | null) {
+  constructor(source: IndexedReplica, { request, batch, id, sendId }: SearchedItem) {
     const { hasher, revision } = source.index
     const keyHash = request.key && hasher.ofKey(sliceOf(request.key))
     this.#source = source
     this.#request = request
     this.#sendId = sendId
     this.#keyHash = namesVersion(request) ? keyHash : null
+    this.#erasedKeyHash = isErasureMarker(batch, 0) ? keyHash : null
     this.#idHash = hasher.ofId(keyHash, sliceOf(id))
     this.#revision = revision
     this.scope = (keyHash ?? this.#idHash).high
@@ -48,8 +72,7 @@ export class ItemSearch {
     const range = { startOffset: this.#searchedBelow, endOffset: index.tail.endOffset }
     if (this.#keyHash !== null)
       this.latest = (await lookup.latestEntry(source, this.#keyHash, range)) ?? this.latest
-    if (this.#mayHaveOriginal())
-      this.original = (await lookup.latestEntry(source, this.#idHash, range)) ?? this.original
+    if (this.#mayHaveOriginal()) this.original = (await this.#findOriginal(lookup, range)) ?? this.original
     const sendHash = this.#sendHash()
     if (sendHash !== null) this.own ??= await lookup.latestEntry(source, sendHash, range)
     this.#searchedBelow = range.endOffset
@@ -60,14 +83,27 @@ export class ItemSearch {
     const { tail, log, revision, isCurrent } = this.#source.index
     if (!isCurrent || revision !== this.#revision || tail.startOffset > this.#searchedBelow) return false
     const range = { startOffset: this.#searchedBelow, endOffset: tail.endOffset }
+    const withId = tail.latest(this.#idHash, range)
+    if (withId !== null) {
+      const isMarker = isTombstone(withId) && tail.latest(ANY_ERASURE, rangeOf(withId)) !== null
+      // A record of the other kind may hide the original.
+      if (isMarker !== (this.#erasedKeyHash !== null)) return false
+      this.original = withId
+    }
     const newer = this.#keyHash && tail.latest(this.#keyHash, range)
     if (newer !== null) this.latest = { ...newer, isUnstable: isTransactional(newer) }
-    this.original = tail.latest(this.#idHash, range) ?? this.original
     const sendHash = this.#sendHash()
     if (sendHash !== null) this.own ??= tail.latest(sendHash, range)
     if (this.latest !== null && this.latest.offset < log.logStartOffset) this.latest = null
     if (this.original !== null && this.original.offset < log.logStartOffset) this.original = null
     return true
+  }
+
+  #findOriginal(lookup: KeyLookup, range: OffsetRange): Promise<KeyEntry | null> {
+    const keyHash = this.#erasedKeyHash
+    return keyHash === null
+      ? lookup.latestWrite(this.#source, this.#idHash, range)
+      : lookup.latestErasure(this.#source, { keyHash, idHash: this.#idHash }, range)
   }
 
   /** null unless an earlier attempt can be in the log. */

@@ -1,10 +1,13 @@
 // Turns the entries of a key index into records that count: those that are still in the log, and were not aborted.
 import { equalBytes } from '../../base/bytes.ts'
 import {
+  ANY_ERASURE,
+  erasureHash,
   type KeyEntry,
   type KeyHash,
   type OffsetRange,
   sliceOf,
+  TOMBSTONE_FLAG,
   TRANSACTIONAL_FLAG,
 } from '../../core/keys/key-entry.ts'
 import { AbortedBatches } from '../../core/log/aborted-batches.ts'
@@ -66,6 +69,39 @@ export class KeyLookup {
       const read = await this.readEntry(source, entry)
       if (typeof read !== 'number') return entry
       endOffset = read
+    }
+  }
+
+  /** The newest record with the id that is not an erasure marker. The index has the ids of both under the same hash. */
+  async latestWrite(source: IndexedReplica, idHash: KeyHash, range: OffsetRange): Promise<KeyEntry | null> {
+    for (let { endOffset } = range; ; ) {
+      const entry = await this.latestEntry(source, idHash, { startOffset: range.startOffset, endOffset })
+      if (entry === null || !isTombstone(entry)) return entry
+      if ((await source.index.latest(ANY_ERASURE, rangeOf(entry))) === null) return entry
+      endOffset = entry.offset
+    }
+  }
+
+  /**
+   * The key's newest erasure marker with the id. The search alternates between the id's records and the key's markers, so it takes
+   * few steps even if a million jobs have used the id.
+   */
+  async latestErasure(
+    source: IndexedReplica,
+    { keyHash, idHash }: { readonly keyHash: KeyHash; readonly idHash: KeyHash },
+    range: OffsetRange,
+  ): Promise<KeyEntry | null> {
+    const { startOffset } = range
+    for (let { endOffset } = range; ; ) {
+      const entry = await this.latestEntry(source, idHash, { startOffset, endOffset })
+      if (entry === null) return null
+      const marker = await source.index.latest(erasureHash(keyHash), {
+        startOffset,
+        endOffset: entry.offset + 1,
+      })
+      if (marker === null) return null
+      if (marker.offset === entry.offset) return entry
+      endOffset = marker.offset + 1
     }
   }
 
@@ -153,6 +189,14 @@ export function hasKey(cursor: RecordCursor, key: Uint8Array | null): boolean {
 
 export function isTransactional({ flags }: KeyEntry): boolean {
   return (flags & TRANSACTIONAL_FLAG) !== 0
+}
+
+export function isTombstone({ flags }: KeyEntry): boolean {
+  return (flags & TOMBSTONE_FLAG) !== 0
+}
+
+export function rangeOf({ offset }: KeyEntry): OffsetRange {
+  return { startOffset: offset, endOffset: offset + 1 }
 }
 
 function isUnstable(replica: Replica, entry: KeyEntry): boolean {

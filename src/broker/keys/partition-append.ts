@@ -4,9 +4,10 @@
 import { forEachConcurrently } from '../../base/async/for-each-concurrently.ts'
 import { concatBytes, equalBytes } from '../../base/bytes.ts'
 import { isJobBatch, itemIdOf } from '../../core/keys/index-batches.ts'
-import { type KeyEntry, TOMBSTONE_FLAG } from '../../core/keys/key-entry.ts'
+import type { KeyEntry } from '../../core/keys/key-entry.ts'
 import { checkTokenPosition } from '../../core/replication/token-check.ts'
 import { stampLogAppendTime } from '../../formats/record/batch-format.ts'
+import { isErasureMarker } from '../../formats/record/erasure-marker.ts'
 import type { KeyIndex } from '../../io/storage/keys/key-index.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, Offset } from '../../model/ids.ts'
@@ -22,7 +23,7 @@ import {
 } from './append-item.ts'
 import { ItemSearch } from './item-search.ts'
 import { JobIds, type JobItem } from './job-ids.ts'
-import { type FoundRecord, hasKey, type IndexedReplica, type LatestEntry } from './key-lookup.ts'
+import { type FoundRecord, hasKey, type IndexedReplica, isTombstone, type LatestEntry } from './key-lookup.ts'
 import {
   INDEX_WAIT_MAX_MS,
   type KeyServices,
@@ -140,7 +141,7 @@ export class PartitionAppend {
     const { indexes, lookup, environment } = this.#services
     const deadlineMs = Math.min(this.#deadlineMs, environment.clock.monotonicMs() + INDEX_WAIT_MAX_MS)
     while (!source.index.isCurrent) await indexes.whenAdvanced(source.index, deadlineMs)
-    for (const item of items) item.search ??= new ItemSearch(source, item.request, item.id, item.sendId)
+    for (const item of items) item.search ??= new ItemSearch(source, item)
     await forEachConcurrently(items, LOOKUPS_IN_FLIGHT_MAX, (item) =>
       item.search!.advance(lookup).catch((thrown: unknown) => void this.#blocked.set(scopeOf(item), thrown)),
     )
@@ -364,11 +365,11 @@ function scopeOf({ search }: Item): number {
 
 /** The offset after the key's latest record; 0 if the key is absent. */
 function versionOffsetOf(latest: KeyEntry | null): Offset {
-  return latest === null || (latest.flags & TOMBSTONE_FLAG) !== 0 ? 0 : latest.offset + 1
+  return latest === null || isTombstone(latest) ? 0 : latest.offset + 1
 }
 
-function isOriginal(read: FoundRecord | Offset, { id, request }: Item): read is FoundRecord {
-  if (typeof read === 'number') return false
+function isOriginal(read: FoundRecord | Offset, { id, request, batch }: Item): read is FoundRecord {
+  if (typeof read === 'number' || isErasureMarker(read.batch, 0) !== isErasureMarker(batch, 0)) return false
   const storedId = itemIdOf(read.batch, read.cursor)
   return storedId !== null && equalBytes(storedId, id) && hasKey(read.cursor, request.key)
 }
