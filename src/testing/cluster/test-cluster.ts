@@ -314,8 +314,9 @@ export class TestCluster {
 
   /**
    * Resolves when the workers of `work` and `consume` have handled every record that is due, including those that their handlers
-   * sent. It does not wait for a delay or a backoff to end; `advanceTime` ends those. It waits for jobs under a rate limit of at
-   * least one a second. If a slower limit holds back jobs, it resolves with a warning on the console.
+   * sent. It does not wait for a delay or a backoff to end; `advanceTime` ends those. It finishes the jobs under a rate limit of at
+   * least one a second if they need at most twice `timeout`, and skips the cluster's time once it has waited two seconds for them. If
+   * a limit holds back other jobs, it resolves with a warning on the console.
    * @throws VltavaError REQUEST_TIMED_OUT, which names what is still busy; INVALID_ARGUMENT; CLOSED after `stop`
    */
   whenIdle(options: WhenIdleOptions = {}): Promise<void> {

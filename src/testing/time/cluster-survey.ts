@@ -79,6 +79,17 @@ export class ClusterSurvey {
     }
   }
 
+  /** An upper bound for the partitions that the queue has loaded: offsets without a record count too. */
+  waitingJobCount(queue: string): number {
+    let count = 0
+    for (const { services, registry } of this.serving.values())
+      for (const { groupId, topicId, partition, status } of services.shares.loadedPartitions()) {
+        const role = groupId === queue ? registry.find(partitionKey(topicId, partition))?.leader : null
+        if (role) count += status.availableCount + Math.max(0, role.highWatermark - status.endOffset)
+      }
+    return count
+  }
+
   #findLeader({ name, topicId }: TopicImage, { partition, leader }: PartitionImage): LedPartition | null {
     const broker = leader === null ? undefined : this.serving.get(leader)
     const role = broker?.registry.find(partitionKey(topicId, partition))?.leader

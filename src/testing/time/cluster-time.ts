@@ -36,6 +36,13 @@ export class ClusterTime {
     return this.#wallOffsetMs !== null
   }
 
+  /** False once a test has moved a faked `Date` that the brokers still follow. */
+  get canTakeControl(): boolean {
+    const movedMs = this.clock.wallMs() - this.#start.wallMs
+    const elapsedMs = this.clock.monotonicMs() - this.#start.monotonicMs
+    return this.isControlled || (movedMs >= -DATE_DRIFT_MAX_MS && movedMs <= elapsedMs + DATE_DRIFT_MAX_MS)
+  }
+
   wallMs(): number {
     if (this.#wallOffsetMs === null) return this.clock.wallMs()
     return Math.floor(this.clock.monotonicMs() + this.#wallOffsetMs) + this.#totalMs
@@ -44,15 +51,12 @@ export class ClusterTime {
   /** Stops following `Date`, so that a test can set a faked one to the cluster's time without moving the cluster again. */
   takeControl(): void {
     if (this.isControlled) return
-    const wallMs = this.clock.wallMs()
-    const monotonicMs = this.clock.monotonicMs()
-    const movedMs = wallMs - this.#start.wallMs
-    if (movedMs < -DATE_DRIFT_MAX_MS || movedMs > monotonicMs - this.#start.monotonicMs + DATE_DRIFT_MAX_MS)
+    if (!this.canTakeControl)
       throw new VltavaError(
         'INVALID_ARGUMENT',
         'advanceTime: Date has been moved since the cluster started, and the brokers have moved with it. Set the fake time before startCluster(), or call advanceTime(0) before you move it.',
       )
-    this.#wallOffsetMs = Math.ceil(wallMs - monotonicMs)
+    this.#wallOffsetMs = Math.ceil(this.clock.wallMs() - this.clock.monotonicMs())
   }
 
   skip(ms: number): void {

@@ -1,5 +1,5 @@
 // Waits until the brokers and workers of a cluster have nothing left to do at the current time. One instance serves one call.
-import type { Activity, RateWait, SkipListener } from '../../base/time-skips.ts'
+import type { Activity, SkipListener } from '../../base/time-skips.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { ClusterSurvey, type RunningBrokers } from './cluster-survey.ts'
 import type { ClusterTime } from './cluster-time.ts'
@@ -7,8 +7,6 @@ import type { ClusterTime } from './cluster-time.ts'
 const POLL_MIN_MS = 1
 const POLL_MAX_MS = 20
 const REPORTED_ACTIVITIES_MAX = 3
-/** `whenIdle` waits out a rate limit up to this interval. A slower one is like a backoff, which only `advanceTime` ends. */
-const AWAITED_RATE_INTERVAL_MAX_MS = 1_000
 
 export interface IdleWaitOptions {
   readonly call: 'whenIdle' | 'advanceTime'
@@ -31,7 +29,7 @@ export class IdleWait {
 
   /** Resolves with the listeners of the clients and the serving brokers. */
   async wait(): Promise<readonly SkipListener[]> {
-    const { call, time, brokers, timeoutMs, handlerWaitMs } = this.#options
+    const { time, brokers, timeoutMs, handlerWaitMs } = this.#options
     const { clock } = time
     const startMs = clock.monotonicMs()
     const deadlineMs = startMs + timeoutMs + (Number.isFinite(handlerWaitMs) ? handlerWaitMs : 0)
@@ -43,10 +41,7 @@ export class IdleWait {
       const survey = new ClusterSurvey(running)
       const listeners = time.listeners((id) => survey.serving.has(id))
       for (const listener of listeners) listener.flush?.()
-      const activities = [
-        ...(call === 'whenIdle' ? rateActivities(listeners) : []),
-        ...this.#withoutStalled(findActivities(survey, listeners), pollMs),
-      ]
+      const activities = this.#withoutStalled(findActivities(survey, listeners), pollMs)
       if (activities.length === 0) return listeners
       if (clock.monotonicMs() >= deadlineMs) throw this.#timeoutError(activities)
     }
@@ -86,20 +81,6 @@ function findActivities(survey: ClusterSurvey, listeners: readonly SkipListener[
     ...survey.workerActivities(listeners.flatMap((listener) => listener.subscription?.() ?? [])),
     ...(nextDueInMs(listeners) <= 0 ? [{ what: 'a delayed record or a retry is due' }] : []),
   ]
-}
-
-export function findRateWaits(listeners: readonly SkipListener[]): readonly RateWait[] {
-  return listeners.flatMap((listener) => listener.rateWait?.() ?? [])
-}
-
-export function describeRateWait({ queue }: RateWait): string {
-  return `jobs of queue ${queue} wait for its rate limit, which advanceTime() skips`
-}
-
-function rateActivities(listeners: readonly SkipListener[]): readonly Activity[] {
-  return findRateWaits(listeners)
-    .filter(({ intervalMs }) => intervalMs <= AWAITED_RATE_INTERVAL_MAX_MS)
-    .map((wait) => ({ what: describeRateWait(wait) }))
 }
 
 export function nextDueInMs(listeners: readonly SkipListener[]): number {

@@ -6,8 +6,9 @@ import { toMs } from '../../client/common/unit-options.ts'
 import { warnOnConsole } from '../../io/platform/web/web-console.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { ClusterSurvey } from './cluster-survey.ts'
-import { describeRateWait, findRateWaits, IdleWait, type IdleWaitOptions, nextDueInMs } from './idle-wait.ts'
+import { IdleWait, type IdleWaitOptions, nextDueInMs } from './idle-wait.ts'
 import { LogAges } from './log-ages.ts'
+import { finishShortBacklogs } from './rate-wait.ts'
 import {
   ADVANCE_TIME_OPTIONS,
   type AdvanceTimeOptions,
@@ -50,11 +51,12 @@ export class TimeAdvancer {
   async whenIdle(options: WhenIdleOptions): Promise<void> {
     const { timeout } = resolveOptions(WHEN_IDLE_OPTIONS, options, 'whenIdle')
     await this.#lastAdvance
-    const listeners = await this.#idleWait('whenIdle', timeout, Number.POSITIVE_INFINITY).wait()
+    const idle = this.#idleWait('whenIdle', timeout, Number.POSITIVE_INFINITY)
+    const timeoutMs = toMs(timeout ?? this.#options.timeoutMs)
     // The log of a test cluster is silent by default.
-    for (const what of new Set(findRateWaits(listeners).map(describeRateWait)))
+    for (const queue of await finishShortBacklogs(idle, { ...this.#options, timeoutMs }))
       warnOnConsole(
-        `vltava: whenIdle() returns although ${what}. If you expect that, call advanceTime(0) instead.`,
+        `vltava: whenIdle() returns although jobs of queue ${queue} wait for its rate limit, which advanceTime() skips. If you expect that, call advanceTime(0) instead.`,
       )
   }
 

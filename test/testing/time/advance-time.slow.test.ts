@@ -107,6 +107,28 @@ describe('whenIdle', () => {
     expect(count).toBe(6)
   })
 
+  it.each([
+    ['ends within twice the timeout', 20, 'finishes it by skipping time'],
+    ['is longer', 100, 'returns at once with a warning'],
+  ])('a rate-limited backlog that %s (%d jobs) -> %s', async (_, length) => {
+    const warn = vi.spyOn(console, 'warn').mockImplementation(() => {})
+    onTestFinished(() => warn.mockRestore())
+    await using cluster = await startCluster({ brokers: 1 })
+    const jobs = await createTopic(cluster.client({ log: null }))
+    await jobs.sendAll(Array.from({ length }, () => ({ value: 'mail' })))
+    let count = 0
+    jobs.work('mailer', () => count++, { rateLimit: { max: 60, per: '1m' } })
+    await cluster.whenIdle()
+    const isShort = length === 20
+    expect({
+      isFinished: count === length,
+      hasSkipped: cluster.now() > Date.now() + 1_000,
+      warnings: warn.mock.calls.length,
+    }).toEqual({ isFinished: isShort, hasSkipped: isShort, warnings: isShort ? 0 : 1 })
+    await cluster.advanceTime('3m')
+    expect(count).toBe(length)
+  })
+
   it('a slow rate limit -> warns, but only while jobs wait', async () => {
     const warn = vi.spyOn(console, 'warn').mockImplementation(() => {})
     onTestFinished(() => warn.mockRestore())
