@@ -345,7 +345,7 @@ describe('a job by its id', () => {
   it('status and result -> the outcome and an escaped error; the JSON keeps its released state', async () => {
     for (const job of ['bad -k ada', 'exports/0@1'])
       expect((await vltava(`queue status writers ${job}`)).out).toMatch(
-        /\nexports\/0@1 failed 1 - - ada {"name":"bad"}\nId: bad\nLast error: .*no\\u001b\[2J\\u000adisk\n$/,
+        /\nexports\/0@1 failed 1 - - ada {"name":"bad"} finished\nId: bad\nLast error: .*no\\u001b\[2J\\u000adisk\n$/,
       )
     expect(JSON.parse((await vltava('queue status writers exports/0@1 --json')).out)).toMatchObject({
       state: 'finished',
@@ -353,7 +353,10 @@ describe('a job by its id', () => {
       preview: { valueEncoding: 'base64' },
       status: { state: 'failed', id: 'bad' },
     })
-    expect((await vltava('queue status writers good -k ada')).out).toContain('exports/0@0 succeeded')
+    expect((await vltava('queue status writers good -k ada')).out).toMatch(
+      /\nexports\/0@0 succeeded .* finished\n/,
+    )
+    expect((await vltava('queue status writers busy -k ada')).out).not.toContain('finished')
     expect((await vltava('queue status writers later')).out).toContain('"later" delayed')
     expect((await vltava('queue result writers good -k ada --results files', { isTty: true })).out).toBe(
       '"good.csv"\n',
@@ -393,7 +396,9 @@ describe('a job by its id', () => {
     expect((await vltava('queue purge writers -t exports/0 --include-backoff --yes --json')).out).toBe(
       '{"queue":"writers","purged":1,"warnings":[]}\n',
     )
-    expect((await vltava('queue status writers last -k ada')).out).toContain('exports/0@4 cancelled')
+    expect((await vltava('queue status writers last -k ada')).out).toMatch(
+      /exports\/0@4 cancelled .* finished\n/,
+    )
   })
 
   it('timer schedule --skip-if-unfinished -> stored only for a topic with the key index', async () => {

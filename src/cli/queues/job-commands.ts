@@ -17,7 +17,7 @@ import {
   lookUpJob,
   targetName,
 } from '../../client/job-lookup.ts'
-import { LISTED_JOB_STATES } from '../../model/queues/job-states.ts'
+import { type JobState, LISTED_JOB_STATES } from '../../model/queues/job-states.ts'
 import { encodeBytes } from '../records/record-json.ts'
 import { type CommonOptions, requireYes, withClient } from '../terminal/client-options.ts'
 import { examples } from '../terminal/help-text.ts'
@@ -37,6 +37,7 @@ import { JOB_HELP, type JobFlags, resolveJob, withJobArgument } from './job-argu
 
 const CELL_MAX_CHARACTERS = 40
 const JOB_HEADER = 'JOB STATE ATTEMPT DUE-IN WORKER KEY VALUE'
+const FINAL_OFFSET_STATES: readonly JobState[] = ['finished', 'deleted', 'no-record']
 const TOPIC_OPTION = ['-t, --topic <topic[/partition]>', 'only this topic or partition'] as const
 
 interface ScopeOptions extends CommonOptions {
@@ -119,7 +120,9 @@ async function list(queue: string, options: JobsOptions, terminal: Terminal): Pr
   const isJson = options.json === true
   await write(
     terminal.stdout,
-    isJson ? jsonLine({ queue, jobs: jobs.map(jobToJson), next, warnings }) : jobTable(jobs),
+    isJson
+      ? jsonLine({ queue, jobs: jobs.map(jobToJson), next, warnings })
+      : table(JOB_HEADER, jobs.map(jobRow)),
   )
   if (jobs.length === 0 && !isJson) printToStderr(terminal, `Found no job in the state ${query.state}.`)
   for (const note of [...warnings, ...hiddenContentNote(jobs)]) printToStderr(terminal, note)
@@ -149,8 +152,11 @@ function foundText(name: string, { state, job, status: details }: JobReport): st
   if (job === null) return table(JOB_HEADER, [[name, state, attempt, dueIn(dueMs), null, null, null]])
   const line = (label: string, text: string | null): string =>
     text === null ? '' : `${label}: ${printableLine(text)}\n`
+  const row = jobRow({ ...job, state, attempt: job.attempt ?? attempt, dueMs: job.dueMs ?? dueMs })
+  // Scripts wait for either word, as in "grep finished" or "grep succeeded". The last column moves none of the others.
+  const hasTwoStates = job.state !== state && FINAL_OFFSET_STATES.includes(job.state)
   return (
-    jobTable([{ ...job, state, attempt: job.attempt ?? attempt, dueMs: job.dueMs ?? dueMs }]) +
+    (hasTwoStates ? table(`${JOB_HEADER} OFFSET-STATE`, [[...row, job.state]]) : table(JOB_HEADER, [row])) +
     line('Id', id) +
     line('Last error', lastError)
   )
@@ -229,8 +235,12 @@ function dueIn(dueMs: number | null): string | null {
   return dueMs === null ? null : duration(Math.max(0, dueMs - wallMs()))
 }
 
-function jobTable(jobs: readonly (Omit<QueueJob, 'state'> & Pick<JobReport, 'state'>)[]): string {
-  const rows = jobs.map(({ preview, dueMs, ...job }) => [
+function jobRow({
+  preview,
+  dueMs,
+  ...job
+}: Omit<QueueJob, 'state'> & Pick<JobReport, 'state'>): (string | number | null)[] {
+  return [
     jobName(job),
     job.state,
     job.attempt,
@@ -238,8 +248,7 @@ function jobTable(jobs: readonly (Omit<QueueJob, 'state'> & Pick<JobReport, 'sta
     job.memberId === null ? null : `${job.clientId ?? 'unknown'} (${job.memberId.slice(-6)})`,
     preview && cell(preview.key, preview.keyBytes),
     preview && valueCell(preview.value, preview.valueBytes),
-  ])
-  return table(JOB_HEADER, rows)
+  ]
 }
 
 function valueCell(bytes: Uint8Array | null, wholeBytes: number): string | null {
