@@ -1,4 +1,4 @@
-// Kafka's CreatePartitions can carry neither a confirmation nor a warning, so the broker logs what Vltava's client would refuse.
+// Kafka's CreatePartitions can carry neither a confirmation nor a warning, so the broker logs each ordered queue that has a backlog.
 import { forEachConcurrently } from '../../base/async/for-each-concurrently.ts'
 import { settledWithin } from '../../base/async/settled-within.ts'
 import type { BrokerServices } from '../../broker/broker-flows.ts'
@@ -8,6 +8,7 @@ import {
   describeUncheckedOrder,
   ORDER_CHECK_CONCURRENCY,
   ORDER_CHECK_TIMEOUT_MS,
+  orderedBacklogs,
   type TopicGrowth,
 } from '../../formats/protocol/queues/queue-order.ts'
 import { toVltavaError } from '../../model/errors.ts'
@@ -33,10 +34,9 @@ export async function findOrderRisks(
     for (const { groupId } of listed.body.queues) {
       if (clock.monotonicMs() >= deadlineMs) return
       const { body } = await peers.toBroker(leader, describeQueue, { groupId }, { timeoutMs })
-      for (const growth of growths) {
-        const risk = describeOrderRisk(groupId, body, growth)
-        if (risk !== null) risks.set(growth.topic, risk)
-      }
+      for (const growth of growths)
+        if (orderedBacklogs(body, growth).length > 0)
+          risks.set(growth.topic, describeOrderRisk(groupId, growth.topic))
     }
     checkedCount++
   }).catch((thrown: unknown) => {

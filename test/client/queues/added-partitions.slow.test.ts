@@ -4,6 +4,7 @@ import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest'
 import { type Log, silentLog } from '../../../src/base/log.ts'
 import { GroupCoordinator } from '../../../src/broker/groups/group-coordinator.ts'
 import { runCommand } from '../../../src/cli/main.ts'
+import { OneShotReader } from '../../../src/client/session/one-shot-reader.ts'
 import { type Client, RetryLater, text, VltavaError } from '../../../src/index.ts'
 import { startCluster, type TestCluster } from '../../../src/testing/index.ts'
 import { capture } from '../../cli/capture.ts'
@@ -67,6 +68,71 @@ it('an unordered backlog, or a drained queue -> added; a job that no worker has 
   await expect(client.admin.createPartitions('drained', 4)).rejects.toMatchObject({
     code: 'POLICY_VIOLATION',
     definite: true,
+  })
+})
+
+/** Of the jobs, those named "stuck" end up in backoff, and "new" ones are never delivered. */
+async function createBacklog(
+  name: string,
+  jobs: readonly (readonly [string, string | null])[],
+): Promise<void> {
+  const topic = client.topic(name, { value: text() })
+  const send = (isNew: boolean) =>
+    topic.sendAll(
+      jobs.filter(([value]) => (value === 'new') === isNew).map(([value, key]) => ({ value, key })),
+    )
+  await topic.create({ queue: true, partitions: 1 })
+  await send(false)
+  const worker = topic.work(
+    name,
+    ({ value }) => {
+      if (value === 'stuck') throw new RetryLater('1h')
+    },
+    { orderByKey: true, concurrency: 100 },
+  )
+  await cluster.whenIdle()
+  await worker.close()
+  await send(true)
+}
+
+const many = (value: string, count: number, hasKeys: boolean) =>
+  Array.from({ length: count }, (_, i) => [value, hasKeys ? `key ${i}` : null] as const)
+
+it.each([
+  ['none-keyed', 2, () => [...many('stuck', 1, false), ...many('new', 2, false)]],
+  ['keyed-finished', 2, () => [...many('stuck', 1, false), ...many('done', 250, true)]],
+  [
+    'keyed-stuck',
+    1,
+    () => [...many('stuck', 1, false), ...many('done', 250, true), ...many('stuck', 1, true)],
+  ],
+  ['keyed-last', 1, () => [...many('new', 20_001, false), ...many('new', 1, true)]],
+])(
+  'an ordered backlog, %s -> only an unfinished job with a key prevents it: %d partitions',
+  async (name, count, jobs) => {
+    await createBacklog(name, jobs())
+    const error = await client.admin.createPartitions(name, 2).catch((thrown: VltavaError) => thrown)
+    expect(await partitionsOf(name)).toBe(count)
+    if (count === 1) expect(error?.message).toContain('earlier one of its key. No partition was added.')
+  },
+)
+
+it('the oldest jobs of a backlog without keys are deleted -> added', async () => {
+  await createBacklog('trimmed', many('new', 3, false))
+  await client.admin.deleteRecords({ topic: 'trimmed', partition: 0, before: 2 })
+  await client.admin.createPartitions('trimmed', 2)
+  expect(await partitionsOf('trimmed')).toBe(2)
+})
+
+it('a backlog that cannot be read -> refused, with the reason', async () => {
+  await createBacklog('hidden', many('new', 1, false))
+  const spy = vi
+    .spyOn(OneShotReader.prototype, 'read')
+    .mockRejectedValue(new VltavaError('TOPIC_AUTHORIZATION_FAILED', 'It needs read.'))
+  onTestFinished(() => spy.mockRestore())
+  await expect(client.admin.createPartitions('hidden', 2)).rejects.toMatchObject({
+    code: 'POLICY_VIOLATION',
+    message: expect.stringMatching(/could not be checked for keys: .*It needs read/),
   })
 })
 

@@ -4,6 +4,7 @@ import {
   describeUncheckedOrder,
   ORDER_CHECK_CONCURRENCY,
   ORDER_CHECK_TIMEOUT_MS,
+  orderedBacklogs,
   type TopicGrowth,
 } from '../../../formats/protocol/queues/queue-order.ts'
 import { toVltavaError, VltavaError } from '../../../model/errors.ts'
@@ -11,36 +12,47 @@ import { QUEUE_ORDER_EVENT } from '../../../model/queues/jobs.ts'
 import type { Call } from '../../cluster/call.ts'
 import { attemptWithin } from '../admin-call.ts'
 import { fetchQueue } from './fetch-queue.ts'
+import { hasKeyedJob } from './keyed-backlog.ts'
 import { fetchQueues } from './queue-admin.ts'
 
 /**
- * A check that fails only warns, because most topics have no ordered queue, and adding partitions needs no coordinator.
+ * A queue that cannot be described only causes a warning, because most topics have no ordered queue, and adding partitions needs no
+ * coordinator. But an ordered backlog is refused unless none of its jobs turns out to have a key.
  * @throws VltavaError POLICY_VIOLATION, ABORTED, CLOSED
  */
 export async function requireOrderedQueuesDrained(call: Call, growth: TopicGrowth): Promise<void> {
-  const risks: string[] = []
+  const { topic } = growth
+  /** For each queue at risk: what the error adds about the keys of its jobs. */
+  const risks = new Map<string, string>()
   let failure: VltavaError | undefined
   const timeoutMs = Math.min(ORDER_CHECK_TIMEOUT_MS, Math.ceil(call.remainingMs / 2))
   const outcome = await attemptWithin(call, timeoutMs, async (part, signal) =>
     forEachConcurrently(await fetchQueues(part), ORDER_CHECK_CONCURRENCY, async ({ queue }) => {
       try {
-        const risk = describeOrderRisk(queue, (await fetchQueue(part, queue)).response, growth)
-        if (risk !== null) risks.push(risk)
+        const backlogs = orderedBacklogs((await fetchQueue(part, queue)).response, growth)
+        risks.set(queue, ` Its jobs could not be checked for keys within ${timeoutMs} ms.`)
+        for (const { partition, status } of backlogs) {
+          const backlog = { queue, topic, partition, startOffset: status?.startOffset ?? 0 }
+          if (await hasKeyedJob(part, backlog, signal)) return void risks.set(queue, '')
+        }
+        risks.delete(queue)
       } catch (thrown) {
         if (signal.aborted) throw thrown
         const error = toVltavaError(thrown)
-        if (error.code !== 'GROUP_ID_NOT_FOUND') failure = error
+        if (risks.has(queue)) risks.set(queue, ` Its jobs could not be checked for keys: ${error.message}`)
+        else if (error.code !== 'GROUP_ID_NOT_FOUND') failure = error
       }
     }),
   )
-  if (risks.length > 0) {
-    const detail = `${risks.toSorted()[0]} No partition was added. Stop the producers until the queue is drained, or confirm with --allow-reordering (allowReordering: true).`
+  const [queue] = [...risks.keys()].sort()
+  if (queue !== undefined) {
+    const detail = `${describeOrderRisk(queue, topic)}${risks.get(queue)} No partition was added. Stop the producers until the queue is drained, or confirm with --allow-reordering (allowReordering: true).`
     throw new VltavaError('POLICY_VIOLATION', detail, { definite: true })
   }
   if (outcome instanceof VltavaError) failure = outcome
   if (failure !== undefined)
     call.context.environment.log.warn(QUEUE_ORDER_EVENT, {
-      topic: growth.topic,
+      topic,
       detail: describeUncheckedOrder(failure.message),
     })
 }

@@ -13,21 +13,23 @@ export interface TopicGrowth {
   readonly partitions: number
 }
 
-/** Why the growth can reorder the jobs of a queue, as a sentence; null if it cannot. An unknown backlog counts as one. */
-export function describeOrderRisk(
-  queue: string,
-  { topics }: ResponseOf<typeof describeQueue>,
+type Description = ResponseOf<typeof describeQueue>
+
+/** The partitions in which the growth can reorder jobs of the queue, if those have keys. An unknown backlog counts as one. */
+export function orderedBacklogs(
+  { topics }: Description,
   { topic, partitions }: TopicGrowth,
-): string | null {
+): Description['topics'][number]['partitions'] {
   const found = topics.find((one) => one.topic === topic)
-  if (!found?.policy.ordersByKey || found.partitions.length >= partitions) return null
-  const isDrained = found.partitions.every(
+  if (!found?.policy.ordersByKey || found.partitions.length >= partitions) return []
+  return found.partitions.filter(
     ({ status, undeliveredCount }) =>
-      undeliveredCount === 0 && (status === null || unfinishedCount(status) === 0),
+      undeliveredCount !== 0 || (status !== null && unfinishedCount(status) > 0),
   )
-  return isDrained
-    ? null
-    : `Queue "${queue}" orders jobs by key and has not drained "${topic}", so with more partitions a job can overtake an earlier one of its key.`
+}
+
+export function describeOrderRisk(queue: string, topic: string): string {
+  return `Queue "${queue}" orders jobs by key and has not drained "${topic}", so with more partitions a job can overtake an earlier one of its key.`
 }
 
 export function describeUncheckedOrder(reason: string): string {
