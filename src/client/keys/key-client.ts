@@ -45,6 +45,11 @@ export class KeyClient {
     return this.#appends?.pending.whenEnded(topic, orderKeys) ?? null
   }
 
+  /** Whether the leader has last refused the appends with this order key because of an open transaction. */
+  waitsForTransaction(topic: string, orderKey: string): boolean {
+    return this.#appends?.pending.lastErrorOf(topic, orderKey)?.code === 'KEY_IN_TRANSACTION'
+  }
+
   append(item: AppendItem): Promise<AppendReceipt> {
     if (this.#isClosed) throw closedError('client')
     requireOwnRequest(this.#context)

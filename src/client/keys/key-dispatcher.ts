@@ -106,7 +106,7 @@ export class KeyDispatcher<Call extends KeyCall, Result> {
     })
   }
 
-  get pending(): Pick<PendingCalls<Call, Result>, 'hasCalls' | 'whenEnded'> {
+  get pending(): Pick<PendingCalls<Call, Result>, 'hasCalls' | 'whenEnded' | 'lastErrorOf'> {
     return this.#pending
   }
 

@@ -105,6 +105,10 @@ export class PendingCalls<Call extends KeyCall, Result> {
     return calls.length === 0 ? null : Promise.allSettled(calls.map(({ result }) => result.promise))
   }
 
+  lastErrorOf(topic: string, orderKey: string): VltavaError | null {
+    return this.#topics.get(topic)?.queues.get(orderKey)?.lastError ?? null
+  }
+
   /** @throws VltavaError ABORTED, BUFFER_FULL */
   add(call: Call): PendingCall<Call, Result> {
     const { orderKey, sizeBytes } = call

@@ -2,9 +2,11 @@
 //
 // A write first waits for its turn and its codec. An engine keeps the order of what it gets, so most writes are then submitted at
 // once. One whose key is still in the other engine is held until it has left that. It gives up its turn meanwhile, because the key
-// may be waiting for a transaction that has more to send. Only the writes that share a lane with it wait behind it.
+// may be waiting for a transaction that has more to send. `HeldWrites` decides which later writes wait behind it.
 import { deferred } from '../../base/async/deferred.ts'
 import { isPromiseLike, type MaybeAsync, mayBeUnawaited } from '../../base/async/maybe-async.ts'
+import { partitionForKey } from '../../formats/record/key-partition.ts'
+import type { PartitionIndex } from '../../model/ids.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import { abortedError } from '../common/abort.ts'
 import { closedError } from '../common/options.ts'
@@ -14,6 +16,7 @@ import type { CallLimits } from '../keys/key-call.ts'
 import type { KeyClient } from '../keys/key-client.ts'
 import { Producer } from '../producer/producer.ts'
 import type { KeyAddress } from '../producer/topic-queue.ts'
+import { ANY_PARTITION, HeldWrites } from './held-writes.ts'
 
 /** Timers go through the producer. They and transactions take effect later, so they keep their turn but wait for no key. */
 export type Engine = 'producer' | 'appends' | 'timers' | 'transaction'
@@ -37,16 +40,6 @@ export interface WriteLineOptions {
   readonly producer: () => Producer
 }
 
-interface HeldWrite {
-  readonly engine: Engine
-  /** Resolves when it and the earlier writes of its lanes are submitted or have failed. */
-  readonly released: Promise<void>
-  isSubmitted: boolean
-}
-
-/** Each key is a lane. Plain sends also share this one, because they keep their order across keys. */
-const PRODUCER_LANE = 'producer'
-
 /** For a call without a timeout, from its turn. A codec that never returns would otherwise stop the topic for good. */
 const CODEC_WAIT_MAX_MS = 120_000
 const CODEC_WAIT_PER_RECORD_MS = 100
@@ -55,7 +48,7 @@ export class WriteLine {
   readonly #options: WriteLineOptions
   /** Resolves when the last call has had its turn; null if all have. */
   #lastTurn: Promise<void> | null = null
-  readonly #lastHeldByLane = new Map<string | symbol, HeldWrite>()
+  #held: HeldWrites | null = null
   #producer: Producer | null = null
 
   constructor(options: WriteLineOptions) {
@@ -99,12 +92,16 @@ export class WriteLine {
   }
 
   get #isBusy(): boolean {
-    return this.#lastTurn !== null || this.#lastHeldByLane.size > 0
+    return this.#lastTurn !== null || this.#hasHeldWrites
+  }
+
+  get #hasHeldWrites(): boolean {
+    return this.#held !== null && !this.#held.isEmpty
   }
 
   readonly #drain = async (): Promise<void> => {
     await this.#lastTurn
-    await Promise.all(new Set(Array.from(this.#lastHeldByLane.values(), ({ released }) => released)))
+    await this.#held?.whenReleased()
   }
 
   #unregisterIfIdle(): void {
@@ -144,7 +141,7 @@ export class WriteLine {
         : encoding
       if (limits.signal?.aborted) throw abortedError(limits.signal, { call: limits.method })
       if (this.#mayHold(engine)) {
-        const holding = this.#hold(write, this.#addressesOf(encoded), () => submit(encoded))
+        const holding = this.#hold(write, encoded, () => submit(encoded))
         endTurn()
         await holding
       } else {
@@ -173,7 +170,7 @@ export class WriteLine {
   #mayHold(engine: Engine): boolean {
     const { keys, topic } = this.#options
     if (engine === 'timers' || engine === 'transaction') return false
-    if (this.#lastHeldByLane.size > 0) return true
+    if (this.#hasHeldWrites) return true
     if (engine === 'producer') return keys.hasAppends(topic)
     return this.#producer !== null && !Producer.isEmpty(this.#producer)
   }
@@ -181,32 +178,32 @@ export class WriteLine {
   /** Calls `submit` once the earlier writes of these keys are in the same engine or have ended; synchronously if possible. */
   async #hold(
     { engine, limits }: Write<Records>,
-    addresses: Map<string, KeyAddress>,
+    records: Records,
     submit: () => Promise<void> | void,
   ): Promise<void> {
-    const { keys } = this.#options
-    const lastHeld = this.#lastHeldByLane
-    // An append gets a lane of its own, so that `#drain` also finds one without a key.
-    const lanes = [...addresses.keys(), engine === 'producer' ? PRODUCER_LANE : Symbol()]
-    const predecessors = lanes.map((lane) => lastHeld.get(lane))
-    const releases = new Set(predecessors.flatMap((one) => one?.released ?? []))
-    let earlier = releases.size === 0 ? null : Promise.all(releases)
-    const { promise, resolve } = deferred<void>()
-    const held: HeldWrite = { engine, released: promise, isSubmitted: false }
-    for (const lane of lanes) lastHeld.set(lane, held)
+    const { keys, topic, context } = this.#options
+    this.#held ??= new HeldWrites(context, (orderKey) => keys.waitsForTransaction(topic, orderKey))
+    const heldWrites = this.#held
+    const { addresses, partitions } = this.#destinationsOf(records)
+    let { held, earlier } = heldWrites.add(
+      [...addresses.keys()],
+      engine === 'producer' ? partitions : new Set(),
+    )
     const release = (): void => {
-      for (const lane of lanes) if (lastHeld.get(lane) === held) lastHeld.delete(lane)
+      heldWrites.release(held)
       this.#unregisterIfIdle()
-      resolve()
     }
     try {
       if (earlier !== null) await this.#waitForEarlier(earlier, limits)
       earlier = null
       // Those keys have changed engines already. To ask again would cost each append to a busy partition a round trip.
-      for (const [i, one] of predecessors.entries())
-        if (one?.engine === engine && one.isSubmitted) addresses.delete(lanes[i] as string)
+      for (const [i, one] of held.predecessors.entries())
+        if (one?.isPlainSend === held.isPlainSend && one.isSubmitted) addresses.delete(held.orderKeys[i]!)
       const leaving = this.#whenOtherEngineIsDone(engine, addresses)
-      if (leaving !== null) await keys.wait(leaving, limits, 'an earlier write that must be stored first')
+      if (leaving !== null) {
+        if (held.isPlainSend) heldWrites.watchTransactions()
+        await keys.wait(leaving, limits, 'an earlier write that must be stored first')
+      }
       held.isSubmitted = true
       const submitting = submit()
       if (submitting !== undefined) await submitting
@@ -227,14 +224,22 @@ export class WriteLine {
     return this.#producer && Producer.flushKeys(this.#producer, topic, [...addresses.values()])
   }
 
-  /** The keys of the records, by lane. */
-  #addressesOf(records: Records): Map<string, KeyAddress> {
-    const { cpu } = this.#options.context.environment
+  /** The keys of the records by their order key, and the partitions that a producer would choose. */
+  #destinationsOf(records: Records): {
+    readonly addresses: Map<string, KeyAddress>
+    readonly partitions: ReadonlySet<PartitionIndex>
+  } {
+    const { context, topic } = this.#options
+    const count = context.metadata.view.topic(topic)?.partitions.length
     const addresses = new Map<string, KeyAddress>()
+    const partitions = new Set<PartitionIndex>()
     for (const { key: given = null, partition } of [records].flat()) {
-      const key = typeof given === 'string' ? cpu.encodeUtf8(given) : given
+      const key = typeof given === 'string' ? context.environment.cpu.encodeUtf8(given) : given
       if (key !== null) addresses.set(orderKeyOf(key), { key, partition })
+      partitions.add(
+        partition ?? (key === null || count === undefined ? ANY_PARTITION : partitionForKey(key, count)),
+      )
     }
-    return addresses
+    return { addresses, partitions }
   }
 }

@@ -1,7 +1,9 @@
 import { describe, expect, it } from 'vitest'
+import { deferred } from '../../../src/base/async/deferred.ts'
 import { seededRandom } from '../../../src/base/random.ts'
 import { append } from '../../../src/formats/protocol/keys/key-apis.ts'
-import { bytes, type Client, type ProducerOptions, type Topic } from '../../../src/index.ts'
+import { partitionForKey } from '../../../src/formats/record/key-partition.ts'
+import { bytes, type Client, type ProducerOptions, type SendOptions, type Topic } from '../../../src/index.ts'
 import { errorOf } from '../groups/stage.ts'
 import {
   connectionLost,
@@ -211,6 +213,66 @@ describe('a key that changes engines', () => {
       })
       await Promise.all(waiting)
       expect(await storedValues(numbers)).toEqual([1, 2, null, 4, 5, 6])
+    }))
+
+  it.each<[string, (numbers: KeyStage['numbers']) => Promise<unknown>]>([
+    ['a send of another key', (numbers) => numbers.send(2, { key: 'c' })],
+    ['a send without a key', (numbers) => numbers.send(2)],
+    ['a sendAll', (numbers) => numbers.sendAll([{ key: 'c', value: 2 }])],
+  ])(
+    'a transaction awaits %s while writes wait for it -> that overtakes them, and each key keeps its order',
+    (_, write) =>
+      playKeys(SMALL, async ({ client, numbers }) => {
+        const waiting = await client.transaction(async (tx) => {
+          await numbers.send(1, { key: 'a', tx })
+          const calls = [
+            errorOf(numbers.append('a', [0], { ifVersion: null })),
+            numbers.sendAll([
+              { key: 'a', value: 4 },
+              { key: 'b', value: 5 },
+            ]),
+            numbers.append('b', [6]),
+            numbers.send(7, { key: 'b' }),
+          ]
+          await write(numbers)
+          await numbers.append('c', [3])
+          return calls
+        })
+        expect((await Promise.all(waiting))[0]).toMatchObject({ code: 'CONDITION_FAILED' })
+        expect(await storedValues(numbers)).toEqual([1, 2, 3, 4, 5, 6, 7])
+      }),
+  )
+
+  it('its append is slow for another reason -> only the sends that may share its partition wait, in order', () =>
+    playKeys({ partitions: 2 }, async ({ numbers, sleep }) => {
+      const { partition } = await numbers.append('a', [0])
+      const keyIn = (wanted: number) =>
+        range(20)
+          .map((i) => `k${i}`)
+          .find((key) => partitionForKey(new TextEncoder().encode(key), 2) === wanted)
+      const gate = deferred<void>()
+      tap(append).next.push((send) => gate.promise.then(send))
+      const stored: number[] = []
+      const send = (value: number, options: SendOptions) =>
+        numbers.send(value, options).then(() => stored.push(value))
+      const calls = [
+        numbers.append('a', [1]),
+        send(2, { key: 'a' }),
+        send(3, { key: keyIn(partition) }),
+        send(4, { key: keyIn(1 - partition) }),
+        send(5, {}),
+        send(6, { partition }),
+      ]
+      await sleep(3_000)
+      expect(stored).toEqual([4])
+      gate.resolve()
+      await Promise.all(calls)
+      const records = await toArray(numbers.records({ follow: false }))
+      const values = records.filter((record) => record.partition === partition).map(({ value }) => value)
+      expect([
+        [0, 1, 2, 3, 5, 6],
+        [0, 1, 2, 3, 6],
+      ]).toContainEqual(values)
     }))
 
   it('close during a sendAll with ids and no keys that exceeds its window, behind a plain send -> all are stored', () =>
