@@ -15,8 +15,10 @@ import { type TopicConfig, topicConfigOf } from '../../core/metadata/settings/to
 import { LOG_SETTINGS_DEFAULT, type LogSettings } from '../../io/storage/append/log-settings.ts'
 import type { LogDirectory } from '../../io/storage/log-directory.ts'
 import { CorruptLogError } from '../../io/storage/segment/batch-scan.ts'
+import { OFFSETS_TOPIC } from '../../model/group-names.ts'
 import { type PartitionKey, partitionKey, partitionOfKey, type TopicPartition } from '../../model/ids.ts'
-import { isWrittenOnlyByBrokers } from '../../model/topic-name.ts'
+import { isWrittenOnlyByBrokers, TIMERS_TOPIC } from '../../model/topic-name.ts'
+import type { CleanerSettings } from '../common/broker-environment.ts'
 import { Partition, type PartitionServices } from './partition.ts'
 
 /** A partition that the metadata assigns to this broker. */
@@ -89,14 +91,15 @@ export class LocalLogs {
   }
 
   /** Parses the configs of a topic once for all its partitions. */
-  settingsOf({ configs }: TopicImage): TopicSettings {
+  settingsOf({ name, configs }: TopicImage): TopicSettings {
     let settings = this.#settingsByConfigs.get(configs)
     if (settings === undefined) {
       const config = topicConfigOf(configs)
       settings = { config, logSettings: toLogSettings(config) }
       this.#settingsByConfigs.set(configs, settings)
     }
-    return settings
+    if (name !== TIMERS_TOPIC && name !== OFFSETS_TOPIC) return settings
+    return { ...settings, logSettings: withErasureLag(settings.logSettings, this.#options.settings.cleaner) }
   }
 
   isOffline(key: PartitionKey): boolean {
@@ -255,6 +258,25 @@ export class LocalLogs {
     for (const hosted of this.#unhealthyPartitions)
       if (test(hosted)) found.push({ topicId: hosted.topicId, partition: hosted.partition })
     return found
+  }
+}
+
+/**
+ * Timers hold the values of delayed records, and the state of a queue holds error texts. Only compaction removes those of an erased
+ * key, so it must begin as early as an erasure does. The getters follow a change of the broker's setting.
+ */
+function withErasureLag(
+  configured: LogSettings,
+  cleaner: Pick<CleanerSettings, 'eraseMaxLagMs'>,
+): LogSettings {
+  return {
+    ...configured,
+    get maxCompactionLagMs(): number {
+      return Math.min(configured.maxCompactionLagMs ?? Number.POSITIVE_INFINITY, cleaner.eraseMaxLagMs / 2)
+    },
+    get minCompactionLagMs(): number {
+      return Math.min(configured.minCompactionLagMs, cleaner.eraseMaxLagMs / 4)
+    },
   }
 }
 

@@ -131,7 +131,8 @@ class RecordConverter {
     const id = cursor.keyBytes < 0 ? this.#generateId(index) : this.#checkId(cursor.key()!)
     if ('problem' in id) return id
     const storedKey = storedKeyOf(target.encodedId, id)
-    const { timestampMs } = cursor
+    // Compaction is due by this timestamp, so one in the future, or none, would keep an erased value on disk.
+    const timestampMs = Math.max(0, Math.min(cursor.timestampMs, this.#context.nowMs))
     const value = cursor.value()
     const tombstone = text(TIMER_HEADERS.tombstone) ?? 'false'
     if (tombstone !== 'false' && (tombstone !== 'true' || value !== null))

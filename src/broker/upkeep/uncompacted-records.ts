@@ -1,0 +1,44 @@
+// Tells whether a replica of the timer topic or the offsets topic may still store a value that a later record has replaced.
+// No record of these topics has a timestamp later than its append, by its leader's clock. A timer's can be much earlier.
+import { maxTimestampOf } from '../../formats/record/batch-format.ts'
+import { SegmentRemovedError } from '../../io/storage/segment/pooled-file.ts'
+import { VltavaError } from '../../model/errors.ts'
+import type { Partition } from '../partition/partition.ts'
+import { confirmedEpoch } from './compaction-peers.ts'
+
+/**
+ * Resolves to false only if this replica is known to have compacted every record that was written up to the wall time. It says
+ * nothing about the journal, or about records that are yet to be written if that time is in the future.
+ */
+export async function mayHaveReplacedRecords(partition: Partition, untilMs: number): Promise<boolean> {
+  const { log } = partition
+  const leaderEpoch = confirmedEpoch(partition)
+  if (leaderEpoch === null || log.health.corruptRanges.length > 0) return true
+  const offset = log.compaction.reportedCleanedBelow
+  if (offset >= log.logEndOffset) return !hasAllRecords(partition)
+  try {
+    const [batch] = await log.read({
+      offset,
+      endOffset: log.logEndOffset,
+      maxBytes: 1,
+      atLeastOneBatch: true,
+    })
+    return (
+      batch === undefined || confirmedEpoch(partition) !== leaderEpoch || maxTimestampOf(batch, 0) <= untilMs
+    )
+  } catch (error) {
+    if (error instanceof VltavaError || error instanceof SegmentRemovedError) return true
+    throw error
+  }
+}
+
+/** A follower that lacks a tombstone has a clean log, and still has the value. */
+function hasAllRecords({ isCutOff, leader, follower, log }: Partition): boolean {
+  if (isCutOff) return false
+  if (follower === null) return leader !== null
+  const { logEndOffset } = log
+  return (
+    logEndOffset >= follower.stateMachine.leaderHighWatermark &&
+    follower.replica.unavailableError(logEndOffset) === null
+  )
+}
