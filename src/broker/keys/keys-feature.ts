@@ -1,5 +1,5 @@
 import { confirmLeader } from '../../formats/protocol/keys/confirm-leader.ts'
-import { eraseKeys } from '../../formats/protocol/keys/erasure-apis.ts'
+import { eraseKeys, findErasures } from '../../formats/protocol/keys/erasure-apis.ts'
 import { append, getKeys } from '../../formats/protocol/keys/key-apis.ts'
 import type { KeyIndexes } from '../../io/storage/keys/key-indexes.ts'
 import type { LogDirectory } from '../../io/storage/log-directory.ts'
@@ -11,6 +11,7 @@ import { acceptLossCommand } from '../upkeep/record-loss.ts'
 import { handleAppend } from './append-flow.ts'
 import { handleErase } from './erase-flow.ts'
 import { ErasureStatus } from './erasure-status.ts'
+import { handleFindErasures } from './find-erasures.ts'
 import { GetHandler } from './get-flow.ts'
 import { KeyChecker } from './key-checker.ts'
 import { KeyLookup } from './key-lookup.ts'
@@ -48,6 +49,7 @@ export function keysFeature(
       }))
       router.handle(eraseKeys, async ({ body }) => ({ body: await handleErase(services, context, body) }))
       new ErasureStatus({ ...context, directory: parts.directory }).addHandlers(router)
+      router.handle(findErasures, async ({ body }) => ({ body: await handleFindErasures(services, body) }))
       router.handle(getKeys, ({ body, connection, response }) => gets.handle(body, connection, response))
       router.handle(confirmLeader, ({ body }) => ({ body: leadership.handle(body) }))
     },

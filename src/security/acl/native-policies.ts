@@ -15,7 +15,7 @@ import { measureLag } from '../../formats/protocol/groups/measure-lag.ts'
 import { findCoordinator, groupHeartbeat, leaveGroup } from '../../formats/protocol/groups/membership.ts'
 import { commitPositions, fetchPositions } from '../../formats/protocol/groups/positions.ts'
 import { authenticate, hello } from '../../formats/protocol/hello.ts'
-import { describeErasure, eraseKeys } from '../../formats/protocol/keys/erasure-apis.ts'
+import { describeErasure, eraseKeys, findErasures } from '../../formats/protocol/keys/erasure-apis.ts'
 import { listOffsets } from '../../formats/protocol/list-offsets.ts'
 import { readMetadataLog } from '../../formats/protocol/metadata-log.ts'
 import { initProducerId, produce } from '../../formats/protocol/produce.ts'
@@ -113,6 +113,7 @@ const RECORD_POLICIES: readonly Policy[] = [
   authorizePartitions(deleteRecords, ACTIONS.deleteRecords, { logStartOffset: 0 }),
   authorizePartitions(eraseKeys, ACTIONS.deleteRecords, { items: [] }),
   authorizeRequest(describeErasure, ACTIONS.deleteRecords, ({ topicId }) => ({ topicId })),
+  authorizeRequest(findErasures, ACTIONS.describeTopic, ({ topicId }) => ({ topicId })),
   authorizeRequest(describeCorruptRanges, ACTIONS.describeTopic, ({ topicId }) => ({ topicId })),
   authorizeRequest(acceptRecordLoss, ACTIONS.deleteRecords, ({ topicId }) => ({ topicId })),
   policy(measureLag, ACTIONS.describeTopic, async ({ body, check, serve }) => {

@@ -291,6 +291,7 @@ describe('router', () => {
         'get-keys': client,
         'erase-keys': client,
         'describe-erasure': client,
+        'find-erasures': client,
         'check-erasure': peer,
         'confirm-leader': peer,
         'init-producer-id': client,

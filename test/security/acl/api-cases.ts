@@ -80,6 +80,7 @@ function keyCases(place: object, reading: object, position: object): readonly Ca
       { timeoutMs, partitions: [{ ...place, items: [{ key: keys[0], id: keys[0] }] }] },
     ],
     ['describe-erasure', ['delete topic'], { ...place, key: keys[0], offset: null }],
+    ['find-erasures', ['describe topic'], { ...place, keys, records: [] }],
     ['append', ['write topic'], { timeoutMs, partitions: [{ ...place, items: [item] }] }],
   ]
 }

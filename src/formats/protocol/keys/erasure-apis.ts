@@ -1,4 +1,4 @@
-import { bytes, integer, list, nullable, oneOf, struct, text } from '../../../base/schema.ts'
+import { boolean, bytes, integer, list, nullable, oneOf, struct, text } from '../../../base/schema.ts'
 import {
   leaderEpochOrNoneSchema,
   leaderEpochSchema,
@@ -13,6 +13,9 @@ import { appendResponseSchema, keySchema } from './key-apis.ts'
 
 const BROKERS_MAX = 10_000
 const PATH_MAX_LENGTH = 8_192
+
+/** Each costs the leader the read of a batch. */
+export const ERASURE_OFFSETS_PER_REQUEST_MAX = 64
 
 const reasonSchema = oneOf(['scheduled', 'unreachable', 'other-file'])
 
@@ -146,4 +149,51 @@ export const checkErasure = defineApi({
     path: nullable(text(PATH_MAX_LENGTH)),
   }),
   errors: [],
+})
+
+export const findErasures = defineApi({
+  key: 293,
+  name: 'find-erasures',
+  effect: 'read',
+  version: 0,
+  caller: 'client',
+  servedBy: 'broker',
+  oneWay: false,
+  doc: 'The leader looks up committed erasure markers, so that the holder of a copy of a record can tell whether the record is erased.',
+  request: struct({
+    topicId: topicIdSchema,
+    partition: partitionIndexSchema,
+    /** The leader epoch known to the caller; -1 skips the check. */
+    currentLeaderEpoch: leaderEpochOrNoneSchema,
+    /** The keys to look up. A key of another partition has no marker. */
+    keys: list(keySchema, KEYS_PER_REQUEST_MAX),
+    /** Records whose key the caller does not know. */
+    records: list(
+      struct({
+        /** The offset of the record. */
+        offset: offsetSchema,
+        /** Its timestamp, which tells it from a record of a later topic with the same name. */
+        timestampMs: integer(-1, Number.MAX_SAFE_INTEGER),
+      }),
+      ERASURE_OFFSETS_PER_REQUEST_MAX,
+    ),
+  }),
+  response: struct({
+    /** The offset of the partition's latest marker of any key; null if the log has none. */
+    latestMarker: nullable(offsetSchema),
+    /** For each of `keys`, the offset of its latest marker; null if the log has none. */
+    markers: list(nullable(offsetSchema), KEYS_PER_REQUEST_MAX),
+    /** For each of `records`, whether it is erased. False if retention or compaction may have removed it. */
+    areErased: list(boolean(), ERASURE_OFFSETS_PER_REQUEST_MAX),
+  }),
+  errors: [
+    'KEY_INDEX_REQUIRED',
+    'KEY_INDEX_LOADING',
+    'UNKNOWN_TOPIC_ID',
+    'NOT_LEADER_OR_FOLLOWER',
+    'FENCED_LEADER_EPOCH',
+    'UNKNOWN_LEADER_EPOCH',
+    'LEADER_NOT_AVAILABLE',
+    'STORAGE_ERROR',
+  ],
 })

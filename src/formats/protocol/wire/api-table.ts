@@ -19,7 +19,7 @@ import { commitPositions, fetchPositions } from '../groups/positions.ts'
 import { authenticate, hello } from '../hello.ts'
 import { confirmLeader } from '../keys/confirm-leader.ts'
 import { enableKeyIndex } from '../keys/enable-key-index.ts'
-import { checkErasure, describeErasure, eraseKeys } from '../keys/erasure-apis.ts'
+import { checkErasure, describeErasure, eraseKeys, findErasures } from '../keys/erasure-apis.ts'
 import { append, getKeys } from '../keys/key-apis.ts'
 import { reportKeyCheck } from '../keys/report-key-check.ts'
 import { listOffsets } from '../list-offsets.ts'
@@ -232,6 +232,7 @@ export const APIS: readonly AnyApi[] = [
   eraseKeys,
   describeErasure,
   checkErasure,
+  findErasures,
   confirmLeader,
   findSlowestQueues,
   expectDeadLetters,

@@ -1,0 +1,83 @@
+// Handles the `find-erasures` API. Its callers hold copies of this partition's records, such as dead letters, and act on the response
+// for good: they deliver a copy, or remove it. So it covers every acknowledged erasure, and none that could still be truncated.
+import { forEachConcurrently } from '../../base/async/for-each-concurrently.ts'
+import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
+import { fromWireError } from '../../formats/protocol/error-schema.ts'
+import type { findErasures } from '../../formats/protocol/keys/erasure-apis.ts'
+import type { KeyIndex } from '../../io/storage/keys/key-index.ts'
+import { VltavaError } from '../../model/errors.ts'
+import type { Offset } from '../../model/ids.ts'
+import type { LeaderRole } from '../partition/leader-role.ts'
+import {
+  INDEX_WAIT_MAX_MS,
+  indexRequiredError,
+  type KeyServices,
+  LOOKUPS_IN_FLIGHT_MAX,
+  logChangedError,
+  toLookupError,
+} from './key-requests.ts'
+
+type Request = RequestOf<typeof findErasures>
+type Response = ResponseOf<typeof findErasures>
+
+export async function handleFindErasures(services: KeyServices, request: Request): Promise<Response> {
+  const { registry, leadership } = services
+  const hosted = registry.require(registry.keyOf(request.topicId, request.partition))
+  const role = hosted.requireLeader()
+  role.checkEpoch(request.currentLeaderEpoch)
+  if (hosted.keyIndex === null) throw indexRequiredError(services, request, 'An erasure')
+  await leadership.confirm(role)
+  const response = await findMarkers(services, role, hosted.keyIndex, request).catch((thrown: unknown) => {
+    throw fromWireError(toLookupError(thrown))
+  })
+  if (role.hasEnded) throw new VltavaError('NOT_LEADER_OR_FOLLOWER')
+  return response
+}
+
+async function findMarkers(
+  { indexes, environment, lookup }: KeyServices,
+  role: LeaderRole,
+  index: KeyIndex,
+  { keys, records }: Request,
+): Promise<Response> {
+  const { log } = role
+  // The index may stay behind, as long as it has reached the last marker.
+  const endOffset = Math.min(index.unerasedFrom + 1, log.logEndOffset)
+  const deadlineMs = environment.clock.monotonicMs() + INDEX_WAIT_MAX_MS
+  while (index.coveredBelow < endOffset) await indexes.whenAdvanced(index, deadlineMs)
+  const { revision } = index
+  const startOffset = log.logStartOffset
+  const committed = { startOffset, endOffset: Math.min(endOffset, role.highWatermark) }
+  const latestMarker = await index.latestErasure(null, committed)
+  const markerOf = async (key: Uint8Array): Promise<Offset | null> => {
+    const marker = await index.latestErasure(key, { startOffset, endOffset })
+    if (marker === null || marker < role.highWatermark) return marker
+    throw new VltavaError('KEY_INDEX_LOADING', 'The erasure of one of the keys awaits its commit; try again.')
+  }
+  const isErased = async ({ offset, timestampMs }: Request['records'][number]): Promise<boolean> => {
+    if (offset < startOffset || offset >= endOffset) return false
+    const read = await lookup.readOffset(role, offset, false)
+    if (typeof read === 'number') return isGapOfErasure(role, offset, latestMarker)
+    const key = read.cursor.timestampMs === timestampMs ? read.cursor.key() : null
+    return key !== null && ((await markerOf(key)) ?? -1) > offset
+  }
+  const markers = new Array<Offset | null>(keys.length).fill(null)
+  const areErased = new Array<boolean>(records.length).fill(false)
+  if ((await index.latestErasure(null, { startOffset, endOffset })) !== null) {
+    await forEachConcurrently([...keys.keys()], LOOKUPS_IN_FLIGHT_MAX, async (i) => {
+      markers[i] = await markerOf(keys[i]!)
+    })
+    for (const [i, record] of records.entries()) areErased[i] = await isErased(record)
+  }
+  if (revision !== index.revision) throw logChangedError()
+  return { latestMarker, markers, areErased }
+}
+
+/** A compaction leaves the same gap as an erasure, so a gap proves something only where the log was never compacted. */
+function isGapOfErasure(
+  { log: { compaction } }: LeaderRole,
+  offset: Offset,
+  latestMarker: Offset | null,
+): boolean {
+  return !compaction.isEnabled && offset >= compaction.level.cleanedBelow && offset < (latestMarker ?? -1)
+}
