@@ -53,6 +53,7 @@ export const METADATA_FORMAT_CHANGES = [
   { record: 'upgrade-finalized' },
   { record: 'key-check-changed' },
   { record: 'standbys-changed' },
+  { record: 'queue-patches-enabled' },
 ] as const satisfies readonly MetadataFormatChange[]
 
 type AddedRecord = Extract<(typeof METADATA_FORMAT_CHANGES)[number], { readonly record: string }>['record']
@@ -122,6 +123,9 @@ export const RATE_BURST_METADATA_VERSION = versionOfRecord('upgrade-finalized')
 
 /** From this version on, a cluster may have standbys. */
 export const STANDBY_METADATA_VERSION = versionOfRecord('standbys-changed')
+
+/** From this version on, the state of a share partition may be written and stored as patches. */
+export const QUEUE_PATCHES_METADATA_VERSION = versionOfRecord('queue-patches-enabled')
 
 function versionOfRecord(type: string): number {
   return METADATA_FORMAT_CHANGES.findIndex((change) => 'record' in change && change.record === type) + 1

@@ -379,7 +379,9 @@ export class GroupShard {
     const isRemembered = !group.exists && !group.retryProgress.isEmpty
     if (isRemembered) this.#deletedGroups.set(groupId, group)
     else this.#deletedGroups.delete(groupId)
-    const haveMembersChanged = records.some(({ type }) => type !== 'offset' && type !== 'share-partition')
+    const haveMembersChanged = records.some(
+      ({ type }) => type !== 'offset' && type !== 'share-partition' && type !== 'share-patch',
+    )
     // `stop` has already released the memory of a stopped shard.
     if ((group.exists || isRemembered) && !loader.tasks.isStopped) memory.update(group, haveMembersChanged)
     else memory.release(group)

@@ -15,19 +15,22 @@ import {
   type AcquireRequest,
   SharePartition,
 } from '../../core/queues/share-partition.ts'
-import {
-  decodeShareState,
-  encodeShareState,
-  type SnapshotContext,
-} from '../../core/queues/snapshot-format.ts'
+import { decodeShareState, type SnapshotContext } from '../../core/queues/snapshot-format.ts'
+import { SnapshotPatcher } from '../../core/queues/snapshot-patcher.ts'
 import type { CancelledJobs } from '../../formats/protocol/queues/jobs-cancelled.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
 import { SHARE_ORDERED_RECORDS_MAX } from '../../model/limits.ts'
 import { MEMORY_BYTES_PER_ITEM } from '../../model/memory-budgets.ts'
+import { QUEUE_PATCHES_METADATA_VERSION } from '../../model/metadata-format-changes.ts'
 import { JOB_HISTORY_ENTRIES } from '../../model/queues/jobs.ts'
 import type { QueuePolicy } from '../../model/queues/queue-policy.ts'
-import { type AbandonedFilter, type ShareState, shareStateAt } from '../../model/queues/share-state.ts'
+import {
+  type AbandonedFilter,
+  type ShareState,
+  type ShareStateChange,
+  shareStateAt,
+} from '../../model/queues/share-state.ts'
 import type { BrokerContext } from '../feature/broker-feature.ts'
 import { toConsumerError } from '../object-storage/reads/read-errors.ts'
 import type { ParkedFetches, PartitionWatcher } from '../partition/delayed-requests.ts'
@@ -100,6 +103,7 @@ export class SharePartitionHost implements PartitionWatcher {
   readonly #reader: ShareLogReader
   readonly #tasks: TaskScope
   readonly #blockage: BlockageTracker
+  readonly #patcher = new SnapshotPatcher()
   readonly #dueTimer: WakeTimer
   readonly #unloadTimer: WakeTimer
   readonly #afterChange = new CoalescedTask(() => this.#applyEffects())
@@ -503,11 +507,7 @@ export class SharePartitionHost implements PartitionWatcher {
       tasks: this.#tasks,
       sharedWrites: this.#context.sharedWritesOf(id.groupId),
       revision: () => core.revision,
-      snapshot: () =>
-        encodeShareState(
-          { ...core.stateToStore, history: core.history.state, leaderEpoch, epochs: log.epochs.entries },
-          this.#snapshotContext,
-        ),
+      snapshot: () => this.#encodeChange(core),
       send: (sequence, state, mayWait) => {
         counts.stateWrites++
         counts.stateBytes += state?.snapshot.length ?? 0
@@ -550,6 +550,15 @@ export class SharePartitionHost implements PartitionWatcher {
     this.onChange()
   }
 
+  #encodeChange(core: SharePartition): ShareStateChange {
+    const { leaderEpoch, log } = this.#options.role
+    return this.#patcher.next(
+      { ...core.stateToStore, history: core.history.state, leaderEpoch, epochs: log.epochs.entries },
+      this.#snapshotContext,
+      this.#context.image().metadataVersion >= QUEUE_PATCHES_METADATA_VERSION,
+    )
+  }
+
   async #waitForPredecessor(): Promise<boolean> {
     await this.#tasks.sleep(PREDECESSOR_LEASE_MS)
     this.controls?.onPredecessorStopped()
@@ -564,6 +573,7 @@ export class SharePartitionHost implements PartitionWatcher {
       usedBytes > limitBytes
         ? { ...policy, rangesMax: Math.min(policy.rangesMax, RANGES_MAX_UNDER_PRESSURE) }
         : policy
+    this.#patcher.onConfirmed()
     controls.onWriteConfirmed(grant)
     this.onChange()
   }
@@ -622,6 +632,7 @@ export class SharePartitionHost implements PartitionWatcher {
       sharePartition +
         shareRange * core.state.ranges.length +
         2 * core.reasonCharacters +
+        this.#patcher.sizeBytes +
         MEMORY_BYTES_PER_ITEM.jobHistoryEntry * core.history.size +
         orderedRecord * keyCount,
     )

@@ -7,8 +7,9 @@ import { CoalescedTask } from '../../base/async/coalesced-task.ts'
 import { type Deferred, deferred } from '../../base/async/deferred.ts'
 import { NEVER } from '../../base/async/task-scope.ts'
 import type { Backoff } from '../../base/backoff.ts'
+import { patchedLength } from '../../base/byte-patch.ts'
 import { VltavaError } from '../../model/errors.ts'
-import type { ShareState } from '../../model/queues/share-state.ts'
+import type { ShareStateChange } from '../../model/queues/share-state.ts'
 import type { BrokerContext } from '../feature/broker-feature.ts'
 import type { ConfirmedWrite } from './share-state-client.ts'
 import { LEASE_MS, type PartitionWriter, type SharedWrites } from './shared-writes.ts'
@@ -27,12 +28,18 @@ const BACKOFF: Backoff = { baseMs: 20, maxMs: 500 }
 const CONFIRMATION_TIMEOUT_MS = 5_000
 /** Writes are spaced to stay below this rate, since a partition with many unfinished ranges has a large snapshot. */
 const WRITE_BYTES_PER_MS = 2_000
+/** A patch is small, but its whole snapshot is still encoded and compared. */
+const PATCHED_BYTES_PER_MS = 10_000
 
 export interface ShareStateWriterOptions extends Pick<BrokerContext, 'environment' | 'tasks'> {
   readonly sharedWrites: SharedWrites
   readonly revision: () => number
-  readonly snapshot: () => ShareState
-  readonly send: (sequence: number, state: ShareState | null, mayWait: boolean) => Promise<ConfirmedWrite>
+  readonly snapshot: () => ShareStateChange
+  readonly send: (
+    sequence: number,
+    state: ShareStateChange | null,
+    mayWait: boolean,
+  ) => Promise<ConfirmedWrite>
   readonly onConfirmed: (response: ConfirmedWrite) => void
   readonly onFenced: (error: VltavaError) => void
 }
@@ -190,7 +197,7 @@ export class ShareStateWriter implements PartitionWriter {
     this.#confirmed = { sequence, startedAtMs, atMs: environment.clock.monotonicMs() }
     for (const { result } of this.#inFlight.splice(0)) result.resolve(null)
     onConfirmed(response)
-    const notBeforeMs = startedAtMs + (state?.snapshot.length ?? 0) / WRITE_BYTES_PER_MS
+    const notBeforeMs = startedAtMs + (state === null ? 0 : spacingMsAfter(state))
     const waitMs = notBeforeMs - environment.clock.monotonicMs()
     if (waitMs >= 1) await tasks.sleep(waitMs)
   }
@@ -207,4 +214,8 @@ export class ShareStateWriter implements PartitionWriter {
     while (this.#inFlight.length > 0 && this.#inFlight[0]!.sinceMs <= overdueSinceMs)
       this.#inFlight.shift()!.result.resolve(new VltavaError('REQUEST_TIMED_OUT', detail))
   }
+}
+
+function spacingMsAfter({ snapshot, isPatch }: ShareStateChange): number {
+  return snapshot.length / WRITE_BYTES_PER_MS + (isPatch ? patchedLength(snapshot) / PATCHED_BYTES_PER_MS : 0)
 }

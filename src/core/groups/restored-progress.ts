@@ -67,7 +67,7 @@ export function progressRecords(
   return [
     { type: 'share-topic', groupId, topic, value: { ...options, startRule } },
     ...source.ranges.flatMap((_, partition): GroupRecord[] => {
-      const value = stored.share!.partitions.get(partitionKey(source.topicId, partition))
+      const value = stored.share!.partitionAt(partitionKey(source.topicId, partition))
       return value?.state ? [{ type: 'share-partition', groupId, topicId, partition, value }] : []
     }),
   ]

@@ -101,7 +101,7 @@ export class ShareGroup {
     this.#retryProgress = retryProgress
     this.members = new ShareMembership(groupId, stored, ctx)
     this.#topics = new ShareTopics(groupId, stored.topics)
-    this.#states = new ShareStates(groupId, stored.partitions, ctx)
+    this.#states = new ShareStates(groupId, stored, ctx)
     this.#dropStatesOfDeletedTopics(ctx)
   }
 

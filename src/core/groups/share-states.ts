@@ -1,4 +1,5 @@
 // The stored states of a group's share partitions, and the epochs that fence their writers (Q-02, Q-24).
+import { applyPatch } from '../../base/byte-patch.ts'
 import { VltavaError } from '../../model/errors.ts'
 import {
   type LeaderEpoch,
@@ -9,19 +10,19 @@ import {
   type TopicId,
   type TopicPartition,
 } from '../../model/ids.ts'
-import { PARTITIONS_PER_GROUP_MAX } from '../../model/limits.ts'
+import { PARTITIONS_PER_GROUP_MAX, SHARE_SNAPSHOT_MAX_BYTES } from '../../model/limits.ts'
 import {
   hasLimits,
   type PermitGrant,
   type PermitReport,
   type QueueLimits,
 } from '../../model/queues/permits.ts'
-import { type ShareState, shareStateAt } from '../../model/queues/share-state.ts'
+import { type ShareState, type ShareStateChange, shareStateAt } from '../../model/queues/share-state.ts'
 import type { CoordinatorContext } from './context.ts'
 import { HEAP_BYTES_PER_SHARE_PARTITION } from './memory-sizes.ts'
 import { PermitPool } from './queues/permit-pool.ts'
 import type { StoredSharePartition } from './queues/share-records.ts'
-import { setOrDelete } from './queues/stored-share-group.ts'
+import { type StoredShareGroup, setOrDelete } from './queues/stored-share-group.ts'
 
 export interface ShareStateLoad extends TopicPartition {
   readonly leaderEpoch: LeaderEpoch
@@ -33,7 +34,7 @@ export interface ShareStateLoad extends TopicPartition {
 export interface ShareStateWrite extends TopicPartition {
   readonly stateEpoch: number
   readonly sequence: number
-  readonly state: ShareState | null
+  readonly state: ShareStateChange | null
   readonly permits?: PermitReport | undefined
 }
 
@@ -53,19 +54,36 @@ export interface UnstampedReset extends TopicPartition {
   readonly offset: Offset
 }
 
+/** The `share-patch` records that the log has for one partition. */
+interface StoredPatches {
+  readonly count: number
+  readonly sizeBytes: number
+}
+
+/** What a record takes in the log, apart from its patch. */
+const PATCH_RECORD_BYTES = 200
+/** Per partition. It bounds the tombstones of one write, and the work of a new coordinator. */
+const PATCHES_MAX = 512
+const NO_PATCHES: StoredPatches = { count: 0, sizeBytes: 0 }
 const NEVER_LOADED = { leaderEpoch: -1, loadSequence: -1, state: null, permits: undefined } as const
 
 export class ShareStates {
   readonly #groupId: string
   readonly #partitions: Map<PartitionKey, StoredSharePartition>
+  readonly #patches = new Map<PartitionKey, StoredPatches>()
   readonly permitPool: PermitPool
   #memoryBytes = 0
 
-  constructor(groupId: string, stored: Map<PartitionKey, StoredSharePartition>, ctx: CoordinatorContext) {
-    this.permitPool = new PermitPool(stored, ctx)
+  constructor(groupId: string, stored: StoredShareGroup, ctx: CoordinatorContext) {
+    for (const [key, patches] of stored.patches) {
+      setOrDelete(stored.partitions, key, stored.partitionAt(key) ?? null)
+      // Some of them may be outdated, so the next write replaces them all.
+      this.#patches.set(key, { count: Math.max(...patches.keys()) + 1, sizeBytes: Number.POSITIVE_INFINITY })
+    }
+    this.permitPool = new PermitPool(stored.partitions, ctx)
     this.#groupId = groupId
-    this.#partitions = stored
-    for (const value of stored.values()) this.#memoryBytes += partitionBytes(value)
+    this.#partitions = stored.partitions
+    for (const value of this.#partitions.values()) this.#memoryBytes += partitionBytes(value)
   }
 
   get memoryBytes(): number {
@@ -104,6 +122,7 @@ export class ShareStates {
     const before = this.#partitions.get(key)
     if (before?.stateEpoch !== stateEpoch) throw fencedStateError(this.#groupId, request)
     if (sequence <= before.writeSequence) return {}
+    const nextState = state === null ? before.state : applyChange(before.state, state)
     const isLimited = hasLimits(limits)
     if (!isLimited) this.permitPool.forget(key)
     const decision =
@@ -113,14 +132,11 @@ export class ShareStates {
       leaderEpoch: before.leaderEpoch,
       loadSequence: before.loadSequence,
       writeSequence: sequence,
-      // Copy the snapshot, so that it does not pin the buffer of its request.
-      state:
-        state === null
-          ? before.state
-          : { ...state, acquiredCount: 0, snapshot: new Uint8Array(state.snapshot) },
+      state: nextState,
       permits: isLimited ? (decision?.stored ?? before.permits) : undefined,
     }
     if (state === null && after.permits === before.permits) this.#partitions.set(key, after)
+    else if (state?.isPatch) this.#putPatch(request, after, state.snapshot, ctx)
     else this.#put(request, after, ctx)
     return decision ?? {}
   }
@@ -161,10 +177,36 @@ export class ShareStates {
   }
 
   dropTopics(isDropped: (topicId: TopicId) => boolean, ctx: CoordinatorContext): void {
-    for (const key of this.#partitions.keys()) {
+    for (const key of new Set([...this.#partitions.keys(), ...this.#patches.keys()])) {
       const target = partitionOfKey(key)
       if (isDropped(target.topicId)) this.#put(target, null, ctx)
     }
+  }
+
+  /** Writes the whole state instead once the patches would outweigh it. So the log grows by at most twice their size. */
+  #putPatch(
+    { topicId, partition }: TopicPartition,
+    value: StoredSharePartition,
+    patch: Uint8Array,
+    ctx: CoordinatorContext,
+  ): void {
+    const key = partitionKey(topicId, partition)
+    const earlier = this.#patches.get(key) ?? NO_PATCHES
+    const sizeBytes = earlier.sizeBytes + PATCH_RECORD_BYTES + patch.length
+    if (earlier.count >= PATCHES_MAX || sizeBytes > value.state!.snapshot.length) {
+      this.#put({ topicId, partition }, value, ctx)
+      return
+    }
+    this.#set(key, value)
+    this.#patches.set(key, { count: earlier.count + 1, sizeBytes })
+    ctx.records.push({
+      type: 'share-patch',
+      groupId: this.#groupId,
+      topicId,
+      partition,
+      index: earlier.count,
+      value: { ...value, state: { ...value.state!, snapshot: patch } },
+    })
   }
 
   #put(
@@ -173,11 +215,30 @@ export class ShareStates {
     { records }: CoordinatorContext,
   ): void {
     const key = partitionKey(topicId, partition)
-    this.#memoryBytes += partitionBytes(value) - partitionBytes(this.#partitions.get(key) ?? null)
-    setOrDelete(this.#partitions, key, value)
+    this.#set(key, value)
     if (value === null) this.permitPool.forget(key)
     records.push({ type: 'share-partition', groupId: this.#groupId, topicId, partition, value })
+    // The tombstones come last, because a log that ended with them would have lost confirmed changes.
+    const { count } = this.#patches.get(key) ?? NO_PATCHES
+    for (let index = 0; index < count; index++)
+      records.push({ type: 'share-patch', groupId: this.#groupId, topicId, partition, index, value: null })
+    this.#patches.delete(key)
   }
+
+  #set(key: PartitionKey, value: StoredSharePartition | null): void {
+    this.#memoryBytes += partitionBytes(value) - partitionBytes(this.#partitions.get(key) ?? null)
+    setOrDelete(this.#partitions, key, value)
+  }
+}
+
+/** Copies the snapshot, so that it does not pin the buffer of its request. */
+function applyChange(before: ShareState | null, { isPatch, ...change }: ShareStateChange): ShareState {
+  const snapshot = isPatch
+    ? before && applyPatch(before.snapshot, change.snapshot, SHARE_SNAPSHOT_MAX_BYTES)
+    : new Uint8Array(change.snapshot)
+  if (snapshot !== null) return { ...change, acquiredCount: 0, snapshot }
+  const detail = 'The patch does not fit the stored state of the share partition. Write the whole state.'
+  throw new VltavaError('INVALID_RECORD_STATE', detail)
 }
 
 export function fencedStateError(groupId: string, { partition, stateEpoch }: ShareStateWrite): VltavaError {

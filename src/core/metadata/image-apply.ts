@@ -90,6 +90,7 @@ function applyByType(draft: ImageDraft, record: MetadataRecord, metadataOffset: 
     case 'job-controls-enabled':
     case 'key-index-enabled':
     case 'upgrade-finalized':
+    case 'queue-patches-enabled':
       return
     case 'topic-created':
     case 'topic-configs-changed':

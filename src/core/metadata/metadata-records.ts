@@ -437,6 +437,8 @@ export const metadataRecordSchema = union({
   }),
   /** Replaces the list of the standbys, which copy every partition without being among its replicas. */
   'standbys-changed': standbysRecordSchema,
+  /** Names the version that locks out older nodes, which would skip the patches of a queue's state and deliver cancelled jobs. */
+  'queue-patches-enabled': struct({}),
 })
 
 export type MetadataRecord = Infer<typeof metadataRecordSchema>

@@ -61,6 +61,12 @@ export interface ShareState extends ShareSummary {
   readonly snapshot: Uint8Array
 }
 
+/** What a leader writes to the coordinator. */
+export interface ShareStateChange extends ShareState {
+  /** If set, `snapshot` is a patch for the stored snapshot. */
+  readonly isPatch?: boolean | undefined
+}
+
 export function unfinishedCount(summary: ShareSummary): number {
   return summary.availableCount + summary.acquiredCount + summary.backoffCount + summary.archivingCount
 }

@@ -1,5 +1,6 @@
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { JobInspector } from '../../../src/broker/queues/job-inspector.ts'
+import { ShareStateClient } from '../../../src/broker/queues/share-state-client.ts'
 import { startCluster } from '../../../src/testing/index.ts'
 import { expectError, open, queue, run, unique } from './stage.ts'
 
@@ -118,6 +119,20 @@ describe('cancelling a job', () => {
       const statuses = await Promise.all(ids.map((id) => job(id).cancel()))
       expect(new Set(statuses.map(({ state }) => state))).toEqual(new Set(['cancelled']))
       expect(admit).toHaveBeenCalledTimes(2 * ids.length)
+    }))
+
+  it('many inside a backlog -> stored as patches, which a restarted broker applies', () =>
+    run(async ({ sim, jobs, job, handler, started }) => {
+      const write = vi.spyOn(ShareStateClient.prototype, 'write')
+      onTestFinished(() => write.mockRestore())
+      const ids = Array.from({ length: 301 }, (_, i) => String(i))
+      await jobs.sendAll(ids.map((id) => ({ id, value: id })))
+      for (let i = 1; i < ids.length; i += 2) await job(String(i)).cancel()
+      expect(write.mock.lastCall![0].state!.snapshot.length).toBeLessThan(60)
+      sim.cluster.kill(1)
+      sim.cluster.restart(1)
+      await jobs.work(queue, handler, { limit: 151 }).done
+      expect(started).toEqual(ids.filter((_, i) => i % 2 === 0))
     }))
 
   it('a day after a delayed one -> it is forgotten, and was never published', async () => {

@@ -1,6 +1,7 @@
 import type { CoordinatorContext } from '../../../src/core/groups/context.ts'
 import type { ShareGroupView } from '../../../src/core/groups/queues/share-views.ts'
 import type { LoadedShareState, ShareGroup } from '../../../src/core/groups/share-group.ts'
+import type { ShareStateWrite } from '../../../src/core/groups/share-states.ts'
 import type { ShareCaller } from '../../../src/core/groups/share-topics.ts'
 import {
   checkGroupConfigValue,
@@ -82,6 +83,10 @@ export class TestShareGroup extends TestGroup {
     const snapshot = new Uint8Array(snapshotBytes).fill(7)
     const state = startOffset === null ? null : { ...shareStateAt(startOffset), snapshot }
     const request = { topicId: this.catalog.byName('t')!.topicId, partition: 0, stateEpoch, sequence, state }
+    return this.writeState(request)
+  }
+
+  writeState(request: ShareStateWrite): QueuePolicy {
     return this.run((ctx) => this.share.write(request, this.#caller('native').config, ctx)).policy
   }
 

@@ -34,6 +34,7 @@ const KEY_TYPES = {
   'share-topic': 1002,
   'share-partition': 1003,
   'retry-progress': 1004,
+  'share-patch': 1005,
 } as const
 export const SHARE_VALUE_VERSION = 0
 /** As in Kafka's ListOffsets. */
@@ -105,6 +106,7 @@ export function encodeShareKey(record: ShareRecord | RetryProgressRecord): Uint8
   else if (record.type === 'share-topic') key.write(STRING, record.topic, 0, false)
   else if ('topicId' in record)
     key.write(UUID, record.topicId, 0, false).write(INT32, record.partition, 0, false)
+  if (record.type === 'share-patch') key.write(INT32, record.index, 0, false)
   return key.toBytes()
 }
 
@@ -125,6 +127,7 @@ export function encodeShareValue({ type, value }: ShareRecord | RetryProgressRec
     case 'retry-progress':
       return encoder.write(STATE, value, version, true).toBytes()
     case 'share-partition':
+    case 'share-patch':
       return encoder.write(PARTITION_VALUE, value, version, true).toBytes()
   }
 }
@@ -192,6 +195,15 @@ export function decodeShareRecord(
         groupId: key.read(STRING),
         topicId: key.read(UUID),
         partition: key.read(INT32),
+        value: decodeValue(readPartition),
+      }
+    case KEY_TYPES['share-patch']:
+      return {
+        type: 'share-patch',
+        groupId: key.read(STRING),
+        topicId: key.read(UUID),
+        partition: key.read(INT32),
+        index: key.read(INT32),
         value: decodeValue(readPartition),
       }
     case KEY_TYPES['retry-progress']:

@@ -59,12 +59,18 @@ export interface StoredSharePartition {
   readonly permits?: StoredPermits | undefined
 }
 
+/** The patches that follow a `share-partition` record are numbered from 0. In their values, `state.snapshot` is the patch. */
+export interface PatchSlot extends TopicPartition {
+  readonly index: number
+}
+
 /** A null value is a tombstone. The value of `share-group` is the group epoch. */
 export type ShareRecord = { readonly groupId: string } & (
   | { readonly type: 'share-group'; readonly value: number | null }
   | { readonly type: 'share-member'; readonly memberId: string; readonly value: ShareMemberMetadata | null }
   | { readonly type: 'share-topic'; readonly topic: TopicName; readonly value: ShareTopic | null }
   | ({ readonly type: 'share-partition'; readonly value: StoredSharePartition | null } & TopicPartition)
+  | ({ readonly type: 'share-patch'; readonly value: StoredSharePartition | null } & PatchSlot)
 )
 
 /** The progress that a group of either kind has left in a retry topic. A committed offset is stored as a state that starts there. */

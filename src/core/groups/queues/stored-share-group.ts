@@ -1,4 +1,6 @@
+import { applyPatch } from '../../../base/byte-patch.ts'
 import { type PartitionKey, partitionKey, type TopicName } from '../../../model/ids.ts'
+import { SHARE_SNAPSHOT_MAX_BYTES } from '../../../model/limits.ts'
 import type { ShareMemberMetadata, ShareRecord, ShareTopic, StoredSharePartition } from './share-records.ts'
 
 /** A share group as its records describe it, while the log is replayed. */
@@ -8,10 +10,28 @@ export class StoredShareGroup {
   changedAtMs = 0
   readonly members = new Map<string, ShareMemberMetadata>()
   readonly topics = new Map<TopicName, ShareTopic>()
+  /** Without their patches; see `partitionAt`. */
   readonly partitions = new Map<PartitionKey, StoredSharePartition>()
+  /** By index. They are applied only after the replay, which does not keep the order of different keys. */
+  readonly patches = new Map<PartitionKey, Map<number, StoredSharePartition>>()
 
   get isDeleted(): boolean {
-    return this.epoch === null && this.members.size + this.topics.size + this.partitions.size === 0
+    const entryCount = this.members.size + this.topics.size + this.partitions.size + this.patches.size
+    return this.epoch === null && entryCount === 0
+  }
+
+  /** The latest state of the partition. Patches of an earlier record remain if the log ends before their tombstones, and are ignored. */
+  partitionAt(key: PartitionKey): StoredSharePartition | undefined {
+    let value = this.partitions.get(key)
+    for (let index = 0; value?.state; index++) {
+      const next = this.patches.get(key)?.get(index)
+      if (!next?.state || next.stateEpoch !== value.stateEpoch || next.writeSequence <= value.writeSequence)
+        break
+      const snapshot = applyPatch(value.state.snapshot, next.state.snapshot, SHARE_SNAPSHOT_MAX_BYTES)
+      if (snapshot === null) break
+      value = { ...next, state: { ...next.state, snapshot } }
+    }
+    return value
   }
 
   replay(record: ShareRecord, timestampMs: number): void {
@@ -19,7 +39,14 @@ export class StoredShareGroup {
     if (record.type === 'share-group') this.epoch = record.value
     else if (record.type === 'share-member') setOrDelete(this.members, record.memberId, record.value)
     else if (record.type === 'share-topic') setOrDelete(this.topics, record.topic, record.value)
-    else setOrDelete(this.partitions, partitionKey(record.topicId, record.partition), record.value)
+    else if (record.type === 'share-partition')
+      setOrDelete(this.partitions, partitionKey(record.topicId, record.partition), record.value)
+    else {
+      const key = partitionKey(record.topicId, record.partition)
+      const patches = this.patches.get(key) ?? new Map<number, StoredSharePartition>()
+      setOrDelete(patches, record.index, record.value)
+      setOrDelete(this.patches, key, patches.size === 0 ? null : patches)
+    }
   }
 }
 

@@ -19,11 +19,13 @@ import {
   shareSummaryFields,
 } from './queue-schemas.ts'
 
-const shareStateSchema = struct({
+const shareStateFields = {
   ...shareSummaryFields,
   /** The unfinished records. Only leaders decode it. */
   snapshot: bytes(0, SHARE_SNAPSHOT_MAX_BYTES),
-})
+}
+
+const shareStateSchema = struct(shareStateFields)
 
 export const loadShareState = defineApi({
   key: 150,
@@ -87,7 +89,13 @@ export const writeShareState = defineApi({
         /** Counts the writes of the state epoch. A write that a later one has overtaken changes nothing. */
         sequence: countSchema,
         /** null keeps the stored state, and only confirms the state epoch. */
-        state: nullable(shareStateSchema),
+        state: nullable(
+          struct({
+            ...shareStateFields,
+            /** If set, `snapshot` is a patch for the stored one. Sent from metadata version 40 on. */
+            isPatch: optional(boolean()),
+          }),
+        ),
         /** If set in all entries, the request waits up to 5 ms for those of other leaders, to share their append. */
         mayWait: optional(boolean()),
         /** Sent if the group has a rate limit or a concurrency limit, so that each delivery needs a permit. */
@@ -137,7 +145,7 @@ export const writeShareState = defineApi({
       PEER_REQUEST_ITEMS_MAX,
     ),
   }),
-  errors: [...COORDINATOR_ERRORS, 'FENCED_STATE_EPOCH'],
+  errors: [...COORDINATOR_ERRORS, 'FENCED_STATE_EPOCH', 'INVALID_RECORD_STATE'],
 })
 
 export const readShareState = defineApi({

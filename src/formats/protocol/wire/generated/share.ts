@@ -14,7 +14,9 @@ export const SHARE_CODECS: readonly BodyCodec[] = [
 
 type WriteShareStateRequestWritesItemState = NonNullable<WriteShareStateRequestWritesItem['state']>
 function writeWriteShareStateRequestWritesItemState(writer: MsgpackWriter, value: WriteShareStateRequestWritesItemState): void {
-  writer.arrayLength(7)
+  let length = 7
+  if (value.isPatch !== undefined) length = 8
+  writer.arrayLength(length)
   writer.integer(value.startOffset)
   writer.integer(value.endOffset)
   writer.integer(value.availableCount)
@@ -22,6 +24,9 @@ function writeWriteShareStateRequestWritesItemState(writer: MsgpackWriter, value
   writer.integer(value.backoffCount)
   writer.integer(value.archivingCount)
   writer.bytes(value.snapshot)
+  if (length === 7) return
+  if (value.isPatch === undefined) writer.nil()
+  else writer.boolean(value.isPatch)
 }
 function readWriteShareStateRequestWritesItemState(reader: MsgpackReader): WriteShareStateRequestWritesItemState {
   const length = reader.arrayLength(7, Infinity)
@@ -33,8 +38,9 @@ function readWriteShareStateRequestWritesItemState(reader: MsgpackReader): Write
     backoffCount: reader.integer(0, 9007199254740991),
     archivingCount: reader.integer(0, 9007199254740991),
     snapshot: reader.bytes(0, 921600),
+    isPatch: length <= 7 ? undefined : reader.takeNil() ? undefined : reader.boolean(),
   }
-  if (length > 7) reader.skip(length - 7)
+  if (length > 8) reader.skip(length - 8)
   return value
 }
 

@@ -1,0 +1,65 @@
+// Turns the state of a share partition into its next write. Each cancellation inside a backlog adds a range to the snapshot, so
+// whole snapshots would cost the square of their number. A partition with cancellations writes patches instead (ADR 118).
+//
+// A patch never adds or removes an error text. A state that lacks one is written whole, and so replaces every record that had it.
+import { createPatch } from '../../base/byte-patch.ts'
+import type { ShareStateChange } from '../../model/queues/share-state.ts'
+import { encodeShareState, type ShareSnapshot, type SnapshotContext } from './snapshot-format.ts'
+
+/** A smaller snapshot costs less than the second record that a patch needs: its tombstone. */
+const SNAPSHOT_MIN_BYTES = 256
+/** Enough for dozens of cancellations in one write, and bounds the search to a few milliseconds. */
+const EDITS_MAX = 1_024
+/** Backoffs count from the same time for this long, so that their bytes stay. A leader whose clock is behind can add that much to one. */
+const TIME_BASE_MAX_AGE_MS = 10_000
+
+interface Written {
+  readonly snapshot: Uint8Array
+  /** The ranges and history entries that have an error text. They are immutable, so their identity stands for their content. */
+  readonly failures: readonly object[]
+  /** Monotonic clock. */
+  readonly timeBaseMs: number
+}
+
+export class SnapshotPatcher {
+  #sent: Written | null = null
+  #isConfirmed = false
+
+  /** Of the snapshot that is kept as the base of the next patch. */
+  get sizeBytes(): number {
+    return this.#sent?.snapshot.length ?? 0
+  }
+
+  /** @param isEnabled whether every coordinator understands patches */
+  next(snapshot: ShareSnapshot, context: SnapshotContext, isEnabled: boolean): ShareStateChange {
+    // After a write without a confirmation, it is unknown which snapshot the coordinator has.
+    const base = this.#isConfirmed ? this.#sent : null
+    this.#sent = null
+    this.#isConfirmed = false
+    if (!isEnabled || !snapshot.history?.outcomes.entries.some(({ outcome }) => outcome === 'cancelled'))
+      return encodeShareState(snapshot, context)
+    const { cpu, nowMs, wallMs } = context
+    const timeBaseMs =
+      base !== null && nowMs - base.timeBaseMs < TIME_BASE_MAX_AGE_MS ? base.timeBaseMs : nowMs
+    const atTimeBase = { cpu, nowMs: timeBaseMs, wallMs: wallMs - Math.floor(nowMs - timeBaseMs) }
+    const state = encodeShareState(snapshot, atTimeBase)
+    const { length } = state.snapshot
+    if (length < SNAPSHOT_MIN_BYTES) return state
+    const failures = failuresOf(snapshot)
+    this.#sent = { snapshot: state.snapshot, failures, timeBaseMs }
+    if (base?.failures.length !== failures.length || failures.some((one, i) => one !== base.failures[i]))
+      return state
+    const patch = createPatch(base.snapshot, state.snapshot, Math.min(EDITS_MAX, length / 2))
+    return patch === null || patch.length >= length ? state : { ...state, snapshot: patch, isPatch: true }
+  }
+
+  /** The coordinator has stored the last result of `next`. */
+  onConfirmed(): void {
+    this.#isConfirmed = true
+  }
+}
+
+function failuresOf({ ranges, history }: ShareSnapshot): object[] {
+  const entries = [...(history?.outcomes.entries ?? []), ...(history?.attempts.entries ?? [])]
+  return [...ranges.filter(({ reason }) => reason !== null), ...entries.filter(({ error }) => error !== null)]
+}
