@@ -162,6 +162,10 @@ export class ClusterView {
     return this.#topics.get(name) ?? null
   }
 
+  hasTopic(topicId: TopicId): boolean {
+    return this.#namesById.has(topicId)
+  }
+
   unknownTopic(name: string): UnknownTopic | null {
     return this.#unknownTopics.get(name) ?? null
   }

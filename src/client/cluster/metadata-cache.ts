@@ -6,7 +6,7 @@ import type { Timer } from '../../base/clock.ts'
 import { messageWithCauses } from '../../base/error-causes.ts'
 import { tlsFailureCause } from '../../io/net/tls.ts'
 import { toVltavaError, type VltavaError } from '../../model/errors.ts'
-import type { NodeId } from '../../model/ids.ts'
+import type { MetadataOffset, NodeId, TopicId } from '../../model/ids.ts'
 import { TOPICS_PER_REQUEST_MAX } from '../../model/limits.ts'
 import type { ClientEnvironment, ResolvedClientSettings } from '../common/client-options.ts'
 import { type AnyBrokerSender, metadataRequest } from './any-broker.ts'
@@ -32,6 +32,8 @@ export class MetadataCache {
   readonly #listeners = new Set<() => void>()
   readonly #notificationListeners = new Set<(change: MetadataChange) => void>()
   readonly #brokersToTryLast = new Set<NodeId>()
+  /** The changes of uncached topics that were announced during the refresh in flight. Its response may be older than they are. */
+  readonly #uncachedChanges = new Map<TopicId, MetadataOffset>()
   #isRefreshInFlight = false
   /** Set if the metadata request in flight omits a newly used topic or predates a known change. */
   #needsAnotherRefresh = false
@@ -153,6 +155,7 @@ export class MetadataCache {
   applyMetadataChange(change: MetadataChange): void {
     if (this.#isClosed) return
     for (const listener of this.#notificationListeners) listener(change)
+    if (this.#isRefreshInFlight) this.#noteUncachedTopics(change)
     if (this.view.needsRefreshAfter(change)) this.#requestNewerMetadata()
     const changed = this.view.applyMetadataChange(change)
     if (changed.size === 0) return
@@ -167,6 +170,12 @@ export class MetadataCache {
     this.#refreshTimer = null
     this.#freezeDetector.stop()
     this.#listeners.clear()
+  }
+
+  #noteUncachedTopics({ metadataOffset, partitions, configuredTopics }: MetadataChange): void {
+    for (const topicId of [...partitions.map((one) => one.topicId), ...configuredTopics])
+      if (!this.view.hasTopic(topicId))
+        this.#uncachedChanges.set(topicId, Math.max(metadataOffset, this.#uncachedChanges.get(topicId) ?? 0))
   }
 
   /** Forgets old failures (say, of an earlier serverless invocation), so that a new caller gets a fresh attempt. */
@@ -215,6 +224,9 @@ export class MetadataCache {
     const hasChanged = this.view.applyResponse(response, clock.monotonicMs(), (name) =>
       this.#topicRefCounts.has(name),
     )
+    for (const [topicId, metadataOffset] of this.#uncachedChanges)
+      if (metadataOffset > response.metadataOffset && this.view.hasTopic(topicId))
+        this.#needsAnotherRefresh = true
     this.#unchangedResponseCount = hasChanged ? 0 : this.#unchangedResponseCount + 1
   }
 
@@ -230,6 +242,7 @@ export class MetadataCache {
   #onRefreshDone(failure: VltavaError | null): void {
     const { clock, random, settings, log } = this.#options
     this.#isRefreshInFlight = false
+    this.#uncachedChanges.clear()
     this.#freezeDetector.stop()
     if (this.#isClosed) return
     this.#consecutiveFailures = failure === null ? 0 : this.#consecutiveFailures + 1

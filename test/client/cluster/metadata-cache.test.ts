@@ -13,6 +13,30 @@ function questions(harness: Harness): readonly (readonly string[] | null)[] {
 }
 
 describe('metadata cache', () => {
+  it.each([
+    [0, 1],
+    [1, 2],
+  ])(
+    'a notification that is %i newer overtakes the first response of its topic -> %i requests',
+    async (ahead, count) => {
+      const harness = await makeHarness()
+      const { clock, cluster, client } = harness
+      const topic = cluster.addTopic('orders', [1])
+      for (const broker of cluster.brokers.values())
+        broker.onMetadata = (call) => {
+          if (questions(harness).length > 1) return undefined
+          const response = cluster.metadata(call)
+          cluster.metadataOffset += ahead
+          broker.hintOfConfigs(topic)
+          return response
+        }
+      watch(client.producer().send({ topic: 'orders', value: 'a' }))
+      await clock.run(1_000)
+      expect(questions(harness)).toHaveLength(count)
+      await expectCleanClose(harness)
+    },
+  )
+
   it('many records of many topics at once: few questions, which name all of them', async () => {
     const harness = await makeHarness()
     const { clock, cluster, client } = harness
