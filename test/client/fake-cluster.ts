@@ -7,7 +7,7 @@ import { seededRandom } from '../../src/base/random.ts'
 import { EpochHistory } from '../../src/core/log/epoch-history.ts'
 import { ProducerState } from '../../src/core/log/producer-state.ts'
 import { checkFollowerReadPosition, checkReadPosition } from '../../src/core/replication/fetch-check.ts'
-import type { AnyApi, ResponseOf } from '../../src/formats/protocol/api.ts'
+import type { AnyApi, RequestOf, ResponseOf } from '../../src/formats/protocol/api.ts'
 import { clusterMetadata, metadataChanged } from '../../src/formats/protocol/cluster-metadata.ts'
 import { describeConfigs } from '../../src/formats/protocol/configs.ts'
 import { wireError } from '../../src/formats/protocol/error-schema.ts'
@@ -234,6 +234,10 @@ export class FakeBroker {
   /** Appends as the leader does, whatever is answered then. */
   append(call: Call<typeof produce>): void {
     this.#cluster.produce(this.id, call)
+  }
+
+  notify<A extends AnyApi>(api: A, body: RequestOf<A>): void {
+    for (const connection of this.#connections) connection.notify(api, body)
   }
 
   /** Pushes a hint about these partitions. */

@@ -2,7 +2,7 @@
 import { QueueNode } from '../../base/linked-queue.ts'
 import type { RequestOf } from '../../formats/protocol/api.ts'
 import type { shareAcknowledge } from '../../formats/protocol/queues/share-fetch.ts'
-import type { VltavaError } from '../../model/errors.ts'
+import { VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, Offset } from '../../model/ids.ts'
 import type { BackoffOverrides } from '../../model/queues/jobs.ts'
 import type { ConsumerRecord } from '../common/records.ts'
@@ -86,6 +86,18 @@ export class Delivery implements Attempt, HandlerContext {
   abort(reason: VltavaError): void {
     this.#controller ??= new AbortController()
     this.#controller.abort(reason)
+  }
+
+  get isAborted(): boolean {
+    return this.#controller?.signal.aborted === true
+  }
+
+  /** A running job keeps its slot and its lock until its handler ends, so that the next job of its key does not overlap it. */
+  cancel(): void {
+    if (this.status !== 'open') return
+    this.isCancelled = true
+    if (this.startedAtMs === null) this.decide(RETURN)
+    else this.abort(new VltavaError('JOB_CANCELLED'))
   }
 
   /** Only the first verdict counts, and none after the lock is lost. */

@@ -3,7 +3,6 @@
 import type { Timer } from '../../base/clock.ts'
 import { LinkedQueue } from '../../base/linked-queue.ts'
 import { isError } from '../../base/type-checks.ts'
-import type { CancelledJobs } from '../../formats/protocol/queues/jobs-cancelled.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { costsNoAttempt } from '../groups/codec-outage.ts'
 import { describeThrown, failureReason } from '../groups/failure-reason.ts'
@@ -161,23 +160,6 @@ export class HandlerPool {
       }
       this.#timeOut(oldest.value)
     }
-  }
-
-  /** A cancelled job keeps its slot and its lock until its handler ends, so that the next job of its key does not overlap it. */
-  cancel({ topicId, partition, lockId, firstOffset, lastOffset }: CancelledJobs): void {
-    const held: Delivery[] = []
-    for (const queue of [this.#waiting, this.#running])
-      for (let node = queue.first; node !== null; node = node.next)
-        if (node.value.lock.lockId === lockId) held.push(node.value)
-    for (const delivery of held) {
-      const { lock, record } = delivery
-      if (lock.partition.topicId !== topicId || record.partition !== partition) continue
-      if (record.offset < firstOffset || record.offset > lastOffset) continue
-      delivery.isCancelled = true
-      if (delivery.startedAtMs === null) delivery.decide(RETURN)
-      else delivery.abort(new VltavaError('JOB_CANCELLED'))
-    }
-    this.#context.wake()
   }
 
   /** Stops waiting for the running handlers, and returns their records uncounted: they did not fail. */

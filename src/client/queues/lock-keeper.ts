@@ -1,4 +1,5 @@
 // Keeps the locks that a consumer holds on one connection: renews them, and ends the deliveries of those that are lost.
+import type { CancelledJobs } from '../../formats/protocol/queues/jobs-cancelled.ts'
 import { toVltavaError, type VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
 import { SHARE_LOCKS_MAX } from '../../model/limits.ts'
@@ -10,6 +11,7 @@ import {
   toWireAcknowledgement,
   type WireAcknowledgement,
 } from './delivery.ts'
+import { cancelDeliveries } from './early-cancellations.ts'
 import { endedLockError, type LockLosses, lockLostError } from './lock-losses.ts'
 import type { QueueContext } from './queue-context.ts'
 
@@ -63,6 +65,12 @@ export class LockKeeper {
   end(delivery: Delivery): void {
     delivery.status = 'ended'
     if (--delivery.lock.heldCount === 0) this.#locks.delete(delivery.lock)
+  }
+
+  /** Returns whether one of the locks has any of the jobs. */
+  cancel(jobs: CancelledJobs): boolean {
+    for (const lock of this.#locks) if (cancelDeliveries(lock, jobs)) return true
+    return false
   }
 
   renewOrExpire(nowMs: number): void {

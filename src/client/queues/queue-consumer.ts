@@ -80,7 +80,7 @@ export class QueueConsumer {
       fail: (error) => this.fail(error),
     }
     this.#changes = new ChangeNotifier(clock)
-    this.#membership = new QueueMembership(this.#context, (jobs) => this.#pool.cancel(jobs))
+    this.#membership = new QueueMembership(this.#context, (jobs) => this.#fetcher.cancel(jobs))
     this.#partitions = new QueuePartitions(this.#context)
     this.#pool = new HandlerPool(this.#context)
     this.#fetcher = new ShareFetcher(this.#context, {

@@ -23,6 +23,8 @@ export interface QueuePartition {
   /** null without a leader, and once the topic is deleted. */
   leader: NodeId | null
   leaderEpoch: LeaderEpoch
+  /** `QueuePartitions.epochChangeCount` right after `leaderEpoch` last changed. */
+  lastEpochChange: number
   /** Whether a probe has ever succeeded, which fixes the group's start offset. */
   hasStarted: boolean
   /** Whether it is new or has failed, and no probe has succeeded since. */
@@ -74,6 +76,7 @@ export class QueuePartitions {
   readonly #topics: readonly SubscribedTopic[]
   #targets: readonly FetchTarget[] = []
   #hasSingleLeader = false
+  #epochChangeCount = 0
   /** When the targets must be computed again. */
   #outdatedAtMs = 0
 
@@ -95,6 +98,11 @@ export class QueuePartitions {
   /** Whether one target has every partition, and none is backing off. */
   get hasSingleLeader(): boolean {
     return this.#hasSingleLeader
+  }
+
+  /** Counts the new leader epochs of all partitions. */
+  get epochChangeCount(): number {
+    return this.#epochChangeCount
   }
 
   get areAllKnown(): boolean {
@@ -209,6 +217,7 @@ export class QueuePartitions {
       if (known === undefined) {
         const state = {
           priority: topic.priority,
+          lastEpochChange: 0,
           hasStarted: false,
           needsProbe: true,
           retryState: null,
@@ -219,6 +228,7 @@ export class QueuePartitions {
       } else if (leaderEpoch > known.leaderEpoch) {
         known.leader = leader
         known.leaderEpoch = leaderEpoch
+        known.lastEpochChange = ++this.#epochChangeCount
         known.notBeforeMs = 0
         // The backoff starts anew with a new leader.
         known.retryState &&= { ...known.retryState, failures: 0 }

@@ -20,6 +20,7 @@
 import { AdaptiveTimeout } from '../../base/async/adaptive-timeout.ts'
 import type { ResponseOf } from '../../formats/protocol/api.ts'
 import { fromWireError } from '../../formats/protocol/error-schema.ts'
+import type { CancelledJobs } from '../../formats/protocol/queues/jobs-cancelled.ts'
 import { shareFetch } from '../../formats/protocol/queues/share-fetch.ts'
 import type { ReceivedMessage } from '../../io/net/connection.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
@@ -30,6 +31,7 @@ import type { BrokerView } from '../cluster/cluster-view.ts'
 import { emptyResponsePauseMs } from '../consumer/poll-backoff.ts'
 import { describePartition } from '../groups/owned-partition.ts'
 import type { Delivery } from './delivery.ts'
+import { EarlyCancellations } from './early-cancellations.ts'
 import type { HandlerPool } from './handler-pool.ts'
 import type { GateMember, LastAttemptGate } from './last-attempt-gate.ts'
 import { LockLosses } from './lock-losses.ts'
@@ -64,6 +66,8 @@ interface Fetch {
   readonly maxWaitMs: number
   readonly abandoned: AbandonedFilter
   readonly sentAtMs: number
+  /** `QueuePartitions.epochChangeCount` when the fetch was sent. */
+  readonly epochChangeCount: number
   reservedSlots: number
   turn: PriorityTurn | null
 }
@@ -112,6 +116,7 @@ export class ShareFetcher {
   readonly #context: QueueContext
   readonly #parts: ShareFetcherParts
   readonly #losses: LockLosses
+  readonly #earlyCancellations = new EarlyCancellations()
   readonly #sessions = new Map<NodeId, ShareSession>()
   /** By the id of the target. */
   readonly #leaders = new Map<number, Leader>()
@@ -182,6 +187,12 @@ export class ShareFetcher {
         session.disconnected()
       }
     }
+  }
+
+  cancel(jobs: CancelledJobs): void {
+    const isHeld = [...this.#sessions.values()].some((session) => session.cancel(jobs))
+    if (isHeld) this.#context.wake()
+    else this.#earlyCancellations.add(jobs)
   }
 
   renewDueLocks(): void {
@@ -369,7 +380,13 @@ export class ShareFetcher {
       return null
     }
     const { member } = this.#parts.membership
-    const session = new ShareSession(this.#context, { brokerId, connection, member, losses: this.#losses })
+    const session = new ShareSession(this.#context, {
+      brokerId,
+      connection,
+      member,
+      losses: this.#losses,
+      earlyCancellations: this.#earlyCancellations,
+    })
     this.#sessions.set(brokerId, session)
     return session
   }
@@ -438,6 +455,7 @@ export class ShareFetcher {
       maxWaitMs,
       abandoned,
       sentAtMs: clock.monotonicMs(),
+      epochChangeCount: this.#parts.partitions.epochChangeCount,
       reservedSlots: maxRecords,
       turn: null,
     }
@@ -550,7 +568,14 @@ export class ShareFetcher {
       if (partition?.leader !== session.brokerId) continue
       try {
         if (result.error !== null) throw fromWireError(result.error)
-        const deliveries = session.hold(partition, result, { batches, sentAtMs, nowMs, supportsDelays })
+        const isOvertaken = partition.lastEpochChange > fetch.epochChangeCount
+        const deliveries = session.hold(partition, result, {
+          batches,
+          sentAtMs,
+          nowMs,
+          supportsDelays,
+          isOvertaken,
+        })
         recordCount += deliveries.length
         this.#offer(fetch, deliveries)
       } catch (thrown) {

@@ -1,6 +1,7 @@
 // A consumer's share session at one broker. Its locks belong to one connection, so the session ends with that connection.
 
 import { fromWireError } from '../../formats/protocol/error-schema.ts'
+import type { CancelledJobs } from '../../formats/protocol/queues/jobs-cancelled.ts'
 import { findJobs } from '../../formats/protocol/queues/queue-jobs.ts'
 import { closeShareSession, shareAcknowledge } from '../../formats/protocol/queues/share-fetch.ts'
 import type { Connection } from '../../io/net/connection.ts'
@@ -10,6 +11,7 @@ import { LEAVE_TIMEOUT_MS } from '../cluster/heartbeat-loop.ts'
 import { Acknowledger } from './acknowledger.ts'
 import { type PartitionResponse, readDeliveries } from './acquired-records.ts'
 import type { Delivery, RecordLock, WireAcknowledgement } from './delivery.ts'
+import type { EarlyCancellations } from './early-cancellations.ts'
 import { LockKeeper, RENEWALS_PER_LOCK } from './lock-keeper.ts'
 import type { LockLosses } from './lock-losses.ts'
 import type { QueueContext, QueueMember } from './queue-context.ts'
@@ -20,12 +22,15 @@ export interface ShareSessionParts {
   readonly connection: Connection
   readonly member: QueueMember
   readonly losses: LockLosses
+  readonly earlyCancellations: EarlyCancellations
 }
 
 interface Fetched extends Pick<RecordLock, 'supportsDelays'> {
   readonly batches: Uint8Array
   readonly sentAtMs: number
   readonly nowMs: number
+  /** Whether the consumer has learned of a new leader epoch of the partition since it sent the fetch. */
+  readonly isOvertaken: boolean
 }
 
 export class ShareSession {
@@ -35,15 +40,18 @@ export class ShareSession {
   readonly #context: QueueContext
   readonly #member: QueueMember
   readonly #locks: LockKeeper
+  readonly #earlyCancellations: EarlyCancellations
   readonly #stopWatching: () => void
   readonly #acknowledge = (delivery: Delivery): void => this.acknowledger.add(delivery)
 
-  constructor(context: QueueContext, { brokerId, connection, member, losses }: ShareSessionParts) {
+  constructor(context: QueueContext, parts: ShareSessionParts) {
+    const { brokerId, connection, member, losses } = parts
     const send = this.#sendAcknowledgements.bind(this)
     this.brokerId = brokerId
     this.connection = connection
     this.#context = context
     this.#member = member
+    this.#earlyCancellations = parts.earlyCancellations
     this.#locks = new LockKeeper(context, losses, send)
     this.acknowledger = new Acknowledger(context, { locks: this.#locks, losses, send })
     this.#stopWatching = connection.onClose(context.wake)
@@ -56,11 +64,11 @@ export class ShareSession {
   hold(
     partition: QueuePartition,
     response: PartitionResponse,
-    { batches, sentAtMs, nowMs, supportsDelays }: Fetched,
+    { batches, sentAtMs, nowMs, supportsDelays, isOvertaken }: Fetched,
   ): readonly Delivery[] {
     const { lockId, lockDurationMs: durationMs, deliveryCountLimit, hasDeadLetterTopic, acquired } = response
     // The lock began after the fetch was sent, but a parked fetch or a blocked event loop hides how much later.
-    const isInDoubt = nowMs - sentAtMs > durationMs / 2
+    const isLate = nowMs - sentAtMs > durationMs / 2
     const lock: RecordLock = {
       partition,
       lockId,
@@ -74,15 +82,22 @@ export class ShareSession {
       heldCount: 0,
       unconfirmedCount: 0,
       leaderEpoch: partition.leaderEpoch,
-      isInDoubt,
-      expiresAtMs: (isInDoubt ? nowMs : sentAtMs) + durationMs,
-      renewAtMs: Math.max(nowMs, sentAtMs + durationMs / RENEWALS_PER_LOCK),
+      // A lock of an earlier epoch has ended, and the leader would not report a cancellation to its member.
+      isInDoubt: isLate || isOvertaken,
+      expiresAtMs: (isLate ? nowMs : sentAtMs) + durationMs,
+      renewAtMs: isOvertaken ? nowMs : Math.max(nowMs, sentAtMs + durationMs / RENEWALS_PER_LOCK),
       lateMs: 0,
       renewalError: null,
     }
     readDeliveries(lock, { acquired, batches }, this.#context.cpu)
     if (lock.deliveries.length > 0) this.#locks.add(lock)
+    this.#earlyCancellations.applyTo(lock)
     return lock.deliveries
+  }
+
+  /** Returns whether the session holds any of the jobs. */
+  cancel(jobs: CancelledJobs): boolean {
+    return this.#locks.cancel(jobs)
   }
 
   checkLeaders(nowMs: number): void {

@@ -13,6 +13,7 @@ import { describeThrown } from '../groups/failure-reason.ts'
 import { stepAfterFailure } from '../groups/handler-invoker.ts'
 import { PermanentError } from '../groups/permanent-error.ts'
 import type { HandlerContext, RecordHandler, WorkerHandlerContext } from '../groups/run-options.ts'
+import type { Delivery as QueueDelivery } from '../queues/delivery.ts'
 import type { WorkerTransaction } from '../transactions/transaction.ts'
 import type { FailedBatchAttempt } from './batch-options.ts'
 import type { RecordDecoder, TypedRecord } from './record-decoder.ts'
@@ -86,7 +87,10 @@ export function createDeliver(
     if (decoder.skips(source)) return undefined
     const decoded = retryDecodeErrors ? decodeRetriably(decoder, source) : decoder.decode(source)
     if (!isPromiseLike(decoded)) return call(decoded, raw, context)
-    return decoded.then((record) => call(record, raw, context))
+    // A job that was cancelled or lost meanwhile must not start: its handler would wait for an abort event that has passed.
+    return decoded.then((record) =>
+      isQueue && (context as QueueDelivery).isAborted ? undefined : call(record, raw, context),
+    )
   }
   const deliverTraced: Deliver = (source, raw, context) => {
     const { partition, offset } = source

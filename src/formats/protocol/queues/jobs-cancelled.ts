@@ -11,7 +11,7 @@ export const jobsCancelled = defineApi({
   caller: 'client',
   servedBy: 'client',
   oneWay: true,
-  doc: 'Records that a member holds were cancelled. It can overtake their delivery, so the leader repeats it at each renewal.',
+  doc: 'Records that a member holds were cancelled. It can overtake their delivery, so a member keeps it until they arrive. The leader repeats it at each renewal.',
   request: struct({
     memberId: memberIdSchema,
     topicId: topicIdSchema,
