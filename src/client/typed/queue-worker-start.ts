@@ -2,6 +2,7 @@
 import type { ClientContext } from '../cluster/client-context.ts'
 import type { LastAttemptGate } from '../queues/last-attempt-gate.ts'
 import { QueueConsumer } from '../queues/queue-consumer.ts'
+import { JobBackoffCheck } from './job-backoff-check.ts'
 import { ResultWriter } from './job-result-writer.ts'
 import { prepareQueueTopics } from './queue-topics.ts'
 import { QueueWorker } from './queue-worker.ts'
@@ -49,6 +50,11 @@ export function startQueueWorker(
     resultWriter,
     log: context.environment.log,
   })
+  const backoffCheck = new JobBackoffCheck(context, group)
+  const onFailure: typeof callbacks.onFailure = (failed, thrown, action) => {
+    if (action === 'retry') void backoffCheck.check(failed.record, failed.attempt)
+    return callbacks.onFailure(failed, thrown, action)
+  }
   const prepare = async (signal: AbortSignal): Promise<void> => {
     if (resultWriter !== null) await resultWriter.checkTopic(signal)
     for (const { topic, failureTopics } of resolved.sources)
@@ -58,7 +64,13 @@ export function startQueueWorker(
     () =>
       new QueueConsumer(
         context,
-        { ...resolved.consumer, ...callbacks, prepare, resultsOutage: () => resultWriter?.outage ?? null },
+        {
+          ...resolved.consumer,
+          ...callbacks,
+          onFailure,
+          prepare,
+          resultsOutage: () => resultWriter?.outage ?? null,
+        },
         client.lastAttemptGate,
       ),
   )

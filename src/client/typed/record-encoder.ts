@@ -47,6 +47,8 @@ export interface SendOptions<Key = string> extends RecordOptions<Key> {
 
 /** The options of `topic.sendAll()`. All are optional. */
 export interface SendAllOptions extends AbortOptions {
+  /** For jobs: the attempts and backoff of the records that have no `retry` of their own. Default: those of the queue. */
+  readonly retry?: JobRetryOptions | undefined
   /** The transaction to send in, which makes the call atomic. Default: none. */
   readonly tx?: Transaction | undefined
 }

@@ -27,8 +27,10 @@ import {
 } from '../producer/timer-record.ts'
 import { trackIn } from '../transactions/pending-writes.ts'
 import { BulkDelivery } from './bulk-delivery.ts'
+import { usableRetry, withDefaultRetry } from './default-retry.ts'
+import { warnOfIgnoredOptions } from './ignored-options.ts'
 import { hasId } from './key-options.ts'
-import { encodeRecord, type OutgoingRecord, type SendOptions } from './record-encoder.ts'
+import { encodeRecord, type OutgoingRecord, type SendAllOptions, type SendOptions } from './record-encoder.ts'
 import { type ScheduleOptions, toScheduleError, toScheduleRecord } from './schedule-record.ts'
 import { withSendTimeout } from './send-timeout.ts'
 import type { TopicFormat } from './topic-codecs.ts'
@@ -89,7 +91,7 @@ export class TopicSender {
     const { format, tracing, line, context } = this.#options
     const signal = resolveSignal(options, 'sendAll')
     const [first, all] = peek(requireIterable(given))
-    if (hasId(first)) return await this.#options.keys().sendAll(all, options)
+    if (hasId(first)) return await this.#sendAllWithIds(all, options)
     const { records, count, schedules } = this.#encodeAll(all, options)
     const span = tracing.startSend(format.topic, count)
     const abort = new CallAbort(context.abortListeners, signal, 'sendAll')
@@ -109,6 +111,16 @@ export class TopicSender {
       })
     const receipts = await (span === null ? sending : span.endAfter(sending))
     return schedules === null ? receipts : timerIdsOf(schedules)
+  }
+
+  #sendAllWithIds(
+    records: Iterable<OutgoingRecord<unknown, unknown>>,
+    options: AbortOptions,
+  ): Promise<Receipt[]> {
+    const keys = this.#options.keys()
+    if (!('retry' in Object(options))) return keys.sendAll(records, options)
+    const { retry, ...others } = options as SendAllOptions
+    return keys.sendAll(withDefaultRetry(records, retry), others)
   }
 
   /** Adds no trace context, which would put all runs into the trace of this call. */
@@ -132,6 +144,7 @@ export class TopicSender {
 
   cancelTimer(timerId: string, options: AbortOptions & { readonly tx?: unknown }): Promise<void> {
     const { format, context } = this.#options
+    warnOfIgnoredOptions(context, format.topic, 'cancelTimer', options)
     return this.#writeTimer('cancelTimer', options, () =>
       toCancellationRecord({ topic: format.topic, timerId }, context.environment),
     )
@@ -217,11 +230,13 @@ export class TopicSender {
   #encodeAll(given: Iterable<OutgoingRecord<unknown, unknown>>, options: unknown): Bulk {
     const { format, context } = this.#options
     refuseAppendOptions(options, 'sendAll', context.environment.log)
+    warnOfIgnoredOptions(context, format.topic, 'sendAll', options)
     const defaults = hasDelayOptions(options) ? options : null
     if (defaults?.timerId !== undefined)
       throw new VltavaError('INVALID_ARGUMENT', 'sendAll: give each record its own "timerId", not the call.')
+    const retry = usableRetry(options, context.warnings, format.topic)
     const schedules: Schedule[] = []
-    const encodings = Array.from(given, (one, index) => {
+    const encodings = Array.from(withDefaultRetry(given, retry), (one, index) => {
       const encoding = encodeRecord(format, requireObject(one, 'sendAll: a record').value, one, index, true)
       if (defaults !== null || hasDelayOptions(one)) {
         const call = `sendAll: the record at index ${index}`

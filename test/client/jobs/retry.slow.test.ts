@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { RetryLater } from '../../../src/index.ts'
 import { never } from '../groups/stage.ts'
-import { open, queue, run } from './stage.ts'
+import { expectError, open, openWatched, queue, run } from './stage.ts'
 
 describe('the retries of one job', () => {
   const busy = new Error('busy')
@@ -31,6 +31,72 @@ describe('the retries of one job', () => {
       expect(await job.status()).toMatchObject({ attempt: waits.length + 1, lastError: 'Error: busy' })
     }),
   )
+
+  it.each([
+    [{ backoff: '1m' }, 1],
+    [{ backoff: '1m', maxBackoff: '1m' }, 1],
+    [{ backoff: '3s', maxBackoff: '1m' }, 1],
+    [{ backoff: '1m', maxBackoff: '5s' }, 0],
+    [{ backoff: '1s', maxBackoff: '1m' }, 0],
+    [{ backoff: '3s' }, 0],
+    [{ attempts: 3 }, 0],
+  ] as const)('%j in a queue with a maxBackoff of 5 s -> %i warnings', (retry, count) =>
+    run(async ({ sim, handler, reaches }) => {
+      const { jobs, warnings } = openWatched(sim)
+      const job = jobs.job({ queue, receipt: await jobs.send('throw', { retry }) })
+      jobs.work(queue, handler, { retry: { attempts: 4, maxBackoff: '5s' } })
+      await reaches(job, 'failed')
+      expect(warnings('job-backoff-limited')).toEqual(
+        Array.from({ length: count }, () => expect.stringContaining('retry.maxBackoff')),
+      )
+    }),
+  )
+
+  it.each(['plain', 'delayed', 'with ids', 'in a transaction'])(
+    'sendAll with `retry`, %s -> it applies to the records without their own',
+    (kind) =>
+      run(async ({ client, jobs, handler, started, until }) => {
+        const records = [{ value: 'throw' }, { value: 'throw', retry: { attempts: 3 } }].map((record, i) =>
+          kind === 'with ids' ? { ...record, id: String(i) } : record,
+        )
+        const options = { retry: { attempts: 1 }, ...(kind === 'delayed' && { delay: 1 }) }
+        if (kind === 'in a transaction')
+          await client.transaction((tx) => jobs.sendAll(records, { ...options, tx } as never))
+        else await jobs.sendAll(records, options as never)
+        await jobs.work(queue, handler).ready()
+        await until(
+          async () => (await client.deadLetters.describe({ topic: 'jobs', group: queue })).pending === 2,
+        )
+        expect(started).toHaveLength(4)
+      }),
+  )
+
+  it('sendAll with an invalid `retry` -> a warning, or with ids an error', () =>
+    run(async ({ sim }) => {
+      const { jobs, warnings } = openWatched(sim)
+      await jobs.sendAll([{ value: 'a' }], { retry: 3 } as never)
+      expect(warnings('retry-ignored')).toEqual([expect.stringContaining('retry')])
+      await expectError(
+        jobs.sendAll([{ value: 'a', id: 'a' }], { retry: 3 } as never),
+        'INVALID_ARGUMENT',
+        'retry',
+      )
+    }))
+
+  it('sendAll or cancelTimer gets an option that it does not have -> one warning that names it', () =>
+    run(async ({ sim }) => {
+      const { client, jobs, warnings } = openWatched(sim)
+      const records = [{ value: 'a' }]
+      await jobs.sendAll(records, { signal: new AbortController().signal, key: undefined } as never)
+      await jobs.sendAll(records, new AbortController())
+      await jobs.sendAll(records, { key: 'k' } as never)
+      await jobs.sendAll(records, { key: 'k', headers: {}, delay: 1 } as never)
+      await client.transaction((tx) => jobs.sendAll(records, { tx, timeout: '1s', dealy: 1 } as never))
+      await jobs.cancelTimer('t', { timeout: '1s' } as never)
+      expect(
+        warnings('option-ignored').map((line) => /(\w+): the option "(\w+)"/.exec(line)!.slice(1).join(' ')),
+      ).toEqual(['sendAll key', 'sendAll headers', 'sendAll timeout', 'sendAll dealy', 'cancelTimer timeout'])
+    }))
 
   it('its only attempt ends in a crash -> it does not run again', () =>
     run(async ({ sim, jobs, job, handler, started, reaches }) => {

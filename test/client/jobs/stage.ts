@@ -1,7 +1,7 @@
 import { expect } from 'vitest'
 import { type Client, type Job, PermanentError, text } from '../../../src/index.ts'
 import { type Simulation, simulate } from '../../../src/testing/index.ts'
-import { errorOf } from '../groups/stage.ts'
+import { errorOf, logOfWarnings } from '../groups/stage.ts'
 
 export const queue = 'q'
 export const unique = 'until-finished'
@@ -11,6 +11,14 @@ export function open(client: Client) {
   const results = client.topic('results', { value: text() })
   const job = (id: string, key?: string) => jobs.job({ queue, id, key })
   return { client, jobs, results, job }
+}
+
+/** A client that collects the details of its warnings. */
+export function openWatched(sim: Simulation, options: Parameters<Simulation['client']>[0] = {}) {
+  const logged: (readonly [string, string])[] = []
+  const log = logOfWarnings((event, { detail }) => logged.push([event, String(detail)]))
+  const warnings = (wanted: string) => logged.flatMap(([event, detail]) => (event === wanted ? [detail] : []))
+  return { ...open(sim.client({ ...options, log })), warnings }
 }
 
 function worldOf(sim: Simulation) {
