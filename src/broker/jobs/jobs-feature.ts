@@ -1,5 +1,10 @@
 // Finding and cancelling single jobs, which takes the key index, the queues and the timers together (ADR 107).
-import { cancelDelayedJob, cancelQueueJobs, findJobs } from '../../formats/protocol/queues/queue-jobs.ts'
+import {
+  cancelDelayedJob,
+  cancelQueueJobs,
+  findJobCopies,
+  findJobs,
+} from '../../formats/protocol/queues/queue-jobs.ts'
 import { updateJobTimers } from '../../formats/protocol/timers/job-timers.ts'
 import { JOB_IDS_METADATA_VERSION } from '../../model/metadata-format-changes.ts'
 import { requireFinalized } from '../cluster/require-finalized.ts'
@@ -7,6 +12,7 @@ import type { BrokerContext, BrokerFeature } from '../feature/broker-feature.ts'
 import { mayRead } from '../queues/native-shares.ts'
 import type { TimerCoordinator } from '../timers/timer-coordinator.ts'
 import { cancelOffsets, cancelTimer } from './job-cancellation.ts'
+import { JobCopies } from './job-copies.ts'
 import { type JobLookupContext, lookUpJobs } from './job-lookup.ts'
 
 export function jobsFeature(
@@ -16,12 +22,14 @@ export function jobsFeature(
   const context = { ...broker, ...parts }
   const requireSupport = (): Promise<void> =>
     requireFinalized(context, JOB_IDS_METADATA_VERSION, 'Finding or cancelling a job')
+  const copies = new JobCopies(broker, parts.inspector)
   return {
     addHandlers(router) {
       router.handle(findJobs, async ({ body }, permissions) => {
         await requireSupport()
         return { body: await lookUpJobs(context, body, mayRead(context, permissions, body.topicId)) }
       })
+      router.handle(findJobCopies, async ({ body }) => ({ body: await copies.find(body) }))
       router.handle(cancelQueueJobs, async ({ body }) => {
         await requireSupport()
         return { body: { cancelledCount: await cancelOffsets(context, body) } }

@@ -104,19 +104,23 @@ export class JobInspector {
   }
 
   scan(role: LeaderRole, scan: JobScan): Promise<ScannedJobs> {
-    const { cpu, clock } = this.#context.environment
+    const { cpu } = this.#context.environment
+    return this.read(role, (waitsForStore) => scanJobRecords(role, cpu, { ...scan, waitsForStore }))
+  }
+
+  /** Runs one task at a time. A task that needs the object store is repeated with `waitsForStore`, beside the others. */
+  read<Result>(role: LeaderRole, task: (waitsForStore: boolean) => Promise<Result>): Promise<Result> {
+    const { clock } = this.#context.environment
     const { remoteReads } = role
     return this.#scans
       .run(async () => {
         // A scan of cached batches never yields, so several in a row would stall the event loop.
         await new Promise<void>((resolve) => clock.afterPendingIo(resolve))
-        return await scanJobRecords(role, cpu, scan)
+        return await task(false)
       })
       .catch((thrown: unknown) => {
         if (remoteReads === undefined || thrown !== remoteReads.wouldWait) throw thrown
-        return remoteReads.withMemory(HIDDEN_READ_MAX_BYTES, () =>
-          scanJobRecords(role, cpu, { ...scan, waitsForStore: true }),
-        )
+        return remoteReads.withMemory(HIDDEN_READ_MAX_BYTES, () => task(true))
       })
       .catch((thrown: unknown) => {
         if (!(thrown instanceof VltavaError) || thrown.code !== 'OFFSET_OUT_OF_RANGE') throw thrown

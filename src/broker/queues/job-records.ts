@@ -92,7 +92,9 @@ export async function scanJobRecords(
   return { records, nextOffset: offset }
 }
 
-function* batchesOf(read: ReadResult): Iterable<{ readonly batch: Uint8Array; readonly isHidden: boolean }> {
+export function* batchesOf(
+  read: ReadResult,
+): Iterable<{ readonly batch: Uint8Array; readonly isHidden: boolean }> {
   const aborted = new AbortedBatches(read.aborted)
   for (const part of read.batches)
     for (let at = 0; at < part.length; at += batchSizeOf(part, at))

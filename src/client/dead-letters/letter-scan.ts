@@ -16,7 +16,11 @@ import { fetchOffsets, type PartitionOffsets } from '../cluster/partition-offset
 import { fetchTopic } from '../cluster/routes.ts'
 import type { CallAbort } from '../common/abort.ts'
 import type { ConsumerRecord } from '../common/records.ts'
-import { findBlockedPartitions, TRANSACTION_WAIT_OPTION } from '../reads/transaction-wait.ts'
+import {
+  type BlockedPartition,
+  findBlockedPartitions,
+  TRANSACTION_WAIT_OPTION,
+} from '../reads/transaction-wait.ts'
 import type { ReadResult } from '../session/one-shot-reader.ts'
 import type { ReadOptions } from '../session/read-options.ts'
 import type { DeadLetterPosition, Selection } from './dead-letter-options.ts'
@@ -24,6 +28,8 @@ import { countUnmarked, decodeMarks, type LetterMarks } from './letter-marks.ts'
 
 /** A replay commits one transaction for each page. */
 const PAGE_RECORDS = 500
+/** The least that a read can ask for. It returns its first batch whatever the size. */
+const ONE_LETTER_READ_BYTES = 1024
 /** How long a listing or a replay waits for transactions that hold back letters. Most end within milliseconds. */
 export const TRANSACTION_WAIT_MS = TRANSACTION_WAIT_OPTION.fallback!.value
 
@@ -131,7 +137,7 @@ export class LetterScan {
         offset = nextOffset
         continue
       }
-      const page = await this.#read(partition, offset)
+      const page = await this.#read(partition, offset, to - offset === 1)
       if (typeof page === 'number') {
         startOffset = page
         continue
@@ -146,11 +152,12 @@ export class LetterScan {
   }
 
   /** Returns a page that makes progress, or the new log start offset if retention has deleted `from`. */
-  async #read(partition: PartitionIndex, from: Offset): Promise<ReadResult | Offset> {
+  async #read(partition: PartitionIndex, from: Offset, isAlone: boolean): Promise<ReadResult | Offset> {
     const { abort, read } = this.#call
     const { name: topic } = this.#topic
     try {
-      const page = await abort.step(() => read({ topic, partition, from, limit: PAGE_RECORDS }))
+      const size = isAlone ? { maxBytes: ONE_LETTER_READ_BYTES } : {}
+      const page = await abort.step(() => read({ topic, partition, from, limit: PAGE_RECORDS, ...size }))
       if (page.nextOffset > from) return page
     } catch (thrown) {
       if (toVltavaError(thrown).code !== 'OFFSET_OUT_OF_RANGE') throw thrown
@@ -193,6 +200,29 @@ export class LetterScan {
 export async function startScan(call: DeadLetterCall, topic: TopicView, waitMs = 0): Promise<LetterScan> {
   const group = topicProgressGroup(topic.name)
   const committed = await fetchCommittedOffsets(call, topic, group)
+  const { logs, blocked } = await fetchStableOffsets(call, topic, waitMs)
+  const heldBack = new Set(blocked.map(({ partition }) => partition))
+  const partitions = topic.partitions.map(({ partition }): ScannedPartition => {
+    const { logStartOffset, lastStableOffset: endOffset, logEndOffset } = logs.get(partition)!
+    const { offset: committedOffset = 0, metadata } = committed.offsets.get(partition) ?? {}
+    const progress = { committedOffset, marks: decodeMarks(metadata), canMark: committed.keepsMetadata }
+    if (committedOffset <= logEndOffset)
+      return { partition, logStartOffset, ...progress, endOffset, isHeldBack: heldBack.has(partition) }
+    const detail = `Replay has reached offset ${committedOffset} in partition ${partition} of "${topic.name}", but the log lost records and ends at ${logEndOffset}. Choose where to continue: vltava group reset ${group} --topic ${topic.name}/${partition} --to beginning`
+    throw new VltavaError('LOG_TRUNCATED', detail)
+  })
+  return new LetterScan(call, topic, partitions)
+}
+
+/** Waits for the transactions that are open now. `blocked` has the partitions in which one stays open. */
+export async function fetchStableOffsets(
+  call: DeadLetterCall,
+  topic: TopicView,
+  waitMs: number,
+): Promise<{
+  readonly logs: ReadonlyMap<PartitionIndex, PartitionOffsets>
+  readonly blocked: readonly BlockedPartition[]
+}> {
   const { clock } = call.context.environment
   let logs: ReadonlyMap<PartitionIndex, PartitionOffsets> = new Map()
   const blocked = await findBlockedPartitions({
@@ -205,17 +235,7 @@ export async function startScan(call: DeadLetterCall, topic: TopicView, waitMs =
     },
     sleep: (delayMs) => call.abort.step(() => new InterruptibleSleep(clock).sleep(delayMs)),
   })
-  const heldBack = new Set(blocked.map(({ partition }) => partition))
-  const partitions = topic.partitions.map(({ partition }): ScannedPartition => {
-    const { logStartOffset, lastStableOffset: endOffset, logEndOffset } = logs.get(partition)!
-    const { offset: committedOffset = 0, metadata } = committed.offsets.get(partition) ?? {}
-    const progress = { committedOffset, marks: decodeMarks(metadata), canMark: committed.keepsMetadata }
-    if (committedOffset <= logEndOffset)
-      return { partition, logStartOffset, ...progress, endOffset, isHeldBack: heldBack.has(partition) }
-    const detail = `Replay has reached offset ${committedOffset} in partition ${partition} of "${topic.name}", but the log lost records and ends at ${logEndOffset}. Choose where to continue: vltava group reset ${group} --topic ${topic.name}/${partition} --to beginning`
-    throw new VltavaError('LOG_TRUNCATED', detail)
-  })
-  return new LetterScan(call, topic, partitions)
+  return { logs, blocked }
 }
 
 function fetchLogOffsets(

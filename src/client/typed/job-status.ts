@@ -14,9 +14,10 @@ import type { JobAddress } from '../admin/queues/job-types.ts'
 import type { Call } from '../cluster/call.ts'
 import { fetchMetadata, fetchTopic } from '../cluster/routes.ts'
 import type { TopicPartition } from '../common/topic-partition.ts'
-import { findLatestReplay, findLetter, type JobClient } from './job-tracker.ts'
+import { findLetter, findReplays } from './job-copies.ts'
+import type { JobClient } from './job-tracker.ts'
 
-/** The search for a dead letter only adds to a status, and reads all pending letters. */
+/** The search for a dead letter only adds to a status, and a leader's first search reads all pending letters. */
 const LETTER_SEARCH_MAX_MS = 5_000
 
 /** What a queue knows about a job. */
@@ -142,12 +143,14 @@ async function partitionOf(call: Call, { topic, key, id }: JobId): Promise<Topic
 async function findReplay(
   call: Call,
   { client, queue }: JobQuery,
-  job: JobAddress,
+  job: NonNullable<JobStatus['receipt']>,
 ): Promise<FoundJob | null> {
   const [retryTopic] = (await fetchMetadata(call, [retryTopicName(job.topic, queue)])).topics
   if (retryTopic?.error !== null) return null
-  const replay = await attemptWithin(call, call.remainingMs, (_, signal) =>
-    findLatestReplay({ client, queue, signal }, job),
+  const replay = await attemptWithin(
+    call,
+    call.remainingMs,
+    async (_, signal) => (await findReplays({ client, queue, signal }, job)).at(-1) ?? null,
   )
   if (!(replay instanceof VltavaError)) return replay && (await fetchStatus(call, queue, replay))
   if (replay.code === 'TOPIC_AUTHORIZATION_FAILED') return null

@@ -1,42 +1,36 @@
 // Follows one job from its timer, through its queue, to its dead letter and its replays.
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
-import {
-  type DeadLetterInfo,
-  parseReplayedRecord,
-  retryTopicName,
-} from '../../model/queues/dead-letter-format.ts'
+import { type DeadLetterInfo, retryTopicName } from '../../model/queues/dead-letter-format.ts'
 import type { JobState } from '../../model/queues/job-states.ts'
 import { PUBLISHED_TIMER_HEADERS } from '../../model/timers/timer-headers.ts'
-import type { Admin } from '../admin/admin.ts'
 import { fetchQueue } from '../admin/queues/fetch-queue.ts'
 import { fetchJob, isQueueMissing, topicIdOf } from '../admin/queues/job-calls.ts'
 import { JOB_STATE_TEXTS, jobName } from '../admin/queues/job-text.ts'
 import type { JobAddress } from '../admin/queues/job-types.ts'
 import type { Call } from '../cluster/call.ts'
-import type { ClientContext } from '../cluster/client-context.ts'
 import { fetchTopic } from '../cluster/routes.ts'
 import type { Consumer } from '../consumer/consumer.ts'
 import type { ConsumerOptions } from '../consumer/consumer-options.ts'
 import type { DeadLetters } from '../dead-letters/dead-letters.ts'
+import type { DeadLetterHost } from '../dead-letters/letter-scan.ts'
 import { isOutage } from '../groups/worker-startup.ts'
-import { bytes, type Codec } from './codec.ts'
 import type { JobCallLanes } from './job-call-lanes.ts'
+import { findLetter, findReplays } from './job-copies.ts'
 import type { JobIdentity } from './job-result-format.ts'
 import type { DelayedJob } from './job-result-options.ts'
-import { RecordStream } from './record-stream.ts'
+import { scanTopic } from './job-scan.ts'
 
 /** A result arrives by itself, so these delay only the news that there is none. */
 const POLL_MIN_MS = 100
 const POLL_MAX_MS = 3_000
+const IMMINENT_POLL_MIN_MS = 2
 /** With many waits, each polls less often, so that a client makes about 200 polls a second. */
 const POLL_SPACING_MS = 5
 
 const ENDED_STATES: ReadonlySet<JobState> = new Set(['finished', 'deleted', 'no-record'])
 
 /** What a wait for a job needs of its client. */
-export interface JobClient {
-  readonly context: ClientContext
-  readonly admin: Admin
+export interface JobClient extends DeadLetterHost {
   readonly deadLetters: DeadLetters
   readonly jobCalls: JobCallLanes
   /** The waits in progress, and how many of them follow their key. */
@@ -55,9 +49,22 @@ export interface JobWait {
   readonly onWaiting: (reason: string) => void
 }
 
+export interface PollOptions {
+  /** Whether the step is expected to succeed within a few round trips. */
+  readonly isImminent?: boolean
+}
+
 /** Repeats the step until it returns something other than null. It waits out an outage. */
-export async function poll<T>(wait: JobWait, step: (call: Call) => Promise<T | null>): Promise<T> {
-  for (let pauseMs = POLL_MIN_MS; ; pauseMs = Math.min(2 * pauseMs, POLL_MAX_MS)) {
+export async function poll<T>(
+  wait: JobWait,
+  step: (call: Call) => Promise<T | null>,
+  { isImminent = false }: PollOptions = {},
+): Promise<T> {
+  for (
+    let pauseMs = isImminent ? IMMINENT_POLL_MIN_MS : POLL_MIN_MS;
+    ;
+    pauseMs = Math.min(2 * pauseMs, POLL_MAX_MS)
+  ) {
     try {
       const result = await step(wait.call.renewed(wait.client.context.settings.requestTimeoutMs))
       if (result !== null) return result
@@ -67,7 +74,7 @@ export async function poll<T>(wait: JobWait, step: (call: Call) => Promise<T | n
       if (!isOutage(wait.client.context, error) && !isQueueMissing(error)) throw error
       wait.onWaiting(error.message)
     }
-    await pause(wait, pauseMs)
+    await (pauseMs < POLL_MIN_MS ? wait.call.pause(pauseMs) : pause(wait, pauseMs))
   }
 }
 
@@ -103,7 +110,7 @@ function findDelayedJob(wait: JobWait, { timerId, since }: DelayedJob): Promise<
     const [timer] = (await client.admin.timers.list({ topic, timerId, signal })).timers
     if (timer?.dueMs === searchedDueMs) return null
     let first: (JobAddress & { readonly timestampMs: number }) | null = null
-    for await (const { partition, offset, timestampMs, headers } of scan(wait, topic, new Date(since))) {
+    for await (const { partition, offset, timestampMs, headers } of scanTopic(wait, topic, new Date(since))) {
       const isEarlier = timestampMs >= Number(since) && timestampMs < (first?.timestampMs ?? Infinity)
       if (isEarlier && headers[PUBLISHED_TIMER_HEADERS.id] === timerId)
         first = { topic, partition, offset, timestampMs }
@@ -154,12 +161,8 @@ export function findAftermath(
 ): Promise<Aftermath> {
   const { topic, queue: group } = wait
   const retryTopic = retryTopicName(topic, group)
-  const findReplay = async (): Promise<JobAddress | null> => {
-    for await (const { raw, partition, offset } of scan(wait, retryTopic, 'beginning'))
-      if (isOfJob(parseReplayedRecord(raw), job) && !followed.has(jobName(raw)))
-        return { topic: retryTopic, partition, offset }
-    return null
-  }
+  const findReplay = async (): Promise<JobAddress | null> =>
+    (await findReplays(wait, job)).find((replay) => !followed.has(jobName(replay))) ?? null
   return poll<Aftermath>(wait, async (call) => {
     const { topics, hidesTopics } = (await fetchQueue(call, group)).response
     const deadLetterTopic = topics.find((one) => one.topic === topic)?.policy.deadLetterTopic ?? null
@@ -176,51 +179,7 @@ export function findAftermath(
   })
 }
 
-export type JobSearch = Pick<JobWait, 'client' | 'queue' | 'signal'>
-
-/** The job's dead letter, unless it was replayed or skipped. */
-export async function findLetter(
-  { client, queue: group, signal }: JobSearch,
-  job: JobAddress,
-  deadLetterTopic: string,
-): Promise<DeadLetterInfo | null> {
-  for await (const { source } of client.deadLetters.stream({
-    deadLetterTopic,
-    topic: job.topic,
-    group,
-    signal,
-  }))
-    if (isOfJob(source, job)) return source
-  return null
-}
-
-export async function findLatestReplay(search: JobSearch, job: JobAddress): Promise<JobAddress | null> {
-  let latest: JobAddress | null = null
-  for await (const { raw, topic, partition, offset, timestampMs } of scan(
-    search,
-    retryTopicName(job.topic, search.queue),
-    'beginning',
-  ))
-    if (isOfJob(parseReplayedRecord(raw), job) && timestampMs >= (latest?.timestampMs ?? 0))
-      latest = { topic, partition, offset, timestampMs }
-  return latest
-}
-
-function isOfJob(source: DeadLetterInfo | null, job: JobAddress): boolean {
-  return source !== null && source.timestampMs === job.timestampMs && jobName(source) === jobName(job)
-}
-
 export function unavailableError(job: JobAddress, reason: string): VltavaError {
   const detail = `Job ${jobName(job)} has no result, and whether it succeeded is unknown. ${reason}`
   return new VltavaError('RESULT_UNAVAILABLE', detail)
-}
-
-function scan({ client, signal }: JobSearch, topic: string, from: Date | 'beginning'): RecordStream<unknown> {
-  const codec = bytes() as Codec<unknown>
-  return new RecordStream(
-    { topic, key: codec, value: codec, tombstones: true },
-    { from, follow: false, failIfIncomplete: true, signal, consumer: { autoOffsetReset: 'earliest' } },
-    client.createConsumer,
-    client.context.environment.log,
-  )
 }

@@ -9,6 +9,7 @@ import {
   cancelDelayedJob,
   cancelQueueJobs,
   describeQueueJob,
+  findJobCopies,
   findJobs,
   listQueueJobs,
   retryQueueJobs,
@@ -73,6 +74,7 @@ export const QUEUE_POLICIES: readonly Policy[] = [
     throwIfDenied(ACTIONS.consumeInGroup.check(permissions, body.groupId) ?? check(body))
     return serve()
   }),
+  authorizeRequest(findJobCopies, ACTIONS.readTopic, ({ topicId }) => ({ topicId })),
   authorizeRequest(cancelDelayedJob, ACTIONS.produce, ({ topicId }) => ({ topicId })),
   policy(resetQueue, ACTIONS.consumeInGroup, ({ body, check, permissions, serve }) => {
     throwIfDenied(check(body.groupId))

@@ -345,6 +345,7 @@ describe('router', () => {
         'group-heartbeat': client,
         'group-changed': client,
         'find-jobs': client,
+        'find-job-copies': client,
         'cancel-queue-jobs': client,
         'cancel-delayed-job': client,
         'jobs-cancelled': client,

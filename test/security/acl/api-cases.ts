@@ -43,6 +43,11 @@ function queueCases(topicId: string): readonly Case[] {
     ['retry-queue-jobs', needs, { ...job, timeoutMs }],
     ['find-jobs', describes, { ...job, key: null, id: null, offsets: [0] }],
     [
+      'find-job-copies',
+      ['read topic'],
+      { ...job, job: { topic: 'a', partition: 0, offset: 0, timestampMs: 0 }, fromOffset: 0, endOffset: 0 },
+    ],
+    [
       'cancel-queue-jobs',
       needs,
       { ...job, ...range, includesBackoff: true, includesActive: true, timeoutMs },

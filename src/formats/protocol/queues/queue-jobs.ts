@@ -1,7 +1,17 @@
 // The requests that show single jobs of a queue, end their backoffs or cancel them. Partition leaders serve them, because only they know
 // the locks and the log.
 
-import { boolean, bytes, integer, list, nullable, oneOf, struct, text } from '../../../base/schema.ts'
+import {
+  boolean,
+  bytes,
+  integer,
+  list,
+  nullable,
+  oneOf,
+  optional,
+  struct,
+  text,
+} from '../../../base/schema.ts'
 import { offsetSchema, partitionIndexSchema, topicIdSchema } from '../../../model/id-schemas.ts'
 import { ID_MAX_BYTES, LOOKUP_KEY_MAX_BYTES } from '../../../model/keys.ts'
 import {
@@ -14,7 +24,7 @@ import { JOB_STATES, LISTED_JOB_STATES } from '../../../model/queues/job-states.
 import { JOB_STATUS_STATES, SEND_ID_MAX_BYTES } from '../../../model/queues/jobs.ts'
 import { defineApi } from '../api.ts'
 import { COORDINATOR_ERRORS, groupIdSchema, memberIdSchema } from '../groups/group-schemas.ts'
-import { countSchema } from './queue-schemas.ts'
+import { countSchema, queueTopicSchema } from './queue-schemas.ts'
 
 const partitionFields = {
   groupId: groupIdSchema,
@@ -148,6 +158,15 @@ export const findJobs = defineApi({
     id: nullable(bytes(1, ID_MAX_BYTES)),
     /** Ascending. */
     offsets: list(offsetSchema, JOB_PAGE_MAX),
+    /** With `id`: finds the job of this delayed send instead of the latest one. */
+    send: optional(
+      struct({
+        /** From the response to `append`. If it is null, the latest job with the due time is found. */
+        sendId: nullable(bytes(0, SEND_ID_MAX_BYTES)),
+        /** From the response to `append`. */
+        dueMs: countSchema,
+      }),
+    ),
   }),
   response: struct({
     /** In the order of the request. The leader limits what it reads, so it may report only the first. */
@@ -181,6 +200,56 @@ export const findJobs = defineApi({
     hasQueue: boolean(),
   }),
   errors: [...JOB_ERRORS, 'KEY_INDEX_REQUIRED', 'KEY_INDEX_LOADING', 'INVALID_REQUEST'],
+})
+
+export const findJobCopies = defineApi({
+  key: 270,
+  name: 'find-job-copies',
+  effect: 'read',
+  version: 0,
+  caller: 'client',
+  servedBy: 'broker',
+  oneWay: false,
+  doc: 'Finds the committed dead letters or replays of one job in a partition of a dead-letter or retry topic, at its leader.',
+  request: struct({
+    ...partitionFields,
+    /** The job, as the dead-letter headers of its copies name it. */
+    job: struct({
+      /** The topic from which it was first consumed. */
+      topic: queueTopicSchema,
+      partition: partitionIndexSchema,
+      /** Its offset in that topic. */
+      offset: offsetSchema,
+      /** Its timestamp in that topic. */
+      timestampMs: integer(Number.MIN_SAFE_INTEGER, Number.MAX_SAFE_INTEGER),
+    }),
+    /** The first offset to search. */
+    fromOffset: offsetSchema,
+    /** The offset after the last one to search. It may be at most the last stable offset. */
+    endOffset: offsetSchema,
+  }),
+  response: struct({
+    /** Ascending. */
+    copies: list(
+      struct({
+        /** The offset of the copy. */
+        offset: offsetSchema,
+        /** The timestamp of the copy. */
+        timestampMs: integer(Number.MIN_SAFE_INTEGER, Number.MAX_SAFE_INTEGER),
+      }),
+      JOB_PAGE_MAX,
+    ),
+    /** The leader limits what it reads. If this is below `endOffset`, repeat the request from here. */
+    nextOffset: offsetSchema,
+  }),
+  errors: [
+    'NOT_LEADER_OR_FOLLOWER',
+    'UNKNOWN_TOPIC_ID',
+    'UNKNOWN_TOPIC_OR_PARTITION',
+    'OFFSET_NOT_AVAILABLE',
+    'STORAGE_ERROR',
+    'SERVER_BUSY',
+  ],
 })
 
 export const cancelQueueJobs = defineApi({
