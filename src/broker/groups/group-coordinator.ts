@@ -49,6 +49,7 @@ import { CommitEpochs } from './commit-epochs.ts'
 import { GroupMemory } from './group-memory.ts'
 import { type GroupCounts, GroupShard, type ListedGroup } from './group-shard.ts'
 import { heartbeatDelayMs } from './heartbeat-delay.ts'
+import { HeldIds } from './held-ids.ts'
 import { ImageCatalog } from './image-catalog.ts'
 import { LogEndLookup } from './log-end-lookup.ts'
 import { type MemberConnection, memberKey } from './member-connection-tracker.ts'
@@ -78,6 +79,7 @@ interface OffsetsRead {
 /** Request methods can throw VltavaError synchronously or reject with it. */
 export class GroupCoordinator {
   readonly counts: GroupCounts = { commits: 0, rebalances: 0 }
+  readonly heldIds = new HeldIds()
   readonly memory: GroupMemory
   readonly shareGroups: ShareGroupCoordinator
   readonly #options: GroupCoordinatorOptions

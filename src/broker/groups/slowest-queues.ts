@@ -34,11 +34,16 @@ export async function readSlowestQueues(
       slowest.set(log, slowerQueue(slowest.get(log) ?? null, { groupId, ...progress }))
     }
     for (const topic of share?.topicNames ?? [])
-      for (const log of logsByTopic.get(topic) ?? [])
-        add(log, {
-          ...progressIn(share!.storedState(log), log, cpu),
-          isProvisional: share!.isProvisional(topic),
-        })
+      for (const log of logsByTopic.get(topic) ?? []) {
+        const progress = progressIn(share!.storedState(log), log, cpu)
+        const { unfinished = [] } = progress
+        const isProvisional = share!.isProvisional(topic)
+        const isIdle =
+          unfinished.length > 0 && !isProvisional && !share!.members.subscribedTopics(() => true).has(topic)
+        if (isIdle)
+          coordinator.heldIds.add(groupId, log.topicId, { partition: log.partition, offset: unfinished[0]! })
+        add(log, { ...progress, isProvisional, idleQueue: isIdle ? { groupId, unfinished } : undefined })
+      }
     for (const log of retryLogs)
       if (isFormerQueueOf(group, log))
         add(log, { finishedBelow: log.logEndOffset, unfinished: log.offsets && [] })

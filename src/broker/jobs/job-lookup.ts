@@ -22,6 +22,7 @@ import {
   viewSharePartition,
 } from '../queues/share-partition-view.ts'
 import { type JobTimer, requestJobTimers } from '../timers/job-timer-client.ts'
+import { findLatestJob, findSentJob } from './jobs-of-id.ts'
 
 /** The response may wait for a write. Clients usually give up earlier. */
 export const TIMER_REQUEST_TIMEOUT_MS = 30_000
@@ -51,13 +52,13 @@ export async function lookUpJobs(
   request: Request,
   showsContent: boolean,
 ): Promise<Response> {
-  const { topicId, partition, id, key, offsets } = request
+  const { topicId, partition, id, key, offsets, send } = request
   if (offsets.some((offset, i) => i > 0 && offset <= offsets[i - 1]!))
     throw new VltavaError('INVALID_REQUEST', 'The offsets must be ascending.')
   const role = context.registry.require(partitionKey(topicId, partition)).requireLeader()
   // A job that a successor has stored would be unknown here.
   if (offsets.some((offset) => offset >= role.highWatermark)) await context.keys.leadership.confirm(role)
-  const found = id === null ? undefined : await findById(context, role, key, id)
+  const found = id === null ? undefined : await findById(context, role, { key, id, send })
   return await context.inspector.admit(async () => {
     const view = await viewQueue(context, role, request)
     const hasQueue = view !== null
@@ -70,8 +71,7 @@ export async function lookUpJobs(
 async function findById(
   context: JobLookupContext,
   role: LeaderRole,
-  key: Uint8Array | null,
-  id: Uint8Array,
+  { key, id, send }: Pick<Request, 'key' | 'send'> & { readonly id: Uint8Array },
 ): Promise<Offset | JobTimer | null> {
   const { registry, environment, keys } = context
   const { topicId, partition } = role
@@ -89,10 +89,10 @@ async function findById(
   const deadlineMs = environment.clock.monotonicMs() + INDEX_WAIT_MAX_MS
   while (!index.isCurrent) await keys.indexes.whenAdvanced(index, deadlineMs)
   const hash = index.hasher.ofId(key && index.hasher.ofKey(sliceOf(key)), sliceOf(id))
-  const entry = await keys.lookup
-    .latestEntry({ replica: role, index }, hash, { startOffset: 0, endOffset: role.highWatermark })
-    .catch((thrown: unknown) => Promise.reject(fromWireError(toLookupError(thrown))))
-  return entry !== null && entry.offset >= (timer?.freeBelow ?? 0) ? entry.offset : timer
+  const jobs = { cpu: environment.cpu, lookup: keys.lookup, source: { replica: role, index }, hash, timer }
+  return await (send === undefined ? findLatestJob(jobs) : findSentJob(jobs, send)).catch((thrown: unknown) =>
+    Promise.reject(fromWireError(toLookupError(thrown))),
+  )
 }
 
 function delayedJob({ state, dueMs, sendId }: JobTimer): Job {

@@ -2,6 +2,8 @@
 // its record. Timers are looked up before the index, because a job is in the log before its timer ends.
 import { toByteString } from '../../base/byte-string.ts'
 import { equalBytes } from '../../base/bytes.ts'
+import type { ResponseOf } from '../../formats/protocol/api.ts'
+import type { append } from '../../formats/protocol/keys/key-apis.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
 import { JOB_IDS_METADATA_VERSION } from '../../model/metadata-format-changes.ts'
@@ -36,6 +38,8 @@ export class JobIds {
   readonly #overlapping: Map<string, Promise<TimerResult>>
   readonly #timers = new Map<JobItem, JobTimer>()
   readonly #finished = new Set<Offset>()
+  /** For unfinished records: a queue without workers that has yet to finish it. */
+  readonly #idleQueues = new Map<Offset, string>()
   readonly #errors = new Map<JobItem, VltavaError>()
   #unsent: {
     readonly requests: JobTimerRequest[]
@@ -125,6 +129,8 @@ export class JobIds {
       // Without a queue, the jobs wait for the first one.
       const unfinished = new Set(progress?.unfinished ?? offsets)
       for (const offset of offsets) if (!unfinished.has(offset)) this.#finished.add(offset)
+      const { idleQueue } = progress ?? {}
+      for (const offset of idleQueue?.unfinished ?? []) this.#idleQueues.set(offset, idleQueue!.groupId)
     } catch (cause) {
       const detail = `It is not known whether every queue has finished the job with this id. ${toVltavaError(cause).message}`
       this.#fail(items, new VltavaError('COORDINATOR_NOT_AVAILABLE', detail, { cause }))
@@ -136,6 +142,12 @@ export class JobIds {
     const { original } = search!
     if (original === null || original.offset < (job?.freeBelow ?? 0)) return true
     return job?.isUntilFinished === true && this.#finished.has(original.offset)
+  }
+
+  /** For an item that is not free. Such a queue may never free the id, so the sender must learn of it. */
+  idleQueueOf({ request: { job }, search }: JobItem): ItemResult['idleQueue'] {
+    const groupId = job?.isUntilFinished ? this.#idleQueues.get(search!.original!.offset) : undefined
+    return groupId === undefined ? undefined : { groupId }
   }
 
   /** Whether an earlier attempt of the item has stored its timer. */
@@ -203,6 +215,19 @@ export class JobIds {
   }
 }
 
+/** A sender learns the name of a queue that keeps its id taken only if it may describe that queue. */
+export function withoutHiddenQueues(
+  response: ResponseOf<typeof append>,
+  mayDescribe: (groupId: string) => boolean,
+): ResponseOf<typeof append> {
+  const isHidden = ({ idleQueue }: ItemResult): boolean =>
+    idleQueue !== undefined && !mayDescribe(idleQueue.groupId!)
+  if (!response.partitions.some(({ items }) => items.some(isHidden))) return response
+  const hide = (item: ItemResult): ItemResult =>
+    isHidden(item) ? { ...item, idleQueue: { groupId: null } } : item
+  return { partitions: response.partitions.map((one) => ({ ...one, items: one.items.map(hide) })) }
+}
+
 function isOwn({ sendId }: JobItem, timer: JobTimer): boolean {
   return sendId !== null && equalBytes(sendId, timer.sendId)
 }
@@ -214,7 +239,11 @@ function isPending(timer: JobTimer, freeBelow: Offset): boolean {
 function toResult(item: JobItem, timer: TimerResult, freeBelow: Offset): ItemResult {
   if (timer instanceof VltavaError) return errorResult(timer.definite ? 'refused' : 'unknown', timer)
   if (timer !== null && (isOwn(item, timer) || isPending(timer, freeBelow)))
-    return { ...blankResult(isOwn(item, timer) ? 'stored' : 'duplicate'), dueMs: timer.dueMs }
+    return {
+      ...blankResult(isOwn(item, timer) ? 'stored' : 'duplicate'),
+      dueMs: timer.dueMs,
+      sendId: timer.sendId,
+    }
   return errorResult(
     'refused',
     new VltavaError('KEY_INDEX_LOADING', 'Another send of this id was in progress; try again.'),

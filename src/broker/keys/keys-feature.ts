@@ -13,6 +13,7 @@ import { handleErase } from './erase-flow.ts'
 import { ErasureStatus } from './erasure-status.ts'
 import { handleFindErasures } from './find-erasures.ts'
 import { GetHandler } from './get-flow.ts'
+import { withoutHiddenQueues } from './job-ids.ts'
 import { KeyChecker } from './key-checker.ts'
 import { KeyLookup } from './key-lookup.ts'
 import type { KeyServices } from './key-requests.ts'
@@ -44,8 +45,10 @@ export function keysFeature(
     leadership,
     jobs,
     addHandlers(router) {
-      router.handle(append, async ({ body, payload }) => ({
-        body: await handleAppend(services, body, payload),
+      router.handle(append, async ({ body, payload }, permissions) => ({
+        body: withoutHiddenQueues(await handleAppend(services, body, payload), (groupId) =>
+          permissions.may('describe', 'group', groupId),
+        ),
       }))
       router.handle(eraseKeys, async ({ body }) => ({ body: await handleErase(services, context, body) }))
       new ErasureStatus({ ...context, directory: parts.directory }).addHandlers(router)

@@ -188,7 +188,10 @@ export class PartitionAppend {
         outcome: 'stored',
       }))
     else if (!jobIds.isFree(item) && !jobIds.hasOwnTimer(item))
-      this.#respondOnceCommitted(item, original!.offset + 1, () => this.#duplicate(item, original!))
+      this.#respondOnceCommitted(item, original!.offset + 1, async () => ({
+        ...(await this.#duplicate(item, original!)),
+        idleQueue: jobIds.idleQueueOf(item),
+      }))
     else {
       const pending = jobIds.decideByTimer(item)?.then((result) => {
         this.#results[item.position] = result

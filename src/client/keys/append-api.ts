@@ -10,6 +10,7 @@ import { partitionForKey } from '../../formats/record/key-partition.ts'
 import type { Connection } from '../../io/net/connection.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset, PartitionIndex } from '../../model/ids.ts'
+import { HELD_IDS_EVENT, heldIdsAdvice } from '../../model/queues/jobs.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import { leaderOf, type TopicView } from '../cluster/cluster-view.ts'
 import { warnIfStateExpires } from '../cluster/expiring-state.ts'
@@ -33,10 +34,15 @@ export interface AppendReceipt extends Receipt {
   /** Whether the log already had your `id`, from an earlier call or from this call's own retry. The receipt is the original's. */
   readonly duplicate: boolean
   /**
-   * Set if the job or its original is delayed: when it is due, and its id and encoded key, by which `topic.job()` finds it. The offsets
-   * are then -1, and there is no version or token.
+   * Set if the job or its original is delayed: when it is due, and the values by which `topic.job()` finds it. `sendId` tells it from
+   * other jobs with the same id and encoded key. The offsets are then -1, and there is no version or token.
    */
-  readonly delayed?: { readonly dueMs: number; readonly id: string; readonly key: string | null }
+  readonly delayed?: {
+    readonly dueMs: number
+    readonly id: string
+    readonly key: string | null
+    readonly sendId?: string
+  }
 }
 
 type Sent = SentCall<AppendItem, AppendReceipt>
@@ -117,13 +123,25 @@ export class AppendApi implements KeyApi<AppendItem, AppendReceipt> {
     } else if (outcome === 'unwritten') {
       sent.fail(versionError('names a record beyond the end of the log'), 'none')
     } else if (result.dueMs !== undefined) {
-      sent.succeed(this.#delayedReceipt(sent, result.dueMs, outcome === 'duplicate'))
+      sent.succeed(this.#delayedReceipt(sent, result))
     } else {
+      if (result.idleQueue !== undefined) this.#warnOfIdleQueue(topic.name, result.idleQueue.groupId)
       this.#context.lastPositions.advance(topic.topicId, partition, { offset, leaderEpoch })
       if (outcome === 'conflict')
         sent.fail(this.#conflictError(sent, result), result.isFinal ? 'never' : 'none')
       else sent.succeed(this.#receipt(sent, result))
     }
+  }
+
+  /** Warns once for each queue, so that a worker's restart does not use up the warning about an abandoned queue. */
+  #warnOfIdleQueue(topic: string, queue: string | null): void {
+    const { warnings, environment } = this.#context
+    const scope = `${topic}/${queue ?? ''}`
+    if (!warnings.isDue(HELD_IDS_EVENT, scope)) return
+    warnings.suppress(HELD_IDS_EVENT, scope)
+    const name = queue === null ? 'a queue that ACLs hide from this client' : `queue ${JSON.stringify(queue)}`
+    const detail = `A job was not stored, because ${name} has no worker, and has not finished the earlier job with that id. ${heldIdsAdvice(topic, queue)}`
+    environment.log.warn(HELD_IDS_EVENT, { topic, queue, detail })
   }
 
   #receipt({ call, target }: Sent, result: ItemResult): AppendReceipt {
@@ -143,11 +161,12 @@ export class AppendApi implements KeyApi<AppendItem, AppendReceipt> {
     })
   }
 
-  #delayedReceipt({ call, target }: Sent, dueMs: number, duplicate: boolean): AppendReceipt {
+  #delayedReceipt({ call, target }: Sent, { dueMs, sendId, outcome }: ItemResult): AppendReceipt {
     const delayed = {
-      dueMs,
+      dueMs: dueMs!,
       id: this.#context.environment.cpu.decodeUtf8(call.id),
       key: call.key && toByteString(call.key),
+      ...(sendId && { sendId: toByteString(sendId) }),
     }
     const receipt = new BatchReceipt(
       { topic: target.topic.name, partition: target.partition },
@@ -155,7 +174,12 @@ export class AppendApi implements KeyApi<AppendItem, AppendReceipt> {
       0,
       -1,
     )
-    return Object.assign(receipt, { firstOffset: -1, version: '', duplicate, delayed })
+    return Object.assign(receipt, {
+      firstOffset: -1,
+      version: '',
+      duplicate: outcome === 'duplicate',
+      delayed,
+    })
   }
 
   #conflictError(

@@ -7,12 +7,15 @@ import { atJobLeader } from '../admin/queues/job-calls.ts'
 import type { Call } from '../cluster/call.ts'
 import { Coordinator } from '../cluster/coordinator.ts'
 import { fetchTopic } from '../cluster/routes.ts'
-import { type FoundJob, findJob, type JobId, type JobQuery, type JobStatus } from './job-status.ts'
+import { type FoundJob, findJob, type JobId, type JobQuery, type JobStatus, pinJob } from './job-status.ts'
 
-export function cancelJob(call: Call, query: JobQuery): Promise<JobStatus> {
+export function cancelJob(call: Call, named: JobQuery): Promise<JobStatus> {
+  let query = named
   return call.retry(async () => {
     const found = await findJob(call, query)
     const { status, location, sendId } = found
+    if (status.state === 'unknown' && status.receipt === null) warnIfUnknownId(call, named.job)
+    query = { ...query, job: pinJob(query.job, found) }
     if (sendId === null) return await cancelRecord(call, query, found)
     const { key, id } = query.job as JobId
     const { isCancelled } = await atJobLeader(call, query.queue, location, (send, { topicId }) =>
@@ -25,6 +28,14 @@ export function cancelJob(call: Call, query: JobQuery): Promise<JobStatus> {
           'The job is due, and can be cancelled once its topic has taken it. "vltava timer list" shows what blocks it.',
         )
   })
+}
+
+/** The status alone would not tell a caller that it has left out the key, and that the job will run. */
+function warnIfUnknownId({ context }: Call, job: JobQuery['job']): void {
+  if ('offset' in job || job.send !== undefined) return
+  const id = JSON.stringify(context.environment.cpu.decodeUtf8(job.id))
+  const detail = `cancel() found no job with the id ${id} and ${job.key === null ? 'no' : 'the given'} key, so it cancelled nothing. An id is scoped to its key: pass job() the key with which the job was sent, if any.`
+  context.warnings.warn('job-not-found', job.topic, detail)
 }
 
 async function cancelRecord(

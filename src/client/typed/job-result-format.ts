@@ -14,6 +14,9 @@ import type { RecordStream, RecordsOptions } from './record-stream.ts'
 /** An id is scoped to its key, so this one admits one result for each job. */
 export const RESULT_ID = 'result'
 
+/** Marks the result of a job that has an id. Its value is `until-finished` or `plain`, after the way the job was sent. */
+export const ID_KIND_HEADER = 'vltava-job-id-kind'
+
 /** A `Topic` that holds results. It has text keys and `keyIndex: true`, and is not compacted. */
 export interface ResultsTopic<Result, ResultInput = Result> {
   /** The name of the topic. */

@@ -8,19 +8,22 @@ import type { DeadLetterInfo } from '../../model/queues/dead-letter-format.ts'
 import { isUnfinished } from '../../model/queues/jobs.ts'
 import { attemptWithin, unlessCallEnded } from '../admin/admin-call.ts'
 import { jobName } from '../admin/queues/job-text.ts'
+import type { JobAddress } from '../admin/queues/job-types.ts'
 import { Call } from '../cluster/call.ts'
 import { CallAbort } from '../common/abort.ts'
 import { type OptionsInput, type ResolvedOptions, resolveOptions } from '../common/options.ts'
 import { toMs } from '../common/unit-options.ts'
 import { describeThrown } from '../groups/failure-reason.ts'
-import { describeResultsTopic, type JobIdentity, jobKey } from './job-result-format.ts'
+import { isOutage } from '../groups/worker-startup.ts'
+import { describeResultsTopic, ID_KIND_HEADER, type JobIdentity, jobKey } from './job-result-format.ts'
 import { RESULT_KEY_OPTIONS, RESULT_OPTIONS, requireJob } from './job-result-options.ts'
-import { findJob, type JobQuery, type JobStatus } from './job-status.ts'
+import { fetchStatus, findJob, type JobQuery, type JobStatus, pinJob } from './job-status.ts'
 import {
   findAftermath,
   identifyJob,
   type JobClient,
   type JobWait,
+  type PollOptions,
   poll,
   unavailableError,
   untilEnded,
@@ -28,6 +31,9 @@ import {
 
 /** Each parks a fetch, and a full connection would hold up the client's other requests. Further waits only poll. */
 const FOLLOWING_WAITS_MAX = REQUESTS_IN_FLIGHT_MAX / 2
+
+/** A plain id is rarely sent again with `unique`, so a worker that died before its acknowledgement must not hold up the result. */
+const PLAIN_ID_WAIT_MAX_MS = 2_000
 
 interface JobRequest {
   readonly client: JobClient
@@ -39,6 +45,7 @@ interface JobRequest {
 /** In an object, because a result can be null. */
 interface Found {
   readonly value: unknown
+  readonly idKind: string | undefined
 }
 
 type ReadResult = (options: { readonly follow: boolean }) => Promise<Found | null>
@@ -58,41 +65,84 @@ export async function waitForResult(request: JobRequest): Promise<unknown> {
     await poll(wait, (call) => describeResultsTopic(call, options.results.name))
     const job = await identifyJob(wait, named)
     const read = createResultReader(wait, jobKey(wait.queue, job), options)
-    return await Promise.race([followKey(wait, read), resultAtEnd(wait, job, read)])
+    const found = await Promise.race([followKey(wait, read), resultAtEnd(wait, job, read)])
+    if (found.idKind === 'until-finished') await untilIdIsFree(wait, job)
+    // A worker of an older release does not mark its results, but only a send with an id returns `duplicate`.
+    else if (found.idKind !== undefined || 'duplicate' in named)
+      await attemptWithin(
+        wait.call,
+        Math.min(PLAIN_ID_WAIT_MAX_MS, wait.call.remainingMs / 2),
+        (call, signal) => untilIdIsFree({ ...wait, call, signal }, job),
+      )
+    return found
   })
   return value
 }
 
-/** Unlike `waitForResult`, it waits until the job has ended, so that its id is free. */
+/** A worker acknowledges a job just after it has stored the result, so the first polls follow each other closely. */
+async function untilIdIsFree(wait: JobWait, job: JobAddress): Promise<void> {
+  const step = async (call: Call): Promise<true | null> => {
+    wait.onWaiting(
+      'Its result is stored, but its id stays taken until a worker of the queue has finished it.',
+    )
+    try {
+      const { status, hasQueue } = await wait.client.jobCalls.run(call, () =>
+        fetchStatus(call, wait.queue, job),
+      )
+      return hasQueue && isUnfinished(status.state) ? null : true
+    } catch (thrown) {
+      const error = unlessCallEnded(thrown)
+      // Waiting would not help if the queue is deleted, the cluster has no reusable ids, or ACLs hide the job's state.
+      if (isOutage(wait.client.context, error)) throw error
+      return true
+    }
+  }
+  await poll(wait, step, { isImminent: true })
+}
+
 export async function waitForJob(
   request: Pick<JobRequest, 'client' | 'topic'>,
   resolveJob: () => Promise<JobQuery['job']>,
   options: ResolvedOptions<typeof RESULT_OPTIONS>,
 ): Promise<unknown> {
   const { value } = await runWait(request, options, 'job.result', async (wait) => {
-    const until = (job: JobQuery['job'], isDone: (status: JobStatus) => boolean): Promise<JobStatus> =>
-      poll(wait, async (call) => {
-        const { status } = await wait.client.jobCalls.run(call, () => findJob(call, { ...wait, job }))
-        wait.onWaiting(`Its state is "${status.state}".`)
-        return isDone(status) ? status : null
-      })
     await poll(wait, (call) => describeResultsTopic(call, options.results.name))
     const named = await resolveJob()
-    const first = await until(named, ({ state }) => state !== 'delayed')
+    const first = await untilStatus(wait, named, ({ state }) => state !== 'delayed')
     // A result can outlive the record of its job.
     const address =
       first.receipt ?? ('offset' in named && typeof named.timestampMs === 'number' ? named : null)
     if (address === null) throw noResultError(first)
     const read = createResultReader(wait, jobKey(wait.queue, await identifyJob(wait, address)), options)
-    const untilFinished = (): Promise<JobStatus> => until(address, ({ state }) => !isUnfinished(state))
+    const untilFinished = (options?: PollOptions): Promise<JobStatus> =>
+      untilStatus(wait, address, ({ state }) => !isUnfinished(state), options)
     const last = isUnfinished(first.state)
-      ? await Promise.race([untilFinished(), followKey(wait, read).then(untilFinished)])
+      ? await Promise.race([
+          untilFinished(),
+          followKey(wait, read).then(() => untilFinished({ isImminent: true })),
+        ])
       : first
     const { found } = await poll(wait, async () => ({ found: await read({ follow: false }) }))
     if (found === null) throw noResultError(last)
     return found
   })
   return value
+}
+
+function untilStatus(
+  wait: JobWait,
+  named: JobQuery['job'],
+  isDone: (status: JobStatus) => boolean,
+  options?: PollOptions,
+): Promise<JobStatus> {
+  let job = named
+  const step = async (call: Call): Promise<JobStatus | null> => {
+    const found = await wait.client.jobCalls.run(call, () => findJob(call, { ...wait, job }))
+    job = pinJob(job, found)
+    wait.onWaiting(`Its state is "${found.status.state}".`)
+    return isDone(found.status) ? found.status : null
+  }
+  return poll(wait, step, options)
 }
 
 function noResultError({ state, id, receipt, attempt, lastError }: JobStatus): VltavaError {
@@ -148,7 +198,7 @@ function createResultReader(
   return async ({ follow }) => {
     const records = results.records({ keys: [key], from: 'beginning', follow, signal, consumer })
     for await (const { value, offset, headers } of records) {
-      if (headers[JOB_HEADER] === 'result') return { value }
+      if (headers[JOB_HEADER] === 'result') return { value, idKind: headers[ID_KIND_HEADER] }
       if (offset <= reportedOffset) continue
       reportedOffset = offset
       report(value).catch((thrown: unknown) =>

@@ -3,6 +3,7 @@
 import { mayBeUnawaited } from '../../base/async/maybe-async.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import { ID_HEADER, JOB_HEADER } from '../../model/keys.ts'
+import { SEND_ID_HEADER } from '../../model/queues/jobs.ts'
 import { startCall } from '../admin/admin-call.ts'
 import { queryPermissions } from '../admin/permissions.ts'
 import { jobName } from '../admin/queues/job-text.ts'
@@ -12,7 +13,13 @@ import type { ConsumerRecord } from '../common/records.ts'
 import { nextRetryState, type RetryState } from '../groups/group-context.ts'
 import { PermanentError } from '../groups/permanent-error.ts'
 import { type Delivery, RETURN } from '../queues/delivery.ts'
-import { describeResultsTopic, jobKey, RESULT_ID, type ResultsTopic } from './job-result-format.ts'
+import {
+  describeResultsTopic,
+  ID_KIND_HEADER,
+  jobKey,
+  RESULT_ID,
+  type ResultsTopic,
+} from './job-result-format.ts'
 import type { WorkerHandler } from './worker-handler.ts'
 
 /** Errors that concern one value. Any other would hit every job. */
@@ -96,10 +103,16 @@ export class ResultWriter {
         const headers = { 'vltava-job-id': record.headers[ID_HEADER] ?? jobName(source) }
         destinations.push({ key: record.key, resultId: key, headers })
       }
+      const idKind = idKindOf(source)
       const result = await handler(Object.assign(record, { progress }))
       hasReturned = true
       try {
-        for (const one of destinations) await this.#storeResult(one, result ?? null, delivery)
+        for (const one of destinations)
+          await this.#storeResult(
+            { ...one, headers: { ...one.headers, ...idKind } },
+            result ?? null,
+            delivery,
+          )
       } finally {
         this.#retries.delete(delivery)
       }
@@ -153,6 +166,12 @@ export class ResultWriter {
       }
     }
   }
+}
+
+/** Lets `result()` return at once for a job that has no id to free. */
+function idKindOf({ headers }: ConsumerRecord): Destination['headers'] {
+  const has = (name: string): boolean => headers.some(({ key }) => key === name)
+  return has(ID_HEADER) ? { [ID_KIND_HEADER]: has(SEND_ID_HEADER) ? 'until-finished' : 'plain' } : {}
 }
 
 /** Another attempt would repeat the job's effects, and most likely return the same. */

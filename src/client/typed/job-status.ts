@@ -1,4 +1,5 @@
 // Reads the status of a job from the leader of its partition, and follows a failed one to its replay or its dead letter.
+import { equalBytes } from '../../base/bytes.ts'
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
 import { findJobs } from '../../formats/protocol/queues/queue-jobs.ts'
 import { partitionForKey } from '../../formats/record/key-partition.ts'
@@ -32,7 +33,7 @@ export interface JobStatus {
   readonly dueMs: number | null
   /** The job's id, if it has one. */
   readonly id: string | null
-  /** Names this job even after its id is used again. null while the topic has no record of it. */
+  /** Look the job up by this receipt to find the same job after its id was used again. null while the topic has no record of it. */
   readonly receipt: (JobAddress & { readonly timestampMs: number }) | null
 }
 
@@ -40,6 +41,8 @@ export interface JobId {
   readonly topic: string
   readonly key: Uint8Array | null
   readonly id: Uint8Array
+  /** Names the job of one delayed send instead of the latest with the id. */
+  readonly send?: RequestOf<typeof findJobs>['send']
 }
 
 export interface JobQuery {
@@ -97,6 +100,12 @@ export async function findJob(call: Call, query: JobQuery): Promise<FoundJob> {
   return { ...found, status: { ...found.status, ...failure } }
 }
 
+/** Names the job that was found, so that the next lookup cannot find a later one with its id. */
+export function pinJob(job: JobQuery['job'], { status, sendId }: FoundJob): JobQuery['job'] {
+  if ('offset' in job) return job
+  return status.receipt ?? (sendId === null ? job : { ...job, send: { sendId, dueMs: status.dueMs! } })
+}
+
 /** Returns the statuses of at least the first of the ascending offsets. The jobs of other keys are unknown. */
 export async function fetchStatuses(
   call: Call,
@@ -109,28 +118,38 @@ export async function fetchStatuses(
   return jobs.map((job) => toStatus(call, target, job))
 }
 
-async function fetchStatus(call: Call, queue: string, job: JobId | JobAddress): Promise<FoundJob> {
+/** Unlike `findJob`, it follows no replay. */
+export async function fetchStatus(call: Call, queue: string, job: JobId | JobAddress): Promise<FoundJob> {
   const isAddress = 'offset' in job
   const target = isAddress ? job : await partitionOf(call, job)
   const request = isAddress
     ? { key: null, id: null, offsets: [job.offset] }
-    : { key: job.key, id: job.id, offsets: [] }
+    : { key: job.key, id: job.id, offsets: [], send: job.send }
   return await atJobLeader(call, queue, target, async (send, id) => {
     const { jobs, hasQueue } = await send(findJobs, { ...id, ...request })
     const { record, sendId, id: storedId } = jobs[0]!
     // Offsets are used again after a topic was recreated, or has lost records.
-    const isOtherJob =
-      isAddress &&
-      ((topicIdOf(job) ?? id.topicId) !== id.topicId ||
-        (job.timestampMs ?? record?.timestampMs) !== record?.timestampMs)
+    const isOtherJob = isAddress
+      ? (topicIdOf(job) ?? id.topicId) !== id.topicId ||
+        (job.timestampMs ?? record?.timestampMs) !== record?.timestampMs
+      : isOtherTimer(job, jobs[0]!)
     const status = isOtherJob ? UNKNOWN : toStatus(call, target, { ...jobs[0]!, id: request.id ?? storedId })
     const location = {
       topic: target.topic,
       partition: target.partition,
       offset: status.receipt?.offset ?? null,
     }
-    return { status, location, sendId, hasQueue }
+    return { status, location, sendId: isOtherJob ? null : sendId, hasQueue }
   })
+}
+
+/** A leader of 0.5.0 ignores `send`, and reports the latest job with the id. */
+function isOtherTimer(
+  { send }: JobId,
+  { sendId, dueMs }: ResponseOf<typeof findJobs>['jobs'][number],
+): boolean {
+  if (send === undefined || sendId === null) return false
+  return send.sendId === null ? send.dueMs !== dueMs : !equalBytes(send.sendId, sendId)
 }
 
 /** The metadata is fetched anew, because the topic may have been recreated with other partitions. */

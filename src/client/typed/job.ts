@@ -1,10 +1,12 @@
 import { fromByteString } from '../../base/byte-string.ts'
 import { checkGroupId } from '../../model/group-names.ts'
+import { SEND_ID_MAX_BYTES } from '../../model/queues/jobs.ts'
 import { startCall } from '../admin/admin-call.ts'
 import { isJobAddress, type JobAddress } from '../admin/queues/job-types.ts'
 import type { Call } from '../cluster/call.ts'
 import {
   customOption,
+  isNonNegativeInteger,
   type OptionsInput,
   requireObject,
   resolveOptions,
@@ -36,7 +38,7 @@ export interface JobOptions<Key = string> {
   readonly id?: string | undefined
   /** The key with which the job was sent, because an id is scoped to its key. Default: no key. */
   readonly key?: Key | null | undefined
-  /** What `send` returned, also after JSON. */
+  /** What `send` returned, also after JSON. It names that one job, even after the job's id was used again. */
   readonly receipt?: JobAddress | undefined
 }
 
@@ -52,9 +54,15 @@ const JOB_OPTIONS = {
   receipt: customOption<Receipt | null>({
     fallback: null,
     allowed: 'what an awaited send returned (a delayed send needs an id for that)',
-    check: (value) => isJobAddress(value) || ID_OPTION.check(Object(value).delayed?.id),
+    check: (value) => isJobAddress(value) || isDelayedPart(Object(value).delayed),
   }),
 } as const
+
+function isDelayedPart(delayed: unknown): boolean {
+  const { id, dueMs = 0, sendId = '' } = Object(delayed)
+  const isSendId = typeof sendId === 'string' && sendId.length <= SEND_ID_MAX_BYTES
+  return ID_OPTION.check(id) && isNonNegativeInteger(dueMs) && isSendId
+}
 
 /**
  * One job in one queue, created by `topic.job()`. It holds no state, so any process can create it.
@@ -89,7 +97,7 @@ export class Job {
       throw invalidArgument('job', 'give either "id", with "key" if the job has one, or "receipt"')
     if (receipt !== null && receipt.topic !== topic)
       throw invalidArgument('job', `the receipt is of topic ${showValue(receipt.topic)}, not "${topic}"`)
-    const { id: jobId = id, key: encodedKey = null } = receipt?.delayed ?? {}
+    const { id: jobId = id, key: encodedKey = null, dueMs, sendId } = receipt?.delayed ?? {}
     this.#client = client
     this.#keys = keys
     this.#queue = checkGroupId(queue)
@@ -101,6 +109,7 @@ export class Job {
             topic,
             id: toIdBytes(jobId, client.context.environment, 'job'),
             key: encodedKey === null ? null : fromByteString(encodedKey),
+            send: dueMs === undefined ? undefined : { dueMs, sendId: sendId ? fromByteString(sendId) : null },
           }
   }
 
@@ -119,7 +128,8 @@ export class Job {
   /**
    * Cancels the job. One that waits never starts. A running one has its `signal` aborted, and is not retried. A delayed one is
    * cancelled for every queue.
-   * @returns the status once the cancellation is stored. Its state is not `cancelled` if the job had ended, or is unknown.
+   * @returns the status once the cancellation is stored. Its state is not `cancelled` if the job had ended, or is unknown. An id is
+   * unknown without the `key` that it was sent with; the client then logs `job-not-found`.
    * @throws VltavaError as `status` does; POLICY_VIOLATION beyond 20,000 scattered cancellations in the backlog of a partition
    */
   async cancel(options: JobCallOptions = {}): Promise<JobStatus> {

@@ -13,6 +13,8 @@ export interface QueueProgress {
   /** Those of the requested offsets that any queue may still deliver. */
   readonly unfinished?: readonly Offset[] | undefined
   readonly isProvisional?: boolean | undefined
+  /** A queue without workers that has not finished some of the requested offsets. It need not be the slowest. */
+  readonly idleQueue?: { readonly groupId: string; readonly unfinished: readonly Offset[] } | undefined
 }
 
 const NOT_STARTED: SharePartitionState = { endOffset: 0, ranges: [] }
@@ -46,5 +48,5 @@ export function slowerQueue(a: QueueProgress | null, b: QueueProgress | null): Q
   if (a === null || b === null) return a ?? b
   if (!a.isProvisional !== !b.isProvisional) return a.isProvisional ? b : a
   const unfinished = a.unfinished && [...new Set([...a.unfinished, ...(b.unfinished ?? [])])]
-  return { ...(b.finishedBelow < a.finishedBelow ? b : a), unfinished }
+  return { ...(b.finishedBelow < a.finishedBelow ? b : a), unfinished, idleQueue: a.idleQueue ?? b.idleQueue }
 }

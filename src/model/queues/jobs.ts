@@ -1,4 +1,5 @@
 // Names and limits of jobs that are found by their id (ADR 107).
+import { operand, shellQuote } from '../../base/printable.ts'
 
 export const JOB_STATUS_STATES = [
   'delayed',
@@ -56,3 +57,12 @@ export interface BackoffOverrides {
 }
 
 export const QUEUE_ORDER_EVENT = 'queue-order-at-risk'
+
+export const HELD_IDS_EVENT = 'queue-holding-ids'
+
+/** @param queue null if ACLs hide its name */
+export function heldIdsAdvice(topic: string, queue: string | null): string {
+  if (queue === null) return 'An operator finds its name and the remedy with "vltava cluster health".'
+  const command = `vltava queue delete --topic ${shellQuote(topic)} ${operand(shellQuote(queue))}`
+  return `Start a worker of that queue. If another queue has replaced it, give up its unfinished jobs with: ${command}`
+}

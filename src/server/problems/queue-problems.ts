@@ -2,6 +2,7 @@
 // rolling restart. No I/O.
 
 import { plural } from '../../base/number-text.ts'
+import type { HeldIds, HeldJob } from '../../broker/groups/held-ids.ts'
 import type { SharePartitionProgress } from '../../broker/groups/share-progress.ts'
 import { losingQueueFinding } from '../../broker/queues/retention-losses.ts'
 import { queueCommand, stuckQueueRemedy } from '../../client/admin/health/conditions.ts'
@@ -9,6 +10,7 @@ import { describeConflict, describeHold } from '../../client/admin/queues/policy
 import { describePauseReason } from '../../client/admin/queues/queue-description.ts'
 import type { ShareGroupView, ShareTopicView } from '../../core/groups/queues/share-views.ts'
 import type { NodeFinding } from '../../model/problems.ts'
+import { heldIdsAdvice } from '../../model/queues/jobs.ts'
 import type { SharePauseReason } from '../../model/queues/share-state.ts'
 
 /** As for consumer groups. A longer lock duration replaces it, because it says how long a job may take. */
@@ -24,7 +26,10 @@ const LIMIT_ADVICE: Readonly<Record<SharePauseReason, string>> = {
 export type MeasuredQueue = ShareGroupView<SharePartitionProgress>
 type MeasuredTopic = ShareTopicView<SharePartitionProgress>
 
-export function* queueProblems(queue: MeasuredQueue): Iterable<NodeFinding> {
+export function* queueProblems(
+  queue: MeasuredQueue,
+  heldIds: Pick<HeldIds, 'latest'>,
+): Iterable<NodeFinding> {
   if (queue.topics.some(({ policy }) => policy.isPaused))
     yield {
       code: 'queue-paused',
@@ -35,8 +40,12 @@ export function* queueProblems(queue: MeasuredQueue): Iterable<NodeFinding> {
     }
   for (const topic of queue.topics) {
     const names = { groups: [queue.groupId], topics: [topic.topic], command: queueCommand(queue.groupId) }
-    for (const finding of [...topicProblems(queue, topic), ...policyProblems(queue, topic)])
-      yield { ...names, ...finding }
+    const findings = [
+      ...heldIdProblems(queue, topic, heldIds.latest(queue.groupId, topic.topicId)),
+      ...topicProblems(queue, topic),
+      ...policyProblems(queue, topic),
+    ]
+    for (const finding of findings) yield { ...names, ...finding }
   }
 }
 
@@ -48,6 +57,21 @@ export function isPartlyMeasured({ topics }: MeasuredQueue): boolean {
         undeliveredCount === null && backlog === undefined && (status !== null || start.type === 'beginning'),
     ),
   )
+}
+
+function* heldIdProblems(
+  { groupId, members }: MeasuredQueue,
+  { topic, partitions }: MeasuredTopic,
+  job: HeldJob | undefined,
+): Iterable<NodeFinding> {
+  if (job === undefined || members.some(({ topics }) => topics.includes(topic))) return
+  const { status, backlog } = partitions[job.partition] ?? {}
+  if (job.offset < Math.max(status?.startOffset ?? 0, backlog?.logStartOffset ?? 0)) return
+  yield {
+    code: 'queue-holding-ids',
+    message: `Queue ${JSON.stringify(groupId)} has no worker, and its unfinished jobs in topic ${topic} keep their ids taken, so new jobs and scheduled runs with those ids are skipped`,
+    advice: heldIdsAdvice(topic, groupId),
+  }
 }
 
 function* policyProblems(

@@ -7,9 +7,11 @@ import {
 } from '../../../model/id-schemas.ts'
 import { KEYS_PER_REQUEST_MAX, LOOKUP_KEY_MAX_BYTES } from '../../../model/keys.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES, CONSISTENCY_TOKEN_EPOCHS_MAX } from '../../../model/limits.ts'
+import { SEND_ID_MAX_BYTES } from '../../../model/queues/jobs.ts'
 import { defineApi } from '../api.ts'
 import { errorOrNoneSchema } from '../error-schema.ts'
 import { logPositionSchema } from '../fetch.ts'
+import { groupIdSchema } from '../groups/group-schemas.ts'
 import { jobDelaySchema } from '../timers/job-timers.ts'
 
 export const keySchema = bytes(0, LOOKUP_KEY_MAX_BYTES)
@@ -42,6 +44,15 @@ export const appendResponseSchema = struct({
           isFinal: boolean(),
           /** Sent if the item or its original is a delayed job, which has no offsets yet. */
           dueMs: optional(integer(0, Number.MAX_SAFE_INTEGER)),
+          /** With `dueMs`: the header vltava-send-id of that job, by which `find-jobs` tells it from other jobs with its id. */
+          sendId: optional(bytes(0, SEND_ID_MAX_BYTES)),
+          /** In a duplicate of an unfinished job: a queue without workers that keeps the id taken. */
+          idleQueue: optional(
+            struct({
+              /** null without `describe` on the group. */
+              groupId: nullable(groupIdSchema),
+            }),
+          ),
         }),
         KEYS_PER_REQUEST_MAX,
       ),

@@ -75,6 +75,14 @@ export const findSlowestQueues = defineApi({
           unfinished: optional(list(offsetSchema, KEYS_PER_REQUEST_MAX)),
           /** Only cancellations have named the topic's queues in these partitions. Any other queue takes precedence. */
           isProvisional: optional(boolean()),
+          /** One of the queues that have no worker for the topic, and have not finished all of `offsets`. */
+          idleQueue: optional(
+            struct({
+              groupId: groupIdSchema,
+              /** Those of `offsets` that this queue has not finished. */
+              unfinished: list(offsetSchema, KEYS_PER_REQUEST_MAX),
+            }),
+          ),
         }),
       ),
       SLOWEST_QUEUE_LOGS_MAX,

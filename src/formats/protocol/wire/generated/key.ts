@@ -168,10 +168,27 @@ function readAppendResponsePartitionsItemError(reader: MsgpackReader): AppendRes
   return value
 }
 
+type AppendResponsePartitionsItemItemsItemIdleQueue = NonNullable<AppendResponsePartitionsItemItemsItem['idleQueue']>
+function writeAppendResponsePartitionsItemItemsItemIdleQueue(writer: MsgpackWriter, value: AppendResponsePartitionsItemItemsItemIdleQueue): void {
+  writer.arrayLength(1)
+  if (value.groupId === null) writer.nil()
+  else writer.text(value.groupId)
+}
+function readAppendResponsePartitionsItemItemsItemIdleQueue(reader: MsgpackReader): AppendResponsePartitionsItemItemsItemIdleQueue {
+  const length = reader.arrayLength(1, Infinity)
+  const value: AppendResponsePartitionsItemItemsItemIdleQueue = {
+    groupId: reader.takeNil() ? null : reader.text(249),
+  }
+  if (length > 1) reader.skip(length - 1)
+  return value
+}
+
 type AppendResponsePartitionsItemItemsItem = NonNullable<AppendResponsePartitionsItemItems[number]>
 function writeAppendResponsePartitionsItemItemsItem(writer: MsgpackWriter, value: AppendResponsePartitionsItemItemsItem): void {
   let length = 7
   if (value.dueMs !== undefined) length = 8
+  if (value.sendId !== undefined) length = 9
+  if (value.idleQueue !== undefined) length = 10
   writer.arrayLength(length)
   if (value.error === null) writer.nil()
   else writeAppendResponsePartitionsItemError(writer, value.error)
@@ -184,6 +201,12 @@ function writeAppendResponsePartitionsItemItemsItem(writer: MsgpackWriter, value
   if (length === 7) return
   if (value.dueMs === undefined) writer.nil()
   else writer.integer(value.dueMs)
+  if (length === 8) return
+  if (value.sendId === undefined) writer.nil()
+  else writer.bytes(value.sendId)
+  if (length === 9) return
+  if (value.idleQueue === undefined) writer.nil()
+  else writeAppendResponsePartitionsItemItemsItemIdleQueue(writer, value.idleQueue)
 }
 function readAppendResponsePartitionsItemItemsItem(reader: MsgpackReader): AppendResponsePartitionsItemItemsItem {
   const length = reader.arrayLength(7, Infinity)
@@ -196,8 +219,10 @@ function readAppendResponsePartitionsItemItemsItem(reader: MsgpackReader): Appen
     timestampMs: reader.integer(-1, 9007199254740991),
     isFinal: reader.boolean(),
     dueMs: length <= 7 ? undefined : reader.takeNil() ? undefined : reader.integer(0, 9007199254740991),
+    sendId: length <= 8 ? undefined : reader.takeNil() ? undefined : reader.bytes(0, 64),
+    idleQueue: length <= 9 ? undefined : reader.takeNil() ? undefined : readAppendResponsePartitionsItemItemsItemIdleQueue(reader),
   }
-  if (length > 8) reader.skip(length - 8)
+  if (length > 10) reader.skip(length - 10)
   return value
 }
 
