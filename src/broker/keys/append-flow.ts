@@ -2,12 +2,14 @@
 
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
 import type { append } from '../../formats/protocol/keys/key-apis.ts'
+import type { KeyIndex } from '../../io/storage/keys/key-index.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { MEMORY_BYTES_PER_ITEM } from '../../model/memory-budgets.ts'
 import { TIMERS_TOPIC } from '../../model/topic-name.ts'
 import { toPartitionError } from '../common/partition-error.ts'
+import type { LeaderRole } from '../partition/leader-role.ts'
 import { LEADER_EPOCH_WAIT_MAX_MS } from '../requests/produce-flow.ts'
-import { type ItemResult, type ItemValidator, validateItem } from './append-item.ts'
+import { type ItemRequest, type ItemResult, type ItemValidator, validateItem } from './append-item.ts'
 import { type KeyServices, requireKeyCount } from './key-requests.ts'
 import { PartitionAppend } from './partition-append.ts'
 
@@ -15,11 +17,23 @@ type Request = RequestOf<typeof append>
 type Response = ResponseOf<typeof append>
 type PartitionRequest = Request['partitions'][number]
 
+/** The items of a request for one partition that this broker leads. */
+export interface AppendTarget {
+  readonly role: LeaderRole
+  readonly index: KeyIndex | null
+  readonly items: readonly ItemRequest[]
+  readonly payload: Uint8Array
+  readonly deadlineMs: number
+}
+
+/** Does what must precede the append to a partition, and resolves to the validator of its items. */
+type BeforeAppend = (target: AppendTarget) => Promise<ItemValidator>
+
 export async function handleAppend(
   services: KeyServices,
   { partitions, timeoutMs }: Request,
   payload: Uint8Array,
-  validate: ItemValidator = validateItem,
+  beforeAppend: BeforeAppend | null = null,
 ): Promise<Response> {
   let end = 0
   let itemCount = 0
@@ -42,7 +56,7 @@ export async function handleAppend(
   try {
     const prepared = await Promise.all(
       partitions.map((target, i) =>
-        prepare(services, target, payloads[i]!, { timeoutMs, validate }).catch(toPartitionError),
+        prepare(services, target, payloads[i]!, { timeoutMs, beforeAppend }).catch(toPartitionError),
       ),
     )
     // All partitions append in one step, so that they share a fetch and an fsync on each replica.
@@ -61,7 +75,7 @@ async function prepare(
   services: KeyServices,
   target: PartitionRequest,
   payload: Uint8Array,
-  { timeoutMs, validate }: { readonly timeoutMs: number; readonly validate: ItemValidator },
+  { timeoutMs, beforeAppend }: { readonly timeoutMs: number; readonly beforeAppend: BeforeAppend | null },
 ): Promise<PartitionAppend> {
   const { registry, environment } = services
   const deadlineMs = environment.clock.monotonicMs() + timeoutMs
@@ -73,6 +87,10 @@ async function prepare(
   if (role.isInternal || role.limits.topicName === TIMERS_TOPIC)
     throw new VltavaError('INVALID_TOPIC', 'The topic is internal, so it takes no appends.')
   role.checkEpoch(target.currentLeaderEpoch)
+  const validate =
+    beforeAppend === null
+      ? validateItem
+      : await beforeAppend({ role, index: partition.keyIndex, items: target.items, payload, deadlineMs })
   const operation = new PartitionAppend(services, role, partition.keyIndex, deadlineMs)
   await operation.prepare(target.items, payload, validate)
   return operation

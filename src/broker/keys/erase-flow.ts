@@ -11,6 +11,7 @@ import type { BrokerContext } from '../feature/broker-feature.ts'
 import { handleAppend } from './append-flow.ts'
 import type { ItemValidator } from './append-item.ts'
 import { indexRequiredError, type KeyServices, requireKeyCount, requireKeyPartition } from './key-requests.ts'
+import type { TimerErasure } from './timer-erasure.ts'
 
 const UNCONDITIONAL = {
   isIdGenerated: true,
@@ -20,7 +21,7 @@ const UNCONDITIONAL = {
 } as const
 
 export async function handleErase(
-  services: KeyServices,
+  services: KeyServices & { readonly timerErasure: TimerErasure },
   context: Pick<BrokerContext, 'image' | 'freshImage'>,
   request: RequestOf<typeof eraseKeys>,
 ): Promise<ResponseOf<typeof eraseKeys>> {
@@ -37,7 +38,9 @@ export async function handleErase(
       return { ...UNCONDITIONAL, key, batchBytes: batch.length }
     }),
   }))
-  return await handleAppend(services, { ...request, partitions }, concatBytes(batches), validateMarker)
+  return await handleAppend(services, { ...request, partitions }, concatBytes(batches), (target) =>
+    services.timerErasure.endTimers(target, validateMarker),
+  )
 }
 
 const validateMarker: ItemValidator = (services, role, { key }, batch) => {

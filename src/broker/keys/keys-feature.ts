@@ -1,12 +1,14 @@
 import { confirmLeader } from '../../formats/protocol/keys/confirm-leader.ts'
 import { eraseKeys, findErasures } from '../../formats/protocol/keys/erasure-apis.ts'
 import { append, getKeys } from '../../formats/protocol/keys/key-apis.ts'
+import { eraseTimers } from '../../formats/protocol/timers/erase-timers.ts'
 import type { KeyIndexes } from '../../io/storage/keys/key-indexes.ts'
 import type { LogDirectory } from '../../io/storage/log-directory.ts'
 import { partitionKey } from '../../model/ids.ts'
 import type { NodeFinding } from '../../model/problems.ts'
 import type { BrokerContext, BrokerFeature } from '../feature/broker-feature.ts'
 import { announceJobOutcomes } from '../queues/dead-letter-space.ts'
+import type { TimerCoordinator } from '../timers/timer-coordinator.ts'
 import { acceptLossCommand } from '../upkeep/record-loss.ts'
 import { handleAppend } from './append-flow.ts'
 import { handleErase } from './erase-flow.ts'
@@ -18,6 +20,7 @@ import { KeyChecker } from './key-checker.ts'
 import { KeyLookup } from './key-lookup.ts'
 import type { KeyServices } from './key-requests.ts'
 import { LeadershipConfirmer } from './leadership-confirmer.ts'
+import { TimerErasure } from './timer-erasure.ts'
 
 /** An index that is further behind takes noticeable time to catch up. */
 const LAG_REPORTED_MIN_RECORDS = 500_000
@@ -27,7 +30,10 @@ export type KeysFeature = BrokerFeature & Pick<KeyServices, 'indexes' | 'lookup'
 export function keysFeature(
   context: BrokerContext,
   parts: Pick<KeyServices, 'counters' | 'budget' | 'indexes'> &
-    Pick<KeyServices['jobs'], 'shares' | 'timers'> & { readonly directory: LogDirectory },
+    Pick<KeyServices['jobs'], 'shares'> & {
+      readonly timers: TimerCoordinator
+      readonly directory: LogDirectory
+    },
 ): KeysFeature {
   const { environment, registry } = context
   const { indexes } = parts
@@ -37,6 +43,7 @@ export function keysFeature(
     announceJobOutcomes(context, { topicId, partition })
   const jobs = { ...context, ...parts, leadership, partitions: new WeakMap() }
   const services = { ...parts, jobs, environment, registry, lookup, leadership, requestDiskReserve }
+  const erasing = { ...services, timerErasure: new TimerErasure(context, services) }
   const checker = new KeyChecker(context)
   const gets = new GetHandler(services)
   return {
@@ -50,7 +57,13 @@ export function keysFeature(
           permissions.may('describe', 'group', groupId),
         ),
       }))
-      router.handle(eraseKeys, async ({ body }) => ({ body: await handleErase(services, context, body) }))
+      router.handle(eraseKeys, async ({ body }) => ({ body: await handleErase(erasing, context, body) }))
+      router.handle(eraseTimers, async ({ body }) => ({
+        body: await parts.timers.eraseTimers({
+          ...body,
+          confirmLeadership: (role) => leadership.confirm(role),
+        }),
+      }))
       new ErasureStatus({ ...context, directory: parts.directory }).addHandlers(router)
       router.handle(findErasures, async ({ body }) => ({ body: await handleFindErasures(services, body) }))
       router.handle(getKeys, ({ body, connection, response }) => gets.handle(body, connection, response))

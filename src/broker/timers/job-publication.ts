@@ -49,7 +49,7 @@ export async function publishJobs(
       timer: { ...timer, job: timer.job && ({ ...timer.job, state: 'publishing' } as const) },
     }))
   const timeout = new AdaptiveTimeout(clock)
-  const committed = log.commit(packTimers(marks, cpu).map((builder) => builder.build()))
+  const committed = log.commitCopies(packTimers(marks, cpu).map((builder) => builder.build()))
   const marked = current.map((write) => ({
     ...write,
     timers: write.timers.map((due) => ({
@@ -57,10 +57,13 @@ export async function publishJobs(
       entry: log.index.tables.get(write.topicId)!.get(due.entry)!,
     })),
   }))
-  await timeout.run(0, () => committed)
   const published: PublishedJobs = { stored: [], duplicates: [], failed: [] }
-  const appendTimeoutMs = Math.min(Math.ceil(timeout.atLeast(timeoutMs)), APPEND_TIMEOUT_MAX_MS)
-  await Promise.all(marked.map((write) => appendJobs(context, write, appendTimeoutMs, published)))
+  const inFlight = marked.flatMap(({ timers }) => timers)
+  await log.whilePublishingJobs(inFlight, async () => {
+    await timeout.run(0, () => committed)
+    const appendTimeoutMs = Math.min(Math.ceil(timeout.atLeast(timeoutMs)), APPEND_TIMEOUT_MAX_MS)
+    await Promise.all(marked.map((write) => appendJobs(context, write, appendTimeoutMs, published)))
+  })
   await endTimers(context, log, [...published.stored, ...published.duplicates], timestampMs)
   return published
 }
@@ -75,7 +78,7 @@ export function endTimers(
   const current = timers.filter(({ entry }) => log.mayPublish(entry))
   const keys = current.filter(({ successor }) => successor === undefined).map(({ timer }) => timer.storedKey)
   const tombstones = keys.length === 0 ? [] : [buildTombstones(keys, timestampMs, cpu)]
-  return log.commit([...tombstones, ...buildSuccessors(current, timestampMs, cpu)])
+  return log.commitCopies([...tombstones, ...buildSuccessors(current, timestampMs, cpu)])
 }
 
 async function appendJobs(

@@ -15,6 +15,7 @@ import { CoordinatorShards } from '../coordinator-runtime/coordinator-shards.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
 import type { TimerAppend, TimerAppends } from '../requests/timer-append.ts'
 import type { JobTimersResponse, JobTimersUpdate } from './job-timer-updates.ts'
+import type { KeyTimersRequest, KeyTimersResponse } from './key-timers.ts'
 import { ScheduleCalculator } from './schedule-calculator.ts'
 import { TimerClock, type TimerClockOptions } from './timer-clock.ts'
 import type { TimerCounts } from './timer-dispatcher.ts'
@@ -103,6 +104,11 @@ export class TimerCoordinator implements TimerAppends {
   async updateJobTimers(update: JobTimersUpdate): Promise<JobTimersResponse> {
     await this.#shards.waitWhileLoading(update.partition, HOLD_MAX_MS)
     return await this.#shards.forPartition(update.partition).updateJobTimers(update)
+  }
+
+  async eraseTimers(request: KeyTimersRequest): Promise<KeyTimersResponse> {
+    await this.#shards.waitWhileLoading(request.partition, HOLD_MAX_MS)
+    return await this.#shards.forPartition(request.partition).eraseTimers(request)
   }
 
   /** The counts of all loaded partitions that this broker leads. A target can appear once for each. */

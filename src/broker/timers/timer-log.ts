@@ -9,7 +9,7 @@ import { forEachBatch } from '../../formats/record/batch-reader.ts'
 import { RecordCursor } from '../../formats/record/record-cursor.ts'
 import type { LeaderAppendResult } from '../../io/storage/append/append-queue.ts'
 import { VltavaError } from '../../model/errors.ts'
-import type { Offset } from '../../model/ids.ts'
+import type { Offset, TopicId } from '../../model/ids.ts'
 import type { BrokerEnvironment } from '../common/broker-environment.ts'
 import type { ShardLoader } from '../coordinator-runtime/shard-loader.ts'
 import { whenOffsetCommitted } from '../coordinator-runtime/shard-writer.ts'
@@ -26,8 +26,13 @@ const SCANNED_MAX_BYTES = 32 * 1024 * 1024
 const KEPT_MAX_BYTES = 4 * 1024 * 1024
 const YIELD_AFTER_BYTES = 1024 * 1024
 
+export interface ReadTimer extends DueTimer {
+  /** Of its record. */
+  readonly timestampMs: number
+}
+
 export interface ReadTimers {
-  readonly timers: readonly DueTimer[]
+  readonly timers: readonly ReadTimer[]
   readonly unreadable: readonly { readonly entry: IndexedTimer; readonly error: VltavaError }[]
   /** How many of the entries were dealt with, from the first. At least one. */
   readonly count: number
@@ -44,6 +49,9 @@ export class TimerLog {
   readonly #onAppended: AppendListener
   /** The hashes of the timers that the writer is about to replace. A collision only makes another timer wait with them. */
   readonly #reserved = new Set<number>()
+  /** The timers that are being appended as jobs, which needs no transaction. */
+  readonly #jobsInFlight = new Set<readonly DueTimer[]>()
+  #copiedBelow: Offset
   #lastWrite: Promise<unknown> = Promise.resolve()
 
   constructor(
@@ -57,10 +65,31 @@ export class TimerLog {
     this.role = loader.role
     this.index = index
     this.#onAppended = onAppended
+    this.#copiedBelow = index.endOffset
   }
 
   get hasEnded(): boolean {
     return this.#loader.hasEnded
+  }
+
+  /** From this offset on, no record is a broker's copy of an earlier timer. Any record of an earlier leader may be one. */
+  get copiedBelow(): Offset {
+    return this.#copiedBelow
+  }
+
+  /** The timers of the target that this leader, or an open transaction of an earlier one, is writing to it. */
+  publishing(topicId: TopicId): Pick<IndexedTimer, 'keyHash'>[] {
+    const jobs = [...this.#jobsInFlight].flat().filter(({ entry }) => entry.topicId === topicId)
+    return [...this.index.inPublishingTransactions(topicId), ...jobs.map(({ entry }) => entry)]
+  }
+
+  async whilePublishingJobs(timers: readonly DueTimer[], task: () => Promise<void>): Promise<void> {
+    this.#jobsInFlight.add(timers)
+    try {
+      await task()
+    } finally {
+      this.#jobsInFlight.delete(timers)
+    }
   }
 
   /** Whether the broker may end or advance the timer with an append in this turn of the event loop. */
@@ -98,18 +127,29 @@ export class TimerLog {
       throw new VltavaError('NOT_LEADER_OR_FOLLOWER')
   }
 
+  /** Like `commit`, for batches that may hold pending timers again, or the successors of schedules. */
+  commitCopies(batches: readonly Uint8Array[]): Promise<void> {
+    const committed = this.commit(batches)
+    if (batches.length > 0) this.#copiedBelow = this.index.endOffset
+    return committed
+  }
+
   /** Reads the records of the entries, as far as the limits allow. It leaves out those that were replaced and compacted away. */
   async readTimers(entries: readonly IndexedTimer[]): Promise<ReadTimers> {
     const { cpu, clock } = this.#environment
     const unread = new Map(entries.map((each) => [each.offset, each]))
-    const found = new Map<Offset, DueTimer>()
+    const found = new Map<Offset, ReadTimer>()
     const unreadable: { readonly entry: IndexedTimer; readonly error: VltavaError }[] = []
     const bytes = { scanned: 0, kept: 0, yieldedAt: 0 }
     const visit = (cursor: RecordCursor): void => {
       const wanted = unread.get(cursor.offset)
       bytes.scanned += cursor.recordEnd - cursor.recordPosition
       if (wanted === undefined) return
-      found.set(cursor.offset, { entry: wanted, timer: readTimer(cursor, cpu) })
+      found.set(cursor.offset, {
+        entry: wanted,
+        timer: readTimer(cursor, cpu),
+        timestampMs: cursor.timestampMs,
+      })
       unread.delete(cursor.offset)
       bytes.kept += cursor.recordEnd - cursor.recordPosition
     }
@@ -148,9 +188,9 @@ export class TimerLog {
   }
 
   /** The pending timers of the batch at this offset, with the timestamps of their records. */
-  async readBatch(baseOffset: Offset): Promise<readonly (DueTimer & { readonly timestampMs: number })[]> {
+  async readBatch(baseOffset: Offset): Promise<readonly ReadTimer[]> {
     const { cpu } = this.#environment
-    const timers: (DueTimer & { readonly timestampMs: number })[] = []
+    const timers: ReadTimer[] = []
     await this.#visitFrom(baseOffset, 1, (cursor) => {
       if (cursor.valueBytes < 0) return
       const key = cursor.key()!

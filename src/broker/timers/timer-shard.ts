@@ -15,6 +15,7 @@ import type { Shard } from '../coordinator-runtime/coordinator-shards.ts'
 import type { Replay, ShardLoader } from '../coordinator-runtime/shard-loader.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
 import { applyJobTimerUpdates, type JobTimersResponse, type JobTimersUpdate } from './job-timer-updates.ts'
+import { endKeyTimers, type KeyTimersRequest, type KeyTimersResponse } from './key-timers.ts'
 import { TimerDispatcher, type TimerDispatcherOptions } from './timer-dispatcher.ts'
 import { TimerLog } from './timer-log.ts'
 import { TimerUpkeep } from './timer-upkeep.ts'
@@ -140,6 +141,11 @@ export class TimerShard implements Shard {
   /** The shard must be loaded. */
   updateJobTimers(update: JobTimersUpdate): Promise<JobTimersResponse> {
     return applyJobTimerUpdates(this.#options, { log: this.#loaded!.log, writer: this.writer }, update)
+  }
+
+  /** The shard must be loaded. */
+  eraseTimers(request: KeyTimersRequest): Promise<KeyTimersResponse> {
+    return endKeyTimers(this.#options, this.#loaded!.log, request)
   }
 
   /** Selects one more than the limit, to know whether another page follows. */

@@ -62,7 +62,7 @@ export async function writeTransaction(
   ]
   // If the timer topic is slow, the targets probably are too, and a timeout would waste the whole transaction.
   const timeout = new AdaptiveTimeout(clock)
-  await timeout.run(0, () => log.commit(batches))
+  await timeout.run(0, () => log.commitCopies(batches))
   const errors = await options.peers.produce(built, {
     transactionalId,
     timeoutMs: timeout.atLeast(timeoutMs),

@@ -111,7 +111,7 @@ export class TimerUpkeep {
     const timers = (await this.#log.readBatch(baseOffset)).filter(({ entry }) =>
       this.#log.index.isLatest(entry),
     )
-    await this.#log.commit(packTimers(timers, cpu).map((builder) => builder.build()))
+    await this.#log.commitCopies(packTimers(timers, cpu).map((builder) => builder.build()))
   }
 
   /** A broker distrusts a clock that is far ahead of its newest record, so on an idle cluster a far timer would never be due. */

@@ -15,6 +15,7 @@ import { BATCH_ABSOLUTE_MAX_BYTES, TIMER_BATCH_BYTES } from '../../model/limits.
 import { JOB_TIMER_STATES } from '../../model/queues/jobs.ts'
 import type { TimerSchedule } from '../../model/timers/schedule.ts'
 import { PUBLISHED_TIMER_HEADERS } from '../../model/timers/timer-headers.ts'
+import type { KeySlice } from '../log/key-map.ts'
 
 export const TOPIC_ID_BYTES = 22
 /** On the first tombstone of a publishing transaction: the number of its transactional id, in decimal. */
@@ -131,6 +132,17 @@ export function storedJob({ bytes, valuePosition, valueBytes }: RecordCursor): S
   if (valueBytes <= 0 || bytes[valuePosition] !== JOB_VERSION) return undefined
   const state = JOB_TIMER_STATES[bytes[valuePosition + JOB_STATE_POSITION]!]!
   return { state, freeBelow: readUint48(bytes, valuePosition + FREE_BELOW_POSITION) }
+}
+
+/** Where the key of the published record is; null if it has none, or the record ends a timer. */
+export function storedTargetKey({ bytes, valuePosition, valueBytes }: RecordCursor): KeySlice | null {
+  const length = valueBytes < 0 ? -1 : readInt32(bytes, valuePosition + KEY_LENGTH_POSITION)
+  if (length < 0) return null
+  const version = bytes[valuePosition]
+  let position = version === JOB_VERSION ? JOB_STATE_POSITION + 1 : FIXED_BYTES
+  if (version === SCHEDULE_VERSION)
+    position = DEFINITION_POSITION + readInt32(bytes, valuePosition + DEFINITION_LENGTH_POSITION)
+  return { bytes, position: valuePosition + position, length }
 }
 
 /** Copies the timer at the cursor, so that it does not keep its batch in memory. */

@@ -23,9 +23,10 @@ import {
   storedDoneUntilMs,
   storedDueMs,
   storedJob,
+  storedTargetKey,
   TOPIC_ID_BYTES,
 } from './stored-timer.ts'
-import { CANCELLED, HELD, type IdHash, type IndexedTimer, TimerTable } from './timer-table.ts'
+import { CANCELLED, HELD, type IdHash, type IndexedTimer, NO_KEY, TimerTable } from './timer-table.ts'
 
 /** A batch above this size, whose due times are further apart than this, would be read many times for a few timers each. */
 const SCATTERED_BATCH_MIN_BYTES = 4 * TIMER_BATCH_BYTES
@@ -42,6 +43,8 @@ interface Change extends IdHash {
   /** null unless it is a schedule. */
   readonly doneUntilMs: number | null
   readonly isCancelledJob: boolean
+  /** Of the target key. A tombstone has NO_KEY, except that a publisher's has the hash of the timer that it ends. */
+  readonly keyHash: number
   /** null outside a transaction. */
   readonly producerId: number | null
 }
@@ -101,6 +104,24 @@ export class TimerIndex {
     return (this.#uncommitted.get(timer.high) ?? []).some(
       (change) =>
         isSameTimer(change, timer) && this.#transactions.get(change.producerId!)!.publisher !== null,
+    )
+  }
+
+  hashOfKey(targetKey: Uint8Array): number {
+    return this.#hashKey({ bytes: targetKey, position: 0, length: targetKey.length })
+  }
+
+  /** The timers of the target that a broker's open transaction publishes, also those that were cancelled or replaced since. */
+  inPublishingTransactions(topicId: TopicId): Pick<IndexedTimer, 'keyHash'>[] {
+    return [...this.#transactions.values()].flatMap(({ publisher, changes }) =>
+      publisher === null ? [] : changes.filter((change) => change.topicId === topicId),
+    )
+  }
+
+  /** Whether an open transaction replaces the timer by one with another target key. */
+  mayGetAnotherKey(timer: IndexedTimer): boolean {
+    return (this.#uncommitted.get(timer.high) ?? []).some(
+      (change) => isSameTimer(change, timer) && change.dueMs !== null && change.keyHash !== timer.keyHash,
     )
   }
 
@@ -165,7 +186,10 @@ export class TimerIndex {
     return transaction
   }
 
-  #hold(change: Change, transaction: OpenTransaction): void {
+  #hold(record: Change, transaction: OpenTransaction): void {
+    const isPublishing = transaction.publisher !== null && record.dueMs === null
+    const published = isPublishing && this.tables.get(record.topicId)?.get(record)
+    const change = published ? { ...record, keyHash: published.keyHash } : record
     // Only the last record of an id in a transaction can count. Dropping the others keeps the lists short.
     this.#release(change, (other) => other.producerId === change.producerId)
     this.#uncommitted.set(change.high, [...(this.#uncommitted.get(change.high) ?? []), change])
@@ -219,6 +243,7 @@ export class TimerIndex {
     const { high, middle, low } = this.#hash(id)
     const dueMs = valueBytes < 0 ? null : storedDueMs(cursor)
     const topicId = this.#topicIdAt(bytes, keyPosition)
+    const targetKey = storedTargetKey(cursor)
     return {
       high,
       middle,
@@ -228,6 +253,7 @@ export class TimerIndex {
       dueMs,
       doneUntilMs: storedDoneUntilMs(cursor),
       isCancelledJob: storedJob(cursor)?.state === 'cancelled',
+      keyHash: targetKey === null ? NO_KEY : this.#hashKey(targetKey),
       producerId,
     }
   }
@@ -240,6 +266,11 @@ export class TimerIndex {
     if (length < TOPIC_ID_BYTES)
       this.#lastTopicId = this.#cpu.decodeUtf8(bytes.subarray(position, position + TOPIC_ID_BYTES))
     return this.#lastTopicId
+  }
+
+  #hashKey(key: KeySlice): number {
+    const hash = halfSipHash(key, this.#seeds[0]) | 0
+    return hash === NO_KEY ? NO_KEY + 1 : hash
   }
 
   #hash(id: KeySlice): IdHash {

@@ -1,4 +1,4 @@
-// The pending timers of one target topic, at 20 bytes each and without an object per timer. Entries are sorted by the hash of their
+// The pending timers of one target topic, at 24 bytes each and without an object per timer. Entries are sorted by the hash of their
 // id, in leaves of typed arrays. Each leaf knows its earliest due time, so finding the due timers reads only the leaves that have one.
 import type { Offset, TopicId } from '../../model/ids.ts'
 
@@ -20,7 +20,11 @@ export interface IndexedTimer extends IdHash, TimerPosition {
   /** The target. */
   readonly topicId: TopicId
   readonly flags: number
+  /** A keyed hash of the key that the published record gets; NO_KEY if it has none. */
+  readonly keyHash: number
 }
+
+export const NO_KEY = 0
 
 /** An open transaction has a later record for the id. */
 export const HELD = 1
@@ -30,13 +34,14 @@ export const BLOCKED = 2
 export const CANCELLED = 4
 const NOT_READY = HELD | BLOCKED
 
-// An entry is five words. The last has the flags (bits 0-2), the hash's byte (3-10), and the high bits of the offset (11-20) and
+// An entry is six words. The fifth has the flags (bits 0-2), the hash's byte (3-10), and the high bits of the offset (11-20) and
 // of the due time (21-31). That is enough for 2^42 records, and until the year 2248.
-const WORDS = 5
+const WORDS = 6
 const MIDDLE = 1
 const OFFSET = 2
 const DUE = 3
 const PACKED = 4
+const KEY = 5
 const FLAGS_MASK = 7
 const LEAF_ENTRIES_MAX = 512
 /** The objects of a leaf, besides its entries. */
@@ -88,7 +93,7 @@ export class TimerTable {
   }
 
   /** Adds the timer, or replaces the one with its id. */
-  set(id: IdHash, offset: Offset, dueMs: number, flags: number): void {
+  set(id: IdHash & { readonly keyHash?: number }, offset: Offset, dueMs: number, flags: number): void {
     if (this.#leaves.length === 0) this.#addLeaf(0, -(2 ** 31), new Int32Array(0))
     const index = this.#leafIndexOf(id)
     const leaf = this.#leaves[index]!
@@ -106,6 +111,7 @@ export class TimerTable {
     words[at + OFFSET] = offset
     words[at + DUE] = dueMs
     words[at + PACKED] = flags | (id.low << 3) | ((offset / 2 ** 32) << 11) | ((dueMs / 2 ** 32) << 21)
+    words[at + KEY] = id.keyHash ?? NO_KEY
     if (flags & BLOCKED) this.blockedCount++
     if (flags & CANCELLED) this.cancelledCount++
     else {
@@ -137,7 +143,7 @@ export class TimerTable {
   flag(id: IdHash, flag: number, isOn: boolean): void {
     const found = this.get(id)
     if (found !== null)
-      this.set(id, found.offset, found.dueMs, isOn ? found.flags | flag : found.flags & ~flag)
+      this.set(found, found.offset, found.dueMs, isOn ? found.flags | flag : found.flags & ~flag)
   }
 
   unblockAll(): void {
@@ -169,7 +175,27 @@ export class TimerTable {
     }
   }
 
-  #leafIndexOf({ high }: IdHash): number {
+  /**
+   * Continues the search for about this many entries, and returns whether more follow. The table may change between two calls, but
+   * not during one. An entry that it has throughout is visited exactly once.
+   */
+  search(search: KeySearch, entriesMax: number, visit: (timer: IndexedTimer) => void): boolean {
+    let searchedCount = 0
+    for (let index = this.#leafIndexOf({ high: search.fromHigh }); index < this.#leaves.length; index++) {
+      const { from, words, count } = this.#leaves[index]!
+      if (searchedCount >= entriesMax) {
+        search.fromHigh = from
+        return true
+      }
+      for (let at = 0; at < count * WORDS; at += WORDS)
+        if (search.wants(words[at + KEY]!) && words[at]! >= search.fromHigh)
+          visit(entryAt(this.#topicId, words, at))
+      searchedCount += count
+    }
+    return false
+  }
+
+  #leafIndexOf({ high }: Pick<IdHash, 'high'>): number {
     let first = 0
     let last = this.#leaves.length - 1
     while (first < last) {
@@ -235,6 +261,24 @@ export class TimerTable {
       this.#firstDueMs = Math.min(this.#firstDueMs, leaf.firstDueMs)
       this.#firstReadyMs = Math.min(this.#firstReadyMs, leaf.firstReadyMs)
     }
+  }
+}
+
+/** The state of a search for the timers with certain target keys. */
+export class KeySearch {
+  /** The entries with a lower `high` have been searched. */
+  fromHigh = -(2 ** 31)
+  readonly #keyHashes: ReadonlySet<number>
+  /** One bit for the low 16 bits of each hash. It rules out most entries much faster than the set. */
+  readonly #bits = new Int32Array(2 ** 11)
+
+  constructor(keyHashes: Iterable<number>) {
+    this.#keyHashes = new Set(keyHashes)
+    for (const hash of this.#keyHashes) this.#bits[(hash & 0xffff) >>> 5]! |= 1 << hash
+  }
+
+  wants(keyHash: number): boolean {
+    return (this.#bits[(keyHash & 0xffff) >>> 5]! & (1 << keyHash)) !== 0 && this.#keyHashes.has(keyHash)
   }
 }
 
@@ -333,5 +377,6 @@ function entryAt(topicId: TopicId, words: Int32Array, at: number): IndexedTimer 
     offset: offsetAt(words, at),
     dueMs: dueAt(words, at),
     flags: packed & FLAGS_MASK,
+    keyHash: words[at + KEY]!,
   }
 }

@@ -5,6 +5,7 @@ import {
   HELD,
   type IdHash,
   type IndexedTimer,
+  KeySearch,
   TimerSelection,
   TimerTable,
 } from '../../../src/core/timers/timer-table.ts'
@@ -46,8 +47,9 @@ describe('TimerTable', () => {
           offset: 2 ** 41 + step,
           dueMs: NOW_MS + random.below(500),
           flags: 0,
+          keyHash: step,
         }
-        table.set(id, timer.offset, timer.dueMs, 0)
+        table.set(timer, timer.offset, timer.dueMs, 0)
         model.set(id, timer)
       } else if (action < 800) {
         table.delete(id)
@@ -82,12 +84,38 @@ describe('TimerTable', () => {
     expect(table.sizeBytes).toBeLessThan(500)
   })
 
-  it('Q-27: 300,000 timers are due at once -> under 24 bytes each, and a round takes the first ones of the log', () => {
+  it.each([1, 2, 3])(
+    'seed %i: it changes during a search by key -> each lasting match is found once',
+    (seed) => {
+      const random = seededRandom(seed)
+      const table = new TimerTable('jobs')
+      // Hashes that differ only in their high bits pass the search's first test.
+      const hashes = [7, -7, 7 + 2 ** 16, 99]
+      const add = (middle: number) => {
+        const timer = { high: random.u32() | 0, middle, low: 0, keyHash: hashes[random.below(4)]! }
+        table.set(timer, middle, NOW_MS, 0)
+        return timer
+      }
+      const lasting = Array.from({ length: 3_000 }, (_, i) => add(i))
+      let passing = Array.from({ length: 5_000 }, () => add(1e6))
+      const search = new KeySearch([7, -7])
+      const found: number[] = []
+      while (table.search(search, 600, ({ middle }) => found.push(middle))) {
+        for (const timer of passing) table.delete(timer)
+        passing = Array.from({ length: random.below(5_000) }, () => add(1e6))
+      }
+      expect(found.filter((middle) => middle < 1e6).sort((a, b) => a - b)).toEqual(
+        lasting.filter(({ keyHash }) => Math.abs(keyHash) === 7).map(({ middle }) => middle),
+      )
+    },
+  )
+
+  it('Q-27: 300,000 timers are due at once -> under 28 bytes each, and a round takes the first ones of the log', () => {
     const random = seededRandom(1)
     const table = new TimerTable('jobs')
     for (let offset = 0; offset < 300_000; offset++)
       table.set({ high: random.u32() | 0, middle: offset, low: 0 }, offset, NOW_MS, 0)
-    expect(table.sizeBytes / table.size).toBeLessThan(24)
+    expect(table.sizeBytes / table.size).toBeLessThan(28)
     const round = select(table, { limit: 100, untilMs: NOW_MS, isReadyOnly: true })
     expect(round.map(({ offset }) => offset)).toEqual([...Array(100).keys()])
   })

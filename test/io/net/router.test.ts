@@ -350,6 +350,7 @@ describe('router', () => {
         'cancel-delayed-job': client,
         'jobs-cancelled': client,
         'update-job-timers': peer,
+        'erase-timers': peer,
         'leave-group': client,
         'commit-positions': client,
         'fetch-positions': client,

@@ -94,6 +94,7 @@ import { takeStandbyCut } from '../standby-cut.ts'
 import { surveyProblems } from '../surveys/problems.ts'
 import { surveyBroker, surveyLags, surveyLogs, surveyTopics } from '../surveys/surveys.ts'
 import { surveyTraffic } from '../surveys/traffic.ts'
+import { eraseTimers } from '../timers/erase-timers.ts'
 import { updateJobTimers } from '../timers/job-timers.ts'
 import { TIMER_APIS } from '../timers/timers.ts'
 import { changeTopic, createPartitions, createTopic, deleteTopic } from '../topics.ts'
@@ -218,6 +219,7 @@ export const APIS: readonly AnyApi[] = [
   cancelDelayedJob,
   jobsCancelled,
   updateJobTimers,
+  eraseTimers,
   loadShareState,
   readShareState,
   writeShareState,

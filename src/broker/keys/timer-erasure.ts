@@ -1,0 +1,213 @@
+// Ends the timers of a key before its erasure marker is appended, so that whatever they have published lies before the marker.
+//
+// It takes two rounds if the key has timers. The first only learns how far each partition of the timer topic reaches, and the second
+// ends the timers below that offset. In between, this leader checks that the erasure is no duplicate. So a request that arrives late,
+// after a retry has completed the erasure, cannot end a timer that was written since.
+import { forEachConcurrently } from '../../base/async/for-each-concurrently.ts'
+import { settledWithin } from '../../base/async/settled-within.ts'
+import { RateLimitedLog } from '../../base/rate-limited-log.ts'
+import type { TopicImage } from '../../core/metadata/cluster-image.ts'
+import type { RequestOf } from '../../formats/protocol/api.ts'
+import { eraseTimers } from '../../formats/protocol/timers/erase-timers.ts'
+import { VltavaError } from '../../model/errors.ts'
+import type { Offset, PartitionIndex } from '../../model/ids.ts'
+import { KEYS_PER_REQUEST_MAX } from '../../model/keys.ts'
+import { TIMERS_TOPIC } from '../../model/topic-name.ts'
+import { findCoordinatorTopic, TIMER_COORDINATOR_TOPIC } from '../cluster/coordinator-topic.ts'
+import { PeerRequestBatcher } from '../cluster/peer-request-batcher.ts'
+import type { BrokerContext } from '../feature/broker-feature.ts'
+import type { AppendTarget } from './append-flow.ts'
+import type { ItemRequest, ItemValidator } from './append-item.ts'
+import { ItemSearch } from './item-search.ts'
+import {
+  INDEX_WAIT_MAX_MS,
+  type KeyServices,
+  LOOKUPS_IN_FLIGHT_MAX,
+  logChangedError,
+} from './key-requests.ts'
+
+/** The other keys of a request wait too, so the client retries after this long, or after half of its timeout. */
+const WAIT_MAX_MS = 5_000
+/** Between two rounds that wait for a publication. */
+const PAUSE_MS = 20
+/** How long an erasure waits for the controller to confirm that the cluster has no timer topic. */
+const METADATA_WAIT_MAX_MS = 500
+/** For each partition of the timer topic. Further erasures wait, and then share a request and its search. */
+const REQUESTS_IN_FLIGHT_MAX = 2
+/** The keys must fit into the header of a request. */
+const KEYS_MAX_BYTES = 256 * 1024
+
+type Query = RequestOf<typeof eraseTimers>['items'][number] & { readonly deadlineMs: number }
+/** The `endBelow` of the next round; null if the key needs no further round. */
+type Answer = Offset | null | VltavaError
+
+interface Erasure {
+  readonly request: ItemRequest
+  readonly search: ItemSearch
+  /** The partitions of the timer topic that may still have timers of the key, with their `endBelow`. */
+  readonly open: Map<PartitionIndex, Offset | null>
+  error: VltavaError | null
+}
+
+export class TimerErasure {
+  readonly #context: BrokerContext
+  readonly #services: KeyServices
+  readonly #warnings: RateLimitedLog
+  readonly #queries: PeerRequestBatcher<Query, Answer, PartitionIndex>
+  readonly #metadataReads: PeerRequestBatcher<null, null, null>
+
+  constructor(context: BrokerContext, services: KeyServices) {
+    this.#context = context
+    this.#services = services
+    this.#warnings = new RateLimitedLog(context.environment)
+    this.#queries = new PeerRequestBatcher({
+      send: (partition, queries) => this.#send(partition, queries),
+      inFlightMax: REQUESTS_IN_FLIGHT_MAX,
+      itemsMax: KEYS_PER_REQUEST_MAX,
+      sizeLimit: { sizeOf: ({ key }) => key.length, maxBytes: KEYS_MAX_BYTES },
+    })
+    this.#metadataReads = new PeerRequestBatcher({
+      send: (_, callers) => context.freshImage().then(() => callers),
+      inFlightMax: 1,
+      itemsMax: Number.POSITIVE_INFINITY,
+    })
+  }
+
+  /** Resolves to a validator that also refuses the markers whose keys may still have timers. */
+  async endTimers(target: AppendTarget, validate: ItemValidator): Promise<ItemValidator> {
+    const { environment, tasks } = this.#context
+    const { clock } = environment
+    const nowMs = clock.monotonicMs()
+    const deadlineMs = nowMs + Math.min(WAIT_MAX_MS, (target.deadlineMs - nowMs) / 2)
+    const topic = await this.#findTimerTopic(deadlineMs)
+    if (topic === null) return validate
+    const { valid, errors } = this.#validErasures(target, validate, topic)
+    let pending = valid
+    for (let round = 0; pending.length > 0; round++) {
+      if (round > 1) await tasks.sleep(PAUSE_MS)
+      // A deposed leader could miss the marker of a retry.
+      if (round > 0)
+        await this.#services.leadership.confirm(target.role, target.deadlineMs - clock.monotonicMs())
+      pending = await this.#withoutDuplicates(target, pending)
+      const isAnswered = await this.#runRound(target, pending, deadlineMs)
+      const isOver = !isAnswered || clock.monotonicMs() + PAUSE_MS >= deadlineMs || tasks.isStopped
+      pending = pending.filter(({ open }) => open.size > 0)
+      for (const { request, open, error } of pending)
+        if (error !== null || isOver) errors.set(request, error ?? remainingError(open))
+      pending = pending.filter(({ request }) => !errors.has(request))
+    }
+    return (services, role, request, batch) => {
+      if (errors.has(request)) throw errors.get(request)
+      return validate(services, role, request, batch)
+    }
+  }
+
+  /** The first delayed send creates the topic, and can be acknowledged before this broker has heard of it. */
+  async #findTimerTopic(deadlineMs: number): Promise<TopicImage | null> {
+    const { clock } = this.#context.environment
+    if (this.#timerTopic === null) {
+      const waitMs = Math.min(METADATA_WAIT_MAX_MS, deadlineMs - clock.monotonicMs())
+      await settledWithin(clock, [this.#metadataReads.send(null, null)], Math.max(0, waitMs))
+    }
+    return this.#timerTopic
+  }
+
+  get #timerTopic(): TopicImage | null {
+    return findCoordinatorTopic(this.#context.newestImage(), TIMER_COORDINATOR_TOPIC)
+  }
+
+  /** An invalid item stays refused, even if its topic gets a key index meanwhile: its timers were not ended. */
+  #validErasures(
+    { role, index, items, payload }: AppendTarget,
+    validate: ItemValidator,
+    timers: TopicImage,
+  ): { readonly valid: Erasure[]; readonly errors: Map<ItemRequest, unknown> } {
+    const valid: Erasure[] = []
+    const errors = new Map<ItemRequest, unknown>()
+    let end = 0
+    for (const request of items) {
+      end += request.batchBytes
+      const batch = payload.subarray(end - request.batchBytes, end)
+      try {
+        const id = validate(this.#services, role, request, batch)
+        if (index === null) throw new VltavaError('KEY_INDEX_LOADING')
+        const search = new ItemSearch({ replica: role, index }, { request, batch, id, sendId: null })
+        const open = new Map(timers.partitions.map(({ partition }) => [partition, null]))
+        valid.push({ request, search, open, error: null })
+      } catch (thrown) {
+        errors.set(request, thrown)
+      }
+    }
+    return { valid, errors }
+  }
+
+  async #withoutDuplicates(
+    { index, deadlineMs }: AppendTarget,
+    erasures: readonly Erasure[],
+  ): Promise<Erasure[]> {
+    const { indexes, lookup, environment } = this.#services
+    const untilMs = Math.min(deadlineMs, environment.clock.monotonicMs() + INDEX_WAIT_MAX_MS)
+    do {
+      while (!index!.isCurrent) await indexes.whenAdvanced(index!, untilMs)
+      await forEachConcurrently(erasures, LOOKUPS_IN_FLIGHT_MAX, ({ search }) => search.advance(lookup))
+      if (erasures.every(({ search }) => search.finish()))
+        return erasures.filter(({ search }) => search.original === null)
+    } while (environment.clock.monotonicMs() < deadlineMs)
+    throw logChangedError()
+  }
+
+  /** Resolves to whether every partition has answered by the deadline. */
+  async #runRound(
+    { role }: AppendTarget,
+    erasures: readonly Erasure[],
+    deadlineMs: number,
+  ): Promise<boolean> {
+    const { clock } = this.#context.environment
+    const answers = erasures.flatMap((erasure) =>
+      Array.from(erasure.open, async ([partition, endBelow]) => {
+        const query = { topicId: role.topicId, key: erasure.request.key!, endBelow, deadlineMs }
+        const answer = await this.#queries.send(partition, query)
+        if (answer instanceof VltavaError) erasure.error ??= answer
+        else if (answer === null) erasure.open.delete(partition)
+        else erasure.open.set(partition, answer)
+      }),
+    )
+    const answered = Promise.all(answers).then(() => true)
+    const waited = settledWithin(clock, [answered], Math.max(0, deadlineMs - clock.monotonicMs()))
+    return await Promise.race([answered, waited.then(() => false)])
+  }
+
+  async #send(partition: PartitionIndex, queries: readonly Query[]): Promise<readonly Answer[]> {
+    const { environment, peers } = this.#context
+    const timeoutMs = Math.ceil(
+      Math.max(...queries.map(({ deadlineMs }) => deadlineMs)) - environment.clock.monotonicMs(),
+    )
+    const items = queries.map(({ topicId, key, endBelow }) => ({ topicId, key, endBelow }))
+    try {
+      if (timeoutMs <= 0) throw new VltavaError('REQUEST_TIMED_OUT')
+      const leader = { topicId: this.#timerTopic!.topicId, partition }
+      const { body } = await peers.toLeader(leader, eraseTimers, { partition, items }, { timeoutMs })
+      return body.remaining.map((isRemaining) => (isRemaining ? body.endOffset : null))
+    } catch (cause) {
+      if (!(cause instanceof VltavaError)) throw cause
+      if (cause.code !== 'UNSUPPORTED_VERSION') {
+        const detail = `The key was not erased: partition ${partition} of ${TIMERS_TOPIC} may hold its delayed records, and is not available. ${cause.message}`
+        const error = new VltavaError('REQUEST_TIMED_OUT', detail, { cause })
+        return queries.map(() => error)
+      }
+      this.#warnings.warn('timers-not-erased', {
+        partition,
+        advice: `the leader of this partition of ${TIMERS_TOPIC} runs an older release, so it still publishes the delayed records and schedules of erased keys; erase those keys again after the upgrade`,
+      })
+      return queries.map(() => null)
+    }
+  }
+}
+
+function remainingError(open: Erasure['open']): VltavaError {
+  const [partition] = open.keys()
+  return new VltavaError(
+    'REQUEST_TIMED_OUT',
+    `The key was not erased: partition ${partition} of ${TIMERS_TOPIC} has not confirmed in time that the key's delayed records have ended. Its leader may be slow, one of them may be on its way to the topic, or an open transaction may replace one. Try again, and check "vltava cluster health" if this lasts.`,
+  )
+}

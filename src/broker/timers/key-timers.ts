@@ -1,0 +1,165 @@
+// Serves `erase-timers` for one partition of the timer topic. The index has a hash of each timer's target key, so this reads from
+// the log only the timers that it is about to end.
+import { toByteString } from '../../base/byte-string.ts'
+import { groupBy } from '../../base/group-by.ts'
+import { cancelled, publishesJob, sendIdOf } from '../../core/timers/job-timer.ts'
+import { buildTombstones, packTimers } from '../../core/timers/stored-timer.ts'
+import { refusalBy } from '../../core/timers/target-topic.ts'
+import { type IndexedTimer, KeySearch } from '../../core/timers/timer-table.ts'
+import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
+import type { eraseTimers } from '../../formats/protocol/timers/erase-timers.ts'
+import { VltavaError } from '../../model/errors.ts'
+import type { TopicId } from '../../model/ids.ts'
+import { TIMER_ROUND_MAX } from '../../model/limits.ts'
+import { whenOffsetCommitted } from '../coordinator-runtime/shard-writer.ts'
+import type { BrokerContext } from '../feature/broker-feature.ts'
+import type { LeaderRole } from '../partition/leader-role.ts'
+import { toTargetTopic } from './target-topics.ts'
+import type { TimerClock } from './timer-clock.ts'
+import type { ReadTimer, TimerLog } from './timer-log.ts'
+
+/** The entries of the index that are searched in one turn of the event loop, which takes about a millisecond. */
+const SEARCH_STEP_ENTRIES = 200_000
+/** The timers of one topic that a request reads. It reports the keys of the others as remaining. */
+const READ_TIMERS_MAX = 4 * TIMER_ROUND_MAX
+
+type Request = RequestOf<typeof eraseTimers>
+type Item = Request['items'][number]
+export type KeyTimersResponse = ResponseOf<typeof eraseTimers>
+
+export interface KeyTimersRequest extends Request {
+  readonly confirmLeadership: (role: LeaderRole) => Promise<void>
+}
+
+interface KeyTimersOptions extends Pick<BrokerContext, 'environment' | 'newestImage'> {
+  readonly timerClock: Pick<TimerClock, 'delayStartMs'>
+}
+
+export async function endKeyTimers(
+  options: KeyTimersOptions,
+  log: TimerLog,
+  { items, confirmLeadership }: KeyTimersRequest,
+): Promise<KeyTimersResponse> {
+  // A deposed leader lacks the newest timers.
+  await confirmLeadership(log.role)
+  const remaining = new Set<Item>()
+  for (const [topicId, ofTopic] of groupBy(items, ({ topicId }) => topicId))
+    for (const item of await new TopicErasure(options, log, topicId, ofTopic).run()) remaining.add(item)
+  // A failover could still lose a tombstone or a transaction's marker that the index has seen.
+  const { endOffset } = log.index
+  const isCommitted = endOffset <= log.role.highWatermark || (await whenOffsetCommitted(log.role, endOffset))
+  if (!isCommitted || log.hasEnded) throw new VltavaError('NOT_COORDINATOR')
+  return { remaining: items.map((item) => remaining.has(item)), endOffset }
+}
+
+class TopicErasure {
+  readonly #options: KeyTimersOptions
+  readonly #log: TimerLog
+  readonly #topicId: TopicId
+  readonly #itemsByHash: ReadonlyMap<number, readonly Item[]>
+  readonly #remaining = new Set<Item>()
+
+  constructor(options: KeyTimersOptions, log: TimerLog, topicId: TopicId, items: readonly Item[]) {
+    this.#options = options
+    this.#log = log
+    this.#topicId = topicId
+    this.#itemsByHash = groupBy(items, ({ key }) => log.index.hashOfKey(key))
+  }
+
+  /** Resolves to the items that must be repeated. */
+  async run(): Promise<ReadonlySet<Item>> {
+    // In the order of the log, neighbours share a read.
+    let unread = (await this.#search()).sort((a, b) => a.offset - b.offset)
+    while (unread.length > 0) {
+      const { timers, unreadable, count } = await this.#log.readTimers(unread)
+      for (const { entry } of unreadable) this.#keep(entry)
+      for (const entry of unread.slice(0, count)) this.#keepIfReplaced(entry)
+      await this.#end(timers)
+      unread = unread.slice(count)
+    }
+    // The index may no longer have these timers, because a cancellation can come too late.
+    for (const entry of this.#log.publishing(this.#topicId)) this.#keep(entry)
+    return this.#remaining
+  }
+
+  /** An entry stays in place when its timer is written again, so the search misses none while the index changes. */
+  async #search(): Promise<IndexedTimer[]> {
+    const { clock } = this.#options.environment
+    const search = new KeySearch(this.#itemsByHash.keys())
+    const found: IndexedTimer[] = []
+    const visit = (entry: IndexedTimer): void => {
+      if (!this.#itemsOf(entry).some((item) => this.#covers(item, entry))) return
+      if (found.length < READ_TIMERS_MAX) found.push(entry)
+      else this.#keep(entry)
+    }
+    while (this.#log.index.tables.get(this.#topicId)?.search(search, SEARCH_STEP_ENTRIES, visit)) {
+      await new Promise<void>((resolve) => clock.afterPendingIo(resolve))
+      if (this.#log.hasEnded) throw new VltavaError('NOT_COORDINATOR')
+    }
+    return found
+  }
+
+  /** Whether the item may end the timer. If not, the item remains, unless a client wrote the timer after the erasure began. */
+  #covers(item: Item, { offset }: IndexedTimer): boolean {
+    const { endBelow } = item
+    if (endBelow !== null && offset < endBelow) return true
+    if (endBelow === null || this.#log.copiedBelow > endBelow) this.#remaining.add(item)
+    return false
+  }
+
+  #keepIfReplaced(entry: IndexedTimer): void {
+    const current = this.#current(entry)
+    if (current === null || current.offset === entry.offset) return
+    for (const item of this.#itemsOf(current)) if (this.#covers(item, current)) this.#remaining.add(item)
+  }
+
+  /** Appends before its first await, so that the index is still as it was checked. */
+  async #end(read: readonly ReadTimer[]): Promise<void> {
+    const { environment, timerClock } = this.#options
+    const { cpu, clock } = environment
+    const timestampMs = timerClock.delayStartMs() ?? Math.max(0, Math.ceil(clock.wallMs()))
+    const tombstones: Uint8Array[] = []
+    const jobs: Parameters<typeof packTimers>[0][number][] = []
+    for (const stored of read) {
+      const { entry, timer } = stored
+      if (this.#current(entry)?.offset !== entry.offset) continue
+      const key = toByteString(timer.key!)
+      if (!this.#itemsOf(entry).some((item) => toByteString(item.key) === key && this.#covers(item, entry)))
+        continue
+      // A tombstone would also override the record of an open transaction, which is none of this key's.
+      if (this.#log.index.mayGetAnotherKey(entry) || this.#mayStillArrive(stored)) this.#keep(entry)
+      // As after a cancellation, the job's send id stays, so that a retry of the send stores nothing.
+      else if (timer.job?.state === 'pending')
+        jobs.push({ timer: cancelled(timer, sendIdOf(timer), timestampMs), timestampMs })
+      else tombstones.push(timer.storedKey)
+    }
+    await this.#log.commit([
+      ...(tombstones.length === 0 ? [] : [buildTombstones(tombstones, timestampMs, cpu)]),
+      ...packTimers(jobs, cpu).map((builder) => builder.build()),
+    ])
+  }
+
+  /**
+   * Whether an append of the job may be under way, also from a deposed leader. Nothing can recall it, so the dispatcher must finish
+   * the publication, which makes that append a duplicate. The mark of a schedule is a record that was written at or after its due time.
+   */
+  #mayStillArrive({ entry, timer, timestampMs }: ReadTimer): boolean {
+    const { environment, newestImage } = this.#options
+    if (!publishesJob(timer, environment.cpu)) return false
+    const isMarked = timer.job === undefined ? timestampMs >= timer.dueMs : timer.job.state === 'publishing'
+    const topic = newestImage().topics.get(entry.topicId)
+    return isMarked && topic !== undefined && refusalBy(toTargetTopic(topic), timer, environment.cpu) === null
+  }
+
+  #current(entry: IndexedTimer): IndexedTimer | null {
+    return this.#log.index.tables.get(this.#topicId)?.get(entry) ?? null
+  }
+
+  #itemsOf({ keyHash }: Pick<IndexedTimer, 'keyHash'>): readonly Item[] {
+    return this.#itemsByHash.get(keyHash) ?? []
+  }
+
+  #keep(entry: Pick<IndexedTimer, 'keyHash'>): void {
+    for (const item of this.#itemsOf(entry)) this.#remaining.add(item)
+  }
+}
