@@ -2,7 +2,9 @@
 // No index has their number, so the batches are read, within a budget. Offsets that were not read count as records.
 
 import { AbortedBatches } from '../../core/log/aborted-batches.ts'
-import { baseOffsetOf, batchSizeOf, nextOffsetOf } from '../../formats/record/batch-format.ts'
+import { decompressRecords } from '../../formats/record/batch-compression.ts'
+import { baseOffsetOf, batchSizeOf, nextOffsetOf, recordsCountOf } from '../../formats/record/batch-format.ts'
+import { RecordCursor } from '../../formats/record/record-cursor.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
 import { type ConsumerBound, hasOnlyRemoteFrom, type ReadRequest, type Replica } from './replica-read.ts'
@@ -21,6 +23,8 @@ export interface HiddenScan extends Pick<ReadRequest, 'waitsForStore'> {
   readonly maxBytes: number
   /** A lower limit that applies once a record is found. */
   readonly maxBytesWithRecord?: number
+  /** Whether the offsets of erased records count too. */
+  readonly countsErased?: boolean
 }
 
 export interface HiddenOffsets {
@@ -47,12 +51,18 @@ export function mayHideOffsetsFrom({ log }: Pick<Replica, 'log'>, offset: Offset
   return offset <= log.transactions.lastMarkerOffset || hasOnlyRemoteFrom(log, offset)
 }
 
+/** In a log that is not compacted, only erasures and accepted losses leave gaps. */
+export function mayHaveErasedFrom({ log }: Pick<Replica, 'log'>, offset: Offset): boolean {
+  return offset < log.compaction.compactedBelow && !log.compaction.isEnabled
+}
+
 /** @throws VltavaError as `Replica.read` does */
 export async function scanHiddenOffsets(replica: Replica, scan: HiddenScan): Promise<HiddenOffsets> {
   const { isolation, fromOffset, endOffset, waitsForStore, maxBytesWithRecord = scan.maxBytes } = scan
   const found = { count: 0, runStartOffset: fromOffset, runEndOffset: fromOffset, readBytes: 0 }
   let offset = fromOffset
-  while (offset < endOffset && mayHideOffsetsFrom(replica, offset)) {
+  const mayHaveErased = (): boolean => scan.countsErased === true && mayHaveErasedFrom(replica, offset)
+  while (offset < endOffset && (mayHideOffsetsFrom(replica, offset) || mayHaveErased())) {
     if (found.readBytes >= (offset > found.runEndOffset ? maxBytesWithRecord : scan.maxBytes)) break
     // The next role may have truncated the log below this one's bounds.
     if (replica.hasEnded) throw new VltavaError('NOT_LEADER_OR_FOLLOWER')
@@ -71,11 +81,28 @@ export async function scanHiddenOffsets(replica: Replica, scan: HiddenScan): Pro
           found.count += nextOffset - offset
           if (offset === fromOffset) found.runStartOffset = baseOffsetOf(part, at)
           if (offset === found.runEndOffset) found.runEndOffset = nextOffset
-        }
+        } else if (mayHaveErased())
+          found.count += countMissing(
+            replica,
+            part.subarray(at, at + batchSizeOf(part, at)),
+            offset,
+            nextOffset,
+          )
         offset = nextOffset
       }
   }
   return found
+}
+
+/** The offsets in a range of the batch that have no record. */
+function countMissing({ log }: Replica, batch: Uint8Array, fromOffset: Offset, endOffset: Offset): number {
+  const [baseOffset, nextOffset] = [baseOffsetOf(batch, 0), nextOffsetOf(batch, 0)]
+  const missing = nextOffset - baseOffset - recordsCountOf(batch, 0)
+  if (missing === 0 || (fromOffset === baseOffset && endOffset === nextOffset)) return missing
+  const cursor = new RecordCursor(batch, decompressRecords(batch, log.files.segments.context.cpu))
+  let count = endOffset - fromOffset
+  while (cursor.next()) if (fromOffset <= cursor.offset && cursor.offset < endOffset) count--
+  return count
 }
 
 /** Where the last `count` records before `endOffset` begin. Each round goes back by as many offsets as the last found hidden. */

@@ -1,4 +1,4 @@
-// Finds how much of a consumer's lag is transaction markers and aborted records.
+// Finds how much of a consumer's lag is transaction markers, aborted records and erased ones.
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
 import { CACHED_RECORD_TIMESTAMPS_MAX } from '../../model/limits.ts'
@@ -22,13 +22,14 @@ export interface HiddenLag {
 
 export class HiddenLagCache {
   /** `bounds` is null if the scan used up its budget, so that later records cannot change the result. */
-  readonly #scans = new TwoGenerationCache<HiddenLag & { readonly bounds: ReplicaBounds | null }>(
-    CACHED_RECORD_TIMESTAMPS_MAX,
-  )
+  readonly #scans = new TwoGenerationCache<
+    HiddenLag & { readonly bounds: ReplicaBounds | null; readonly erasures: number }
+  >(CACHED_RECORD_TIMESTAMPS_MAX)
 
   getCached(target: HiddenLagLookup): HiddenLag | null {
     const cached = this.#scans.get(offsetCacheKey(target))
-    if (cached === null || cached.bounds === null) return cached
+    if (cached === null || cached.erasures !== target.role.log.compaction.erasureCount) return null
+    if (cached.bounds === null) return cached
     const { lastStableOffset, highWatermark } = target.bounds
     return cached.bounds.lastStableOffset === lastStableOffset &&
       cached.bounds.highWatermark === highWatermark
@@ -40,6 +41,7 @@ export class HiddenLagCache {
   async read(target: HiddenLagLookup): Promise<HiddenLag | null> {
     const { role, offset, bounds, waitsForStore } = target
     const stableEndOffset = Math.max(offset, bounds.lastStableOffset)
+    const erasures = role.log.compaction.erasureCount
     try {
       const stable = await scanHiddenOffsets(role, {
         isolation: 'lastStableOffset',
@@ -47,6 +49,7 @@ export class HiddenLagCache {
         endOffset: stableEndOffset,
         maxBytes: HIDDEN_SCAN_MAX_BYTES,
         maxBytesWithRecord: EXACT_LAG_MAX_BYTES,
+        countsErased: true,
         waitsForStore,
       })
       const unstable = await scanHiddenOffsets(role, {
@@ -61,6 +64,7 @@ export class HiddenLagCache {
         firstRecordOffset:
           stable.runEndOffset < stableEndOffset ? stable.runEndOffset : unstable.runEndOffset,
         bounds: isFinal ? null : bounds,
+        erasures,
       })
     } catch (thrown) {
       if (thrown instanceof VltavaError) return null

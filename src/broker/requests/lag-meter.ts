@@ -8,7 +8,7 @@ import { measureLag } from '../../formats/protocol/groups/measure-lag.ts'
 import { type Offset, partitionKey } from '../../model/ids.ts'
 import type { Peers } from '../cluster/peers.ts'
 import type { BrokerEnvironment } from '../common/broker-environment.ts'
-import { mayHideOffsetsFrom } from '../partition/hidden-offsets.ts'
+import { mayHaveErasedFrom, mayHideOffsetsFrom } from '../partition/hidden-offsets.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
 import { blockingTransaction, isOnlyRemote } from '../partition/replica-read.ts'
 import { HiddenLagCache, type HiddenLagLookup } from './hidden-lag.ts'
@@ -134,7 +134,10 @@ export class LagMeter {
     const { clock } = this.#options.environment
     const affected = waiting
       .filter(
-        ({ role, offset, bounds }) => offset >= bounds.lastStableOffset || mayHideOffsetsFrom(role, offset),
+        ({ role, offset, bounds }) =>
+          offset >= bounds.lastStableOffset ||
+          mayHideOffsetsFrom(role, offset) ||
+          mayHaveErasedFrom(role, offset),
       )
       .toSorted((a, b) => a.result.lag - b.result.lag)
     return this.#forEachInTimeSlices(affected, async (entry) => {

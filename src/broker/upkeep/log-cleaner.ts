@@ -12,6 +12,7 @@ import type { BrokerEnvironment, CleanerSettings } from '../common/broker-enviro
 import type { Partition } from '../partition/partition.ts'
 import type { ClockCheck } from './clock-check.ts'
 import type { CompactionPeers } from './compaction-peers.ts'
+import type { LetterEraser } from './letter-eraser.ts'
 import type { CleanerResources, LogEraser } from './log-eraser.ts'
 
 /** The backoff for a log whose compaction failed, because of corruption or a full disk. */
@@ -33,6 +34,7 @@ export interface LogCleanerOptions {
   /** Without it, no tombstone or marker is removed. */
   readonly peers?: Pick<CompactionPeers, 'poll' | 'clear' | 'cleanedByAllBelow'>
   readonly eraser?: Pick<LogEraser, 'findDue' | 'erase'>
+  readonly letters?: Pick<LetterEraser, 'startRound' | 'endPauses'>
 }
 
 interface DueCompaction {
@@ -62,6 +64,7 @@ export class LogCleaner {
       cleanUp: () => {
         this.#polledAtMs = Number.NEGATIVE_INFINITY
         this.#erasedAtMs = Number.NEGATIVE_INFINITY
+        options.letters?.endPauses()
       },
     })
     this.#loop = this.#tasks.whenWoken({ name: 'log-compaction', onError: 'fatal', isCleanup: true }, (run) =>
@@ -124,6 +127,8 @@ export class LogCleaner {
   async #eraseDue(run: TaskRun): Promise<void> {
     const { eraser, environment } = this.#options
     this.#erasedAtMs = environment.clock.monotonicMs()
+    // First, because a letter without a key can be recognized best while its source still has the record.
+    await this.#eraseLetters(run)
     for (const due of (await eraser?.findDue()) ?? []) {
       if (this.#tasks.isStopped || this.#isPausedForBackup) return
       if (this.#backoffUntilMsByPartition.has(due.partition.key)) continue
@@ -131,6 +136,21 @@ export class LogCleaner {
         .erase(due, this.#takeResources())
         .catch((error: unknown) => this.#onCompactionFailed(due.partition, error, run))
       this.#keyMapBytes = 0
+    }
+  }
+
+  async #eraseLetters(run: TaskRun): Promise<void> {
+    const steps = this.#options.letters?.startRound({
+      pause: (bytes) => this.#yieldAndThrottle(bytes),
+      isStopped: () => this.#tasks.isStopped,
+      mayRewrite: () => !this.#isPausedForBackup,
+    })
+    for (const { partition, erase } of steps ?? []) {
+      if (this.#tasks.isStopped) return
+      // The LetterEraser has its own backoff, so that a failure here does not hold up the partition's own erasures.
+      await erase(FAILED_COMPACTION_BACKOFF_MS).catch((error: unknown) =>
+        this.#reportFailure(partition, error, run),
+      )
     }
   }
 
@@ -198,14 +218,15 @@ export class LogCleaner {
     }
   }
 
-  #onCompactionFailed(
-    { key, log: { topicId, partition } }: CompactablePartition,
-    error: unknown,
-    run: TaskRun,
-  ): void {
+  #onCompactionFailed(partition: CompactablePartition, error: unknown, run: TaskRun): void {
+    const { clock } = this.#options.environment
+    this.#backoffUntilMsByPartition.set(partition.key, clock.monotonicMs() + FAILED_COMPACTION_BACKOFF_MS)
+    this.#reportFailure(partition, error, run)
+  }
+
+  #reportFailure({ log: { topicId, partition } }: CompactablePartition, error: unknown, run: TaskRun): void {
     run.recordFailure(error)
-    const { log, clock } = this.#options.environment
-    this.#backoffUntilMsByPartition.set(key, clock.monotonicMs() + FAILED_COMPACTION_BACKOFF_MS)
+    const { log } = this.#options.environment
     const fields = { topicId, partition, error, triedAgainAfterMs: FAILED_COMPACTION_BACKOFF_MS }
     if (error instanceof VltavaError) log.warn('compaction-failed', fields)
     else log.error('compaction-failed', fields)

@@ -12,6 +12,7 @@ import type { BrokerSettings, ConnectPeer } from '../common/broker-environment.t
 import { checkpointLogs, startCheckpoints } from './checkpointer.ts'
 import { ClockCheck } from './clock-check.ts'
 import { CompactionPeers } from './compaction-peers.ts'
+import { LetterEraser } from './letter-eraser.ts'
 import { LogCleaner } from './log-cleaner.ts'
 import { LogEraser } from './log-eraser.ts'
 import { logProblems, savedTailProblems, unusedLogProblems } from './log-problems.ts'
@@ -33,6 +34,7 @@ export class LogMaintenance {
   readonly voterClockReader: VoterClockReader
   readonly compactionPeers: CompactionPeers
   readonly eraser: LogEraser
+  readonly letters: LetterEraser
   readonly #options: LogMaintenanceOptions
   readonly #repairer: ReplicaRepairer
   readonly #scrub: LogScrub
@@ -68,7 +70,8 @@ export class LogMaintenance {
     this.compactionPeers = peers
     const cleaning = { ...options, settings: settings.cleaner, clockCheck }
     this.eraser = new LogEraser(cleaning)
-    this.#cleaner = new LogCleaner({ ...cleaning, peers, isHeld, eraser: this.eraser })
+    this.letters = new LetterEraser(cleaning)
+    this.#cleaner = new LogCleaner({ ...cleaning, peers, isHeld, eraser: this.eraser, letters: this.letters })
   }
 
   addHandlers(router: AuthorizingRouter): void {

@@ -20,6 +20,7 @@ import { isUploading } from '../../../model/object-storage/backup-state.ts'
 import type { RemoteRange } from '../../../model/object-storage/remote-log.ts'
 import { requireCurrentLeader } from '../../cut/partition-cut.ts'
 import type { LeaderRole } from '../../partition/leader-role.ts'
+import { holdsLetters } from '../../upkeep/stored-letters.ts'
 import { partitionObjectsOf } from '../reads/partition-objects-of.ts'
 import { type LogUploader, readForUpload } from '../tiering/log-uploader.ts'
 import type { BackupContext } from './backup-context.ts'
@@ -67,13 +68,23 @@ export async function takeUploadStep(
     append: isLast ? [] : written,
     startOffset: cut.logStartOffset,
   })
+  const isReusable = stable.manifest !== null && !(isLast && (await mayLoseLettersUnnoticed(context, role)))
   return {
-    prefix: stable.manifest === null ? null : { ...plan.prefix, range: stable },
+    prefix: isReusable ? { ...plan.prefix, range: stable } : null,
     uploadedBytes: written.reduce((sum, { entry }) => sum + entry.sizeBytes, 0),
     outcome: isLast
       ? { type: 'finished', range: await updateRange(upload, stable, { append: written }) }
       : { type: 'unfinished' },
   }
+}
+
+/**
+ * The first removal of an erased letter raises `compactedBelow`, which makes the next backup upload the partition again. The removal
+ * of an earlier letter raises nothing, so from then on no backup may build on this one's objects.
+ */
+async function mayLoseLettersUnnoticed({ image }: BackupContext, { log }: LeaderRole): Promise<boolean> {
+  if (log.compaction.compactedBelow <= log.logStartOffset) return false
+  return await holdsLetters(image().topics.get(log.topicId)?.name ?? '', log)
 }
 
 async function uploadStable(

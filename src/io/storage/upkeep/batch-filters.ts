@@ -42,6 +42,16 @@ export function compactionFilter(
   }
 }
 
+/** Drops single records. Transactions stay as they are. */
+export function removalFilter(
+  removes: (record: RecordCursor) => boolean,
+  cpu: ChecksumsAndCodecs,
+): BatchFilter {
+  const keeps = (record: RecordCursor): boolean => !removes(record)
+  return (batch, { kind, decompressed }) =>
+    kind === 'records' ? filterRecords(batch, { cpu, decompressed, keeps }) : batch
+}
+
 /**
  * Drops the records below the log start offset, and those before an erasure marker of their key. Transactions stay as they are.
  * @param keys the offset of each key's last marker

@@ -22,6 +22,7 @@ import {
   expiredTombstonesEndOffset,
 } from '../../../core/log/compaction-record-filter.ts'
 import { KeyMap } from '../../../core/log/key-map.ts'
+import type { RecordCursor } from '../../../formats/record/record-cursor.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import type { Offset } from '../../../model/ids.ts'
 import type { LogDerivedState } from '../append/log-derived-state.ts'
@@ -31,7 +32,7 @@ import type { LogSegment } from '../segment/log-segment.ts'
 import { RELATIVE_OFFSET_MAX } from '../segment/offset-index.ts'
 import { SegmentRemovedError } from '../segment/pooled-file.ts'
 import { UNKNOWN_MAX_TIMESTAMP } from '../segment/time-index.ts'
-import { type BatchFilter, compactionFilter, erasureFilter } from './batch-filters.ts'
+import { type BatchFilter, compactionFilter, erasureFilter, removalFilter } from './batch-filters.ts'
 import {
   type AbortedRange,
   buildKeyOffsetMap,
@@ -56,7 +57,7 @@ interface LogCompactionOptions extends Pick<LogComponents, 'localLog' | 'tailCac
   readonly corruptionTracker: LogCorruptionTracker
 }
 
-interface RewriteOptions extends Pick<CompactionScanContext, 'pause'> {
+export interface RewriteOptions extends Pick<CompactionScanContext, 'pause'> {
   /** Returns true to abort. Segments that are already replaced stay replaced. */
   readonly isStopped: () => boolean
 }
@@ -72,6 +73,14 @@ export interface ErasureRunOptions extends RewriteOptions {
   readonly highWatermark: () => Offset
   /** Resolves to null if no marker is due. */
   readonly findKeys: () => Promise<ErasedKeys | null>
+}
+
+export interface RecordRemoval {
+  /** Only the segments with these offsets are read. */
+  readonly offsets: readonly Offset[]
+  /** The offset after the last batch with one of them; at most the last stable offset. */
+  readonly endOffset: Offset
+  readonly removes: (record: RecordCursor) => boolean
 }
 
 export interface CompactionRunOptions extends RewriteOptions {
@@ -118,6 +127,8 @@ class CompactionAbortedError extends Error {
 }
 
 export class LogCompaction {
+  /** The segments that erasures have rewritten since the log was opened. */
+  erasureCount = 0
   readonly #options: LogCompactionOptions
   readonly #segmentStatsCache = new WeakMap<LogSegment, SealedSegment>()
   #isRunning = false
@@ -149,6 +160,12 @@ export class LogCompaction {
   /** The segments have no record below this offset. Those from here to the log start offset are deleted, but still on disk. */
   get purgedBelow(): Offset {
     return Math.max(this.#options.compactionState.purgedBelow, this.#options.localLog.first.baseOffset)
+  }
+
+  /** Rises when removed records may have come back, because the log was emptied or repaired. */
+  get revision(): number {
+    const { compactionState, corruptionTracker } = this.#options
+    return compactionState.resetCount + corruptionTracker.corruptRangeChangeCount
   }
 
   get level(): CompactionLevel {
@@ -290,28 +307,65 @@ export class LogCompaction {
       this.#segmentsInUse = await this.#sealBelow(Math.max(erased?.endOffset ?? 0, purgedBelow), run)
       await this.#runBetweenWrites(run, () => compactionState.update({ compactedBelow: erasedBelow }))
       const filter = erasureFilter(erased?.keys ?? null, purgedBelow, localLog.context.cpu)
-      const scan: CompactionScanContext = {
-        ...this.#createScanContext(run),
-        // Aborted batches are filtered like all others.
-        loadAborted: async (_, endOffset) => ({ fromOffset: 0, endOffset, batches: new AbortedBatches() }),
-      }
-      let rewrittenBytes = 0
-      for (const group of this.#groupForErasure(this.#segmentsInUse))
-        if (await changesAnyBatch(group, filter, scan))
-          rewrittenBytes += (await this.#rewriteSegmentGroup(group, filter, { scan, run })).bytesBefore
+      const rewrittenBytes = await this.#rewriteChanged(
+        this.#groupForErasure(this.#segmentsInUse),
+        filter,
+        run,
+      )
       await this.#runBetweenWrites(run, () => compactionState.recordErasure({ erasedBelow, purgedBelow }))
       return { rewrittenBytes }
     })
   }
 
-  /** The segments with offsets below this one. Rolls the active segment if it is among them. */
-  async #sealBelow(offset: Offset, run: ErasureRunOptions): Promise<SealedSegment[]> {
+  /** Removes the bytes of records that an erasure in another log has erased. Otherwise like `erase`. */
+  remove(
+    { offsets, endOffset, removes }: RecordRemoval,
+    run: Omit<ErasureRunOptions, 'findKeys'>,
+  ): Promise<{ readonly rewrittenBytes: number } | null> {
+    const { compactionState, localLog } = this.#options
+    return this.#runAlone(run, async () => {
+      this.#segmentsInUse = await this.#sealBelow(endOffset, run, (segment) =>
+        offsets.some((offset) => segment.baseOffset <= offset && offset < segment.endOffset),
+      )
+      await this.#runBetweenWrites(run, () => compactionState.update({ compactedBelow: endOffset }))
+      const groups = this.#segmentsInUse.map((segment) => [segment])
+      const filter = removalFilter(removes, localLog.context.cpu)
+      return { rewrittenBytes: await this.#rewriteChanged(groups, filter, run) }
+    })
+  }
+
+  /** Resolves to the size of the groups that the filter has changed. */
+  async #rewriteChanged(
+    groups: readonly (readonly SealedSegment[])[],
+    filter: BatchFilter,
+    run: RewriteOptions,
+  ): Promise<number> {
+    const scan: CompactionScanContext = {
+      ...this.#createScanContext(run),
+      // Aborted batches are filtered like all others.
+      loadAborted: async (_, endOffset) => ({ fromOffset: 0, endOffset, batches: new AbortedBatches() }),
+    }
+    let rewrittenBytes = 0
+    for (const group of groups) {
+      if (!(await changesAnyBatch(group, filter, scan))) continue
+      rewrittenBytes += (await this.#rewriteSegmentGroup(group, filter, { scan, run })).bytesBefore
+      this.erasureCount++
+    }
+    return rewrittenBytes
+  }
+
+  /** The wanted segments with offsets below this one. Rolls the active segment if it has such offsets. */
+  async #sealBelow(
+    offset: Offset,
+    run: Omit<ErasureRunOptions, 'findKeys'>,
+    isWanted: (segment: LogSegment) => boolean = () => true,
+  ): Promise<SealedSegment[]> {
     const { localLog, writer, corruptionTracker } = this.#options
     await this.#runBetweenWrites(run, async () => {
       if (localLog.active.baseOffset < offset) await writer.roll()
     })
     const sealed: SealedSegment[] = []
-    for (const segment of localLog.all.filter(({ baseOffset }) => baseOffset < offset)) {
+    for (const segment of localLog.all.filter((one) => one.baseOffset < offset && isWanted(one))) {
       const isReady =
         this.#isSealedInLog(segment) &&
         segment.endOffset <= run.highWatermark() &&

@@ -1,0 +1,211 @@
+// Removes the dead letters and replays of erased records from this broker's replicas (ADR 100). It does not wait as the LogEraser
+// does, because the marker in a letter's source may expire long before the letter. The LogCleaner calls it between compactions.
+import { agingTimeMs } from '../../base/time-skips.ts'
+import { isTiered } from '../../core/metadata/settings/topic-configs.ts'
+import type { RewriteOptions } from '../../io/storage/upkeep/log-compaction.ts'
+import { VltavaError } from '../../model/errors.ts'
+import type { Offset, TopicPartition } from '../../model/ids.ts'
+import { hasKeyIndex } from '../../model/keys.ts'
+import type { Peers } from '../cluster/peers.ts'
+import type { BrokerEnvironment, CleanerSettings } from '../common/broker-environment.ts'
+import type { Partition } from '../partition/partition.ts'
+import type { PartitionRegistry } from '../partition/partition-registry.ts'
+import { type Erasure, LetterLog } from './letter-log.ts'
+import { LetterSources } from './letter-sources.ts'
+import { firstLocalOffset, holdsLetters } from './stored-letters.ts'
+
+const REQUEST_TIMEOUT_MS = 5_000
+/** The check of a partition pauses so many times as long as it took. */
+const PAUSE_FACTOR = 20
+/** Within `log.cleaner.erase.max.lag.ms`, a partition is rewritten at most so often, because each rewrite may roll a segment. */
+const REWRITES_PER_LAG_MAX = 48
+/** How often a growing topic without letters is probed for them. */
+const PROBE_INTERVAL_MS = 10 * 60_000
+/** The leader that collects an erasure's status waits three seconds for each broker. */
+const SEARCH_MAX_MS = 1_500
+const SEARCH_REQUEST_TIMEOUT_MS = 1_000
+
+interface LetterEraserOptions {
+  readonly environment: Pick<BrokerEnvironment, 'clock' | 'log'>
+  readonly settings: Pick<CleanerSettings, 'eraseMaxLagMs'>
+  readonly registry: Pick<PartitionRegistry, 'hostedPartitions' | 'appliedImage'>
+  readonly peers: Pick<Peers, 'toBroker'>
+}
+
+interface RoundOptions extends RewriteOptions {
+  readonly mayRewrite: () => boolean
+}
+
+interface LetterStep {
+  readonly partition: Partition
+  /** Throws as a compaction does, and then does nothing for `backoffMs`. */
+  readonly erase: (backoffMs: number) => Promise<void>
+}
+
+export interface LetterPartition extends TopicPartition {
+  readonly topic: string
+}
+
+export interface LetterCopies {
+  /** The replicas whose segments or objects have a copy, or may have one. `isChecked` is false if the search has yet to finish. */
+  readonly copies: readonly (LetterPartition & { readonly isChecked: boolean })[]
+  /** All replicas that hold letters. */
+  readonly holders: readonly LetterPartition[]
+}
+
+interface ReplicaState {
+  /** null until a letter has been seen. */
+  letters: LetterLog | null
+  /** The log end offset at the last probe that found no letter. */
+  probedBelow: Offset
+  /** On the monotonic clock. */
+  pausedUntilMs: number
+  /** Likewise. */
+  failedUntilMs: number
+  /** In aging time. */
+  rewrittenAtMs: number
+}
+
+export class LetterEraser {
+  readonly #options: LetterEraserOptions
+  readonly #states = new WeakMap<Partition, ReplicaState>()
+
+  constructor(options: LetterEraserOptions) {
+    this.#options = options
+  }
+
+  /** The work of one round of the cleaner. */
+  startRound(run: RoundOptions): LetterStep[] {
+    const { registry, peers } = this.#options
+    const { clock } = this.#options.environment
+    const image = registry.appliedImage
+    if (![...image.topics.values()].some(({ configs }) => hasKeyIndex(configs))) return []
+    const sources = new LetterSources({ peers, image, timeoutMs: REQUEST_TIMEOUT_MS })
+    return Array.from(registry.hostedPartitions, (partition) => {
+      const isStopped = (): boolean => run.isStopped() || partition.isClosed
+      const erase = async (backoffMs: number): Promise<void> => {
+        const state = this.#stateOf(partition)
+        if (clock.monotonicMs() < state.failedUntilMs) return
+        await this.#erase(partition, sources, { ...run, isStopped }).catch((thrown: unknown) => {
+          state.failedUntilMs = clock.monotonicMs() + backoffMs
+          throw thrown
+        })
+      }
+      return { partition, erase }
+    })
+  }
+
+  /** For a test that is about to skip time. */
+  endPauses(): void {
+    for (const partition of this.#options.registry.hostedPartitions)
+      this.#stateOf(partition).pausedUntilMs = 0
+  }
+
+  /** Searches for about two seconds, and goes on from there in the next call. The cleaner removes the copies that it finds. */
+  async findCopies(erasure: Erasure): Promise<LetterCopies> {
+    const { registry, peers, environment } = this.#options
+    const { clock } = environment
+    const image = registry.appliedImage
+    const sources = new LetterSources({ peers, image, timeoutMs: SEARCH_REQUEST_TIMEOUT_MS })
+    const deadlineMs = clock.monotonicMs() + SEARCH_MAX_MS
+    const run: RewriteOptions = {
+      pause: () => new Promise((resolve) => clock.afterPendingIo(resolve)),
+      isStopped: () => clock.monotonicMs() >= deadlineMs,
+    }
+    const copies: LetterCopies['copies'][number][] = []
+    const holders: LetterPartition[] = []
+    // Those with letters come first, or probing the other topics could use up the time of every call.
+    const hasLetters = (one: Partition): number => Number(this.#stateOf(one).letters !== null)
+    for (const hosted of [...registry.hostedPartitions].sort((a, b) => hasLetters(b) - hasLetters(a))) {
+      const topic = image.topics.get(hosted.topicId)?.name
+      if (topic === undefined) continue
+      const place = { topicId: hosted.topicId, partition: hosted.partition, topic }
+      const result = await this.#search(hosted, erasure, { sources, run }).catch((thrown: unknown) => {
+        if (!(thrown instanceof VltavaError)) throw thrown
+        return 'unknown'
+      })
+      if (hasLetters(hosted)) holders.push(place)
+      if (result !== 'none') copies.push({ ...place, isChecked: result === 'found' })
+    }
+    return { copies, holders }
+  }
+
+  async #search(
+    partition: Partition,
+    erasure: Erasure,
+    { sources, run }: { readonly sources: LetterSources; readonly run: RewriteOptions },
+  ): Promise<'found' | 'none' | 'unknown'> {
+    const { log } = partition
+    const state = this.#stateOf(partition)
+    // A topic that is being written to always has records that were not probed. After the deadline, an earlier probe must do.
+    if (!run.isStopped()) await this.#probe(partition)
+    if (state.letters === null) return state.probedBelow < 0 ? 'unknown' : 'none'
+    const result = await state.letters.findCopies(erasure, sources, run)
+    const hasUnreadRecords =
+      log.compaction.purgedBelow < log.firstReadableOffset || log.logStartOffset < firstLocalOffset(log)
+    return result === 'none' && hasUnreadRecords ? 'found' : result
+  }
+
+  async #erase(partition: Partition, sources: LetterSources, run: RoundOptions): Promise<void> {
+    const { environment, settings } = this.#options
+    const { clock } = environment
+    const state = this.#stateOf(partition)
+    const intervalMs = settings.eraseMaxLagMs / REWRITES_PER_LAG_MAX
+    const startMs = clock.monotonicMs()
+    if (startMs >= state.pausedUntilMs && !run.isStopped())
+      try {
+        await this.#probe(partition)
+        await state.letters?.check(sources, partition.highWatermark, run)
+        const pauseMs = PAUSE_FACTOR * (clock.monotonicMs() - startMs)
+        const hasOtherRecords = state.letters === null && state.probedBelow > 0
+        state.pausedUntilMs = startMs + Math.min(intervalMs, hasOtherRecords ? PROBE_INTERVAL_MS : pauseMs)
+      } catch (thrown) {
+        // Retention or a truncation has overtaken the scan, which goes on in the next round.
+        const code = thrown instanceof VltavaError ? thrown.code : null
+        if (code !== 'OFFSET_OUT_OF_RANGE' && code !== 'OFFSET_NOT_AVAILABLE' && !run.isStopped())
+          throw thrown
+      }
+    const isDue = state.letters?.isFull === true || agingTimeMs(clock) - state.rewrittenAtMs >= intervalMs
+    if (isDue && run.mayRewrite()) await this.#remove(partition, state, run)
+  }
+
+  async #remove(partition: Partition, state: ReplicaState, run: RewriteOptions): Promise<void> {
+    const { registry, environment } = this.#options
+    const { log, topicId } = partition
+    const removal = state.letters?.planRemoval(log.transactions.lastStableOffset(partition.compactableBelow))
+    const configs = registry.appliedImage.topics.get(topicId)?.configs
+    // Uploads rely on segments that never change, and the objects would keep the letters anyway.
+    if (!removal || configs === undefined || isTiered(configs) || log.remoteRange !== null) return
+    const outcome = await log.compaction.remove(removal, {
+      ...run,
+      highWatermark: () => partition.highWatermark,
+    })
+    if (outcome === null) return
+    removal.done()
+    state.rewrittenAtMs = agingTimeMs(environment.clock)
+    const letters = removal.offsets.length
+    environment.log.info('letters-erased', { topicId, partition: log.partition, letters, ...outcome })
+  }
+
+  async #probe(partition: Partition): Promise<void> {
+    const { log, topicId } = partition
+    const { logEndOffset } = log
+    const state = this.#stateOf(partition)
+    const topic = this.#options.registry.appliedImage.topics.get(topicId)?.name
+    if (state.letters !== null || state.probedBelow === logEndOffset || topic === undefined) return
+    if (await holdsLetters(topic, log)) state.letters ??= new LetterLog(log)
+    else state.probedBelow = logEndOffset
+  }
+
+  #stateOf(partition: Partition): ReplicaState {
+    const state = this.#states.get(partition) ?? {
+      letters: null,
+      probedBelow: -1,
+      pausedUntilMs: 0,
+      failedUntilMs: 0,
+      rewrittenAtMs: Number.NEGATIVE_INFINITY,
+    }
+    this.#states.set(partition, state)
+    return state
+  }
+}

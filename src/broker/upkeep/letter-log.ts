@@ -1,0 +1,222 @@
+// What one replica knows about its letters: how far they have been checked against their sources, and which are erased but still on
+// disk. All of it is in memory, and a restart checks the letters again.
+import { forEachConcurrently } from '../../base/async/for-each-concurrently.ts'
+import { toByteString } from '../../base/byte-string.ts'
+import { equalBytes } from '../../base/bytes.ts'
+import { groupBySource, mayBeErased, sourceName } from '../../formats/protocol/keys/erasure-queries.ts'
+import type { PartitionLog } from '../../io/storage/partition-log/partition-log.ts'
+import type { RecordRemoval, RewriteOptions } from '../../io/storage/upkeep/log-compaction.ts'
+import type { Offset } from '../../model/ids.ts'
+import { DEAD_LETTER_SOURCES_MAX } from '../../model/limits.ts'
+import type { DeadLetterInfo } from '../../model/queues/dead-letter-format.ts'
+import type { LetterSources, Source } from './letter-sources.ts'
+import { firstLocalOffset, readLetters, type StoredLetter, sourceOfLetter } from './stored-letters.ts'
+
+/** A scan stops at so many erased letters, of about 200 bytes each, and goes on after their removal. */
+const ERASED_LETTERS_MAX = 20_000
+/** The erasures whose search is remembered. An older one starts over. */
+const SEARCHES_MAX = 256
+const REQUESTS_IN_FLIGHT_MAX = 8
+
+export interface Erasure extends Source {
+  readonly key: Uint8Array
+  /** The offset of the marker. */
+  readonly offset: Offset
+}
+
+/** How far a scan has come. It starts over if the part of the log that it has read may have changed. */
+class ScanPosition {
+  readonly #log: PartitionLog
+  readonly #revision: number
+  readonly #startOffset: Offset
+  #offset: Offset
+  #lastEpoch = -1
+
+  constructor(log: PartitionLog) {
+    this.#log = log
+    this.#revision = log.compaction.revision
+    this.#startOffset = firstLocalOffset(log)
+    this.#offset = this.#startOffset
+  }
+
+  get offset(): Offset {
+    return Math.max(this.#offset, firstLocalOffset(this.#log))
+  }
+
+  get isValid(): boolean {
+    const log = this.#log
+    if (log.compaction.revision !== this.#revision || firstLocalOffset(log) < this.#startOffset) return false
+    if (this.#offset <= firstLocalOffset(log)) return true
+    return this.#offset <= log.logEndOffset && log.epochs.epochAt(this.#offset - 1) === this.#lastEpoch
+  }
+
+  /** Reads the next letters. `pass` moves on after them. */
+  async read(): Promise<{ letters: readonly StoredLetter[]; sizeBytes: number; pass(): void }> {
+    const { letters, nextOffset, sizeBytes } = await readLetters(this.#log, this.offset)
+    const lastEpoch = this.#log.epochs.epochAt(nextOffset - 1)
+    const pass = (): void => {
+      if (nextOffset <= this.#offset) return
+      this.#offset = nextOffset
+      this.#lastEpoch = lastEpoch
+    }
+    return { letters, sizeBytes, pass }
+  }
+}
+
+interface CheckedSource extends Source {
+  /** The source's latest marker before the scanned letters were checked; null if some of them were not checked. */
+  latestMarker: string | null
+}
+
+interface CopySearch {
+  readonly position: ScanPosition
+  /** The offset of the last copy that it has found. Earlier ones are not removed later than that one. */
+  lastCopy: Offset | null
+}
+
+export class LetterLog {
+  readonly #log: PartitionLog
+  #position: ScanPosition
+  /** The sources of the letters below the position. */
+  readonly #sources = new Map<string, CheckedSource>()
+  #hasUnlistedSources = false
+  #isCutShort = false
+  /** By offset. The origin keeps a record safe that has got the same offset after a truncation. */
+  readonly #erased = new Map<Offset, { readonly origin: string; readonly batchEndOffset: Offset }>()
+  readonly #searches = new Map<string, CopySearch>()
+
+  constructor(log: PartitionLog) {
+    this.#log = log
+    this.#position = new ScanPosition(log)
+  }
+
+  /** Whether scans wait for a removal. */
+  get isFull(): boolean {
+    return this.#erased.size >= ERASED_LETTERS_MAX
+  }
+
+  /** Checks the new letters below the offset, or all if a source has a new marker. Throws as a read does. */
+  async check(sources: LetterSources, endOffset: Offset, run: RewriteOptions): Promise<void> {
+    // A scan that was cut short goes on first, or frequent erasures would keep it from reaching the end.
+    if (!this.#position.isValid || (!this.#isCutShort && (await this.#hasNewMarker(sources)))) {
+      this.#position = new ScanPosition(this.#log)
+      this.#sources.clear()
+      this.#hasUnlistedSources = false
+    }
+    while (this.#position.offset < endOffset) {
+      this.#isCutShort = true
+      if (run.isStopped() || this.isFull || !this.#position.isValid) return
+      const { letters, sizeBytes, pass } = await this.#position.read()
+      await forEachConcurrently(groupBySource(letters), REQUESTS_IN_FLIGHT_MAX, (group) =>
+        this.#checkGroup(sources, group),
+      )
+      pass()
+      await run.pause(sizeBytes)
+    }
+    this.#isCutShort = false
+  }
+
+  /**
+   * Looks for copies of the erasure's records, and notes them as erased: the marker itself may have expired.
+   * @returns `unknown` if it was stopped, or a letter could not be checked. The next call goes on from there.
+   */
+  async findCopies(
+    erasure: Erasure,
+    sources: LetterSources,
+    run: RewriteOptions,
+  ): Promise<'found' | 'none' | 'unknown'> {
+    const search = this.#searchFor(erasure)
+    const { position } = search
+    const hasCopy = (): boolean => search.lastCopy !== null && this.#erased.has(search.lastCopy)
+    const endOffset = this.#log.logEndOffset
+    while (position.offset < endOffset && position.isValid && !run.isStopped() && !this.isFull) {
+      const { letters, sizeBytes, pass } = await position.read()
+      const copies = await copiesAmong(letters, erasure, sources)
+      if (copies === null) break
+      this.#noteErased(copies)
+      for (const { offset } of copies) search.lastCopy = Math.max(search.lastCopy ?? 0, offset)
+      pass()
+      await run.pause(sizeBytes)
+    }
+    if (hasCopy()) return 'found'
+    const isComplete = position.isValid && position.offset >= endOffset
+    return isComplete && this.#log.health.corruptRanges.length === 0 ? 'none' : 'unknown'
+  }
+
+  /** The erased letters in the batches below the offset; null if there are none. Call `done` once they have left the segments. */
+  planRemoval(endOffset: Offset): (RecordRemoval & { done(): void }) | null {
+    const { purgedBelow } = this.#log.compaction
+    for (const offset of this.#erased.keys())
+      if (offset < purgedBelow || offset >= this.#log.logEndOffset) this.#erased.delete(offset)
+    const due = new Map([...this.#erased].filter(([, { batchEndOffset }]) => batchEndOffset <= endOffset))
+    if (due.size === 0) return null
+    return {
+      offsets: [...due.keys()],
+      endOffset: [...due.values()].reduce((max, { batchEndOffset }) => Math.max(max, batchEndOffset), 0),
+      removes: (record) => {
+        const source = due.has(record.offset) ? sourceOfLetter(this.#log, record) : null
+        return source !== null && originOf(source) === due.get(record.offset)!.origin
+      },
+      done: () => {
+        for (const [offset, letter] of due)
+          if (this.#erased.get(offset) === letter) this.#erased.delete(offset)
+      },
+    }
+  }
+
+  async #hasNewMarker(sources: LetterSources): Promise<boolean> {
+    let hasNew = this.#hasUnlistedSources
+    await forEachConcurrently([...this.#sources.values()], REQUESTS_IN_FLIGHT_MAX, async (source) => {
+      const latest = hasNew ? null : await sources.latestMarker(source)
+      if (latest !== null && latest !== source.latestMarker) hasNew = true
+    })
+    return hasNew
+  }
+
+  async #checkGroup(sources: LetterSources, letters: readonly StoredLetter[]): Promise<void> {
+    const { topic, partition } = letters[0]!.source
+    const name = sourceName({ topic, partition })
+    const latestMarker = await sources.latestMarker({ topic, partition })
+    const checked = this.#sources.get(name) ?? { topic, partition, latestMarker }
+    if (this.#sources.size < DEAD_LETTER_SOURCES_MAX) this.#sources.set(name, checked)
+    else this.#hasUnlistedSources ||= !this.#sources.has(name)
+    const erased = latestMarker === null ? null : await sources.findErased(letters)
+    if (erased === null) checked.latestMarker = null
+    else this.#noteErased(erased)
+  }
+
+  #noteErased(letters: readonly StoredLetter[]): void {
+    for (const { offset, batchEndOffset, source } of letters) {
+      const origin = originOf(source)
+      if (this.#erased.get(offset)?.origin !== origin) this.#erased.set(offset, { origin, batchEndOffset })
+    }
+  }
+
+  #searchFor(erasure: Erasure): CopySearch {
+    const name = `${sourceName(erasure)}/${erasure.offset}/${toByteString(erasure.key)}`
+    const known = this.#searches.get(name)
+    const search = known?.position.isValid ? known : { position: new ScanPosition(this.#log), lastCopy: null }
+    this.#searches.delete(name)
+    this.#searches.set(name, search)
+    if (this.#searches.size > SEARCHES_MAX) this.#searches.delete(this.#searches.keys().next().value!)
+    return search
+  }
+}
+
+function originOf(source: DeadLetterInfo): string {
+  return `${sourceName(source)}/${source.offset}/${source.timestampMs}`
+}
+
+/** Only the source knows the key of a letter that has omitted it. Resolves to null if the source did not respond. */
+async function copiesAmong(
+  letters: readonly StoredLetter[],
+  { topic, partition, key, offset }: Erasure,
+  sources: LetterSources,
+): Promise<StoredLetter[] | null> {
+  const earlier = letters.filter(
+    ({ source }) => source.topic === topic && source.partition === partition && source.offset < offset,
+  )
+  const keyless = earlier.filter((letter) => letter.key === null && mayBeErased(letter))
+  const erased = keyless.length === 0 ? [] : await sources.findErased(keyless)
+  return erased && [...erased, ...earlier.filter((letter) => letter.key && equalBytes(letter.key, key))]
+}

@@ -1,0 +1,91 @@
+// Queries the leaders of the partitions that letters came from. An instance serves one round of the cleaner, or one status check: it
+// asks for each partition's latest marker once, and gives up on a broker after one request without a response.
+import { type ClusterImage, partitionOf } from '../../core/metadata/cluster-image.ts'
+import type { ResponseOf } from '../../formats/protocol/api.ts'
+import { findErasures } from '../../formats/protocol/keys/erasure-apis.ts'
+import {
+  type ErasureQuery,
+  planErasureQueries,
+  type RecordCopy,
+  sourceName,
+} from '../../formats/protocol/keys/erasure-queries.ts'
+import { VltavaError } from '../../model/errors.ts'
+import type { NodeId, TopicPartition } from '../../model/ids.ts'
+import { hasKeyIndex } from '../../model/keys.ts'
+import type { Peers } from '../cluster/peers.ts'
+
+export type Source = Pick<RecordCopy['source'], 'topic' | 'partition'>
+
+interface LetterSourcesOptions {
+  readonly peers: Pick<Peers, 'toBroker'>
+  readonly image: ClusterImage
+  readonly timeoutMs: number
+}
+
+export class LetterSources {
+  readonly #options: LetterSourcesOptions
+  readonly #latestMarkers = new Map<string, Promise<string | null>>()
+  readonly #silentBrokers = new Set<NodeId>()
+
+  constructor(options: LetterSourcesOptions) {
+    this.#options = options
+  }
+
+  /** A text that changes with every erasure in the source; null if it has no marker, or its leader did not respond. */
+  latestMarker(source: Source): Promise<string | null> {
+    const target = this.#indexedPartition(source)
+    if (target === null) return Promise.resolve(null)
+    const name = sourceName(source)
+    const latest =
+      this.#latestMarkers.get(name) ??
+      this.#request(target, { keys: [], records: [] }).then((response) =>
+        // An unclean election can give the offset of a lost marker to another one.
+        response === null || response.latestMarker === null
+          ? null
+          : `${target.topicId}/${partitionOf(this.#options.image, target)!.leaderEpoch}/${response.latestMarker}`,
+      )
+    this.#latestMarkers.set(name, latest)
+    return latest
+  }
+
+  /**
+   * @param copies one group of `groupBySource`
+   * @returns null if the leader did not respond
+   */
+  async findErased<Copy extends RecordCopy>(copies: readonly Copy[]): Promise<Copy[] | null> {
+    const target = this.#indexedPartition(copies[0]!.source)
+    if (target === null) return []
+    const erased: Copy[] = []
+    for (const { query, erasedIn } of planErasureQueries(copies)) {
+      const response = await this.#request(target, query)
+      if (response === null) return null
+      erased.push(...erasedIn(response))
+    }
+    return erased
+  }
+
+  #indexedPartition({ topic: name, partition }: Source): TopicPartition | null {
+    const { topics, topicIds } = this.#options.image
+    const topic = topics.get(topicIds.get(name) ?? '')
+    const isIndexed = topic !== undefined && hasKeyIndex(topic.configs) && partition < topic.partitions.length
+    return isIndexed ? { topicId: topic.topicId, partition } : null
+  }
+
+  async #request(
+    target: TopicPartition,
+    query: ErasureQuery,
+  ): Promise<ResponseOf<typeof findErasures> | null> {
+    const { peers, image, timeoutMs } = this.#options
+    const { leader } = partitionOf(image, target)!
+    if (leader === null || this.#silentBrokers.has(leader)) return null
+    try {
+      const request = { ...target, currentLeaderEpoch: -1, ...query }
+      return (await peers.toBroker(leader, findErasures, request, { timeoutMs })).body
+    } catch (thrown) {
+      if (!(thrown instanceof VltavaError)) throw thrown
+      if (thrown.code === 'REQUEST_TIMED_OUT' || thrown.code === 'CONNECTION_FAILED')
+        this.#silentBrokers.add(leader)
+      return null
+    }
+  }
+}

@@ -1,0 +1,103 @@
+// Reads the dead letters and replays in a replica's own segments, including those of aborted and open transactions.
+import { isControl, nextOffsetOf } from '../../formats/record/batch-format.ts'
+import { forEachBatch } from '../../formats/record/batch-reader.ts'
+import { decompressStoredBatch } from '../../formats/record/batch-validation.ts'
+import { RecordCursor } from '../../formats/record/record-cursor.ts'
+import type { PartitionLog } from '../../io/storage/partition-log/partition-log.ts'
+import { VltavaError } from '../../model/errors.ts'
+import type { Offset } from '../../model/ids.ts'
+import { LOOKUP_KEY_MAX_BYTES } from '../../model/keys.ts'
+import { type DeadLetterInfo, parseDeadLetter } from '../../model/queues/dead-letter-format.ts'
+import { isInternalTopicName } from '../../model/topic-name.ts'
+
+/** Read or decompressed in one step: a few milliseconds of work. */
+const CHUNK_BYTES = 256 * 1024
+/** The last record can be followed by the markers of a few transactions. */
+const PROBED_TAIL_OFFSETS = 4
+const PROBE_BYTES = 16 * 1024
+
+export interface StoredLetter {
+  readonly offset: Offset
+  /** The offset after its batch. */
+  readonly batchEndOffset: Offset
+  /** Cut after one byte more than an erasure can name. */
+  readonly key: Uint8Array | null
+  readonly source: DeadLetterInfo
+}
+
+export interface LetterChunk {
+  readonly letters: readonly StoredLetter[]
+  readonly nextOffset: Offset
+  readonly sizeBytes: number
+}
+
+/** The first offset that is in the segments and not deleted. */
+export function firstLocalOffset(log: PartitionLog): Offset {
+  return Math.max(log.firstReadableOffset, log.localLogStartOffset)
+}
+
+/**
+ * Reads at least one batch. It passes over a corrupt range, whose repair changes `log.compaction.revision`.
+ * @throws VltavaError as `log.read` does, and OFFSET_NOT_AVAILABLE if the log has shrunk
+ */
+export async function readLetters(
+  log: PartitionLog,
+  offset: Offset,
+  maxBytes: number = CHUNK_BYTES,
+): Promise<LetterChunk> {
+  const corrupt = log.health.corruptRangeAt(offset)
+  if (corrupt !== undefined) return { letters: [], nextOffset: corrupt.endOffset, sizeBytes: 0 }
+  const parts = await log.read({ offset, endOffset: log.logEndOffset, maxBytes, atLeastOneBatch: true })
+  if (parts.length === 0) throw new VltavaError('OFFSET_NOT_AVAILABLE')
+  const chunk = { letters: [] as StoredLetter[], nextOffset: offset, sizeBytes: 0 }
+  for (const part of parts)
+    forEachBatch(part, (position, sizeBytes) => {
+      if (chunk.sizeBytes >= maxBytes) return
+      const batch = part.subarray(position, position + sizeBytes)
+      chunk.nextOffset = nextOffsetOf(batch, 0)
+      chunk.sizeBytes += sizeBytes
+      const decompressed = decompressStoredBatch(batch, log.files.segments.context.cpu)
+      if (isControl(batch, 0) || decompressed instanceof VltavaError) return
+      chunk.sizeBytes += decompressed?.length ?? 0
+      for (const cursor = new RecordCursor(batch, decompressed); cursor.next(); ) {
+        const source = cursor.offset < offset ? null : sourceOfLetter(log, cursor)
+        if (source === null) continue
+        const key = cursor.key()?.subarray(0, LOOKUP_KEY_MAX_BYTES + 1)
+        const place = { offset: cursor.offset, batchEndOffset: chunk.nextOffset }
+        chunk.letters.push({ ...place, key: key === undefined ? null : new Uint8Array(key), source })
+      }
+    })
+  log.files.readBuffers.recycle(parts)
+  return chunk
+}
+
+export function sourceOfLetter(log: PartitionLog, record: RecordCursor): DeadLetterInfo | null {
+  return record.headersCount === 0
+    ? null
+    : parseDeadLetter({ headers: record.headers(log.files.segments.context.cpu) })
+}
+
+/**
+ * Whether the topic has a default name of letters, or the log has a letter among its first or last records. Any topic can be chosen
+ * for dead letters, and reading all of every topic would cost too much. Throws as `readLetters` does.
+ */
+export async function holdsLetters(topic: string, log: PartitionLog): Promise<boolean> {
+  if (topic.startsWith('dlq.') || topic.startsWith('retry.')) return true
+  if (isInternalTopicName(topic)) return false
+  const startOffset = firstLocalOffset(log)
+  for (const offset of new Set([startOffset, Math.max(startOffset, log.logEndOffset - PROBED_TAIL_OFFSETS)]))
+    if (await hasLetterNear(log, offset)) return true
+  return false
+}
+
+/** Several reads, because a read ends with its segment, and removed letters leave empty batches. */
+async function hasLetterNear(log: PartitionLog, startOffset: Offset): Promise<boolean> {
+  let [offset, readBytes] = [startOffset, 0]
+  while (offset < log.logEndOffset && readBytes < PROBE_BYTES) {
+    const { letters, nextOffset, sizeBytes } = await readLetters(log, offset, PROBE_BYTES)
+    if (letters.length > 0) return true
+    offset = nextOffset
+    readBytes += sizeBytes
+  }
+  return false
+}
