@@ -65,6 +65,7 @@ import { DeleteRecordsHandler } from './requests/delete-records-flow.ts'
 import { describeResourceConfigs } from './requests/describe-configs.ts'
 import { DescribeReplicasHandler } from './requests/describe-replicas-flow.ts'
 import { forwardToController } from './requests/forward-to-controller.ts'
+import { IndexBackpressure } from './requests/index-backpressure.ts'
 import { LagMeter } from './requests/lag-meter.ts'
 import { ListOffsetsHandler } from './requests/list-offsets-flow.ts'
 import { ProduceHandler } from './requests/produce-flow.ts'
@@ -410,6 +411,7 @@ export class BrokerNode {
     this.timers = timers
     this.queueRetention = queues.retention
 
+    const backpressure = new IndexBackpressure({ environment, registry, indexes: keyIndexes })
     this.services = {
       nodeId,
       environment,
@@ -439,7 +441,7 @@ export class BrokerNode {
         waitForNextImage: (timeoutMs) =>
           this.#metadataOffsetWaiters.waitUntilReached(this.image.metadataOffset + 1, timeoutMs),
       }),
-      produce: new ProduceHandler({ environment, registry, counters, verifier, timers }),
+      produce: new ProduceHandler({ environment, registry, counters, verifier, timers, backpressure }),
       producerIds,
       fetch: new ConsumerFetch({ ...fetchOptions, tasks: this.tasks, readBuffers: directory.readBuffers }),
       listOffsets,

@@ -16,6 +16,7 @@ import type { FileSystem } from '../../io/storage/files/file-system.ts'
 import type { LogScrubSettings } from '../../io/storage/upkeep/log-scrub.ts'
 import type { IncarnationId, NodeId } from '../../model/ids.ts'
 import type { AdvertisedListeners, ClientListener } from '../../model/listeners/advertised-listeners.ts'
+import type { MemoryUse } from '../../model/memory-budgets.ts'
 
 export interface BrokerEnvironment {
   readonly clock: Clock
@@ -30,7 +31,7 @@ export interface BrokerEnvironment {
   readonly openObjectStore?: OpenObjectStore
   /** The memory budget and the buffers for requests; absent without real sockets. */
   readonly listenerCapacity?: {
-    readonly memoryPool: RequestMemoryTracker
+    readonly memoryPool: RequestMemoryTracker & { readonly memory?: MemoryUse }
     readonly receiveBuffers?: ReceiveBuffers
   }
 }

@@ -24,6 +24,7 @@ import type { TransactionVerification } from '../partition/verification-guards.t
 import { type WriteListener, WriteWatcher } from '../partition/write-watcher.ts'
 import { BatchRecompressor, type Recompression, recompressionFor } from './batch-recompressor.ts'
 import { DecompressionScheduler } from './decompression-scheduler.ts'
+import type { IndexBackpressure } from './index-backpressure.ts'
 import type { TimerAppends } from './timer-append.ts'
 import {
   guardAppend,
@@ -76,6 +77,8 @@ export interface ProduceHandlerOptions {
   readonly verifier: TransactionVerification
   /** Without it, the timer topic takes no records. */
   readonly timers?: TimerAppends
+  /** Without it, producers never wait for a key index. */
+  readonly backpressure?: IndexBackpressure
 }
 
 /** What all produce requests of a broker share. */
@@ -122,7 +125,11 @@ export class ProduceHandler {
 
   /** The results are in the order of `appends`. Once they are known, the message that holds the batches may be reused. */
   append(appends: readonly PartitionAppend[], options: ProduceOptions): Promise<Response> {
-    return new ProduceOperation(this.#context, options).run(appends)
+    const response = new ProduceOperation(this.#context, options).run(appends)
+    const { backpressure } = this.#context
+    return options.acks === 0 || !backpressure
+      ? response
+      : backpressure.delay(response, appends, options.timeoutMs)
   }
 }
 

@@ -6,6 +6,8 @@ const TAIL_ENTRIES_MAX = 128 * 1024
 /** Every tail may have these, so that each index makes progress whatever the others hold. They are part of a replica's memory. */
 const GUARANTEED_ENTRIES = 32
 
+export type EntrySource = 'append' | 'catch-up'
+
 export class KeyIndexBudget {
   readonly limitBytes: number
   /** The size at which a tail becomes a run. It leaves space for the records that arrive during the write. */
@@ -13,6 +15,8 @@ export class KeyIndexBudget {
   tailBytes = 0
   filterBytes = 0
   readonly #tailEntriesMax: number
+  /** Of the tails that exceed their guaranteed size. The others must not use up the reserve. */
+  #largeTailBytes = 0
 
   constructor(limitBytes: number) {
     this.limitBytes = limitBytes
@@ -34,12 +38,26 @@ export class KeyIndexBudget {
     return 2 * sizeBytes <= this.limitBytes / 2 - this.filterBytes
   }
 
-  entriesMaxOf({ sizeBytes }: KeyTail): number {
+  onTailResized(oldBytes: number, newBytes: number): void {
+    this.tailBytes += newBytes - oldBytes
+    this.#largeTailBytes += largeBytesOf(newBytes) - largeBytesOf(oldBytes)
+  }
+
+  /**
+   * Appends leave a reserve to the indexes that catch up. Without it, each of those would read the log for a few entries at a time,
+   * and write a file for every few.
+   */
+  entriesMaxOf({ sizeBytes }: KeyTail, source: EntrySource = 'catch-up'): number {
+    const tailsMaxBytes = ((source === 'append' ? 7 : 8) * this.limitBytes) / 16
     return Math.min(
       this.#tailEntriesMax,
-      capacityWithin(sizeBytes + Math.max(0, this.limitBytes / 2 - this.tailBytes)),
+      capacityWithin(largeBytesOf(sizeBytes) + Math.max(0, tailsMaxBytes - this.#largeTailBytes)),
     )
   }
+}
+
+function largeBytesOf(tailBytes: number): number {
+  return tailBytes > GUARANTEED_ENTRIES * TAIL_BYTES_PER_ENTRY ? tailBytes : 0
 }
 
 /** A tail grows by doubling. */

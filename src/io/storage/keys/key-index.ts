@@ -22,6 +22,7 @@ import type { Append } from '../append/append-queue.ts'
 import type { AppendListener } from '../append/log-writer.ts'
 import { storageError } from '../files/storage-failure.ts'
 import type { PartitionLog } from '../partition-log/partition-log.ts'
+import type { EntrySource } from './key-index-budget.ts'
 import { type RunContext, type RunFile, UnreadableRunError } from './run-file.ts'
 
 export interface KeyHistoryQuery extends OffsetRange {
@@ -42,6 +43,8 @@ export interface KeyIndexOptions {
   readonly events: Log
   /** Called when the index has grown, or has fallen behind the log. */
   readonly onChange: () => void
+  /** Called when a lookup is refused because the index is behind. Its caller will try again. */
+  readonly onLookupRefused: () => void
   readonly onRunsDropped: (runs: readonly RunFile[]) => void
   readonly onDamage: () => void
 }
@@ -66,6 +69,8 @@ export class KeyIndex implements AppendListener {
   #revision = 0
   /** Appends that the tail has missed, until they can be read from the log. */
   #queued: Append[] = []
+  /** False while the index is being loaded or rebuilt. */
+  #hasKeptUp: boolean
 
   constructor(options: KeyIndexOptions) {
     this.log = options.log
@@ -73,6 +78,7 @@ export class KeyIndex implements AppendListener {
     this.unchangedBelow = options.log.logEndOffset
     this.unerasedFrom = options.log.endOffsetWithQueued
     this.#options = options
+    this.#hasKeptUp = options.log.endOffsetWithQueued === 0
   }
 
   get isOpen(): boolean {
@@ -112,6 +118,11 @@ export class KeyIndex implements AppendListener {
     return Math.max(0, this.log.logEndOffset - Math.max(this.coveredBelow, this.log.logStartOffset))
   }
 
+  /** Whether the index is behind only because records arrive too fast. Slower writers would not help a rebuild or a full disk. */
+  get isOutrun(): boolean {
+    return this.#hasKeptUp && !this.isCurrent && this.problem === null
+  }
+
   /** Whether the batch at the end of the tail is at hand. */
   get canContinue(): boolean {
     const { endOffset } = this.#tail
@@ -122,7 +133,10 @@ export class KeyIndex implements AppendListener {
   }
 
   get hasSpace(): boolean {
-    return hasSpace({ tail: this.#tail, entriesMax: this.context.budget.entriesMaxOf(this.#tail) })
+    return hasSpace({
+      tail: this.#tail,
+      entriesMax: this.context.budget.entriesMaxOf(this.#tail),
+    })
   }
 
   open(runs: readonly RunFile[], hasher: KeyHasher): void {
@@ -145,8 +159,10 @@ export class KeyIndex implements AppendListener {
     const { bytes } = append
     for (let at = 0; at < bytes.length; at += batchSizeOf(bytes, at))
       if (isErasureMarker(bytes, at)) this.unerasedFrom = baseOffsetOf(bytes, at)
+    const wasCurrent = this.coveredBelow >= append.baseOffset
+    this.#hasKeptUp ||= wasCurrent
     try {
-      if (this.coveredBelow >= append.baseOffset) this.add(append.bytes)
+      if (wasCurrent) this.add(append.bytes, 'append')
     } catch (error) {
       // The upkeep meets the same error when it reads the batch, and reports it.
       if (!(error instanceof VltavaError)) throw error
@@ -167,7 +183,7 @@ export class KeyIndex implements AppendListener {
     this.#dropFrom(endOffset)
   }
 
-  add(batches: Uint8Array): void {
+  add(batches: Uint8Array, source: EntrySource = 'catch-up'): void {
     const tail = this.#tail
     const { hasher, context } = this
     this.tailLogBytes += batches.length
@@ -176,7 +192,7 @@ export class KeyIndex implements AppendListener {
         tail,
         hasher,
         cpu: context.cpu,
-        entriesMax: this.context.budget.entriesMaxOf(tail),
+        entriesMax: this.context.budget.entriesMaxOf(tail, source),
       })
     } finally {
       this.#charge()
@@ -295,6 +311,7 @@ export class KeyIndex implements AppendListener {
   }
 
   loadingError(): VltavaError {
+    this.#options.onLookupRefused()
     const { partition, endOffsetWithQueued, localLogStartOffset, logStartOffset } = this.log
     const cause =
       localLogStartOffset > logStartOffset
@@ -337,13 +354,14 @@ export class KeyIndex implements AppendListener {
 
   #restartTail(offset: Offset): void {
     this.#revision++
+    this.#hasKeptUp = false
     this.#tail = new KeyTail(offset)
     this.tailLogBytes = 0
     this.#charge()
   }
 
   #charge(): void {
-    this.context.budget.tailBytes += this.#tail.sizeBytes - this.#chargedBytes
+    this.context.budget.onTailResized(this.#chargedBytes, this.#tail.sizeBytes)
     this.#chargedBytes = this.#tail.sizeBytes
   }
 }

@@ -1,6 +1,6 @@
 // The key indexes of a broker, and the background tasks that serve them all. Each task does one step at a time, which bounds the
 // memory and the threads in use however many partitions there are. Large rewrites have their own task, so that small runs do not
-// pile up meanwhile.
+// pile up meanwhile. The indexes that lookups wait for are served first.
 import { AssertionError } from '../../../base/assert.ts'
 import { forEachConcurrently } from '../../../base/async/for-each-concurrently.ts'
 import { NEVER, type TaskLoop, type TaskScope } from '../../../base/async/task-scope.ts'
@@ -32,6 +32,8 @@ const TAIL_LOG_MAX_BYTES = 64 * 1024 * 1024
 const RUN_ENTRIES_MIN = 16
 /** A run of up to this many tails counts as small. */
 const SMALL_RUN_TAILS = 16
+/** After this many steps for awaited indexes, another one gets a step, so that long rebuilds cannot starve the rest. */
+const AWAITED_STEPS_MAX = 8
 
 type TaskName =
   | 'key-index-read'
@@ -49,6 +51,8 @@ interface HostedIndex {
   /** The inputs of the merges in progress. */
   readonly busyRuns: Set<RunFile>
   readonly failures: Map<TaskName, IndexFailure>
+  /** The tasks that have a step of this index in progress. */
+  readonly running: Set<TaskName>
   readonly steps: ThresholdWaiters
   stepCount: number
 }
@@ -71,6 +75,8 @@ export class KeyIndexes {
   damageCount = 0
   readonly #options: KeyIndexesOptions
   readonly #hosted = new Map<KeyIndex, HostedIndex>()
+  /** The offset that each awaited index must reach, in the order of their turns. It outlasts a request, whose client retries. */
+  readonly #awaited = new Map<HostedIndex, Offset>()
   readonly #spareBlocks = new SpareBlocks()
   /** Started with the first index. */
   #loops: readonly TaskLoop[] = []
@@ -109,6 +115,7 @@ export class KeyIndexes {
       onChange: () => {
         if (!index.isCurrent || this.#isTailDue(index)) this.#wake()
       },
+      onLookupRefused: () => this.#prefer(index),
       onRunsDropped: (runs) => {
         // The next start removes a file that is left behind.
         for (const run of runs) track(hosted, run.remove()).catch(() => {})
@@ -121,6 +128,7 @@ export class KeyIndexes {
       inFlight: new Set(),
       busyRuns: new Set(),
       failures: new Map(),
+      running: new Set(),
       steps: new ThresholdWaiters(clock, 0),
       stepCount: 0,
     }
@@ -135,6 +143,7 @@ export class KeyIndexes {
     const hosted = this.#hosted.get(index)
     if (hosted === undefined) return
     this.#hosted.delete(index)
+    this.#awaited.delete(hosted)
     index.log.setAppendListener(null)
     hosted.steps.close()
     // Closing its inputs ends a merge. A load in flight opens the index once more.
@@ -143,7 +152,7 @@ export class KeyIndexes {
   }
 
   /**
-   * Resolves after the next background step of the index, or at the deadline.
+   * Moves the index ahead of the others, and resolves after its next background step, or at the deadline.
    * @throws VltavaError KEY_INDEX_LOADING if the deadline has passed
    */
   async whenAdvanced(index: KeyIndex, deadlineMs: number): Promise<void> {
@@ -151,20 +160,32 @@ export class KeyIndexes {
     const hosted = this.#hosted.get(index)
     const waitMs = deadlineMs - clock.monotonicMs()
     if (hosted === undefined || waitMs <= 0) throw index.loadingError()
+    this.#prefer(index)
     await hosted.steps.waitUntilReached(hosted.stepCount + 1, waitMs)
+  }
+
+  /** For writers: resolves once the index has reached the offset or is no longer outrun, or at the deadline. It gets no preference. */
+  async whenCaughtUp(index: KeyIndex, offset: Offset, deadlineMs: number): Promise<void> {
+    while (index.isOutrun && index.coveredBelow < offset && !this.#options.tasks.isStopped) {
+      const hosted = this.#hosted.get(index)
+      const waitMs = deadlineMs - this.#options.environment.clock.monotonicMs()
+      if (hosted === undefined || waitMs <= 0) return
+      await hosted.steps.waitUntilReached(hosted.stepCount + 1, waitMs)
+    }
+  }
+
+  #prefer(index: KeyIndex): void {
+    const hosted = this.#hosted.get(index)
+    if (hosted !== undefined) this.#awaited.set(hosted, index.log.endOffsetWithQueued)
   }
 
   #startLoops(): void {
     this.#loops = [
-      this.#loop('key-index-read', 2, (hosted) => this.#nextRead(hosted)),
-      this.#loop('key-index-write', 2, ({ index }) =>
-        this.#isTailDue(index) && hasWrittenTail(index) ? () => writeTail(index) : null,
-      ),
-      this.#loop('key-index-merge', 1, (hosted) =>
-        this.#nextMerge(hosted, SMALL_RUN_TAILS * this.budget.runEntries),
-      ),
-      this.#loop('key-index-rewrite', 1, (hosted) => this.#nextRewrite(hosted)),
-      this.#loop('key-index-filter', 1, nextFilter),
+      this.#loop('key-index-read', 2),
+      this.#loop('key-index-write', 2),
+      this.#loop('key-index-merge', 1),
+      this.#loop('key-index-rewrite', 1),
+      this.#loop('key-index-filter', 1),
     ]
   }
 
@@ -172,31 +193,74 @@ export class KeyIndexes {
     for (const loop of this.#loops) loop.wake()
   }
 
-  #loop(name: TaskName, concurrency: number, nextStep: (hosted: HostedIndex) => Step | null): TaskLoop {
-    const { tasks, environment } = this.#options
-    const dueStep = (hosted: HostedIndex): Step | null => {
-      const failure = hosted.failures.get(name)
-      if (tasks.isStopped || !this.#hosted.has(hosted.index)) return null
-      if (failure !== undefined && failure.retryAtMs > environment.clock.monotonicMs()) return null
-      const step = nextStep(hosted)
-      if (step === null && failure !== undefined) setFailure(hosted, name, null)
-      return step
-    }
-    return tasks.whenWoken({ name, onError: 'fatal' }, async () => {
+  #loop(name: TaskName, concurrency: number): TaskLoop {
+    const awaitedStepsMax = name === 'key-index-read' || name === 'key-index-write' ? AWAITED_STEPS_MAX : 0
+    return this.#options.tasks.whenWoken({ name, onError: 'fatal' }, async () => {
       // A wake comes from within an append or a truncation, which must end first.
       await this.#pause()
-      const due = [...this.#hosted.values()].filter((hosted) => dueStep(hosted) !== null)
+      const due = [...this.#hosted.values()].filter((hosted) => this.#dueStep(hosted, name) !== null)
       await forEachConcurrently(due, concurrency, async (hosted) => {
-        const step = dueStep(hosted)
-        if (step !== null) await track(hosted, this.#runStep(hosted, name, step))
+        for (let i = 0; i < awaitedStepsMax; i++) {
+          const awaited = this.#nextAwaited(name)
+          if (awaited === null) break
+          await this.#serve(awaited, name)
+        }
+        await this.#serve(hosted, name)
       })
       return this.#hosted.size === 0 ? NEVER : CHECK_INTERVAL_MS
     })
   }
 
+  #nextAwaited(name: TaskName): HostedIndex | null {
+    for (const [hosted, offset] of this.#awaited) {
+      const isReached = hosted.index.isCurrent || hosted.index.coveredBelow >= offset
+      if (!isReached && this.#dueStep(hosted, name) === null) continue
+      this.#awaited.delete(hosted)
+      if (isReached) continue
+      this.#awaited.set(hosted, offset)
+      return hosted
+    }
+    return null
+  }
+
+  async #serve(hosted: HostedIndex, name: TaskName): Promise<void> {
+    const step = this.#dueStep(hosted, name)
+    if (step === null) return
+    await track(hosted, this.#runStep(hosted, name, step))
+    // The read may have taken the budget's reserve, which the next index needs.
+    if (name === 'key-index-read' && this.budget.isLow) await this.#serve(hosted, 'key-index-write')
+  }
+
+  #dueStep(hosted: HostedIndex, name: TaskName): Step | null {
+    const { tasks, environment } = this.#options
+    const failure = hosted.failures.get(name)
+    if (tasks.isStopped || !this.#hosted.has(hosted.index) || hosted.running.has(name)) return null
+    if (failure !== undefined && failure.retryAtMs > environment.clock.monotonicMs()) return null
+    const step = this.#nextStep(hosted, name)
+    if (step === null && failure !== undefined) setFailure(hosted, name, null)
+    return step
+  }
+
+  #nextStep(hosted: HostedIndex, name: TaskName): Step | null {
+    const { index } = hosted
+    switch (name) {
+      case 'key-index-read':
+        return this.#nextRead(hosted)
+      case 'key-index-write':
+        return this.#isTailDue(index) && hasWrittenTail(index) ? () => writeTail(index) : null
+      case 'key-index-merge':
+        return this.#nextMerge(hosted, SMALL_RUN_TAILS * this.budget.runEntries)
+      case 'key-index-rewrite':
+        return this.#nextRewrite(hosted)
+      case 'key-index-filter':
+        return nextFilter(hosted)
+    }
+  }
+
   async #runStep(hosted: HostedIndex, name: TaskName, step: Step): Promise<void> {
     const { index } = hosted
     const { revision } = index
+    hosted.running.add(name)
     try {
       await step()
       setFailure(hosted, name, null)
@@ -206,6 +270,7 @@ export class KeyIndexes {
         index.onReadError(error)
       else if (revision === index.revision) this.#onFailure(hosted, name, error)
     }
+    hosted.running.delete(name)
     hosted.steps.advanceTo(++hosted.stepCount)
     this.#wake()
     // Reads from the tail cache would otherwise never yield.

@@ -106,6 +106,47 @@ describe('a key index', () => {
     expect(store.indexes.budget.usedBytes).toBeLessThanOrEqual(16 * 1024)
   })
 
+  it.each(['a wait', 'a refused lookup'])(
+    'KEY-11: 40 indexes are behind -> %s puts its index first',
+    async (how) => {
+      const store = await openIndexedLog(memoryDisk())
+      const logs = []
+      for (let i = 0; i < 40; i++) {
+        const { log } = await openTestLog(memoryDisk())
+        await log.appendAsLeader(keyedBatch(pairsOf(300)), 0).written
+        logs.push(log)
+      }
+      const indexes = logs.map((log) => store.indexes.open(log, () => log.logEndOffset))
+      const awaited = indexes.at(-1)!
+      // The deadline of the wait passes at once, as that of a request can.
+      if (how === 'a wait') void store.indexes.whenAdvanced(awaited, store.clock.monotonicMs() + 1)
+      else await expect(awaited.latestErasure(null, { startOffset: 0, endOffset: 300 })).rejects.toThrow()
+      store.clock.advance(1)
+      await store.until(() => awaited.isCurrent)
+      expect(indexes.some(({ isOutrun }) => isOutrun)).toBe(false)
+      expect(indexes.filter(({ coveredBelow }) => coveredBelow > 0).length).toBeLessThan(10)
+      await store.settle()
+      expect(indexes.map(({ lag }) => lag)).toEqual(Array(40).fill(0))
+    },
+  )
+
+  it('KEY-11: appends have used up the memory -> an index still catches up in one read', async () => {
+    const store = await openIndexedLog(memoryDisk(), { maxBytes: 1024 * 1024 })
+    const indexes = []
+    for (let i = 0; i < 64; i++) {
+      const { log } = await openTestLog(memoryDisk())
+      indexes.push(store.indexes.open(log, () => log.logEndOffset))
+    }
+    await store.settle()
+    // No background step runs between these appends.
+    for (const { log } of indexes) await log.appendAsLeader(keyedBatch(pairsOf(1_000)), 0).written
+    const last = indexes.at(-1)!
+    expect([last.lag > 900, last.isOutrun]).toEqual([true, true])
+    await store.done(store.indexes.whenAdvanced(last, Number.MAX_SAFE_INTEGER))
+    expect(last.lag).toBe(0)
+    expect(store.indexes.budget.tailBytes).toBeLessThanOrEqual(512 * 1024 + 64 * 1024)
+  })
+
   it('compaction and retention -> the entries of removed records leave the disk', async () => {
     const store = await openIndexedLog(memoryDisk())
     for (let round = 0; round < 40; round++) await store.append(pairsOf(50, `v${round}`))
@@ -168,6 +209,7 @@ describe('a key index', () => {
       [],
       expect.stringContaining('ENOSPC'),
     ])
+    expect(store.index.isOutrun).toBe(false)
     isFull = false
     await store.settle()
     expect([await store.get('k499'), store.indexes.stallOf(store.index)]).toEqual(['v k499', null])

@@ -1,0 +1,99 @@
+// KEY-11: producers that outrun a key index. Slow renames delay the files of the index, but not the log.
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
+import { deferred } from '../../../src/base/async/deferred.ts'
+import { IndexBackpressure } from '../../../src/broker/requests/index-backpressure.ts'
+import { text } from '../../../src/index.ts'
+import { ManualClock } from '../../../src/testing/process/manual-clock.ts'
+import { VirtualCluster } from '../../scenarios/virtual-cluster.ts'
+import { VirtualTopic } from '../../scenarios/virtual-topic.ts'
+
+const RECORDS = 3_000
+
+async function startLoad(renameMs: number) {
+  const settings = { 'key.index.max.bytes': 16 * 1024 }
+  const virtual = new VirtualCluster({ seed: 1, nodes: 3, voters: 3, settings })
+  onTestFinished(() => expect(virtual.failures).toEqual([]))
+  for (const node of virtual.cluster.nodes) node.start()
+  await virtual.untilAllReady()
+  const { client } = virtual.cluster.client()
+  const keys = client.topic('keys', { value: text() })
+  const plain = client.topic('plain', { value: text() })
+  await virtual.done(keys.create({ partitions: 1, keyIndex: true }))
+  await virtual.done(plain.create({ partitions: 3 }))
+  await virtual.done(keys.append('first', ['']))
+  const sendPlain = () => plain.sendAll([0, 1, 2].map((partition) => ({ partition, value: '' })))
+  await virtual.done(sendPlain())
+  const log = await VirtualTopic.find(virtual, 'keys')
+  const leader = log.leaders[0]!
+  const replica = log.replicaOn(leader)!
+  leader.disk.extraDelayMs = (kind) => (kind === 'rename' ? renameMs : 0)
+  const load = { isAcknowledged: false }
+  const loading = keys
+    .sendAll(Array.from({ length: RECORDS }, (_, i) => ({ key: `k${i}`, value: '' })))
+    .then(() => Object.assign(load, { isAcknowledged: true }))
+  await virtual.until(() => replica.highWatermark > RECORDS)
+  return { virtual, keys, sendPlain, index: replica.keyIndex!, load, loading }
+}
+
+describe('a bulk load outruns the index', () => {
+  it('its records are committed, and another topic is served -> its response waits for the index', async () => {
+    const { virtual, keys, sendPlain, index, load, loading } = await startLoad(100)
+    await virtual.done(sendPlain())
+    expect([load.isAcknowledged, index.lag > 1_000]).toEqual([false, true])
+    await virtual.done(loading)
+    expect(index.lag).toBeLessThanOrEqual(1_000)
+    expect(await virtual.done(keys.get(`k${RECORDS - 1}`))).toMatchObject({ offset: RECORDS })
+  })
+
+  it('the index hangs -> the response comes all the same', async () => {
+    const { virtual, index, loading } = await startLoad(60_000)
+    await virtual.done(loading, 6_000)
+    expect(index.lag).toBeGreaterThan(2_000)
+  })
+})
+
+describe('IndexBackpressure', () => {
+  const BEHIND = { isOutrun: true, lag: 5_000, log: { logEndOffset: 9_000 } }
+
+  function stage(indexes: readonly (object | null)[]) {
+    const caughtUp = deferred<void>()
+    const whenCaughtUp = vi.fn((..._: unknown[]) => caughtUp.promise)
+    const clock = new ManualClock()
+    const backpressure = new IndexBackpressure({
+      environment: { clock, listenerCapacity: { memoryPool: { memory: { limitBytes: 400 } } } },
+      registry: { keyOf: (_: string, at: number) => at, find: (at: number) => ({ keyIndex: indexes[at] }) },
+      indexes: { whenCaughtUp },
+    } as never)
+    const send = async (error: unknown = null) => {
+      const appends = indexes.map((_, partition) => ({
+        topicId: 't',
+        partition,
+        batches: new Uint8Array(100),
+      }))
+      void backpressure.delay(Promise.resolve({ partitions: [{ error }] }), appends as never, 3_000)
+      await new Promise(setImmediate)
+    }
+    return { send, whenCaughtUp, caughtUp, clock }
+  }
+
+  it.each([
+    ['a partition without an index in the request', [BEHIND, null], null],
+    ['an index that is rebuilt or has failed', [{ ...BEHIND, isOutrun: false }], null],
+    ['a small lag', [{ ...BEHIND, lag: 1_000 }], null],
+    ['an error in the response', [BEHIND], 'NOT_LEADER_OR_FOLLOWER'],
+  ])('%s -> no delay', async (_, indexes, error) => {
+    const { send, whenCaughtUp } = stage(indexes)
+    await send(error)
+    expect(whenCaughtUp).not.toHaveBeenCalled()
+  })
+
+  it('many requests -> they hold at most half of the request memory, for half of their timeout', async () => {
+    const { send, whenCaughtUp, caughtUp, clock } = stage([BEHIND])
+    for (let i = 0; i < 3; i++) await send()
+    expect(whenCaughtUp.mock.calls).toEqual(Array(2).fill([BEHIND, 8_000, clock.monotonicMs() + 1_500]))
+    caughtUp.resolve()
+    await new Promise(setImmediate)
+    await send()
+    expect(whenCaughtUp).toHaveBeenCalledTimes(3)
+  })
+})
