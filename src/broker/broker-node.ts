@@ -39,6 +39,7 @@ import type {
 } from './common/broker-environment.ts'
 import { TransactionVerifier } from './coordinator-runtime/transaction-verifier.ts'
 import { cutFeature } from './cut/cut-feature.ts'
+import { erasureFeature } from './erasure/erasure-feature.ts'
 import type { BrokerContext, BrokerFeature, FeatureMemory } from './feature/broker-feature.ts'
 import { ConsumerFetch } from './fetch/consumer-fetch.ts'
 import { FollowerFetch } from './fetch/follower-fetch.ts'
@@ -374,11 +375,12 @@ export class BrokerNode {
     )
     const queues = this.#add(queuesFeature(context(), { groups, budget, listOffsets, counters }))
     const { timers } = this.#add(timersFeature(context(), { transactions, verifier, voterClockReader }))
-    const { shares, inspector } = queues
+    const { shares, inspector, jobErrors, erasedJobs } = queues
     this.keys = this.#add(
-      keysFeature(context(), { counters, budget, indexes: keyIndexes, directory, shares, timers }),
+      keysFeature(context(), { counters, budget, indexes: keyIndexes, erasedJobs, shares, timers }),
     )
     this.#add(jobsFeature(context(), { keys: this.keys, shares, inspector, timers, listOffsets }))
+    this.#add(erasureFeature(context(), { directory, jobErrors, letters: this.#maintenance.letters }))
     this.#add(cutFeature(context(), transactions))
     const { pointGuard, controllerImage } = options
     const storedMetadataOffset = (): MetadataOffset | null => controllerImage()?.metadataOffset ?? null

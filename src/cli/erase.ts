@@ -71,8 +71,14 @@ function describeStatus(status: ErasureStatus | null, key: string): string {
   ].join('\n')
 }
 
-function describePending({ reason, path }: PendingErasure): string {
-  if (reason === 'scheduled') return 'has yet to remove the records'
-  if (reason === 'unreachable') return 'is down, or could not check its files'
-  return `may have a copy in ${JSON.stringify(path)}`
+function describePending({ reason, path, topic }: PendingErasure): string {
+  if (reason === 'scheduled')
+    return topic === undefined
+      ? 'has yet to remove the records'
+      : `has yet to remove copies from the topic ${topic}`
+  if (reason === 'unreachable')
+    return topic === undefined
+      ? 'is down, or could not check its files'
+      : `could not check the topic ${topic}`
+  return `may have a copy in ${JSON.stringify(path)}${topic === undefined ? '' : `, which belongs to the topic ${topic}`}`
 }

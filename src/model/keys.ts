@@ -30,6 +30,9 @@ export function hasKeyIndex(configs: ReadonlyMap<string, string>): boolean {
 /** Marks the records that a queue worker appends for a job. Its value is `result` or `progress`. */
 export const JOB_HEADER = 'vltava-job'
 
+/** With `resultsByKey`, it names the job of a result or of progress: by its id, or else as `topic/partition@offset`. */
+export const JOB_ID_HEADER = 'vltava-job-id'
+
 /** Tells readers that a tombstone is an erasure marker. Brokers ignore it, because any producer can set a header (ADR 100). */
 export const ERASED_HEADER = 'vltava-erased'
 

@@ -183,6 +183,7 @@ export const SUBDIRECTORY_ORDER: ReadonlyMap<string, readonly string[]> = new Ma
       'timers',
       'keys',
       'jobs',
+      'erasure',
       'cut',
       'standby',
       'object-storage/ownership',

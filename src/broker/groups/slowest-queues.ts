@@ -9,6 +9,7 @@ import { OFFSETS_TOPIC } from '../../model/group-names.ts'
 import { isRetryTopicOf } from '../../model/queues/dead-letter-format.ts'
 import type { BrokerEnvironment } from '../common/broker-environment.ts'
 import type { GroupCoordinator } from './group-coordinator.ts'
+import type { GroupShard } from './group-shard.ts'
 
 type Request = RequestOf<typeof findSlowestQueues>
 type RequestedLog = Request['logs'][number]
@@ -19,12 +20,7 @@ export async function readSlowestQueues(
   request: Request,
   { cpu }: BrokerEnvironment,
 ): Promise<(QueueProgress | null)[]> {
-  const shards = request.shards.map(({ partition, leaderEpoch }) => {
-    const shard = coordinator.requireShard(partition)
-    if (shard.role.leaderEpoch >= leaderEpoch) return shard
-    const detail = `This broker has yet to learn of leader epoch ${leaderEpoch} of ${OFFSETS_TOPIC}/${partition}.`
-    throw new VltavaError('NOT_COORDINATOR', detail)
-  })
+  const shards = requireShards(coordinator, request.shards)
   const logsByTopic = groupBy(request.logs, ({ topic }) => topic)
   const retryLogs = request.logs.filter(({ topic }) => topic.startsWith('retry.'))
   const slowest = new Map<RequestedLog, QueueProgress | null>()
@@ -52,6 +48,15 @@ export async function readSlowestQueues(
   // `list` reads at once, and resolves when what it has read is committed.
   await Promise.all(shards.map((shard) => shard.list(read)))
   return request.logs.map((log) => slowest.get(log) ?? null)
+}
+
+export function requireShards(coordinator: GroupCoordinator, shards: Request['shards']): GroupShard[] {
+  return shards.map(({ partition, leaderEpoch }) => {
+    const shard = coordinator.requireShard(partition)
+    if (shard.role.leaderEpoch >= leaderEpoch) return shard
+    const detail = `This broker has yet to learn of leader epoch ${leaderEpoch} of ${OFFSETS_TOPIC}/${partition}.`
+    throw new VltavaError('NOT_COORDINATOR', detail)
+  })
 }
 
 /** A retry topic has one owner. Once that is deleted or has become a consumer group, there is no queue to wait for. */

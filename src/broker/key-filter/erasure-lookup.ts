@@ -20,7 +20,7 @@ export type Erasures = ReadonlyMap<string, Offset>
 
 interface ErasureQuery extends Pick<ReadRequest, 'waitsForStore'> {
   readonly replica: Replica
-  readonly filter: KeyFilter
+  readonly filter: Pick<KeyFilter, 'keys'>
 }
 
 /** Offsets that are known to have no marker. */

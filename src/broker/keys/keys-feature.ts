@@ -3,16 +3,15 @@ import { eraseKeys, findErasures } from '../../formats/protocol/keys/erasure-api
 import { append, getKeys } from '../../formats/protocol/keys/key-apis.ts'
 import { eraseTimers } from '../../formats/protocol/timers/erase-timers.ts'
 import type { KeyIndexes } from '../../io/storage/keys/key-indexes.ts'
-import type { LogDirectory } from '../../io/storage/log-directory.ts'
 import { partitionKey } from '../../model/ids.ts'
 import type { NodeFinding } from '../../model/problems.ts'
 import type { BrokerContext, BrokerFeature } from '../feature/broker-feature.ts'
 import { announceJobOutcomes } from '../queues/dead-letter-space.ts'
+import type { ErasedJobs } from '../queues/erased-jobs.ts'
 import type { TimerCoordinator } from '../timers/timer-coordinator.ts'
 import { acceptLossCommand } from '../upkeep/record-loss.ts'
 import { handleAppend } from './append-flow.ts'
 import { handleErase } from './erase-flow.ts'
-import { ErasureStatus } from './erasure-status.ts'
 import { handleFindErasures } from './find-erasures.ts'
 import { GetHandler } from './get-flow.ts'
 import { withoutHiddenQueues } from './job-ids.ts'
@@ -32,7 +31,7 @@ export function keysFeature(
   parts: Pick<KeyServices, 'counters' | 'budget' | 'indexes'> &
     Pick<KeyServices['jobs'], 'shares'> & {
       readonly timers: TimerCoordinator
-      readonly directory: LogDirectory
+      readonly erasedJobs: Pick<ErasedJobs, 'afterErase'>
     },
 ): KeysFeature {
   const { environment, registry } = context
@@ -57,14 +56,15 @@ export function keysFeature(
           permissions.may('describe', 'group', groupId),
         ),
       }))
-      router.handle(eraseKeys, async ({ body }) => ({ body: await handleErase(erasing, context, body) }))
+      router.handle(eraseKeys, async ({ body }) => ({
+        body: await parts.erasedJobs.afterErase(body, await handleErase(erasing, context, body)),
+      }))
       router.handle(eraseTimers, async ({ body }) => ({
         body: await parts.timers.eraseTimers({
           ...body,
           confirmLeadership: (role) => leadership.confirm(role),
         }),
       }))
-      new ErasureStatus({ ...context, directory: parts.directory }).addHandlers(router)
       router.handle(findErasures, async ({ body }) => ({ body: await handleFindErasures(services, body) }))
       router.handle(getKeys, ({ body, connection, response }) => gets.handle(body, connection, response))
       router.handle(confirmLeader, ({ body }) => ({ body: leadership.handle(body) }))

@@ -31,6 +31,8 @@ const BACKOFF: Backoff = { baseMs: 100, maxMs: 2_000 }
 const READ_POLL_MS = 100
 /** Records are decoded this many at a time, since a range can be longer than a batch of letters. */
 const RECORDS_PER_READ_MAX = 256
+/** An erased record gets no letter, because its error could quote it. */
+const ERASED = 'erased'
 
 export interface DeadLetterWriterOptions extends BrokerContext {
   readonly warnings: RateLimitedLog
@@ -96,7 +98,7 @@ export class DeadLetterWriter {
       if (lastOffset >= range.firstOffset) written.push({ firstOffset: range.firstOffset, lastOffset })
       if (lastOffset < range.lastOffset) break
     }
-    await this.#produce(target, batch.build())
+    if (!batch.isEmpty) await this.#produce(target, batch.build())
     for (const { firstOffset, lastOffset } of written) core.onDeadLettersWritten(firstOffset, lastOffset)
     onWritten()
   }
@@ -109,14 +111,14 @@ export class DeadLetterWriter {
         offset,
         Math.min(range.lastOffset - offset + 1, RECORDS_PER_READ_MAX),
       )) {
-        if (!batch.tryAdd(offset, range, record)) return offset - 1
+        if (record !== ERASED && !batch.tryAdd(offset, range, record)) return offset - 1
         offset++
       }
     return range.lastOffset
   }
 
   /** Resolves to at least one of the consecutive records from the offset on; null stands for one that the log has lost. */
-  async #read(offset: Offset, maxRecords: number): Promise<readonly (RecordView | null)[]> {
+  async #read(offset: Offset, maxRecords: number): Promise<readonly (RecordView | typeof ERASED | null)[]> {
     const { environment, role, reader, core } = this.#options
     while (!this.#tasks.isStopped) {
       if (offset < role.log.logStartOffset) return [null]
@@ -126,7 +128,8 @@ export class DeadLetterWriter {
         continue
       }
       const { lastOffset, hasRecords } = batch.runAt(offset, maxRecords)
-      return hasRecords ? readRecords(batch.cut([{ firstOffset: offset, lastOffset }]), environment) : [null]
+      if (hasRecords) return readRecords(batch.cut([{ firstOffset: offset, lastOffset }]), environment)
+      return [losesRecordsOnlyToErasures(role) ? ERASED : null]
     }
     throw new VltavaError('NOT_LEADER_OR_FOLLOWER')
   }
@@ -170,4 +173,11 @@ export class DeadLetterWriter {
         `Partition ${partition} of the dead-letter topic ${name}: ${error.message}`,
       )
   }
+}
+
+function losesRecordsOnlyToErasures({ log, limits }: LeaderRole): boolean {
+  return (
+    !log.settings.cleanupCompacts &&
+    (Boolean(limits.keyPartition) || limits.topicName?.startsWith('retry.') === true)
+  )
 }

@@ -10,6 +10,7 @@ import { HIDDEN_READ_MAX_BYTES, ScanQueue } from '../partition/hidden-offsets.ts
 import type { LeaderRole } from '../partition/leader-role.ts'
 import { type JobRecord, type JobScan, type ScannedJobs, scanJobRecords } from './job-records.ts'
 import { type JobsContext, viewSharePartition } from './share-partition-view.ts'
+import { UnerasedLog } from './unerased-log.ts'
 
 /** Each holds a decoded state of up to a few megabytes. Clients retry the others. */
 const REQUESTS_IN_FLIGHT_MAX = 32
@@ -105,7 +106,8 @@ export class JobInspector {
 
   scan(role: LeaderRole, scan: JobScan): Promise<ScannedJobs> {
     const { cpu } = this.#context.environment
-    return this.read(role, (waitsForStore) => scanJobRecords(role, cpu, { ...scan, waitsForStore }))
+    const log = new UnerasedLog(this.#context, role)
+    return this.read(role, (waitsForStore) => scanJobRecords(log, cpu, { ...scan, waitsForStore }))
   }
 
   /** Runs one task at a time. A task that needs the object store is repeated with `waitsForStore`, beside the others. */

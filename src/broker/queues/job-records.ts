@@ -48,7 +48,7 @@ export interface ScannedJobs {
 
 /** @throws VltavaError as `Replica.read` does */
 export async function scanJobRecords(
-  replica: Replica,
+  replica: Pick<Replica, 'log' | 'hasEnded' | 'read'>,
   cpu: ChecksumsAndCodecs,
   { ranges, limit, isolation, showsContent, key = null, waitsForStore }: JobScan,
 ): Promise<ScannedJobs> {

@@ -39,6 +39,7 @@ export async function handleShareFetch(
     abandoned,
     priority,
     freeSlots: body.freeSlots,
+    skipsErasures: body.skipsErasures,
     mode: 'cut' as const,
   }
   // A member that has reconnected has given up its locks, though the broker may not have seen its old connection close.

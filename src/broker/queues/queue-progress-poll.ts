@@ -1,9 +1,10 @@
-// Asks every group coordinator how far its queues have finished some logs. Any of them may have a queue of any topic, so the
+// Asks every group coordinator which queues a topic has, or how far they have finished some logs. Any of them may have a queue of any topic, so the
 // poll fails unless all respond.
 import { groupBy } from '../../base/group-by.ts'
 import type { ClusterImage } from '../../core/metadata/cluster-image.ts'
 import { type QueueProgress, slowerQueue } from '../../core/queues/queue-progress.ts'
 import type { RequestOf } from '../../formats/protocol/api.ts'
+import { findQueues } from '../../formats/protocol/queues/find-queues.ts'
 import {
   findSlowestQueues,
   SLOWEST_QUEUE_EPOCHS_MAX,
@@ -42,6 +43,19 @@ export async function pollSlowestQueues(
       slowest.push(responses.map(({ body }) => body.queues[i]!).reduce(slowerQueue, null))
   }
   return slowest
+}
+
+/** Resolves to the queues of the topic. @throws VltavaError */
+export async function pollQueues(
+  { peers, freshImage }: Pick<BrokerContext, 'peers' | 'freshImage'>,
+  topic: string,
+): Promise<string[]> {
+  const responses = await Promise.all(
+    Array.from(coordinatorsOf(await freshImage()), ([brokerId, shards]) =>
+      peers.toBroker(brokerId, findQueues, { shards, topic }, REQUEST_OPTIONS),
+    ),
+  )
+  return responses.flatMap(({ body }) => body.groupIds)
 }
 
 function coordinatorsOf(image: ClusterImage): ReadonlyMap<NodeId, Request['shards']> {

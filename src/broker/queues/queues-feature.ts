@@ -1,10 +1,14 @@
+import { findQueues } from '../../formats/protocol/queues/find-queues.ts'
 import { expectDeadLetters, findSlowestQueues } from '../../formats/protocol/queues/queue-retention-apis.ts'
 import { offerPermits } from '../../formats/protocol/queues/share-peer-apis.ts'
 import type { BrokerContext, BrokerFeature } from '../feature/broker-feature.ts'
 import type { GroupCoordinator } from '../groups/group-coordinator.ts'
 import { addQueueHandlers } from '../groups/native-queues.ts'
 import { readSlowestQueues } from '../groups/slowest-queues.ts'
+import { readTopicQueues } from '../groups/topic-queues.ts'
 import { onJobOutcomesAnnounced } from './dead-letter-space.ts'
+import { ErasedJobs } from './erased-jobs.ts'
+import { JobErrorEraser } from './job-error-eraser.ts'
 import { JobInspector } from './job-inspector.ts'
 import { addJobHandlers, addShareHandlers } from './native-shares.ts'
 import { QueueRetention } from './queue-retention.ts'
@@ -20,13 +24,18 @@ export function queuesFeature(
   readonly shares: ShareManager
   readonly retention: QueueRetention
   readonly inspector: JobInspector
+  readonly jobErrors: JobErrorEraser
+  readonly erasedJobs: ErasedJobs
 } {
   const shares = new ShareManager({ ...context, ...parts })
   const retention = new QueueRetention(context, shares)
   const jobsContext = { ...context, listOffsets: parts.listOffsets, shares }
   const inspector = new JobInspector(jobsContext)
+  const jobErrors = new JobErrorEraser(jobsContext, inspector)
   return {
     shares,
+    jobErrors,
+    erasedJobs: new ErasedJobs(context.registry, shares, jobErrors),
     inspector,
     retention,
     addHandlers(router) {
@@ -40,12 +49,18 @@ export function queuesFeature(
       router.handle(findSlowestQueues, async ({ body }) => ({
         body: { queues: await readSlowestQueues(parts.groups, body, context.environment) },
       }))
+      router.handle(findQueues, async ({ body }) => ({
+        body: { groupIds: await readTopicQueues(parts.groups, body) },
+      }))
       router.handle(expectDeadLetters, ({ body }) => {
         onJobOutcomesAnnounced(context, body)
         return null
       })
     },
-    onImage: () => shares.onImage(),
+    onImage() {
+      shares.onImage()
+      jobErrors.wake()
+    },
     beforeShutdown: () => shares.storeBeforeShutdown(),
     stop: () => shares.stop(),
     memory: () => ({ share_partitions: shares.memory, share_reads: shares.readMemory }),

@@ -280,7 +280,7 @@ export class ShareFetch implements ParkedShareFetch {
 
   #acquireWithin(reservation: ResponseMemoryReservation, ready: readonly FetchTarget[]): void {
     const { clock, memberId, request, newLockId } = this.#options
-    const { mode } = request
+    const { mode, skipsErasures } = request
     const nowMs = clock.monotonicMs()
     const maxBytes = Math.min(request.maxBytes, reservation.maxBytes)
     const share = this.#share(ready, nowMs)
@@ -294,7 +294,7 @@ export class ShareFetch implements ParkedShareFetch {
       try {
         const { acquired, batches } = host.acquire(
           { memberId, lockId, maxRecords, nowMs, abandoned: request.abandoned },
-          { mode, maxBytes: maxBytes - sizeBytes, mayExceed: sizeBytes === 0 },
+          { mode, skipsErasures, maxBytes: maxBytes - sizeBytes, mayExceed: sizeBytes === 0 },
         )
         if (acquired.length === 0) continue
         for (const range of acquired) maxRecords -= lengthOf(range)

@@ -8,7 +8,8 @@ import type { IsolationLevel } from '../../model/transactions/transaction.ts'
 import type { BrokerContext } from '../feature/broker-feature.ts'
 import { retainedBytes } from '../fetch/response-memory-reservation.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
-import { consumerBound, type ReadResult } from '../partition/replica-read.ts'
+import { consumerBound } from '../partition/replica-read.ts'
+import { UnerasedLog, type UnerasedRead } from './unerased-log.ts'
 
 const READ_MAX_BYTES = 256 * 1024
 /** One for new records, and the others for redeliveries and dead letters. */
@@ -18,8 +19,10 @@ const READ_MAX_AGE_MS = 2_000
 /** Each may return a batch of the largest size, which no budget covers until it has arrived. */
 const FILE_READS_IN_FLIGHT_MAX = 8
 const HEAP_BYTES_PER_BATCH = 256
+/** The pause after a read that must wait, for example for the key index or for the commit of an erasure. */
+const READ_RETRY_MS = 20
 
-interface CachedRead {
+interface CachedRead extends Pick<UnerasedRead, 'checkedBelow'> {
   readonly batches: readonly ReadBatch[]
   readonly isolation: IsolationLevel
   readonly readAtMs: number
@@ -76,7 +79,7 @@ export class ShareReadBudget {
   }
 }
 
-export interface ShareLogReaderOptions extends Pick<BrokerContext, 'environment' | 'tasks'> {
+export interface ShareLogReaderOptions extends Pick<BrokerContext, 'environment' | 'tasks' | 'registry'> {
   readonly role: LeaderRole
   readonly budget: ShareReadBudget
   /** Called when `batchAt` may have a new result. */
@@ -85,6 +88,7 @@ export interface ShareLogReaderOptions extends Pick<BrokerContext, 'environment'
 
 export class ShareLogReader {
   readonly #options: ShareLogReaderOptions
+  readonly #log: UnerasedLog
   /** The least recently used first. */
   readonly #reads = new Set<CachedRead>()
   #isReading = false
@@ -93,6 +97,7 @@ export class ShareLogReader {
 
   constructor(options: ShareLogReaderOptions) {
     this.#options = options
+    this.#log = new UnerasedLog(options, options.role)
   }
 
   /**
@@ -109,7 +114,12 @@ export class ShareLogReader {
     const bound = consumerBound(isolation)
     if (offset >= role.bounds[bound] || !budget.mayRead(onRead)) return null
     try {
-      const read = role.read({ offset, isolation: bound, maxBytes: READ_MAX_BYTES, atLeastOneBatch: true })
+      const read = this.#log.read({
+        offset,
+        isolation: bound,
+        maxBytes: READ_MAX_BYTES,
+        atLeastOneBatch: true,
+      })
       if (read instanceof Promise) this.#awaitFileRead(read, offset, isolation)
       else this.#keep(read, isolation)
     } catch (error) {
@@ -128,7 +138,7 @@ export class ShareLogReader {
     const oldestMs = environment.clock.monotonicMs() - READ_MAX_AGE_MS
     for (const read of this.#reads) {
       const batch = read.isolation === isolation ? findBatch(read.batches, offset) : null
-      if (read.readAtMs < oldestMs) budget.evict(read)
+      if (read.readAtMs < oldestMs || this.#log.isOutdated(read)) budget.evict(read)
       else if (batch !== null) {
         this.#reads.delete(read)
         this.#reads.add(read)
@@ -138,11 +148,12 @@ export class ShareLogReader {
     return null
   }
 
-  #awaitFileRead(read: Promise<ReadResult>, offset: Offset, isolation: IsolationLevel): void {
+  #awaitFileRead(read: Promise<UnerasedRead>, offset: Offset, isolation: IsolationLevel): void {
     const { tasks, budget, onRead } = this.#options
     tasks.spawn({ name: 'queue-read', onError: 'fatal' }, async (run) => {
       this.#isReading = true
       budget.onFileReadStarted()
+      let isPostponed = false
       try {
         const result = await read
         if (result.batches.length === 0)
@@ -150,24 +161,30 @@ export class ShareLogReader {
         this.#keep(result, isolation)
       } catch (error) {
         if (!(error instanceof VltavaError)) throw error
-        if (isReadableLater(error)) run.skip()
+        isPostponed = isReadableLater(error)
+        if (isPostponed) run.skip()
         else {
           this.#failure = { offset, error }
           run.recordFailure(error)
         }
       }
+      if (isPostponed) {
+        budget.onFileReadEnded()
+        await tasks.sleep(READ_RETRY_MS)
+      }
       this.#isReading = false
       onRead()
-      budget.onFileReadEnded()
+      if (!isPostponed) budget.onFileReadEnded()
     })
   }
 
-  #keep(result: ReadResult, isolation: IsolationLevel): void {
+  #keep(result: UnerasedRead, isolation: IsolationLevel): void {
     const { environment, budget } = this.#options
     if (this.#isClosed) return
     const read: CachedRead = {
       batches: toReadBatches(result, { cpu: environment.cpu, onOpened: (bytes) => budget.grow(read, bytes) }),
       isolation,
+      checkedBelow: result.checkedBelow,
       readAtMs: environment.clock.monotonicMs(),
       owner: this.#reads,
       sizeBytes: 0,

@@ -151,11 +151,13 @@ export class ShareManager implements ShareSessions {
   }
 
   /** Resolves once each queue has stored what it has finished in the partition so far. @throws VltavaError */
-  async storeChanges({ topicId, partition }: TopicPartition): Promise<void> {
-    const writes = [...this.#hosts.values()]
-      .filter(({ id }) => id.topicId === topicId && id.partition === partition)
-      .flatMap((host) => host.loaded?.stateWriter.whenStored() ?? [])
+  async storeChanges(partition: TopicPartition): Promise<void> {
+    const writes = this.hostsOf(partition).flatMap((host) => host.loaded?.stateWriter.whenStored() ?? [])
     for (const error of await Promise.all(writes)) if (error) throw error
+  }
+
+  hostsOf({ topicId, partition }: TopicPartition): SharePartitionHost[] {
+    return [...this.#hosts.values()].filter(({ id }) => id.topicId === topicId && id.partition === partition)
   }
 
   startDelayedWrites(groupId: string): void {

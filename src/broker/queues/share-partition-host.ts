@@ -126,6 +126,7 @@ export class SharePartitionHost implements PartitionWatcher {
     this.#options = options
     this.#reader = new ShareLogReader({
       environment,
+      registry: context.registry,
       tasks: this.#tasks,
       role: options.role,
       budget,

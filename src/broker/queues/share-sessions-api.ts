@@ -36,6 +36,8 @@ export interface ShareFetchRequest {
   readonly mode: AcquireMode
   /** Default: all. */
   readonly abandoned?: AbandonedFilter | undefined
+  /** Whether the member has no use for erasure markers. */
+  readonly skipsErasures?: boolean | undefined
   /** Whether the broker fetches on the member's behalf, within a window. The member's next fetch completes it. */
   readonly isPush?: boolean
 }

@@ -12,16 +12,21 @@ export interface PendingErasure {
   readonly brokerId: NodeId
   /**
    * `scheduled`: its replica has yet to remove them. `unreachable`: it is down, or could not check its files. `other-file`: they
-   * may be in `path`, which is outside the log.
+   * may be in `path`, which is outside the topic's log.
    */
   readonly reason: 'scheduled' | 'unreachable' | 'other-file'
   /** With `other-file`: a file or directory, relative to the broker's data directory. Otherwise null. */
   readonly path: string | null
+  /**
+   * The topic that has a copy, such as a dead-letter topic or `__vltava_timers`. Absent for the erased topic itself, and for a topic
+   * that the caller may not describe.
+   */
+  readonly topic?: string | undefined
 }
 
 /** How far the erasure of a key has come. */
 export interface ErasureStatus {
-  /** Whether every broker has confirmed that its files of this topic no longer have the erased records. */
+  /** Whether every broker has confirmed that its files no longer have the erased records, or Vltava's copies of them. */
   readonly complete: boolean
   /** The partition of the key. */
   readonly partition: PartitionIndex

@@ -46,6 +46,8 @@ export interface QueueConsumerOptions {
   /** Runs before the consumer joins, and again after a retriable error. The signal aborts when the consumer closes. */
   readonly prepare: (signal: AbortSignal) => Promise<void>
   readonly handler: RecordHandler
+  /** Whether the handler has no use for erasure markers, so that the leaders need not deliver them. */
+  readonly skipsErasures?: boolean
   /** What keeps running handlers from storing their results. */
   readonly resultsOutage?: () => RetryState | null
   readonly onStalled: ((stall: Stall) => unknown) | null

@@ -474,6 +474,7 @@ export class ShareFetcher {
       windowRecords: windowRecords || undefined,
       fetchesInFlight: this.#priorities === null ? leader.fetches.size : undefined,
       freeSlots: this.#slotsToReport(fetch),
+      skipsErasures: this.#context.options.skipsErasures,
     }
     leader.fetches.add(fetch)
     if (maxRecords > 0) wakeAt(fetch.sentAtMs + maxWaitMs + RESERVATION_MS)

@@ -2,7 +2,7 @@
 
 import { mayBeUnawaited } from '../../base/async/maybe-async.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
-import { ID_HEADER, JOB_HEADER } from '../../model/keys.ts'
+import { ID_HEADER, JOB_HEADER, JOB_ID_HEADER } from '../../model/keys.ts'
 import { SEND_ID_HEADER } from '../../model/queues/jobs.ts'
 import { startCall } from '../admin/admin-call.ts'
 import { queryPermissions } from '../admin/permissions.ts'
@@ -100,7 +100,7 @@ export class ResultWriter {
       if (resultsByKey && record.key !== null) {
         if (typeof record.key !== 'string')
           throw new PermanentError('The option resultsByKey needs a topic whose keys are text.')
-        const headers = { 'vltava-job-id': record.headers[ID_HEADER] ?? jobName(source) }
+        const headers = { [JOB_ID_HEADER]: record.headers[ID_HEADER] ?? jobName(source) }
         destinations.push({ key: record.key, resultId: key, headers })
       }
       const idKind = idKindOf(source)

@@ -69,6 +69,7 @@ export function startQueueWorker(
           ...callbacks,
           onFailure,
           prepare,
+          skipsErasures: formats.every(({ tombstones }) => !tombstones),
           resultsOutage: () => resultWriter?.outage ?? null,
         },
         client.lastAttemptGate,

@@ -59,6 +59,10 @@ export class DeadLetterBatch {
     )
   }
 
+  get isEmpty(): boolean {
+    return this.#builder.recordsCount === 0
+  }
+
   build(): Uint8Array {
     return this.#builder.build()
   }

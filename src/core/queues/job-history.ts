@@ -1,6 +1,7 @@
 // What became of the jobs of a share partition (ADR 107). A job that succeeds at its first attempt normally needs no entry.
 import type { Offset } from '../../model/ids.ts'
 import { JOB_ERROR_MAX_CHARACTERS, JOB_HISTORY_ENTRIES } from '../../model/queues/jobs.ts'
+import type { OffsetRange } from './read-batch.ts'
 import type { RecordRange } from './record-ranges.ts'
 
 export const JOB_OUTCOMES = ['succeeded', 'failed', 'cancelled'] as const
@@ -77,6 +78,14 @@ export class JobHistory {
     this.#add(this.#outcomes, range, 'cancelled', null)
   }
 
+  /** Forgets the errors of the entries that lie within the offsets. */
+  forgetErrors(offsets: OffsetRange): void {
+    for (const { entries } of [this.#outcomes, this.#attempts])
+      for (const [i, entry] of entries.entries())
+        if (entry.error !== null && isWithin(entry, offsets)) entries[i] = { ...entry, error: null }
+    this.#state = null
+  }
+
   /** Forgets the jobs that the log has lost, and all but the latest attempts of finished ones. */
   trim(logStartOffset: Offset, startOffset: Offset): void {
     this.#evict(this.#outcomes, 0, logStartOffset)
@@ -137,6 +146,10 @@ export function historyBelow({ outcomes, attempts }: JobHistoryState, endOffset:
       .map((entry) => (entry.lastOffset < endOffset ? entry : { ...entry, lastOffset: endOffset - 1 })),
   })
   return { outcomes: cut(outcomes), attempts: cut(attempts) }
+}
+
+function isWithin(inner: OffsetRange, outer: OffsetRange): boolean {
+  return outer.firstOffset <= inner.firstOffset && inner.lastOffset <= outer.lastOffset
 }
 
 function entriesAt(list: HistoryList | undefined, offset: Offset): HistoryEntry[] {

@@ -1,4 +1,5 @@
 // Collects the batches for the records that one fetch acquires in one partition.
+import { isErasureMarker } from '../../formats/record/erasure-marker.ts'
 import type { Offset } from '../../model/ids.ts'
 import type { OffsetRange, ReadBatch } from './read-batch.ts'
 import type { KeyRun, OffsetRun, RecordSource } from './share-partition.ts'
@@ -14,6 +15,8 @@ export interface ResponseBatchesOptions {
   readonly maxBytes: number
   /** Whether the first batch, or with `cut` the first record, may exceed `maxBytes` (Q-15). */
   readonly mayExceed: boolean
+  /** Whether erasure markers are finished without a delivery, so that they use up no limit of the queue. */
+  readonly skipsErasures?: boolean | undefined
   /** Returns the batch that holds the offset; null if it cannot be read now. */
   readonly batchAt: (offset: Offset) => ReadBatch | null
 }
@@ -32,11 +35,12 @@ export class ResponseBatches implements RecordSource {
   }
 
   take(offset: Offset, { wanted, max }: { readonly wanted: number; readonly max: number }): OffsetRun | null {
-    const { mode, maxBytes, mayExceed, batchAt } = this.#options
+    const { mode, maxBytes, mayExceed, skipsErasures, batchAt } = this.#options
     const last = this.#taken.at(-1)
     const isSameBatch = last !== undefined && offset <= last.batch.lastOffset
     const batch = isSameBatch ? last.batch : batchAt(offset)
     if (batch === null) return null
+    if (skipsErasures && isErasureMarker(batch.stored, 0)) return { lastOffset: offset, hasRecords: false }
     const run = batch.runAt(offset, mode === 'batch' ? max : wanted)
     if (!run.hasRecords) return run
     const freeBytes = maxBytes - this.#sizeBytes

@@ -24,6 +24,7 @@ import type {
   ShareSummary,
 } from '../../model/queues/share-state.ts'
 import { checkAcknowledgements, type ShareAcknowledgement } from './acknowledgements.ts'
+import { REASON_FORGOTTEN } from './job-errors.ts'
 import { JobHistory, type JobHistoryState } from './job-history.ts'
 import { KeyOrder, NO_KEY } from './key-order.ts'
 import { MEMBER_WEIGHT_MAX, passesFilter, weightOf } from './poison-isolation.ts'
@@ -460,6 +461,16 @@ export class SharePartition {
     this.#counts.cancelled += count
     if (count > 0) this.#revision++
     return count
+  }
+
+  /** Replaces the errors of jobs whose records are gone, because an error may quote its record. */
+  forgetErrors(firstOffset: Offset, lastOffset: Offset): void {
+    this.history.forgetErrors({ firstOffset, lastOffset })
+    this.#ranges.update(firstOffset, lastOffset, (range) =>
+      range.reason === null ? range : { ...range, reason: REASON_FORGOTTEN },
+    )
+    // The stored state may have an error that the history has dropped since.
+    this.#revision++
   }
 
   /** The cancelled records between the offsets that a member still holds. */

@@ -6,6 +6,8 @@ import { toWellFormed } from '../../base/unicode.ts'
 import type { Offset, PartitionIndex } from '../ids.ts'
 import { TOPIC_NAME_MAX_CHARACTERS } from '../limits.ts'
 
+/** A hyphen and eight hexadecimal digits. */
+const CHECKSUM_CHARACTERS = 9
 const HEADER_PREFIX = 'vltava-dead-letter-'
 /** The broker's letters have Kafka's headers too. */
 export const KAFKA_HEADER_PREFIX = '__dlq.errors.'
@@ -62,6 +64,11 @@ export function isRetryTopicOf(name: string, group: string, sources: readonly st
   if (!name.startsWith('retry.')) return false
   const topics = [...splitDerivedName('retry.', name).map(({ topic }) => topic), ...sources]
   return topics.some((topic) => retryTopicName(topic, group) === name)
+}
+
+/** Also true for the retry topics of `a.b` if the topic is `a`. A long name is compared as far as shortening leaves it. */
+export function mayBeRetryTopicOf(name: string, topic: string): boolean {
+  return name.startsWith(`retry.${topic}.`.slice(0, TOPIC_NAME_MAX_CHARACTERS - CHECKSUM_CHARACTERS))
 }
 
 /** The existing sources that a dead-letter topic is named after. `dlq.a.b.c` can have two: `a` with `b.c`, and `a.b` with `c`. */

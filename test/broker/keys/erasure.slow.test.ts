@@ -111,7 +111,8 @@ describe('erase', () => {
     await using _group = topic.consume('g', ({ value }) => void seen.push(value), options)
     await using _queue = topic.work('q', ({ value }) => void seen.push(value), options)
     await cluster.whenIdle()
-    expect(seen.toSorted((a, b) => String(a).localeCompare(String(b)))).toEqual(['a', 'a', 'b', 'b'])
+    // Only the consumer group still gets the erased record.
+    expect(seen.toSorted((a, b) => String(a).localeCompare(String(b)))).toEqual(['a', 'b', 'b'])
   })
 
   it('a batch worker -> one call across the gaps, and its offset passes a marker at the end', async () => {

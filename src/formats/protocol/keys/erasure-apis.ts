@@ -1,4 +1,14 @@
-import { boolean, bytes, integer, list, nullable, oneOf, struct, text } from '../../../base/schema.ts'
+import {
+  boolean,
+  bytes,
+  integer,
+  list,
+  nullable,
+  oneOf,
+  optional,
+  struct,
+  text,
+} from '../../../base/schema.ts'
 import {
   leaderEpochOrNoneSchema,
   leaderEpochSchema,
@@ -8,16 +18,29 @@ import {
   topicIdSchema,
 } from '../../../model/id-schemas.ts'
 import { ID_MAX_BYTES, KEYS_PER_REQUEST_MAX } from '../../../model/keys.ts'
+import { TOPIC_NAME_MAX_CHARACTERS } from '../../../model/limits.ts'
 import { defineApi } from '../api.ts'
 import { appendResponseSchema, keySchema } from './key-apis.ts'
 
-const BROKERS_MAX = 10_000
+export const PENDING_ERASURES_MAX = 10_000
 const PATH_MAX_LENGTH = 8_192
 
 /** Each costs the leader the read of a batch. */
 export const ERASURE_OFFSETS_PER_REQUEST_MAX = 64
 
 const reasonSchema = oneOf(['scheduled', 'unreachable', 'other-file'])
+const timeSchema = integer(0, Number.MAX_SAFE_INTEGER)
+const copiesSchema = list(
+  struct({
+    /** The topic that has the copy. */
+    topic: text(TOPIC_NAME_MAX_CHARACTERS),
+    /** `scheduled`: the broker has yet to remove it. `other-file`: the broker will not remove `path`, or not yet. `unreachable`: the check failed. */
+    reason: reasonSchema,
+    /** With `other-file`: a file or directory, relative to the data directory. */
+    path: nullable(text(PATH_MAX_LENGTH)),
+  }),
+  PENDING_ERASURES_MAX,
+)
 
 export const eraseKeys = defineApi({
   key: 250,
@@ -108,8 +131,10 @@ export const describeErasure = defineApi({
         reason: reasonSchema,
         /** As in `check-erasure`. */
         path: nullable(text(PATH_MAX_LENGTH)),
+        /** The other topic that has a copy. Absent for the erased topic itself, and for one that the caller may not describe. */
+        topic: optional(text(TOPIC_NAME_MAX_CHARACTERS)),
       }),
-      BROKERS_MAX,
+      PENDING_ERASURES_MAX,
     ),
   }),
   errors: [
@@ -196,4 +221,54 @@ export const findErasures = defineApi({
     'LEADER_NOT_AVAILABLE',
     'STORAGE_ERROR',
   ],
+})
+
+export const checkErasedCopies = defineApi({
+  key: 297,
+  name: 'check-erased-copies',
+  effect: 'read',
+  version: 0,
+  caller: 'peer',
+  servedBy: 'broker',
+  oneWay: false,
+  doc: "Reports this broker's dead letters, replays and results of an erased key. It first removes the key's errors from the queues of the partitions that it leads.",
+  request: struct({
+    topicId: topicIdSchema,
+    partition: partitionIndexSchema,
+    /** The erased key. */
+    key: keySchema,
+    /** The offset of the marker. */
+    offset: offsetSchema,
+    /** The time of the erasure, in milliseconds since 1970. */
+    erasedAtMs: timeSchema,
+  }),
+  response: struct({
+    /** At most one for each topic. */
+    copies: copiesSchema,
+    /** Queue states that were written up to this time or the erasure may have errors of the key; null if there is no queue. */
+    errorsUntilMs: nullable(timeSchema),
+  }),
+  errors: ['UNKNOWN_TOPIC_ID'],
+})
+
+export const checkInternalTopics = defineApi({
+  key: 298,
+  name: 'check-internal-topics',
+  effect: 'read',
+  version: 0,
+  caller: 'peer',
+  servedBy: 'broker',
+  oneWay: false,
+  doc: "Reports whether this broker's files may still have timers or queue states that were replaced up to some time.",
+  request: struct({
+    /** For `__vltava_timers`, in milliseconds since 1970. */
+    timersUntilMs: timeSchema,
+    /** For `__consumer_offsets`; null skips that topic. */
+    errorsUntilMs: nullable(timeSchema),
+  }),
+  response: struct({
+    /** At most one for each topic. */
+    copies: copiesSchema,
+  }),
+  errors: [],
 })

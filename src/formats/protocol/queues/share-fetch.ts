@@ -71,6 +71,8 @@ export const shareFetch = defineApi({
     ...fetchesInFlightField,
     /** The records that the member could start, apart from those of its other fetches. Under a limit, permits follow this number. */
     freeSlots: optional(countSchema),
+    /** Whether the member has no use for erasure markers. The broker then finishes them without a delivery. */
+    skipsErasures: optional(boolean()),
   }),
   response: struct({
     /** Only the partitions with records or an error. */

@@ -19,7 +19,14 @@ import { commitPositions, fetchPositions } from '../groups/positions.ts'
 import { authenticate, hello } from '../hello.ts'
 import { confirmLeader } from '../keys/confirm-leader.ts'
 import { enableKeyIndex } from '../keys/enable-key-index.ts'
-import { checkErasure, describeErasure, eraseKeys, findErasures } from '../keys/erasure-apis.ts'
+import {
+  checkErasedCopies,
+  checkErasure,
+  checkInternalTopics,
+  describeErasure,
+  eraseKeys,
+  findErasures,
+} from '../keys/erasure-apis.ts'
 import { append, getKeys } from '../keys/key-apis.ts'
 import { reportKeyCheck } from '../keys/report-key-check.ts'
 import { listOffsets } from '../list-offsets.ts'
@@ -32,6 +39,7 @@ import { OBJECT_STORE_APIS } from '../object-storage/object-store.ts'
 import { RESTORE_APIS } from '../object-storage/restore-apis.ts'
 import { STORE_OWNERSHIP_APIS } from '../object-storage/store-ownership.ts'
 import { allocateProducerIds, initProducerId, produce } from '../produce.ts'
+import { findQueues } from '../queues/find-queues.ts'
 import { jobsCancelled } from '../queues/jobs-cancelled.ts'
 import { deleteQueue, describeQueue, listQueues, resetQueue } from '../queues/queue-admin.ts'
 import {
@@ -237,6 +245,9 @@ export const APIS: readonly AnyApi[] = [
   describeErasure,
   checkErasure,
   findErasures,
+  checkErasedCopies,
+  checkInternalTopics,
+  findQueues,
   confirmLeader,
   findSlowestQueues,
   expectDeadLetters,

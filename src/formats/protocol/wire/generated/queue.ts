@@ -71,6 +71,7 @@ function writeShareFetchRequest(writer: MsgpackWriter, value: ShareFetchRequest)
   if (value.windowRecords !== undefined) length = 10
   if (value.fetchesInFlight !== undefined) length = 11
   if (value.freeSlots !== undefined) length = 12
+  if (value.skipsErasures !== undefined) length = 13
   writer.arrayLength(length)
   writer.text(value.groupId)
   writer.text(value.memberId)
@@ -93,6 +94,9 @@ function writeShareFetchRequest(writer: MsgpackWriter, value: ShareFetchRequest)
   if (length === 11) return
   if (value.freeSlots === undefined) writer.nil()
   else writer.integer(value.freeSlots)
+  if (length === 12) return
+  if (value.skipsErasures === undefined) writer.nil()
+  else writer.boolean(value.skipsErasures)
 }
 function readShareFetchRequest(reader: MsgpackReader): ShareFetchRequest {
   const length = reader.arrayLength(6, Infinity)
@@ -109,8 +113,9 @@ function readShareFetchRequest(reader: MsgpackReader): ShareFetchRequest {
     windowRecords: length <= 9 ? undefined : reader.takeNil() ? undefined : reader.integer(0, 10000),
     fetchesInFlight: length <= 10 ? undefined : reader.takeNil() ? undefined : reader.integer(0, 1024),
     freeSlots: length <= 11 ? undefined : reader.takeNil() ? undefined : reader.integer(0, 9007199254740991),
+    skipsErasures: length <= 12 ? undefined : reader.takeNil() ? undefined : reader.boolean(),
   }
-  if (length > 12) reader.skip(length - 12)
+  if (length > 13) reader.skip(length - 13)
   return value
 }
 

@@ -1,5 +1,6 @@
 // Reports whether the records of an erased key have left every disk. The leader checks with all brokers, not only the replicas,
-// because a former replica may still have files. A broker that does not respond counts as pending.
+// because a former replica may still have files, and any broker may have a copy in another topic. A broker that does not respond
+// counts as pending.
 import { AssertionError } from '../../base/assert.ts'
 import {
   hostsPartition,
@@ -9,7 +10,13 @@ import {
 } from '../../core/metadata/cluster-image.ts'
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
 import { fromWireError } from '../../formats/protocol/error-schema.ts'
-import { checkErasure, describeErasure } from '../../formats/protocol/keys/erasure-apis.ts'
+import {
+  checkErasedCopies,
+  checkErasure,
+  checkInternalTopics,
+  describeErasure,
+  PENDING_ERASURES_MAX,
+} from '../../formats/protocol/keys/erasure-apis.ts'
 import { findStrayCopy } from '../../io/storage/directory/stray-copies.ts'
 import { JOURNAL_FILE } from '../../io/storage/journal/journal-format.ts'
 import { type ErasureMarker, readErasureMarker } from '../../io/storage/keys/erasure-markers.ts'
@@ -17,23 +24,37 @@ import type { KeyIndex } from '../../io/storage/keys/key-index.ts'
 import type { LogDirectory } from '../../io/storage/log-directory.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { type NodeId, type Offset, partitionKey } from '../../model/ids.ts'
+import { isInternalTopicName } from '../../model/topic-name.ts'
 import type { AuthorizingRouter } from '../../security/acl/native-authorization.ts'
 import type { BrokerContext } from '../feature/broker-feature.ts'
+import {
+  indexRequiredError,
+  logChangedError,
+  requireKeyPartition,
+  toLookupError,
+} from '../keys/key-requests.ts'
 import type { Partition } from '../partition/partition.ts'
 import { confirmedEpoch } from '../upkeep/compaction-peers.ts'
-import { indexRequiredError, logChangedError, requireKeyPartition, toLookupError } from './key-requests.ts'
+import type { Copy, CopyCheck } from './copy-check.ts'
 
 const CHECK_TIMEOUT_MS = 3_000
+/** A search for copies reads for a few seconds, and may have to load the state of a queue. */
+const COPY_CHECK_TIMEOUT_MS = 10_000
+/** The internal topics have the timestamps of other brokers. Times are also rounded to this, so that erasures share a result. */
+const CLOCK_SKEW_MS = 60_000
 
 type Request = RequestOf<typeof describeErasure>
 type Check = RequestOf<typeof checkErasure>
 type CheckResult = ResponseOf<typeof checkErasure>
+type Response = ResponseOf<typeof describeErasure>
+type Pending = Response['pending'][number]
 
 const UNREACHABLE: CheckResult = { reason: 'unreachable', path: null }
 
 interface ErasureStatusOptions
-  extends Pick<BrokerContext, 'nodeId' | 'registry' | 'peers' | 'settings' | 'freshImage'> {
+  extends Pick<BrokerContext, 'nodeId' | 'registry' | 'peers' | 'settings' | 'freshImage' | 'environment'> {
   readonly directory: LogDirectory
+  readonly copies: CopyCheck
 }
 
 export class ErasureStatus {
@@ -46,13 +67,26 @@ export class ErasureStatus {
   }
 
   addHandlers(router: AuthorizingRouter): void {
-    router.handle(describeErasure, async ({ body }) => ({ body: await this.#describe(body) }))
+    const { copies } = this.#options
+    router.handle(describeErasure, async ({ body }, permissions) => {
+      const status = await this.#describe(body)
+      const mayName = (topic: string): boolean =>
+        isInternalTopicName(topic) || permissions.may('describe', 'topic', topic)
+      const pending = status.pending.map((one) =>
+        one.topic === undefined || mayName(one.topic) ? one : { ...one, topic: undefined },
+      )
+      return { body: { ...status, pending } }
+    })
+    router.handle(checkErasedCopies, async ({ body }) => ({ body: await copies.checkCopies(body) }))
+    router.handle(checkInternalTopics, async ({ body }) => ({
+      body: { copies: await copies.checkInternalTopics(body) },
+    }))
     router.handle(checkErasure, async ({ body }) => ({
       body: await this.#check(this.#options.nodeId, body),
     }))
   }
 
-  async #describe(request: Request): Promise<ResponseOf<typeof describeErasure>> {
+  async #describe(request: Request): Promise<Response> {
     const { registry, settings, freshImage } = this.#options
     const { topicId, partition } = request
     // A replaced leader could miss a newer erasure, or a new replica.
@@ -68,15 +102,65 @@ export class ErasureStatus {
     const maxLagMs = settings.cleaner.eraseMaxLagMs
     if (marker === null) return { offset: null, erasedAtMs: -1, maxLagMs, pending: [] }
     const check = { topicId, partition, leaderEpoch: role.leaderEpoch, offset: marker.offset }
-    const pending = await Promise.all(
-      Array.from(brokers, async ([brokerId, broker]) => {
-        const { reason, path } = isBrokerUnfenced(broker) ? await this.#check(brokerId, check) : UNREACHABLE
-        return reason === null ? [] : [{ brokerId, reason, path }]
-      }),
+    const live = Array.from(brokers).flatMap(([brokerId, broker]) =>
+      isBrokerUnfenced(broker) ? [brokerId] : [],
     )
+    const checkReplica = async (brokerId: NodeId): Promise<Pending[]> => {
+      const { reason, path } = live.includes(brokerId) ? await this.#check(brokerId, check) : UNREACHABLE
+      return reason === null ? [] : [{ brokerId, reason, path }]
+    }
+    const replicas = (await Promise.all(Array.from(brokers.keys(), checkReplica))).flat()
+    const erasedAtMs = marker.timestampMs >= 0 ? marker.timestampMs : this.#latestErasureMs(hosted)
+    const responsive = live.filter(
+      (id) => !replicas.some((one) => one.brokerId === id && one.reason === 'unreachable'),
+    )
+    const erasure = { topicId, partition, key: request.key, offset: marker.offset, erasedAtMs }
+    const copies = await this.#findCopies(responsive, erasure, replicas.length > 0)
     if (role.hasEnded) throw new VltavaError('NOT_LEADER_OR_FOLLOWER')
-    const sorted = pending.flat().sort((a, b) => a.brokerId - b.brokerId)
-    return { offset: marker.offset, erasedAtMs: marker.timestampMs, maxLagMs, pending: sorted }
+    const pending = [...replicas, ...copies].sort((a, b) => a.brokerId - b.brokerId)
+    return { offset: marker.offset, erasedAtMs: marker.timestampMs, maxLagMs, pending }
+  }
+
+  /** For an erasure whose marker is gone. Compaction keeps a marker for at least its own delay, and retention for its time. */
+  #latestErasureMs({ log }: Partition): number {
+    const { environment, settings } = this.#options
+    const ageMs = Math.min(
+      log.settings.retentionMs ?? Number.POSITIVE_INFINITY,
+      settings.cleaner.eraseMaxLagMs,
+    )
+    return Math.max(0, Math.floor(environment.clock.wallMs() - ageMs))
+  }
+
+  /** While the erasure is pending anyway, it reports only the copies that it has found, and leaves out the internal topics. */
+  async #findCopies(
+    brokerIds: readonly NodeId[],
+    erasure: RequestOf<typeof checkErasedCopies>,
+    isPending: boolean,
+  ): Promise<Pending[]> {
+    const { nodeId, peers, copies } = this.#options
+    const options = { timeoutMs: COPY_CHECK_TIMEOUT_MS }
+    const removalTimesMs: number[] = []
+    const found = await checkBrokers(brokerIds, async (brokerId) => {
+      const response =
+        brokerId === nodeId
+          ? await copies.checkCopies(erasure)
+          : (await peers.toBroker(brokerId, checkErasedCopies, erasure, options)).body
+      if (response.errorsUntilMs !== null) removalTimesMs.push(response.errorsUntilMs)
+      return response.copies
+    })
+    if (isPending) return found.filter(({ reason }) => reason !== 'unreachable')
+    if (found.length > 0) return found
+    const after = (timeMs: number): number => (Math.ceil(timeMs / CLOCK_SKEW_MS) + 1) * CLOCK_SKEW_MS
+    const request = {
+      timersUntilMs: after(erasure.erasedAtMs),
+      errorsUntilMs:
+        removalTimesMs.length === 0 ? null : after(Math.max(erasure.erasedAtMs, ...removalTimesMs)),
+    }
+    return await checkBrokers(brokerIds, async (brokerId) =>
+      brokerId === nodeId
+        ? await copies.checkInternalTopics(request)
+        : (await peers.toBroker(brokerId, checkInternalTopics, request, options)).body.copies,
+    )
   }
 
   async #check(brokerId: NodeId, check: Check): Promise<CheckResult> {
@@ -108,6 +192,21 @@ export class ErasureStatus {
     }
     return { reason: null, path: null }
   }
+}
+
+async function checkBrokers(
+  brokerIds: readonly NodeId[],
+  check: (brokerId: NodeId) => Promise<readonly Copy[]>,
+): Promise<Pending[]> {
+  const checkOne = async (brokerId: NodeId): Promise<Pending[]> => {
+    try {
+      return (await check(brokerId)).map((copy) => ({ brokerId, ...copy }))
+    } catch (thrown) {
+      if (thrown instanceof AssertionError) throw thrown
+      return [{ brokerId, reason: 'unreachable', path: null }]
+    }
+  }
+  return (await Promise.all(brokerIds.map(checkOne))).flat().slice(0, PENDING_ERASURES_MAX / 2)
 }
 
 /** No segment has a record that a marker below this offset has erased, whether an erasure, a deletion or a compaction took it. */

@@ -1,0 +1,126 @@
+// Checks this broker's files of other topics for what Vltava has copied from the records of an erased key (ADR 117).
+import { hostsPartition, type TopicImage } from '../../core/metadata/cluster-image.ts'
+import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
+import type { checkErasedCopies, checkInternalTopics } from '../../formats/protocol/keys/erasure-apis.ts'
+import { findStrayCopy } from '../../io/storage/directory/stray-copies.ts'
+import type { LogDirectory } from '../../io/storage/log-directory.ts'
+import { VltavaError } from '../../model/errors.ts'
+import { OFFSETS_TOPIC } from '../../model/group-names.ts'
+import { partitionKey, type TopicPartition } from '../../model/ids.ts'
+import { mayBeRetryTopicOf } from '../../model/queues/dead-letter-format.ts'
+import { TIMERS_TOPIC } from '../../model/topic-name.ts'
+import type { BrokerContext } from '../feature/broker-feature.ts'
+import type { JobErrorEraser } from '../queues/job-error-eraser.ts'
+import type { LetterEraser } from '../upkeep/letter-eraser.ts'
+import { mayHaveReplacedRecords } from '../upkeep/uncompacted-records.ts'
+import { findResultsByKey } from './results-by-key.ts'
+
+type Erasure = RequestOf<typeof checkErasedCopies>
+type CopiesResponse = ResponseOf<typeof checkErasedCopies>
+export type Copy = CopiesResponse['copies'][number]
+
+export interface CopyCheckOptions extends BrokerContext {
+  readonly directory: LogDirectory
+  readonly letters: Pick<LetterEraser, 'findCopies'>
+  readonly jobErrors: Pick<JobErrorEraser, 'check'>
+}
+
+export class CopyCheck {
+  readonly #options: CopyCheckOptions
+  /** The time up to which each internal topic was found to be clean. A change of the replicas or the leaders replaces the key. */
+  readonly #cleanUntilMs = new WeakMap<TopicImage, number>()
+
+  constructor(options: CopyCheckOptions) {
+    this.#options = options
+  }
+
+  /** Dead letters, their replays, results by key, and the errors in the current states of queues. */
+  async checkCopies(erasure: Erasure): Promise<CopiesResponse> {
+    const topic = this.#options.image().topics.get(erasure.topicId)?.name
+    if (topic === undefined) throw new VltavaError('UNKNOWN_TOPIC_ID')
+    const [letters, results, errors] = await Promise.all([
+      this.#options.letters.findCopies({ ...erasure, topic }),
+      findResultsByKey(this.#options, { ...erasure, topic }),
+      this.#checkJobErrors(erasure, topic),
+    ])
+    const copies: Copy[] = [...results.copies, ...errors.copies]
+    for (const { topic, isChecked } of letters.copies)
+      copies.push({ topic, reason: isChecked ? 'scheduled' : 'unreachable', path: null })
+    const holders = [...letters.holders, ...results.holders]
+    for (const holder of copies.length === 0 ? holders : []) {
+      const path = await this.#findStrayFile(holder, true)
+      if (path !== null) copies.push({ topic: holder.topic, reason: 'other-file', path })
+    }
+    if (copies.length === 0 && holders.length > 0) await this.#options.directory.checkpointJournal()
+    // One entry for each topic keeps the response small.
+    return {
+      copies: [...new Map(copies.map((copy) => [copy.topic, copy])).values()],
+      errorsUntilMs: errors.untilMs,
+    }
+  }
+
+  /** The timers and the queue states that an erasure has replaced stay in their logs until those are compacted. */
+  async checkInternalTopics(request: RequestOf<typeof checkInternalTopics>): Promise<Copy[]> {
+    const { topics, topicIds } = this.#options.registry.appliedImage
+    const copies: Copy[] = []
+    for (const [name, untilMs] of [
+      [TIMERS_TOPIC, request.timersUntilMs],
+      [OFFSETS_TOPIC, request.errorsUntilMs],
+    ] as const) {
+      const topic = topics.get(topicIds.get(name) ?? '')
+      if (topic === undefined || untilMs === null || untilMs <= (this.#cleanUntilMs.get(topic) ?? -1))
+        continue
+      const hasPassed = untilMs <= this.#options.environment.clock.wallMs()
+      const copy = await this.#checkInternalTopic(topic, untilMs)
+      if (copy !== null) copies.push(copy)
+      else {
+        await this.#options.directory.checkpointJournal()
+        if (hasPassed) this.#cleanUntilMs.set(topic, untilMs)
+      }
+    }
+    return copies
+  }
+
+  async #checkInternalTopic(
+    { topicId, name, partitions }: TopicImage,
+    untilMs: number,
+  ): Promise<Copy | null> {
+    const { registry, nodeId } = this.#options
+    for (const image of partitions) {
+      const { partition } = image
+      const isReplica = hostsPartition(registry.appliedImage, image, nodeId)
+      const hosted = registry.find(partitionKey(topicId, partition))
+      if (isReplica && (hosted === null || (await mayHaveReplacedRecords(hosted, untilMs))))
+        return { topic: name, reason: 'scheduled', path: null }
+      const path = await this.#findStrayFile({ topicId, partition }, isReplica)
+      if (path !== null) return { topic: name, reason: 'other-file', path }
+    }
+    return null
+  }
+
+  /** Removes the errors that are still there, for the erased partition and its retry topics as far as this broker leads them. */
+  async #checkJobErrors(
+    { topicId, partition, erasedAtMs }: Erasure,
+    topic: string,
+  ): Promise<{ readonly copies: readonly Copy[]; readonly untilMs: number | null }> {
+    const { registry, jobErrors } = this.#options
+    let untilMs: number | null = null
+    for (const { leader } of Array.from(registry.hostedPartitions)) {
+      const isSource = leader?.topicId === topicId && leader.partition === partition
+      if (leader === null || !(isSource || mayBeRetryTopicOf(leader.limits.topicName ?? '', topic))) continue
+      try {
+        const removedByMs = await jobErrors.check(leader, erasedAtMs)
+        if (removedByMs !== null) untilMs = Math.max(untilMs ?? 0, removedByMs)
+      } catch (error) {
+        if (!(error instanceof VltavaError)) throw error
+        return { copies: [{ topic: OFFSETS_TOPIC, reason: 'unreachable', path: null }], untilMs }
+      }
+    }
+    return { copies: [], untilMs }
+  }
+
+  #findStrayFile({ topicId, partition }: TopicPartition, isReplica: boolean): Promise<string | null> {
+    const offset = Number.POSITIVE_INFINITY
+    return findStrayCopy(this.#options.directory, { topicId, partition, offset, isReplica })
+  }
+}

@@ -1,0 +1,16 @@
+// Reports how far an erasure has come, which takes the key index, the queues and the cleaner together (ADR 117).
+import type { BrokerContext, BrokerFeature } from '../feature/broker-feature.ts'
+import { CopyCheck, type CopyCheckOptions } from './copy-check.ts'
+import { ErasureStatus } from './erasure-status.ts'
+
+export function erasureFeature(
+  context: BrokerContext,
+  parts: Omit<CopyCheckOptions, keyof BrokerContext>,
+): BrokerFeature {
+  const options = { ...context, ...parts }
+  const copies = new CopyCheck(options)
+  return {
+    addHandlers: (router) => new ErasureStatus({ ...options, copies }).addHandlers(router),
+    memory: () => ({}),
+  }
+}

@@ -1,0 +1,105 @@
+// Finds the results and progress that workers with `resultsByKey` have stored under an erased key. They are in a topic of the
+// application, so Vltava only reports them. The broker does not know which topics those are, but their records say so.
+import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
+import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
+import type { checkErasedCopies } from '../../formats/protocol/keys/erasure-apis.ts'
+import { type RecordView, readRecords } from '../../formats/record/batch-reader.ts'
+import { partitionForKey } from '../../formats/record/key-partition.ts'
+import type { KeyIndex } from '../../io/storage/keys/key-index.ts'
+import type { PartitionLog } from '../../io/storage/partition-log/partition-log.ts'
+import { VltavaError } from '../../model/errors.ts'
+import type { Offset, TopicPartition } from '../../model/ids.ts'
+import { ID_HEADER, JOB_HEADER, JOB_ID_HEADER } from '../../model/keys.ts'
+import type { BrokerContext } from '../feature/broker-feature.ts'
+
+/** Each costs a read. A key with more records of other jobs counts as having a copy. */
+const RECORDS_MAX = 2_000
+/** A worker that was finishing an erased job may store its result this much later. It also covers the skew of clocks. */
+const LATE_RESULT_MS = 60_000
+
+type Erasure = RequestOf<typeof checkErasedCopies> & { readonly topic: string }
+type Copy = ResponseOf<typeof checkErasedCopies>['copies'][number]
+
+export interface ResultsByKey {
+  readonly copies: Copy[]
+  /** The partitions in which the key was erased too. Their removed segments may still be on the disk. */
+  readonly holders: (TopicPartition & { readonly topic: string })[]
+}
+
+export async function findResultsByKey(
+  { registry, environment }: BrokerContext,
+  erasure: Erasure,
+): Promise<ResultsByKey> {
+  const found: ResultsByKey = { copies: [], holders: [] }
+  for (const { topicId, log, keyIndex } of Array.from(registry.hostedPartitions)) {
+    const { partition } = log
+    const image = registry.appliedImage.topics.get(topicId)
+    // Workers refuse a compacted results topic.
+    if (keyIndex === null || image === undefined || topicId === erasure.topicId || log.compaction.isEnabled)
+      continue
+    if (partitionForKey(erasure.key, image.partitions.length) !== partition) continue
+    const topic = image.name
+    try {
+      const whole = { startOffset: log.logStartOffset, endOffset: log.logEndOffset }
+      const marker = await keyIndex.latestErasure(erasure.key, whole)
+      const isApplied = marker !== null && marker < log.compaction.erasedBelow
+      if (isApplied) found.holders.push({ topicId, partition, topic })
+      const startOffset = isApplied ? marker + 1 : whole.startOffset
+      const offset = await findLastCopy(keyIndex, { ...erasure, startOffset }, environment.cpu)
+      if (offset === null) continue
+      if (offset < (marker ?? 0)) found.copies.push({ topic, reason: 'scheduled', path: null })
+      else found.copies.push({ topic, reason: 'other-file', path: `topics/${topicId}/${partition}` })
+    } catch (error) {
+      if (!(error instanceof VltavaError)) throw error
+      found.copies.push({ topic, reason: 'unreachable', path: null })
+    }
+  }
+  return found
+}
+
+async function findLastCopy(
+  index: KeyIndex,
+  erasure: Erasure & { readonly startOffset: Offset },
+  cpu: ChecksumsAndCodecs,
+): Promise<Offset | null> {
+  const { key, startOffset, erasedAtMs } = erasure
+  const endOffset = index.log.logEndOffset
+  if (startOffset >= endOffset) return null
+  const page = await index.history({ keys: [key], startOffset, endOffset, limit: RECORDS_MAX })
+  if (page === null || index.coveredBelow < endOffset) throw index.loadingError()
+  let last: Offset | null = null
+  for (const offset of page.offsets) {
+    const record = await readRecord(index.log, offset, cpu)
+    if (record === undefined || (record.value === null && headerOf(record, JOB_HEADER, cpu) === null))
+      continue
+    // The key's records in this topic are no results, or they are of later jobs.
+    if (headerOf(record, JOB_ID_HEADER, cpu) === null || record.timestampMs > erasedAtMs + LATE_RESULT_MS)
+      return last
+    if (isOfErasedJob(record, erasure, cpu)) last = offset
+  }
+  return page.endOffset < endOffset ? (last ?? page.endOffset) : last
+}
+
+/** The id of a result is its `resultKey()`, which names the job. Progress names it only if the job has no id. */
+function isOfErasedJob(record: RecordView, erasure: Erasure, cpu: ChecksumsAndCodecs): boolean {
+  const job =
+    headerOf(record, JOB_HEADER, cpu) === 'result'
+      ? /\/([\w.-]+)\/(\d+)@(\d+)\/[\w-]+\/-?\d+$/.exec(headerOf(record, ID_HEADER, cpu) ?? '')
+      : /^([\w.-]+)\/(\d+)@(\d+)$/.exec(headerOf(record, JOB_ID_HEADER, cpu)!)
+  if (job === null) return record.timestampMs <= erasure.erasedAtMs
+  return job[1] === erasure.topic && Number(job[2]) === erasure.partition && Number(job[3]) < erasure.offset
+}
+
+async function readRecord(
+  log: PartitionLog,
+  offset: Offset,
+  cpu: ChecksumsAndCodecs,
+): Promise<RecordView | undefined> {
+  const parts = await log.read({ offset, endOffset: log.logEndOffset, maxBytes: 1, atLeastOneBatch: true })
+  return parts.flatMap((part) => readRecords(part, { cpu })).find((record) => record.offset === offset)
+}
+
+function headerOf({ headers }: RecordView, name: string, cpu: ChecksumsAndCodecs): string | null {
+  const value = headers.findLast(({ key }) => key === name)?.value ?? null
+  return value === null ? null : cpu.decodeUtf8(value)
+}

@@ -1,0 +1,174 @@
+// Removes the error texts of erased jobs from the stored states of their queues, whether or not a worker runs (ADR 117).
+//
+// The rule needs no memory of what was erased: an error goes if the log no longer shows a record of it. So a new leader, or one
+// that was upgraded, finishes the work of any earlier one.
+import type { TaskRun } from '../../base/async/task-monitor.ts'
+import type { TaskLoop } from '../../base/async/task-scope.ts'
+import { offsetsWithErrors } from '../../core/queues/job-errors.ts'
+import type { OffsetRange } from '../../core/queues/read-batch.ts'
+import { VltavaError } from '../../model/errors.ts'
+import { OFFSETS_TOPIC } from '../../model/group-names.ts'
+import type { Offset } from '../../model/ids.ts'
+import type { LeaderRole } from '../partition/leader-role.ts'
+import type { Partition } from '../partition/partition.ts'
+import type { JobInspector } from './job-inspector.ts'
+import { pollQueues } from './queue-progress-poll.ts'
+import { type JobsContext, viewSharePartition } from './share-partition-view.ts'
+import { withLoadedHost } from './with-loaded-host.ts'
+
+const IDLE_MS = 60_000
+/** Erasures that follow each other this closely share a pass. It is also the pause after a failure. */
+const PAUSE_MS = 5_000
+const LOAD_TIMEOUT_MS = 10_000
+/** Removals within this time count as one, at the later time. */
+const REMOVAL_PERIOD_MS = 60_000
+/** Forgetting an older period only makes `check` report a later time. */
+const REMOVAL_PERIODS_MAX = 1_024
+
+export class JobErrorEraser {
+  readonly #context: JobsContext
+  readonly #inspector: JobInspector
+  readonly #loop: TaskLoop
+  /** The `versionOf` each log at the start of its last complete pass. */
+  readonly #checked = new WeakMap<LeaderRole, string>()
+  /** The ascending ends of the periods in which errors were removed, as wall times. */
+  readonly #removals = new WeakMap<LeaderRole, number[]>()
+  #isIdle = true
+  #hasFailed = false
+
+  constructor(context: JobsContext, inspector: JobInspector) {
+    this.#context = context
+    this.#inspector = inspector
+    const task = { name: 'job-error-erasure', onError: 'fatal', isCleanup: true } as const
+    this.#loop = context.tasks.whenWoken(task, (run) => this.#checkAll(run))
+    context.tasks.listenToSkips({
+      flush: () => {
+        if (!this.#hasFailed && this.#findUnchecked().length > 0) this.#loop.wake()
+      },
+    })
+  }
+
+  /** Call after an erasure, and when this broker may have become a leader. */
+  wake(): void {
+    if (this.#isIdle) this.#loop.wake()
+  }
+
+  /**
+   * Checks the queues of the partition now.
+   * @returns the time by which errors were first removed after `sinceMs`; 0 if this leader has removed none since, and null if the
+   *   topic has no queue
+   * @throws VltavaError
+   */
+  async check(role: LeaderRole, sinceMs: number): Promise<number | null> {
+    const groupIds = await pollQueues(this.#context, role.limits.topicName!)
+    if (groupIds.length === 0) return null
+    await this.#eraseErrors(role, groupIds)
+    return this.#removals.get(role)?.find((endMs) => endMs >= sinceMs) ?? 0
+  }
+
+  async #checkAll(run: TaskRun): Promise<number> {
+    const unchecked = this.#findUnchecked()
+    const queuesByTopic = new Map<string, Promise<readonly string[]>>()
+    this.#isIdle = unchecked.length === 0
+    this.#hasFailed = false
+    for (const partition of unchecked) {
+      const role = partition.leader
+      if (role === null || this.#context.tasks.isStopped) continue
+      const version = versionOf(partition)!
+      const topic = role.limits.topicName!
+      try {
+        if (await hasErasures(partition)) {
+          if (!queuesByTopic.has(topic)) queuesByTopic.set(topic, pollQueues(this.#context, topic))
+          await this.#eraseErrors(role, await queuesByTopic.get(topic)!)
+        }
+        this.#checked.set(role, version)
+      } catch (error) {
+        if (!(error instanceof VltavaError)) throw error
+        // An index that is loading, or a coordinator that is down, is reported by its owner.
+        this.#hasFailed = true
+        run.skip()
+      }
+    }
+    return this.#isIdle ? IDLE_MS : PAUSE_MS
+  }
+
+  #findUnchecked(): Partition[] {
+    const { registry } = this.#context
+    if (!registry.appliedImage.topicIds.has(OFFSETS_TOPIC)) return []
+    return [...registry.hostedPartitions].filter(
+      (partition) =>
+        partition.leader !== null && versionOf(partition) !== this.#checked.get(partition.leader),
+    )
+  }
+
+  async #eraseErrors(role: LeaderRole, groupIds: readonly string[]): Promise<void> {
+    for (const groupId of groupIds) {
+      const id = { groupId, topicId: role.topicId, partition: role.partition }
+      const view = await viewSharePartition(this.#context, id).catch((thrown: unknown) => {
+        if (thrown instanceof VltavaError && thrown.code === 'GROUP_ID_NOT_FOUND') return null
+        throw thrown
+      })
+      if (view === null) continue
+      const gone = await this.#findGone(role, [view.current, view.stored()].flatMap(offsetsWithErrors))
+      if (gone.length === 0) continue
+      await withLoadedHost(this.#context, { ...id, timeoutMs: LOAD_TIMEOUT_MS }, async (host, loaded) => {
+        for (const { firstOffset, lastOffset } of gone) loaded.core.forgetErrors(firstOffset, lastOffset)
+        host.onChange()
+        const error = await loaded.stateWriter.whenStored()
+        this.#recordRemoval(role)
+        if (error !== null) throw error
+      })
+    }
+  }
+
+  /** The ranges without any record. In the others, the text is also the error of a job that is not erased. */
+  async #findGone(role: LeaderRole, ranges: readonly OffsetRange[]): Promise<OffsetRange[]> {
+    const firstOffsets = [...new Set(ranges.map(({ firstOffset }) => firstOffset))].sort((a, b) => a - b)
+    const singles = firstOffsets.map((offset) => ({ firstOffset: offset, lastOffset: offset }))
+    const present = await this.#findRecords(role, singles, singles.length)
+    const gone: OffsetRange[] = []
+    for (const range of ranges) {
+      if (present.has(range.firstOffset)) continue
+      if (range.firstOffset === range.lastOffset || (await this.#findRecords(role, [range], 1)).size === 0)
+        gone.push(range)
+    }
+    return gone
+  }
+
+  /** The offsets of the first records in the ascending ranges. */
+  async #findRecords(role: LeaderRole, all: readonly OffsetRange[], limit: number): Promise<Set<Offset>> {
+    const found = new Set<Offset>()
+    for (let ranges = all; ranges.length > 0 && found.size < limit; ) {
+      const scan = { ranges, limit, isolation: 'highWatermark', showsContent: false } as const
+      const { records, nextOffset } = await this.#inspector.scan(role, scan)
+      for (const offset of records.keys()) found.add(offset)
+      ranges = ranges
+        .filter(({ lastOffset }) => lastOffset >= nextOffset)
+        .map((range) => ({ ...range, firstOffset: Math.max(range.firstOffset, nextOffset) }))
+    }
+    return found
+  }
+
+  #recordRemoval(role: LeaderRole): void {
+    const nowMs = Math.ceil(this.#context.environment.clock.wallMs())
+    const endsMs = this.#removals.get(role) ?? []
+    if (nowMs > (endsMs.at(-1) ?? 0))
+      this.#removals.set(role, [...endsMs, nowMs + REMOVAL_PERIOD_MS].slice(-REMOVAL_PERIODS_MAX))
+  }
+}
+
+/** Changes when more records may be erased; undefined for a log that has none. A retry topic loses them without a marker. */
+function versionOf({ keyIndex, log, leader, highWatermark }: Partition): string | undefined {
+  const { compactedBelow, erasureCount } = log.compaction
+  const isPurgedRetryTopic = compactedBelow > 0 && leader?.limits.topicName?.startsWith('retry.') === true
+  if (keyIndex === null && !isPurgedRetryTopic) return undefined
+  const markersBelow = keyIndex === null ? 0 : Math.min(keyIndex.unerasedFrom + 1, highWatermark)
+  return `${markersBelow} ${isPurgedRetryTopic ? erasureCount : ''}`
+}
+
+async function hasErasures({ keyIndex, log }: Partition): Promise<boolean> {
+  const { erasedBelow, compactedBelow, isEnabled } = log.compaction
+  if (keyIndex === null || erasedBelow > 0 || (compactedBelow > 0 && !isEnabled)) return true
+  const range = { startOffset: log.logStartOffset, endOffset: log.logEndOffset }
+  return (await keyIndex.latestErasure(null, range)) !== null
+}
