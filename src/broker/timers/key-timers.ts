@@ -18,7 +18,7 @@ import { toTargetTopic } from './target-topics.ts'
 import type { TimerClock } from './timer-clock.ts'
 import type { ReadTimer, TimerLog } from './timer-log.ts'
 
-/** The entries of the index that are searched in one turn of the event loop, which takes about a millisecond. */
+/** The entries of the index that are searched in one turn of the event loop, which takes one or two milliseconds. */
 const SEARCH_STEP_ENTRIES = 200_000
 /** The timers of one topic that a request reads. It reports the keys of the others as remaining. */
 const READ_TIMERS_MAX = 4 * TIMER_ROUND_MAX

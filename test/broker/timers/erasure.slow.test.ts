@@ -6,10 +6,12 @@ import { partitionForKey } from '../../../src/formats/record/key-partition.ts'
 import { text } from '../../../src/index.ts'
 import type { MemoryFileSystem } from '../../../src/io/storage/files/memory-file-system.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
+import { TIMERS_TOPIC } from '../../../src/model/topic-name.ts'
 import { startCluster } from '../../../src/testing/index.ts'
 import { cancel, cpu } from '../../core/timers/timer-batches.ts'
 import { filesContaining } from '../../io/storage/file-search.ts'
 
+import { VirtualCluster } from '../../scenarios/virtual-cluster.ts'
 import { servicesOf, TimerStage } from './timer-stage.ts'
 
 const FAST_FAILOVER = { 'broker.session.timeout.ms': 1_000, 'broker.heartbeat.interval.ms': 200 }
@@ -46,8 +48,15 @@ function intercept(
 /** Holds back the first matching request, as a slow network would. With `failsAtOnce`, its sender does not wait for it. */
 function holdFirst(api: string, { matches = (_: unknown): boolean => true, failsAtOnce = false } = {}) {
   const gate = deferred<void>()
-  const held = { sent: null as Promise<unknown> | null, release: () => gate.resolve() }
+  const held = {
+    sent: null as Promise<unknown> | null,
+    release: () => gate.resolve(),
+    refusesLater: false,
+    refusedCount: 0,
+  }
   intercept(api, (body, send) => {
+    if (held.refusesLater)
+      return Promise.reject(new VltavaError('CONNECTION_LOST', `Request ${++held.refusedCount}.`))
     if (held.sent !== null || !matches(body)) return null
     held.sent = gate.promise.then(send)
     return failsAtOnce ? Promise.reject(new VltavaError('CONNECTION_LOST')) : held.sent
@@ -198,7 +207,13 @@ describe('an erasure during a publication', () => {
       await run(send(kind, users))
       await virtual.until(() => held.sent !== null)
       const { leader } = stage
-      if (fault === 'its sender is deposed') leader.pause()
+      if (fault === 'its sender is deposed') {
+        leader.pause()
+        // The erasure must meet the job's timer at the next leader, before that has published it.
+        held.refusesLater = true
+        await virtual.until(() => held.refusedCount > 0)
+        held.refusesLater = false
+      }
       await run(users.erase(key))
       leader.resume()
       await virtual.pass(3_000)
@@ -333,5 +348,43 @@ describe('an erasure without the leader of the timers', () => {
     await run(users.erase(key))
     expect(await stage.values(topic)).toEqual([null])
     expect(virtual.events).toContain('timers-not-erased')
+  })
+})
+
+describe('an erasure at a broker that knows no timer topic', () => {
+  async function startWithoutTimers() {
+    const settings = { 'timer.topic.num.partitions': 1, 'timer.topic.replication.factor': 1 }
+    const virtual = new VirtualCluster({ seed: 1, nodes: 3, voters: 1, settings })
+    for (const node of virtual.cluster.nodes) node.start()
+    await virtual.untilAllReady()
+    const { client } = virtual.cluster.client()
+    const users = client.topic(topic, { value: text() })
+    await virtual.done(users.create({ partitions: 3, replicationFactor: 1, keyIndex: true }))
+    await virtual.pass(100)
+    const { image } = servicesOf(virtual.cluster.node(1))
+    const { partitions } = image.topics.get(image.topicIds.get(topic)!)!
+    const keyAt = (nodeId: number) =>
+      [...'abcdefghijklmnop'].find(
+        (name) => partitions[partitionForKey(cpu.encodeUtf8(name), 3)]!.leader === nodeId,
+      )!
+    return { virtual, client, users, keyAt }
+  }
+
+  it('its metadata is behind -> it catches up, and ends the first timer of the cluster', async () => {
+    const { virtual, client, users, keyAt } = await startWithoutTimers()
+    const [controller, , behind] = virtual.cluster.nodes
+    await virtual.done(users.append(keyAt(3), ['value']))
+    virtual.network.setLink(controller!.name, behind!.name, { latency: { minMs: 200, meanMs: 201 } })
+    await virtual.done(users.send('value', { key: keyAt(3), delay: '1h' }))
+    expect(servicesOf(behind!).newestImage.topicIds.has(TIMERS_TOPIC)).toBe(false)
+    await virtual.done(users.erase(keyAt(3)))
+    expect(await virtual.done(client.admin.timers.count())).toEqual([])
+  })
+
+  it('the controller is down -> the key is erased all the same', async () => {
+    const { virtual, users, keyAt } = await startWithoutTimers()
+    await virtual.done(users.append(keyAt(3), ['value']))
+    virtual.cluster.node(1).kill()
+    expect(await virtual.done(users.erase(keyAt(3)))).toMatchObject({ offset: 1 })
   })
 })
