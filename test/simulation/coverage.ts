@@ -139,6 +139,8 @@ const QUEUE_MARKS: readonly string[] = [
   'job id used again',
   ...['delayed', 'waiting', 'active', 'backoff'].map((state) => `${state} job cancelled`),
   'handler was aborted',
+  'cancellation overtakes its delivery',
+  'cancelled job aborted with JOB_CANCELLED',
   'timer acknowledged: published',
   'timer aborted: not published',
   'timer not acknowledged: published',

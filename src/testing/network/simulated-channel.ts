@@ -6,6 +6,7 @@ import { concatIntoCopy } from '../../io/net/memory-channel.ts'
 import { Keepalive } from '../../io/net/node/keepalive.ts'
 import type { Channel, ChannelHandlers, CloseReason, LivenessSignals } from '../../io/net/transport.ts'
 import { CLOSE_TIMEOUT_MS, MESSAGE_MAX_BYTES } from '../../model/limits.ts'
+import { MessageLanes } from './message-lanes.ts'
 import type { NetworkContext } from './network-context.ts'
 import { type NetworkProcess, setProcessTimer } from './network-process.ts'
 import type { Pipe } from './pipe.ts'
@@ -48,6 +49,7 @@ export class SimulatedChannel implements Channel, LivenessSignals, PipeEnd {
   #state: 'opening' | 'open' | 'closing' | 'closed'
   /** The close reason, until `onClose` has been called with it. */
   #pendingCloseReason: CloseReason | null = null
+  #lanes: MessageLanes | null = null
   #keepalive: Keepalive | null = null
   #closeTimer: Timer | null = null
   #messageMaxBytes = MESSAGE_MAX_BYTES
@@ -91,6 +93,12 @@ export class SimulatedChannel implements Channel, LivenessSignals, PipeEnd {
     this.#handlers = handlers
     if (this.#pendingCloseReason === null) this.#incomingPipe.onTargetStarted()
     else this.#notifyCloseLater()
+  }
+
+  /** Delays the responses and notifications that arrive from now on. All messages must be frames of the native protocol. */
+  delayMessages(nextDelayMs: () => number): void {
+    const deliver = (message: Uint8Array): void => this.#deliver(message)
+    this.#lanes = new MessageLanes({ process: this.process, nextDelayMs, deliver })
   }
 
   limitMessages(maxBytes: number): void {
@@ -137,6 +145,8 @@ export class SimulatedChannel implements Channel, LivenessSignals, PipeEnd {
   }
 
   receive(arrival: FrameOrReset): void {
+    if (arrival.kind === 'close' || arrival.kind === 'reset') this.#lanes?.flush()
+    if (this.#state === 'closed') return
     switch (arrival.kind) {
       case 'message':
         this.#onMessageReceived(arrival)
@@ -193,8 +203,14 @@ export class SimulatedChannel implements Channel, LivenessSignals, PipeEnd {
     }
     this.#context.counts.messagesDelivered++
     this.#context.trace?.traceEvent(`receive ${this.#incomingPipe.traceLabel}.${message.number}`)
-    this.tap?.onReceived(bytes)
-    this.#handlers?.onMessage(bytes)
+    if (this.#lanes === null) this.#deliver(bytes)
+    else this.#lanes.add(bytes)
+  }
+
+  #deliver(message: Uint8Array): void {
+    if (this.#state !== 'open') return
+    this.tap?.onReceived(message)
+    this.#handlers?.onMessage(message)
   }
 
   #onControlFrameReceived(): void {
@@ -241,6 +257,7 @@ export class SimulatedChannel implements Channel, LivenessSignals, PipeEnd {
     this.#state = 'closed'
     this.tap?.onClosed()
     this.#incomingPipe.onTargetClosed()
+    this.#lanes?.flush()
     this.#keepalive?.stop()
     this.#closeTimer?.cancel()
   }

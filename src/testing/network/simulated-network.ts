@@ -58,6 +58,10 @@ export class SimulatedNetwork {
   readonly counts: Readonly<NetworkCounts>
   /** Makes a tap for each connection that a host accepts from now on. */
   tapAccepted: ((hostName: string) => ChannelTap) | null = null
+  /** Makes a tap for each connection that a host opens from now on. */
+  tapDialed: ((hostName: string) => ChannelTap | null) | null = null
+  /** How long a host gets a response or a notification late, on the connections that are opened from now on. */
+  messageDelayMs: ((hostName: string) => number) | null = null
   readonly #context: NetworkContext
   readonly #links: NetworkLinkTable
   readonly #machines = new Map<string, NetworkMachine>()
@@ -299,6 +303,11 @@ export class SimulatedNetwork {
     })
     this.#connections.add(pair)
     pair.acceptedChannel.tap = this.tapAccepted?.(listener.process.name) ?? null
+    pair.dialerChannel.tap = this.tapDialed?.(process.name) ?? null
+    const { messageDelayMs } = this
+    if (messageDelayMs !== null)
+      for (const channel of [pair.dialerChannel, pair.acceptedChannel])
+        channel.delayMessages(() => messageDelayMs(channel.process.name))
     pair.acceptedChannel.earlyHello = ends.earlyHello
     if (ends.earlyHello !== undefined) pair.dialerChannel.subprotocol = EARLY_HELLO_SUBPROTOCOL
     listener.accept(pair.acceptedChannel)

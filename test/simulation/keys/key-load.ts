@@ -9,6 +9,7 @@ import { LogObserver } from '../modelled/log-observer.ts'
 import { LoadDriver, type ModelledLoad, POLL_MS } from '../modelled/modelled-load.ts'
 import type { PartitionModel } from '../modelled/partition-model.ts'
 import { recordId } from '../modelled/record-ids.ts'
+import { randomMessageDelayMs } from '../run/message-delays.ts'
 import { sleep } from '../run/operator.ts'
 import { REQUEST_TIMEOUT_MS, tolerate } from '../transactions/load-context.ts'
 import { AppendLedger } from './append-ledger.ts'
@@ -61,6 +62,8 @@ export class KeyLoad implements ModelledLoad {
       },
     }
     this.#table = new TableReader(this.#context)
+    const delays = options.random('message-delays')
+    options.network.messageDelayMs = () => randomMessageDelayMs(delays)
   }
 
   /** Has the internal topics created before an operator can remove the brokers that they need. */

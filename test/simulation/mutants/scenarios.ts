@@ -65,6 +65,7 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
   U14: scenario('client/queues/fair-shares.slow', /whose worker is busy/),
   U15: scenario('core/queues/model', /cancellations/),
   U16: scenario('client/jobs/ids.slow', /in backoff/),
+  U18: scenario('client/queues/cancellations', /before its delivery/),
   W1: scenario('client/groups/positions.slow', /TXN-12/),
   W2: scenario('broker/groups/group-coordinator.slow', /a coordinator that is cut off/),
   W3: scenario('core/groups/group', /TXN-15/),

@@ -12,13 +12,14 @@ import { LoadDriver, type ModelledLoad, POLL_MS } from '../modelled/modelled-loa
 import type { PartitionModel } from '../modelled/partition-model.ts'
 import { recordId } from '../modelled/record-ids.ts'
 import { prepareGroups } from '../run/group-workers.ts'
+import { randomMessageDelayMs } from '../run/message-delays.ts'
 import { sleep } from '../run/operator.ts'
 import { REQUEST_TIMEOUT_MS, tolerate } from '../transactions/load-context.ts'
 import { compactOften, moveLeadersTwice } from '../transactions/operators.ts'
 import { ClockErrors } from './clock-errors.ts'
 import { ControlLedger } from './control-ledger.ts'
 import { type Delivery, DeliveryLedger, type Job } from './delivery-ledger.ts'
-import { ID_SENDER, IdLoad } from './ids/id-load.ts'
+import { ID_SENDER, ID_WORKER, IdLoad } from './ids/id-load.ts'
 import { JobLedger } from './job-ledger.ts'
 import { LockCensus } from './lock-census.ts'
 import type { QueueContext, QueueLoadOptions } from './queue-context.ts'
@@ -33,6 +34,8 @@ import { hasUncommittedRecords } from './uncommitted-records.ts'
 import { RetentionLedger, type WorkerBreak, workerBreakOf } from './waiting-retention.ts'
 
 const PRODUCERS = ['producer-1', 'producer-2']
+/** Long enough for a job to be cancelled while its delivery is held back. */
+const ID_WORKER_DELAYS = { percent: 20, meanMs: 200 }
 const LIMIT = { timeoutMs: REQUEST_TIMEOUT_MS }
 
 export class QueueLoad implements ModelledLoad {
@@ -101,6 +104,10 @@ export class QueueLoad implements ModelledLoad {
         this.#faults.onStep('accept', () => [id, ...this.#leadersOf(({ topic }) => topic === OFFSETS_TOPIC)]),
     })
     network.tapAccepted = (host) => shares.tap(cluster.nodes.find(({ name }) => name === host)!)
+    network.tapDialed = (host) => (host === ID_WORKER ? this.#ids!.cancellations.tap() : null)
+    const delays = options.random('message-delays')
+    network.messageDelayMs = (host) =>
+      randomMessageDelayMs(delays, host === ID_WORKER && !options.isCalm() ? ID_WORKER_DELAYS : {})
   }
 
   /** Has the internal topics created before an operator can remove the brokers that they need. */

@@ -19,9 +19,8 @@ export const KEY_MUTANTS: readonly Mutant[] = [
     item: 'KEY-03',
     edit: {
       file: 'src/broker/keys/item-search.ts',
-      text: 'lookup.latestEntry(source, this.#idHash, range)',
-      replacement:
-        'lookup.latestEntry(source, this.#idHash, { ...range, startOffset: index.tail.startOffset })',
+      text: 'this.#findOriginal(lookup, range)',
+      replacement: 'this.#findOriginal(lookup, { ...range, startOffset: index.tail.startOffset })',
     },
     killer: { kind: 'simulation', expected: /ID-ONCE/ },
   },

@@ -194,4 +194,15 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
       reason: 'a fault that loses a response seldom lets the job end before the retry',
     },
   },
+  {
+    id: 'U18',
+    name: 'a worker drops a cancellation that arrives before its job',
+    item: 'AFTER-CANCEL',
+    edit: {
+      file: 'src/client/queues/share-fetcher.ts',
+      text: '    else this.#earlyCancellations.add(jobs)\n',
+      replacement: '',
+    },
+    killer: { kind: 'simulation', expected: /AFTER-CANCEL/ },
+  },
 ]

@@ -1,4 +1,5 @@
 // A few ids, each of which one loop sends, delays, looks up and cancels again and again, while a worker runs their jobs.
+import type { Clock } from '../../../../src/base/clock.ts'
 import type { Random } from '../../../../src/base/random.ts'
 import { text } from '../../../../src/client/node.ts'
 import {
@@ -7,19 +8,26 @@ import {
   randomExponential,
 } from '../../../../src/testing/process/random-choices.ts'
 import type { SimulatedClient } from '../../../../src/testing/simulation/simulated-cluster.ts'
-import type { LoadDriver } from '../../modelled/modelled-load.ts'
+import { demand } from '../../invariants/violation.ts'
+import { type LoadDriver, POLL_MS } from '../../modelled/modelled-load.ts'
 import { sleep } from '../../run/operator.ts'
 import { REQUEST_TIMEOUT_MS, tolerate } from '../../transactions/load-context.ts'
 import type { QueueLoadOptions } from '../queue-context.ts'
 import { NAMED } from '../queue-plan.ts'
+import { reporting } from '../queue-workers.ts'
+import { CancellationLedger } from './cancellation-ledger.ts'
 import { IdLedger } from './id-ledger.ts'
 
 export const ID_SENDER = 'id-sender'
+export const ID_WORKER = 'id-worker'
 const queue = 'named'
 const timeout = REQUEST_TIMEOUT_MS
+/** Lets a worker that was frozen beyond the end of a lock notice that. */
+const ABORT_MARGIN_MS = 200
 
 export class IdLoad {
   readonly ledger: IdLedger
+  readonly cancellations: CancellationLedger
   readonly #options: QueueLoadOptions
   readonly #driver: LoadDriver
   #sendCount = 0
@@ -28,6 +36,7 @@ export class IdLoad {
     this.#options = options
     this.#driver = driver
     this.ledger = new IdLedger(options)
+    this.cancellations = new CancellationLedger(options.onMark)
   }
 
   /** Ends when the faults are over. */
@@ -52,23 +61,28 @@ export class IdLoad {
   work(isDone: () => boolean): Promise<void> {
     const { attempts, backoffMs, backoffMaxMs, lockMs } = this.#options.queues.policies[0]!
     return this.#driver.supervise(
-      { role: 'queue worker', name: 'id-worker', isDone },
+      { role: 'queue worker', name: ID_WORKER, isDone },
       async ({ client, clock }, random) => {
         const worker = client.topic(NAMED, { value: text() }).work(
           queue,
-          async ({ offset }) => {
+          async ({ offset, signal }) => {
+            const { onFailure } = this.#options
+            const handled = this.cancellations.onStart(offset)
+            reporting(onFailure, () => handled.checkStart())
             await sleep(clock, 150 * randomExponential(random))
+            await this.#awaitAbortIfCancelled(clock, offset, signal).catch(onFailure)
+            reporting(onFailure, () => handled.checkEnd(signal))
             if (randomChance(random, 30)) throw new Error('declined')
             this.ledger.jobs.get(offset)!.hasSucceeded = true
           },
           {
-            concurrency: 1 + random.below(2),
+            concurrency: 1 + random.below(3),
             retry: { attempts, backoff: backoffMs, maxBackoff: backoffMaxMs },
             lockDuration: lockMs,
             deadLetter: false,
           },
         )
-        await worker.done.catch((error: unknown) => tolerate(this.#options, 'id-worker', error))
+        await worker.done.catch((error: unknown) => tolerate(this.#options, ID_WORKER, error))
       },
     )
   }
@@ -91,6 +105,22 @@ export class IdLoad {
     this.ledger.checkAtRest()
   }
 
+  /** Even if the notification is lost with a connection or a leader, the signal aborts within the duration of a lock. */
+  async #awaitAbortIfCancelled(clock: Clock, offset: number, signal: AbortSignal): Promise<void> {
+    const { value, cancelledAtMs } = this.ledger.jobs.get(offset)!
+    if (cancelledAtMs === undefined) return
+    const { lockMs } = this.#options.queues.policies[0]!
+    for (let waitedMs = 0; !signal.aborted; waitedMs += POLL_MS) {
+      demand(
+        waitedMs < lockMs + ABORT_MARGIN_MS,
+        'AFTER-CANCEL',
+        () => `${value} still runs without an abort, ${waitedMs} ms after its confirmed cancellation`,
+      )
+      await sleep(clock, POLL_MS)
+    }
+    this.#options.onMark(`cancelled job aborted with ${signal.reason.code}`)
+  }
+
   async #step({ client }: SimulatedClient, random: Random, id: string): Promise<void> {
     const { nowMs, onTrace } = this.#options
     const topic = client.topic(NAMED, { value: text() })
@@ -101,17 +131,19 @@ export class IdLoad {
       onTrace(`${sent.value} sent: ${JSON.stringify(receipt)}`)
       this.ledger.addReceipt(sent, receipt)
     }
-    if (randomChance(random, 50)) {
+    const isSending = randomChance(random, 50)
+    if (isSending) {
       const sends = Array.from({ length: 1 + random.below(2) }, send)
       await Promise.all(
         sends.map((one) => one.catch((error: unknown) => tolerate(this.#options, ID_SENDER, error))),
       )
-      return
+      // A cancellation right after the send races with the delivery.
+      if (randomChance(random, 75)) return
     }
     const job = topic.job({ queue, id })
     const before = await job.status({ timeout })
     this.ledger.addStatus(before)
-    if (randomChance(random, 50)) return
+    if (!isSending && randomChance(random, 50)) return
     this.ledger.onCancelling(id)
     const after = await job.cancel({ timeout })
     onTrace(`${id} cancelled: ${JSON.stringify(after)}`)
