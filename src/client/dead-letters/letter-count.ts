@@ -9,7 +9,8 @@ const COUNTED_PAGES_MAX = 20
 const SOURCE_COUNT_PAGES_MAX = 40
 
 /**
- * Reads until a page has a letter at every offset and no mark follows, and counts the rest by offsets. So it never counts too few.
+ * Reads until a page has a letter at every offset, no mark follows and no letter can be erased, and counts the rest by offsets. So it
+ * never counts too few.
  * @param range `readsAll`: whether sources have their own progress, so that only a letter itself shows whether it is done
  * @returns `done`: how many of the letters that were read are not pending
  */
@@ -20,7 +21,7 @@ export async function countLetters(
 ): Promise<{ readonly total: number; readonly done: number; readonly isExact: boolean }> {
   let [offset, total, done, pages] = [range.from, 0, 0, 0]
   for await (const { letters, nextOffset } of scan.pages(scanned, range)) {
-    const hasGaps = letters.length < nextOffset - offset
+    const hasGaps = letters.length < nextOffset - offset || scan.erased.hasIndexedTopic
     offset = nextOffset
     total += letters.length
     done += letters.filter(({ isPending }) => !isPending).length

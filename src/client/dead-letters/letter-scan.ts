@@ -24,6 +24,7 @@ import {
 import type { ReadResult } from '../session/one-shot-reader.ts'
 import type { ReadOptions } from '../session/read-options.ts'
 import type { DeadLetterPosition, Selection } from './dead-letter-options.ts'
+import { ErasedLetters } from './erased-letters.ts'
 import { countUnmarked, decodeMarks, type LetterMarks } from './letter-marks.ts'
 
 /** A replay commits one transaction for each page. */
@@ -102,6 +103,7 @@ export async function findTopic({ context, abort }: DeadLetterCall, name: string
 
 export class LetterScan {
   readonly partitions: readonly ScannedPartition[]
+  readonly erased: ErasedLetters
   readonly #call: DeadLetterCall
   readonly #topic: TopicView
   readonly #sourceOffsets = new Map<string, CommittedOffsets>()
@@ -110,6 +112,7 @@ export class LetterScan {
     this.#call = call
     this.#topic = topic
     this.partitions = partitions
+    this.erased = new ErasedLetters(call, topic)
   }
 
   get heldBack(): MaybeHeldBack {
@@ -143,10 +146,11 @@ export class LetterScan {
         continue
       }
       const letters: DeadLetter[] = []
-      for (const record of page.records)
-        if (record.offset < to) letters.push(await this.#toLetter(record, scanned))
+      const records = page.records.filter((record) => record.offset < to)
+      for (const record of await this.erased.without(records))
+        letters.push(await this.#toLetter(record, scanned))
       // This may pass `to`, so that the progress does not stop before the marker of the last letter's transaction.
-      offset = page.records[letters.length]?.offset ?? page.nextOffset
+      offset = page.records[records.length]?.offset ?? page.nextOffset
       yield { letters, nextOffset: offset, expired: 0 }
     }
   }

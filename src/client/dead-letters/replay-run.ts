@@ -8,7 +8,7 @@ import { REPLAY_REPORTED_RECORDS_MAX } from '../../model/limits.ts'
 import { sourceProgressGroup, topicProgressGroup } from '../../model/queues/progress-groups.ts'
 import type { TopicView } from '../cluster/cluster-view.ts'
 import { requirePartitionExists } from '../cluster/start-position.ts'
-import type { ProducerRecord } from '../common/records.ts'
+import type { ConsumerRecord, ProducerRecord } from '../common/records.ts'
 import type { DeadLetterPosition, Selection } from './dead-letter-options.ts'
 import { LetterCopier } from './letter-copier.ts'
 import { marksEndOffset } from './letter-marks.ts'
@@ -148,7 +148,7 @@ export class ReplayRun {
     for await (const { letters, nextOffset, expired } of scan.pages(scanned, { from, to })) {
       this.#result.expired += expired
       const { steps, failure } = await this.#planPage(letters)
-      await this.#commit(scanned.partition, steps, letters[steps.length]?.offset ?? nextOffset)
+      await this.#commit(scan, scanned.partition, steps, letters[steps.length]?.offset ?? nextOffset)
       if (failure !== null) throw failure
       if (this.#result.hasMore) return
     }
@@ -179,7 +179,12 @@ export class ReplayRun {
    * One refused copy fails all sends of its transaction. Halving the steps finds that letter, and commits everything before it, so
    * that it can be skipped.
    */
-  async #commit(partition: PartitionIndex, steps: readonly Step[], nextOffset: Offset): Promise<void> {
+  async #commit(
+    scan: LetterScan,
+    partition: PartitionIndex,
+    steps: readonly Step[],
+    nextOffset: Offset,
+  ): Promise<void> {
     const progress = this.#progress.copy()
     const staysPending = advance(progress, steps, nextOffset)
     // The topic's group commits even if it has not moved: that commit fails if another replay has taken over.
@@ -187,15 +192,39 @@ export class ReplayRun {
       [topicProgressGroup(this.#topic.name), progress.topicOffset] as const,
       ...Array.from(progress.sourceOffsets, ([group, offset]) => [group, { offset }] as const),
     ]
+    let erased: ReadonlySet<ConsumerRecord> = new Set()
+    // A marker does not cover a copy that lands after it in the source. Once the copy is stored, every later marker does.
+    const confirmNotErased = async (): Promise<VltavaError | null> => {
+      erased = await scan.erased.among(steps.flatMap(({ letter, copy }) => (copy === null ? [] : [letter])))
+      return erased.size === 0
+        ? null
+        : new VltavaError('TRANSACTION_ABORTED', 'A letter was erased during its replay.')
+    }
     const refusal = await this.#writer?.commit(
       steps.flatMap(({ copy }) => copy ?? []),
       new Map(offsets.map(([group, offset]) => [group, new Map([[partition, offset]])])),
+      this.#plan.action === 'to-source' ? confirmNotErased : undefined,
     )
+    if (erased.size > 0) {
+      this.#started -= erased.size
+      this.#call.context.environment.log.warn('dead-letter-erased-during-replay', {
+        deadLetterTopic: this.#topic.name,
+        letters: Array.from(erased, ({ offset }) => `${partition}/${offset}`),
+        detail:
+          'The copy was aborted, but its bytes may follow the marker in the source. Erase the key again.',
+      })
+      return await this.#commit(
+        scan,
+        partition,
+        steps.filter(({ letter }) => !erased.has(letter)),
+        nextOffset,
+      )
+    }
     if (refusal) {
       if (steps.length === 1) throw letterError(steps[0]!.letter, refusal)
       const half = Math.ceil(steps.length / 2)
-      await this.#commit(partition, steps.slice(0, half), steps[half]!.letter.offset)
-      return await this.#commit(partition, steps.slice(half), nextOffset)
+      await this.#commit(scan, partition, steps.slice(0, half), steps[half]!.letter.offset)
+      return await this.#commit(scan, partition, steps.slice(half), nextOffset)
     }
     this.#progress = progress
     this.#result.staysPending ||= staysPending && this.#plan.letter !== null

@@ -28,6 +28,7 @@ const REFUSALS: ReadonlySet<ErrorName> = new Set<ErrorName>([
 ])
 
 type OffsetsByGroup = ReadonlyMap<string, ReadonlyMap<PartitionIndex, ProgressOffset>>
+type Confirmation = () => Promise<VltavaError | null>
 
 export class ReplayWriter {
   readonly #call: DeadLetterCall
@@ -54,10 +55,17 @@ export class ReplayWriter {
     await this.#unlessStopped(() => this.#pool.prepare(this.#options))
   }
 
-  /** Returns null once all is committed, or the error of a refused copy, after which nothing is. Throws any other failure. */
-  async commit(copies: readonly ProducerRecord[], offsets: OffsetsByGroup): Promise<VltavaError | null> {
+  /**
+   * Returns null once all is committed, or the error of a refused copy, after which nothing is. Throws any other failure.
+   * @param confirm is called once the copies are stored. It refuses them by resolving to an error.
+   */
+  async commit(
+    copies: readonly ProducerRecord[],
+    offsets: OffsetsByGroup,
+    confirm?: Confirmation,
+  ): Promise<VltavaError | null> {
     this.#call.abort.throwIfAborted()
-    const committing = this.#commit(copies, offsets)
+    const committing = this.#commit(copies, offsets, confirm)
     try {
       return await this.#unlessStopped(() => committing)
     } catch (stop) {
@@ -75,13 +83,20 @@ export class ReplayWriter {
     await this.#lock.release()
   }
 
-  async #commit(copies: readonly ProducerRecord[], offsets: OffsetsByGroup): Promise<VltavaError | null> {
+  async #commit(
+    copies: readonly ProducerRecord[],
+    offsets: OffsetsByGroup,
+    confirm?: Confirmation,
+  ): Promise<VltavaError | null> {
     const { topicId } = this.#topic
     let areCopiesStored = copies.length === 0
+    let refusal: VltavaError | null | undefined
     try {
       await this.#pool.run(async (tx) => {
         await Promise.all(copies.map((copy) => tx.send(copy)))
         areCopiesStored = true
+        refusal = await confirm?.()
+        if (refusal) throw refusal
         for (const [groupId, byPartition] of offsets) {
           const positions = [...byPartition].map(([partition, { offset, metadata }]) => {
             return { topicId, partition, offset, leaderEpoch: -1, rewind: false, metadata }
@@ -91,6 +106,7 @@ export class ReplayWriter {
       }, this.#options)
       return null
     } catch (thrown) {
+      if (refusal) return refusal
       const cause = this.#lock.explain(thrown)
       if (!areCopiesStored && REFUSALS.has(cause.code)) return cause
       if (cause.code !== 'TRANSACTION_OUTCOME_UNKNOWN') throw cause

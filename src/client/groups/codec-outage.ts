@@ -1,6 +1,6 @@
 // A codec that depends on a service, such as a schema registry, reports an outage with CODEC_UNAVAILABLE. That says nothing about
-// the record, so it is postponed without losing an attempt.
-import { isCodecUnavailable, type VltavaError } from '../../model/errors.ts'
+// the record, so it is postponed without losing an attempt. So is a replay whose source cannot tell whether it is erased.
+import { isCodecUnavailable, VltavaError } from '../../model/errors.ts'
 import { type GroupContext, nextRetryState, type RetryState } from './group-context.ts'
 import type { WorkerHandlerContext } from './run-options.ts'
 
@@ -9,6 +9,8 @@ export const CODEC_PAUSE_MAX_MS = 5_000
 
 /** A handler whose own send fails may have had effects, so only one with `exactlyOnce` is repeated without a limit. */
 export function costsNoAttempt(thrown: unknown, context: WorkerHandlerContext): thrown is VltavaError {
+  if (thrown instanceof VltavaError && thrown.code === 'LEADER_NOT_AVAILABLE')
+    return context.decoded === undefined
   return isCodecUnavailable(thrown) && (context.decoded === undefined || context.collectOutput !== undefined)
 }
 
@@ -22,7 +24,9 @@ export function nextCodecOutage(
   before: RetryState | null,
   error: VltavaError,
 ): RetryState {
-  if (before === null) log.warn('codec-unavailable', { group: options.group, detail: error.message })
+  const fields = { group: options.group, detail: error.message }
+  if (before === null && isCodecUnavailable(error)) log.warn('codec-unavailable', fields)
+  else if (before === null) log.warn('replay-postponed', fields)
   return nextRetryState(before, error, clock.monotonicMs())
 }
 

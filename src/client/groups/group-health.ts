@@ -135,8 +135,9 @@ function findApplicationStall(
   if (oldest !== undefined && forMs >= options.problemAfterMs) {
     const record = { ...oldest.owned.topicPartition, offset: oldest.pending.offset }
     const detail = `The record at offset ${record.offset} of ${describePartition(record)} is not finished after ${forMs} ms.`
-    const cause =
-      oldest.codecOutage === undefined ? '' : ` It waited for a codec: ${oldest.codecOutage.error.message}`
+    const error = oldest.codecOutage?.error
+    const waitedFor = error?.code === 'CODEC_UNAVAILABLE' ? 'a codec' : 'its source'
+    const cause = error === undefined ? '' : ` It waited for ${waitedFor}: ${error.message}`
     return { reason: 'handler', detail: detail + cause, record }
   }
   if (notReadingSinceMs === null || nowMs - notReadingSinceMs < options.problemAfterMs) return null

@@ -4,6 +4,7 @@ import type { ConsumerRecord } from '../common/records.ts'
 import type { WorkerHandlerContext } from '../groups/run-options.ts'
 import type { WorkerTransaction } from '../transactions/transaction.ts'
 import type { TypedRecord } from './record-decoder.ts'
+import { findErasedReplays } from './replay-check.ts'
 import { type Deliver, decodeRetriably, originalRecord, type WorkerHandlerParts } from './worker-handler.ts'
 
 /** The second argument of the handler of `topic.consumeBatches()`. */
@@ -50,6 +51,7 @@ class BatchCall {
   readonly #stored: readonly ConsumerRecord[]
   readonly #isReplay: boolean
   readonly #records: Decoded[] = []
+  #erased: ReadonlySet<ConsumerRecord> | null = null
 
   constructor(parts: BatchHandlerParts, first: ConsumerRecord, context: WorkerHandlerContext) {
     this.#parts = parts
@@ -60,6 +62,16 @@ class BatchCall {
   }
 
   run(): unknown {
+    if (!this.#isReplay) return this.#deliver()
+    const { context, options } = this.#parts
+    const finding = findErasedReplays({ context, sourceTopic: options.topic }, this.#stored, this.#context)
+    return andThen(finding, (erased) => {
+      this.#erased = erased
+      return this.#deliver()
+    })
+  }
+
+  #deliver(): unknown {
     return andThen(this.#decodeFrom(0), () =>
       this.#records.length === 0 ? undefined : this.#traced(this.#records, () => this.#callHandler()),
     )
@@ -72,7 +84,7 @@ class BatchCall {
     try {
       for (; index < stored.length; index++) {
         const raw = stored[index]!
-        if (decoder.skips(raw)) continue
+        if (decoder.skips(raw) || this.#erased?.has(raw)) continue
         const decoded = this.#isReplay ? this.#decodeReplayed(raw) : this.#decode(raw)
         // Cheaper than `isPromiseLike`, whose many callers make it megamorphic.
         if ('then' in decoded) return this.#awaitRecord(decoded, index)

@@ -43,6 +43,7 @@ export function startQueueWorker(
     results &&
     new ResultWriter({ context, group, results, resultsByKey, stopWorker: (error) => consumer.fail(error) })
   const callbacks = toQueueCallbacks({
+    context,
     handler: requireHandler(handler, 'work'),
     options: resolved,
     decoders: formats.map((format) => new RecordDecoder(format)),

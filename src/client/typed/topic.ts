@@ -481,7 +481,7 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key, _Nam
     const client = this.#client
     const { context, tracing } = client
     const decoder = new RecordDecoder(this.#format)
-    const parts = { options: resolved, decoder, tracing, log: context.environment.log }
+    const parts = { context, options: resolved, decoder, tracing, log: context.environment.log }
     const { requestTimeoutMs, waitForTopics } = resolved.consumer
     return new Worker({
       createConsumer: (onClosed) => client.createGroupConsumer(resolved.consumer, onClosed),

@@ -1,11 +1,12 @@
 // Adapts a typed handler to one of raw records: decodes the record, traces the attempt, and reports its failure.
 
-import { isPromiseLike, type MaybeAsync } from '../../base/async/maybe-async.ts'
+import { andThen, isPromiseLike, type MaybeAsync } from '../../base/async/maybe-async.ts'
 import type { Log } from '../../base/log.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset, PartitionIndex } from '../../model/ids.ts'
 import { ID_HEADER } from '../../model/keys.ts'
 import { parseReplayedRecord, withoutDeadLetterHeaders } from '../../model/queues/dead-letter-format.ts'
+import type { ClientContext } from '../cluster/client-context.ts'
 import { showValue } from '../common/options.ts'
 import type { ConsumerRecord } from '../common/records.ts'
 import { costsNoAttempt } from '../groups/codec-outage.ts'
@@ -17,6 +18,7 @@ import type { Delivery as QueueDelivery } from '../queues/delivery.ts'
 import type { WorkerTransaction } from '../transactions/transaction.ts'
 import type { FailedBatchAttempt } from './batch-options.ts'
 import type { RecordDecoder, TypedRecord } from './record-decoder.ts'
+import { findErasedReplays } from './replay-check.ts'
 import type { Tracing } from './tracing.ts'
 import type { FailedAttempt, ResolvedWorkerOptions } from './worker-options.ts'
 
@@ -43,6 +45,7 @@ export interface ExactlyOnceRecord<Value, Key = string> extends WorkerRecord<Val
 export type ExactlyOnceHandler<Value, Key = string> = (record: ExactlyOnceRecord<Value, Key>) => unknown
 
 export interface DeliveryParts {
+  readonly context: ClientContext
   readonly handler: WorkerHandler<unknown, unknown>
   readonly options: { readonly group: string; readonly retryDecodeErrors: boolean }
   readonly decoder: RecordDecoder
@@ -66,7 +69,7 @@ export function requireHandler(handler: unknown, call: string): (...args: unknow
 export type Deliver = (source: ConsumerRecord, raw: ConsumerRecord, context: HandlerContext) => unknown
 
 export function createDeliver(
-  { handler, options, decoder, tracing }: DeliveryParts,
+  { context: client, handler, options, decoder, tracing }: DeliveryParts,
   { isQueue = false } = {},
 ): Deliver {
   const { group, retryDecodeErrors } = options
@@ -99,7 +102,14 @@ export function createDeliver(
       deliver(source, raw, context),
     )
   }
-  return (source, raw, context) => (tracing.isEnabled ? deliverTraced : deliver)(source, raw, context)
+  const deliverOwn: Deliver = (source, raw, context) =>
+    (tracing.isEnabled ? deliverTraced : deliver)(source, raw, context)
+  // Separate, so that other records do not allocate the context of its closure.
+  const deliverReplay: Deliver = (source, raw, context) =>
+    andThen(findErasedReplays({ context: client, sourceTopic: source.topic }, [raw], context), (erased) =>
+      erased.size > 0 ? undefined : deliverOwn(source, raw, context),
+    )
+  return (source, raw, context) => (source === raw ? deliverOwn : deliverReplay)(source, raw, context)
 }
 
 export function decodeRetriably(

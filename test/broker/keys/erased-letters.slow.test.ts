@@ -7,7 +7,7 @@ const NAMES = ['dlq.t.g', 'failed'] as const
 
 describe('the bytes of an erased letter', () => {
   it.each(KINDS.flatMap((kind) => NAMES.map((name) => [kind, name] as const)))(
-    '%s with letters in %s -> no file has the value after a day, though the marker expires',
+    '%s with letters in %s -> no file has the value or the error after a day, though the marker expires',
     async (kind, deadLetterTopic) => {
       const stage = await startLetters({ kind, deadLetterTopic, configs: { 'retention.ms': '3600000' } })
       const { cluster, client, topic, search, storedIn } = stage
@@ -20,7 +20,7 @@ describe('the bytes of an erased letter', () => {
       expect(search('of ada')).not.toEqual([])
       await cluster.advanceTime('1d')
       await stage.restart()
-      expect(search(kind === 'work' ? 'value of ada' : 'of ada')).toEqual([])
+      expect(search('of ada')).toEqual([])
       const others = ['value of bob', 'value of cy']
       expect(await storedIn(deadLetterTopic)).toEqual([...others, ...others, 'later'])
       expect(await storedIn('retry.t.g')).toEqual(others)

@@ -1,0 +1,126 @@
+// Tells which dead letters and replays are erased, until the brokers have removed their bytes (ADR 100). Such a record is erased if
+// its source has a later marker of its key, or if its own topic has one.
+import { forEachConcurrently } from '../../base/async/for-each-concurrently.ts'
+import type { ResponseOf } from '../../formats/protocol/api.ts'
+import { fromWireError } from '../../formats/protocol/error-schema.ts'
+import { findErasures } from '../../formats/protocol/keys/erasure-apis.ts'
+import {
+  type ErasureQuery,
+  groupBySource,
+  planErasureQueries,
+  type RecordCopy,
+} from '../../formats/protocol/keys/erasure-queries.ts'
+import type { ErrorName } from '../../model/error-codes.ts'
+import { toVltavaError, VltavaError } from '../../model/errors.ts'
+import type { PartitionIndex } from '../../model/ids.ts'
+import { hasKeyIndex } from '../../model/keys.ts'
+import { DEAD_LETTER_SOURCES_MAX } from '../../model/limits.ts'
+import { parseDeadLetter } from '../../model/queues/dead-letter-format.ts'
+import { checkTopicName } from '../../model/topic-name.ts'
+import type { Call } from '../cluster/call.ts'
+import { ClusterView, leaderOf, type TopicView } from '../cluster/cluster-view.ts'
+import { ATTEMPT_TIMEOUT_MS, fetchMetadata, toBroker, toLeader } from '../cluster/routes.ts'
+import type { ConsumerRecord } from '../common/records.ts'
+
+const REQUESTS_IN_FLIGHT_MAX = 8
+
+/** A topic that is gone has no markers, and a caller without a permission on it must go on as in earlier releases. */
+const NOTHING_TO_FIND: ReadonlySet<ErrorName> = new Set<ErrorName>([
+  'UNKNOWN_TOPIC_OR_PARTITION',
+  'TOPIC_AUTHORIZATION_FAILED',
+  'INVALID_TOPIC',
+  'KEY_INDEX_REQUIRED',
+])
+
+interface Copy extends RecordCopy {
+  readonly record: ConsumerRecord
+}
+
+/** Resolves to null if the topic does not exist, or is hidden from the caller. */
+export type TopicLookup = (call: Call, name: string) => Promise<TopicView | null>
+
+/**
+ * Sends no request for topics without a key index, apart from those of `lookUp`.
+ * @throws VltavaError if the leader of a partition does not respond within the call's timeout
+ */
+export async function findErasedCopies(
+  call: Call,
+  records: readonly ConsumerRecord[],
+  lookUp: TopicLookup,
+): Promise<ReadonlySet<ConsumerRecord>> {
+  const copies = records.flatMap((record): Copy[] => {
+    const [{ key }, source] = [record, parseDeadLetter(record)]
+    return [{ record, key, source: record }, ...(source === null ? [] : [{ record, key, source }])]
+  })
+  const erased = new Set<ConsumerRecord>()
+  await forEachConcurrently(groupBySource(copies), REQUESTS_IN_FLIGHT_MAX, async (group) => {
+    const { topic: name, partition } = group[0]!.source
+    const topic = await lookUp(call.renewed(), name)
+    if (topic === null || !hasKeyIndex(topic.allConfigs) || partition >= topic.partitions.length) return
+    for (const { query, erasedIn } of planErasureQueries(group)) {
+      const response = await queryLeader(call.renewed(), topic, partition, query)
+      for (const { record } of response === null ? [] : erasedIn(response)) erased.add(record)
+    }
+  })
+  return erased
+}
+
+export async function fetchTopicIfVisible(call: Call, name: string): Promise<TopicView | null> {
+  try {
+    const response = await fetchMetadata(call, [checkTopicName(name)])
+    const error = response.topics[0]?.error
+    if (error) throw fromWireError(error)
+    const view = new ClusterView()
+    view.applyResponse(response, call.context.environment.clock.monotonicMs(), () => true)
+    return view.topic(name)
+  } catch (thrown) {
+    if (NOTHING_TO_FIND.has(toVltavaError(thrown).code)) return null
+    throw thrown
+  }
+}
+
+/** Fetches each topic once. */
+export function cachingTopicLookup(known: TopicView): TopicLookup {
+  const topics = new Map([[known.name, Promise.resolve<TopicView | null>(known)]])
+  return (call, name) => {
+    const topic = topics.get(name) ?? fetchTopicIfVisible(call, name)
+    if (topics.size < DEAD_LETTER_SOURCES_MAX) topics.set(name, topic)
+    return topic
+  }
+}
+
+async function queryLeader(
+  call: Call,
+  topic: TopicView,
+  partition: PartitionIndex,
+  query: ErasureQuery,
+): Promise<ResponseOf<typeof findErasures> | null> {
+  try {
+    return await call.exchange(toKnownLeader(topic, partition), async ({ connection, target, send }) =>
+      connection.supports(findErasures) ? await send(findErasures, { ...target, partition, ...query }) : null,
+    )
+  } catch (thrown) {
+    const cause = toVltavaError(thrown)
+    if (NOTHING_TO_FIND.has(cause.code)) return null
+    if (cause.code === 'ABORTED' || cause.code === 'CLOSED') throw cause
+    const detail = `Partition ${partition} of "${topic.name}" must confirm that the records of dead letters are not erased. ${cause.message}`
+    throw new VltavaError(cause.code, detail, { cause, definite: true })
+  }
+}
+
+/** Only the retries fetch metadata, because a worker sends a request for every replay. */
+function toKnownLeader(topic: TopicView, partition: PartitionIndex): ReturnType<typeof toLeader> {
+  let isFirst = true
+  return {
+    attempt(call, use) {
+      const leader = isFirst ? leaderOf(call.view, topic, partition) : null
+      isFirst = false
+      if (leader === null) return toLeader(topic.name, partition, ATTEMPT_TIMEOUT_MS).attempt(call, use)
+      const target = { topicId: topic.topicId, currentLeaderEpoch: topic.partitions[partition]!.leaderEpoch }
+      return toBroker(leader, Math.min(ATTEMPT_TIMEOUT_MS, call.remainingMs)).attempt(
+        call,
+        (connection, ms) => use(connection, ms, target),
+      )
+    },
+  }
+}

@@ -1,0 +1,224 @@
+// How clients treat erased letters and replays, mostly before the brokers have removed them.
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
+import { deferred } from '../../../src/base/async/deferred.ts'
+import { findErasures } from '../../../src/formats/protocol/keys/erasure-apis.ts'
+import { text, VltavaError } from '../../../src/index.ts'
+import { Connection } from '../../../src/io/net/connection.ts'
+import { tap } from '../keys/stage.ts'
+import { startLetters } from './erasure-stage.ts'
+import { letter, sendAll } from './letters.ts'
+
+const G = { topic: 't', group: 'g' } as const
+type Stage = Awaited<ReturnType<typeof startLetters>>
+
+/** Letters of ada and bob, and no worker. */
+async function startWithLetters(options: Parameters<typeof startLetters>[0] = {}): Promise<Stage> {
+  const stage = await startLetters(options)
+  await stage.fail(['ada', 'bob'])
+  await stage.worker!.close()
+  return stage
+}
+
+async function listedValues({ client }: Stage, options = {}): Promise<string[]> {
+  const { letters } = await client.deadLetters.list({ ...G, ...options })
+  return letters.map(({ value }) => new TextDecoder().decode(value ?? undefined))
+}
+
+const hasPendingProblem = async ({ client }: Stage): Promise<boolean> =>
+  (await client.admin.cluster.health()).notices.some(({ code }) => code === 'dead-letters-pending')
+
+describe('an erased dead letter', () => {
+  it.each(['t', 'dlq.t.g'])('erased in %s -> it is not listed, counted or replayed', async (name) => {
+    const stage = await startWithLetters()
+    const { client, storedIn } = stage
+    await client.admin.alterConfigs({ topic: 'dlq.t.g', set: { 'key.index': 'true' } })
+    await client.topic(name, { value: text() }).erase('ada')
+    expect(await listedValues(stage, { all: true })).toEqual(['value of bob'])
+    expect(await client.deadLetters.describe(G)).toMatchObject({ pending: 1, total: 1 })
+    await expect(client.deadLetters.replay({ ...G, letter: { partition: 0, offset: 0 } })).rejects.toThrow(
+      'There is no dead letter',
+    )
+    expect(await client.deadLetters.replay(G)).toMatchObject({ count: 1, unrecognized: 0, expired: 0 })
+    expect(await storedIn('retry.t.g')).toEqual(['value of bob'])
+    expect(await client.deadLetters.describe(G)).toMatchObject({ pending: 0, total: 1 })
+  })
+
+  it('the key fails again after its erasure -> the new letter counts', async () => {
+    const stage = await startLetters()
+    await stage.fail(['ada'])
+    await stage.topic.erase('ada')
+    await stage.topic.send('later', { key: 'ada' })
+    await stage.cluster.whenIdle()
+    expect(await listedValues(stage)).toEqual(['later'])
+  })
+
+  it('it has omitted its record -> a replay does not fetch that from the source', async () => {
+    const { client, topic, writeLetter, storedIn } = await startLetters({ worker: false })
+    for (const key of ['ada', 'bob']) await writeLetter(null, await topic.send(key, { key }))
+    await topic.erase('ada')
+    expect(await client.deadLetters.replay({ ...G, toSource: true })).toMatchObject({ count: 1 })
+    expect((await storedIn('t')).slice(2)).toEqual(['bob'])
+  })
+
+  it('erased between the check and the copy to the source -> only the others commit', async () => {
+    const { client, topic, storedIn } = await startWithLetters()
+    const { next } = tap(findErasures)
+    const eraseAfterCheck: (typeof next)[number] = async (send, { keys }) => {
+      const response = await send()
+      // The cleaner's requests name no key while there is no marker.
+      if (keys.length === 0) next.push(eraseAfterCheck)
+      else await topic.erase('ada')
+      return response
+    }
+    next.push(eraseAfterCheck)
+    expect(await client.deadLetters.replay({ ...G, toSource: true })).toMatchObject({ count: 1 })
+    expect((await storedIn('t')).slice(2)).toEqual(['value of bob'])
+    expect(await client.deadLetters.describe(G)).toMatchObject({ pending: 0 })
+  })
+
+  it('after the first page, and long after its marker has expired -> it is not counted', async () => {
+    const { cluster, client, topic } = await startLetters({
+      worker: false,
+      configs: { 'retention.ms': '3600000' },
+    })
+    await topic.send('first', { key: 'ada' })
+    const spec = { deadLetterTopic: 'dlq.t.g', source: { ...G, offset: 0 } }
+    await sendAll(
+      client,
+      Array.from({ length: 1_200 }, (_, i) => letter('v', { ...spec, key: i === 1_100 ? 'ada' : 'bob' })),
+    )
+    await topic.erase('ada')
+    expect(await client.deadLetters.describe(G)).toEqual({
+      name: 'dlq.t.g',
+      pending: 1_199,
+      total: 1_199,
+      expired: 0,
+    })
+    await cluster.advanceTime('1d')
+    expect(await client.deadLetters.describe(G)).toMatchObject({ pending: 1_199 })
+  })
+
+  it.each([
+    ['in a batch of its own', false],
+    ['in the batch of a skipped letter', true],
+  ])('the last pending one, %s -> the health check stops reporting it', async (_, sharesBatch) => {
+    const stage = await startLetters({ worker: false })
+    const { cluster, client, topic } = stage
+    await topic.send('first', { key: 'ada' })
+    const letters = ['bob', 'ada'].map((key) =>
+      letter('v', { deadLetterTopic: 'dlq.t.g', source: { ...G, offset: 0 }, key }),
+    )
+    for (const batch of sharesBatch ? [letters] : letters.map((one) => [one])) await sendAll(client, batch)
+    await client.deadLetters.skip({ ...G, limit: 1 })
+    expect(await hasPendingProblem(stage)).toBe(true)
+    await topic.erase('ada')
+    await cluster.advanceTime('1d')
+    expect(await hasPendingProblem(stage)).toBe(false)
+  })
+})
+
+describe('the source of a letter', () => {
+  it('has no key index -> a replay and its worker send no request for erasures', async () => {
+    const { cluster, client, fail } = await startLetters({ configs: { 'key.index': 'false' } })
+    const { requests } = tap(findErasures)
+    await fail(['ada'])
+    await client.deadLetters.replay(G)
+    await cluster.whenIdle()
+    expect([(await client.deadLetters.describe(G)).total, requests]).toEqual([2, []])
+  })
+
+  const WITHOUT_MARKERS: readonly [string, (stage: Stage) => unknown][] = [
+    ['is deleted', ({ client }) => client.admin.deleteTopic('t')],
+    [
+      'is on an older broker',
+      () => {
+        const { supports } = Connection.prototype
+        const spy = vi.spyOn(Connection.prototype, 'supports').mockImplementation(function (
+          this: Connection,
+          ...args
+        ) {
+          return args[0] !== findErasures && supports.apply(this, args)
+        })
+        onTestFinished(() => spy.mockRestore())
+      },
+    ],
+  ]
+
+  it.each(WITHOUT_MARKERS)('%s -> its letters are replayed', async (_, change) => {
+    const stage = await startWithLetters()
+    await change(stage)
+    expect(await stage.client.deadLetters.replay(G)).toMatchObject({ count: 2 })
+  })
+
+  it('is unavailable -> listing and replaying fail, and nothing is copied', async () => {
+    const { cluster, storedIn } = await startWithLetters()
+    const { deadLetters } = cluster.client({ log: null, requestTimeoutMs: 500 })
+    const refuse = () => Promise.reject(new VltavaError('LEADER_NOT_AVAILABLE'))
+    tap(findErasures).next.push(...Array.from({ length: 1_000 }, () => refuse))
+    await expect(deadLetters.list(G)).rejects.toThrow('Partition 0 of "t" must confirm')
+    await expect(deadLetters.replay(G)).rejects.toThrow('Partition 0 of "t" must confirm')
+    expect(await storedIn('retry.t.g')).toEqual([])
+  })
+})
+
+describe.each(['work', 'consume', 'consumeBatches'] as const)('a replay for %s', (method) => {
+  async function startWithReplays(): Promise<Stage> {
+    const stage = await startWithLetters({ kind: method === 'work' ? 'work' : 'consume' })
+    await stage.client.deadLetters.replay(G)
+    return stage
+  }
+
+  async function runWorker(
+    { topic }: Stage,
+    handle: (key: string | null, attempt: number) => unknown,
+  ): Promise<void> {
+    const options = { deadLetter: true, retry: { attempts: 2, backoff: '10ms' } } as const
+    const worker =
+      method === 'consumeBatches'
+        ? topic.consumeBatches(
+            'g',
+            async (records, { attempt }) => {
+              for (const { key } of records) await handle(key, attempt)
+            },
+            options,
+          )
+        : topic[method as 'consume']('g', ({ key, attempt }) => handle(key, attempt), options)
+    await worker.ready()
+  }
+
+  it('erased before its delivery -> the handler gets only the others', async () => {
+    const stage = await startWithReplays()
+    await stage.topic.erase('ada')
+    const handled: unknown[] = []
+    await runWorker(stage, (key) => handled.push(key))
+    await stage.cluster.whenIdle()
+    expect(handled).toEqual(['bob'])
+  })
+
+  it('erased between two attempts -> it gets no second attempt, and no new letter', async () => {
+    const stage = await startWithReplays()
+    const handled: unknown[] = []
+    const bobHandled = deferred<void>()
+    await runWorker(stage, async (key) => {
+      handled.push(key)
+      if (key === 'bob') return bobHandled.resolve()
+      await stage.topic.erase('ada')
+      throw new Error('again')
+    })
+    await bobHandled.promise
+    await stage.cluster.advanceTime('5s')
+    expect(handled.toSorted()).toEqual(['ada', 'bob'])
+    expect((await stage.client.read({ topic: 'dlq.t.g', partition: 0, from: 0 })).nextOffset).toBe(2)
+  })
+
+  it('its source cannot be checked for a while -> it waits, and loses no attempt', async () => {
+    const stage = await startWithReplays()
+    const refuse = () => Promise.reject(new VltavaError('INVALID_REQUEST'))
+    tap(findErasures).next.push(refuse, refuse, refuse)
+    const handled: unknown[] = []
+    const done = deferred<void>()
+    await runWorker(stage, (key, attempt) => handled.push(`${key} ${attempt}`) === 2 && done.resolve())
+    await done.promise
+    expect(handled.toSorted()).toEqual(['ada 1', 'bob 1'])
+  })
+})
