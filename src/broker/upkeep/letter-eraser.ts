@@ -1,4 +1,4 @@
-// Removes the dead letters and replays of erased records from this broker's replicas (ADR 100). It does not wait as the LogEraser
+// Removes the dead letters and replays of erased records from this broker's replicas (ADR 117). It does not wait as the LogEraser
 // does, because the marker in a letter's source may expire long before the letter. The LogCleaner calls it between compactions.
 import { agingTimeMs } from '../../base/time-skips.ts'
 import { isTiered } from '../../core/metadata/settings/topic-configs.ts'

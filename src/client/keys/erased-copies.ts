@@ -1,4 +1,4 @@
-// Tells which dead letters and replays are erased, until the brokers have removed their bytes (ADR 100). Such a record is erased if
+// Tells which dead letters and replays are erased, until the brokers have removed their bytes (ADR 117). Such a record is erased if
 // its source has a later marker of its key, or if its own topic has one.
 import { forEachConcurrently } from '../../base/async/for-each-concurrently.ts'
 import type { ResponseOf } from '../../formats/protocol/api.ts'

@@ -96,8 +96,11 @@ export function toQueueCallbacks(
     },
     onAcknowledged:
       onAcknowledged &&
-      (({ record: raw, attempt }, { type, outcome, error }) => {
-        const { topic, partition, offset } = originalRecord(raw, routes.get(raw.topic)!.source)
+      (({ record: raw, attempt, decoded }, { type, outcome, error }) => {
+        const original = originalRecord(raw, routes.get(raw.topic)!.source)
+        // Only an erased replay is accepted without being decoded, and `raw` has its value.
+        if (original !== raw && type === 'accept' && decoded === undefined) return
+        const { topic, partition, offset } = original
         try {
           const result = onAcknowledged({ topic, partition, offset, attempt, type, outcome, error, raw })
           if (isPromiseLike(result)) result.then(undefined, logCallbackError)

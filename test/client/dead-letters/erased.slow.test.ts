@@ -43,6 +43,18 @@ describe('an erased dead letter', () => {
     expect(await client.deadLetters.describe(G)).toMatchObject({ pending: 0, total: 1 })
   })
 
+  it('its replay is waiting -> onAcknowledged of a queue worker does not get it', async () => {
+    const { cluster, client, topic } = await startWithLetters()
+    await client.deadLetters.replay(G)
+    await topic.erase('ada')
+    const offsets: number[] = []
+    const worker = topic.work('g', () => {}, { onAcknowledged: ({ offset }) => void offsets.push(offset) })
+    await worker.ready()
+    await cluster.whenIdle()
+    await worker.close()
+    expect(offsets).toEqual([1])
+  })
+
   it('the key fails again after its erasure -> the new letter counts', async () => {
     const stage = await startLetters()
     await stage.fail(['ada'])
