@@ -160,9 +160,8 @@ export class KeyUpdate {
   async #prepareItem(key: Uint8Array, found: FoundRecord | null): Promise<AppendItem | null> {
     const topic = this.#topic
     const change = this.#change
-    const { headers, dependsOn } = this.#options
     const current = await topic.decode(found, this.#item.limits)
-    const value = new UpdateValue(topic, { headers, dependsOn })
+    const value = new UpdateValue(topic, this.#options)
     if (current !== null) await this.#wait(value.remember(current), 'the codec')
     const next = await this.#wait(change(current === null ? null : current.value), 'its function')
     if (next === UNCHANGED) return null

@@ -4,6 +4,19 @@ import { isDate, toStringTag } from '../../base/type-checks.ts'
 /** JSON escapes this character, so no data can imitate it. */
 const INCOMPLETE = '\0'
 
+/** A stored number with all of its digits. */
+export class JsonNumber {
+  readonly text: string
+
+  constructor(text: string) {
+    this.text = text
+  }
+
+  toJSON(): number {
+    return Number(this.text)
+  }
+}
+
 /** Whether both formats store the value as its own properties. */
 export function isRecord(value: unknown): value is Readonly<Record<string, unknown>> {
   return toStringTag(value) === '[object Object]' && !hasToJson(value)
@@ -24,6 +37,7 @@ export function fingerprint(value: unknown, ancestors: readonly unknown[] = []):
   if (typeof value === 'bigint') return `${value}n`
   if (typeof value !== 'object' || value === null) return String(value)
   if (ancestors.includes(value)) return INCOMPLETE
+  if (value instanceof JsonNumber) return `Number(${value.text})`
   if (isDate(value)) return `Date(${value.getTime()})`
   if (ArrayBuffer.isView(value))
     return `Bytes(${new Uint8Array(value.buffer, value.byteOffset, value.byteLength).join()})`

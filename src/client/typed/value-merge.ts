@@ -1,9 +1,16 @@
-// A three-way merge for `update`: applies to the stored value what a function has changed in the schema's output (ADR 103).
-// It assumes that input and output correspond field by field. A schema need not keep to that, so update-value.ts checks the result.
+// Finds out where each part of an update's result came from, and so which stored data the result lacks (ADR 103).
+// It assumes that input and output correspond field by field. A schema need not keep to that, so merge-choice.ts reads each merge back.
 import { groupBy } from '../../base/group-by.ts'
-import { fingerprint, hasToJson, isInstance, isRecord, isSameValue, ownValue } from './value-fingerprint.ts'
-
-export type Path = (string | number)[]
+import {
+  fingerprint,
+  hasToJson,
+  isInstance,
+  isRecord,
+  isSameValue,
+  JsonNumber,
+  ownValue,
+} from './value-fingerprint.ts'
+import type { Path } from './value-paths.ts'
 
 /** A part of the schema's output as it was before the function ran, and what is stored in its place. */
 interface Part {
@@ -12,183 +19,187 @@ interface Part {
   /** Only its identity is still valid. */
   readonly output: unknown
   readonly fingerprint: string
-  /** Whether storing the output would drop or alter something that is stored. */
-  readonly isLossy: boolean
+  /** The name of its field and the `id` beside it, which a copy of its object has too. */
+  readonly place: string
   readonly fields?: ReadonlyMap<string, Part>
   readonly items?: readonly Part[]
 }
 
-/** What an unchanged part becomes: what is stored; the same, but the output where nothing is stored; or always the output. */
-export type MergeMode = 'stored' | 'with-defaults' | 'output'
+/** A place that the function has not changed, and where its result differs from what is stored. */
+export interface Untouched {
+  /** A stored field that the function never saw; the input of a transform; or a value that only the schema supplies. */
+  readonly kind: 'unknown' | 'input' | 'default'
+  /** In the function's result. */
+  readonly path: Path
+  readonly stored: unknown
+  readonly returned: unknown
+  /** An unknown field's object is not the one that the function got, or an input is that of a removed object with the same output. */
+  readonly isGuess: boolean
+}
 
 export class MergeBase {
-  readonly root: Part
+  readonly parts: Part[] = []
   /** Finds the objects that the function has moved. */
   readonly partsByOutput = new Map<unknown, Part>()
+  readonly root: Part
 
   constructor(stored: unknown, output: unknown) {
-    this.root = this.#toPart(stored, output)
+    this.root = this.#toPart(stored, output, '')
   }
 
-  #toPart(stored: unknown, output: unknown): Part {
-    const part = { stored, output, fingerprint: fingerprint(output), ...this.#compare(stored, output) }
+  #toPart(stored: unknown, output: unknown, place: string): Part {
+    let part: Part = { stored, output, place, fingerprint: fingerprint(output) }
+    if (isRecord(stored) && isRecord(output)) {
+      const toField = (key: string): Part =>
+        this.#toPart(ownValue(stored, key), output[key], placeOf(output, key))
+      part = { ...part, fields: new Map(Object.keys(output).map((key) => [key, toField(key)])) }
+    } else if (Array.isArray(stored) && Array.isArray(output) && stored.length === output.length)
+      part = { ...part, items: stored.map((item, i) => this.#toPart(item, output[i], `${place}[]`)) }
     if (typeof output === 'object' && output !== null && stored !== undefined)
       this.partsByOutput.set(output, part)
+    this.parts.push(part)
     return part
-  }
-
-  #compare(stored: unknown, output: unknown): Pick<Part, 'isLossy' | 'fields' | 'items'> {
-    if (isRecord(stored) && isRecord(output)) {
-      const fields = new Map(
-        Object.keys(output).map((key) => [key, this.#toPart(ownValue(stored, key), output[key])]),
-      )
-      return { fields, isLossy: Object.keys(stored).some((key) => fields.get(key)?.isLossy ?? true) }
-    }
-    if (Array.isArray(stored) && Array.isArray(output) && stored.length === output.length) {
-      const items = stored.map((item, i) => this.#toPart(item, output[i]))
-      return { items, isLossy: items.some(({ isLossy }) => isLossy) }
-    }
-    const isStoredAsIs = isSameValue(stored, output) || (hasToJson(output) && output.toJSON() === stored)
-    return { isLossy: stored !== undefined && !isStoredAsIs }
   }
 }
 
-/** One merge, with what it has found. The paths are those of the function's result. */
+/** The comparison of a function's result with what the function got. */
 export class Merge {
-  readonly unchanged: Path[] = []
-  /** Stored fields that the output lacks, and that were carried over. */
-  readonly hidden: Path[] = []
-  /** Where an output takes the place of a different stored value, although the function may not have changed it. */
-  readonly overwritten: Path[] = []
-  /** Changed values whose type does not show whether they are an input or an output. */
-  readonly retransformed: Path[] = []
-  /** Changed collections that the schema has reshaped, so that their items cannot be compared. */
-  readonly reshaped: Path[] = []
-  /** Items that may be new, or copies of an item with hidden contents. */
-  readonly ambiguous: Path[] = []
+  readonly untouched: Untouched[] = []
+  /** Changed values that the schema transforms or reshapes, and whose type does not show whether they are an input or an output. */
+  readonly transformed: { readonly path: Path; readonly isCollection: boolean }[] = []
+  /** A new object that may be the copy of a removed one, whose unknown fields it lacks. */
+  readonly possibleCopy: Path | undefined
+  /** The parts that have no origin in what the function got. */
+  readonly added: { readonly value: unknown; readonly path: Path; readonly place: string }[] = []
   readonly #base: MergeBase
-  readonly #mode: MergeMode
-  readonly #usedParts = new Set<Part>()
-  readonly #newObjects: { readonly value: object; readonly path: Path }[] = []
+  readonly #found = new Set<Part>()
 
-  constructor(base: MergeBase, mode: MergeMode) {
+  constructor(base: MergeBase, result: unknown) {
     this.#base = base
-    this.#mode = mode
+    this.#compare(base.root, result, [], '')
+    const removed = base.parts.filter((part) => !this.#found.has(part))
+    this.#guessInputs(removed.filter(isTransformed))
+    this.possibleCopy = this.#findPossibleCopy(removed.filter(hasUnknownFields))
   }
 
-  /** Returns the value to store. The objects that have hidden fields are new, so the caller may modify them. */
-  run(next: unknown): unknown {
-    return this.#merge(this.#base.root, next, [])
-  }
-
-  /** After `run`: a new object that has the fields of one which was removed elsewhere, and would lack something as its copy. */
-  findMovedCopy(): Path | undefined {
-    const gone = [...this.#base.partsByOutput.values()].filter(
-      (part) => part.isLossy && part.fields !== undefined && !this.#usedParts.has(part),
-    )
-    return this.#newObjects.find(({ value, path }) => {
-      const alike = gone.filter(({ fields }) => [...fields!.keys()].every((key) => Object.hasOwn(value, key)))
-      const trial = new Merge(this.#base, 'output')
-      trial.#checkNewItem(alike, value, path)
-      return trial.ambiguous.length + trial.overwritten.length > 0
-    })?.path
-  }
-
-  #merge(inPlace: Part | undefined, next: unknown, path: Path): unknown {
-    const part = inPlace?.output === next ? inPlace : (this.#base.partsByOutput.get(next) ?? inPlace)
-    if (part !== undefined && part.fields === undefined && part.items === undefined) {
-      if (part.fingerprint === fingerprint(next)) return this.#keep(part, next, path)
-      if (part.isLossy && !isSameValue(part.stored, next)) this.#noteChange(part, next, path)
+  #compare(inPlace: Part | undefined, value: unknown, path: Path, place: string): void {
+    const part = inPlace?.output === value ? inPlace : (this.#base.partsByOutput.get(value) ?? inPlace)
+    if (part === undefined) this.added.push({ value, path, place })
+    else this.#found.add(part)
+    if (part !== undefined && isLeaf(part)) {
+      if (part.fingerprint === fingerprint(value)) {
+        const kind = part.stored === undefined ? 'default' : 'input'
+        if (!isSameValue(part.stored, value))
+          this.untouched.push({ kind, path, stored: part.stored, returned: value, isGuess: false })
+        return
+      }
+      if (isTransformed(part) && mayBeOutput(part, value))
+        this.transformed.push({ path, isCollection: typeof value === 'object' })
     }
-    if (Array.isArray(next)) return this.#mergeItems(part?.items ?? [], next, path)
-    if (isRecord(next) && (part?.fields !== undefined || !isInstance(next)))
-      return this.#mergeFields(part, next, path)
-    if (hasToJson(next) && part?.fields !== undefined) return this.#merge(part, next.toJSON(), path)
-    return next
+    if (Array.isArray(value)) {
+      const matches = this.#matchItems(part?.items ?? [], value)
+      for (const [i, item] of value.entries()) this.#compare(matches[i], item, [...path, i], `${place}[]`)
+    } else if (isRecord(value) && (part?.fields !== undefined || !isInstance(value)))
+      this.#compareFields(part, value, path)
+    else if (hasToJson(value) && part?.fields !== undefined) this.#compare(part, value.toJSON(), path, place)
   }
 
-  #keep({ stored, isLossy }: Part, next: unknown, path: Path): unknown {
-    this.unchanged.push(path)
-    if (this.#mode === 'stored' || (this.#mode === 'with-defaults' && stored !== undefined)) return stored
-    if (isLossy) this.overwritten.push(path)
-    return next
-  }
-
-  #noteChange({ stored, output }: Part, next: unknown, path: Path): void {
-    if (typeof next !== 'object') {
-      if (typeof next === typeof output) this.retransformed.push(path)
-    } else if (next !== null) {
-      const mayHideData = Array.isArray(stored)
-        ? Array.isArray(output) || stored.some(isRecord)
-        : isRecord(stored)
-      if (mayHideData) this.reshaped.push(path)
-    }
-  }
-
-  #mergeFields(part: Part | undefined, next: Readonly<Record<string, unknown>>, path: Path): unknown {
-    if (part === undefined) this.#newObjects.push({ value: next, path })
-    else this.#usedParts.add(part)
-    const stored = part?.fields === undefined ? {} : (part.stored as typeof next)
-    const entries = [...new Set([...Object.keys(stored), ...Object.keys(next)])].map((key) => {
+  #compareFields(part: Part | undefined, value: Readonly<Record<string, unknown>>, path: Path): void {
+    const stored = part?.fields === undefined ? {} : (part.stored as typeof value)
+    for (const key of Object.keys({ ...stored, ...value })) {
       const field = part?.fields?.get(key)
-      if (field !== undefined || Object.hasOwn(next, key))
-        return [key, this.#merge(field, ownValue(next, key), [...path, key])] as const
-      this.hidden.push([...path, key])
-      return [key, stored[key]] as const
-    })
-    const isMethod = (value: unknown): boolean => typeof value === 'function' && isInstance(next)
-    return Object.fromEntries(entries.filter(([, value]) => value !== undefined && !isMethod(value)))
+      if (field !== undefined || Object.hasOwn(value, key))
+        this.#compare(field, ownValue(value, key), [...path, key], placeOf(value, key))
+      else {
+        const isGuess = part?.output !== value
+        this.untouched.push({
+          kind: 'unknown',
+          path: [...path, key],
+          stored: stored[key],
+          returned: undefined,
+          isGuess,
+        })
+      }
+    }
   }
 
   /** An item is recognized by its identity, its contents or its `id`. Its index proves nothing: another item may have replaced it. */
-  #mergeItems(parts: readonly Part[], next: readonly unknown[], path: Path): unknown[] {
-    const matches = next.map((item) => this.#base.partsByOutput.get(item))
+  #matchItems(parts: readonly Part[], values: readonly unknown[]): (Part | undefined)[] {
+    const matches = values.map((item) => this.#base.partsByOutput.get(item))
     const unmatched = new Set(parts)
     for (const part of matches) if (part !== undefined) unmatched.delete(part)
-    for (const [ofPart, ofItem] of ITEM_LABELS) {
-      const items = groupBy(next.keys(), (i) => (matches[i] === undefined ? ofItem(next[i]) : undefined))
+    for (const [ofPart, ofItem] of unmatched.size === 0 ? [] : ITEM_LABELS) {
+      const items = groupBy(values.keys(), (i) => (matches[i] === undefined ? ofItem(values[i]) : undefined))
       for (const [label, alike] of groupBy(unmatched, ofPart)) {
-        if (label === undefined) continue
         const indexes = items.get(label) ?? []
-        if (
-          indexes.length !== alike.length &&
-          alike.some(({ stored }) => !isSameValue(stored, alike[0]!.stored))
-        )
-          continue
+        if (label === undefined || (indexes.length !== alike.length && !areStoredAlike(alike))) continue
         for (const [n, i] of indexes.slice(0, alike.length).entries()) {
           matches[i] = alike[n]
           unmatched.delete(alike[n]!)
         }
       }
     }
-    const lossy = [...unmatched].filter(({ isLossy }) => isLossy)
-    return next.map((item, i) => {
-      if (matches[i] === undefined) this.#checkNewItem(lossy, item, [...path, i])
-      return this.#merge(matches[i], item, [...path, i])
-    })
+    return matches
   }
 
-  /** Finds what would be lost if the item were a changed copy of one that has gone. */
-  #checkNewItem(gone: readonly Part[], item: unknown, path: Path): void {
-    const hasId = ownValue(item, 'id') !== undefined
-    for (const part of gone) {
-      const id = part.fields?.get('id')
-      if (hasId && id?.isLossy === false && id.fingerprint !== fingerprint(ownValue(item, 'id'))) continue
-      const trial = new Merge(this.#base, 'output')
-      trial.#merge(part, item, path)
-      if (trial.hidden.length > 0 || trial.ambiguous.length > 0) this.ambiguous.push(path)
-      if (this.ambiguous.length > 0) return
-      for (const one of trial.overwritten) this.overwritten.push(one)
+  /** A changed copy of an item is not recognized, but its other fields must not be transformed a second time. */
+  #guessInputs(removed: readonly Part[]): void {
+    if (removed.length === 0) return
+    const inputs = new Map<string, unknown>()
+    for (const [label, alike] of groupBy(removed, (part) => `${part.place}=${part.fingerprint}`))
+      if (!(alike[0]!.stored instanceof JsonNumber) || areStoredAlike(alike))
+        inputs.set(label, alike[0]!.stored)
+    for (const { value, path, place } of this.added) {
+      const stored =
+        isRecord(value) || Array.isArray(value) ? undefined : inputs.get(`${place}=${fingerprint(value)}`)
+      if (stored !== undefined)
+        this.untouched.push({ kind: 'input', path, stored, returned: value, isGuess: true })
     }
+  }
+
+  /** A copy shares the name of a field with its original, and does not have another `id`. */
+  #findPossibleCopy(removed: readonly Part[]): Path | undefined {
+    const names = new Set(removed.flatMap(({ fields }) => [...fields!.keys()]))
+    const ids = new Set(removed.map(idOf))
+    return this.added.find(({ value }) => {
+      if (!isRecord(value) || !Object.keys(value).some((key) => names.has(key))) return false
+      return value['id'] === undefined || ids.has(undefined) || ids.has(fingerprint(value['id']))
+    })?.path
   }
 }
 
 const ITEM_LABELS: readonly (readonly [(part: Part) => string | undefined, (item: unknown) => string])[] = [
   [(part) => part.fingerprint, (item) => fingerprint(item)],
   [(part) => fingerprint(part.stored), (item) => fingerprint(item)],
-  [
-    (part) =>
-      (ownValue(part.stored, 'id') ?? null) === null ? undefined : part.fields?.get('id')?.fingerprint,
-    (item) => fingerprint(ownValue(item, 'id')),
-  ],
+  [idOf, (item) => fingerprint(ownValue(item, 'id'))],
 ]
+
+function idOf({ stored, fields }: Part): string | undefined {
+  return (ownValue(stored, 'id') ?? null) === null ? undefined : fields?.get('id')?.fingerprint
+}
+
+function placeOf(record: Readonly<Record<string, unknown>>, key: string): string {
+  return `${fingerprint(record['id'])}.${key}`
+}
+
+function areStoredAlike(parts: readonly Part[]): boolean {
+  return parts.every(({ stored }) => isSameValue(stored, parts[0]!.stored))
+}
+
+function isLeaf({ fields, items }: Part): boolean {
+  return fields === undefined && items === undefined
+}
+
+function isTransformed(part: Part): boolean {
+  return isLeaf(part) && part.stored !== undefined && fingerprint(part.stored) !== part.fingerprint
+}
+
+function hasUnknownFields({ stored, fields }: Part): boolean {
+  return fields !== undefined && Object.keys(stored as object).some((key) => !fields.has(key))
+}
+
+function mayBeOutput({ stored, output }: Part, value: unknown): boolean {
+  if (value === null || stored instanceof JsonNumber || isSameValue(stored, value)) return false
+  if (typeof value !== 'object') return typeof value === typeof output
+  return Array.isArray(stored) ? Array.isArray(output) || stored.some(isRecord) : isRecord(stored)
+}

@@ -11,6 +11,7 @@ import {
   type StandardSchema,
   text,
   UNCHANGED,
+  type UpdateOptions,
   type UpdateReceipt,
 } from '../../../src/index.ts'
 import { startCluster } from '../../../src/testing/index.ts'
@@ -35,16 +36,24 @@ function warnedClient() {
 
 type Change = (value: any) => unknown
 
+/** What the schemas with a clock read. It stands still during an update. */
+let nowMs = 1_800_000_000_000
+
+/** Also checks that a later reader gets the value of the receipt. */
 async function updateStored(
   codec: Codec<any>,
   stored: unknown,
   change: Change,
-  rawCodec: Codec<any> = json(),
+  { rawCodec = json(), ...options }: UpdateOptions & { rawCodec?: Codec<any> } = {},
 ) {
   const { client, warnings } = warnedClient()
-  const raw = client.topic('t', { value: rawCodec })
+  const raw = client.topic('t', { value: rawCodec, tombstones: true })
   await raw.append('k', [stored])
-  const error = await errorOf(client.topic('t', { value: codec }).update('k', change))
+  const topic = client.topic('t', { value: codec })
+  const updating = topic.update('k', change, options)
+  const error = await errorOf(updating)
+  nowMs += 86_400_000
+  if (error === null) expect((await topic.get('k'))?.value).toEqual((await updating).value)
   const { value } = (await raw.get('k'))!
   await client.close()
   return { stored: value, warnings, error }
@@ -68,6 +77,14 @@ const Upgraded = z.preprocess(
   (old: any) => (old.v === 1 ? { v: 2, n: old.tens * 10 } : old),
   z.object({ v: n, n }),
 )
+const Plan = z.object({ n, plan: z.string().default('free') })
+const Stamped = z.object({ n, at: n.default(() => nowMs) })
+const Identified = z.object({ n, id: z.string().default(() => crypto.randomUUID()) })
+const Variants = z.union([z.object({ n: z.literal(1) }), z.object({ n, x: z.string().optional() })])
+const STAYS = 'so it stays'
+const NOT_STORED = 'so it is not stored'
+const LOST = 'may be lost'
+const TRANSFORMED = 'transforms or reshapes'
 const AT = '2024-01-01T00:00:00+02:00'
 const A = { n: 1, x: 'a' }
 const B = { n: 5, x: 'b' }
@@ -83,55 +100,126 @@ class Secret {
 }
 
 // biome-ignore format: one row a line
-const KEPT: [name: string, schema: StandardSchema, stored: unknown, change: Change, after: unknown, warning?: string][] = [
-  ['an unknown field', Counter, A, count, { n: 2, x: 'a' }],
+const STORED: [name: string, schema: StandardSchema, stored: unknown, change: Change, after: unknown, warning?: string][] = [
+  ['an unknown field', Counter, A, count, { n: 2, x: 'a' }, STAYS],
   ['the same with Valibot, modified in place', v.object({ n: v.number() }), A, inPlace((one) => one.n++), { n: 2, x: 'a' }],
-  ['the same with an async schema', Counter.refine(async () => true), A, count, { n: 2, x: 'a' }],
+  ['the same with an async schema', Counter.refine(async () => true), A, count, { n: 2, x: 'a' }, STAYS],
+  ['the same in an object that is passed on', z.object({ n, a: Counter }), { n: 1, a: A }, count, { n: 2, a: A }],
+  ['a function that ignores the value', Counter, A, () => ({ n: 0 }), { n: 0, x: 'a' }, `x: the schema does not know`],
   ['an unknown field that is set to undefined', Counter, A, (one) => ({ ...one, x: undefined }), { n: 1 }],
-  ['an unknown field with an inherited name', Counter, { n: 1, constructor: 7 }, count, { n: 2, constructor: 7 }],
-  ['a removed field', z.object({ n: n.optional() }), A, () => ({}), { x: 'a' }],
+  ['an unknown field with an inherited name', Counter, { n: 1, constructor: 7 }, count, { n: 2, constructor: 7 }, STAYS],
+  ['an unknown field that another variant reads', Variants, A, count, { n: 2 }, LOST],
+  ['a removed field', z.object({ n: n.optional() }), A, () => ({}), { x: 'a' }, STAYS],
   ['nested objects that swap', z.object({ a: Counter, b: Counter }), { a: A, b: B }, ({ a, b }) => ({ a: b, b: a }), { a: B, b: A }],
-  ['a default', z.object({ n, plan: z.string().default('free') }), { n: 1 }, count, { n: 2 }],
+  ['a result of a class', Counter, A, () => new (class { toJSON = () => ({ n: 2 }) })(), { n: 2, x: 'a' }, STAYS],
+  ['a default that may be chosen', Plan, { n: 1 }, (one) => ({ ...one, plan: 'free' }), { n: 1 }, NOT_STORED],
+  ['a default that is left out', Plan, { n: 1 }, () => ({ n: 2 }), { n: 2 }],
   ['a changed default', z.object({ tags: z.array(n).default([]) }), {}, inPlace(({ tags }) => tags.push(1)), { tags: [1] }],
-  ['a generated default', z.object({ n, id: z.string().default(() => crypto.randomUUID()) }), A, count, { n: 2, x: 'a', id: expect.any(String) }],
-  ['a fallback', z.object({ n, x: z.enum(['z']).catch('z') }), A, count, { n: 2, x: 'a' }],
+  ['a random default', Identified, A, count, { n: 2, x: 'a', id: expect.any(String) }, STAYS],
+  ['a random default of an absent key', Identified, null, () => ({ n: 1 }), { n: 1, id: expect.any(String) }],
+  ['a random default of a new item', z.array(Identified), [{ ...A, id: 'i' }], (all) => [...all, { n: 2 }], [{ ...A, id: 'i' }, { n: 2, id: expect.any(String) }]],
+  ['a default from the clock', Stamped, { n: 1 }, count, { n: 2, at: expect.any(Number) }],
+  ['the same as text, for an absent key', z.object({ day: z.string().default(() => new Date(nowMs).toDateString()) }), null, () => ({}), { day: expect.any(String) }],
+  ['a fallback', z.object({ n, x: z.enum(['z']).catch('z') }), A, count, { n: 2, x: 'a' }, NOT_STORED],
   ['a transform', Priced, { n: 1, price: 500 }, count, { n: 2, price: 500 }],
   ['an output that is no valid input', Priced, { n: 1, price: 250 }, count, { n: 2, price: 250 }],
   ['an output that the function converts back', Priced, { n: 1, price: 500 }, ({ price }) => ({ n: 2, price: price * 100 }), { n: 2, price: 500 }],
-  ['a changed field with a transform', Priced, { n: 1, price: 500 }, (one) => ({ ...one, price: 600 }), { n: 1, price: 600 }, 'price: the schema will transform'],
+  ['a changed field with a transform', Priced, { n: 1, price: 500 }, (one) => ({ ...one, price: 600 }), { n: 1, price: 600 }, `price: the schema ${TRANSFORMED}`],
   ['a date', z.object({ n, at: z.coerce.date() }), { n: 1, at: AT }, count, { n: 2, at: AT }],
   ['a date that is modified in place', z.object({ at: z.coerce.date() }), { at: AT }, inPlace(({ at }) => at.setTime(0)), { at: new Date(0).toJSON() }],
   ['a Set', z.object({ n, ids: z.array(n).transform((ids) => new Set(ids)) }), { n: 1, ids: [1, 1] }, count, { n: 2, ids: [1, 1] }],
-  ['a computed field', Counter.transform((one) => ({ ...one, twice: 2 * one.n })), A, count, { n: 2, x: 'a' }],
-  ['a renamed field that is passed on', Renamed, { ...A, nick_name: 'Ada' }, count, { n: 2, x: 'a', nick_name: 'Ada' }],
-  ['a renamed field that is removed', Renamed, { ...A, nick_name: 'Ada' }, () => ({ n: 2 }), { n: 2, x: 'a' }],
-  ['an old format that the schema upgrades', Upgraded, { v: 1, tens: 3, x: 'a' }, count, { v: 2, n: 31, x: 'a' }, "v: the schema's output replaces"],
-  ['items that are cloned and reversed', Counters, [A, B], (all) => structuredClone(all).reverse(), [B, A]],
+  ['a computed field', Counter.transform((one) => ({ ...one, twice: 2 * one.n })), A, inPlace((one) => one.n++), { n: 2, x: 'a' }],
+  ['a renamed field that is passed on', Renamed, { ...A, nick_name: AT }, count, { n: 2, x: 'a', nick_name: AT }, STAYS],
+  ['a renamed field that is removed', Renamed, { ...A, nick_name: AT }, () => ({ n: 2 }), { n: 2, x: 'a' }, STAYS],
+  ['an old format that the schema upgrades', Upgraded, { v: 1, tens: 3, x: 'a' }, count, { v: 2, n: 31, x: 'a' }, TRANSFORMED],
+  ['items that are cloned and reversed', Counters, [A, B], (all) => structuredClone(all).reverse(), [B, A], STAYS],
   ['items that look alike', Counters, [A, { ...A, x: 'c' }], (all) => all.slice(1), [{ n: 1, x: 'c' }]],
-  ['copied and new items with ids', z.array(z.object({ id: n, n })), [{ id: 1, ...A }, { id: 2, ...B }], (all) => [count(all[1]), { id: 3, n: 0 }], [{ id: 2, n: 6, x: 'b' }, { id: 3, n: 0 }]],
+  ['a clone of one of two items that look alike', Counters, [A, { ...A, x: 'c' }], ([one]) => [{ ...one }], [{ n: 1 }], LOST],
+  ['a changed copy of an item', Counters, [A], (all) => all.map(count), [{ n: 2 }], `[0]: stored fields`],
+  ['a window of items that moves on', Counters, [A, B], (all) => [...all.slice(1), { n: 9 }], [B, { n: 9 }], LOST],
+  ['copied and new items with ids', z.array(z.object({ id: n, n })), [{ id: 1, ...A }, { id: 2, ...B }], (all) => [count(all[1]), { id: 3, n: 0 }], [{ id: 2, n: 6, x: 'b' }, { id: 3, n: 0 }], STAYS],
   ['copied items that have only defaults', z.array(z.object({ n, d: n.default(0) })), [{ n: 1 }], (all) => all.map(count), [{ n: 2, d: 0 }]],
-  ['a copy that moves to another list', z.object({ a: Counters, b: Counters }), { a: [A], b: [] }, ({ a }) => ({ a: [], b: a.map(count) }), { a: [], b: [{ n: 2 }] }, 'a copy of a removed object'],
-  ['an array that the schema filters', z.array(n).transform((all) => all.filter(Boolean)), [0, 1], (all) => [...all, 2], [1, 2], 'reshapes'],
+  ['a copied item with a transform', z.array(Priced), [{ n: 1, price: 500 }], (all) => all.map(count), [{ n: 2, price: 500 }], "that item's input"],
+  ['a new item with the fallback of a removed one', z.array(z.object({ n, x: z.enum(['z']).catch('z') })), [A], () => [{ n: 2, x: 'z' }], [{ n: 2, x: 'z' }]],
+  ['a new item beside an output that is no valid input', z.array(Priced), [{ n: 1, price: 250 }], (all) => [...all, { n: 2, price: 700 }], [{ n: 1, price: 250 }, { n: 2, price: 700 }]],
+  ['an input that equals the output of a removed field elsewhere', z.object({ a: z.array(Priced), b: z.array(z.object({ price: n.transform((price) => -price) })) }), { a: [{ n: 1, price: 500 }], b: [] }, () => ({ a: [], b: [{ price: 5 }] }), { a: [], b: [{ price: 5 }] }],
+  ['a copy that moves to another list', z.object({ a: Counters, b: Counters }), { a: [A], b: [] }, ({ a }) => ({ a: [], b: a.map(count) }), { a: [], b: [{ n: 2 }] }, LOST],
+  ['an array that the schema filters', z.array(n).transform((all) => all.filter(Boolean)), [0, 1], (all) => [...all, 2], [1, 2], TRANSFORMED],
+  ['an array that the schema sorts', z.array(n).transform((all) => all.toSorted((a, b) => a - b)), [3, 1], ([, last]) => [5, last], [5, 3], TRANSFORMED],
 ]
 
 // biome-ignore format: one row a line
 const REFUSED: [name: string, schema: StandardSchema, stored: unknown, change: Change, message: string][] = [
-  ['a copied item with an unknown field', Counters, [A], (all) => all.map(count), '[0]: this item may be a copy'],
-  ['a clone of one of two items that look alike', Counters, [A, { ...A, x: 'c' }], ([one]) => [{ ...one }], 'may be a copy'],
-  ['a copied item with a transform', z.array(Priced), [{ n: 1, price: 500 }], (all) => all.map(count), '[0].price: the schema would transform it a second time'],
-  ['an unknown field that another variant reads', z.union([z.object({ n: z.literal(1) }), z.object({ n, x: z.string().optional() })]), A, count, 'reads another value'],
+  ['a field that would be transformed twice', Priced.transform((one) => ({ ...one, total: one.n * one.price })), { n: 1, price: 500 }, count, 'price: the schema would transform it a second time'],
   ['a change of a private field', z.object({ n: n.transform((value) => new Secret(value)) }), A, inPlace((one) => one.n.increment()), 'invalid value'],
   ['an invalid change', Counter, A, () => ({ n: 'two' }), 'invalid value: n:'],
   ['a missing return', Counter, A, () => {}, 'it is undefined'],
 ]
 
+// biome-ignore format: one row a line
+const CHOSEN: [name: string, schema: StandardSchema, stored: unknown, change: Change, ifTrue: unknown, ifFalse: unknown][] = [
+  ['an unknown field', Counter, A, () => ({ n: 0 }), { n: 0 }, { n: 0, x: 'a' }],
+  ['a default', Plan, { n: 1 }, count, { n: 2, plan: 'free' }, { n: 2 }],
+  ['a default from the clock', Stamped, { n: 1 }, () => ({ n: 2 }), { n: 2, at: expect.any(Number) }, { n: 2, at: expect.any(Number) }],
+  ['a copied item with a transform', z.array(Priced), [{ n: 1, price: 500 }], (all) => all.map(count), [{ n: 2, price: 5 }], [{ n: 2, price: 500 }]],
+  ['a copied item with an unknown field', Counters, [A], (all) => all.map(count), [{ n: 2 }], 'INVALID_VALUE'],
+]
+
+const BIG = '9007199254740993'
+const ROUNDED = '9007199254740992'
+
+// biome-ignore format: one row a line
+const NUMBERS: [stored: string, schema: StandardSchema | undefined, change: Change, after: string][] = [
+  [`{"n":1,"id":${BIG}}`, undefined, count, `{"n":2,"id":${BIG}}`],
+  [`{"n":1,"id":${BIG},"far":[1e999,0.10000000000000001]}`, Counter, count, `{"n":2,"id":${BIG},"far":[1e999,0.10000000000000001]}`],
+  [`{"n":1,"a":${ROUNDED},"b":-${BIG},"c":${BIG},"d":"${BIG}"}`, undefined, count, `{"n":2,"a":${ROUNDED},"b":-${BIG},"c":${BIG},"d":"${BIG}"}`],
+  [`[{"n":1,"ref":${BIG}}]`, undefined, (all) => all.map(count), `[{"n":2,"ref":${BIG}}]`],
+  [`{"at":"","id":${BIG}}`, undefined, (one) => ({ ...one, at: new Date(0) }), `{"at":"1970-01-01T00:00:00.000Z","id":${BIG}}`],
+  [`{"n":1,"id":${BIG}}`, undefined, () => ({ n: 2 }), '{"n":2}'],
+  [`{"id":${BIG}}`, undefined, ({ id }) => ({ previous: id }), 'INVALID_VALUE'],
+  [`[{"n":1,"ref":${BIG}},{"n":5,"ref":${ROUNDED}}]`, undefined, (all) => all.map(count), 'INVALID_VALUE'],
+]
+
 describe('update with a schema whose output is not what is stored', () => {
-  it.each(KEPT)('%s -> only the change is stored', async (...[, schema, stored, change, after, warning]) => {
-    expect(await updateStored(json(schema), stored, change)).toEqual({
-      stored: after,
-      error: null,
-      warnings: warning === undefined ? [] : [expect.stringContaining(warning)],
-    })
+  it.each(STORED)(
+    '%s -> stored, with a warning if the intent is unclear',
+    async (...[, schema, stored, change, after, warning]) => {
+      expect(await updateStored(json(schema), stored, change)).toEqual({
+        stored: after,
+        error: null,
+        warnings: warning === undefined ? [] : [expect.stringContaining(warning)],
+      })
+    },
+  )
+
+  it.each(CHOSEN)(
+    '%s, with replace -> as the caller chose, without a warning',
+    async (...[, schema, stored, change, ifTrue, ifFalse]) => {
+      for (const replace of [true, false]) {
+        const result = await updateStored(json(schema), stored, change, { replace })
+        expect(result.error?.code ?? result.stored).toEqual(replace ? ifTrue : ifFalse)
+        expect(result.warnings).toEqual([])
+      }
+    },
+  )
+
+  it('repeated updates -> one warning for each cause', async () => {
+    const { client, warnings } = warnedClient()
+    for (const stored of [{ n: 1 }, { n: 1 }, A, A]) {
+      await client.topic('t', { value: json() }).append('k', [stored])
+      await client.topic('t', { value: json(Plan) }).update('k', count as () => never)
+    }
+    expect(warnings).toEqual([expect.stringContaining(NOT_STORED), expect.stringContaining(STAYS)])
+  })
+
+  it('a computed field that differs for each read -> unknown fields stay, and a warning names it', async () => {
+    const { client, warnings } = warnedClient()
+    const raw = client.topic('t', { value: json() })
+    await raw.append('k', [A])
+    const schema = Counter.transform((one) => ({ ...one, nonce: crypto.randomUUID() }))
+    await client.topic('t', { value: json(schema) }).update('k', () => ({ n: 2 }), { replace: false })
+    expect((await raw.get('k'))?.value).toEqual({ n: 2, x: 'a' })
+    expect(warnings).toEqual([expect.stringContaining('nonce: the schema gives another value')])
   })
 
   it.each(REFUSED)('%s -> refused', async (_, schema, stored, change, message) => {
@@ -168,24 +256,32 @@ describe('update with a schema whose output is not what is stored', () => {
 
   it('msgpack and text -> as with json', async () => {
     const rest = { at: new Date(5), big: 2n ** 60n }
-    expect((await updateStored(msgpack(Counter), { n: 1, ...rest }, count, msgpack())).stored).toEqual({
+    expect(
+      (await updateStored(msgpack(Counter), { n: 1, ...rest }, count, { rawCodec: msgpack() })).stored,
+    ).toEqual({
       n: 2,
       ...rest,
     })
-    expect((await updateStored(text(z.string().trim()), ' a ', (same) => same, text())).stored).toBe(' a ')
+    expect(
+      (await updateStored(text(z.string().trim()), ' a ', (same) => same, { rawCodec: text() })).stored,
+    ).toBe(' a ')
   })
 
-  it.each([
-    ['{"n":1,"id":9007199254740993}', 'INVALID_VALUE'],
-    ['{"n":1,"id":9007199254740992,"text":"9007199254740993","ratio":0.10000000000000001}', undefined],
-  ])('the JSON %s -> refused only if an integer would be rounded', async (stored, code) => {
-    expect((await updateStored(json(), stored, count, text())).error?.code).toBe(code)
-  })
+  it.each(NUMBERS)(
+    'the JSON %s -> its numbers keep their digits, or the call fails',
+    async (stored, schema, change, after) => {
+      const result = await updateStored(schema === undefined ? json() : json(schema), stored, change, {
+        rawCodec: text(),
+      })
+      expect(result.error?.code ?? result.stored).toBe(after)
+    },
+  )
 
   it('a codec of the application -> a warning if it does not reproduce the stored bytes', async () => {
     const inner = json(Counter)
     const wrapped = { ...inner, decode: (bytes: Uint8Array) => inner.decode(bytes) }
     expect((await updateStored(wrapped, { n: 1 }, count)).warnings).toEqual([])
+    expect((await updateStored(wrapped, A, count, { replace: true })).warnings).toEqual([])
     expect((await updateStored(wrapped, A, count)).warnings).toEqual([
       expect.stringMatching(/^update-may-change-fields/),
     ])
