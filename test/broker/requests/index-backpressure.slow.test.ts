@@ -57,23 +57,26 @@ describe('IndexBackpressure', () => {
 
   function stage(indexes: readonly (object | null)[]) {
     const caughtUp = deferred<void>()
-    const whenCaughtUp = vi.fn((..._: unknown[]) => caughtUp.promise)
+    const whenCaughtUp = vi.fn(() => caughtUp.promise)
     const clock = new ManualClock()
     const backpressure = new IndexBackpressure({
       environment: { clock, listenerCapacity: { memoryPool: { memory: { limitBytes: 400 } } } },
       registry: { keyOf: (_: string, at: number) => at, find: (at: number) => ({ keyIndex: indexes[at] }) },
       indexes: { whenCaughtUp },
     } as never)
+    const responses: Promise<unknown>[] = []
     const send = async (error: unknown = null) => {
       const appends = indexes.map((_, partition) => ({
         topicId: 't',
         partition,
         batches: new Uint8Array(100),
       }))
-      void backpressure.delay(Promise.resolve({ partitions: [{ error }] }), appends as never, 3_000)
+      responses.push(
+        backpressure.delay(Promise.resolve({ partitions: [{ error }] }), appends as never, 3_000),
+      )
       await new Promise(setImmediate)
     }
-    return { send, whenCaughtUp, caughtUp, clock }
+    return { send, whenCaughtUp, caughtUp, clock, responses }
   }
 
   it.each([
@@ -88,11 +91,12 @@ describe('IndexBackpressure', () => {
   })
 
   it('many requests -> they hold at most half of the request memory, for half of their timeout', async () => {
-    const { send, whenCaughtUp, caughtUp, clock } = stage([BEHIND])
+    const { send, whenCaughtUp, caughtUp, clock, responses } = stage([BEHIND])
     for (let i = 0; i < 3; i++) await send()
     expect(whenCaughtUp.mock.calls).toEqual(Array(2).fill([BEHIND, 8_000, clock.monotonicMs() + 1_500]))
+    await responses[2]
     caughtUp.resolve()
-    await new Promise(setImmediate)
+    await Promise.all(responses)
     await send()
     expect(whenCaughtUp).toHaveBeenCalledTimes(3)
   })

@@ -119,9 +119,12 @@ describe('a key index', () => {
       const indexes = logs.map((log) => store.indexes.open(log, () => log.logEndOffset))
       const awaited = indexes.at(-1)!
       // The deadline of the wait passes at once, as that of a request can.
-      if (how === 'a wait') void store.indexes.whenAdvanced(awaited, store.clock.monotonicMs() + 1)
-      else await expect(awaited.latestErasure(null, { startOffset: 0, endOffset: 300 })).rejects.toThrow()
+      const ended =
+        how === 'a wait'
+          ? store.indexes.whenAdvanced(awaited, store.clock.monotonicMs() + 1)
+          : expect(awaited.latestErasure(null, { startOffset: 0, endOffset: 300 })).rejects.toThrow()
       store.clock.advance(1)
+      await ended
       await store.until(() => awaited.isCurrent)
       expect(indexes.some(({ isOutrun }) => isOutrun)).toBe(false)
       expect(indexes.filter(({ coveredBelow }) => coveredBelow > 0).length).toBeLessThan(10)
