@@ -159,7 +159,10 @@ function addAlterCommand(command: Command, terminal: Terminal, run: RunAction): 
       '-p, --partitions <count>',
       'the new total number of partitions, which cannot decrease; keys may map to different partitions afterwards',
     )
-    .option('--allow-reordering', 'add partitions even if a queue that orders by key has unfinished jobs')
+    .option(
+      '--allow-reordering',
+      'add partitions even if a queue that orders by key has unfinished keyed jobs',
+    )
     .option(...CONFIG_OPTION)
     .option(
       '--delete-config <name>',

@@ -76,7 +76,10 @@ export function addApplyCommand(command: Command, terminal: Terminal, run: RunAc
       'let --prune delete more than half of the topics, group configs, ACLs or quotas',
     )
     .option('--allow-fewer-replicas', 'let the file lower the replication factor of topics')
-    .option('--allow-reordering', 'add partitions even if a queue that orders by key has unfinished jobs')
+    .option(
+      '--allow-reordering',
+      'add partitions even if a queue that orders by key has unfinished keyed jobs',
+    )
     .option('--yes', 'confirm that pruning deletes records permanently; required without a terminal')
     .option('--json', 'print one JSON object')
     .addHelpText(

@@ -38,7 +38,7 @@ export const TIMEOUT_OPTIONS = {
 export type TimeoutOptions = OptionsInput<typeof TIMEOUT_OPTIONS>
 
 export const CREATE_PARTITIONS_OPTIONS = {
-  /** Adds the partitions even if a queue with `orderByKey` has unfinished jobs, which later jobs can then overtake. Default false. */
+  /** Adds the partitions even if a queue with `orderByKey` has unfinished keyed jobs, which later jobs can then overtake. Default false. */
   allowReordering: booleanOption(false),
   ...TIMEOUT_OPTIONS,
 } as const

@@ -287,7 +287,7 @@ export class Admin {
    * Increases a topic's partition count to `partitions`, and waits up to 5 s until every reachable broker knows them. Keys may
    * then map to different partitions. Does nothing if the topic already has that many.
    * @throws VltavaError UNKNOWN_TOPIC_OR_PARTITION, INVALID_TOPIC, INVALID_PARTITIONS (also for a decrease),
-   * INVALID_REPLICATION_FACTOR, INVALID_ARGUMENT; POLICY_VIOLATION while a queue with `orderByKey` has unfinished jobs in the topic
+   * INVALID_REPLICATION_FACTOR, INVALID_ARGUMENT; POLICY_VIOLATION while a queue with `orderByKey` has unfinished keyed jobs in the topic
    */
   async createPartitions(
     topic: string,
