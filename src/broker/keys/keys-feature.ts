@@ -1,7 +1,7 @@
 import { confirmLeader } from '../../formats/protocol/keys/confirm-leader.ts'
+import { eraseTimers } from '../../formats/protocol/keys/erase-timers.ts'
 import { eraseKeys, findErasures } from '../../formats/protocol/keys/erasure-apis.ts'
 import { append, getKeys } from '../../formats/protocol/keys/key-apis.ts'
-import { eraseTimers } from '../../formats/protocol/timers/erase-timers.ts'
 import type { KeyIndexes } from '../../io/storage/keys/key-indexes.ts'
 import { partitionKey } from '../../model/ids.ts'
 import type { NodeFinding } from '../../model/problems.ts'

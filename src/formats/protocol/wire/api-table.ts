@@ -19,6 +19,7 @@ import { commitPositions, fetchPositions } from '../groups/positions.ts'
 import { authenticate, hello } from '../hello.ts'
 import { confirmLeader } from '../keys/confirm-leader.ts'
 import { enableKeyIndex } from '../keys/enable-key-index.ts'
+import { eraseTimers } from '../keys/erase-timers.ts'
 import {
   checkErasedCopies,
   checkErasure,
@@ -102,7 +103,6 @@ import { takeStandbyCut } from '../standby-cut.ts'
 import { surveyProblems } from '../surveys/problems.ts'
 import { surveyBroker, surveyLags, surveyLogs, surveyTopics } from '../surveys/surveys.ts'
 import { surveyTraffic } from '../surveys/traffic.ts'
-import { eraseTimers } from '../timers/erase-timers.ts'
 import { updateJobTimers } from '../timers/job-timers.ts'
 import { TIMER_APIS } from '../timers/timers.ts'
 import { changeTopic, createPartitions, createTopic, deleteTopic } from '../topics.ts'

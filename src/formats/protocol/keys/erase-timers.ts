@@ -3,7 +3,7 @@ import { boolean, list, nullable, struct } from '../../../base/schema.ts'
 import { offsetSchema, partitionIndexSchema, topicIdSchema } from '../../../model/id-schemas.ts'
 import { KEYS_PER_REQUEST_MAX } from '../../../model/keys.ts'
 import { defineApi } from '../api.ts'
-import { keySchema } from '../keys/key-apis.ts'
+import { keySchema } from './key-apis.ts'
 
 export const eraseTimers = defineApi({
   key: 290,
