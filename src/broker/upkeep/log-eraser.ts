@@ -6,7 +6,11 @@ import { sliceOf } from '../../core/keys/key-entry.ts'
 import { KeyMap } from '../../core/log/key-map.ts'
 import type { RetentionClockReading } from '../../core/log/retention-plan.ts'
 import { type ErasureMarker, pendingMarkers } from '../../io/storage/keys/erasure-markers.ts'
-import type { CompactionRunOptions, ErasedKeys } from '../../io/storage/upkeep/log-compaction.ts'
+import type {
+  CompactionRunOptions,
+  ErasedKeys,
+  ErasureRunOptions,
+} from '../../io/storage/upkeep/log-compaction.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
 import { KEY_INDEX_COMPACTION_LAG_MIN_MS } from '../../model/keys.ts'
@@ -15,6 +19,7 @@ import { isInternalTopicName } from '../../model/topic-name.ts'
 import type { BrokerEnvironment, CleanerSettings } from '../common/broker-environment.ts'
 import type { Partition } from '../partition/partition.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
+import { findAbortedCopies } from './aborted-copies.ts'
 import type { ClockCheck } from './clock-check.ts'
 
 /** Until then, the retry of an append may arrive. It must find its original, or the erased value would be stored again. */
@@ -112,12 +117,16 @@ export class LogEraser {
     const { partition } = due
     const { log, keyIndex, topicId } = partition
     const revision = keyIndex?.revision
-    const outcome = await log.compaction.erase({
+    const run = {
       pause: resources.pause,
       // After a truncation, a marker that was read before may be gone.
       isStopped: () => resources.isStopped() || partition.isClosed || keyIndex?.revision !== revision,
       highWatermark: () => partition.highWatermark,
-      findKeys: () => findKeys(due, resources),
+    }
+    const erasesKeys = await removeAbortedCopies(due, run)
+    const outcome = await log.compaction.erase({
+      ...run,
+      findKeys: async () => (erasesKeys ? await findKeys(due, resources) : null),
     })
     if (outcome === null) return
     await this.#trackMarkers(partition)
@@ -176,6 +185,20 @@ export class LogEraser {
       work.deleted = { fromOffset, sinceMs: agingTimeMs(environment.clock) - ageMs }
     return work
   }
+}
+
+/** Resolves to false if it must be tried again. The markers then stay pending, because the status relies on them. */
+async function removeAbortedCopies(
+  { partition: { log, keyIndex, compactableBelow }, isOldEnough }: DueErasure,
+  run: Omit<ErasureRunOptions, 'findKeys'>,
+): Promise<boolean> {
+  if (keyIndex === null || isOldEnough === null) return true
+  const stableBelow = log.transactions.lastStableOffset(compactableBelow)
+  const removal = await findAbortedCopies(keyIndex, stableBelow, isOldEnough).catch((error: unknown) => {
+    if (!(error instanceof VltavaError)) throw error
+    return 'unknown' as const
+  })
+  return removal === null || (removal !== 'unknown' && (await log.compaction.remove(removal, run)) !== null)
 }
 
 /** Markers that do not fit into memory, or that cannot be read just now, are left for the next pass. */

@@ -207,12 +207,6 @@ export class ReplayRun {
     )
     if (erased.size > 0) {
       this.#started -= erased.size
-      this.#call.context.environment.log.warn('dead-letter-erased-during-replay', {
-        deadLetterTopic: this.#topic.name,
-        letters: Array.from(erased, ({ offset }) => `${partition}/${offset}`),
-        detail:
-          'The copy was aborted, but its bytes may follow the marker in the source. Erase the key again.',
-      })
       return await this.#commit(
         scan,
         partition,

@@ -99,6 +99,30 @@ describe('erase', () => {
     expect(await valuesOf(topic)).toEqual([])
   })
 
+  it('an aborted record after the marker, as a replay leaves it -> it goes too, and the other records stay', async () => {
+    const { cluster, client, topic, search } = await start()
+    await topic.erase('ada')
+    await client
+      .transaction(async (tx) => {
+        await topic.sendAll(
+          [
+            { key: 'ada', value: 'secret' },
+            { key: 'bob', value: 'aborted of bob' },
+          ],
+          { tx },
+        )
+        await topic.append('ada', ['plain'])
+        throw new Error('abort')
+      })
+      .catch(() => {})
+    await client.transaction((tx) => topic.send('committed', { key: 'ada', tx }))
+    expect(search('secret')).not.toEqual([])
+    await cluster.advanceTime('1d')
+    expect(await topic.erasureStatus('ada')).toMatchObject({ complete: true })
+    expect([search('secret'), search('aborted of bob').length]).toEqual([[], 1])
+    expect(await valuesOf(topic, ['ada'])).toEqual(['plain', 'committed'])
+  })
+
   it('workers without tombstones skip the marker, and a table drops the key', async () => {
     const { cluster, topic } = await start()
     await topic.append('ada', ['a'])

@@ -76,7 +76,8 @@ export class KeyLog {
 
   /** Whether retention, a deletion, an erasure or compaction may have removed the record from some replica. */
   mayBeRemoved(record: KeyRecord): boolean {
-    if (record.offset < this.model.logStartOffset || this.isErased(record)) return true
+    if (record.offset < this.model.logStartOffset) return true
+    if (this.model.mayBeErased(this.model.record(record.offset)!)) return true
     return record.value === null ? record.offset < this.compactedBelow : this.#mayBeReplaced(record)
   }
 

@@ -70,6 +70,11 @@ export class PartitionModel {
     return offset < (this.erasures.get(key) ?? 0)
   }
 
+  /** An erasure also takes the aborted records of its key that follow its marker, as far as a replica has them by then. */
+  mayBeErased(record: ModelRecord): boolean {
+    return this.isErased(record) || (outcomeOf(record) === 'aborted' && this.erasures.has(record.key))
+  }
+
   /** Whether retention, a deletion or compaction may have removed the record. */
   mayBeRemoved(record: ModelRecord): boolean {
     return record.offset < this.logStartOffset || (this.isCompacted && this.#isSuperseded(record))
@@ -118,7 +123,7 @@ export class PartitionModel {
       const first = offsets.find(
         (offset) =>
           offset >= Math.max(this.logStartOffset, localStartOffset) &&
-          (outcome === 'open' || !this.isErased(this.#log[offset]!)),
+          (outcome === 'open' || !this.mayBeErased(this.#log[offset]!)),
       )
       demand(
         first === undefined || lastStableOffset <= first,
@@ -159,7 +164,10 @@ export class PartitionModel {
   checkStored(who: string, offsets: ReadonlySet<Offset>): void {
     for (const record of this.records(this.logStartOffset)) {
       demand(
-        this.erasures.size === 0 || this.isCompacted || offsets.has(record.offset) || this.isErased(record),
+        this.erasures.size === 0 ||
+          this.isCompacted ||
+          offsets.has(record.offset) ||
+          this.mayBeErased(record),
         'ERASURE',
         () => `${this.name}: ${who} lacks offset ${record.offset}, which was not erased`,
       )

@@ -1,0 +1,60 @@
+// A replay to the source can send its copy just after the key's marker. It then aborts its transaction, but the marker does not cover
+// the bytes. So an erasure also takes the aborted records of its key that follow the marker (ADR 117).
+import { AbortedBatches } from '../../core/log/aborted-batches.ts'
+import type { AbortedTransaction } from '../../core/log/aborted-index.ts'
+import { nextOffsetOf } from '../../formats/record/batch-format.ts'
+import { type ErasureMarker, pendingMarkers } from '../../io/storage/keys/erasure-markers.ts'
+import type { KeyIndex } from '../../io/storage/keys/key-index.ts'
+import type { RecordRemoval } from '../../io/storage/upkeep/log-compaction.ts'
+import type { Offset } from '../../model/ids.ts'
+
+/** Of each key. A replay has a few hundred copies in a transaction, and sends them within seconds of the marker. */
+const RECORDS_AFTER_MARKER_MAX = 4_096
+
+/**
+ * Resolves to null if the markers that are due have no such record.
+ * @throws VltavaError if the index or the log cannot be read just now
+ */
+export async function findAbortedCopies(
+  index: KeyIndex,
+  stableBelow: Offset,
+  isDue: (marker: ErasureMarker) => boolean,
+): Promise<RecordRemoval | null> {
+  const { log } = index
+  const fromOffset = Math.max(log.compaction.erasedBelow, log.firstReadableOffset)
+  const aborted = await log.transactions.abortedIn(fromOffset, stableBelow)
+  if (aborted.length === 0) return null
+  const offsets = new Set<Offset>()
+  let endOffset = 0
+  for await (const marker of pendingMarkers(index, stableBelow)) {
+    if (!isDue(marker)) break
+    const range = { startOffset: marker.offset + 1, endOffset: stableBelow }
+    if (marker.key === null || range.startOffset >= range.endOffset) continue
+    const page = await index.history({ ...range, keys: [marker.key], limit: RECORDS_AFTER_MARKER_MAX })
+    if (page === null) throw index.loadingError()
+    for (const offset of page.offsets) {
+      const batchEnd = await abortedBatchEnd(index, aborted, offset)
+      if (batchEnd === null) continue
+      offsets.add(offset)
+      endOffset = Math.max(endOffset, batchEnd)
+    }
+  }
+  if (offsets.size === 0) return null
+  return { offsets: [...offsets], endOffset, removes: ({ offset }) => offsets.has(offset) }
+}
+
+/** The offset after the batch that has this offset; null unless that batch is aborted. */
+async function abortedBatchEnd(
+  { log }: KeyIndex,
+  aborted: readonly AbortedTransaction[],
+  offset: Offset,
+): Promise<Offset | null> {
+  const around = aborted.filter(({ firstOffset, lastOffset }) => firstOffset <= offset && offset < lastOffset)
+  if (around.length === 0) return null
+  const parts = await log.read({ offset, endOffset: log.logEndOffset, maxBytes: 1, atLeastOneBatch: true })
+  const [batch] = parts
+  const isAborted = batch !== undefined && new AbortedBatches(around).transactionOf(batch, 0) !== undefined
+  const endOffset = isAborted ? nextOffsetOf(batch, 0) : null
+  log.files.readBuffers.recycle(parts)
+  return endOffset
+}
