@@ -55,6 +55,23 @@ export class ClusterSurvey {
     }
   }
 
+  /** A replica erases and compacts only below its own high watermark. A leader sends that late, unless the follower asks for it. */
+  *requestHighWatermarks(): Iterable<Activity> {
+    for (const topic of this.#image?.topics.values() ?? [])
+      for (const partition of topic.partitions) {
+        const role = this.#findLeader(topic, partition)?.role
+        if (role === undefined || role.stateMachine.isBelowMinIsr) continue
+        if (!role.log.compaction.isEnabled && !role.limits.keyPartition) continue
+        for (const id of partition.isr) {
+          const key = partitionKey(topic.topicId, partition.partition)
+          const follower = this.serving.get(id)?.registry.find(key)?.follower
+          if (!follower || follower.highWatermark >= role.highWatermark) continue
+          follower.replica.onConsumerRead()
+          yield { what: `partition ${partition.partition} of ${topic.name} is being replicated` }
+        }
+      }
+  }
+
   *workerActivities(subscriptions: readonly Subscription[]): Iterable<Activity> {
     for (const { topic, broker, role } of this.ledPartitions()) {
       const { topicId, partition } = role

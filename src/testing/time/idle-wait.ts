@@ -28,7 +28,7 @@ export class IdleWait {
   }
 
   /** Resolves with the listeners of the clients and the serving brokers. */
-  async wait(): Promise<readonly SkipListener[]> {
+  async wait({ isBeforeCleanup = false } = {}): Promise<readonly SkipListener[]> {
     const { time, brokers, timeoutMs, handlerWaitMs } = this.#options
     const { clock } = time
     const startMs = clock.monotonicMs()
@@ -41,7 +41,8 @@ export class IdleWait {
       const survey = new ClusterSurvey(running)
       const listeners = time.listeners((id) => survey.serving.has(id))
       for (const listener of listeners) listener.flush?.()
-      const activities = this.#withoutStalled(findActivities(survey, listeners), pollMs)
+      const lagging = isBeforeCleanup ? survey.requestHighWatermarks() : []
+      const activities = this.#withoutStalled([...findActivities(survey, listeners), ...lagging], pollMs)
       if (activities.length === 0) return listeners
       if (clock.monotonicMs() >= deadlineMs) throw this.#timeoutError(activities)
     }

@@ -83,7 +83,7 @@ export class TimeAdvancer {
 
   /** Resolves with the wall time up to which retention and compaction have been applied. */
   async #cleanUp(idle: IdleWait): Promise<number> {
-    let listeners = await idle.wait()
+    let listeners = await idle.wait({ isBeforeCleanup: true })
     const startMs = this.#options.time.wallMs()
     for (let round = 0; round < CLEANUP_ROUNDS; round++) {
       for (const listener of listeners) listener.cleanUp?.()
