@@ -51,7 +51,7 @@ class ScanPosition {
   }
 
   /** Reads the next letters. `pass` moves on after them. */
-  async read(): Promise<{ letters: readonly StoredLetter[]; sizeBytes: number; pass(): void }> {
+  async read(): Promise<{ letters: readonly StoredLetter[]; sizeBytes: number; pass: () => void }> {
     const { letters, nextOffset, sizeBytes } = await readLetters(this.#log, this.offset)
     const lastEpoch = this.#log.epochs.epochAt(nextOffset - 1)
     const pass = (): void => {

@@ -23,8 +23,13 @@ export class JobBackoffCheck {
     this.#queue = queue
   }
 
-  /** Call when the attempt has failed, and the job will be retried. Never rejects. */
-  async check(record: ConsumerRecord, attempt: number): Promise<void> {
+  /** Call when the attempt has failed, and the job will be retried. */
+  start(record: ConsumerRecord, attempt: number): void {
+    // The failure of a job must not wait for a warning, or fail because of one.
+    this.#check(record, attempt).catch(() => {})
+  }
+
+  async #check(record: ConsumerRecord, attempt: number): Promise<void> {
     const { warnings } = this.#context
     const { topic } = record
     if (!warnings.isDue(EVENT, topic)) return

@@ -53,7 +53,7 @@ export function startQueueWorker(
   })
   const backoffCheck = new JobBackoffCheck(context, group)
   const onFailure: typeof callbacks.onFailure = (failed, thrown, action) => {
-    if (action === 'retry') void backoffCheck.check(failed.record, failed.attempt)
+    if (action === 'retry') backoffCheck.start(failed.record, failed.attempt)
     return callbacks.onFailure(failed, thrown, action)
   }
   const prepare = async (signal: AbortSignal): Promise<void> => {

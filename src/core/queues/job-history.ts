@@ -1,11 +1,12 @@
 // What became of the jobs of a share partition (ADR 107). A job that succeeds at its first attempt normally needs no entry.
 import type { Offset } from '../../model/ids.ts'
 import { JOB_ERROR_MAX_CHARACTERS, JOB_HISTORY_ENTRIES } from '../../model/queues/jobs.ts'
-import type { OffsetRange } from './read-batch.ts'
 import type { RecordRange } from './record-ranges.ts'
 
 export const JOB_OUTCOMES = ['succeeded', 'failed', 'cancelled'] as const
 type JobOutcome = (typeof JOB_OUTCOMES)[number]
+
+type OffsetRange = Pick<RecordRange, 'firstOffset' | 'lastOffset'>
 
 export interface HistoryEntry {
   readonly firstOffset: Offset

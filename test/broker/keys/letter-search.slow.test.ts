@@ -24,7 +24,7 @@ async function start(configs: Readonly<Record<string, string>> = {}) {
     write: (value: string, spec: LetterSpec) =>
       site.done(sendAll(site.client, [letter(value, { deadLetterTopic: 'failed', ...spec })])),
     search: () => site.done(eraser.findCopies(ERASURE)),
-    async clean(mayRewrite = true): Promise<void> {
+    clean: async (mayRewrite = true): Promise<void> => {
       const run = { pause: async () => {}, isStopped: () => false, mayRewrite: () => mayRewrite }
       for (const { erase } of eraser.startRound(run)) await site.done(erase(0))
     },

@@ -37,7 +37,7 @@ function intercept(
   api: string,
   decide: (body: unknown, send: () => Promise<unknown>) => Promise<unknown> | null,
 ) {
-  const { toBroker } = Peers.prototype
+  const toBroker = Reflect.get(Peers.prototype, 'toBroker')
   const spy = vi.spyOn(Peers.prototype, 'toBroker').mockImplementation(function (this: Peers, ...args) {
     const send = () => toBroker.apply(this, args)
     return ((args[1].name === api ? decide(args[2], send) : null) ?? send()) as ReturnType<typeof send>
@@ -46,7 +46,10 @@ function intercept(
 }
 
 /** Holds back the first matching request, as a slow network would. With `failsAtOnce`, its sender does not wait for it. */
-function holdFirst(api: string, { matches = (_: unknown): boolean => true, failsAtOnce = false } = {}) {
+function holdFirst(
+  api: string,
+  { matches = (() => true) as (body: unknown) => boolean, failsAtOnce = false } = {},
+) {
   const gate = deferred<void>()
   const held = {
     sent: null as Promise<unknown> | null,
@@ -364,9 +367,9 @@ describe('an erasure at a broker that knows no timer topic', () => {
     const { image } = servicesOf(virtual.cluster.node(1))
     const { partitions } = image.topics.get(image.topicIds.get(topic)!)!
     const keyAt = (nodeId: number) =>
-      [...'abcdefghijklmnop'].find(
-        (name) => partitions[partitionForKey(cpu.encodeUtf8(name), 3)]!.leader === nodeId,
-      )!
+      'abcdefghijklmnop'
+        .split('')
+        .find((name) => partitions[partitionForKey(cpu.encodeUtf8(name), 3)]!.leader === nodeId)!
     return { virtual, client, users, keyAt }
   }
 

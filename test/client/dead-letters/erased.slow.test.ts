@@ -219,7 +219,7 @@ describe.each(['work', 'consume', 'consumeBatches'] as const)('a replay for %s',
     })
     await bobHandled.promise
     await stage.cluster.advanceTime('5s')
-    expect(handled.toSorted()).toEqual(['ada', 'bob'])
+    expect(handled.map(String).sort()).toEqual(['ada', 'bob'])
     expect((await stage.client.read({ topic: 'dlq.t.g', partition: 0, from: 0 })).nextOffset).toBe(2)
   })
 
@@ -231,6 +231,6 @@ describe.each(['work', 'consume', 'consumeBatches'] as const)('a replay for %s',
     const done = deferred<void>()
     await runWorker(stage, (key, attempt) => handled.push(`${key} ${attempt}`) === 2 && done.resolve())
     await done.promise
-    expect(handled.toSorted()).toEqual(['ada 1', 'bob 1'])
+    expect(handled.map(String).sort()).toEqual(['ada 1', 'bob 1'])
   })
 })

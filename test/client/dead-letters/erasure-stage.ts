@@ -39,7 +39,7 @@ export async function startLetters({
     topic,
     worker,
     /** Resolves once each key has a dead letter, in this order. */
-    async fail(keys: readonly string[]): Promise<Position[]> {
+    fail: async (keys: readonly string[]): Promise<Position[]> => {
       const sent: Position[] = []
       for (const key of keys) {
         sent.push(await topic.send(`value of ${key}`, { key }))
@@ -48,7 +48,7 @@ export async function startLetters({
       return sent
     },
     /** Without a key, the letter omits its record. */
-    async writeLetter(key: string | null, source: Position): Promise<void> {
+    writeLetter: async (key: string | null, source: Position): Promise<void> => {
       const failure = { group: 'g', attempts: 1, error: 'failed', cause: null, omitted: key ? null : 'large' }
       const headers = failureHeaders({ ...source, headers: [] }, failure)
       const producer = client.producer()
@@ -56,12 +56,12 @@ export async function startLetters({
       await producer.close()
     },
     /** What a plain reader gets, which knows nothing of erased letters. */
-    async storedIn(name: string): Promise<string[]> {
+    storedIn: async (name: string): Promise<string[]> => {
       const records = await toArray(client.topic(name, { value: text() }).records({ follow: false }))
       return records.map(({ value }) => value)
     },
     /** The journal and deleted segments go on timers that `advanceTime` does not move, and at a restart. */
-    async restart(): Promise<void> {
+    restart: async (): Promise<void> => {
       await worker?.close()
       for (const nodeId of nodeIds) {
         await cluster.stopNode(nodeId)

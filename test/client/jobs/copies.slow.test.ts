@@ -11,7 +11,7 @@ const PADDING = 'x'.repeat(10_000)
 
 /** Returns a function that tells how many bytes the leaders have read from their logs since its last call. */
 function countReads(): () => number {
-  const { read } = LeaderRole.prototype
+  const read = Reflect.get(LeaderRole.prototype, 'read')
   let bytes = 0
   const spy = vi.spyOn(LeaderRole.prototype, 'read').mockImplementation(async function (
     this: LeaderRole,
@@ -30,7 +30,7 @@ function countReads(): () => number {
 }
 
 function hideSearchApi(): void {
-  const { supports } = Connection.prototype
+  const supports = Reflect.get(Connection.prototype, 'supports')
   const spy = vi.spyOn(Connection.prototype, 'supports').mockImplementation(function (this: Connection, api) {
     return api.key !== findJobCopies.key && supports.call(this, api)
   })

@@ -93,7 +93,7 @@ describe('a job whose id is used again', () => {
 describe('topic.result() and the id of its job', () => {
   /** Makes the workers wait between storing a result and acknowledging its job. */
   function holdAcknowledgements(hold: () => Promise<unknown>): void {
-    const { wrap } = ResultWriter.prototype
+    const wrap = Reflect.get(ResultWriter.prototype, 'wrap')
     const spy = vi.spyOn(ResultWriter.prototype, 'wrap').mockImplementation(function (
       this: ResultWriter,
       ...args

@@ -16,6 +16,7 @@ export const eraseTimers = defineApi({
   doc: 'Looks up or ends the timers with given target keys in one partition of `__vltava_timers`. It reports only what is committed.',
   request: struct({
     partition: partitionIndexSchema,
+    /** The keys whose timers are looked up or ended. */
     items: list(
       struct({
         /** The target topic. */

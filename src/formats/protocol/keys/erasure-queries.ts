@@ -19,7 +19,7 @@ export type ErasureQuery = Pick<RequestOf<typeof findErasures>, 'keys' | 'record
 
 interface PlannedQuery<Copy> {
   readonly query: ErasureQuery
-  erasedIn(response: ResponseOf<typeof findErasures>): Copy[]
+  readonly erasedIn: (response: ResponseOf<typeof findErasures>) => Copy[]
 }
 
 /** A record without a key cannot be erased, but a letter that has omitted its record may have lost the key too. */

@@ -23,7 +23,7 @@ const shareStateFields = {
   ...shareSummaryFields,
   /** The unfinished records. Only leaders decode it. */
   snapshot: bytes(0, SHARE_SNAPSHOT_MAX_BYTES),
-}
+} as const
 
 const shareStateSchema = struct(shareStateFields)
 
