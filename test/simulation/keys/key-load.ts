@@ -4,6 +4,7 @@ import { readBatchHeader, readRecords } from '../../../src/formats/record/batch-
 import { partitionForKey } from '../../../src/formats/record/key-partition.ts'
 import { createNodeCpu } from '../../../src/io/platform/node/node-cpu.ts'
 import { KeyIndexBudget } from '../../../src/io/storage/keys/key-index-budget.ts'
+import { TIMERS_TOPIC } from '../../../src/model/topic-name.ts'
 import type { RunningNodeView, SimulatedClient } from '../../../src/testing/simulation/simulated-cluster.ts'
 import { LogObserver } from '../modelled/log-observer.ts'
 import { LoadDriver, type ModelledLoad, POLL_MS } from '../modelled/modelled-load.ts'
@@ -12,6 +13,7 @@ import { recordId } from '../modelled/record-ids.ts'
 import { randomMessageDelayMs } from '../run/message-delays.ts'
 import { sleep } from '../run/operator.ts'
 import { REQUEST_TIMEOUT_MS, tolerate } from '../transactions/load-context.ts'
+import { compactOften } from '../transactions/operators.ts'
 import { AppendLedger } from './append-ledger.ts'
 import { decodeText, KEYS, type KeyContext, type KeyLoadOptions } from './key-context.ts'
 import { KeyEraser } from './key-eraser.ts'
@@ -74,6 +76,10 @@ export class KeyLoad implements ModelledLoad {
         timeoutMs: REQUEST_TIMEOUT_MS,
       })
     while ((await this.#whyFails(cancel)) !== null) await sleep(clock, POLL_MS)
+    if (!this.#context.keys.hasErasures) return
+    // An erasure is complete only after a compaction of the timers. Segments age by the monotonic clock, which takes no steps.
+    while ((await this.#whyFails(() => compactOften(client, TIMERS_TOPIC))) !== null)
+      await sleep(clock, POLL_MS)
   }
 
   async run(): Promise<void> {

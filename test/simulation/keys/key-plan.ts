@@ -27,6 +27,7 @@ export function withKeys(plan: SimulationPlan, random: Random): SimulationPlan {
       ...coordinated.settings,
       'key.index.max.bytes': KEY_INDEX_SETTINGS['key.index.max.bytes'].min,
       'log.cleaner.erase.max.lag.ms': ERASE_MAX_LAG_MS,
+      'log.retention.check.interval.ms': coordinated.settings['log.retention.check.interval.ms'] ?? 2_000,
       // Bounds the wait for a transaction that a dead leader of the timer topic has left open.
       'transaction.max.timeout.ms': 5_000,
       'timer.topic.num.partitions': 1,
