@@ -1,5 +1,4 @@
 // A few ids, each of which one loop sends, delays, looks up and cancels again and again, while a worker runs their jobs.
-import type { Clock } from '../../../../src/base/clock.ts'
 import type { Random } from '../../../../src/base/random.ts'
 import { text } from '../../../../src/client/node.ts'
 import {
@@ -106,7 +105,11 @@ export class IdLoad {
   }
 
   /** Even if the notification is lost with a connection or a leader, the signal aborts within the duration of a lock. */
-  async #awaitAbortIfCancelled(clock: Clock, offset: number, signal: AbortSignal): Promise<void> {
+  async #awaitAbortIfCancelled(
+    clock: SimulatedClient['clock'],
+    offset: number,
+    signal: AbortSignal,
+  ): Promise<void> {
     const { value, cancelledAtMs } = this.ledger.jobs.get(offset)!
     if (cancelledAtMs === undefined) return
     const { lockMs } = this.#options.queues.policies[0]!
