@@ -144,7 +144,7 @@ describe('the source of a letter', () => {
     [
       'is on an older broker',
       () => {
-        const { supports } = Connection.prototype
+        const supports = Reflect.get(Connection.prototype, 'supports')
         const spy = vi.spyOn(Connection.prototype, 'supports').mockImplementation(function (
           this: Connection,
           ...args
