@@ -259,6 +259,7 @@ export type {
 export type { DeadLetter } from './dead-letters/letter-scan.ts'
 export type { ReplayResult } from './dead-letters/replay-result.ts'
 export type { AwaitedRecord, WaitForGroupOptions } from './group-wait/wait-arguments.ts'
+export type { ConsumerArgument, ConsumerFor } from './groups/consumer-kinds.ts'
 export type { CommitOptions, GroupConsumer } from './groups/group-consumer.ts'
 export type { GroupConsumerHealth, HeldPartitionHealth } from './groups/group-health.ts'
 export type { GroupConsumerOptions, Stall } from './groups/group-options.ts'
@@ -270,6 +271,7 @@ export type { ErasureStatus, PendingErasure } from './keys/erasure-status.ts'
 export type { Producer } from './producer/producer.ts'
 export type { ProducerHealth } from './producer/producer-health.ts'
 export type { ProducerOptions } from './producer/producer-options.ts'
+export type { ProducerSendArgument, ProducerSendResult } from './producer/send-types.ts'
 export type {
   Delayed,
   DelayOptions,
@@ -340,9 +342,23 @@ export type { TypedRecord } from './typed/record-decoder.ts'
 export type { OutgoingRecord, SendAllOptions, SendOptions } from './typed/record-encoder.ts'
 export type { RecordStream, RecordsOptions } from './typed/record-stream.ts'
 export type { ScheduleOptions } from './typed/schedule-record.ts'
+export type {
+  SendAllArgument,
+  SendAllRecord,
+  SendAllResult,
+  SendArgument,
+  SendResult,
+  TimerCallOptions,
+} from './typed/send-types.ts'
 export { type SchemaIssue, type StandardSchema, ValidationError } from './typed/standard-schema.ts'
 export { json, text } from './typed/text-codecs.ts'
-export type { TimerCallOptions, Topic, TopicKey, TopicOptions, TopicValue } from './typed/topic.ts'
+export type {
+  Topic,
+  TopicKey,
+  TopicOptions,
+  TopicValue,
+  WorkerArgument,
+} from './typed/topic.ts'
 export type { VersionedRecord } from './typed/topic-keys.ts'
 export type { TopicTableOptions } from './typed/topic-table.ts'
 export { UNCHANGED, type Unchanged, type UnchangedResult } from './typed/unchanged.ts'

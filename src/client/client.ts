@@ -6,6 +6,7 @@ import { Admin } from './admin/admin.ts'
 import type { ClientContext } from './cluster/client-context.ts'
 import type { ClientInit } from './cluster/client-init.ts'
 import { closeClientContext, createClientContext } from './cluster/create-client-context.ts'
+import type { AnyFields } from './common/argument-inference.ts'
 import { closedError, requireTopicName, resolveOptions } from './common/options.ts'
 import { requireOwnRequest } from './common/own-request.ts'
 import { Consumer } from './consumer/consumer.ts'
@@ -13,6 +14,7 @@ import { type ConsumerOptions, resolveConsumerOptions } from './consumer/consume
 import { countPendingLetters, DeadLetters } from './dead-letters/dead-letters.ts'
 import type { DeadLetterHost } from './dead-letters/letter-scan.ts'
 import { GroupWaits } from './group-wait/group-waits.ts'
+import type { ConsumerArgument, ConsumerFor } from './groups/consumer-kinds.ts'
 import { GroupConsumer } from './groups/group-consumer.ts'
 import {
   type GroupConsumerOptions,
@@ -182,15 +184,11 @@ export class Client {
   }
 
   /**
-   * Creates a consumer of several topics. With `group`, it shares their partitions with the other members and commits offsets.
+   * Creates a consumer. With `group` and `topics`, it shares the partitions of those topics with the group's other members and commits
+   * offsets. With `topic`, it is a standalone consumer of that topic.
    * @throws VltavaError INVALID_ARGUMENT for an invalid option; INVALID_TOPIC, INVALID_GROUP_ID, CLOSED
    */
-  consumer(options: GroupConsumerOptions): GroupConsumer
-  /**
-   * Creates a standalone consumer of one topic, without a group.
-   * @throws VltavaError INVALID_ARGUMENT for an invalid option; INVALID_TOPIC, CLOSED
-   */
-  consumer(options: ConsumerOptions): Consumer
+  consumer<Fields = AnyFields>(options: ConsumerArgument<Fields>): ConsumerFor<Fields>
   consumer(options: ConsumerOptions | GroupConsumerOptions): Consumer | GroupConsumer {
     return this.#createConsumer(options, null)
   }

@@ -46,6 +46,13 @@ export interface AddStandbysOptions extends TimeoutOptions {
   readonly nodeIds: readonly NodeId[]
 }
 
+/** The options for several nodes, if a call has `nodeIds`. In a fake of `add`, `Ids` is its constraint, so a fake of 0.5.0 still compiles. */
+type IfSeveral<Ids> = Ids extends unknown
+  ? NonNullable<unknown> extends Ids
+    ? StandbyOptions
+    : AddStandbysOptions & { readonly nodeIds: Ids }
+  : never
+
 /**
  * Manages standbys: `client.admin.standbys`. A standby keeps a copy of every partition, usually in another region. It never leads,
  * votes or delays a write.
@@ -72,6 +79,7 @@ export class StandbyAdmin {
    * @throws VltavaError INVALID_REQUEST if the node has a vote or a synchronous replica; UNSUPPORTED_VERSION until an upgrade is
    * finalized; REASSIGNMENT_IN_PROGRESS, INVALID_ARGUMENT
    */
+  add<Ids extends NonNullable<unknown> = never>(options: StandbyOptions | IfSeveral<Ids>): Promise<void>
   async add(options: StandbyOptions | AddStandbysOptions): Promise<void> {
     const method = 'standbys.add'
     const given = requireObject(options, method)

@@ -10,6 +10,7 @@ import type { ClientContext } from '../cluster/client-context.ts'
 import { type AbortOptions, abortedError, CallAbort, resolveSignal } from '../common/abort.ts'
 import { AcceptedWrites } from '../common/accepted-writes.ts'
 import { refuseAppendOptions } from '../common/append-only-options.ts'
+import type { AnyFields } from '../common/argument-inference.ts'
 import { closedError, integerOption, resolveOptions, showValue } from '../common/options.ts'
 import { requireOwnRequest } from '../common/own-request.ts'
 import type { OnSettled, ProducerRecord, Receipt } from '../common/records.ts'
@@ -22,17 +23,16 @@ import { type ProducerHealth, producerHealth } from './producer-health.ts'
 import type { ResolvedProducerOptions } from './producer-options.ts'
 import { type OnAwaitingMetadata, RecordAppender } from './record-appender.ts'
 import { copyRecord } from './record-input.ts'
+import type { ProducerSendArgument, ProducerSendResult } from './send-types.ts'
 import { Sender } from './sender.ts'
 import {
   type Delayed,
   type DelayOptions,
   hasDelayOptions,
-  type NotDelayed,
   resolveSchedule,
   sendDelayed,
   type TimerAddress,
   toCancellationRecord,
-  type WithOptionalDelay,
 } from './timer-record.ts'
 import type { KeyAddress } from './topic-queue.ts'
 
@@ -171,38 +171,22 @@ export class Producer {
    * UNKNOWN_TOPIC_OR_PARTITION, RECORD_TOO_LARGE, INVALID_TOPIC, INVALID_TOKEN, INVALID_ARGUMENT, CLOSED, or a broker's
    * non-retriable error. `definite` is true if the record was certainly not appended.
    */
-  send<_ extends string = string>(record: ProducerRecord): Promise<Receipt>
-  /**
-   * Sends a record that the broker publishes later. Such records are published by due time, and not in the order of the calls.
-   * @returns the id of the record's timer, once the timer is acknowledged according to `acks`
-   * @throws VltavaError INVALID_RECORD if the topic does not exist or would refuse the record; POLICY_VIOLATION if the broker has
-   * too many timers; UNSUPPORTED_VERSION, and the errors of an immediate send
-   */
-  send<TimerId extends string = string>(
+  send<_TimerId extends string = string, _Given = Delayed, _Fields = AnyFields>(
     record: ProducerRecord,
-    options: Delayed & AbortOptions,
-  ): Promise<TimerId>
-  /**
-   * Sends one record, unless `signal` aborts first. A record that still waits for buffer space or metadata is withdrawn, and the
-   * error is `definite`. A record that is already in a batch may still be stored.
-   * @throws VltavaError ABORTED, and the errors of `send` without options
-   */
-  send<_ extends string = string>(
-    record: ProducerRecord,
-    options: (AbortOptions & NotDelayed) | undefined,
   ): Promise<Receipt>
-  /** With an optional delay, the result is a timer id or a receipt. */
-  send<TimerId extends string = string>(
+  /**
+   * Sends one record, now or later. If `signal` aborts first, a record that still waits for buffer space or metadata is withdrawn, and the
+   * error is `definite`. A record that is already in a batch may still be stored. With `delay` or `at`, the broker publishes the
+   * record later. Such records are published by due time, and not in the order of the calls.
+   * @returns the receipt, or for a delayed record the id of its timer, once it is acknowledged according to `acks`
+   * @throws VltavaError ABORTED, and the errors of `send` without options. For a delayed record also INVALID_RECORD if the topic does
+   * not exist or would refuse the record; POLICY_VIOLATION if the broker has too many timers; UNSUPPORTED_VERSION
+   */
+  send<TimerId extends string = string, Given = Delayed, Fields = AnyFields>(
     record: ProducerRecord,
-    options: WithOptionalDelay<AbortOptions> | undefined,
-  ): Promise<Receipt | TimerId>
-  /** The ordinary call again, because `ReturnType` and mocks see only the last overload. */
-  send<_ extends string = string>(
-    record: ProducerRecord,
-    options: (AbortOptions & NotDelayed) | undefined,
-  ): Promise<Receipt>
-  // The type parameters let a mock that returns only receipts replace `send`. TypeScript erases `TimerId` when it compares overloads,
-  // and infers the mock's parameters only if all overloads have the same type parameters.
+    options: ProducerSendArgument<Given, Fields>,
+  ): Promise<ProducerSendResult<Given, TimerId>>
+  // TypeScript infers the parameters of a mock only if both overloads have the same type parameters.
   send(record: ProducerRecord, options?: AbortOptions): Promise<Receipt | string> {
     if (options === undefined) return this.#send(record)
     return hasDelayOptions(options)

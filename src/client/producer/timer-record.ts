@@ -13,6 +13,7 @@ import {
   timerIdValidationError,
 } from '../../model/timers/timer-headers.ts'
 import { checkTopicName, TIMERS_TOPIC } from '../../model/topic-name.ts'
+import type { IfSet, OnlyWith, OptionType } from '../common/argument-inference.ts'
 import type { ClientEnvironment } from '../common/client-options.ts'
 import { isNonNegativeInteger, requireObject, requireTopicName, showValue } from '../common/options.ts'
 import type { ProducerHeader, ProducerRecord } from '../common/records.ts'
@@ -32,17 +33,12 @@ export interface DelayOptions {
   readonly timerId?: string | undefined
 }
 
-/** TypeScript before 5.4 lacks the built-in type, and with skipLibCheck reads it as `any`. Every send would then count as delayed. */
-type NoInfer<T> = [1] extends [globalThis.NoInfer<0>] ? T : globalThis.NoInfer<T>
-
 /** Requires exactly one of `delay` and `at`. A send with such options returns a timer id. */
 export type Delayed = DelayOptions &
-  // NoInfer keeps the two unions apart. With exactOptionalPropertyTypes, TypeScript accepts `{ delay?: number }` for the first.
-  NoInfer<
+  (
     | { readonly delay: Duration; readonly at?: undefined }
     | { readonly at: Date | number; readonly delay?: undefined }
-  > &
-  NoInfer<{ readonly delay: Duration } | { readonly at: Date | number }>
+  )
 
 /** Rules out a delay. Only a send with such options is known to return a receipt. */
 export interface NotDelayed {
@@ -61,8 +57,26 @@ export type MaybeDelayed = Pick<DelayOptions, 'delay'>
  */
 export type WithOptionalDelay<Options> =
   | (Options & MaybeDelayed)
-  // Without a property that `Options` lacks, TypeScript would prefer this overload to the earlier one that returns a receipt.
   | (Options & { readonly ifVersion?: undefined })
+
+/** An object literal can have a `timerId` only beside a `delay` or an `at`. */
+export type TimerIdIfDelayed<Fields> = OnlyWith<Fields, 'delay' | 'at', DelayOptions>
+
+/** Also matches the `Delayed` of 0.5.0, whose properties look optional. The declarations of a user's library may spell that type out. */
+type WithDelayOrAt = { readonly delay: Duration } | { readonly at: Date | number }
+
+/** `Then` if the options have a delay, `Otherwise` if they have none, and both if their type leaves it open. */
+export type IfDelayed<Given, Then, Otherwise> = Given extends unknown
+  ? {
+      certain: Then
+      open: IfSet<
+        OptionType<Given, 'delay'>,
+        Duration,
+        Then,
+        IfSet<OptionType<Given, 'at'>, Date | number, Then, Otherwise>
+      >
+    }[[Given, Given] extends [Delayed, WithDelayOrAt] ? 'certain' : 'open']
+  : never
 
 /** Names a timer. An id is unique only within its topic. */
 export interface TimerAddress {

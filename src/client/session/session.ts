@@ -1,11 +1,14 @@
 // Read-your-writes sessions. A session is only a set of log positions in the client; brokers keep no state for it.
+
 import { VltavaError } from '../../model/errors.ts'
 import type { AbortOptions } from '../common/abort.ts'
+import type { AnyFields } from '../common/argument-inference.ts'
 import { booleanOption, customOption, type OptionsInput, resolveOptions } from '../common/options.ts'
 import type { ProducerRecord, Receipt } from '../common/records.ts'
 import { parseToken } from '../common/token.ts'
 import type { Consumer } from '../consumer/consumer.ts'
 import type { ConsumerOptions } from '../consumer/consumer-options.ts'
+import type { ConsumerArgument, ConsumerFor } from '../groups/consumer-kinds.ts'
 import type { GroupConsumer } from '../groups/group-consumer.ts'
 import type { GroupConsumerOptions } from '../groups/group-options.ts'
 import { Producer } from '../producer/producer.ts'
@@ -114,9 +117,7 @@ export class Session {
   }
 
   /** Like `client.consumer`, but waits for everything that the session has written or read. Delivered records count as read. */
-  consumer(options: GroupConsumerOptions): GroupConsumer
-  /** The same for a standalone consumer of one topic, without a group. */
-  consumer(options: ConsumerOptions): Consumer
+  consumer<Fields = AnyFields>(options: ConsumerArgument<Fields>): ConsumerFor<Fields>
   consumer(options: ConsumerOptions | GroupConsumerOptions): Consumer | GroupConsumer {
     return this.#clientMethods.consumer(options, this.#tokenPositions)
   }

@@ -1,8 +1,16 @@
 // The public types of transactions.
+import type { Duration } from '../../base/units.ts'
 import type { LeaderEpoch, Offset } from '../../model/ids.ts'
 import type { OnSettled, ProducerRecord, Receipt } from '../common/records.ts'
 import type { TopicPartition } from '../common/topic-partition.ts'
-import type { Delayed, TimerAddress } from '../producer/timer-record.ts'
+import type { Delayed as LooselyDelayed, TimerAddress } from '../producer/timer-record.ts'
+
+/** TypeScript before 5.4 lacks the built-in type, and with skipLibCheck reads it as `any`. */
+type NoInfer<T> = [1] extends [globalThis.NoInfer<0>] ? T : globalThis.NoInfer<T>
+
+/** With exactOptionalPropertyTypes, TypeScript accepts `{ delay?: number }` for the first union. NoInfer keeps the two unions apart. */
+type Delayed = NoInfer<LooselyDelayed> &
+  NoInfer<{ readonly delay: Duration } | { readonly at: Date | number }>
 
 /** An offset for `tx.commitOffsets()`. */
 export interface OffsetToCommit extends TopicPartition {

@@ -5,6 +5,7 @@ import type { CreatedTopic } from '../admin/create-topic.ts'
 import type { JobAddress } from '../admin/queues/job-types.ts'
 import { LIST_TIMERS_OPTIONS, type ListTimersOptions, type TimerList } from '../admin/timers/timer-types.ts'
 import type { AbortOptions } from '../common/abort.ts'
+import type { AnyFields } from '../common/argument-inference.ts'
 import { resolveWithDurations } from '../common/duration-names.ts'
 import {
   customOption,
@@ -13,7 +14,6 @@ import {
   resolveOptions,
   showValue,
 } from '../common/options.ts'
-import type { Receipt } from '../common/records.ts'
 import type { Consumer } from '../consumer/consumer.ts'
 import { CONSUMER_OPTIONS, type ConsumerOptions } from '../consumer/consumer-options.ts'
 import type { GroupWaits } from '../group-wait/group-waits.ts'
@@ -27,15 +27,14 @@ import type { ResolvedGroupOptions } from '../groups/group-options.ts'
 import type { AppendReceipt } from '../keys/append-api.ts'
 import type { ErasureStatus } from '../keys/erasure-status.ts'
 import { Producer } from '../producer/producer.ts'
-import type { Delayed, DelayOptions, NotDelayed, WithOptionalDelay } from '../producer/timer-record.ts'
 import { loadTable, type Table } from '../table/table.ts'
-import type { AnyTransaction, WorkerTransaction } from '../transactions/transaction.ts'
-import { type BatchHandler, createBatchDeliver, type ExactlyOnceBatchHandler } from './batch-handler.ts'
 import {
-  type BatchWorkerOptions,
-  type ExactlyOnceBatchWorkerOptions,
-  resolveBatchOptions,
-} from './batch-options.ts'
+  type BatchContext,
+  createBatchDeliver,
+  type ExactlyOnceBatchContext,
+  type ExactlyOnceBatchHandler,
+} from './batch-handler.ts'
+import { type BatchWorkerOptions, resolveBatchOptions } from './batch-options.ts'
 import { withKeyWarning } from './codec-definition.ts'
 import { type TopicCreateOptions, toCreateTopicOptions } from './create-options.ts'
 import { createFailureTopics } from './failure-topics.ts'
@@ -45,17 +44,25 @@ import type { DelayedJob, ResultKeyOptions, ResultOptions } from './job-result-o
 import { findResultKey, waitForResult } from './job-result-wait.ts'
 import type { JobClient } from './job-tracker.ts'
 import { type EraseOptions, type ErasureStatusOptions, eraseKey, erasureStatusOf } from './key-erasure.ts'
-import type { AppendOptions, GetOptions, SendWithIdOptions, UpdateOptions } from './key-options.ts'
+import type { AppendOptions, GetOptions, UpdateOptions } from './key-options.ts'
 import { KeyUpdate, type UpdateReceipt } from './key-update.ts'
 import type { QueueWorker } from './queue-worker.ts'
 import type { QueueHandler, ResultHandler } from './queue-worker-handler.ts'
 import type { QueueWorkerOptions } from './queue-worker-options.ts'
 import { type QueueWorkerClient, startQueueWorker } from './queue-worker-start.ts'
-import { RecordDecoder } from './record-decoder.ts'
-import type { OutgoingRecord, SendAllOptions, SendOptions } from './record-encoder.ts'
+import { RecordDecoder, type TypedRecord } from './record-decoder.ts'
+import type { OutgoingRecord, SendOptions } from './record-encoder.ts'
 import { RecordStream, type RecordsOptions } from './record-stream.ts'
 import { warnIfRetentionIsShorter } from './retention-mismatch.ts'
 import type { ScheduleOptions } from './schedule-record.ts'
+import type {
+  SendAllArgument,
+  SendAllRecord,
+  SendAllResult,
+  SendArgument,
+  SendResult,
+  TimerCallOptions,
+} from './send-types.ts'
 import { CODEC_OPTIONS, type TopicCodecs, type TopicFormat, topicFormat } from './topic-codecs.ts'
 import { TopicKeys, type TopicKeysClient, type VersionedRecord } from './topic-keys.ts'
 import { TopicSender } from './topic-sender.ts'
@@ -67,13 +74,13 @@ import {
   createDeliver,
   type Deliver,
   type ExactlyOnceHandler,
+  type ExactlyOnceRecord,
   requireHandler,
   toRecordHandler,
-  type WorkerHandler,
   type WorkerHandlerParts,
+  type WorkerRecord,
 } from './worker-handler.ts'
 import {
-  type ExactlyOnceWorkerOptions,
   type ResolvedWorkerOptions,
   requireGroupName,
   resolveWorkerOptions,
@@ -102,12 +109,6 @@ const TOPIC_OPTIONS = {
   }),
 } as const
 
-/** The options that every call on timers takes. */
-export interface TimerCallOptions extends AbortOptions {
-  /** The transaction, or the output of an `exactlyOnce` handler, with which the call takes effect. Default: none. */
-  readonly tx?: AnyTransaction | undefined
-}
-
 interface TopicListTimersOptions extends Omit<ListTimersOptions, 'topic'> {
   /** Timeout including retries. `'100ms'` to `'5m'`, default `'30s'`. */
   readonly timeout?: Duration | undefined
@@ -120,6 +121,89 @@ export type TopicValue<T> = T extends Topic<infer Value, unknown, never, never> 
 
 /** The type of the keys that the consumers of a topic get. */
 export type TopicKey<T> = T extends Topic<unknown, infer Key, never, never> ? Key : never
+
+/** The options of `consume()` and `consumeBatches()`. The compiler infers `Once` and `Given` from a call. */
+export type WorkerArgument<Options, Once, Given> = [Once] extends [unknown]
+  ? Options
+  : Options & Given & { readonly exactlyOnce: Once }
+
+// The following types stay in this file and unexported. The compiler then writes them out in the declarations of a user's library.
+
+/** The compiler infers `never` from an empty array, and for options that a callback does not get. `Fields` then has its default. */
+type OrFields<Given, Fields> = Given | (string extends keyof Fields ? Fields : never)
+
+/**
+ * `Once` is the type of the option `exactlyOnce`. `Given` only shows whether the options are `any`, because the compiler needs the
+ * handler's type before it knows the whole type of options that have a callback.
+ */
+type IfExactlyOnce<Once, Given, Then, Otherwise> = [Once] extends [never]
+  ? 0 extends 1 & Given
+    ? Then
+    : Otherwise
+  : [Once] extends [true | object]
+    ? Then
+    : Otherwise
+
+type ConsumeHandler<Value, Key, Once, Given> = (
+  record: IfExactlyOnce<Once, Given, ExactlyOnceRecord<Value, Key>, WorkerRecord<Value, Key>>,
+) => unknown
+
+type ConsumeBatchesHandler<Value, Key, Once, Given> = (
+  records: TypedRecord<Value, Key>[],
+  context: IfExactlyOnce<Once, Given, ExactlyOnceBatchContext, BatchContext>,
+) => unknown
+
+/**
+ * `Parameters<Topic['work']>[1]` is the handler of a worker with results. No function has the property `~result`, but the compiler
+ * infers `Result` from it, so that `work` takes a handler of that type without the option `results` too.
+ */
+type WorkHandler<Value, Key, Result> = [Result] extends [never]
+  ? QueueHandler<Value, Key>
+  : ResultHandler<Value, Key, NoInfer<Result>> & { readonly '~result'?: Result }
+
+/**
+ * `Mark` is `true` if the function of an `update` can return `UNCHANGED`, and otherwise `never`. In `ReturnType`, and inside a wrapper
+ * or a fake of `update`, it is its constraint. That gives the ordinary update, which programs of 0.4.0 expect there.
+ */
+type IfUnchanged<Mark, Then, Otherwise> = Mark extends unknown
+  ? NonNullable<unknown> extends Mark
+    ? Otherwise
+    : Then
+  : never
+
+/** Is `Unchanged`, and makes the compiler infer `Mark` from its property. */
+type InferringUnchanged<Mark> = [Mark] extends [unknown] ? Unchanged : { readonly '~unchanged': Mark }
+
+type Changed<Input, Mark> = Input | IfUnchanged<Mark, InferringUnchanged<Mark>, Input>
+
+type UpdateFunction<Value, Input, Mark> = (
+  value: Value | null,
+) => Changed<Input, Mark> | PromiseLike<Changed<Input, Mark>>
+
+type UpdateOutcome<Value, Mark> = [Mark] extends [unknown]
+  ? UpdateReceipt<Value> | IfUnchanged<Mark, UnchangedResult<Value>, UpdateReceipt<Value>>
+  : never
+
+/** Only for an array does the compiler point at the wrong property of an element. */
+type ArrayOrIterable<Item> = readonly Item[] | Iterable<Item>
+
+type Receipts = AwaitedRecord | readonly AwaitedRecord[]
+
+/**
+ * The second argument of `waitForGroup`. If it can only be the options, the type says so, and the compiler's error then names the wrong
+ * option. `Parameters`, where `Fields` is `unknown`, has only the receipts.
+ */
+type ReceiptsOrOptions<Fields> = [Fields] extends [unknown]
+  ? [Fields] extends [object]
+    ?
+        | WaitForGroupOptions
+        | ([keyof Fields & keyof WaitForGroupOptions] extends [never]
+            ? Receipts
+            : 'offset' extends keyof Fields
+              ? Receipts
+              : never)
+    : Receipts
+  : Receipts & { [Name in keyof Fields]: Fields[Name] }
 
 /** What a topic needs of its client. */
 export interface TopicClient extends QueueWorkerClient, TopicKeysClient, JobClient {
@@ -193,56 +277,19 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key, _Nam
   }
 
   /**
-   * Sends a record that the broker publishes later, after `delay` or at the time `at`.
-   * @returns the id of the record's timer, once the timer is stored
-   * @throws VltavaError INVALID_VALUE; otherwise as a delayed `Producer.send` does
-   */
-  send(
-    value: ValueInput,
-    options: Delayed &
-      TimerCallOptions &
-      Omit<SendOptions<KeyInput>, 'tx' | 'timestamp'> & { readonly id?: undefined },
-  ): Promise<string>
-  /** Adds one record to the output of an `exactlyOnce` handler. It is written later, so there is no receipt. */
-  send(
-    value: ValueInput,
-    options: Omit<SendOptions<KeyInput>, 'tx'> & NotDelayed & { readonly tx: WorkerTransaction },
-  ): Promise<void>
-  /**
-   * Sends one record, now or later, unless the log or a delayed job has this key and `id`. It needs the key index.
-   * @returns the receipt; for a repeat, the original's with `duplicate: true`
-   * @throws VltavaError as `append` does
-   */
-  send(value: ValueInput, options: SendWithIdOptions<KeyInput>): Promise<AppendReceipt>
-  /**
    * Sends one record. Records are sent in the order of the calls, so for throughput, call it many times and await them together.
-   * @returns the record's partition and offset, once it is acknowledged
-   * @throws VltavaError INVALID_VALUE, which names the invalid field; REQUEST_TIMED_OUT; otherwise as `Producer.send` does
+   * With `delay` or `at`, the broker publishes the record later. With an `id`, the call stores nothing if the log or a delayed job
+   * has this key and id; that needs the key index.
+   * @returns the record's partition and offset, once it is acknowledged. With an `id`, the receipt also has `duplicate` and
+   * `version`. A delayed record without an `id` gives the id of its timer instead. The output of an `exactlyOnce` handler is written
+   * later, so it gives no receipt.
+   * @throws VltavaError INVALID_VALUE, which names the invalid field; REQUEST_TIMED_OUT; otherwise as `Producer.send` does, or with an
+   * `id` as `append` does
    */
-  send(value: ValueInput, options?: SendOptions<KeyInput> & NotDelayed): Promise<Receipt>
-  /** With an optional `id`. If it is undefined, this is a plain send, whose receipt has no `duplicate` or `version`. */
-  send(
+  send<Given = undefined, Fields = AnyFields>(
     value: ValueInput,
-    options: Omit<SendWithIdOptions<KeyInput>, 'id'> &
-      NotDelayed & { readonly id?: string | undefined; readonly tx?: undefined },
-  ): Promise<Receipt & Partial<AppendReceipt>>
-  /** With an optional delay, the result is a timer id or a receipt. */
-  send(
-    value: ValueInput,
-    options?: WithOptionalDelay<Omit<SendOptions<KeyInput>, 'timestamp'>>,
-  ): Promise<Receipt | string>
-  /** With a `tx` that may be that of an `exactlyOnce` handler, there may be no receipt. */
-  send(
-    value: ValueInput,
-    options?: Omit<SendOptions<KeyInput>, 'tx'> & TimerCallOptions & NotDelayed,
-  ): Promise<Receipt | undefined>
-  /** With both such a `tx` and an optional delay. */
-  send(
-    value: ValueInput,
-    options?: WithOptionalDelay<Omit<SendOptions<KeyInput>, 'tx' | 'timestamp'> & TimerCallOptions>,
-  ): Promise<Receipt | string | undefined>
-  /** The ordinary call again, because `ReturnType` and mocks see only the last overload. */
-  send(value: ValueInput, options?: SendOptions<KeyInput> & NotDelayed): Promise<Receipt>
+    ...options: SendArgument<KeyInput, Given, Fields>[]
+  ): Promise<SendResult<OrFields<Given, Fields>>>
   send(
     value: ValueInput,
     options: Omit<SendOptions<KeyInput>, 'tx'> & { readonly tx?: unknown } = {},
@@ -254,59 +301,17 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key, _Nam
   }
 
   /**
-   * Sends many delayed records. The call's `delay` or `at` applies to the records that have neither.
-   * @returns the timer ids in the order of the records
-   */
-  sendAll(
-    records: Iterable<
-      Omit<OutgoingRecord<ValueInput, KeyInput>, 'timestamp'> & DelayOptions & { readonly id?: undefined }
-    >,
-    options: Delayed & TimerCallOptions & { readonly timerId?: undefined },
-  ): Promise<string[]>
-  /** Adds many records to the output of an `exactlyOnce` handler. They are written later, so there are no receipts. */
-  sendAll(
-    records: Iterable<OutgoingRecord<ValueInput, KeyInput> & NotDelayed>,
-    options: AbortOptions & NotDelayed & { readonly tx: WorkerTransaction },
-  ): Promise<void>
-  /**
-   * Sends many records. It validates all of them before it sends any. Without `tx` it is not atomic: after any other error,
-   * some may be stored.
-   * @returns the receipts in the order of the records
+   * Sends many records. It validates all of them before it sends any. Without `tx` it is not atomic: after any other error, some may
+   * be stored. The call's `delay` or `at` applies to the records that have neither. If each record has an `id`, it is safe to repeat
+   * the call after an error, and `timeout` applies to each record.
+   * @returns what `send` returns for each record, in the order of the records; nothing in the output of an `exactlyOnce` handler
    * @throws VltavaError INVALID_VALUE, with the index of the record; or the error of the first record that failed, which is
    * `definite` only if none of them was stored
    */
-  sendAll(
-    records: Iterable<OutgoingRecord<ValueInput, KeyInput> & NotDelayed & { readonly id?: undefined }>,
-    options?: SendAllOptions & NotDelayed,
-  ): Promise<Receipt[]>
-  /**
-   * Sends many records that each have an `id`, as `send` does. It is not atomic, but after an error it is safe to repeat the call.
-   * `timeout` applies to each record.
-   */
-  sendAll(
-    records: Iterable<
-      Omit<SendWithIdOptions<KeyInput>, 'timeout' | 'signal'> & { readonly value: ValueInput }
-    >,
-    options?: Pick<SendWithIdOptions, 'timeout' | 'signal' | 'delay' | 'at'>,
-  ): Promise<AppendReceipt[]>
-  /** With an optional delay, the result is timer ids or receipts. */
-  sendAll(
-    records: Iterable<OutgoingRecord<ValueInput, KeyInput> & NotDelayed>,
-    options?: WithOptionalDelay<SendAllOptions>,
-  ): Promise<Receipt[] | string[]>
-  /** With a `tx` that may be that of an `exactlyOnce` handler, there may be no result. */
-  sendAll(
-    records: Iterable<OutgoingRecord<ValueInput, KeyInput> & NotDelayed>,
-    options?: WithOptionalDelay<TimerCallOptions>,
-  ): Promise<Receipt[] | string[] | undefined>
-  /**
-   * Sends many delayed records, each with its own `delay` or `at`.
-   * @returns the timer ids in the order of the records
-   */
-  sendAll(
-    records: Iterable<Omit<OutgoingRecord<ValueInput, KeyInput>, 'timestamp'> & Delayed>,
-    options?: TimerCallOptions,
-  ): Promise<string[]>
+  sendAll<Item = never, ItemFields = AnyFields, Given = undefined, Fields = AnyFields>(
+    records: ArrayOrIterable<SendAllRecord<ValueInput, KeyInput, Item, ItemFields>>,
+    ...options: SendAllArgument<Given, Fields, ItemFields>[]
+  ): Promise<SendAllResult<OrFields<Item, ItemFields>, OrFields<Given, Fields>>>
   sendAll(
     records: Iterable<OutgoingRecord<ValueInput, KeyInput>>,
     options: AbortOptions & { readonly tx?: unknown } = {},
@@ -371,26 +376,16 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key, _Nam
    * the schema does not know.
    * @param change gets null for an absent key. It may run several times, so it should have no side effects. Throw to store nothing;
    * if its value turns out to be stale, it runs again.
+   * @returns the receipt with the stored value. If `change` returned `UNCHANGED`, the call stores nothing, and returns the key's value
+   * once it has confirmed that the value was current.
    * @throws VltavaError CONDITION_FAILED after the last of `attempts`; INVALID_VALUE if it cannot keep those fields; otherwise what
    * `change`, `get` or `append` throws
    */
-  update(
+  update<Mark extends NonNullable<unknown> = never>(
     key: KeyInput,
-    change: (value: Value | null) => ValueInput | PromiseLike<ValueInput>,
+    change: UpdateFunction<Value, ValueInput, Mark>,
     options?: UpdateOptions,
-  ): Promise<UpdateReceipt<Value>>
-  /** With a function that may return `UNCHANGED`. The call then stores nothing, once it has confirmed that the value was current. */
-  update(
-    key: KeyInput,
-    change: (value: Value | null) => ValueInput | Unchanged | PromiseLike<ValueInput | Unchanged>,
-    options?: UpdateOptions,
-  ): Promise<UpdateReceipt<Value> | UnchangedResult<Value>>
-  /** The ordinary call again, because `ReturnType` and mocks see only the last overload. */
-  update(
-    key: KeyInput,
-    change: (value: Value | null) => ValueInput | PromiseLike<ValueInput>,
-    options?: UpdateOptions,
-  ): Promise<UpdateReceipt<Value>>
+  ): Promise<UpdateOutcome<Value, Mark>>
   async update(
     key: KeyInput,
     change: (value: Value | null) => unknown,
@@ -430,17 +425,16 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key, _Nam
     return await this.#client.admin.timers.list({ ...resolved, topic: this.name })
   }
 
-  /** Starts a worker that commits what its handler sends with `tx` together with the offsets of the handled records. */
-  consume(
-    group: string,
-    handler: ExactlyOnceHandler<Value, Key>,
-    options: ExactlyOnceWorkerOptions<Value, Key>,
-  ): Worker
   /**
-   * Starts a worker, which calls the handler for each record. The workers of one group share the partitions.
+   * Starts a worker, which calls the handler for each record. The workers of one group share the partitions. With `exactlyOnce`, the
+   * handler gets a `tx`, and the worker commits what the handler sends with it together with the offsets of the handled records.
    * @throws VltavaError INVALID_ARGUMENT, INVALID_GROUP_ID, INVALID_TOPIC, CLOSED. Later errors reject `worker.done`.
    */
-  consume(group: string, handler: WorkerHandler<Value, Key>, options?: WorkerOptions<Value, Key>): Worker
+  consume<Once = never, Given = unknown>(
+    group: string,
+    handler: ConsumeHandler<Value, Key, Once, Given>,
+    options?: WorkerArgument<WorkerOptions<Value, Key>, Once, Given>,
+  ): Worker
   consume(
     group: string,
     handler: ExactlyOnceHandler<Value, Key>,
@@ -451,21 +445,16 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key, _Nam
     return this.#startWorker(resolved, (parts) => createDeliver({ ...parts, handler: checked }))
   }
 
-  /** Starts a batch worker that commits what its handler sends with `tx` together with the offsets of the batch. */
-  consumeBatches(
-    group: string,
-    handler: ExactlyOnceBatchHandler<Value, Key>,
-    options: ExactlyOnceBatchWorkerOptions<Value, Key>,
-  ): Worker
   /**
    * Starts a worker, which calls the handler with arrays of consecutive records of one partition. A batch that fails its last attempt
-   * is split, so only a record that fails alone becomes a dead letter or stops the worker.
+   * is split, so only a record that fails alone becomes a dead letter or stops the worker. With `exactlyOnce`, the handler gets a
+   * `tx`, and the worker commits what the handler sends with it together with the offsets of the batch.
    * @throws VltavaError INVALID_ARGUMENT, INVALID_GROUP_ID, INVALID_TOPIC, CLOSED. Later errors reject `worker.done`.
    */
-  consumeBatches(
+  consumeBatches<Once = never, Given = unknown>(
     group: string,
-    handler: BatchHandler<Value, Key>,
-    options?: BatchWorkerOptions<Value, Key>,
+    handler: ConsumeBatchesHandler<Value, Key, Once, Given>,
+    options?: WorkerArgument<BatchWorkerOptions<Value, Key>, Once, Given>,
   ): Worker
   consumeBatches(
     group: string,
@@ -493,19 +482,18 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key, _Nam
     })
   }
 
-  /** Waits until the group has committed past every record that is in the topic now. */
-  waitForGroup(group: string, options?: WaitForGroupOptions): Promise<void>
   /**
    * Waits until a consumer group, in any process, has committed past the records. A worker commits as soon as it has finished
    * them, without waiting for its commit interval. A record that was skipped or became a dead letter also counts as passed.
-   * @param receipts what `send` or `sendAll` returned, also after JSON, or a receipt's `token`. With undefined, it waits for the end.
+   * @param receipts what `send` or `sendAll` returned, also after JSON, or a receipt's `token`. Without receipts, it waits for every
+   * record that is in the topic now, and the options can take their place.
    * @throws VltavaError REQUEST_TIMED_OUT, with the committed offset and the likely cause; INCONSISTENT_GROUP_PROTOCOL for a queue;
    * UNKNOWN_TOPIC_ID if the topic was deleted; UNKNOWN_TOPIC_OR_PARTITION, GROUP_AUTHORIZATION_FAILED, TOPIC_AUTHORIZATION_FAILED,
    * INVALID_ARGUMENT, INVALID_GROUP_ID, INVALID_TOKEN, SERVER_BUSY, ABORTED, CLOSED
    */
-  waitForGroup(
+  waitForGroup<Fields = object>(
     group: string,
-    receipts: AwaitedRecord | readonly AwaitedRecord[] | undefined,
+    receipts?: ReceiptsOrOptions<Fields>,
     options?: WaitForGroupOptions,
   ): Promise<void>
   async waitForGroup(group: string, receiptsOrOptions?: unknown, options?: unknown): Promise<void> {
@@ -518,9 +506,10 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key, _Nam
    * workers than partitions, and a slow or failing record holds up no other. Without `orderByKey`, records run in no particular order.
    * @throws VltavaError INVALID_ARGUMENT, INVALID_GROUP_ID, INVALID_TOPIC, CLOSED. Later errors reject `worker.done`.
    */
-  work<Result = never>(
+  // `topic[method](...)` compiles only if `work`, `consume` and `consumeBatches` have matching type parameters.
+  work<Result = never, _Given = unknown>(
     group: string,
-    handler: [Result] extends [never] ? QueueHandler<Value, Key> : ResultHandler<Value, Key, NoInfer<Result>>,
+    handler: WorkHandler<Value, Key, Result>,
     options: QueueWorkerOptions<Value, Key, Result> = {},
   ): QueueWorker {
     return startQueueWorker(this.#client, [this.#format], { group, handler, options })

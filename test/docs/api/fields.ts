@@ -48,8 +48,6 @@ export function fieldsOf({ checker }: PublicApi, type: ts.Type): readonly ts.Sym
  */
 export function hiddenFields(context: Context, type: ts.Type, text: string): readonly ts.Symbol[] {
   const { checker, types } = context
-  // Each overload of `send` would repeat the table of options.
-  if (/& (?:Not|Maybe)Delayed\b/.test(text)) return []
   const present = checker.getNonNullableType(type)
   const object = checker.isArrayType(present)
     ? checker.getTypeArguments(present as ts.TypeReference)[0]!

@@ -1,5 +1,5 @@
 // Finds every option that a program can pass to a method, or to the objects that it returns and hands to callbacks.
-import type ts from 'typescript'
+import ts from 'typescript'
 import { fieldsOf } from './fields.ts'
 import type { PublicApi } from './public-api.ts'
 
@@ -28,6 +28,10 @@ export function optionPaths(
       for (const part of parts) visit(part, path, isInput, inside)
       return
     }
+    // A parameter that adapts to its argument.
+    const constraint =
+      type.flags & ts.TypeFlags.Conditional ? checker.getBaseConstraintOfType(type) : undefined
+    if (constraint !== undefined) visit(constraint, path, isInput, inside)
     for (const signature of type.getCallSignatures()) {
       for (const one of signature.parameters) visit(checker.getTypeOfSymbol(one), path, !isInput, inside)
       visit(signature.getReturnType(), path, isInput, inside)

@@ -5,9 +5,10 @@ import { docOfMember, docOfSymbol, firstSentence, mainDoc } from './doc-comment.
 import { type Context, fieldsOf, fieldTable, isMethod, isPublic, isWorthALink, memberName } from './fields.ts'
 import { heading, linkTo, type Target } from './links.ts'
 import type { Page } from './pages.ts'
+import { plainSignature } from './plain-signatures.ts'
 import type { Export } from './public-api.ts'
 import { receiverName } from './receivers.ts'
-import { codeBlock, exampleBlocks, LINE_WIDTH, renderSignature } from './signatures.ts'
+import { codeBlock, exampleBlocks, LINE_WIDTH, renderPlainSignature, renderSignature } from './signatures.ts'
 import { annotationOf } from './type-text.ts'
 
 /** A class with fewer methods needs no table of contents. */
@@ -99,6 +100,9 @@ export class PageWriter {
       const kind = name.endsWith('Options') ? 'Option' : 'Field'
       return [this.#declaration(exported), fieldTable(this.#context, fields, kind)]
     }
+    // The definition of a type that adapts to a call says less than its comment.
+    if (/^\[[\w, ]+\] extends \[unknown|^IfCalled</.test(declaration.type.getText()))
+      return [codeBlock(`type ${name}${types.typeParameters(declaration)}`)]
     const alternatives = types.definition(declaration)
     const start = `type ${name}${types.typeParameters(declaration)} =`
     const texts = alternatives.map(({ text }) => text)
@@ -158,7 +162,12 @@ export class PageWriter {
 
   #writeMethod({ callee, target, signatures }: Method, level: number): void {
     this.#blocks.push(heading(level, `${callee.replaceAll('[', '\\[')}()`, target))
-    const rendered = signatures.map((signature) => renderSignature(this.#context, callee, signature))
+    const rendered = signatures.map((signature, overload) => {
+      const plain = plainSignature(callee, overload)
+      return plain === null
+        ? renderSignature(this.#context, callee, signature)
+        : renderPlainSignature(this.#context, plain, signature)
+    })
     this.#blocks.push(...rendered.flatMap(({ blocks }) => blocks))
     for (const type of rendered.flatMap(({ mentions }) => mentions)) {
       if (this.#pending.has(type)) this.#writeExport(type, level + 1)

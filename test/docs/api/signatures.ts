@@ -1,7 +1,7 @@
 // One signature of a function, method or constructor: its code, description, parameters, errors and examples.
 import ts from 'typescript'
 import { code } from '../markdown.ts'
-import { docOfMember, withPeriod } from './doc-comment.ts'
+import { type DocComment, docOfMember, withPeriod } from './doc-comment.ts'
 import { type Context, fieldTable, hiddenFields, inOptionOrder, isOptional, isWorthALink } from './fields.ts'
 import { linkTo } from './links.ts'
 import type { Export } from './public-api.ts'
@@ -101,10 +101,37 @@ export function renderSignature(context: Context, callee: string, signature: ts.
   const mentions = [
     ...new Set([...parameters, ...(isConstructor ? [] : [result])].flatMap((one) => one.mentions)),
   ]
+  return rendered(
+    oneLine.length <= LINE_WIDTH || parameters.length === 0 ? oneLine : broken,
+    doc,
+    items,
+    mentions,
+  )
+}
+
+/** @param text stands for the declared signature, which only supplies the comment */
+export function renderPlainSignature(context: Context, text: string, signature: ts.Signature): Rendered {
+  const doc = docOfMember(context.checker, signature.declaration)
+  const items = [...doc.params, [null, doc.returns] as const].flatMap(([name, about]) =>
+    listItem(name, about, ''),
+  )
+  const exports = [...context.exports.values()]
+  const mentions = [...new Set(text.match(/\b[A-Z]\w+/g))].flatMap((name) =>
+    exports.filter((one) => one.name === name),
+  )
+  return rendered(text, doc, items, mentions)
+}
+
+function rendered(
+  text: string,
+  doc: DocComment,
+  items: readonly string[],
+  mentions: readonly Export[],
+): Rendered {
   const links = mentions.map((one) => linkTo(code(one.name), one))
   return {
     blocks: [
-      codeBlock(oneLine.length <= LINE_WIDTH || parameters.length === 0 ? oneLine : broken),
+      codeBlock(text),
       doc.summary,
       items
         .filter((block) => block !== '')

@@ -1,0 +1,182 @@
+// What `topic.send()` and `topic.sendAll()` accept, and how their results follow from their arguments.
+
+import type { Duration } from '../../base/units.ts'
+import type { AbortOptions } from '../common/abort.ts'
+import type {
+  Absent,
+  CheckedInLiterals,
+  Exclusive,
+  IfAny,
+  IfCalled,
+  IfSet,
+  Inferred,
+  OnlyWith,
+  OptionType,
+} from '../common/argument-inference.ts'
+import type { Receipt } from '../common/records.ts'
+import type { AppendReceipt } from '../keys/append-api.ts'
+import type {
+  Delayed,
+  DelayOptions,
+  IfDelayed,
+  NotDelayed,
+  TimerIdIfDelayed,
+} from '../producer/timer-record.ts'
+import type { JobRetryOptions } from '../queues/job-retry.ts'
+import type { AnyTransaction, Transaction } from '../transactions/transaction.ts'
+import type { SendWithIdOptions } from './key-options.ts'
+import type { OutgoingRecord, SendOptions } from './record-encoder.ts'
+
+/** The options that every call on timers takes. */
+export interface TimerCallOptions extends AbortOptions {
+  /** The transaction, or the output of an `exactlyOnce` handler, with which the call takes effect. Default: none. */
+  readonly tx?: AnyTransaction | undefined
+}
+
+interface IdOptions extends Pick<SendWithIdOptions, 'unique'> {
+  /** While the log or a delayed job has this key and id, the call returns the original's receipt and stores nothing. Default: none. */
+  readonly id?: string | undefined
+}
+
+interface CommonSendOptions<Key> extends Omit<SendOptions<Key>, 'tx'> {
+  /** The transaction to send in, or the output of an `exactlyOnce` handler. Its producer is used instead of the topic's. Default: none. */
+  readonly tx?: AnyTransaction | undefined
+}
+
+interface TopicSendOptions<Key>
+  extends CommonSendOptions<Key>,
+    Pick<DelayOptions, 'delay' | 'at'>,
+    IdOptions {}
+
+interface TopicSendAllRecord<Value, Key> extends OutgoingRecord<Value, Key>, DelayOptions, IdOptions {}
+
+interface CommonSendAllOptions extends AbortOptions {
+  /** The transaction to send in, which makes the call atomic, or the output of an `exactlyOnce` handler. Default: none. */
+  readonly tx?: AnyTransaction | undefined
+}
+
+interface TopicSendAllOptions extends CommonSendAllOptions, Pick<DelayOptions, 'delay' | 'at'> {
+  /** For jobs: the attempts and backoff of each record that has no `retry` of its own. Default: those of the queue. */
+  readonly retry?: JobRetryOptions | undefined
+}
+
+interface SendAllWithIdsOptions extends TopicSendAllOptions {
+  /** Only for records with an `id`: the timeout of each record, including retries. `'100ms'` to `'5m'`, default `'30s'`. */
+  readonly timeout?: Duration | undefined
+}
+
+type Conflicts<Fields> = Exclusive<Fields, 'delay', 'at' | 'timestamp'> &
+  Exclusive<Fields, 'at', 'timestamp'> &
+  Exclusive<Fields, 'id', 'partition' | 'timerId' | 'timestamp' | 'tx'>
+
+type ExpectedBySend<Key, Fields> = IfCalled<
+  Fields,
+  CheckedInLiterals<TopicSendOptions<Key> & TimerIdIfDelayed<Fields>, CommonSendOptions<Key>> &
+    Conflicts<Fields>,
+  SendOptions<Key> & NotDelayed
+>
+
+/** The options of `topic.send()`. The compiler infers `Given` and `Fields` from a call. */
+export type SendArgument<Key, Given, Fields> = [Given] extends [unknown]
+  ? ExpectedBySend<Key, Fields> | undefined
+  : ExpectedBySend<Key, Fields> & Inferred<Given, Fields>
+
+type ExpectedRecord<Value, Key, Fields> = IfCalled<
+  Fields,
+  CheckedInLiterals<TopicSendAllRecord<Value, Key>, OutgoingRecord<Value, Key>> & Conflicts<Fields>,
+  Omit<OutgoingRecord<Value, Key>, 'timestamp'> & Delayed
+>
+
+/** One of the records of `topic.sendAll()`. The compiler infers `Given` and `Fields` from a call. */
+export type SendAllRecord<Value, Key, Given, Fields> = [Given] extends [unknown]
+  ? ExpectedRecord<Value, Key, Fields>
+  : ExpectedRecord<Value, Key, Fields> & Inferred<Given, Fields>
+
+type ExpectedBySendAll<Fields, RecordFields> = IfCalled<
+  Fields,
+  CheckedInLiterals<
+    TopicSendAllOptions & OnlyWith<RecordFields, 'id', SendAllWithIdsOptions>,
+    CommonSendAllOptions
+  > &
+    Exclusive<Fields, 'delay', 'at'>,
+  TimerCallOptions
+>
+
+/** The options of `topic.sendAll()`. The compiler infers the type parameters from a call. */
+export type SendAllArgument<Given, Fields, RecordFields> = [Given] extends [unknown]
+  ? ExpectedBySendAll<Fields, RecordFields> | undefined
+  : ExpectedBySendAll<Fields, RecordFields> & Inferred<Given, Fields>
+
+/**
+ * The types below choose names of these results. A union of the results themselves would appear in editors, and in the declarations
+ * of a user's library, under the name of the type that formed it.
+ */
+interface Results<Options> {
+  readonly receipt: Receipt
+  readonly receiptOfId: AppendReceipt
+  readonly receiptOfOptionalId: Receipt & Partial<AppendReceipt>
+  readonly timerId: string
+  readonly receipts: Receipt[]
+  readonly receiptsOfIds: AppendReceipt[]
+  readonly timerIds: string[]
+  /** The output of an `exactlyOnce` handler is written later, so there is no receipt. */
+  readonly nothing: undefined
+  /** Options of the type `any` say nothing about the result. */
+  readonly any: Options
+}
+
+type IfWrittenNow<Tx, Then> = Tx extends unknown
+  ? { now: Then; later: 'nothing' }[IfAny<
+      Tx,
+      'later',
+      [Tx] extends [Transaction | Absent | undefined] ? 'now' : 'later'
+    >]
+  : never
+
+type WithoutId<Options, IfLater, IfNow> = Options extends unknown
+  ? { any: 'any'; known: IfDelayed<Options, IfLater, IfWrittenNow<OptionType<Options, 'tx'>, IfNow>> }[IfAny<
+      Options,
+      'any',
+      'known'
+    >]
+  : never
+
+type OfRecord<Options> = Options extends unknown
+  ? IfSet<
+      OptionType<Options, 'id'>,
+      string,
+      'receiptOfId',
+      WithoutId<
+        Options,
+        'timerId',
+        [OptionType<Options, 'id'>] extends [Absent | undefined] ? 'receipt' : 'receiptOfOptionalId'
+      >
+    >
+  : never
+
+/** For an empty array, and for records of the type `any`. Only records with an id take a `timeout`. */
+type OfAnyRecords<Options> = WithoutId<
+  Options,
+  'timerIds',
+  [Options] extends [{ readonly timeout: unknown }] ? 'receiptsOfIds' : 'receipts'
+>
+
+type OfRecords<Item, Options> = Item extends unknown
+  ? {
+      any: OfAnyRecords<Options>
+      known: IfSet<
+        OptionType<Item, 'id'>,
+        string,
+        'receiptsOfIds',
+        IfCalled<Item, IfDelayed<Item, 'timerIds', WithoutId<Options, 'timerIds', 'receipts'>>, 'timerIds'>
+      >
+    }[string extends keyof Item ? 'any' : 'known']
+  : never
+
+/** What `topic.send()` resolves to with options of this type: a receipt, the id of a timer, nothing, or a union of those. */
+export type SendResult<Options> = [Options] extends [unknown] ? Results<Options>[OfRecord<Options>] : never
+
+/** What `topic.sendAll()` resolves to with records and options of these types: receipts, ids of timers, nothing, or a union of those. */
+export type SendAllResult<Item, Options> = [Item, Options] extends [unknown, unknown]
+  ? Results<Options>[OfRecords<Item, Options>]
+  : never
