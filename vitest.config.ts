@@ -37,6 +37,7 @@ const GROUPS: readonly Group[] = [
     // Brokers inherit it. Node 20 parses all CA certificates at each start if it is set, and these processes stay on loopback.
     env: { NODE_EXTRA_CA_CERTS: '' },
   },
+  { name: 'released', files: ['released/*'], slowName: 'slow-released' },
   {
     name: 'mocked',
     files: ['simulation/worker-pool'],

@@ -31,6 +31,7 @@ const PARTS = {
     onThisNode: true,
     landing: { onThisNode: false },
   },
+  released: { vitest: '--project slow-released --no-file-parallelism', needs: ['chromium', 'postgres'] },
   demo: { command: 'node bin/vltava.cjs demo', onThisNode: true, landing: {} },
   benchmarks: {
     command: 'npm run --silent build:benchmarks && node dist-benchmarks/main.js --small',
@@ -168,7 +169,7 @@ await run(['package-lint', 'zstd', 'slow'])
 // These only compute, so they take whatever CPU the others leave idle while they wait for real processes.
 const computing = run(['mutants', 'simulation'], 10)
 // Their brokers have short timeouts, so nothing else of normal priority runs beside them.
-await run(['end-to-end', 'demo', 'benchmarks', 'deployment'])
+await run(['end-to-end', 'released', 'demo', 'benchmarks', 'deployment'])
 await Promise.all([computing, run(['engines', 'clients']), run(['installs'])])
 
 console.log()
