@@ -68,7 +68,9 @@ it(
       .filter(({ status }) => status === 'failed')
     const broken = failed.filter(({ fullName }) => !Object.hasOwn(CORRECTED_CLAIMS, fullName))
     expect(
-      broken.map(({ fullName, failureMessages }) => `${fullName}\n${failureMessages}`).join('\n\n'),
+      broken
+        .map(({ fullName, failureMessages }) => `${fullName}\n${failureMessages?.join('\n')}`)
+        .join('\n\n'),
     ).toBe('')
     const stale = Object.keys(CORRECTED_CLAIMS).filter(
       (name) => !failed.some(({ fullName }) => fullName === name),

@@ -30,15 +30,15 @@ function probesOfOverload(
   { typeParameters, parameters, result }: Overload,
 ): readonly Omit<Probe, 'method'>[] {
   const [type, real] = [`${owner}['${key}']`, `some<${owner}>().${key}`]
-  const names = parameters.map((_, i) => `p${i}`)
-  const typed = parameters.map(({ type, isOptional }, i) => `p${i}${isOptional ? '?' : ''}: ${type}`)
+  const names = parameters.map((_, i) => `p${i}`).join()
+  const typed = parameters.map(({ type, isOptional }, i) => `p${i}${isOptional ? '?' : ''}: ${type}`).join()
   const values = parameters.map(({ type }) => `some<${type}>()`)
   const derived = parameters.map((_, i) => `some<Parameters<${type}>[${i}]>()`)
   const lengths = [...parameters.flatMap(({ isOptional }, i) => (isOptional ? i : [])), parameters.length]
   const uses = parameters.map(({ type, callback }, i) =>
     callback === null
       ? `read<${type}>(p${i});`
-      : `read<${callback.result}>(p${i}(${Array(callback.arity).fill('some<never>()')}));`,
+      : `read<${callback.result}>(p${i}(${Array(callback.arity).fill('some<never>()').join()}));`,
   )
   const withOptions = parameters.flatMap(({ type, options }, i) =>
     options.map(([name, option]) =>
@@ -48,7 +48,7 @@ function probesOfOverload(
   const wrappers = [
     `read<${type}>((${names}) => ${real}(${names}))`,
     `${typeParameters}(${typed}): ${result} => ${real}(${names})`,
-    ...lengths.map((length) => `${real}(${derived.slice(0, length)})`),
+    ...lengths.map((length) => `${real}(${derived.slice(0, length).join()})`),
   ]
   const fakes = [
     `read<${type}>((${names}) => { ${uses.join(' ')} return some<${result}>() })`,
@@ -57,7 +57,7 @@ function probesOfOverload(
     `read<ReturnType<${type}>>(some<${result}>())`,
   ]
   const calls = [...lengths.map((length) => values.slice(0, length)), ...withOptions].map(
-    (given) => `${typeParameters}(): ${result} => ${real}(${given})`,
+    (given) => `${typeParameters}(): ${result} => ${real}(${given.join()})`,
   )
   return [
     ...wrappers.map((code) => ({ kind: 'wrapper' as const, code })),

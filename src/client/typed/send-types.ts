@@ -22,10 +22,9 @@ import type {
   NotDelayed,
   TimerIdIfDelayed,
 } from '../producer/timer-record.ts'
-import type { JobRetryOptions } from '../queues/job-retry.ts'
 import type { AnyTransaction, Transaction } from '../transactions/transaction.ts'
 import type { SendWithIdOptions } from './key-options.ts'
-import type { OutgoingRecord, SendOptions } from './record-encoder.ts'
+import type { OutgoingRecord, SendAllOptions, SendOptions } from './record-encoder.ts'
 
 /** The options that every call on timers takes. */
 export interface TimerCallOptions extends AbortOptions {
@@ -55,10 +54,10 @@ interface CommonSendAllOptions extends AbortOptions {
   readonly tx?: AnyTransaction | undefined
 }
 
-interface TopicSendAllOptions extends CommonSendAllOptions, Pick<DelayOptions, 'delay' | 'at'> {
-  /** For jobs: the attempts and backoff of each record that has no `retry` of its own. Default: those of the queue. */
-  readonly retry?: JobRetryOptions | undefined
-}
+interface TopicSendAllOptions
+  extends CommonSendAllOptions,
+    Pick<DelayOptions, 'delay' | 'at'>,
+    Pick<SendAllOptions, 'retry'> {}
 
 interface SendAllWithIdsOptions extends TopicSendAllOptions {
   /** Only for records with an `id`: the timeout of each record, including retries. `'100ms'` to `'5m'`, default `'30s'`. */

@@ -288,6 +288,7 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key, _Nam
    */
   send<Given = undefined, Fields = AnyFields>(
     value: ValueInput,
+    // At most one. `Inferred` says why this is a rest parameter.
     ...options: SendArgument<KeyInput, Given, Fields>[]
   ): Promise<SendResult<OrFields<Given, Fields>>>
   send(
@@ -373,13 +374,13 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key, _Nam
   /**
    * Replaces the value of a key with what `change` returns for it, and starts over if another writer came first. At most one result
    * is stored. A client's updates of one key run one at a time. What `change` leaves equal stays as it is stored, and so do fields that
-   * the schema does not know.
+   * the schema does not know, unless you set `replace`.
    * @param change gets null for an absent key. It may run several times, so it should have no side effects. Throw to store nothing;
    * if its value turns out to be stale, it runs again.
    * @returns the receipt with the stored value. If `change` returned `UNCHANGED`, the call stores nothing, and returns the key's value
    * once it has confirmed that the value was current.
-   * @throws VltavaError CONDITION_FAILED after the last of `attempts`; INVALID_VALUE if it cannot keep those fields; otherwise what
-   * `change`, `get` or `append` throws
+   * @throws VltavaError CONDITION_FAILED after the last of `attempts`; INVALID_VALUE if the result is invalid or would corrupt an
+   * untouched field; otherwise what `change`, `get` or `append` throws
    */
   update<Mark extends NonNullable<unknown> = never>(
     key: KeyInput,
