@@ -11,7 +11,6 @@ import type { Call } from '../cluster/call.ts'
 import { fetchTopic } from '../cluster/routes.ts'
 import type { Consumer } from '../consumer/consumer.ts'
 import type { ConsumerOptions } from '../consumer/consumer-options.ts'
-import type { DeadLetters } from '../dead-letters/dead-letters.ts'
 import type { DeadLetterHost } from '../dead-letters/letter-scan.ts'
 import { isOutage } from '../groups/worker-startup.ts'
 import type { JobCallLanes } from './job-call-lanes.ts'
@@ -31,7 +30,6 @@ const ENDED_STATES: ReadonlySet<JobState> = new Set(['finished', 'deleted', 'no-
 
 /** What a wait for a job needs of its client. */
 export interface JobClient extends DeadLetterHost {
-  readonly deadLetters: DeadLetters
   readonly jobCalls: JobCallLanes
   /** The waits in progress, and how many of them follow their key. */
   readonly jobWaits: { count: number; followingCount: number }
