@@ -165,7 +165,7 @@ export function readPublicApi(project: string): PublicApi {
       ) {
         methods.push({
           name: path.name,
-          owner: member.flags & ts.SymbolFlags.Optional ? `Required<${text}>` : text,
+          owner: memberType === checker.getTypeOfSymbol(member) ? text : `{ ${member.name}: ${path.text} }`,
           key: member.name,
           overloads: signatures.map((one) => describe(checker, file, one)),
         })

@@ -107,7 +107,8 @@ function refusedProbes(
 /** Both arguments are projects in which a version is installed. No program of the older one can contain a probe that it refuses. */
 export function compareTypes(older: string, newer: string): Comparison {
   const { imports, methods } = readPublicApi(older)
-  const probes = methods.flatMap(probesOf)
+  // The compiler prints a type that is not exported with the path of its file, which no program can import.
+  const probes = methods.flatMap(probesOf).filter(({ code }) => !code.includes('import("'))
   const invalid = refusedProbes(older, imports, probes)
   const valid = probes.filter((probe) => !invalid.has(probe))
   return { methods: methods.map(({ name }) => name), valid, broken: refusedProbes(newer, imports, valid) }
