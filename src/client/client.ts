@@ -94,7 +94,6 @@ export class Client {
     this.#topicClient = {
       context: this.#context,
       admin: this.admin,
-      deadLetters: this.deadLetters,
       jobCalls: new JobCallLanes(),
       jobWaits: { count: 0, followingCount: 0 },
       tracing: new Tracing(tracing, init.environment.log, init.settings.clientId),
