@@ -17,6 +17,13 @@ const RECORD_OPTIONS: ReadonlySet<string> = new Set([
   'unique',
 ])
 
+/** The types of `send` and `sendAll` let a second object of options pass. An array is what `map` passes as the third argument. */
+export function warnOfSecondOptions({ warnings }: ClientContext, topic: string, argument: unknown): void {
+  if (typeof argument !== 'object' || argument === null || Array.isArray(argument)) return
+  const detail = 'send and sendAll ignore a third argument. Put all options into the second one.'
+  warnings.warn('option-ignored', topic, detail)
+}
+
 /** Warns once for each topic, method and option. */
 export function warnOfIgnoredOptions(
   { warnings, environment }: ClientContext,

@@ -38,6 +38,7 @@ import { type BatchWorkerOptions, resolveBatchOptions } from './batch-options.ts
 import { withKeyWarning } from './codec-definition.ts'
 import { type TopicCreateOptions, toCreateTopicOptions } from './create-options.ts'
 import { createFailureTopics } from './failure-topics.ts'
+import { warnOfSecondOptions } from './ignored-options.ts'
 import { Job, type JobOptions } from './job.ts'
 import { type FollowJobsOptions, followJobs, type JobUpdate } from './job-follower.ts'
 import type { DelayedJob, ResultKeyOptions, ResultOptions } from './job-result-options.ts'
@@ -294,7 +295,9 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key, _Nam
   send(
     value: ValueInput,
     options: Omit<SendOptions<KeyInput>, 'tx'> & { readonly tx?: unknown } = {},
+    extra?: unknown,
   ): Promise<unknown> {
+    if (extra !== undefined) warnOfSecondOptions(this.#client.context, this.name, extra)
     const tx = options?.tx
     return tx === undefined
       ? this.#sender.send(value, options)
@@ -316,7 +319,9 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key, _Nam
   sendAll(
     records: Iterable<OutgoingRecord<ValueInput, KeyInput>>,
     options: AbortOptions & { readonly tx?: unknown } = {},
+    extra?: unknown,
   ): Promise<unknown> {
+    if (extra !== undefined) warnOfSecondOptions(this.#client.context, this.name, extra)
     const tx = options?.tx
     return tx === undefined
       ? this.#sender.sendAll(records, options)

@@ -98,6 +98,16 @@ describe('the retries of one job', () => {
       ).toEqual(['sendAll key', 'sendAll headers', 'sendAll timeout', 'sendAll dealy', 'cancelTimer timeout'])
     }))
 
+  it.each(['send', 'sendAll'])('%s gets a second object of options -> one warning', (method) =>
+    run(async ({ sim }) => {
+      const { jobs, warnings } = openWatched(sim)
+      const options = [{}, { delay: '1h' }] as never[]
+      for (let i = 0; i < 2; i++)
+        await (method === 'send' ? jobs.send('a', ...options) : jobs.sendAll([{ value: 'a' }], ...options))
+      expect(warnings('option-ignored')).toEqual([expect.stringContaining('third argument')])
+    }),
+  )
+
   it('its only attempt ends in a crash -> it does not run again', () =>
     run(async ({ sim, jobs, job, handler, started, reaches }) => {
       await jobs.send('a', { id: 'a', retry: { attempts: 1 } })
