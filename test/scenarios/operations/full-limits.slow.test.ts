@@ -68,7 +68,7 @@ const LIMITS: readonly Limit[] = [
     name: 'request slots, by followed keys and workers',
     users: 1_050,
     user: (rig, i) => (i < 1_000 ? followKey : run('work'))(rig, i),
-    requestsPerSecondMax: 1_100,
+    requestsPerSecondMax: 1_300,
   },
   {
     name: 'request slots, by reads',
