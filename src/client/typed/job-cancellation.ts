@@ -7,16 +7,38 @@ import { atJobLeader } from '../admin/queues/job-calls.ts'
 import type { Call } from '../cluster/call.ts'
 import { Coordinator } from '../cluster/coordinator.ts'
 import { fetchTopic } from '../cluster/routes.ts'
-import { type FoundJob, findJob, type JobId, type JobQuery, type JobStatus, pinJob } from './job-status.ts'
+import {
+  type FoundJob,
+  fetchStatus,
+  findJob,
+  type JobId,
+  type JobQuery,
+  type JobStatus,
+  needsCancellation,
+  pinJob,
+} from './job-status.ts'
 
 export function cancelJob(call: Call, named: JobQuery): Promise<JobStatus> {
   let query = named
+  let cancelledCount = 0
   return call.retry(async () => {
     const found = await findJob(call, query)
     const { status, location, sendId } = found
     if (status.state === 'unknown' && status.receipt === null) warnIfUnknownId(call, named.job)
     query = { ...query, job: pinJob(query.job, found) }
-    if (sendId === null) return await cancelRecord(call, query, found)
+    if (sendId === null) {
+      const { otherReplays = [] } = found
+      if (status.receipt === null || !(needsCancellation(status.state) || otherReplays.length > 0))
+        return status
+      cancelledCount += await cancelRecord(call, query.queue, found)
+      for (const replay of otherReplays)
+        cancelledCount += await cancelRecord(call, query.queue, await fetchStatus(call, query.queue, replay))
+      const after = (await findJob(call, { ...query, job: status.receipt })).status
+      if (isUnfinished(after.state))
+        return new VltavaError('REQUEST_TIMED_OUT', 'The job has another replay, which is not cancelled yet.')
+      // Many other cancellations may have pushed this one out of the queue's history already.
+      return cancelledCount > 0 && after.state === 'unknown' ? { ...after, state: 'cancelled' } : after
+    }
     const { key, id } = query.job as JobId
     const { isCancelled } = await atJobLeader(call, query.queue, location, (send, { topicId }) =>
       send(cancelDelayedJob, { topicId, key, id, sendId }),
@@ -38,15 +60,14 @@ function warnIfUnknownId({ context }: Call, job: JobQuery['job']): void {
   context.warnings.warn('job-not-found', job.topic, detail)
 }
 
+/** Resolves to 1 if this call has cancelled the record, and otherwise to 0. */
 async function cancelRecord(
   call: Call,
-  query: JobQuery,
+  queue: string,
   { status, location, hasQueue }: FoundJob,
-): Promise<JobStatus> {
-  const { queue } = query
+): Promise<number> {
   const { topic, partition, offset } = location
-  // A cancellation that is only stored is repeated, because the response also waits for the previous leader's lease.
-  if (offset === null || !(isUnfinished(status.state) || status.state === 'cancelled')) return status
+  if (offset === null || !needsCancellation(status.state)) return 0
   if (!hasQueue) {
     const detail = `The topic has no queue yet, so the cancellation creates "${queue}". It holds only for workers with that name.`
     call.context.warnings.warn('queue-created', topic, detail)
@@ -61,7 +82,5 @@ async function cancelRecord(
   const { cancelledCount } = await atJobLeader(call, queue, location, (send, id) =>
     send(cancelQueueJobs, { ...id, ...range }),
   )
-  const after = (await findJob(call, { ...query, job: status.receipt! })).status
-  // Many other cancellations may have pushed this one out of the queue's history already.
-  return cancelledCount > 0 ? { ...after, state: 'cancelled' } : after
+  return cancelledCount
 }

@@ -1,5 +1,6 @@
 // Reads the status of a job from the leader of its partition, and follows a failed one to its replay or its dead letter.
 import { equalBytes } from '../../base/bytes.ts'
+import { groupBy } from '../../base/group-by.ts'
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
 import { findJobs } from '../../formats/protocol/queues/queue-jobs.ts'
 import { partitionForKey } from '../../formats/record/key-partition.ts'
@@ -7,7 +8,7 @@ import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
 import { JOB_PAGE_MAX } from '../../model/limits.ts'
 import { retryTopicName } from '../../model/queues/dead-letter-format.ts'
-import type { JobStatusState } from '../../model/queues/jobs.ts'
+import { isUnfinished, type JobStatusState } from '../../model/queues/jobs.ts'
 import { attemptWithin } from '../admin/admin-call.ts'
 import { fetchQueue } from '../admin/queues/fetch-queue.ts'
 import { atJobLeader, topicIdOf } from '../admin/queues/job-calls.ts'
@@ -33,7 +34,7 @@ export interface JobStatus {
   readonly dueMs: number | null
   /** The job's id, if it has one. */
   readonly id: string | null
-  /** Look the job up by this receipt to find the same job after its id was used again. null while the topic has no record of it. */
+  /** Look the job up by this receipt to find the same job after its id was used again. null while the topic has no record of it, as for a delayed job. */
   readonly receipt: (JobAddress & { readonly timestampMs: number }) | null
 }
 
@@ -58,6 +59,13 @@ export interface FoundJob {
   /** Of a delayed job. */
   readonly sendId: Uint8Array | null
   readonly hasQueue: boolean
+  /** The job's replays that are unfinished or cancelled, apart from the one at `location`. */
+  readonly otherReplays?: readonly JobAddress[]
+}
+
+interface ReplayState {
+  readonly address: JobAddress
+  readonly state: JobStatusState
 }
 
 const UNKNOWN: JobStatus = {
@@ -73,13 +81,23 @@ export async function findJob(call: Call, query: JobQuery): Promise<FoundJob> {
   const { client, queue } = query
   const found = await fetchStatus(call, queue, query.job)
   const { state, receipt, lastError } = found.status
-  if (receipt === null || (state !== 'failed' && state !== 'unknown')) return found
-  const replay = await findReplay(call, query, receipt)
-  if (replay !== null)
-    return {
-      ...replay,
-      status: { ...replay.status, lastError: replay.status.lastError ?? lastError, receipt },
-    }
+  // A job that was cancelled can have replays from before a reset of its queue.
+  if (receipt === null || isUnfinished(state) || state === 'succeeded') return found
+  const replays = await fetchReplayStates(call, queue, await listReplays(call, query, receipt))
+  // A letter can be replayed twice, so the latest replay may end before an earlier one.
+  const described =
+    replays.findLast((one) => isUnfinished(one.state)) ?? (state === 'cancelled' ? undefined : replays.at(-1))
+  const otherReplays = replays
+    .filter((one) => one !== described && needsCancellation(one.state))
+    .map(({ address }) => address)
+  if (described !== undefined) {
+    const replay = await fetchStatus(call, queue, described.address)
+    // It has ended since its state was read, and another replay may not have.
+    if (isUnfinished(described.state) && !isUnfinished(replay.status.state)) return await findJob(call, query)
+    const status = { ...replay.status, lastError: replay.status.lastError ?? lastError, receipt }
+    return { ...replay, status, otherReplays }
+  }
+  if (state === 'cancelled') return { ...found, otherReplays }
   if (state === 'failed' && lastError !== null) return found
   const letter = await attemptWithin(
     call,
@@ -98,6 +116,11 @@ export async function findJob(call: Call, query: JobQuery): Promise<FoundJob> {
     lastError: name === null ? message : `${name}: ${message}`,
   } as const
   return { ...found, status: { ...found.status, ...failure } }
+}
+
+/** A cancellation that is only stored is repeated, because the response also waits for the previous leader's lease. */
+export function needsCancellation(state: JobStatusState): boolean {
+  return isUnfinished(state) || state === 'cancelled'
 }
 
 /** Names the job that was found, so that the next lookup cannot find a later one with its id. */
@@ -158,22 +181,39 @@ async function partitionOf(call: Call, { topic, key, id }: JobId): Promise<Topic
   return { topic, partition: partitionForKey(key ?? id, partitions.length) }
 }
 
-/** null also for a caller who may not read the retry topic. */
-async function findReplay(
+/** The oldest first. A caller who may not read the retry topic finds none. */
+async function listReplays(
   call: Call,
   { client, queue }: JobQuery,
   job: NonNullable<JobStatus['receipt']>,
-): Promise<FoundJob | null> {
+): Promise<JobAddress[]> {
   const [retryTopic] = (await fetchMetadata(call, [retryTopicName(job.topic, queue)])).topics
-  if (retryTopic?.error !== null) return null
-  const replay = await attemptWithin(
-    call,
-    call.remainingMs,
-    async (_, signal) => (await findReplays({ client, queue, signal }, job)).at(-1) ?? null,
+  if (retryTopic?.error !== null) return []
+  const replays = await attemptWithin(call, call.remainingMs, (_, signal) =>
+    findReplays({ client, queue, signal }, job),
   )
-  if (!(replay instanceof VltavaError)) return replay && (await fetchStatus(call, queue, replay))
-  if (replay.code === 'TOPIC_AUTHORIZATION_FAILED') return null
-  throw replay
+  if (!(replays instanceof VltavaError)) return replays
+  if (replays.code === 'TOPIC_AUTHORIZATION_FAILED') return []
+  throw replays
+}
+
+async function fetchReplayStates(
+  call: Call,
+  queue: string,
+  replays: readonly JobAddress[],
+): Promise<ReplayState[]> {
+  const states = new Map<JobAddress, JobStatusState>()
+  for (const group of groupBy(replays, ({ partition }) => partition).values()) {
+    const unread = group.toSorted((a, b) => a.offset - b.offset)
+    while (unread.length > 0) {
+      const offsets = unread.map(({ offset }) => offset)
+      for (const { state, receipt } of await fetchStatuses(call, queue, unread[0]!, { key: null, offsets })) {
+        const replay = unread.shift()!
+        states.set(replay, receipt?.timestampMs === replay.timestampMs ? state : 'unknown')
+      }
+    }
+  }
+  return replays.map((address) => ({ address, state: states.get(address)! }))
 }
 
 function toStatus(
