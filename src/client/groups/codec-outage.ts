@@ -1,5 +1,5 @@
 // A codec that depends on a service, such as a schema registry, reports an outage with CODEC_UNAVAILABLE. That says nothing about
-// the record, so it is postponed without losing an attempt. So is a replay whose source cannot tell whether it is erased.
+// the record, so it is postponed without losing an attempt. So is a replay or a retry whose source cannot tell whether it is erased.
 import { isCodecUnavailable, VltavaError } from '../../model/errors.ts'
 import { type GroupContext, nextRetryState, type RetryState } from './group-context.ts'
 import type { WorkerHandlerContext } from './run-options.ts'

@@ -4,6 +4,7 @@ import { ASSIGNORS, checkGroupId, GROUP_NAME_PATTERN } from '../../model/group-n
 import type { Offset } from '../../model/ids.ts'
 import { GROUP_NAME_MAX_CHARACTERS, TOPICS_PER_GROUP_MAX } from '../../model/limits.ts'
 import { checkTopicName, isInternalTopicName } from '../../model/topic-name.ts'
+import type { ClientContext } from '../cluster/client-context.ts'
 import { isStartPosition, type StartPosition } from '../cluster/start-position.ts'
 import {
   booleanOption,
@@ -15,6 +16,7 @@ import {
   resolveOptions,
   showValue,
 } from '../common/options.ts'
+import type { ConsumerRecord } from '../common/records.ts'
 import type { TopicPartition } from '../common/topic-partition.ts'
 import { CONSUMER_OPTIONS, callbackOption } from '../consumer/consumer-options.ts'
 import type { BatchLimits } from '../consumer/reader.ts'
@@ -129,6 +131,8 @@ export type ResolvedGroupOptions = ResolvedOptions<typeof GROUP_OPTIONS> & {
   readonly topicsFromBeginning: readonly string[]
   /** Not a public option: whether a typed worker runs the consumer, so that errors name the worker's options. */
   readonly isWorker: boolean
+  /** Not a public option: a worker's check before it writes a dead letter. It rejects while the answer is unknown. */
+  readonly isErased: ((client: ClientContext, record: ConsumerRecord) => Promise<boolean>) | null
   /** Not a public option: the transactions of a worker with `exactlyOnce`. */
   readonly exactlyOnce: TransactionOptions | null
   /** Not a public option: set if the worker's handler takes batches. */
@@ -164,6 +168,7 @@ export function resolveGroupOptions(given: GroupConsumerOptions): ResolvedGroupO
     topicPatterns,
     topicsFromBeginning: [],
     isWorker: false,
+    isErased: null,
     exactlyOnce: null,
     batchLimits: null,
   }

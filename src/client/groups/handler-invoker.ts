@@ -3,11 +3,13 @@
 import { isError } from '../../base/type-checks.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import { stripPeriod } from '../common/options.ts'
-import { costsNoAttempt, nextCodecOutage } from './codec-outage.ts'
+import type { ConsumerRecord } from '../common/records.ts'
+import { codecPauseMs, costsNoAttempt, nextCodecOutage } from './codec-outage.ts'
 import { DeadLetterProducer } from './dead-letter-producer.ts'
 import { describeThrown } from './failure-reason.ts'
-import type { GroupContext } from './group-context.ts'
+import type { GroupContext, RetryState } from './group-context.ts'
 import { HandlerCall, toApplicationContext } from './handler-call.ts'
+import { isRetry } from './job-queue.ts'
 import type { OutputFallback, OutputQueue } from './output-queue.ts'
 import { describePartition, type OwnedPartition, type PendingOffset } from './owned-partition.ts'
 import { isPermanentFailure } from './permanent-error.ts'
@@ -66,6 +68,7 @@ export class HandlerInvoker {
     const call = new HandlerCall(job)
     const context: WorkerHandlerContext = this.#context.options.isWorker ? call : toApplicationContext(call)
     if (job.batch !== null) context.batch = job.batch
+    if (context === call && (isRetry(job) || job.batch?.isRetry === true)) context.isRetry = true
     if (this.#outputs !== null) this.#enableOutput(job, context, this.#outputs)
     try {
       const result = handler(job.value!, context)
@@ -131,7 +134,24 @@ export class HandlerInvoker {
     }
     // The call fails before it reaches the application's handler, and so reports the error to `onError` and to the trace.
     await Promise.allSettled([this.#handler(input, context)])
-    await this.#deadLetterProducer!.send(input, attempt, error, write)
+    const isErased = await this.#isErased(input, () => this.#isStopped)
+    if (isErased instanceof VltavaError) throw isErased
+    if (!isErased) await this.#deadLetterProducer!.send(input, attempt, error, write)
+    return !isErased
+  }
+
+  /** Waits out an outage of the record's source. Resolves to the last error if `givesUp` ends that wait. */
+  async #isErased(record: ConsumerRecord, givesUp: () => boolean): Promise<boolean | VltavaError> {
+    const { client, options, clock, changeNotifier } = this.#context
+    for (let outage: RetryState | null = null; ; ) {
+      try {
+        return (await options.isErased?.(client, record)) === true
+      } catch (thrown) {
+        outage = nextCodecOutage(this.#context, outage, toVltavaError(thrown))
+        if (await changeNotifier.until(givesUp, codecPauseMs(outage, clock.monotonicMs())))
+          return outage.error
+      }
+    }
   }
 
   // The next three methods are separate from `invoke`, which would otherwise allocate their closures' context for every record.
@@ -164,6 +184,7 @@ export class HandlerInvoker {
     context: WorkerHandlerContext,
     cause: unknown,
   ): Promise<HandlerOutcome> {
+    job.batch?.noteFailure()
     if (costsNoAttempt(cause, context)) {
       job.codecOutage = nextCodecOutage(this.#context, job.codecOutage ?? null, cause)
       return 'postponed'
@@ -189,7 +210,11 @@ export class HandlerInvoker {
     if (this.#deadLetterProducer === null)
       return { ownedPartition, pendingOffset, attempt, cause, deadLetterError: null }
     const outputs = this.#outputs
-    while (!this.#isStopped && pendingOffset.status === 'open') {
+    const givesUp = (): boolean => this.#isStopped || pendingOffset.status !== 'open'
+    while (!givesUp()) {
+      const isErased = await this.#isErased(record, givesUp)
+      if (isErased instanceof VltavaError || pendingOffset.status !== 'open') break
+      if (isErased) return 'processed'
       try {
         await this.#deadLetterProducer.send(
           record,

@@ -48,6 +48,7 @@ export class JobBatch {
   #count = 0
   #hasFailed = false
   #copyBytes = 0
+  #lastFailedOffset: Offset = -1
 
   constructor({ records, sizeBytes }: PolledRecords, owned: OwnedPartition, sizing: BatchSizing) {
     this.#records = records
@@ -70,6 +71,17 @@ export class JobBatch {
   /** Whether the current call may be retried as it is. The steps of a bisection may not, or each would wait out every backoff. */
   get mayRetry(): boolean {
     return this.#count === 1 || !this.#sizer.isReduced
+  }
+
+  /** Whether the next call begins with a record of a failed call. Unlike the attempt number, this outlasts a split. */
+  get isRetry(): boolean {
+    return this.first.offset <= this.#lastFailedOffset
+  }
+
+  /** Call after every failure of the current call. */
+  noteFailure(): void {
+    const last = this.#records[this.#startIndex + this.#count - 1]
+    this.#lastFailedOffset = Math.max(this.#lastFailedOffset, last?.offset ?? -1)
   }
 
   /** Returns the records of the next call: at least one. */

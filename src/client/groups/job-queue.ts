@@ -313,6 +313,6 @@ export class JobQueue {
   }
 }
 
-function isRetry({ attempt, codecOutage }: HandlerJob): boolean {
+export function isRetry({ attempt, codecOutage }: HandlerJob): boolean {
   return attempt > 1 || codecOutage !== undefined
 }

@@ -21,8 +21,8 @@ const ATTEMPT_LIMIT_MIN_BYTES = 2 * BATCH_ABSOLUTE_MAX_BYTES
 export interface OutputFallback {
   readonly input: ConsumerRecord
   readonly attempt: number
-  /** Reports the failure, and passes the dead letter to `write`. */
-  readonly deadLetter: (failed: OutputFallback, error: VltavaError, write: LetterWriter) => Promise<void>
+  /** Reports the failure, and passes the dead letter to `write`. Resolves to false if the record is erased, and gets none. */
+  readonly deadLetter: (failed: OutputFallback, error: VltavaError, write: LetterWriter) => Promise<boolean>
   /** Set if several records share the output. After this call they are handled one by one, which shows the one at fault. */
   readonly isolate?: () => void
 }
@@ -80,12 +80,15 @@ export class OutputQueue {
   /** Replaces a refused output of the last `peek`, so that no handler has to run again. */
   async replaceByDeadLetter(output: QueuedOutput, error: VltavaError): Promise<void> {
     const { owned, fallback } = output
-    if (owned.phase === 'released') return
-    await fallback?.deadLetter(fallback, error, async (letter) => {
-      const collected = await new AttemptOutput(this.#letterOptions).collect((tx) => tx.send(letter))
+    if (owned.phase === 'released' || fallback === null) return
+    const replace = (collected: Pick<QueuedOutput, 'records' | 'bytes'>): void => {
       this.#outputs[this.#outputs.indexOf(output)] = { ...output, ...collected, fallback: null }
       this.#bytes += collected.bytes - output.bytes
-    })
+    }
+    const hasLetter = await fallback.deadLetter(fallback, error, async (letter) =>
+      replace(await new AttemptOutput(this.#letterOptions).collect((tx) => tx.send(letter))),
+    )
+    if (!hasLetter) replace({ records: [], bytes: 0 })
   }
 
   /**

@@ -27,6 +27,8 @@ export interface WorkerHandlerContext extends HandlerContext {
   collectOutput?: (attempt: (tx: WorkerTransaction) => unknown) => Promise<void>
   /** With `batchLimits`: the records, of which the handler's first argument is the first. */
   batch?: JobBatch
+  /** Whether the call has a record of an earlier call that failed. That record has waited in memory, and may be erased by now. */
+  isRetry?: boolean
   /** Whether no retry follows if this call fails. */
   readonly isFinal?: boolean
 }

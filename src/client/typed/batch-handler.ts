@@ -4,7 +4,7 @@ import type { ConsumerRecord } from '../common/records.ts'
 import type { WorkerHandlerContext } from '../groups/run-options.ts'
 import type { WorkerTransaction } from '../transactions/transaction.ts'
 import type { TypedRecord } from './record-decoder.ts'
-import { findErasedReplays } from './replay-check.ts'
+import { findErasedBeforeAttempt } from './replay-check.ts'
 import { type Deliver, decodeRetriably, originalRecord, type WorkerHandlerParts } from './worker-handler.ts'
 
 /** The second argument of the handler of `topic.consumeBatches()`. */
@@ -62,9 +62,13 @@ class BatchCall {
   }
 
   run(): unknown {
-    if (!this.#isReplay) return this.#deliver()
+    if (!this.#isReplay && this.#context.isRetry !== true) return this.#deliver()
     const { context, options } = this.#parts
-    const finding = findErasedReplays({ context, sourceTopic: options.topic }, this.#stored, this.#context)
+    const finding = findErasedBeforeAttempt(
+      { context, sourceTopic: options.topic },
+      this.#stored,
+      this.#context,
+    )
     return andThen(finding, (erased) => {
       this.#erased = erased
       return this.#deliver()

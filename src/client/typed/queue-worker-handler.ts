@@ -5,8 +5,10 @@ import type { Log } from '../../base/log.ts'
 import { describeThrown } from '../groups/failure-reason.ts'
 import type { Delivery } from '../queues/delivery.ts'
 import type { QueueConsumerOptions } from '../queues/queue-context.ts'
+import { ReplayWatch } from './job-replay-watch.ts'
 import type { ResultWriter } from './job-result-writer.ts'
 import type { ResolvedQueueWorkerOptions } from './queue-worker-options.ts'
+import { mayBeErased } from './replay-check.ts'
 import {
   createDeliver,
   type Deliver,
@@ -56,12 +58,29 @@ export interface QueueHandlerParts extends Omit<DeliveryParts, 'decoder'> {
   readonly resultWriter: ResultWriter | null
 }
 
-function createQueueDeliver(parts: DeliveryParts, resultWriter: ResultWriter | null): Deliver {
+function createResultDeliver(parts: DeliveryParts, resultWriter: ResultWriter | null): Deliver {
   if (resultWriter === null) return createDeliver(parts, { isQueue: true })
   return (source, raw, context) => {
     const handler = resultWriter.wrap(parts.handler, source, context as Delivery)
     return createDeliver({ ...parts, handler }, { isQueue: true })(source, raw, context)
   }
+}
+
+function createQueueDeliver(parts: DeliveryParts, resultWriter: ResultWriter | null): Deliver {
+  const deliver = createResultDeliver(parts, resultWriter)
+  const deliverReplay: Deliver = async (source, raw, context) => {
+    const watch = new ReplayWatch({ context: parts.context, sourceTopic: source.topic }, context as Delivery)
+    const handler = watch.wrap(parts.handler, { storesResult: resultWriter !== null })
+    try {
+      await createResultDeliver({ ...parts, handler }, resultWriter)(source, raw, context)
+    } finally {
+      watch.stop()
+    }
+  }
+  return (source, raw, context) =>
+    source !== raw && mayBeErased({ context: parts.context, sourceTopic: source.topic }, [raw])
+      ? deliverReplay(source, raw, context)
+      : deliver(source, raw, context)
 }
 
 export function toQueueCallbacks(

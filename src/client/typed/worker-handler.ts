@@ -18,7 +18,7 @@ import type { Delivery as QueueDelivery } from '../queues/delivery.ts'
 import type { WorkerTransaction } from '../transactions/transaction.ts'
 import type { FailedBatchAttempt } from './batch-options.ts'
 import type { RecordDecoder, TypedRecord } from './record-decoder.ts'
-import { findErasedReplays } from './replay-check.ts'
+import { findErasedBeforeAttempt } from './replay-check.ts'
 import type { Tracing } from './tracing.ts'
 import type { FailedAttempt, ResolvedWorkerOptions } from './worker-options.ts'
 
@@ -105,11 +105,13 @@ export function createDeliver(
   const deliverOwn: Deliver = (source, raw, context) =>
     (tracing.isEnabled ? deliverTraced : deliver)(source, raw, context)
   // Separate, so that other records do not allocate the context of its closure.
-  const deliverReplay: Deliver = (source, raw, context) =>
-    andThen(findErasedReplays({ context: client, sourceTopic: source.topic }, [raw], context), (erased) =>
-      erased.size > 0 ? undefined : deliverOwn(source, raw, context),
+  const deliverUnlessErased: Deliver = (source, raw, context) =>
+    andThen(
+      findErasedBeforeAttempt({ context: client, sourceTopic: source.topic }, [raw], context),
+      (erased) => (erased.size > 0 ? undefined : deliverOwn(source, raw, context)),
     )
-  return (source, raw, context) => (source === raw ? deliverOwn : deliverReplay)(source, raw, context)
+  return (source, raw, context: WorkerHandlerContext) =>
+    (source === raw && context.isRetry !== true ? deliverOwn : deliverUnlessErased)(source, raw, context)
 }
 
 export function decodeRetriably(

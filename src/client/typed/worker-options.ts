@@ -28,6 +28,7 @@ import {
 import { RETRY_OPTIONS, RUN_OPTIONS, type RunOptions } from '../groups/run-options.ts'
 import { TRANSACTION_OPTIONS, type TransactionOptions } from '../transactions/transaction-options.ts'
 import { type FailureTopics, resolveFailureTopics } from './failure-topics.ts'
+import { isErased } from './replay-check.ts'
 
 /** Describes a failed attempt to `onError`. */
 export interface FailedAttempt<Value = unknown, Key = unknown> {
@@ -226,7 +227,13 @@ export function translateWorkerOptions(
   return {
     topic,
     group,
-    consumer: { ...consumer, topicsFromBeginning: retryTopics, isWorker: true, exactlyOnce },
+    consumer: {
+      ...consumer,
+      topicsFromBeginning: retryTopics,
+      isWorker: true,
+      exactlyOnce,
+      isErased: (context, record) => isErased({ context, sourceTopic: topic }, record),
+    },
     run: { concurrency, maxAheadRecords, retry },
     attempts,
     retryDecodeErrors: options.retryDecodeErrors,
