@@ -5,7 +5,7 @@ import { equalBytes } from '../../base/bytes.ts'
 import type { ResponseOf } from '../../formats/protocol/api.ts'
 import type { append } from '../../formats/protocol/keys/key-apis.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
-import type { Offset } from '../../model/ids.ts'
+import { type Offset, partitionKey } from '../../model/ids.ts'
 import { JOB_IDS_METADATA_VERSION } from '../../model/metadata-format-changes.ts'
 import { requireFinalized } from '../cluster/require-finalized.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
@@ -114,13 +114,14 @@ export class JobIds {
 
   /** Call after each search. A record that arrives later was unfinished during the request, so it needs no check. */
   async findFinished(all: readonly JobItem[]): Promise<void> {
-    const items = all.filter(
-      (item) =>
-        item.request.job?.isUntilFinished &&
-        item.search!.own === null &&
-        !this.isFree(item) &&
-        !this.#errors.has(item),
-    )
+    const isTaken = (item: JobItem): boolean =>
+      item.request.job?.isUntilFinished === true &&
+      item.search!.own === null &&
+      !this.isFree(item) &&
+      !this.#errors.has(item)
+    for (const item of all.filter((one) => one.request.key !== null && isTaken(one)))
+      await this.#finishIfErased(item).catch((thrown: unknown) => this.#fail([item], thrown))
+    const items = all.filter(isTaken)
     if (items.length === 0) return
     const offsets = [...new Set(items.map(({ search }) => search!.original!.offset))]
     try {
@@ -173,6 +174,20 @@ export class JobIds {
       ?.then((result) => (result instanceof VltavaError ? null : result))
     const added = other ?? (add && this.#add(name, { key, id: item.id, add, batch: item.batch }))
     return added?.then((result) => toResult(item, result, freeBelow)) ?? null
+  }
+
+  /** No queue delivers an erased job, but its state lists the job as unfinished until a worker gets that far. */
+  async #finishIfErased({ request: { key }, search }: JobItem): Promise<void> {
+    const role = this.#role
+    const { offset } = search!.original!
+    const index = this.#services.registry.find(partitionKey(role.topicId, role.partition))?.keyIndex
+    if (!index || offset >= index.unerasedFrom) return
+    const marker = await index.latestErasure(key, { startOffset: offset + 1, endOffset: index.coveredBelow })
+    if (marker === null) return
+    // The marker may still be truncated, but an earlier leader may also have confirmed it.
+    if (marker >= role.highWatermark)
+      throw new VltavaError('KEY_INDEX_LOADING', 'The erasure of the key awaits its commit; try again.')
+    this.#finished.add(offset)
   }
 
   get #remainingMs(): number {
