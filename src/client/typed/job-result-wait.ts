@@ -181,7 +181,7 @@ async function runWait<T extends object>(
   ).finally(() => client.jobWaits.count--)
   if (!(outcome instanceof VltavaError)) return outcome
   if (outcome.code !== 'REQUEST_TIMED_OUT') throw outcome
-  const detail = `${method}: waited ${timeoutMs} ms for the job, which is not cancelled. ${reason}`
+  const detail = `${method}: waited ${timeoutMs} ms for the job. This timeout does not cancel it. ${reason}`
   throw new VltavaError(outcome.code, detail)
 }
 

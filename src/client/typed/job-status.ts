@@ -78,7 +78,7 @@ const UNKNOWN: JobStatus = {
 }
 
 export async function findJob(call: Call, query: JobQuery): Promise<FoundJob> {
-  const { client, queue } = query
+  const { queue } = query
   const found = await fetchStatus(call, queue, query.job)
   const { state, receipt, lastError } = found.status
   // A job that was cancelled can have replays from before a reset of its queue.
@@ -95,27 +95,45 @@ export async function findJob(call: Call, query: JobQuery): Promise<FoundJob> {
     // It has ended since its state was read, and another replay may not have.
     if (isUnfinished(described.state) && !isUnfinished(replay.status.state)) return await findJob(call, query)
     const status = { ...replay.status, lastError: replay.status.lastError ?? lastError, receipt }
-    return { ...replay, status, otherReplays }
+    if (status.state !== 'cancelled') return { ...replay, status, otherReplays }
+    // The next replay of the dead letters would deliver a job that still has a pending one.
+    const failure = await findFailure(call, query, receipt, call.remainingMs)
+    if (failure instanceof VltavaError && failure.retriable) throw failure
+    return failure === null || failure instanceof VltavaError
+      ? { ...replay, status, otherReplays }
+      : { ...found, status: { ...status, ...failure }, otherReplays: [...otherReplays, described.address] }
   }
   if (state === 'cancelled') return { ...found, otherReplays }
   if (state === 'failed' && lastError !== null) return found
-  const letter = await attemptWithin(
+  const failure = await findFailure(
     call,
+    query,
+    receipt,
     Math.min(LETTER_SEARCH_MAX_MS, call.remainingMs / 2),
-    async (part, signal) => {
-      const { topics } = (await fetchQueue(part, queue)).response
-      const deadLetterTopic = topics.find(({ topic }) => topic === receipt.topic)?.policy.deadLetterTopic
-      return deadLetterTopic ? await findLetter({ client, queue, signal }, receipt, deadLetterTopic) : null
-    },
   )
-  if (letter === null || letter instanceof VltavaError) return found
-  const { name, message } = letter.error
-  const failure = {
-    state: 'failed',
-    attempt: letter.attempts,
-    lastError: name === null ? message : `${name}: ${message}`,
-  } as const
+  if (failure === null || failure instanceof VltavaError) return found
   return { ...found, status: { ...found.status, ...failure } }
+}
+
+/** What the job's pending dead letter reports; null if it has none. */
+function findFailure(
+  call: Call,
+  { client, queue }: JobQuery,
+  job: NonNullable<JobStatus['receipt']>,
+  timeoutMs: number,
+): Promise<Pick<JobStatus, 'state' | 'attempt' | 'lastError'> | VltavaError | null> {
+  return attemptWithin(call, timeoutMs, async (part, signal) => {
+    const { topics } = (await fetchQueue(part, queue)).response
+    const deadLetterTopic = topics.find(({ topic }) => topic === job.topic)?.policy.deadLetterTopic
+    const letter = deadLetterTopic ? await findLetter({ client, queue, signal }, job, deadLetterTopic) : null
+    if (letter === null) return null
+    const { name, message } = letter.error
+    return {
+      state: 'failed',
+      attempt: letter.attempts,
+      lastError: name === null ? message : `${name}: ${message}`,
+    } as const
+  })
 }
 
 /** A cancellation that is only stored is repeated, because the response also waits for the previous leader's lease. */

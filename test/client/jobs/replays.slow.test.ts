@@ -44,6 +44,20 @@ describe('a job with several replays', () => {
       expect((await job.status()).state).toBe('succeeded')
     }))
 
+  it('one has left a pending dead letter -> the other is cancelled, but the job is failed until that letter is skipped', () =>
+    run(async (world) => {
+      const { client, jobs, handler, until } = world
+      await replay(world, 2)
+      await jobs.work(queue, handler, { limit: 1, concurrency: 1 }).done
+      await until(async () => (await client.deadLetters.describe(source)).total === 2)
+      world.started.length = 0
+      const job = world.job('a', 'ada')
+      expect((await job.cancel()).state).toBe('failed')
+      await expectOnlyLaterJobRuns(world)
+      await client.deadLetters.skip(source)
+      expect((await job.status()).state).toBe('cancelled')
+    }))
+
   it('a reset delivers the job itself again -> a cancellation covers it and its replays', () =>
     run(async (world) => {
       await replay(world, 2)
