@@ -84,7 +84,8 @@ export class UpdateValue {
       throw plain instanceof VltavaError ? plain : this.#refusal(choice.corrupted, problem)
     }
     if (this.#options.replace !== false) return choice
-    const { lost, transformed } = choice.doubts
+    const { lost, dropped, transformed } = choice.doubts
+    if (dropped !== undefined) throw this.#refusal(dropped, DOUBTS.dropped)
     if (lost !== undefined) throw this.#refusal(lost, DOUBTS.lost)
     return { reading: choice.reading, doubts: { transformed } }
   }

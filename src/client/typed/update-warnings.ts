@@ -13,8 +13,11 @@ export const DOUBTS = {
   supplied: `the function returned the value that the schema supplies, so it is not stored, and another schema may read another value. ${CHOOSE}`,
   guessed: `this looks like the schema's output for a removed item, so that item's input is stored. ${CHOOSE}`,
   lost: 'stored fields that the schema does not know may be lost here. To keep them, modify items of arrays in place, give each an "id", or let the schema keep unknown fields. Pass replace: true if they may go',
+  dropped:
+    'the schema does not know this stored field, and would misread the value beside it, so it is lost. To keep it, let the schema keep unknown fields. Pass replace: true if it may go',
   transformed: "the schema transforms or reshapes this, and the function's result is stored as its input",
-  unstable: 'the schema gives another value for each read, and storing one does not change that',
+  unstable:
+    'the schema gives another value for each read, or a time that it may take from the clock, and update finds no input that stores it. If it is a default, return its input from the function',
   codec:
     'the codec does not encode the value to the bytes that it was decoded from, so what it leaves out is lost. Pass replace: true if that is intended',
 } as const

@@ -4,6 +4,7 @@ import { groupBy } from '../../base/group-by.ts'
 import {
   fingerprint,
   hasToJson,
+  isFullyVisible,
   isInstance,
   isRecord,
   isSameValue,
@@ -14,13 +15,17 @@ import type { Path } from './value-paths.ts'
 
 /** A part of the schema's output as it was before the function ran, and what is stored in its place. */
 interface Part {
-  /** undefined for a default or a computed field. */
+  /** undefined for a default, a computed field, or a part whose input is unknown. */
   readonly stored: unknown
   /** Only its identity is still valid. */
   readonly output: unknown
   readonly fingerprint: string
   /** The name of its field and the `id` beside it, which a copy of its object has too. */
   readonly place: string
+  /** Its input does not correspond to it field by field or index by index, so only the whole input can be put back. */
+  readonly isOpaque: boolean
+  /** It is inside an opaque part. */
+  readonly isInner: boolean
   readonly fields?: ReadonlyMap<string, Part>
   readonly items?: readonly Part[]
 }
@@ -33,7 +38,7 @@ export interface Untouched {
   readonly path: Path
   readonly stored: unknown
   readonly returned: unknown
-  /** An unknown field's object is not the one that the function got, or an input is that of a removed object with the same output. */
+  /** An unknown field's object is not the one that the function got, an input is that of a removed object with the same output, or a default is inside an opaque part or that of a removed object. */
   readonly isGuess: boolean
 }
 
@@ -44,17 +49,28 @@ export class MergeBase {
   readonly root: Part
 
   constructor(stored: unknown, output: unknown) {
-    this.root = this.#toPart(stored, output, '')
+    this.root = this.#toPart(stored, output, '', false)
   }
 
-  #toPart(stored: unknown, output: unknown, place: string): Part {
-    let part: Part = { stored, output, place, fingerprint: fingerprint(output) }
-    if (isRecord(stored) && isRecord(output)) {
-      const toField = (key: string): Part =>
-        this.#toPart(ownValue(stored, key), output[key], placeOf(output, key))
-      part = { ...part, fields: new Map(Object.keys(output).map((key) => [key, toField(key)])) }
-    } else if (Array.isArray(stored) && Array.isArray(output) && stored.length === output.length)
-      part = { ...part, items: stored.map((item, i) => this.#toPart(item, output[i], `${place}[]`)) }
+  #toPart(stored: unknown, output: unknown, place: string, isInner: boolean): Part {
+    const byId = Array.isArray(stored) && Array.isArray(output) ? storedItemsById(stored, output) : []
+    const isOpaque =
+      Array.isArray(stored) && Array.isArray(output)
+        ? stored.length !== output.length || byId.some((item, i) => item !== stored[i])
+        : !isRecord(stored) || !isRecord(output)
+    let part: Part = { stored, output, place, isOpaque, isInner, fingerprint: fingerprint(output) }
+    const toChild = (key: string | number, childPlace: string): Part => {
+      const input = isOpaque ? (typeof key === 'number' ? byId[key] : undefined) : ownValue(stored, key)
+      return this.#toPart(input, ownValue(output, key), childPlace, isInner || isOpaque)
+    }
+    // No stored value limits the depth of an opaque part, which may have a cycle.
+    if (isRecord(output) && (!isOpaque || isFullyVisible(output)))
+      part = {
+        ...part,
+        fields: new Map(Object.keys(output).map((key) => [key, toChild(key, placeOf(output, key))])),
+      }
+    else if (Array.isArray(output) && (!isOpaque || isFullyVisible(output)))
+      part = { ...part, items: Array.from(output.keys(), (i) => toChild(i, `${place}[]`)) }
     if (typeof output === 'object' && output !== null && stored !== undefined)
       this.partsByOutput.set(output, part)
     this.parts.push(part)
@@ -65,7 +81,7 @@ export class MergeBase {
 /** The comparison of a function's result with what the function got. */
 export class Merge {
   readonly untouched: Untouched[] = []
-  /** Changed values that the schema transforms or reshapes, and whose type does not show whether they are an input or an output. */
+  /** Changed values that the schema transforms or reshapes, and copies of its outputs, whose type does not show whether they are an input or an output. */
   readonly transformed: { readonly path: Path; readonly isCollection: boolean }[] = []
   /** A new object that may be the copy of a removed one, whose unknown fields it lacks. */
   readonly possibleCopy: Path | undefined
@@ -78,7 +94,11 @@ export class Merge {
     this.#base = base
     this.#compare(base.root, result, [], '')
     const removed = base.parts.filter((part) => !this.#found.has(part))
-    this.#guessInputs(removed.filter(isTransformed))
+    this.#guessInputs(removed.filter((part) => isTransformed(part) || part.stored === undefined))
+    const outputs = new Set(base.parts.filter(isTransformed).map((part) => part.fingerprint))
+    for (const { value, path } of this.added)
+      if (typeof value !== 'object' && outputs.has(fingerprint(value)))
+        this.transformed.push({ path, isCollection: false })
     this.possibleCopy = this.#findPossibleCopy(removed.filter(hasUnknownFields))
   }
 
@@ -86,13 +106,12 @@ export class Merge {
     const part = inPlace?.output === value ? inPlace : (this.#base.partsByOutput.get(value) ?? inPlace)
     if (part === undefined) this.added.push({ value, path, place })
     else this.#found.add(part)
-    if (part !== undefined && isLeaf(part)) {
+    if (part?.isOpaque) {
       if (part.fingerprint === fingerprint(value)) {
-        const kind = part.stored === undefined ? 'default' : 'input'
-        if (!isSameValue(part.stored, value))
-          this.untouched.push({ kind, path, stored: part.stored, returned: value, isGuess: false })
+        this.#passOn(part, value, path)
         return
       }
+      if (part.isInner && part.stored === undefined) this.added.push({ value, path, place })
       if (isTransformed(part) && mayBeOutput(part, value))
         this.transformed.push({ path, isCollection: typeof value === 'object' })
     }
@@ -104,8 +123,21 @@ export class Merge {
     else if (hasToJson(value) && part?.fields !== undefined) this.#compare(part, value.toJSON(), path, place)
   }
 
+  #passOn(part: Part, returned: unknown, path: Path): void {
+    const { stored, isInner } = part
+    if (stored !== undefined && !isSameValue(stored, returned))
+      this.untouched.push({ kind: 'input', path, stored, returned, isGuess: false })
+    else if (returned !== undefined && (stored === undefined || isInner))
+      this.untouched.push({ kind: 'default', path, stored: undefined, returned, isGuess: isInner })
+    const within = new Set([part])
+    for (const one of within) {
+      this.#found.add(one)
+      for (const child of one.fields?.values() ?? one.items ?? []) within.add(child)
+    }
+  }
+
   #compareFields(part: Part | undefined, value: Readonly<Record<string, unknown>>, path: Path): void {
-    const stored = part?.fields === undefined ? {} : (part.stored as typeof value)
+    const stored = part?.fields === undefined || part.isOpaque ? {} : (part.stored as typeof value)
     for (const key of Object.keys({ ...stored, ...value })) {
       const field = part?.fields?.get(key)
       if (field !== undefined || Object.hasOwn(value, key))
@@ -123,9 +155,14 @@ export class Merge {
     }
   }
 
-  /** An item is recognized by its identity, its contents or its `id`. Its index proves nothing: another item may have replaced it. */
+  /** An item is recognized by its identity, its contents or its `id`. Its index alone proves nothing: another item may have replaced it. */
   #matchItems(parts: readonly Part[], values: readonly unknown[]): (Part | undefined)[] {
-    const matches = values.map((item) => this.#base.partsByOutput.get(item))
+    // Equal outputs in a tuple come from different schemas. Equal JSON numbers may have different digits, and may have swapped.
+    const inPlace = (item: unknown, i: number): Part | undefined =>
+      parts.length === values.length && parts[i]!.output === item && !(parts[i]!.stored instanceof JsonNumber)
+        ? parts[i]
+        : undefined
+    const matches = values.map((item, i) => this.#base.partsByOutput.get(item) ?? inPlace(item, i))
     const unmatched = new Set(parts)
     for (const part of matches) if (part !== undefined) unmatched.delete(part)
     for (const [ofPart, ofItem] of unmatched.size === 0 ? [] : ITEM_LABELS) {
@@ -150,10 +187,11 @@ export class Merge {
       if (!(alike[0]!.stored instanceof JsonNumber) || areStoredAlike(alike))
         inputs.set(label, alike[0]!.stored)
     for (const { value, path, place } of this.added) {
-      const stored =
-        isRecord(value) || Array.isArray(value) ? undefined : inputs.get(`${place}=${fingerprint(value)}`)
-      if (stored !== undefined)
-        this.untouched.push({ kind: 'input', path, stored, returned: value, isGuess: true })
+      const label = isRecord(value) || Array.isArray(value) ? '' : `${place}=${fingerprint(value)}`
+      if (value === undefined || !inputs.has(label)) continue
+      const stored = inputs.get(label)
+      const kind = stored === undefined ? 'default' : 'input'
+      this.untouched.push({ kind, path, stored, returned: value, isGuess: true })
     }
   }
 
@@ -186,16 +224,20 @@ function areStoredAlike(parts: readonly Part[]): boolean {
   return parts.every(({ stored }) => isSameValue(stored, parts[0]!.stored))
 }
 
-function isLeaf({ fields, items }: Part): boolean {
-  return fields === undefined && items === undefined
+/** For each item of the output, the only stored item with its `id`. Empty if one has none, as when the schema transforms ids. */
+function storedItemsById(stored: readonly unknown[], output: readonly unknown[]): unknown[] {
+  const byId = groupBy(stored, (item) => ownValue(item, 'id') ?? null)
+  byId.delete(null)
+  const matches = output.map((item) => byId.get(ownValue(item, 'id') ?? null) ?? [])
+  return matches.every((alike) => alike.length === 1) ? matches.map(([item]) => item) : []
 }
 
 function isTransformed(part: Part): boolean {
-  return isLeaf(part) && part.stored !== undefined && fingerprint(part.stored) !== part.fingerprint
+  return part.isOpaque && part.stored !== undefined && fingerprint(part.stored) !== part.fingerprint
 }
 
-function hasUnknownFields({ stored, fields }: Part): boolean {
-  return fields !== undefined && Object.keys(stored as object).some((key) => !fields.has(key))
+function hasUnknownFields({ stored, fields, isOpaque }: Part): boolean {
+  return !isOpaque && fields !== undefined && Object.keys(stored as object).some((key) => !fields.has(key))
 }
 
 function mayBeOutput({ stored, output }: Part, value: unknown): boolean {

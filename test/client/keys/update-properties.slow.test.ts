@@ -16,6 +16,14 @@ function fieldsOf(clock: { nowMs: number; serial: number }): [string, z.ZodType,
     ['serial', z.number().default(() => clock.serial++), [undefined, -1]],
     ['createdMs', z.number().default(() => clock.nowMs), [undefined, 5]],
     ['price', z.int().transform((cents) => cents / 100), [0, 700, 1_250]],
+    [
+      'fee',
+      z
+        .number()
+        .default(300)
+        .transform((cents) => cents / 100),
+      [undefined, 900],
+    ],
     ['mail', z.string().toLowerCase(), ['ada', 'Ada', 'ADA']],
     ['at', z.coerce.date(), ['2024-01-01T02:00:00+02:00', '2024-01-01T00:00:00.000Z']],
     ['color', z.enum(['red', 'blue']).catch('red'), ['red', 'blue', 'pink']],

@@ -81,6 +81,16 @@ const Plan = z.object({ n, plan: z.string().default('free') })
 const Stamped = z.object({ n, at: n.default(() => nowMs) })
 const Identified = z.object({ n, id: z.string().default(() => crypto.randomUUID()) })
 const Variants = z.union([z.object({ n: z.literal(1) }), z.object({ n, x: z.string().optional() })])
+const cents = n.transform((value) => value / 100)
+const price = n.default(500).transform((value) => value / 100)
+const randomId = z.string().default(() => crypto.randomUUID())
+const seconds = n.default(() => nowMs / 1_000)
+const Prefixed = z.object({ n, id: randomId.transform((id) => `u_${id}`) })
+const Dated = z.object({ n, at: seconds.transform((at) => new Date(at * 1_000)) })
+const Item = z.object({ id: n, n, price: cents })
+const ITEMS = [2, 1].map((id) => ({ id, n: 0, price: 100 * id, x: id }))
+const UNSTORED = 'finds no input that stores it'
+const TWICE = 'the schema would transform it a second time'
 const STAYS = 'so it stays'
 const NOT_STORED = 'so it is not stored'
 const LOST = 'may be lost'
@@ -108,7 +118,7 @@ const STORED: [name: string, schema: StandardSchema, stored: unknown, change: Ch
   ['a function that ignores the value', Counter, A, () => ({ n: 0 }), { n: 0, x: 'a' }, `x: the schema does not know`],
   ['an unknown field that is set to undefined', Counter, A, (one) => ({ ...one, x: undefined }), { n: 1 }],
   ['an unknown field with an inherited name', Counter, { n: 1, constructor: 7 }, count, { n: 2, constructor: 7 }, STAYS],
-  ['an unknown field that another variant reads', Variants, A, count, { n: 2 }, LOST],
+  ['an unknown field that another variant reads', Variants, A, count, { n: 2 }, 'would misread the value beside it'],
   ['a removed field', z.object({ n: n.optional() }), A, () => ({}), { x: 'a' }, STAYS],
   ['nested objects that swap', z.object({ a: Counter, b: Counter }), { a: A, b: B }, ({ a, b }) => ({ a: b, b: a }), { a: B, b: A }],
   ['a result of a class', Counter, A, () => new (class { toJSON = () => ({ n: 2 }) })(), { n: 2, x: 'a' }, STAYS],
@@ -142,15 +152,35 @@ const STORED: [name: string, schema: StandardSchema, stored: unknown, change: Ch
   ['a copied item with a transform', z.array(Priced), [{ n: 1, price: 500 }], (all) => all.map(count), [{ n: 2, price: 500 }], "that item's input"],
   ['a new item with the fallback of a removed one', z.array(z.object({ n, x: z.enum(['z']).catch('z') })), [A], () => [{ n: 2, x: 'z' }], [{ n: 2, x: 'z' }]],
   ['a new item beside an output that is no valid input', z.array(Priced), [{ n: 1, price: 250 }], (all) => [...all, { n: 2, price: 700 }], [{ n: 1, price: 250 }, { n: 2, price: 700 }]],
-  ['an input that equals the output of a removed field elsewhere', z.object({ a: z.array(Priced), b: z.array(z.object({ price: n.transform((price) => -price) })) }), { a: [{ n: 1, price: 500 }], b: [] }, () => ({ a: [], b: [{ price: 5 }] }), { a: [], b: [{ price: 5 }] }],
+  ['an input that equals the output of a removed field elsewhere', z.object({ a: z.array(Priced), b: z.array(z.object({ price: n.transform((price) => -price) })) }), { a: [{ n: 1, price: 500 }], b: [] }, () => ({ a: [], b: [{ price: 5 }] }), { a: [], b: [{ price: 5 }] }, TRANSFORMED],
   ['a copy that moves to another list', z.object({ a: Counters, b: Counters }), { a: [A], b: [] }, ({ a }) => ({ a: [], b: a.map(count) }), { a: [], b: [{ n: 2 }] }, LOST],
   ['an array that the schema filters', z.array(n).transform((all) => all.filter(Boolean)), [0, 1], (all) => [...all, 2], [1, 2], TRANSFORMED],
   ['an array that the schema sorts', z.array(n).transform((all) => all.toSorted((a, b) => a - b)), [3, 1], ([, last]) => [5, last], [5, 3], TRANSFORMED],
+  ['a transformed default in a changed default', z.object({ m: z.object({ price, n: n.default(0) }).prefault({}) }), {}, ({ m }) => ({ m: count(m) }), { m: { n: 1 } }, NOT_STORED],
+  ['a plain default in a changed default', z.object({ m: Plan.prefault({ n: 0 }) }), {}, ({ m }) => ({ m: count(m) }), { m: { n: 1, plan: 'free' } }],
+  ['a transformed default beside a random one', z.object({ n, price, id: randomId }), { n: 1 }, count, { n: 2, id: expect.any(String) }],
+  ['a transformed default of a copied item', z.array(z.object({ n, price })), [{ n: 1 }], (all) => all.map(count), [{ n: 2 }], NOT_STORED],
+  ['a computed field beside a random default', Identified.transform((one) => ({ ...one, twice: 2 * one.n })), { n: 1 }, count, { n: 2, twice: 2, id: expect.any(String) }],
+  ['a sorted default beside a transform', z.object({ price: cents, all: z.array(n).default([2]).transform((all) => all.toSorted((a, b) => a - b)) }), { price: 500 }, inPlace(({ all }) => all.push(1)), { price: 500, all: [2, 1] }],
+  ['equal outputs in a tuple', z.tuple([cents, n]), [100, 1], ([first]) => [first, 2], [100, 2]],
+  ['a second copy of an item with a transform', z.array(Priced), [{ n: 1, price: 500 }], ([one]) => [one, count(one)], [{ n: 1, price: 500 }, { n: 2, price: 5 }], `[1].price: the schema ${TRANSFORMED}`],
+  ['items with ids that the schema sorts', z.array(Item).transform((all) => all.toSorted((a, b) => a.id - b.id)), ITEMS, inPlace(([one]) => one.n++), [{ ...ITEMS[1], n: 1 }, ITEMS[0]], TRANSFORMED],
+  ['items that the schema reverses, passed on', z.object({ n, all: z.array(Item).transform((all) => all.toReversed()) }), { n: 1, all: ITEMS }, count, { n: 2, all: ITEMS }],
+  ['items whose ids the schema transforms', z.array(z.object({ id: n.transform((id) => id + 1), n })), [{ id: 1, ...A }, { id: 2, ...B }], inPlace(([one]) => one.n++), [{ id: 1, ...A, n: 2 }, { id: 2, ...B }]],
+  ['a random default in a sorted array that is passed on', z.object({ n, all: z.array(z.object({ id: n, tag: randomId })).transform((all) => all.toSorted((a, b) => a.id - b.id)) }), { n: 1, all: [{ id: 2 }, { id: 1 }] }, count, { n: 2, all: [1, 2].map((id) => ({ id, tag: expect.any(String) })) }, TRANSFORMED],
+  ['a computed fraction with as many digits as a time', Counter.transform((one) => ({ ...one, third: one.n / 3 })), { n: 1 }, count, { n: 2 }],
+  ['seconds from the clock that become a Date', Dated, { n: 1 }, count, { n: 2, at: expect.any(Number) }],
+  ['the same for an absent key', Dated, null, () => ({ n: 1 }), { n: 1, at: expect.any(Number) }],
+  ['seconds from the clock that become milliseconds', z.object({ n, at: seconds.transform((at) => at * 1_000) }), { n: 1 }, count, { n: 2, at: expect.any(Number) }],
 ]
 
 // biome-ignore format: one row a line
 const REFUSED: [name: string, schema: StandardSchema, stored: unknown, change: Change, message: string][] = [
   ['a field that would be transformed twice', Priced.transform((one) => ({ ...one, total: one.n * one.price })), { n: 1, price: 500 }, count, 'price: the schema would transform it a second time'],
+  ['a required field in a changed default', z.object({ m: z.object({ n, price: cents }).default({ n: 0, price: 5 }) }), {}, ({ m }) => ({ m: count(m) }), `m.price: ${TWICE}`],
+  ['a random default with a transform', Prefixed, { n: 1 }, count, `id: ${TWICE}`],
+  ['a transform in an array that the schema filters', z.array(cents).transform((all) => all.filter(Boolean)), [0, 500], (all) => [...all, 700], `[0]: ${TWICE}`],
+  ['items that the schema reverses', z.array(z.object({ id: n, n })).transform((all) => all.toReversed()), ITEMS, inPlace(([one]) => one.n++), TWICE],
   ['a change of a private field', z.object({ n: n.transform((value) => new Secret(value)) }), A, inPlace((one) => one.n.increment()), 'invalid value'],
   ['an invalid change', Counter, A, () => ({ n: 'two' }), 'invalid value: n:'],
   ['a missing return', Counter, A, () => {}, 'it is undefined'],
@@ -220,6 +250,29 @@ describe('update with a schema whose output is not what is stored', () => {
     await client.topic('t', { value: json(schema) }).update('k', () => ({ n: 2 }), { replace: false })
     expect((await raw.get('k'))?.value).toEqual({ n: 2, x: 'a' })
     expect(warnings).toEqual([expect.stringContaining('nonce: the schema gives another value')])
+  })
+
+  it.each<[string, StandardSchema]>([
+    ['a random id with a transform', Prefixed],
+    ['a time with an unknown transform', z.object({ n, at: seconds.transform((at) => `at ${at}`) })],
+    ['a Date that JSON cannot store', z.object({ n, at: z.date().default(() => new Date(nowMs)) })],
+    ['a renamed time', Stamped.transform(({ n, at }) => ({ n, createdAt: at }))],
+  ])('a generated default that cannot be stored, %s -> a warning', async (_, schema) => {
+    const { client, warnings } = warnedClient()
+    await client.topic('t', { value: json(), tombstones: true }).append('k', [null])
+    await client.topic('t', { value: json(schema) }).update('k', () => ({ n: 1 }))
+    expect(warnings).toEqual([expect.stringContaining(UNSTORED)])
+  })
+
+  it('msgpack, and a Date from a clock that moves on, whose input is text -> the time that the function saw', async () => {
+    let readsCount = 0
+    const iso = z.iso.datetime().transform((at) => new Date(at))
+    const schema = z.object({ n, at: iso.default(() => new Date(readsCount++)) })
+    expect(await updateStored(msgpack(schema), { n: 1 }, count, { rawCodec: msgpack() })).toEqual({
+      stored: { n: 2, at: new Date(0).toJSON() },
+      error: null,
+      warnings: [],
+    })
   })
 
   it.each(REFUSED)('%s -> refused', async (_, schema, stored, change, message) => {
