@@ -130,7 +130,7 @@ export class TimerErasure {
       const batch = payload.subarray(end - request.batchBytes, end)
       try {
         const id = validate(this.#services, role, request, batch)
-        if (index === null) throw new VltavaError('KEY_INDEX_LOADING')
+        if (index === null || !index.isOpen) throw new VltavaError('KEY_INDEX_LOADING')
         const search = new ItemSearch({ replica: role, index }, { request, batch, id, sendId: null })
         const open = new Map(timers.partitions.map(({ partition }) => [partition, null]))
         valid.push({ request, search, open, error: null })

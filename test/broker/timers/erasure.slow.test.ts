@@ -1,10 +1,12 @@
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
+import { AssertionError } from '../../../src/base/assert.ts'
 import { deferred } from '../../../src/base/async/deferred.ts'
 import { Peers } from '../../../src/broker/cluster/peers.ts'
 import { eraseKeys } from '../../../src/formats/protocol/keys/erasure-apis.ts'
 import { partitionForKey } from '../../../src/formats/record/key-partition.ts'
 import { text } from '../../../src/index.ts'
 import type { MemoryFileSystem } from '../../../src/io/storage/files/memory-file-system.ts'
+import { KeyIndex } from '../../../src/io/storage/keys/key-index.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
 import { TIMERS_TOPIC } from '../../../src/model/topic-name.ts'
 import { startCluster } from '../../../src/testing/index.ts'
@@ -68,6 +70,26 @@ function holdFirst(
 }
 
 describe('an erasure and the timers of its key', () => {
+  it('the key index is not open yet -> the erasure succeeds at a retry', async () => {
+    const cluster = await startCluster({ brokers: 1 })
+    onTestFinished(() => cluster.stop())
+    const users = cluster.client().topic(topic, { value: text() })
+    await users.create({ partitions: 1, keyIndex: true })
+    await users.send('delayed', { key, delay: '1d' })
+    const isOpen = vi.spyOn(KeyIndex.prototype, 'isOpen', 'get').mockImplementation(() => {
+      reopen()
+      return false
+    })
+    const hasher = vi.spyOn(KeyIndex.prototype, 'hasher', 'get').mockImplementation(() => {
+      throw new AssertionError('the key index is open')
+    })
+    const reopen = (): void => {
+      for (const spy of [isOpen, hasher]) spy.mockRestore()
+    }
+    onTestFinished(reopen)
+    expect(await users.erase(key)).toMatchObject({ offset: 0 })
+  })
+
   it('one of each kind -> none is published, the others are, and a day later no file has a value', async () => {
     const cluster = await startCluster({ brokers: 3 })
     onTestFinished(() => cluster.stop())
