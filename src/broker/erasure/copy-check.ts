@@ -12,6 +12,8 @@ import { TIMERS_TOPIC } from '../../model/topic-name.ts'
 import type { BrokerContext } from '../feature/broker-feature.ts'
 import type { JobErrorEraser } from '../queues/job-error-eraser.ts'
 import type { LetterEraser } from '../upkeep/letter-eraser.ts'
+import type { LetterPartition } from '../upkeep/letter-replicas.ts'
+import { mayHaveLostLetters } from '../upkeep/stored-letters.ts'
 import { mayHaveReplacedRecords } from '../upkeep/uncompacted-records.ts'
 import { findResultsByKey } from './results-by-key.ts'
 
@@ -21,7 +23,7 @@ export type Copy = CopiesResponse['copies'][number]
 
 export interface CopyCheckOptions extends BrokerContext {
   readonly directory: LogDirectory
-  readonly letters: Pick<LetterEraser, 'findCopies'>
+  readonly letters: Pick<LetterEraser, 'findCopies' | 'replicas'>
   readonly jobErrors: Pick<JobErrorEraser, 'check'>
 }
 
@@ -38,11 +40,12 @@ export class CopyCheck {
   async checkCopies(erasure: Erasure): Promise<CopiesResponse> {
     const topic = this.#options.image().topics.get(erasure.topicId)?.name
     if (topic === undefined) throw new VltavaError('UNKNOWN_TOPIC_ID')
-    const [letters, results, errors] = await Promise.all([
+    const [letters, results] = await Promise.all([
       this.#options.letters.findCopies({ ...erasure, topic }),
       findResultsByKey(this.#options, { ...erasure, topic }),
-      this.#checkJobErrors(erasure, topic),
     ])
+    // After the letters, because the error of a letter can be removed only once the letter is gone.
+    const errors = await this.#checkJobErrors(erasure, topic, letters.holders)
     const copies: Copy[] = [...results.copies, ...errors.copies]
     for (const { topic, isChecked } of letters.copies)
       copies.push({ topic, reason: isChecked ? 'scheduled' : 'unreachable', path: null })
@@ -51,7 +54,16 @@ export class CopyCheck {
       const path = await this.#findStrayFile(holder, true)
       if (path !== null) copies.push({ topic: holder.topic, reason: 'other-file', path })
     }
-    if (copies.length === 0 && holders.length > 0) await this.#options.directory.checkpointJournal()
+    const { replicas } = this.#options.letters
+    const { former } = replicas
+    for (const replica of copies.length === 0 ? former : []) {
+      const path = await this.#findStrayFile(replica, false)
+      if (path !== null) copies.push({ topic: replica.topic, reason: 'other-file', path })
+    }
+    if (copies.length === 0 && holders.length + former.length > 0) {
+      await this.#options.directory.checkpointJournal()
+      for (const replica of former) replicas.forget(replica)
+    }
     // One entry for each topic keeps the response small.
     return {
       copies: [...new Map(copies.map((copy) => [copy.topic, copy])).values()],
@@ -98,16 +110,23 @@ export class CopyCheck {
     return null
   }
 
-  /** Removes the errors that are still there, for the erased partition and its retry topics as far as this broker leads them. */
+  /** Removes the errors that are still there, for the erased partition and those with letters, as far as this broker leads them. */
   async #checkJobErrors(
     { topicId, partition, erasedAtMs }: Erasure,
     topic: string,
+    holders: readonly LetterPartition[],
   ): Promise<{ readonly copies: readonly Copy[]; readonly untilMs: number | null }> {
     const { registry, jobErrors } = this.#options
     let untilMs: number | null = null
-    for (const { leader } of Array.from(registry.hostedPartitions)) {
-      const isSource = leader?.topicId === topicId && leader.partition === partition
-      if (leader === null || !(isSource || mayBeRetryTopicOf(leader.limits.topicName ?? '', topic))) continue
+    const letterTopics = new Set(holders.map((holder) => holder.topic))
+    for (const { leader, log } of Array.from(registry.hostedPartitions)) {
+      if (leader === null) continue
+      const name = leader.limits.topicName ?? ''
+      const isSource = leader.topicId === topicId && leader.partition === partition
+      // A partition that has never lost a letter still has those of its errors, and the search for letters reports them.
+      const hasLostLetters =
+        mayHaveLostLetters(name, log) || (letterTopics.has(name) && log.logStartOffset > 0)
+      if (!(isSource || hasLostLetters || mayBeRetryTopicOf(name, topic))) continue
       try {
         const removedByMs = await jobErrors.check(leader, erasedAtMs)
         if (removedByMs !== null) untilMs = Math.max(untilMs ?? 0, removedByMs)

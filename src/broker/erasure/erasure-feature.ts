@@ -11,6 +11,7 @@ export function erasureFeature(
   const copies = new CopyCheck(options)
   return {
     addHandlers: (router) => new ErasureStatus({ ...options, copies }).addHandlers(router),
+    onImage: () => parts.letters.replicas.onImage(context.registry.appliedImage, context.nodeId),
     memory: () => ({}),
   }
 }

@@ -1,9 +1,11 @@
 // Handles the `find-erasures` API. Its callers hold copies of this partition's records, such as dead letters, and act on the response
 // for good: they deliver a copy, or remove it. So it covers every acknowledged erasure, and none that could still be truncated.
 import { forEachConcurrently } from '../../base/async/for-each-concurrently.ts'
+import { equalBytes } from '../../base/bytes.ts'
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
 import { fromWireError } from '../../formats/protocol/error-schema.ts'
 import type { findErasures } from '../../formats/protocol/keys/erasure-apis.ts'
+import { readErasureMarker } from '../../io/storage/keys/erasure-markers.ts'
 import type { KeyIndex } from '../../io/storage/keys/key-index.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
@@ -18,6 +20,7 @@ import {
 } from './key-requests.ts'
 
 type Request = RequestOf<typeof findErasures>
+type RequestedRecord = Request['records'][number]
 type Response = ResponseOf<typeof findErasures>
 
 export async function handleFindErasures(services: KeyServices, request: Request): Promise<Response> {
@@ -54,7 +57,14 @@ async function findMarkers(
     if (marker === null || marker < role.highWatermark) return marker
     throw new VltavaError('KEY_INDEX_LOADING', 'The erasure of one of the keys awaits its commit; try again.')
   }
-  const isErased = async ({ offset, timestampMs }: Request['records'][number]): Promise<boolean> => {
+  const isErased = async ({ offset, timestampMs, key: known }: RequestedRecord): Promise<boolean> => {
+    if (known !== null) {
+      const marker = await markerOf(known)
+      if (marker === null || marker > offset) return marker !== null
+      // A restore or an unclean election can also lose a record that followed the marker, and its letter must stay.
+      if (timestampMs > (await readErasureMarker(index, marker)).timestampMs) return false
+      return await isOfAnotherLog(lookup, role, { offset, timestampMs, key: known })
+    }
     if (offset < startOffset || offset >= endOffset) return false
     const read = await lookup.readOffset(role, offset, false)
     if (typeof read === 'number') return isGapOfErasure(role, offset, latestMarker)
@@ -71,6 +81,19 @@ async function findMarkers(
   }
   if (revision !== index.revision) throw logChangedError()
   return { latestMarker, markers, areErased }
+}
+
+/** Whether the log has never had the record. A gap proves nothing, because compaction may have removed the record. */
+async function isOfAnotherLog(
+  lookup: KeyServices['lookup'],
+  role: LeaderRole,
+  { offset, timestampMs, key }: RequestedRecord & { readonly key: Uint8Array },
+): Promise<boolean> {
+  if (offset >= role.log.logEndOffset) return true
+  const read = await lookup.readOffset(role, offset, false)
+  if (typeof read === 'number') return false
+  const stored = read.cursor.key()
+  return read.cursor.timestampMs !== timestampMs || stored === null || !equalBytes(stored, key)
 }
 
 /** A compaction leaves the same gap as an erasure, so a gap proves something only where the log was never compacted. */

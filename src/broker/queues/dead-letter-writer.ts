@@ -88,6 +88,7 @@ export class DeadLetterWriter {
       ...id,
       cpu: environment.cpu,
       topic: role.limits.topicName ?? '',
+      deadLetterTopic: target.name,
       copiesRecord: core.policy.copiesRecord,
       maxBytes: topicConfigOf(target.configs).maxMessageBytes,
       wallMs: Math.max(0, Math.floor(environment.clock.wallMs())),

@@ -9,8 +9,10 @@ import type { OffsetRange } from '../../core/queues/read-batch.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { OFFSETS_TOPIC } from '../../model/group-names.ts'
 import type { Offset } from '../../model/ids.ts'
+import { isLetterTopicName } from '../../model/queues/dead-letter-format.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
 import type { Partition } from '../partition/partition.ts'
+import { mayHaveLostLetters } from '../upkeep/stored-letters.ts'
 import type { JobInspector } from './job-inspector.ts'
 import { pollQueues } from './queue-progress-poll.ts'
 import { type JobsContext, viewSharePartition } from './share-partition-view.ts'
@@ -157,18 +159,24 @@ export class JobErrorEraser {
   }
 }
 
-/** Changes when more records may be erased; undefined for a log that has none. A retry topic loses them without a marker. */
-function versionOf({ keyIndex, log, leader, highWatermark }: Partition): string | undefined {
-  const { compactedBelow, erasureCount } = log.compaction
-  const isPurgedRetryTopic = compactedBelow > 0 && leader?.limits.topicName?.startsWith('retry.') === true
-  if (keyIndex === null && !isPurgedRetryTopic) return undefined
+/** Changes when more records may be erased; undefined for a log that has none. */
+function versionOf(partition: Partition): string | undefined {
+  const { keyIndex, log, highWatermark } = partition
+  const hasLost = hasLostLetters(partition)
+  if (keyIndex === null && !hasLost) return undefined
   const markersBelow = keyIndex === null ? 0 : Math.min(keyIndex.unerasedFrom + 1, highWatermark)
-  return `${markersBelow} ${isPurgedRetryTopic ? erasureCount : ''}`
+  return hasLost ? `${markersBelow} ${log.compaction.erasureCount} ${log.logStartOffset}` : `${markersBelow}`
 }
 
-async function hasErasures({ keyIndex, log }: Partition): Promise<boolean> {
-  const { erasedBelow, compactedBelow, isEnabled } = log.compaction
-  if (keyIndex === null || erasedBelow > 0 || (compactedBelow > 0 && !isEnabled)) return true
+/** An erased letter goes without a marker. The error of an expired one must go with it, because no erasure finds it later. */
+function hasLostLetters({ leader, log }: Partition): boolean {
+  const topic = leader?.limits.topicName ?? ''
+  return mayHaveLostLetters(topic, log) || (isLetterTopicName(topic) && log.logStartOffset > 0)
+}
+
+async function hasErasures(partition: Partition): Promise<boolean> {
+  const { keyIndex, log } = partition
+  if (keyIndex === null || log.compaction.erasedBelow > 0 || hasLostLetters(partition)) return true
   const range = { startOffset: log.logStartOffset, endOffset: log.logEndOffset }
   return (await keyIndex.latestErasure(null, range)) !== null
 }

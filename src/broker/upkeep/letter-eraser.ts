@@ -4,20 +4,24 @@ import { agingTimeMs } from '../../base/time-skips.ts'
 import { isTiered } from '../../core/metadata/settings/topic-configs.ts'
 import type { RewriteOptions } from '../../io/storage/upkeep/log-compaction.ts'
 import { VltavaError } from '../../model/errors.ts'
-import type { Offset, TopicPartition } from '../../model/ids.ts'
+import type { Offset } from '../../model/ids.ts'
 import { hasKeyIndex } from '../../model/keys.ts'
 import type { Peers } from '../cluster/peers.ts'
 import type { BrokerEnvironment, CleanerSettings } from '../common/broker-environment.ts'
 import type { Partition } from '../partition/partition.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
 import { type Erasure, LetterLog } from './letter-log.ts'
+import { type LetterPartition, LetterReplicas } from './letter-replicas.ts'
 import { LetterSources } from './letter-sources.ts'
-import { firstLocalOffset, holdsLetters } from './stored-letters.ts'
+import { firstLocalOffset, holdsLetters, type LetterTopic } from './stored-letters.ts'
 
 const REQUEST_TIMEOUT_MS = 5_000
 /** The check of a partition pauses so many times as long as it took. */
 const PAUSE_FACTOR = 20
-/** Within `log.cleaner.erase.max.lag.ms`, a partition is rewritten at most so often, because each rewrite may roll a segment. */
+/**
+ * A partition can be rewritten so often in a row, and regains that budget within `log.cleaner.erase.max.lag.ms`. Each rewrite may roll a
+ * segment. But a letter whose rewrite waits can be replayed again if its marker goes meanwhile.
+ */
 const REWRITES_PER_LAG_MAX = 48
 /** How often a growing topic without letters is probed for them. */
 const PROBE_INTERVAL_MS = 10 * 60_000
@@ -42,10 +46,6 @@ interface LetterStep {
   readonly erase: (backoffMs: number) => Promise<void>
 }
 
-export interface LetterPartition extends TopicPartition {
-  readonly topic: string
-}
-
 export interface LetterCopies {
   /** The replicas whose segments or objects have a copy, or may have one. `isChecked` is false if the search has yet to finish. */
   readonly copies: readonly (LetterPartition & { readonly isChecked: boolean })[]
@@ -62,11 +62,12 @@ interface ReplicaState {
   pausedUntilMs: number
   /** Likewise. */
   failedUntilMs: number
-  /** In aging time. */
-  rewrittenAtMs: number
+  /** When the budget of rewrites is full again, in aging time. */
+  refilledAtMs: number
 }
 
 export class LetterEraser {
+  readonly replicas: LetterReplicas = new LetterReplicas()
   readonly #options: LetterEraserOptions
   readonly #states = new WeakMap<Partition, ReplicaState>()
 
@@ -165,26 +166,30 @@ export class LetterEraser {
         if (code !== 'OFFSET_OUT_OF_RANGE' && code !== 'OFFSET_NOT_AVAILABLE' && !run.isStopped())
           throw thrown
       }
-    const isDue = state.letters?.isFull === true || agingTimeMs(clock) - state.rewrittenAtMs >= intervalMs
-    if (isDue && run.mayRewrite()) await this.#remove(partition, state, run)
+    const nowMs = agingTimeMs(clock)
+    const refilledAtMs = Math.max(state.refilledAtMs, nowMs) + intervalMs
+    const hasBudget = refilledAtMs - nowMs <= settings.eraseMaxLagMs
+    if (!(hasBudget || state.letters?.isFull === true) || !run.mayRewrite()) return
+    if ((await this.#remove(partition, state, run)) && hasBudget) state.refilledAtMs = refilledAtMs
   }
 
-  async #remove(partition: Partition, state: ReplicaState, run: RewriteOptions): Promise<void> {
+  /** Resolves to whether it has rewritten the partition. */
+  async #remove(partition: Partition, state: ReplicaState, run: RewriteOptions): Promise<boolean> {
     const { registry, environment } = this.#options
     const { log, topicId } = partition
     const removal = state.letters?.planRemoval(log.transactions.lastStableOffset(partition.compactableBelow))
     const configs = registry.appliedImage.topics.get(topicId)?.configs
     // Uploads rely on segments that never change, and the objects would keep the letters anyway.
-    if (!removal || configs === undefined || isTiered(configs) || log.remoteRange !== null) return
+    if (!removal || configs === undefined || isTiered(configs) || log.remoteRange !== null) return false
     const outcome = await log.compaction.remove(removal, {
       ...run,
       highWatermark: () => partition.highWatermark,
     })
-    if (outcome === null) return
+    if (outcome === null) return false
     removal.done()
-    state.rewrittenAtMs = agingTimeMs(environment.clock)
     const letters = removal.offsets.length
     environment.log.info('letters-erased', { topicId, partition: log.partition, letters, ...outcome })
+    return true
   }
 
   async #probe(partition: Partition): Promise<void> {
@@ -193,8 +198,11 @@ export class LetterEraser {
     const state = this.#stateOf(partition)
     const topic = this.#options.registry.appliedImage.topics.get(topicId)?.name
     if (state.letters !== null || state.probedBelow === logEndOffset || topic === undefined) return
-    if (await holdsLetters(topic, log)) state.letters ??= new LetterLog(log)
-    else state.probedBelow = logEndOffset
+    const describe = (): LetterTopic => ({ name: topic, hasKeyIndex: partition.keyIndex !== null })
+    if (await holdsLetters(describe(), log)) {
+      state.letters ??= new LetterLog(log, describe)
+      this.replicas.add({ topicId, partition: log.partition, topic })
+    } else state.probedBelow = logEndOffset
   }
 
   #stateOf(partition: Partition): ReplicaState {
@@ -203,7 +211,7 @@ export class LetterEraser {
       probedBelow: -1,
       pausedUntilMs: 0,
       failedUntilMs: 0,
-      rewrittenAtMs: Number.NEGATIVE_INFINITY,
+      refilledAtMs: Number.NEGATIVE_INFINITY,
     }
     this.#states.set(partition, state)
     return state

@@ -3,14 +3,25 @@
 import { forEachConcurrently } from '../../base/async/for-each-concurrently.ts'
 import { toByteString } from '../../base/byte-string.ts'
 import { equalBytes } from '../../base/bytes.ts'
-import { groupBySource, mayBeErased, sourceName } from '../../formats/protocol/keys/erasure-queries.ts'
+import {
+  type CopyGroup,
+  groupBySource,
+  mayBeErased,
+  sourceName,
+} from '../../formats/protocol/keys/erasure-queries.ts'
 import type { PartitionLog } from '../../io/storage/partition-log/partition-log.ts'
 import type { RecordRemoval, RewriteOptions } from '../../io/storage/upkeep/log-compaction.ts'
 import type { Offset } from '../../model/ids.ts'
 import { DEAD_LETTER_SOURCES_MAX } from '../../model/limits.ts'
-import type { DeadLetterInfo } from '../../model/queues/dead-letter-format.ts'
+import type { CopySource } from '../../model/queues/dead-letter-format.ts'
 import type { LetterSources, Source } from './letter-sources.ts'
-import { firstLocalOffset, readLetters, type StoredLetter, sourceOfLetter } from './stored-letters.ts'
+import {
+  firstLocalOffset,
+  type LetterTopic,
+  readLetters,
+  type StoredLetter,
+  sourcesOfLetter,
+} from './stored-letters.ts'
 
 /** A scan stops at so many erased letters, of about 200 bytes each, and goes on after their removal. */
 const ERASED_LETTERS_MAX = 20_000
@@ -51,8 +62,10 @@ class ScanPosition {
   }
 
   /** Reads the next letters. `pass` moves on after them. */
-  async read(): Promise<{ letters: readonly StoredLetter[]; sizeBytes: number; pass: () => void }> {
-    const { letters, nextOffset, sizeBytes } = await readLetters(this.#log, this.offset)
+  async read(
+    topic: LetterTopic,
+  ): Promise<{ letters: readonly StoredLetter[]; sizeBytes: number; pass: () => void }> {
+    const { letters, nextOffset, sizeBytes } = await readLetters(this.#log, topic, this.offset)
     const lastEpoch = this.#log.epochs.epochAt(nextOffset - 1)
     const pass = (): void => {
       if (nextOffset <= this.#offset) return
@@ -66,6 +79,8 @@ class ScanPosition {
 interface CheckedSource extends Source {
   /** The source's latest marker before the scanned letters were checked; null if some of them were not checked. */
   latestMarker: string | null
+  /** That of its topic at the time. With another count, the letters' markers lie in other partitions. */
+  readonly partitionsCount: number
 }
 
 interface CopySearch {
@@ -76,6 +91,7 @@ interface CopySearch {
 
 export class LetterLog {
   readonly #log: PartitionLog
+  readonly #topic: () => LetterTopic
   #position: ScanPosition
   /** The sources of the letters below the position. */
   readonly #sources = new Map<string, CheckedSource>()
@@ -85,8 +101,9 @@ export class LetterLog {
   readonly #erased = new Map<Offset, { readonly origin: string; readonly batchEndOffset: Offset }>()
   readonly #searches = new Map<string, CopySearch>()
 
-  constructor(log: PartitionLog) {
+  constructor(log: PartitionLog, topic: () => LetterTopic) {
     this.#log = log
+    this.#topic = topic
     this.#position = new ScanPosition(log)
   }
 
@@ -106,10 +123,9 @@ export class LetterLog {
     while (this.#position.offset < endOffset) {
       this.#isCutShort = true
       if (run.isStopped() || this.isFull || !this.#position.isValid) return
-      const { letters, sizeBytes, pass } = await this.#position.read()
-      await forEachConcurrently(groupBySource(letters), REQUESTS_IN_FLIGHT_MAX, (group) =>
-        this.#checkGroup(sources, group),
-      )
+      const { letters, sizeBytes, pass } = await this.#position.read(this.#topic())
+      const groups = groupBySource(letters, (topic) => sources.partitionsCountOf(topic))
+      await forEachConcurrently(groups, REQUESTS_IN_FLIGHT_MAX, (group) => this.#checkGroup(sources, group))
       pass()
       await run.pause(sizeBytes)
     }
@@ -130,7 +146,7 @@ export class LetterLog {
     const hasCopy = (): boolean => search.lastCopy !== null && this.#erased.has(search.lastCopy)
     const endOffset = this.#log.logEndOffset
     while (position.offset < endOffset && position.isValid && !run.isStopped() && !this.isFull) {
-      const { letters, sizeBytes, pass } = await position.read()
+      const { letters, sizeBytes, pass } = await position.read(this.#topic())
       const copies = await copiesAmong(letters, erasure, sources)
       if (copies === null) break
       this.#noteErased(copies)
@@ -154,8 +170,13 @@ export class LetterLog {
       offsets: [...due.keys()],
       endOffset: [...due.values()].reduce((max, { batchEndOffset }) => Math.max(max, batchEndOffset), 0),
       removes: (record) => {
-        const source = due.has(record.offset) ? sourceOfLetter(this.#log, record) : null
-        return source !== null && originOf(source) === due.get(record.offset)!.origin
+        const origin = due.get(record.offset)?.origin
+        return (
+          origin !== undefined &&
+          sourcesOfLetter(this.#log, { ...this.#topic(), hasKeyIndex: false }, record).some(
+            (one) => originOf(one) === origin,
+          )
+        )
       },
       done: () => {
         for (const [offset, letter] of due)
@@ -167,20 +188,22 @@ export class LetterLog {
   async #hasNewMarker(sources: LetterSources): Promise<boolean> {
     let hasNew = this.#hasUnlistedSources
     await forEachConcurrently([...this.#sources.values()], REQUESTS_IN_FLIGHT_MAX, async (source) => {
+      hasNew ||= ![0, source.partitionsCount].includes(sources.partitionsCountOf(source.topic))
       const latest = hasNew ? null : await sources.latestMarker(source)
       if (latest !== null && latest !== source.latestMarker) hasNew = true
     })
     return hasNew
   }
 
-  async #checkGroup(sources: LetterSources, letters: readonly StoredLetter[]): Promise<void> {
-    const { topic, partition } = letters[0]!.source
+  async #checkGroup(sources: LetterSources, group: CopyGroup<StoredLetter>): Promise<void> {
+    const { topic, partition } = group
     const name = sourceName({ topic, partition })
     const latestMarker = await sources.latestMarker({ topic, partition })
-    const checked = this.#sources.get(name) ?? { topic, partition, latestMarker }
+    const partitionsCount = sources.partitionsCountOf(topic)
+    const checked = this.#sources.get(name) ?? { topic, partition, latestMarker, partitionsCount }
     if (this.#sources.size < DEAD_LETTER_SOURCES_MAX) this.#sources.set(name, checked)
     else this.#hasUnlistedSources ||= !this.#sources.has(name)
-    const erased = latestMarker === null ? null : await sources.findErased(letters)
+    const erased = latestMarker === null ? null : await sources.findErased(group)
     if (erased === null) checked.latestMarker = null
     else this.#noteErased(erased)
   }
@@ -203,20 +226,30 @@ export class LetterLog {
   }
 }
 
-function originOf(source: DeadLetterInfo): string {
+function originOf(source: CopySource): string {
   return `${sourceName(source)}/${source.offset}/${source.timestampMs}`
 }
 
-/** Only the source knows the key of a letter that has omitted it. Resolves to null if the source did not respond. */
+/** Only the source knows the key of a letter that has omitted it, and whether a letter is from an earlier log. Resolves to null if the source did not respond. */
 async function copiesAmong(
   letters: readonly StoredLetter[],
   { topic, partition, key, offset }: Erasure,
   sources: LetterSources,
 ): Promise<StoredLetter[] | null> {
-  const earlier = letters.filter(
-    ({ source }) => source.topic === topic && source.partition === partition && source.offset < offset,
-  )
-  const keyless = earlier.filter((letter) => letter.key === null && mayBeErased(letter))
-  const erased = keyless.length === 0 ? [] : await sources.findErased(keyless)
-  return erased && [...erased, ...earlier.filter((letter) => letter.key && equalBytes(letter.key, key))]
+  const copies: StoredLetter[] = []
+  const undecided: StoredLetter[] = []
+  for (const letter of letters) {
+    const { source } = letter
+    if (source.topic !== topic) continue
+    if (letter.key === null) {
+      if (source.partition === partition && source.offset < offset && mayBeErased(letter))
+        undecided.push(letter)
+    } else if (equalBytes(letter.key, key)) {
+      if (source.partition !== partition || source.offset < offset) copies.push(letter)
+      else undecided.push(letter)
+    }
+  }
+  const erased =
+    undecided.length === 0 ? [] : await sources.findErased({ topic, partition, copies: undecided })
+  return erased && [...erased, ...copies]
 }

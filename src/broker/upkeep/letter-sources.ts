@@ -1,11 +1,12 @@
 // Queries the leaders of the partitions that letters came from. An instance serves one round of the cleaner, or one status check: it
 // asks for each partition's latest marker once, and gives up on a broker after one request without a response.
-import { type ClusterImage, partitionOf } from '../../core/metadata/cluster-image.ts'
+import { type ClusterImage, partitionOf, type TopicImage } from '../../core/metadata/cluster-image.ts'
 import type { ResponseOf } from '../../formats/protocol/api.ts'
 import { findErasures } from '../../formats/protocol/keys/erasure-apis.ts'
 import {
+  type CopyGroup,
   type ErasureQuery,
-  planErasureQueries,
+  findErasedIn,
   type RecordCopy,
   sourceName,
 } from '../../formats/protocol/keys/erasure-queries.ts'
@@ -48,27 +49,30 @@ export class LetterSources {
     return latest
   }
 
-  /**
-   * @param copies one group of `groupBySource`
-   * @returns null if the leader did not respond
-   */
-  async findErased<Copy extends RecordCopy>(copies: readonly Copy[]): Promise<Copy[] | null> {
-    const target = this.#indexedPartition(copies[0]!.source)
+  /** Resolves to null if the leader did not respond. */
+  async findErased<Copy extends RecordCopy>(group: CopyGroup<Copy>): Promise<Copy[] | null> {
+    const target = this.#indexedPartition(group)
     if (target === null) return []
-    const erased: Copy[] = []
-    for (const { query, erasedIn } of planErasureQueries(copies)) {
-      const response = await this.#request(target, query)
-      if (response === null) return null
-      erased.push(...erasedIn(response))
-    }
-    return erased
+    const { erased, isComplete } = await findErasedIn(group, (query) => this.#request(target, query))
+    return isComplete ? erased : null
+  }
+
+  /** 0 for a topic without a key index. */
+  partitionsCountOf(name: string): number {
+    return this.#indexedTopic(name)?.partitions.length ?? 0
+  }
+
+  #indexedTopic(name: string): TopicImage | null {
+    const { topics, topicIds } = this.#options.image
+    const topic = topics.get(topicIds.get(name) ?? '')
+    return topic !== undefined && hasKeyIndex(topic.configs) ? topic : null
   }
 
   #indexedPartition({ topic: name, partition }: Source): TopicPartition | null {
-    const { topics, topicIds } = this.#options.image
-    const topic = topics.get(topicIds.get(name) ?? '')
-    const isIndexed = topic !== undefined && hasKeyIndex(topic.configs) && partition < topic.partitions.length
-    return isIndexed ? { topicId: topic.topicId, partition } : null
+    const topic = this.#indexedTopic(name)
+    return topic !== null && partition < topic.partitions.length
+      ? { topicId: topic.topicId, partition }
+      : null
   }
 
   async #request(

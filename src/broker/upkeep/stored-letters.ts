@@ -7,7 +7,11 @@ import type { PartitionLog } from '../../io/storage/partition-log/partition-log.
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
 import { LOOKUP_KEY_MAX_BYTES } from '../../model/keys.ts'
-import { type DeadLetterInfo, parseDeadLetter } from '../../model/queues/dead-letter-format.ts'
+import {
+  type CopySource,
+  isLetterTopicName,
+  parseCopySources,
+} from '../../model/queues/dead-letter-format.ts'
 import { isInternalTopicName } from '../../model/topic-name.ts'
 
 /** Read or decompressed in one step: a few milliseconds of work. */
@@ -16,13 +20,21 @@ const CHUNK_BYTES = 256 * 1024
 const PROBED_TAIL_OFFSETS = 4
 const PROBE_BYTES = 16 * 1024
 
+/** A letter of a letter has two sources, and appears once for each. */
 export interface StoredLetter {
   readonly offset: Offset
   /** The offset after its batch. */
   readonly batchEndOffset: Offset
   /** Cut after one byte more than an erasure can name. */
   readonly key: Uint8Array | null
-  readonly source: DeadLetterInfo
+  readonly source: CopySource
+}
+
+/** What tells the letters of a log from records that only have their headers. */
+export interface LetterTopic {
+  readonly name: string
+  /** Such a topic may hold the state of an application, and its keys can be erased directly. So only sure letters count in it. */
+  readonly hasKeyIndex: boolean
 }
 
 export interface LetterChunk {
@@ -42,6 +54,7 @@ export function firstLocalOffset(log: PartitionLog): Offset {
  */
 export async function readLetters(
   log: PartitionLog,
+  topic: LetterTopic,
   offset: Offset,
   maxBytes: number = CHUNK_BYTES,
 ): Promise<LetterChunk> {
@@ -60,41 +73,50 @@ export async function readLetters(
       if (isControl(batch, 0) || decompressed instanceof VltavaError) return
       chunk.sizeBytes += decompressed?.length ?? 0
       for (const cursor = new RecordCursor(batch, decompressed); cursor.next(); ) {
-        const source = cursor.offset < offset ? null : sourceOfLetter(log, cursor)
-        if (source === null) continue
-        const key = cursor.key()?.subarray(0, LOOKUP_KEY_MAX_BYTES + 1)
-        const place = { offset: cursor.offset, batchEndOffset: chunk.nextOffset }
-        chunk.letters.push({ ...place, key: key === undefined ? null : new Uint8Array(key), source })
+        for (const source of cursor.offset < offset ? [] : sourcesOfLetter(log, topic, cursor)) {
+          const key = cursor.key()?.subarray(0, LOOKUP_KEY_MAX_BYTES + 1)
+          const place = { offset: cursor.offset, batchEndOffset: chunk.nextOffset }
+          chunk.letters.push({ ...place, key: key === undefined ? null : new Uint8Array(key), source })
+        }
       }
     })
   log.files.readBuffers.recycle(parts)
   return chunk
 }
 
-export function sourceOfLetter(log: PartitionLog, record: RecordCursor): DeadLetterInfo | null {
+export function sourcesOfLetter(log: PartitionLog, topic: LetterTopic, record: RecordCursor): CopySource[] {
   return record.headersCount === 0
-    ? null
-    : parseDeadLetter({ headers: record.headers(log.files.segments.context.cpu) })
+    ? []
+    : parseCopySources(
+        { topic: topic.name, headers: record.headers(log.files.segments.context.cpu) },
+        !topic.hasKeyIndex,
+      )
 }
 
 /**
  * Whether the topic has a default name of letters, or the log has a letter among its first or last records. Any topic can be chosen
  * for dead letters, and reading all of every topic would cost too much. Throws as `readLetters` does.
  */
-export async function holdsLetters(topic: string, log: PartitionLog): Promise<boolean> {
-  if (topic.startsWith('dlq.') || topic.startsWith('retry.')) return true
-  if (isInternalTopicName(topic)) return false
+export async function holdsLetters(topic: LetterTopic, log: PartitionLog): Promise<boolean> {
+  if (isLetterTopicName(topic.name)) return true
+  if (isInternalTopicName(topic.name)) return false
   const startOffset = firstLocalOffset(log)
   for (const offset of new Set([startOffset, Math.max(startOffset, log.logEndOffset - PROBED_TAIL_OFFSETS)]))
-    if (await hasLetterNear(log, offset)) return true
+    if (await hasLetterNear(log, topic, offset)) return true
   return false
 }
 
+/** Whether the LetterEraser may have removed records from the log. That leaves no marker, only the traces of a compaction. */
+export function mayHaveLostLetters(topic: string, { compaction }: PartitionLog): boolean {
+  if (compaction.compactedBelow === 0 || isInternalTopicName(topic)) return false
+  return isLetterTopicName(topic) || !compaction.isEnabled || compaction.erasureCount > 0
+}
+
 /** Several reads, because a read ends with its segment, and removed letters leave empty batches. */
-async function hasLetterNear(log: PartitionLog, startOffset: Offset): Promise<boolean> {
+async function hasLetterNear(log: PartitionLog, topic: LetterTopic, startOffset: Offset): Promise<boolean> {
   let [offset, readBytes] = [startOffset, 0]
   while (offset < log.logEndOffset && readBytes < PROBE_BYTES) {
-    const { letters, nextOffset, sizeBytes } = await readLetters(log, offset, PROBE_BYTES)
+    const { letters, nextOffset, sizeBytes } = await readLetters(log, topic, offset, PROBE_BYTES)
     if (letters.length > 0) return true
     offset = nextOffset
     readBytes += sizeBytes

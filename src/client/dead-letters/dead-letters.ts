@@ -271,6 +271,7 @@ async function* streamLetters(
     for await (const { letters, expired } of scan.pages(scanned, {
       from: all ? 0 : committedOffset,
       to: endOffset,
+      selection,
     })) {
       if (expired > 0)
         call.context.environment.log.warn('dead-letters-expired', { deadLetterTopic, partition, expired })

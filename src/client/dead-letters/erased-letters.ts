@@ -36,8 +36,11 @@ export class ErasedLetters {
   }
 
   /** Also leaves out the topic's own markers. The letter of a marker, which a handler has failed on, is no marker. */
-  async without(records: readonly ConsumerRecord[]): Promise<readonly ConsumerRecord[]> {
-    const erased = await this.among(records)
+  async without(
+    records: readonly ConsumerRecord[],
+    isChecked: (record: ConsumerRecord) => boolean,
+  ): Promise<readonly ConsumerRecord[]> {
+    const erased = await this.among(records.filter(isChecked))
     return records.filter((one) => !erased.has(one) && !(isErasure(one) && parseDeadLetter(one) === null))
   }
 }

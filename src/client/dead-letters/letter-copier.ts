@@ -3,6 +3,7 @@
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import {
   type DeadLetterInfo,
+  headersForSource,
   onlyFailureHeaders,
   retryTopicName,
   withoutDeadLetterHeaders,
@@ -46,7 +47,7 @@ export class LetterCopier {
     // Without a key, the partition is all that relates a record to others.
     const hasPartition = source.partition >= 0 && source.partition < partitions.length
     const partition = key === null && hasPartition ? source.partition : undefined
-    return { topic, partition, key, value, headers: withoutDeadLetterHeaders(headers) }
+    return { topic, partition, key, value, headers: headersForSource(headers) }
   }
 
   /** A letter without its record must not be copied as it is: its null value would be a tombstone, or an empty job. */

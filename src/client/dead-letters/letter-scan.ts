@@ -91,7 +91,7 @@ export interface ProgressOffset {
 }
 
 /** A record that is no dead letter is in every selection, so that no filter hides it. */
-export function isSelected({ source }: DeadLetter, { topic, group }: Selection): boolean {
+export function isSelected({ source }: Pick<DeadLetter, 'source'>, { topic, group }: Selection): boolean {
   return (
     source === null || ((topic ?? source.topic) === source.topic && (group ?? source.group) === source.group)
   )
@@ -122,10 +122,13 @@ export class LetterScan {
     return heldBackAt.length === 0 ? {} : { heldBackAt }
   }
 
-  /** Reads from `from` up to `to`. Offsets that were deleted, before the scan or during it, give a page without letters. */
+  /**
+   * Reads from `from` up to `to`. Offsets that were deleted, before the scan or during it, give a page without letters.
+   * With a `selection`, the letters outside it may be erased ones: an unavailable source must not hold up the letters of the others.
+   */
   async *pages(
     scanned: ScannedPartition,
-    { from, to }: { readonly from: Offset; readonly to: Offset },
+    { from, to, selection }: { readonly from: Offset; readonly to: Offset; readonly selection?: Selection },
   ): AsyncGenerator<LetterPage> {
     const { partition, committedOffset, logStartOffset, marks } = scanned
     let startOffset = logStartOffset
@@ -147,7 +150,9 @@ export class LetterScan {
       }
       const letters: DeadLetter[] = []
       const records = page.records.filter((record) => record.offset < to)
-      for (const record of await this.erased.without(records))
+      const isWanted = (record: ConsumerRecord): boolean =>
+        selection === undefined || isSelected({ source: parseDeadLetter(record) }, selection)
+      for (const record of await this.erased.without(records, isWanted))
         letters.push(await this.#toLetter(record, scanned))
       // This may pass `to`, so that the progress does not stop before the marker of the last letter's transaction.
       offset = page.records[records.length]?.offset ?? page.nextOffset

@@ -145,7 +145,11 @@ export class ReplayRun {
 
   async #runPartition(scan: LetterScan, scanned: ScannedPartition, from: Offset, to: Offset): Promise<void> {
     this.#progress = new PartitionProgress(scanned)
-    for await (const { letters, nextOffset, expired } of scan.pages(scanned, { from, to })) {
+    for await (const { letters, nextOffset, expired } of scan.pages(scanned, {
+      from,
+      to,
+      selection: this.#plan,
+    })) {
       this.#result.expired += expired
       const { steps, failure } = await this.#planPage(letters)
       await this.#commit(scan, scanned.partition, steps, letters[steps.length]?.offset ?? nextOffset)

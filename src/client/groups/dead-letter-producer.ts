@@ -1,5 +1,6 @@
 // Produces records that failed their last attempt to the dead-letter topic.
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
+import { destinationHeader } from '../../model/queues/dead-letter-format.ts'
 import { Call } from '../cluster/call.ts'
 import { fetchTopic } from '../cluster/routes.ts'
 import type { ConsumerRecord } from '../common/records.ts'
@@ -45,7 +46,10 @@ export class DeadLetterProducer {
     const { options, log } = this.#context
     const { group } = options
     const { topic, partition, offset, key, value } = record
-    const headers = deadLetterHeaders(record, { group, attempts: attempt, thrown })
+    const headers = [
+      ...deadLetterHeaders(record, { group, attempts: attempt, thrown }),
+      destinationHeader(this.topic),
+    ]
     // The dead letter gets a new timestamp; with the original one, retention could delete it at once.
     const letter = { topic: this.topic, key, value, headers }
     await (write === null ? this.#producer.send(letter) : write(letter))

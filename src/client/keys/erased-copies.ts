@@ -6,8 +6,9 @@ import { fromWireError } from '../../formats/protocol/error-schema.ts'
 import { findErasures } from '../../formats/protocol/keys/erasure-apis.ts'
 import {
   type ErasureQuery,
+  findErasedIn,
   groupBySource,
-  planErasureQueries,
+  mayBeErased,
   type RecordCopy,
 } from '../../formats/protocol/keys/erasure-queries.ts'
 import type { ErrorName } from '../../model/error-codes.ts'
@@ -15,7 +16,7 @@ import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { PartitionIndex } from '../../model/ids.ts'
 import { hasKeyIndex } from '../../model/keys.ts'
 import { DEAD_LETTER_SOURCES_MAX } from '../../model/limits.ts'
-import { parseDeadLetter } from '../../model/queues/dead-letter-format.ts'
+import { parseCopySources } from '../../model/queues/dead-letter-format.ts'
 import { checkTopicName } from '../../model/topic-name.ts'
 import type { Call } from '../cluster/call.ts'
 import { ClusterView, leaderOf, type TopicView } from '../cluster/cluster-view.ts'
@@ -48,19 +49,24 @@ export async function findErasedCopies(
   records: readonly ConsumerRecord[],
   lookUp: TopicLookup,
 ): Promise<ReadonlySet<ConsumerRecord>> {
-  const copies = records.flatMap((record): Copy[] => {
-    const [{ key }, source] = [record, parseDeadLetter(record)]
-    return [{ record, key, source: record }, ...(source === null ? [] : [{ record, key, source }])]
-  })
-  const erased = new Set<ConsumerRecord>()
-  await forEachConcurrently(groupBySource(copies), REQUESTS_IN_FLIGHT_MAX, async (group) => {
-    const { topic: name, partition } = group[0]!.source
+  const copies = records.flatMap((record): Copy[] =>
+    [record, ...parseCopySources(record)].map((source) => ({ record, key: record.key, source })),
+  )
+  const names = new Set(copies.filter(mayBeErased).map(({ source }) => source.topic))
+  const indexed = new Map<string, TopicView>()
+  await forEachConcurrently([...names], REQUESTS_IN_FLIGHT_MAX, async (name) => {
     const topic = await lookUp(call.renewed(), name)
-    if (topic === null || !hasKeyIndex(topic.allConfigs) || partition >= topic.partitions.length) return
-    for (const { query, erasedIn } of planErasureQueries(group)) {
-      const response = await queryLeader(call.renewed(), topic, partition, query)
-      for (const { record } of response === null ? [] : erasedIn(response)) erased.add(record)
-    }
+    if (topic !== null && hasKeyIndex(topic.allConfigs)) indexed.set(name, topic)
+  })
+  const groups = groupBySource(copies, (name) => indexed.get(name)?.partitions.length ?? 0)
+  const erased = new Set<ConsumerRecord>()
+  await forEachConcurrently(groups, REQUESTS_IN_FLIGHT_MAX, async (group) => {
+    const topic = indexed.get(group.topic)
+    if (topic === undefined || group.partition >= topic.partitions.length) return
+    const found = await findErasedIn(group, (query) =>
+      queryLeader(call.renewed(), topic, group.partition, query),
+    )
+    for (const { record } of found.erased) erased.add(record)
   })
   return erased
 }

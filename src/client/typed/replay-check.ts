@@ -3,6 +3,7 @@
 import type { MaybeAsync } from '../../base/async/maybe-async.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import { hasKeyIndex } from '../../model/keys.ts'
+import { parseCopySources } from '../../model/queues/dead-letter-format.ts'
 import { Call } from '../cluster/call.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import type { ConsumerRecord } from '../common/records.ts'
@@ -31,6 +32,9 @@ export function mayBeErased(
     const topic = context.metadata.view.topic(name)
     return topic === null || hasKeyIndex(topic.allConfigs)
   }
+  // The worker may read a dead-letter topic, whose records are erased in another one.
+  if (records.some((record) => parseCopySources(record).some(({ topic }) => mayHaveMarkers(topic))))
+    return true
   const { topic } = records[0]!
   // A replay without a key may have omitted it.
   if (topic !== sourceTopic) return mayHaveMarkers(sourceTopic) || mayHaveMarkers(topic)

@@ -5,6 +5,7 @@ import type { RecordView } from '../../formats/record/batch-reader.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset, PartitionIndex, TopicName } from '../../model/ids.ts'
 import {
+  destinationHeader,
   failureHeaders,
   KAFKA_HEADER_PREFIX,
   withoutDeadLetterHeaders,
@@ -19,6 +20,7 @@ export interface DeadLetterBatchOptions {
   readonly groupId: string
   readonly topic: TopicName
   readonly partition: PartitionIndex
+  readonly deadLetterTopic: TopicName
   readonly copiesRecord: boolean
   /** `max.message.bytes` of the dead-letter topic. */
   readonly maxBytes: number
@@ -75,7 +77,7 @@ export class DeadLetterBatch {
     }: { readonly offset: Offset; readonly range: RecordRange; readonly record: RecordView | null },
     omitted: string | null,
   ): Omit<RecordInput, 'key'> {
-    const { cpu, groupId: group, topic, partition, wallMs } = this.#options
+    const { cpu, groupId: group, topic, partition, deadLetterTopic, wallMs } = this.#options
     const { deliveryCount: attempts } = range
     const reason = range.reason!
     const source = {
@@ -88,6 +90,7 @@ export class DeadLetterBatch {
     const kafkaFields = { topic, partition, offset, group, 'delivery.count': attempts, message: reason.error }
     const added = [
       ...failureHeaders(source, { ...reason, group, attempts, omitted }),
+      destinationHeader(deadLetterTopic),
       ...Object.entries(kafkaFields).map(([name, value]) => ({
         key: KAFKA_HEADER_PREFIX + name,
         value: String(value),

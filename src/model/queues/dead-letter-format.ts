@@ -9,6 +9,10 @@ import { TOPIC_NAME_MAX_CHARACTERS } from '../limits.ts'
 /** A hyphen and eight hexadecimal digits. */
 const CHECKSUM_CHARACTERS = 9
 const HEADER_PREFIX = 'vltava-dead-letter-'
+/** In a letter of a letter: the first record of the chain, as `topic/partition/offset/timestamp`. */
+const ORIGIN_HEADER = `${HEADER_PREFIX}origin`
+/** The topic to which the letter was written. An application that passes the headers on to its own records makes no letters. */
+const DESTINATION_HEADER = `${HEADER_PREFIX}destination`
 /** The broker's letters have Kafka's headers too. */
 export const KAFKA_HEADER_PREFIX = '__dlq.errors.'
 
@@ -44,6 +48,14 @@ export interface DeadLetterInfo {
   readonly error: { readonly name: string | null; readonly message: string; readonly cause: string | null }
   /** Why the letter lacks the record's key, value or headers. Absent if it has them all. Replay then reads the record from its topic. */
   readonly omitted?: string
+}
+
+/** A record whose erasure also erases a copy. */
+export type CopySource = Pick<DeadLetterInfo, 'topic' | 'partition' | 'offset' | 'timestampMs' | 'omitted'>
+
+/** Whether the name is a default one of a dead-letter topic or a retry topic. */
+export function isLetterTopicName(name: string): boolean {
+  return name.startsWith('dlq.') || name.startsWith('retry.')
 }
 
 /** The default dead-letter topic of a worker. Two workers whose names coincide share it. */
@@ -113,19 +125,33 @@ export function failureHeaders(
     readonly omitted?: string | null
   },
 ): readonly { readonly key: string; readonly value: string }[] {
-  const { topic, partition, offset, timestampMs: timestamp } = parseReplayedRecord(record) ?? record
+  const replayed = parseReplayedRecord(record)
+  const { topic, partition, offset, timestampMs: timestamp } = replayed ?? record
+  const first = replayed === null ? (parseCopySources(record).at(-1) ?? null) : parseOrigin(record)
+  const origin = first && `${first.topic}/${first.partition}/${first.offset}/${first.timestampMs}`
   const { group, attempts, error, cause, omitted = null } = failure
   const added = { topic, partition, offset, timestamp, group: group ?? '', attempts, error, cause, omitted }
   // A message may be cut within a character, and a producer refuses such text.
-  return Object.entries(added)
+  return Object.entries({ ...added, origin })
     .filter(([, value]) => value !== null)
     .map(([name, value]) => ({ key: HEADER_PREFIX + name, value: toWellFormed(String(value)) }))
+}
+
+export function destinationHeader(topic: string): { readonly key: string; readonly value: string } {
+  return { key: DESTINATION_HEADER, value: topic }
 }
 
 export function withoutDeadLetterHeaders<Header extends { readonly key: string }>(
   headers: readonly Header[],
 ): readonly Header[] {
   return headers.filter(({ key }) => !key.startsWith(HEADER_PREFIX) && !key.startsWith(KAFKA_HEADER_PREFIX))
+}
+
+/** The headers for a replay to the source. The replay of a letter's letter is still a copy of its origin, so it keeps that header. */
+export function headersForSource<Header extends { readonly key: string }>(
+  headers: readonly Header[],
+): readonly Header[] {
+  return [...withoutDeadLetterHeaders(headers), ...headers.filter(({ key }) => key === ORIGIN_HEADER)]
 }
 
 /** The headers of a letter that name its source and its failure, for a copy that has the record again. */
@@ -157,6 +183,31 @@ export function parseDeadLetter({ headers }: Pick<StoredRecord, 'headers'>): Dea
   const [, name = null, message = ''] = /^(?:([^"{[:]*): )?(.*)$/s.exec(text('error') ?? '')!
   const [omitted, error] = [text('omitted'), { name, message, cause: text('cause') }]
   return { topic, ...numbers, group: text('group') || null, error, ...(omitted === null ? {} : { omitted }) }
+}
+
+/**
+ * The records that this one is a copy of: none, a letter's source, and for a letter of a letter also the origin.
+ * @param trustsOldLetters whether a record without a destination, as releases up to 0.5.0 wrote it, counts in a topic of any name
+ */
+export function parseCopySources(
+  record: Pick<StoredRecord, 'topic' | 'headers'>,
+  trustsOldLetters = true,
+): CopySource[] {
+  const sources = [parseDeadLetter(record), parseOrigin(record)].filter((source) => source !== null)
+  if (sources.length === 0 || isLetterTopicName(record.topic)) return sources
+  const destination = record.headers.findLast(({ key }) => key === DESTINATION_HEADER)?.value ?? null
+  if (destination !== null) return new TextDecoder().decode(destination) === record.topic ? sources : []
+  return trustsOldLetters ? sources.filter(({ topic }) => topic !== record.topic) : []
+}
+
+function parseOrigin({ headers }: Pick<StoredRecord, 'headers'>): CopySource | null {
+  const value = headers.findLast(({ key }) => key === ORIGIN_HEADER)?.value ?? null
+  const match =
+    value && /^([\w.-]{1,249})\/(\d{1,9})\/(\d{1,16})\/(-?\d{1,16})$/.exec(new TextDecoder().decode(value))
+  if (match === null) return null
+  const numbers = { partition: Number(match[2]), offset: Number(match[3]), timestampMs: Number(match[4]) }
+  if (!Object.values(numbers).every(Number.isSafeInteger)) return null
+  return { topic: match[1]!, ...numbers, omitted: 'Any letter of the chain may have omitted the key.' }
 }
 
 /** The source of a record that was read from a retry topic; null for any other record. */

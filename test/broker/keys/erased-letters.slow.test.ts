@@ -41,6 +41,47 @@ describe('the bytes of an erased letter', () => {
     expect(await storedIn('dlq.t.g')).toEqual(['value of bob'])
   })
 
+  it('erasures follow each other -> 48 rewrites come at once, and the next one waits for the budget', async () => {
+    const { cluster, topic, writeLetter, storedIn } = await startLetters({ worker: false })
+    const keys = Array.from({ length: 49 }, (_, i) => `key ${i}`)
+    for (const key of keys) await writeLetter(key, await topic.send('v', { key }))
+    const counts: number[] = []
+    for (const key of keys) {
+      await topic.erase(key)
+      await cluster.advanceTime('20s')
+      counts.push((await storedIn('dlq.t.g')).length)
+    }
+    expect(counts).toEqual(keys.map((_, i) => Math.max(1, 48 - i)))
+    await cluster.advanceTime('30m')
+    expect(await storedIn('dlq.t.g')).toEqual([])
+  })
+
+  it('its topic was just deleted -> the status names the directory, but not that of another topic', async () => {
+    const { cluster, client, topic, fail, worker } = await startLetters({ kind: 'consume' })
+    await client.topic('other', { value: text() }).create({ partitions: 1 })
+    await fail(['ada'])
+    await worker!.close()
+    await topic.erase('ada')
+    await cluster.advanceTime('1d')
+    for (const name of ['other', 'dlq.t.g']) await client.admin.deleteTopic(name)
+    const copies = (await topic.erasureStatus('ada'))!.pending.filter((one) => one.topic !== undefined)
+    expect(copies).toMatchObject([
+      { topic: 'dlq.t.g', reason: 'other-file', path: expect.stringMatching(/\/0\b/) },
+    ])
+  })
+
+  it('a replay has expired before the erasure -> its error is gone within a day', async () => {
+    const stage = await startLetters()
+    await stage.fail(['ada'])
+    await stage.client.deadLetters.replay({ topic: 't', group: 'g' })
+    await stage.cluster.whenIdle()
+    await stage.cluster.advanceTime('40d')
+    await stage.topic.erase('ada')
+    await stage.cluster.advanceTime('1d')
+    await stage.restart()
+    expect(stage.search('of ada')).toEqual([])
+  })
+
   it('a letter arrives after the erasure, and after the last check -> it is removed too', async () => {
     const { cluster, topic, fail, writeLetter, storedIn } = await startLetters()
     const [, bob] = await fail(['ada', 'bob'])

@@ -37,7 +37,7 @@ describe('the search for the copies of an erasure', () => {
   it('one letter is a copy -> it is reported until the cleaner has removed it, which waits for a backup', async () => {
     const { site, write, search, clean } = await start()
     await write('other key', { key: 'bob' })
-    await write('other partition', { key: 'ada', source: { partition: 1 } })
+    await write('other topic', { key: 'ada', source: { topic: 'refunds' } })
     await write('after the marker', { key: 'ada', source: { offset: 11 } })
     expect(await search()).toMatchObject({ copies: [], holders: [FAILED] })
     await write('copy', { key: 'ada' })
@@ -47,7 +47,7 @@ describe('the search for the copies of an erasure', () => {
     await clean()
     expect((await search()).copies).toEqual([])
     const kept = valuesOf(await site.done(recordsOf(site.client, 'failed')))
-    expect(kept).toEqual(['other key', 'other partition', 'after the marker'])
+    expect(kept).toEqual(['other key', 'other topic', 'after the marker'])
   })
 
   it('the log is too long for one call -> later calls go on, and reach the copy at its end', async () => {

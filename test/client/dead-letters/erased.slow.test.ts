@@ -171,6 +171,19 @@ describe('the source of a letter', () => {
     await expect(deadLetters.replay(G)).rejects.toThrow('Partition 0 of "t" must confirm')
     expect(await storedIn('retry.t.g')).toEqual([])
   })
+
+  it('is unavailable, but not selected -> the letters of another source are listed and replayed', async () => {
+    const { cluster, client, writeLetter } = await startWithLetters({ deadLetterTopic: 'failed' })
+    const other = client.topic('other', { value: text() })
+    await other.create({ partitions: 1 })
+    await writeLetter('cy', await other.send('v', { key: 'cy' }))
+    const { deadLetters } = cluster.client({ log: null, requestTimeoutMs: 500 })
+    const refuse = () => Promise.reject(new VltavaError('LEADER_NOT_AVAILABLE'))
+    tap(findErasures).next.push(...Array.from({ length: 1_000 }, () => refuse))
+    const selection = { deadLetterTopic: 'failed', topic: 'other', group: 'g' }
+    expect((await deadLetters.list(selection)).letters).toMatchObject([{ offset: 2 }])
+    expect(await deadLetters.replay({ ...selection, toSource: true })).toMatchObject({ count: 1 })
+  })
 })
 
 describe.each(['work', 'consume', 'consumeBatches'] as const)('a replay for %s', (method) => {

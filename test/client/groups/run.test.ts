@@ -214,6 +214,7 @@ describe('GroupConsumer: run', () => {
           'group=billing',
           'attempts=2',
           'error=Error: no such customer',
+          'destination=failed',
         ]
         expect([textOf(key), textOf(value)]).toEqual(['k', 'bad'])
         expect(headers.map((one) => `${one.key}=${textOf(one.value)}`)).toEqual([

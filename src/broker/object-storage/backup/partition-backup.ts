@@ -84,7 +84,8 @@ export async function takeUploadStep(
  */
 async function mayLoseLettersUnnoticed({ image }: BackupContext, { log }: LeaderRole): Promise<boolean> {
   if (log.compaction.compactedBelow <= log.logStartOffset) return false
-  return await holdsLetters(image().topics.get(log.topicId)?.name ?? '', log)
+  // The key index may have come after a removal.
+  return await holdsLetters({ name: image().topics.get(log.topicId)?.name ?? '', hasKeyIndex: false }, log)
 }
 
 async function uploadStable(

@@ -192,13 +192,15 @@ export const findErasures = defineApi({
     currentLeaderEpoch: leaderEpochOrNoneSchema,
     /** The keys to look up. A key of another partition has no marker. */
     keys: list(keySchema, KEYS_PER_REQUEST_MAX),
-    /** Records whose key the caller does not know. */
+    /** Records that `keys` cannot decide: the caller lacks the key, or the key's marker is not above the offset. */
     records: list(
       struct({
         /** The offset of the record. */
         offset: offsetSchema,
         /** Its timestamp, which tells it from a record of a later topic with the same name. */
         timestampMs: integer(-1, Number.MAX_SAFE_INTEGER),
+        /** Its key, if known. The record then also counts as erased if it is from an earlier log, and the key has a marker in this one. */
+        key: nullable(keySchema),
       }),
       ERASURE_OFFSETS_PER_REQUEST_MAX,
     ),

@@ -1,9 +1,11 @@
 // Turns copies of records, such as dead letters, into `find-erasures` requests, and the responses into the copies that are erased.
 // Clients hide those copies and brokers remove them, so both must use this one rule.
 import { groupBy } from '../../../base/group-by.ts'
+import type { PartitionIndex } from '../../../model/ids.ts'
 import { KEYS_PER_REQUEST_MAX, LOOKUP_KEY_MAX_BYTES } from '../../../model/keys.ts'
 import { TOPIC_NAME_MAX_CHARACTERS } from '../../../model/limits.ts'
-import type { DeadLetterInfo } from '../../../model/queues/dead-letter-format.ts'
+import type { CopySource } from '../../../model/queues/dead-letter-format.ts'
+import { partitionForKey } from '../../record/key-partition.ts'
 import type { RequestOf, ResponseOf } from '../api.ts'
 import { ERASURE_OFFSETS_PER_REQUEST_MAX, type findErasures } from './erasure-apis.ts'
 
@@ -12,14 +14,19 @@ const KEYS_MAX_BYTES = 256 * 1024
 
 export interface RecordCopy {
   readonly key: Uint8Array | null
-  readonly source: Pick<DeadLetterInfo, 'topic' | 'partition' | 'offset' | 'timestampMs' | 'omitted'>
+  readonly source: CopySource
 }
 
 export type ErasureQuery = Pick<RequestOf<typeof findErasures>, 'keys' | 'records'>
 
-interface PlannedQuery<Copy> {
-  readonly query: ErasureQuery
-  readonly erasedIn: (response: ResponseOf<typeof findErasures>) => Copy[]
+/** Sends one request to the leader. Resolves to null if there is no response. */
+export type AskLeader = (query: ErasureQuery) => Promise<ResponseOf<typeof findErasures> | null>
+
+export interface CopyGroup<Copy> {
+  readonly topic: string
+  /** The partition that would have their markers. */
+  readonly partition: PartitionIndex
+  readonly copies: readonly Copy[]
 }
 
 /** A record without a key cannot be erased, but a letter that has omitted its record may have lost the key too. */
@@ -30,42 +37,69 @@ export function mayBeErased({ key, source }: RecordCopy): boolean {
   return key === null ? source.omitted !== undefined : key.length <= LOOKUP_KEY_MAX_BYTES
 }
 
-export function sourceName({ topic, partition }: Pick<DeadLetterInfo, 'topic' | 'partition'>): string {
+export function sourceName({ topic, partition }: Pick<CopySource, 'topic' | 'partition'>): string {
   return `${topic}/${partition}`
 }
 
-/** Groups the copies that may be erased by their source partition. No group is empty. */
-export function groupBySource<Copy extends RecordCopy>(copies: readonly Copy[]): (readonly Copy[])[] {
-  return [...groupBy(copies.filter(mayBeErased), ({ source }) => sourceName(source)).values()]
+/**
+ * Groups the copies that may be erased. A marker lies in the key's partition of today's topic, which may differ from the partition that a
+ * copy names: the topic may have been recreated, or have got its key index later.
+ * @param partitionsCountOf 0 for a topic without a key index
+ */
+export function groupBySource<Copy extends RecordCopy>(
+  copies: readonly Copy[],
+  partitionsCountOf: (topic: string) => number,
+): CopyGroup<Copy>[] {
+  const placeOf = ({ key, source: { topic, partition } }: Copy): Omit<CopyGroup<Copy>, 'copies'> => {
+    const count = partitionsCountOf(topic)
+    return { topic, partition: key === null || count === 0 ? partition : partitionForKey(key, count) }
+  }
+  const groups = groupBy(copies.filter(mayBeErased), (copy) => sourceName(placeOf(copy)))
+  return Array.from(groups.values(), (group) => ({ ...placeOf(group[0]!), copies: group }))
 }
 
-/** @param copies one group of `groupBySource` */
-export function planErasureQueries<Copy extends RecordCopy>(copies: readonly Copy[]): PlannedQuery<Copy>[] {
-  const parts: { keyed: Copy[]; keyless: Copy[]; keyBytes: number }[] = []
-  for (const copy of copies) {
-    const last = parts.at(-1)
-    const hasSpace =
-      last !== undefined &&
-      last.keyed.length < KEYS_PER_REQUEST_MAX &&
-      last.keyless.length < ERASURE_OFFSETS_PER_REQUEST_MAX &&
-      last.keyBytes < KEYS_MAX_BYTES
-    if (!hasSpace) parts.push({ keyed: [], keyless: [], keyBytes: 0 })
-    const part = parts.at(-1)!
-    if (copy.key === null) part.keyless.push(copy)
-    else part.keyed.push(copy)
-    part.keyBytes += copy.key?.length ?? 0
+/** `isComplete` is false if a request had no response. */
+export async function findErasedIn<Copy extends RecordCopy>(
+  { partition, copies }: CopyGroup<Copy>,
+  ask: AskLeader,
+): Promise<{ readonly erased: Copy[]; readonly isComplete: boolean }> {
+  const erased: Copy[] = []
+  const undecided = copies.filter(({ key }) => key === null)
+  const keyed = copies.filter(({ key }) => key !== null)
+  for (const part of splitForRequests(keyed, KEYS_PER_REQUEST_MAX)) {
+    const response = await ask({ keys: part.map(({ key }) => key!), records: [] })
+    if (response === null) return { erased, isComplete: false }
+    for (const [i, copy] of part.entries()) {
+      const marker = response.markers[i] ?? null
+      if (marker === null) continue
+      // Since the topic has had its index, no record of the key was written to another partition.
+      if (marker > copy.source.offset || copy.source.partition !== partition) erased.push(copy)
+      else undecided.push(copy)
+    }
   }
-  return parts.map(({ keyed, keyless }) => ({
-    query: {
-      keys: keyed.map(({ key }) => key!),
-      records: keyless.map(({ source }) => ({
-        offset: source.offset,
-        timestampMs: Math.max(-1, source.timestampMs),
-      })),
-    },
-    erasedIn: ({ markers, areErased }) => [
-      ...keyed.filter(({ source }, i) => (markers[i] ?? -1) > source.offset),
-      ...keyless.filter((_, i) => areErased[i]),
-    ],
-  }))
+  for (const part of splitForRequests(undecided, ERASURE_OFFSETS_PER_REQUEST_MAX)) {
+    const records = part.map(({ key, source: { offset, timestampMs } }) => ({
+      offset,
+      timestampMs: Math.max(-1, timestampMs),
+      key,
+    }))
+    const response = await ask({ keys: [], records })
+    if (response === null) return { erased, isComplete: false }
+    erased.push(...part.filter((_, i) => response.areErased[i]))
+  }
+  return { erased, isComplete: true }
+}
+
+function splitForRequests<Copy extends RecordCopy>(copies: readonly Copy[], countMax: number): Copy[][] {
+  const parts: Copy[][] = []
+  let keyBytes = 0
+  for (const copy of copies) {
+    if ((parts.at(-1)?.length ?? countMax) >= countMax || keyBytes >= KEYS_MAX_BYTES) {
+      parts.push([])
+      keyBytes = 0
+    }
+    parts.at(-1)!.push(copy)
+    keyBytes += copy.key?.length ?? 0
+  }
+  return parts
 }

@@ -1,0 +1,56 @@
+// Remembers which of this broker's replicas have held letters. The files of a deleted or moved one stay for a while, and nothing on the
+// disk tells them from those of other topics.
+import { type ClusterImage, hostsPartition, partitionOf } from '../../core/metadata/cluster-image.ts'
+import { type NodeId, partitionKey, type TopicPartition } from '../../model/ids.ts'
+import { isLetterTopicName } from '../../model/queues/dead-letter-format.ts'
+
+/** The files of the oldest ones are the first to go. */
+const FORMER_REPLICAS_MAX = 10_000
+
+export interface LetterPartition extends TopicPartition {
+  readonly topic: string
+}
+
+export class LetterReplicas {
+  readonly #current = new Map<string, LetterPartition>()
+  readonly #former = new Map<string, LetterPartition>()
+
+  /** Those that this broker no longer hosts. */
+  get former(): readonly LetterPartition[] {
+    return [...this.#former.values()]
+  }
+
+  add(replica: LetterPartition): void {
+    this.#current.set(keyOf(replica), replica)
+  }
+
+  /** Call when a former replica has no files left. */
+  forget(replica: LetterPartition): void {
+    this.#former.delete(keyOf(replica))
+  }
+
+  /** Adds the replicas with a default name, because a topic may be deleted before the cleaner has seen it. */
+  onImage(image: ClusterImage, nodeId: NodeId): void {
+    const isHosted = (replica: TopicPartition): boolean => {
+      const partition = partitionOf(image, replica)
+      return !!partition && hostsPartition(image, partition, nodeId)
+    }
+    for (const { topicId, name, partitions } of image.topics.values())
+      for (const partition of isLetterTopicName(name) ? partitions : [])
+        if (hostsPartition(image, partition, nodeId))
+          this.add({ topicId, partition: partition.partition, topic: name })
+    for (const [key, replica] of this.#current) {
+      if (isHosted(replica)) continue
+      this.#current.delete(key)
+      this.#former.set(key, replica)
+    }
+    for (const [key, replica] of this.#former) {
+      if (isHosted(replica)) this.add(replica)
+      if (this.#current.has(key) || this.#former.size > FORMER_REPLICAS_MAX) this.#former.delete(key)
+    }
+  }
+}
+
+function keyOf({ topicId, partition }: TopicPartition): string {
+  return partitionKey(topicId, partition)
+}
