@@ -66,7 +66,7 @@ export async function waitForResult(request: JobRequest): Promise<unknown> {
     const job = await identifyJob(wait, named)
     const read = createResultReader(wait, jobKey(wait.queue, job), options)
     const found = await Promise.race([followKey(wait, read), resultAtEnd(wait, job, read)])
-    if (found.idKind === 'until-finished') await untilIdIsFree(wait, job)
+    if (found.idKind === 'until-finished') warnIfHidden(wait, await untilIdIsFree(wait, job))
     // A worker of an older release does not mark its results, but only a send with an id returns `duplicate`.
     else if (found.idKind !== undefined || 'duplicate' in named)
       await attemptWithin(
@@ -79,9 +79,19 @@ export async function waitForResult(request: JobRequest): Promise<unknown> {
   return value
 }
 
-/** A worker acknowledges a job just after it has stored the result, so the first polls follow each other closely. */
-async function untilIdIsFree(wait: JobWait, job: JobAddress): Promise<void> {
-  const step = async (call: Call): Promise<true | null> => {
+/** The call still returns the result, as in 0.5.0, but the caller's next send may be dropped. */
+function warnIfHidden({ client, topic, queue }: JobWait, outcome: true | VltavaError): void {
+  if (outcome === true || !outcome.code.endsWith('_AUTHORIZATION_FAILED')) return
+  const detail = `result() cannot wait until the job's id is free, so the next send with that id may be skipped as a duplicate. Add an ACL for describe on group "${queue}" and on the topic. ${outcome.message}`
+  client.context.warnings.warn('job-state-hidden', topic, detail)
+}
+
+/**
+ * A worker acknowledges a job just after it has stored the result, so the first polls follow each other closely.
+ * @returns the error if the job's state cannot be read
+ */
+function untilIdIsFree(wait: JobWait, job: JobAddress): Promise<true | VltavaError> {
+  const step = async (call: Call): Promise<true | VltavaError | null> => {
     wait.onWaiting(
       'Its result is stored, but its id stays taken until a worker of the queue has finished it.',
     )
@@ -94,10 +104,10 @@ async function untilIdIsFree(wait: JobWait, job: JobAddress): Promise<void> {
       const error = unlessCallEnded(thrown)
       // Waiting would not help if the queue is deleted, the cluster has no reusable ids, or ACLs hide the job's state.
       if (isOutage(wait.client.context, error)) throw error
-      return true
+      return error
     }
   }
-  await poll(wait, step, { isImminent: true })
+  return poll(wait, step, { isImminent: true })
 }
 
 export async function waitForJob(

@@ -1,7 +1,9 @@
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { ResultWriter } from '../../../src/client/typed/job-result-writer.ts'
-import type { AppendReceipt } from '../../../src/index.ts'
+import { findJobs } from '../../../src/formats/protocol/queues/queue-jobs.ts'
+import { type AppendReceipt, VltavaError } from '../../../src/index.ts'
 import { never } from '../groups/stage.ts'
+import { tap } from '../keys/stage.ts'
 import { expectError, open, openWatched, queue, run, unique } from './stage.ts'
 
 const throughJson = (receipt: AppendReceipt): AppendReceipt => JSON.parse(JSON.stringify(receipt))
@@ -161,3 +163,15 @@ describe('cancel() by an id', () => {
       expect(warnings('job-not-found')).toEqual([expect.stringMatching(/"a" and no key.*scoped to its key/)])
     }))
 })
+
+it("ACLs hide the state of a unique job -> result() returns its result, and warns that the job's id may be taken", () =>
+  run(async ({ sim, handler }) => {
+    const { jobs, results, warnings } = openWatched(sim)
+    jobs.work(queue, handler, { results })
+    const receipt = await jobs.send('done', { id: 'a', unique })
+    await jobs.result(receipt, { queue, results })
+    expect(warnings('job-state-hidden')).toEqual([])
+    tap(findJobs).next.push(() => Promise.reject(new VltavaError('GROUP_AUTHORIZATION_FAILED')))
+    expect(await jobs.result(receipt, { queue, results })).toBe('done')
+    expect(warnings('job-state-hidden')).toEqual([expect.stringContaining('describe on group "q"')])
+  }))
