@@ -11,7 +11,7 @@ import type { UpdateOptions } from './key-options.ts'
 import { MergeChoice } from './merge-choice.ts'
 import type { TypedRecord } from './record-decoder.ts'
 import { encodeFields } from './record-encoder.ts'
-import { describeIssue } from './standard-schema.ts'
+import { type CodecDefinition, describeIssue } from './standard-schema.ts'
 import type { TopicKeys } from './topic-keys.ts'
 import { DOUBTS, type Doubts, isWarningDue, warnOfDoubts } from './update-warnings.ts'
 import { isFullyVisible, isSameValue } from './value-fingerprint.ts'
@@ -48,6 +48,7 @@ export class UpdateValue {
     if (definition === null) return replace ? undefined : this.#checkRoundTrip(current)
     const bytes = current.raw.value!
     if (definition.format.name === 'json') this.#exactJson = parseExactJson(new TextDecoder().decode(bytes))
+    if (definition.format.name === 'msgpack' && !replace) this.#checkRepacking(definition, bytes)
     if (replace || (definition.schema === undefined && this.#exactJson === null)) return
     const stored = this.#exactJson?.value ?? definition.format.parse(bytes)
     if (!isSameValue(stored, current.value)) this.#base = new MergeBase(stored, current.value)
@@ -101,6 +102,15 @@ export class UpdateValue {
       if (!isInvalidValue(thrown)) throw thrown
     }
     warnOfDoubts(client.context, format.topic, { codec: [] })
+  }
+
+  /** MessagePack has distinctions that JavaScript values lack. Another library may also just choose other widths, so this only warns. */
+  #checkRepacking({ format }: CodecDefinition, bytes: Uint8Array): void {
+    const { context } = this.#topic.client
+    const { topic } = this.#topic.format
+    if (!isWarningDue(context, topic, 'msgpack')) return
+    const repacked = format.serialize(format.parse(bytes), { isConverted: false, losses: [] }) as Uint8Array
+    if (!equalBytes(repacked, bytes)) warnOfDoubts(context, topic, { msgpack: [] })
   }
 
   #encode(value: unknown): MaybeAsync<ProducerRecord> {

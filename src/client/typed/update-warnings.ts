@@ -18,6 +18,8 @@ export const DOUBTS = {
   transformed: "the schema transforms or reshapes this, and the function's result is stored as its input",
   unstable:
     'the schema gives another value for each read, or a time that it may take from the clock, and update finds no input that stores it. If it is a default, return its input from the function',
+  msgpack:
+    'the stored MessagePack is written anew in another form, also where the function did not change it. An integer key becomes text, a whole float becomes an integer, and a timestamp keeps only milliseconds. Use a codec that keeps these, or pass replace: true if they may change',
   codec:
     'the codec does not encode the value to the bytes that it was decoded from, so what it leaves out is lost. Pass replace: true if that is intended',
 } as const

@@ -12,8 +12,9 @@ export class JsonNumber {
     this.text = text
   }
 
+  /** Only stands in for the text while a codec checks the value, which would refuse Infinity. */
   toJSON(): number {
-    return Number(this.text)
+    return Math.max(-Number.MAX_VALUE, Math.min(Number(this.text), Number.MAX_VALUE))
   }
 }
 

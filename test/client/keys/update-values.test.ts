@@ -5,6 +5,7 @@ import { z } from 'zod'
 import { createLog } from '../../../src/base/logger-adapter.ts'
 import { seededRandom } from '../../../src/base/random.ts'
 import {
+  bytes,
   type Codec,
   json,
   msgpack,
@@ -202,6 +203,9 @@ const ROUNDED = '9007199254740992'
 const NUMBERS: [stored: string, schema: StandardSchema | undefined, change: Change, after: string][] = [
   [`{"n":1,"id":${BIG}}`, undefined, count, `{"n":2,"id":${BIG}}`],
   [`{"n":1,"id":${BIG},"far":[1e999,0.10000000000000001]}`, Counter, count, `{"n":2,"id":${BIG},"far":[1e999,0.10000000000000001]}`],
+  ['{"n":1,"far":[1e999,-1e999]}', undefined, count, '{"n":2,"far":[1e999,-1e999]}'],
+  ['{"n":1,"far":1e999}', Counter.loose(), count, '{"n":2,"far":1e999}'],
+  ['{"n":1,"far":1e999}', undefined, (one) => ({ ...one, n: Infinity }), 'INVALID_VALUE'],
   [`{"n":1,"a":${ROUNDED},"b":-${BIG},"c":${BIG},"d":"${BIG}"}`, undefined, count, `{"n":2,"a":${ROUNDED},"b":-${BIG},"c":${BIG},"d":"${BIG}"}`],
   [`[{"n":1,"ref":${BIG}}]`, undefined, (all) => all.map(count), `[{"n":2,"ref":${BIG}}]`],
   [`{"at":"","id":${BIG}}`, undefined, (one) => ({ ...one, at: new Date(0) }), `{"at":"1970-01-01T00:00:00.000Z","id":${BIG}}`],
@@ -318,6 +322,32 @@ describe('update with a schema whose output is not what is stored', () => {
     expect(
       (await updateStored(text(z.string().trim()), ' a ', (same) => same, { rawCodec: text() })).stored,
     ).toBe(' a ')
+  })
+
+  it.each([
+    ['an integer key', '810102'],
+    ['a whole float', 'cb3ff0000000000000'],
+    ['nanoseconds', 'd7ff0000000400000001'],
+  ])('MessagePack with %s -> a warning, unless the value is replaced', async (_, hex) => {
+    const stored = Buffer.from(`82a16e01a178${hex}`, 'hex')
+    const warningsWith = async (options: UpdateOptions) =>
+      (await updateStored(msgpack(), stored, count, { ...options, rawCodec: bytes() })).warnings
+    expect(await warningsWith({})).toEqual([expect.stringContaining('is written anew')])
+    expect(await warningsWith({ replace: true })).toEqual([])
+  })
+
+  it('MessagePack that the codec wrote -> no warning', async () => {
+    const wide = Object.fromEntries(range(16).map((i) => [`f${i}`, i === 0 ? undefined : i / 2]))
+    const stored = {
+      n: 1,
+      wide,
+      at: new Date(5),
+      small: 5n,
+      ms: 2 ** 40,
+      data: Uint8Array.of(1),
+      text: 'é'.repeat(70),
+    }
+    expect((await updateStored(msgpack(), stored, count, { rawCodec: msgpack() })).warnings).toEqual([])
   })
 
   it.each(NUMBERS)(
