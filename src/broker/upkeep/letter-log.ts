@@ -124,7 +124,7 @@ export class LetterLog {
       this.#isCutShort = true
       if (run.isStopped() || this.isFull || !this.#position.isValid) return
       const { letters, sizeBytes, pass } = await this.#position.read(this.#topic())
-      const groups = groupBySource(letters, (topic) => sources.partitionsCountOf(topic))
+      const groups = groupBySource(letters, (topic, key) => sources.partitionOfKey(topic, key))
       await forEachConcurrently(groups, REQUESTS_IN_FLIGHT_MAX, (group) => this.#checkGroup(sources, group))
       pass()
       await run.pause(sizeBytes)

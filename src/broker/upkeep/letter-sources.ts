@@ -6,12 +6,13 @@ import { findErasures } from '../../formats/protocol/keys/erasure-apis.ts'
 import {
   type CopyGroup,
   type ErasureQuery,
-  findErasedIn,
   type RecordCopy,
+  searchErased,
   sourceName,
 } from '../../formats/protocol/keys/erasure-queries.ts'
+import { partitionForKey } from '../../formats/record/key-partition.ts'
 import { VltavaError } from '../../model/errors.ts'
-import type { NodeId, TopicPartition } from '../../model/ids.ts'
+import type { NodeId, PartitionIndex, TopicPartition } from '../../model/ids.ts'
 import { hasKeyIndex } from '../../model/keys.ts'
 import type { Peers } from '../cluster/peers.ts'
 
@@ -53,8 +54,20 @@ export class LetterSources {
   async findErased<Copy extends RecordCopy>(group: CopyGroup<Copy>): Promise<Copy[] | null> {
     const target = this.#indexedPartition(group)
     if (target === null) return []
-    const { erased, isComplete } = await findErasedIn(group, (query) => this.#request(target, query))
-    return isComplete ? erased : null
+    const search = searchErased(group)
+    let step = search.next()
+    while (!step.done) {
+      const response = await this.#request(target, step.value)
+      if (response === null) return null
+      step = search.next(response)
+    }
+    return step.value
+  }
+
+  /** null for a topic without a key index. */
+  partitionOfKey(name: string, key: Uint8Array): PartitionIndex | null {
+    const count = this.partitionsCountOf(name)
+    return count === 0 ? null : partitionForKey(key, count)
   }
 
   /** 0 for a topic without a key index. */

@@ -6,11 +6,12 @@ import { fromWireError } from '../../formats/protocol/error-schema.ts'
 import { findErasures } from '../../formats/protocol/keys/erasure-apis.ts'
 import {
   type ErasureQuery,
-  findErasedIn,
   groupBySource,
   mayBeErased,
   type RecordCopy,
+  searchErased,
 } from '../../formats/protocol/keys/erasure-queries.ts'
+import { partitionForKey } from '../../formats/record/key-partition.ts'
 import type { ErrorName } from '../../model/error-codes.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { PartitionIndex } from '../../model/ids.ts'
@@ -58,15 +59,22 @@ export async function findErasedCopies(
     const topic = await lookUp(call.renewed(), name)
     if (topic !== null && hasKeyIndex(topic.allConfigs)) indexed.set(name, topic)
   })
-  const groups = groupBySource(copies, (name) => indexed.get(name)?.partitions.length ?? 0)
+  const groups = groupBySource(copies, (name, key) => {
+    const topic = indexed.get(name)
+    return topic === undefined ? null : partitionForKey(key, topic.partitions.length)
+  })
   const erased = new Set<ConsumerRecord>()
   await forEachConcurrently(groups, REQUESTS_IN_FLIGHT_MAX, async (group) => {
     const topic = indexed.get(group.topic)
     if (topic === undefined || group.partition >= topic.partitions.length) return
-    const found = await findErasedIn(group, (query) =>
-      queryLeader(call.renewed(), topic, group.partition, query),
-    )
-    for (const { record } of found.erased) erased.add(record)
+    const search = searchErased(group)
+    let step = search.next()
+    while (!step.done) {
+      const response = await queryLeader(call.renewed(), topic, group.partition, step.value)
+      if (response === null) return
+      step = search.next(response)
+    }
+    for (const { record } of step.value) erased.add(record)
   })
   return erased
 }

@@ -5,7 +5,6 @@ import type { PartitionIndex } from '../../../model/ids.ts'
 import { KEYS_PER_REQUEST_MAX, LOOKUP_KEY_MAX_BYTES } from '../../../model/keys.ts'
 import { TOPIC_NAME_MAX_CHARACTERS } from '../../../model/limits.ts'
 import type { CopySource } from '../../../model/queues/dead-letter-format.ts'
-import { partitionForKey } from '../../record/key-partition.ts'
 import type { RequestOf, ResponseOf } from '../api.ts'
 import { ERASURE_OFFSETS_PER_REQUEST_MAX, type findErasures } from './erasure-apis.ts'
 
@@ -18,9 +17,6 @@ export interface RecordCopy {
 }
 
 export type ErasureQuery = Pick<RequestOf<typeof findErasures>, 'keys' | 'records'>
-
-/** Sends one request to the leader. Resolves to null if there is no response. */
-export type AskLeader = (query: ErasureQuery) => Promise<ResponseOf<typeof findErasures> | null>
 
 export interface CopyGroup<Copy> {
   readonly topic: string
@@ -44,31 +40,30 @@ export function sourceName({ topic, partition }: Pick<CopySource, 'topic' | 'par
 /**
  * Groups the copies that may be erased. A marker lies in the key's partition of today's topic, which may differ from the partition that a
  * copy names: the topic may have been recreated, or have got its key index later.
- * @param partitionsCountOf 0 for a topic without a key index
+ * @param partitionOfKey null for a topic without a key index
  */
 export function groupBySource<Copy extends RecordCopy>(
   copies: readonly Copy[],
-  partitionsCountOf: (topic: string) => number,
+  partitionOfKey: (topic: string, key: Uint8Array) => PartitionIndex | null,
 ): CopyGroup<Copy>[] {
-  const placeOf = ({ key, source: { topic, partition } }: Copy): Omit<CopyGroup<Copy>, 'copies'> => {
-    const count = partitionsCountOf(topic)
-    return { topic, partition: key === null || count === 0 ? partition : partitionForKey(key, count) }
-  }
+  const placeOf = ({ key, source: { topic, partition } }: Copy): Omit<CopyGroup<Copy>, 'copies'> => ({
+    topic,
+    partition: (key && partitionOfKey(topic, key)) ?? partition,
+  })
   const groups = groupBy(copies.filter(mayBeErased), (copy) => sourceName(placeOf(copy)))
   return Array.from(groups.values(), (group) => ({ ...placeOf(group[0]!), copies: group }))
 }
 
-/** `isComplete` is false if a request had no response. */
-export async function findErasedIn<Copy extends RecordCopy>(
-  { partition, copies }: CopyGroup<Copy>,
-  ask: AskLeader,
-): Promise<{ readonly erased: Copy[]; readonly isComplete: boolean }> {
+/** Yields each request, and must be resumed with its response. Returns the erased copies. */
+export function* searchErased<Copy extends RecordCopy>({
+  partition,
+  copies,
+}: CopyGroup<Copy>): Generator<ErasureQuery, Copy[], ResponseOf<typeof findErasures>> {
   const erased: Copy[] = []
   const undecided = copies.filter(({ key }) => key === null)
   const keyed = copies.filter(({ key }) => key !== null)
   for (const part of splitForRequests(keyed, KEYS_PER_REQUEST_MAX)) {
-    const response = await ask({ keys: part.map(({ key }) => key!), records: [] })
-    if (response === null) return { erased, isComplete: false }
+    const response = yield { keys: part.map(({ key }) => key!), records: [] }
     for (const [i, copy] of part.entries()) {
       const marker = response.markers[i] ?? null
       if (marker === null) continue
@@ -83,11 +78,10 @@ export async function findErasedIn<Copy extends RecordCopy>(
       timestampMs: Math.max(-1, timestampMs),
       key,
     }))
-    const response = await ask({ keys: [], records })
-    if (response === null) return { erased, isComplete: false }
+    const response = yield { keys: [], records }
     erased.push(...part.filter((_, i) => response.areErased[i]))
   }
-  return { erased, isComplete: true }
+  return erased
 }
 
 function splitForRequests<Copy extends RecordCopy>(copies: readonly Copy[], countMax: number): Copy[][] {
