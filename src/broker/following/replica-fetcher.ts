@@ -505,6 +505,8 @@ export class ReplicaFetcher {
       const records = role.truncatedRecords - truncatedBefore
       if (records > 0) this.#options.counters.topic(role.topicId).truncatedRecords += records
       if (this.#continued.has(key)) this.#continued.onApplied(key, role, next)
+      // Only a response starts a comparison, and the leader sends none for an idle log whose fetch stays the same.
+      else if (role.stateMachine.awaitsComparison) this.#sessionReader.markForResending(key)
       else this.#sessionReader.markForSending(key)
     }
     this.#continueAfter(next.started)

@@ -1,5 +1,7 @@
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
+import { Peers } from '../../../src/broker/cluster/peers.ts'
 import { json } from '../../../src/client/browser.ts'
+import { VltavaError } from '../../../src/model/errors.ts'
 import { Regions } from './regions.ts'
 
 async function bytesOn(regions: Regions, nodeId: number, topic: string, partition: number): Promise<string> {
@@ -25,6 +27,28 @@ async function expectEqualCopies(regions: Regions, ids: readonly number[]): Prom
 }
 
 describe('the way back', () => {
+  it('the comparison of an idle log fails once -> it is repeated, and the returning node gets a point', async () => {
+    const regions = await Regions.start()
+    const { stage } = regions
+    const orders = await regions.topic('orders')
+    await regions.done(stage.client().producer().send({ topic: orders.name, value: '"before"' }))
+    await regions.untilPoint()
+    const { recoveryId } = await regions.failOver()
+    await regions.done(regions.client.admin.standbys.add({ nodeId: 1 }))
+    await stage.join(1, recoveryId)
+    regions.setPeers(1, [1, 2, 3, 4])
+    const toBroker = Reflect.get(Peers.prototype, 'toBroker')
+    let reads = 0
+    const spy = vi.spyOn(Peers.prototype, 'toBroker').mockImplementation(function (this: Peers, ...args) {
+      const fails = args[1].name === 'replica-read' && reads++ === 0
+      return fails ? Promise.reject(new VltavaError('SERVER_BUSY')) : toBroker.apply(this, args)
+    })
+    onTestFinished(() => spy.mockRestore())
+    await stage.startNodes(1)
+    await regions.untilPoint(1)
+    expect(reads).toBe(2)
+  })
+
   it('SBY-15: over to the standby and back, twice -> the lost records are set aside, and all copies are equal', async () => {
     const regions = await Regions.start()
     const { stage, virtual } = regions
