@@ -67,7 +67,8 @@ function describeStatus(status: ErasureStatus | null, key: string): string {
   const due = status.dueAtMs === null ? '' : `, and due by ${new Date(status.dueAtMs).toISOString()}`
   return [
     `${subject} is pending${due}.`,
-    ...status.pending.map((one) => `  Broker ${one.brokerId} ${describePending(one)}.`),
+    // Entries differ only in their topic, which ACLs may hide.
+    ...new Set(status.pending.map((one) => `  Broker ${one.brokerId} ${describePending(one)}.`)),
   ].join('\n')
 }
 

@@ -19,7 +19,7 @@ interface ErasureCallOptions {
 /** The options of `topic.erase()`. */
 export interface EraseOptions extends ErasureCallOptions {
   /**
-   * While the log has a record with this key and id, the call returns its receipt and erases nothing. So a repeat spares what was
+   * While the log has an erasure with this key and id, the call returns its receipt and erases nothing. So a repeat spares what was
    * written since the first call. 1 to 1,024 bytes. Default: random.
    */
   readonly id?: string | undefined

@@ -133,6 +133,13 @@ export class FetchSessionReader<S> {
     if (partition !== undefined) this.#partitionsToSend.add(partition.toSendNode)
   }
 
+  /** Like `markForSending`, but also if nothing has changed. The broker then responds for the partition again. */
+  markForResending(key: PartitionKey): void {
+    const partition = this.#partitions.get(key)
+    if (partition !== undefined && partition.sent !== null) this.#resend(partition)
+    else this.markForSending(key)
+  }
+
   /** Notes that the partition's fetch offset or limits may have changed, without triggering a request. */
   markMaybeChanged(key: PartitionKey): void {
     const partition = this.#partitions.get(key)
