@@ -148,6 +148,8 @@ export class QueuePartitions {
       if (view === null) this.#awaitTopic(topic, nowMs)
       else this.#applyView(topic, view)
     }
+    // Only a successful request subscribes a new connection to the notifications of added partitions.
+    if (metadataUpdated && metadata.lastFailure?.retriable) metadata.requestRefresh()
     if (isOutdated) this.#computeTargets(nowMs)
     this.#context.wakeAt(this.#outdatedAtMs)
     return isOutdated

@@ -6,7 +6,7 @@ import { GroupCoordinator } from '../../../src/broker/groups/group-coordinator.t
 import { runCommand } from '../../../src/cli/main.ts'
 import { OneShotReader } from '../../../src/client/session/one-shot-reader.ts'
 import { type Client, RetryLater, text, VltavaError } from '../../../src/index.ts'
-import { startCluster, type TestCluster } from '../../../src/testing/index.ts'
+import { simulate, startCluster, type TestCluster } from '../../../src/testing/index.ts'
 import { capture } from '../../cli/capture.ts'
 
 const warn = vi.fn()
@@ -157,3 +157,22 @@ it("Kafka's admin client -> added, and the broker names the queue", async () => 
   await admin.createPartitions({ topicPartitions: [{ topic: 'foreign', count: 2 }], timeout: 30_000 })
   expectWarning('foreign', 'Queue "foreign" orders jobs by key')
 })
+
+it('partitions are added after a restart during which the worker was busy -> it gets their jobs soon', () =>
+  simulate({ seed: 1, brokers: 1, faults: [], limitMs: 600_000 }, async (sim) => {
+    const client = sim.client()
+    const topic = client.topic('t', { value: text() })
+    await topic.create({ queue: true, partitions: 1 })
+    await topic.send('long')
+    const started: string[] = []
+    const handler = ({ value }: { value: string }) => started.push(value) === 1 && sim.sleep(20_000)
+    await sim.client().topic('t', { value: text() }).work('q', handler, { concurrency: 1 }).ready()
+    await sim.sleep(8_000)
+    sim.cluster.kill(1)
+    sim.cluster.restart(1)
+    await sim.sleep(30_000)
+    await client.admin.createPartitions('t', 2)
+    await topic.send('job', { partition: 1 })
+    await sim.sleep(20_000)
+    expect(started).toEqual(['long', 'long', 'job'])
+  }))
