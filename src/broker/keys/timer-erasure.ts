@@ -5,7 +5,6 @@
 // after a retry has completed the erasure, cannot end a timer that was written since.
 import { forEachConcurrently } from '../../base/async/for-each-concurrently.ts'
 import { settledWithin } from '../../base/async/settled-within.ts'
-import { RateLimitedLog } from '../../base/rate-limited-log.ts'
 import type { TopicImage } from '../../core/metadata/cluster-image.ts'
 import type { RequestOf } from '../../formats/protocol/api.ts'
 import { eraseTimers } from '../../formats/protocol/keys/erase-timers.ts'
@@ -25,6 +24,7 @@ import {
   LOOKUPS_IN_FLIGHT_MAX,
   logChangedError,
 } from './key-requests.ts'
+import { refuseKeysWithTimers } from './older-timer-leader.ts'
 
 /** The other keys of a request wait too, so the client retries after this long, or after half of its timeout. */
 const WAIT_MAX_MS = 5_000
@@ -52,14 +52,12 @@ interface Erasure {
 export class TimerErasure {
   readonly #context: BrokerContext
   readonly #services: KeyServices
-  readonly #warnings: RateLimitedLog
   readonly #queries: PeerRequestBatcher<Query, Answer, PartitionIndex>
   readonly #metadataReads: PeerRequestBatcher<null, null, null>
 
   constructor(context: BrokerContext, services: KeyServices) {
     this.#context = context
     this.#services = services
-    this.#warnings = new RateLimitedLog(context.environment)
     this.#queries = new PeerRequestBatcher({
       send: (partition, queries) => this.#send(partition, queries),
       inFlightMax: REQUESTS_IN_FLIGHT_MAX,
@@ -179,27 +177,24 @@ export class TimerErasure {
 
   async #send(partition: PartitionIndex, queries: readonly Query[]): Promise<readonly Answer[]> {
     const { environment, peers } = this.#context
-    const timeoutMs = Math.ceil(
-      Math.max(...queries.map(({ deadlineMs }) => deadlineMs)) - environment.clock.monotonicMs(),
-    )
+    const deadlineMs = Math.max(...queries.map((query) => query.deadlineMs))
+    const timeoutMs = Math.ceil(deadlineMs - environment.clock.monotonicMs())
     const items = queries.map(({ topicId, key, endBelow }) => ({ topicId, key, endBelow }))
     try {
       if (timeoutMs <= 0) throw new VltavaError('REQUEST_TIMED_OUT')
       const leader = { topicId: this.#timerTopic!.topicId, partition }
-      const { body } = await peers.toLeader(leader, eraseTimers, { partition, items }, { timeoutMs })
-      return body.remaining.map((isRemaining) => (isRemaining ? body.endOffset : null))
+      return await peers.toLeader(leader, eraseTimers, { partition, items }, { timeoutMs }).then(
+        ({ body }) => body.remaining.map((isRemaining) => (isRemaining ? body.endOffset : null)),
+        (thrown: unknown) => {
+          if (!(thrown instanceof VltavaError) || thrown.code !== 'UNSUPPORTED_VERSION') throw thrown
+          return refuseKeysWithTimers(this.#context, leader, items, deadlineMs)
+        },
+      )
     } catch (cause) {
       if (!(cause instanceof VltavaError)) throw cause
-      if (cause.code !== 'UNSUPPORTED_VERSION') {
-        const detail = `The key was not erased: partition ${partition} of ${TIMERS_TOPIC} may hold its delayed records, and is not available. ${cause.message}`
-        const error = new VltavaError('REQUEST_TIMED_OUT', detail, { cause })
-        return queries.map(() => error)
-      }
-      this.#warnings.warn('timers-not-erased', {
-        partition,
-        advice: `the leader of this partition of ${TIMERS_TOPIC} runs an older release, so it still publishes the delayed records and schedules of erased keys; erase those keys again after the upgrade`,
-      })
-      return queries.map(() => null)
+      const detail = `The key was not erased: partition ${partition} of ${TIMERS_TOPIC} may hold its delayed records, and is not available. ${cause.message}`
+      const error = new VltavaError('REQUEST_TIMED_OUT', detail, { cause })
+      return queries.map(() => error)
     }
   }
 }
