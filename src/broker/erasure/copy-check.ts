@@ -10,6 +10,7 @@ import { partitionKey, type TopicPartition } from '../../model/ids.ts'
 import { mayBeRetryTopicOf } from '../../model/queues/dead-letter-format.ts'
 import { TIMERS_TOPIC } from '../../model/topic-name.ts'
 import type { BrokerContext } from '../feature/broker-feature.ts'
+import type { Partition } from '../partition/partition.ts'
 import type { JobErrorEraser } from '../queues/job-error-eraser.ts'
 import type { LetterEraser } from '../upkeep/letter-eraser.ts'
 import type { LetterPartition } from '../upkeep/letter-replicas.ts'
@@ -98,16 +99,26 @@ export class CopyCheck {
     untilMs: number,
   ): Promise<Copy | null> {
     const { registry, nodeId } = this.#options
+    let isScheduled = false
     for (const image of partitions) {
       const { partition } = image
       const isReplica = hostsPartition(registry.appliedImage, image, nodeId)
       const hosted = registry.find(partitionKey(topicId, partition))
-      if (isReplica && (hosted === null || (await mayHaveReplacedRecords(hosted, untilMs))))
-        return { topic: name, reason: 'scheduled', path: null }
-      const path = await this.#findStrayFile({ topicId, partition }, isReplica)
+      if (isReplica && (hosted === null || (await this.#awaitsCompaction(hosted, untilMs))))
+        isScheduled = true
+      const path = isScheduled ? null : await this.#findStrayFile({ topicId, partition }, isReplica)
       if (path !== null) return { topic: name, reason: 'other-file', path }
     }
-    return null
+    return isScheduled ? { topic: name, reason: 'scheduled', path: null } : null
+  }
+
+  /** A segment's age counts from when this replica wrote it. So a replica that has just copied overdue records must roll it early. */
+  async #awaitsCompaction(hosted: Partition, untilMs: number): Promise<boolean> {
+    const { environment, settings } = this.#options
+    if (!(await mayHaveReplacedRecords(hosted, untilMs))) return false
+    if (environment.clock.wallMs() - untilMs >= settings.cleaner.eraseMaxLagMs / 2)
+      await hosted.log.sealOffset(hosted.log.compaction.reportedCleanedBelow)
+    return true
   }
 
   /** Removes the errors that are still there, for the erased partition and those with letters, as far as this broker leads them. */

@@ -1,6 +1,7 @@
 // Tells whether a replica of the timer topic or the offsets topic may still store a value that a later record has replaced.
 // No record of these topics has a timestamp later than its append, by its leader's clock. A timer's can be much earlier.
-import { maxTimestampOf } from '../../formats/record/batch-format.ts'
+import { maxTimestampOf, nextOffsetOf } from '../../formats/record/batch-format.ts'
+import { isEmptyBatch } from '../../formats/record/empty-batch.ts'
 import { SegmentRemovedError } from '../../io/storage/segment/pooled-file.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Partition } from '../partition/partition.ts'
@@ -14,18 +15,20 @@ export async function mayHaveReplacedRecords(partition: Partition, untilMs: numb
   const { log } = partition
   const leaderEpoch = confirmedEpoch(partition)
   if (leaderEpoch === null || log.health.corruptRanges.length > 0) return true
-  const offset = log.compaction.reportedCleanedBelow
-  if (offset >= log.logEndOffset) return !hasAllRecords(partition)
   try {
-    const [batch] = await log.read({
-      offset,
-      endOffset: log.logEndOffset,
-      maxBytes: 1,
-      atLeastOneBatch: true,
-    })
-    return (
-      batch === undefined || confirmedEpoch(partition) !== leaderEpoch || maxTimestampOf(batch, 0) <= untilMs
-    )
+    // A log that was copied from a compacted one can begin with empty batches, which have no timestamp.
+    for (let offset = log.compaction.reportedCleanedBelow; offset < log.logEndOffset; ) {
+      const [batch] = await log.read({
+        offset,
+        endOffset: log.logEndOffset,
+        maxBytes: 1,
+        atLeastOneBatch: true,
+      })
+      if (batch === undefined || confirmedEpoch(partition) !== leaderEpoch) return true
+      if (!isEmptyBatch(batch, 0)) return maxTimestampOf(batch, 0) <= untilMs
+      offset = nextOffsetOf(batch, 0)
+    }
+    return !hasAllRecords(partition)
   } catch (error) {
     if (error instanceof VltavaError || error instanceof SegmentRemovedError) return true
     throw error

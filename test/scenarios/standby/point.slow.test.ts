@@ -145,6 +145,23 @@ describe('the point of a standby', () => {
     expect((await regions.done(users.get('bob')))?.value).toBe('bob@example.com')
   })
 
+  it('a standby copies the ended timer of an overdue erasure -> it removes it without another wait', async () => {
+    const settings = { 'log.cleaner.erase.max.lag.ms': 1_800_000, 'log.segment.delete.delay.ms': 0 }
+    const regions = await Regions.start({ ordinary: 1, settings, startsStandbys: false })
+    const users = regions.client.topic('users', { value: text() })
+    await regions.done(users.create({ keyIndex: true, partitions: 1 }))
+    await regions.done(users.send('kept', { key: 'bob', delay: '30d' }))
+    await regions.done(users.send('secret', { key: 'ada', delay: '30d' }))
+    await regions.done(users.erase('ada'))
+    await regions.virtual.pass(1_300_000)
+    await regions.addStandby()
+    const pending = async () => (await regions.done(users.erasureStatus('ada')))!.pending
+    await regions.virtual.pass(60_000)
+    await pending()
+    await regions.virtual.pass(60_000)
+    expect([await pending(), regions.isOnDisk(2, 'secret')]).toEqual([[], false])
+  })
+
   it('SBY-07: the standby loses power, with flush.messages above 1 -> it has everything up to its point', async () => {
     const regions = await Regions.start()
     const orders = await regions.topic('orders', { configs: { 'flush.messages': '1000000' } })

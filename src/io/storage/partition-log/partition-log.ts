@@ -456,6 +456,13 @@ export class PartitionLog {
     return this.#runBetweenWrites(() => this.#writer.rollIfOld())
   }
 
+  /** Rolls the active segment if it has the offset, so that compaction can reach it. */
+  sealOffset(offset: Offset): Promise<void> {
+    return this.#runBetweenWrites(async () => {
+      if (this.#localLog.active.baseOffset <= offset) await this.#writer.roll()
+    })
+  }
+
   /** Takes effect immediately, except for `indexIntervalBytes`, which applies when the log is next opened. */
   updateSettings(settings: LogSettings): void {
     this.#writer.settings = settings
