@@ -9,7 +9,7 @@ import type { OffsetRange } from '../../core/queues/read-batch.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { OFFSETS_TOPIC } from '../../model/group-names.ts'
 import type { Offset } from '../../model/ids.ts'
-import { isLetterTopicName } from '../../model/queues/dead-letter-format.ts'
+import { hasWorkerTopicPrefix } from '../../model/topic-name.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
 import type { Partition } from '../partition/partition.ts'
 import { mayHaveLostLetters } from '../upkeep/stored-letters.ts'
@@ -171,7 +171,7 @@ function versionOf(partition: Partition): string | undefined {
 /** An erased letter goes without a marker. The error of an expired one must go with it, because no erasure finds it later. */
 function hasLostLetters({ leader, log }: Partition): boolean {
   const topic = leader?.limits.topicName ?? ''
-  return mayHaveLostLetters(topic, log) || (isLetterTopicName(topic) && log.logStartOffset > 0)
+  return mayHaveLostLetters(topic, log) || (hasWorkerTopicPrefix(topic) && log.logStartOffset > 0)
 }
 
 async function hasErasures(partition: Partition): Promise<boolean> {

@@ -140,7 +140,7 @@ class TopicErasure {
   }
 
   /**
-   * Whether an append of the job may be under way, also from a deposed leader. Nothing can recall it, so the dispatcher must finish
+   * Whether an append of the job may be in flight, also from a deposed leader. Nothing can recall it, so the dispatcher must finish
    * the publication, which makes that append a duplicate. The mark of a schedule is a record that was written at or after its due time.
    */
   #mayStillArrive({ entry, timer, timestampMs }: ReadTimer): boolean {

@@ -2,7 +2,7 @@
 // disk tells them from those of other topics.
 import { type ClusterImage, hostsPartition, partitionOf } from '../../core/metadata/cluster-image.ts'
 import { type NodeId, partitionKey, type TopicPartition } from '../../model/ids.ts'
-import { isLetterTopicName } from '../../model/queues/dead-letter-format.ts'
+import { hasWorkerTopicPrefix } from '../../model/topic-name.ts'
 
 /** The files of the oldest ones are the first to go. */
 const FORMER_REPLICAS_MAX = 10_000
@@ -36,7 +36,7 @@ export class LetterReplicas {
       return !!partition && hostsPartition(image, partition, nodeId)
     }
     for (const { topicId, name, partitions } of image.topics.values())
-      for (const partition of isLetterTopicName(name) ? partitions : [])
+      for (const partition of hasWorkerTopicPrefix(name) ? partitions : [])
         if (hostsPartition(image, partition, nodeId))
           this.add({ topicId, partition: partition.partition, topic: name })
     for (const [key, replica] of this.#current) {

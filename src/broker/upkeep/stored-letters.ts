@@ -7,12 +7,8 @@ import type { PartitionLog } from '../../io/storage/partition-log/partition-log.
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
 import { LOOKUP_KEY_MAX_BYTES } from '../../model/keys.ts'
-import {
-  type CopySource,
-  isLetterTopicName,
-  parseCopySources,
-} from '../../model/queues/dead-letter-format.ts'
-import { isInternalTopicName } from '../../model/topic-name.ts'
+import { type CopySource, parseCopySources } from '../../model/queues/dead-letter-format.ts'
+import { hasWorkerTopicPrefix, isInternalTopicName } from '../../model/topic-name.ts'
 
 /** Read or decompressed in one step: a few milliseconds of work. */
 const CHUNK_BYTES = 256 * 1024
@@ -98,7 +94,7 @@ export function sourcesOfLetter(log: PartitionLog, topic: LetterTopic, record: R
  * for dead letters, and reading all of every topic would cost too much. Throws as `readLetters` does.
  */
 export async function holdsLetters(topic: LetterTopic, log: PartitionLog): Promise<boolean> {
-  if (isLetterTopicName(topic.name)) return true
+  if (hasWorkerTopicPrefix(topic.name)) return true
   if (isInternalTopicName(topic.name)) return false
   const startOffset = firstLocalOffset(log)
   for (const offset of new Set([startOffset, Math.max(startOffset, log.logEndOffset - PROBED_TAIL_OFFSETS)]))
@@ -109,7 +105,7 @@ export async function holdsLetters(topic: LetterTopic, log: PartitionLog): Promi
 /** Whether the LetterEraser may have removed records from the log. That leaves no marker, only the traces of a compaction. */
 export function mayHaveLostLetters(topic: string, { compaction }: PartitionLog): boolean {
   if (compaction.compactedBelow === 0 || isInternalTopicName(topic)) return false
-  return isLetterTopicName(topic) || !compaction.isEnabled || compaction.erasureCount > 0
+  return hasWorkerTopicPrefix(topic) || !compaction.isEnabled || compaction.erasureCount > 0
 }
 
 /** Several reads, because a read ends with its segment, and removed letters leave empty batches. */

@@ -3,8 +3,9 @@ import { toByteString } from '../../base/byte-string.ts'
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import { decompressRecords } from '../../formats/record/batch-compression.ts'
 import { withRecords } from '../../formats/record/batch-cut.ts'
-import { isControl, recordsCountOf, updateCrc } from '../../formats/record/batch-format.ts'
+import { isControl, updateCrc } from '../../formats/record/batch-format.ts'
 import { forEachBatch } from '../../formats/record/batch-reader.ts'
+import { isEmptyBatch } from '../../formats/record/empty-batch.ts'
 import { RecordCursor } from '../../formats/record/record-cursor.ts'
 import type { Offset } from '../../model/ids.ts'
 import { LOOKUP_KEY_MAX_BYTES } from '../../model/keys.ts'
@@ -46,7 +47,7 @@ function splitBatches(parts: readonly Uint8Array[]): Uint8Array[] {
 }
 
 function openRecords(batch: Uint8Array, cpu: ChecksumsAndCodecs): RecordCursor | null {
-  if (isControl(batch, 0) || recordsCountOf(batch, 0) === 0) return null
+  if (isControl(batch, 0) || isEmptyBatch(batch, 0)) return null
   return new RecordCursor(batch, decompressRecords(batch, cpu))
 }
 

@@ -5,6 +5,7 @@ import { crc32c } from '../../base/crc32c.ts'
 import { toWellFormed } from '../../base/unicode.ts'
 import type { Offset, PartitionIndex } from '../ids.ts'
 import { TOPIC_NAME_MAX_CHARACTERS } from '../limits.ts'
+import { hasWorkerTopicPrefix } from '../topic-name.ts'
 
 /** A hyphen and eight hexadecimal digits. */
 const CHECKSUM_CHARACTERS = 9
@@ -52,11 +53,6 @@ export interface DeadLetterInfo {
 
 /** A record whose erasure also erases a copy. */
 export type CopySource = Pick<DeadLetterInfo, 'topic' | 'partition' | 'offset' | 'timestampMs' | 'omitted'>
-
-/** Whether the name is a default one of a dead-letter topic or a retry topic. */
-export function isLetterTopicName(name: string): boolean {
-  return name.startsWith('dlq.') || name.startsWith('retry.')
-}
 
 /** The default dead-letter topic of a worker. Two workers whose names coincide share it. */
 export function deadLetterTopicName(topic: string, group: string): string {
@@ -194,7 +190,7 @@ export function parseCopySources(
   trustsOldLetters = true,
 ): CopySource[] {
   const sources = [parseDeadLetter(record), parseOrigin(record)].filter((source) => source !== null)
-  if (sources.length === 0 || isLetterTopicName(record.topic)) return sources
+  if (sources.length === 0 || hasWorkerTopicPrefix(record.topic)) return sources
   const destination = record.headers.findLast(({ key }) => key === DESTINATION_HEADER)?.value ?? null
   if (destination !== null) return new TextDecoder().decode(destination) === record.topic ? sources : []
   return trustsOldLetters ? sources.filter(({ topic }) => topic !== record.topic) : []
