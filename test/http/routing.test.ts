@@ -132,6 +132,18 @@ describe('browsers', () => {
       ]
     expect([await allowed(SHOP), await allowed('https://foreign.example')]).toEqual([SHOP, undefined])
   })
+
+  it.each([
+    [SHOP, true],
+    ['https://foreign.example', false],
+  ])('HTTP-11: a preflight of %s asks for its own headers -> allowed: %s', async (origin, isAllowed) => {
+    const asked = { origin, 'access-control-request-headers': 'traceparent,x-shop' }
+    const { headers } = await start({ allowedOrigins: [SHOP] }).call('OPTIONS', 't/keys/a', undefined, asked)
+    const allowed = headers['access-control-allow-headers']!.split(/, ?/)
+    expect(allowed).toEqual(expect.arrayContaining(['authorization', 'if-match', 'producer-seq']))
+    expect([allowed.includes('traceparent'), allowed.includes('x-shop')]).toEqual([isAllowed, isAllowed])
+    expect(headers['vary']).toBe('origin, access-control-request-headers')
+  })
 })
 
 it.each<[object, RegExp]>([

@@ -54,10 +54,14 @@ export function addBrowserHeaders(
   headers['content-security-policy'] = "sandbox; default-src 'none'"
   headers['cross-origin-resource-policy'] = 'same-origin'
   if (allowedOrigins.length === 0) return
-  headers['vary'] = 'origin'
+  const isPreflight = request.method === 'OPTIONS'
+  headers['vary'] = isPreflight ? 'origin, access-control-request-headers' : 'origin'
   const origin = request.headers.get('origin')
   if (origin === null || !allowedOrigins.includes(origin)) return
   headers['access-control-allow-origin'] = origin
   headers['access-control-allow-credentials'] = 'true'
   headers['access-control-expose-headers'] = RESPONSE_HEADERS
+  // A listed origin may send any header. For a request with credentials, browsers do not take "*" as a wildcard.
+  const asked = isPreflight ? request.headers.get('access-control-request-headers') : null
+  if (asked) headers['access-control-allow-headers'] = `${REQUEST_HEADERS}, ${asked}`
 }
