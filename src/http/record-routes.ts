@@ -12,6 +12,7 @@ import {
   BINARY_TYPE,
   badRequest,
   type Call,
+  conditionOf,
   contentTypeOf,
   isNotModified,
   JSON_TYPE,
@@ -72,8 +73,6 @@ export function keyMethods(budgets: Budgets): Methods {
 
 async function postRecords(call: AnyCall): Promise<Reply> {
   const { request, url, topic } = call
-  if (parameter(url, 'partition') !== null)
-    throw badRequest('A write takes no "partition": the key chooses it.')
   const guards = guardsOf(call)
   const isGuarded = guards.id !== undefined || guards.version !== undefined
   const delay = delayOf(url)
@@ -186,16 +185,15 @@ async function send(
   }
 }
 
-function guardsOf({ request: { headers }, key }: AnyCall): Guards {
-  const id = headers.get('idempotency-key') ?? undefined
-  const ifMatch = headers.get('if-match')
-  const ifNoneMatch = headers.get('if-none-match')
+function guardsOf({ request, key }: AnyCall): Guards {
+  const id = request.headers.get('idempotency-key') ?? undefined
+  const ifMatch = conditionOf(request, 'if-match')
+  const ifNoneMatch = conditionOf(request, 'if-none-match')
   if (id === '') throw badRequest('Idempotency-Key is empty. Give it a value, or leave it out.')
   if (ifMatch === null && ifNoneMatch === null) return { id, version: undefined }
   if (key === null) throw badRequest('A condition needs the parameter "key".')
   if (ifMatch === null && ifNoneMatch === '*') return { id, version: null }
-  // A version names its record exactly, also after a proxy has marked it as weak.
-  const tag = ifNoneMatch === null ? /^(?:(?:W\/)?"([^"*]+)"|([^\s",]+))$/.exec(ifMatch!) : null
+  const tag = ifNoneMatch === null ? /^(?:"([^"*]+)"|([^\s",]+))$/.exec(ifMatch!) : null
   if (tag !== null) return { id, version: tag[1] ?? tag[2] }
   throw badRequest('A write takes one condition: If-Match with one ETag or *, or If-None-Match: *.')
 }

@@ -20,6 +20,7 @@ import {
 import { failureReply, HttpError, type Reply, toLoggedFailure } from './common/reply.ts'
 import { badRequest, decodeComponent, type Methods, parameter } from './common/request.ts'
 import { contextOf, ServedTopic, TopicViews } from './common/served-topic.ts'
+import { requireMatch, requireSupportedInputs } from './common/unsupported-inputs.ts'
 import { FeedBuffer } from './reads/feed.ts'
 import { Feeds } from './reads/partition-feeds.ts'
 import { ReadModes } from './reads/read-modes.ts'
@@ -149,7 +150,7 @@ export class Router {
     requireOwnRequest(contextOf(this.#options.client))
     const url = new URL(request.url)
     requireAllowedOrigin(request, url, this.#options)
-    const { topic, key, methods } = this.#resolve(url)
+    const { topic, resource, key, methods } = this.#resolve(url)
     const serve = methods.get(method)
     if (serve === undefined) {
       const allow = [...methods.keys()].join(', ')
@@ -159,9 +160,11 @@ export class Router {
       throw badRequest(`A key or path has at most ${LOOKUP_KEY_MAX_BYTES} bytes.`)
     const access = method === 'GET' || method === 'HEAD' ? 'read' : method === 'DELETE' ? 'delete' : 'write'
     await this.#authorize({ request, topic: topic.name, key, access })
+    requireSupportedInputs(request, url, resource)
     const memory = new Reservation(this.#options.shared.budgets.bodies)
     try {
-      return await serve({ request, url, topic, key: key!, memory })
+      const reply = await serve({ request, url, topic, key: key!, memory })
+      return access === 'read' ? requireMatch(request, reply) : reply
     } finally {
       memory.resize(0)
     }
@@ -170,6 +173,7 @@ export class Router {
   /** The key is decoded here and nowhere else, so the one that is authorized is the one that is used (HTTP-10). */
   #resolve(url: URL): {
     readonly topic: ServedTopic
+    readonly resource: string
     readonly key: string | null
     readonly methods: Methods
   } {
@@ -180,14 +184,14 @@ export class Router {
       const message = `There is no such URL. Below ${basePath}/v1/topics/{topic} are /records, /keys/{key} and /streams/{path}.`
       throw new HttpError('NOT_FOUND', message)
     }
-    const [, encodedName, resource, encodedKey] = parts
+    const [, encodedName, resource = 'records', encodedKey] = parts
     const name = decodeComponent(encodedName!)
     const key = encodedKey === undefined ? parameter(url, 'key') : decodeComponent(encodedKey)
     const streams = this.#streams.get(name)
     if (resource === 'streams' && streams !== undefined) {
       if (/^__ds(?:\/|$)/.test(key!))
         throw new HttpError('NOT_IMPLEMENTED', 'This server has Durable Streams without subscriptions.')
-      return { topic: streams.store.topic, key, methods: streams.methods }
+      return { topic: streams.store.topic, resource, key, methods: streams.methods }
     }
     const isServed = topics === 'all' ? streams === undefined && !isInternalTopicName(name) : topics.has(name)
     if (resource === 'streams' || !isServed) {
@@ -196,7 +200,7 @@ export class Router {
       throw new HttpError('NOT_FOUND', `This server has no ${what} in topic ${showValue(name)}. ${remedy}`)
     }
     const topic = this.#topics.get(name) ?? new ServedTopic(client, this.#views, checkTopicName(name))
-    return { topic, key, methods: resource === 'keys' ? this.#keyMethods : this.#recordMethods }
+    return { topic, resource, key, methods: resource === 'keys' ? this.#keyMethods : this.#recordMethods }
   }
 
   async #authorize(wanted: AccessRequest): Promise<void> {

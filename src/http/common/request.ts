@@ -80,10 +80,17 @@ export function contentTypeOf({ headers }: Request): string | null {
   throw badRequest(`Content-Type must be a type such as application/json, got ${showValue(contentType)}.`)
 }
 
-/** Compares as If-None-Match does. Proxies that compress a response make its ETag weak. */
-export function isNotModified({ headers }: Request, etag: string): boolean {
-  const tags = headers.get('if-none-match')?.split(',') ?? []
-  return tags.some((tag) => [etag, `W/${etag}`, '*'].includes(tag.trim()))
+/** Undoes what compressing proxies do to an ETag: nginx makes it weak, and Caddy and Apache add the coding. No tag of ours ends like that. */
+export function conditionOf({ headers }: Request, name: 'if-match' | 'if-none-match'): string | null {
+  return headers.get(name)?.replace(/W\/(?=")|(?<=\w)(?:-(?:gzip|zstd|br|deflate))+(?="|$)/g, '') ?? null
+}
+
+export function isNotModified(request: Request, etag: string): boolean {
+  return listsTag(conditionOf(request, 'if-none-match') ?? '', etag)
+}
+
+export function listsTag(condition: string, etag: string | undefined): boolean {
+  return condition.split(',').some((tag) => [etag, '*'].includes(tag.trim()))
 }
 
 /** The result is only for checks. It must not be stored, because parsing rounds large numbers (HTTP-07). */
