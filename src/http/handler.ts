@@ -132,6 +132,7 @@ export function createHandler(options: HandlerOptions): Handler {
     topics: new Map(formats),
     longPollMs: toMs(longPoll),
     trustsOwnOrigin: true,
+    isMounted: true,
   })
   const handle = async (request: Request): Promise<Response> => {
     if (eraseExpired) router.eraseExpiredStreams()

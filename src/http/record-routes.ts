@@ -3,10 +3,11 @@ import { DURATION_FORMS, parseDurationMs } from '../base/units.ts'
 import { showValue } from '../client/common/options.ts'
 import type { Receipt } from '../client/common/records.ts'
 import type { AppendReceipt } from '../client/keys/append-api.ts'
+import type { VersionedRecord } from '../client/typed/topic-keys.ts'
 import { VltavaError } from '../model/errors.ts'
 import { hasKeyIndex } from '../model/keys.ts'
 import { TIMER_DELAY_MAX_MS } from '../model/limits.ts'
-import { type Budgets, REQUEST_TIMEOUT_MS, Reservation, SMALL_PAGE_BYTES } from './common/budgets.ts'
+import { REQUEST_TIMEOUT_MS, Reservation } from './common/budgets.ts'
 import { HttpError, isConflict, jsonReply, type Reply } from './common/reply.ts'
 import {
   BINARY_TYPE,
@@ -20,9 +21,9 @@ import {
   mediaTypeOf,
   parameter,
   parseJson,
-  readBody,
   trimJson,
 } from './common/request.ts'
+import { readBody } from './common/request-body.ts'
 import type { ReadServices } from './reads/partition-cursor.ts'
 import type { ReadModes } from './reads/read-modes.ts'
 import { openRecords } from './reads/record-source.ts'
@@ -57,15 +58,18 @@ interface Guards {
 
 export function recordMethods(reads: ReadModes, services: ReadServices): Methods<string | null> {
   return new Map<string, (call: AnyCall) => Promise<Reply>>([
-    ['GET', (call) => reads.serve(call, (offset) => openRecords(services, call, offset))],
+    [
+      'GET',
+      (call) => reads.serve(call, (offset, pageBytes) => openRecords(services, call, offset, pageBytes)),
+    ],
     ['POST', postRecords],
   ])
 }
 
-export function keyMethods(budgets: Budgets): Methods {
+export function keyMethods(): Methods {
   return new Map<string, (call: Call) => Promise<Reply>>([
-    ['GET', (call) => getKey(call, budgets)],
-    ['HEAD', (call) => getKey(call, budgets)],
+    ['GET', getKey],
+    ['HEAD', getKey],
     ['PUT', putKey],
     ['DELETE', deleteKey],
   ])
@@ -102,8 +106,16 @@ async function postRecords(call: AnyCall): Promise<Reply> {
 }
 
 /** Linearizable, because a caller has no session, and its last write may have gone through another gateway. */
-async function getKey({ request, topic, key }: Call, budgets: Budgets): Promise<Reply> {
-  const record = await topic.raw.get(key, { linearizable: true, timeout: REQUEST_TIMEOUT_MS })
+async function getKey({ request, topic, key, caller, budgets }: Call): Promise<Reply> {
+  const { environment } = topic.context
+  const memory = new Reservation(budgets.pages, caller)
+  const bodyBytesOf = (found: VersionedRecord<Uint8Array> | null): number =>
+    found === null || request.method === 'HEAD' || isNotModified(request, `"${found.version}"`)
+      ? 0
+      : found.value.length
+  const get = () => topic.raw.get(key, { linearizable: true, timeout: REQUEST_TIMEOUT_MS })
+  const record = await memory.read(get, bodyBytesOf, environment.clock)
+  memory.resize(bodyBytesOf(record))
   if (record === null) throw new HttpError('NOT_FOUND', `Topic "${topic.name}" has no key ${showValue(key)}.`)
   const validators = { etag: `"${record.version}"`, 'cache-control': 'private, no-cache' }
   if (isNotModified(request, validators.etag)) return { status: 304, headers: validators, body: null }
@@ -117,9 +129,7 @@ async function getKey({ request, topic, key }: Call, budgets: Budgets): Promise<
     'content-length': String(value.length),
   }
   if (request.method === 'HEAD') return { status: 200, headers, body: null }
-  const memory = new Reservation(budgets.pages)
-  if (value.length > SMALL_PAGE_BYTES) memory.addNow(value.length)
-  return { status: 200, headers, body: bodyOf(value, memory, topic.context.environment) }
+  return { status: 200, headers, body: bodyOf(value, memory, environment) }
 }
 
 async function putKey(call: Call): Promise<Reply> {

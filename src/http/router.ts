@@ -65,6 +65,8 @@ export interface RouterOptions extends OriginPolicy {
   readonly streams: readonly string[]
   readonly authorize: (request: AccessRequest) => unknown
   readonly longPollMs: number
+  /** Whether the router runs in a user's server, whose body parser may get a request first. Default false. */
+  readonly isMounted?: boolean
   /** A router for the same streams whose client may erase them. Default: this one. */
   readonly owner?: Router
   /** Default: one on the client's log. */
@@ -93,10 +95,10 @@ export class Router {
     this.#views = new TopicViews(client)
     this.#feeds = new Feeds(shared.feedBuffer)
     this.#log = options.log ?? new RateLimitedLog(environment)
-    this.#reads = new ReadModes({ environment, budgets, longPollMs, log: this.#log })
+    this.#reads = new ReadModes({ environment, longPollMs, log: this.#log })
     const services = { budgets, feeds: this.#feeds }
     this.#recordMethods = recordMethods(this.#reads, services)
-    this.#keyMethods = keyMethods(budgets)
+    this.#keyMethods = keyMethods()
     for (const [name, format] of topics === 'all' ? [] : topics)
       this.#topics.set(name, new ServedTopic(client, this.#views, name, format))
     for (const name of streams) {
@@ -111,10 +113,10 @@ export class Router {
     return this.#pending.size === 0 && this.#reads.liveReaderCount === 0
   }
 
-  /** Never rejects. */
-  async handle(request: Request): Promise<Reply> {
+  /** Never rejects. Without a `caller`, the request's credentials tell the callers apart, or else its key. */
+  async handle(request: Request, caller?: string): Promise<Reply> {
     const { method } = request
-    const pending = this.#route(request).catch((thrown: unknown) =>
+    const pending = this.#route(request, caller).catch((thrown: unknown) =>
       failureReply(toLoggedFailure(this.#log, thrown, method !== 'GET' && method !== 'HEAD')),
     )
     this.#pending.add(pending)
@@ -143,8 +145,8 @@ export class Router {
     this.#feeds.close()
   }
 
-  async #route(request: Request): Promise<Reply> {
-    const { method } = request
+  async #route(request: Request, knownCaller: string | undefined): Promise<Reply> {
+    const { method, headers } = request
     if (this.#closing !== null) throw new HttpError('BUSY', 'The server is stopping. Try again.')
     if (method === 'OPTIONS') return preflightReply()
     requireOwnRequest(contextOf(this.#options.client))
@@ -161,9 +163,13 @@ export class Router {
     const access = method === 'GET' || method === 'HEAD' ? 'read' : method === 'DELETE' ? 'delete' : 'write'
     await this.#authorize({ request, topic: topic.name, key, access })
     requireSupportedInputs(request, url, resource)
-    const memory = new Reservation(this.#options.shared.budgets.bodies)
+    const { shared, isMounted = false } = this.#options
+    const { budgets } = shared
+    const caller =
+      knownCaller ?? headers.get('authorization') ?? headers.get('cookie') ?? `${topic.name}/${key}`
+    const memory = new Reservation(budgets.bodies, caller)
     try {
-      const reply = await serve({ request, url, topic, key: key!, memory })
+      const reply = await serve({ request, url, topic, key: key!, caller, budgets, memory, isMounted })
       return access === 'read' ? requireMatch(request, reply) : reply
     } finally {
       memory.resize(0)

@@ -324,7 +324,7 @@ describe('GET /records', () => {
         expect(of(records)).toEqual(of(sent))
       }
       const offsets = pages.map(({ offset }) => offset)
-      expect([pages.length > 2, offsets]).toEqual([true, [...new Set(offsets)].toSorted()])
+      expect([pages.length > 1, offsets]).toEqual([true, [...new Set(offsets)].toSorted()])
     }))
 
   it('HTTP-05, HTTP-06: deleted records, another key or a new topic -> 410', () =>

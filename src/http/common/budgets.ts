@@ -1,12 +1,13 @@
-// The limits on memory and concurrency. Readers and writers have separate ones, so that neither can starve the other (HTTP-12).
+// The limits on memory and concurrency. Readers and writers have separate ones, so that neither can starve the other, and each
+// is shared among the callers (HTTP-12).
 import type { Clock } from '../../base/clock.ts'
-import { LinkedQueue, QueueNode } from '../../base/linked-queue.ts'
 import type { NodeId } from '../../model/ids.ts'
+import { LivePlaces } from './live-places.ts'
 import { HttpError } from './reply.ts'
 
 const MIB = 1024 * 1024
 
-/** The records of one response or event. A larger batch comes alone. */
+/** The data of one response. Its last record may go beyond that. */
 export const PAGE_BYTES = MIB
 
 /** A response of this size fits into the socket's buffer, so it never waits for the budget. */
@@ -17,64 +18,102 @@ export const REQUEST_TIMEOUT_MS = 30_000
 
 export const LIVE_READERS_DEFAULT = 10_000
 
-/** Request bodies, from their first byte until they are stored. */
-const BODIES_MAX_BYTES = 32 * MIB
+/** Request bodies from their first byte until they are stored, and likewise pages from their read until they are sent. */
+const MEMORY = { max: 40 * MIB, callerMax: 32 * MIB } as const
 
-/** Pages, from the start of their read until they are sent. */
-const PAGES_MAX_BYTES = 32 * MIB
-
-/** Reads in flight to one leader. A silent one can then take only a part of the budget for pages. */
-const READS_PER_LEADER_MAX = 12
+/** Reads in flight to one leader. A quota or a silent leader can hold each of them for seconds. */
+const READS_PER_LEADER = { max: 60, callerMax: 12 } as const
 
 const WAIT_MAX_MS = REQUEST_TIMEOUT_MS / 2
 
-/** A semaphore whose waiters are served in order. */
+export interface BudgetLimits {
+  readonly max: number
+  /** What a caller gets while it is alone. It must be less than `max`. */
+  readonly callerMax: number
+}
+
+interface Waiter {
+  readonly amount: number
+  readonly resume: () => void
+}
+
+/**
+ * A semaphore that callers share. What a caller may hold is proportional to what it leaves free. So its share shrinks as others
+ * come, and a part always stays free for a caller that holds nothing. Waiting callers take turns.
+ */
 export class Budget {
   used = 0
-  readonly #max: number
+  readonly #limits: BudgetLimits
   readonly #what: string
-  readonly #waiters = new LinkedQueue<{ readonly amount: number; readonly resume: () => void }>()
+  readonly #held = new Map<string, number>()
+  /** The caller that was served longest ago comes first. */
+  readonly #waiters = new Map<string, Set<Waiter>>()
 
-  constructor(max: number, what: string) {
-    this.#max = max
+  constructor(limits: BudgetLimits, what: string) {
+    this.#limits = limits
     this.#what = what
   }
 
+  heldBy(caller: string): number {
+    return this.#held.get(caller) ?? 0
+  }
+
+  fits(amount: number, caller: string): boolean {
+    const { max, callerMax } = this.#limits
+    const leftFree = max - this.used - amount
+    return this.used === 0 || (this.heldBy(caller) + amount) * (max - callerMax) <= leftFree * callerMax
+  }
+
   /** @throws HttpError BUSY if the amount is not free now */
-  takeNow(amount: number): void {
-    if (!this.#fits(amount)) throw this.#busyError()
-    this.used += amount
+  takeNow(amount: number, caller: string): void {
+    if (!this.fits(amount, caller)) throw this.#busyError()
+    this.#add(amount, caller)
   }
 
   /** @throws HttpError BUSY if the amount does not become free in time */
-  async take(amount: number, clock: Clock): Promise<void> {
-    if (this.#waiters.first === null && this.#fits(amount)) return this.takeNow(amount)
+  async take(amount: number, caller: string, clock: Clock): Promise<void> {
+    if (this.fits(amount, caller)) return this.#add(amount, caller)
     await new Promise<void>((resolve, reject) => {
       const resume = (): void => {
         timer.cancel()
         resolve()
       }
-      const waiter = new QueueNode({ amount, resume })
+      const waiter = { amount, resume }
+      const queue = this.#waiters.get(caller) ?? new Set()
       const timer = clock.setTimer(WAIT_MAX_MS, () => {
-        this.#waiters.delete(waiter)
+        if (queue.delete(waiter) && queue.size === 0) this.#waiters.delete(caller)
         reject(this.#busyError())
-        this.give(0)
+        this.#serveWaiters()
       })
-      this.#waiters.add(waiter)
+      this.#waiters.set(caller, queue.add(waiter))
     })
   }
 
-  give(amount: number): void {
-    this.used -= amount
-    while (this.#waiters.first !== null && this.#fits(this.#waiters.first.value.amount)) {
-      const next = this.#waiters.shift()!
-      this.used += next.amount
-      next.resume()
+  /** A negative amount accounts for memory that is allocated already, so it may exceed the budget. */
+  give(amount: number, caller: string): void {
+    this.#add(-amount, caller)
+    if (amount > 0) this.#serveWaiters()
+  }
+
+  #serveWaiters(): void {
+    // The loop comes to a caller again after it has moved that caller to the end.
+    for (const [caller, queue] of this.#waiters) {
+      const next = queue.values().next().value!
+      if (this.fits(next.amount, caller)) {
+        queue.delete(next)
+        this.#waiters.delete(caller)
+        if (queue.size > 0) this.#waiters.set(caller, queue)
+        this.#add(next.amount, caller)
+        next.resume()
+      } else if (!this.#held.has(caller)) return
     }
   }
 
-  #fits(amount: number): boolean {
-    return this.used === 0 || this.used + amount <= this.#max
+  #add(amount: number, caller: string): void {
+    const held = this.heldBy(caller) + amount
+    this.used += amount
+    if (held === 0) this.#held.delete(caller)
+    else this.#held.set(caller, held)
   }
 
   #busyError(): HttpError {
@@ -82,47 +121,80 @@ export class Budget {
   }
 }
 
-/** What one request holds of a budget. */
+/** What one request holds of a budget for memory. */
 export class Reservation {
   amount = 0
-  readonly #budget: Budget
+  readonly budget: Budget
+  readonly caller: string
 
-  constructor(budget: Budget) {
-    this.#budget = budget
+  constructor(budget: Budget, caller: string) {
+    this.budget = budget
+    this.caller = caller
   }
 
   addNow(amount: number): void {
-    this.#budget.takeNow(amount)
+    this.budget.takeNow(amount, this.caller)
     this.amount += amount
   }
 
-  /** Only a request that holds nothing waits, so two of them never wait for each other. */
-  async add(amount: number, clock: Clock): Promise<void> {
-    if (this.amount > 0) return this.resize(this.amount + amount)
-    await this.#budget.take(amount, clock)
-    this.amount = amount
+  /**
+   * Reads a part of a response, whose size is known only afterwards. A small response therefore never waits for large ones. If a
+   * large one does not fit, this drops it, waits for the memory, and reads again. A request that has been admitted does not wait
+   * again, so two requests never wait for each other.
+   * @param bytesOf what the whole response needs, given this part
+   */
+  async read<T extends object | null>(
+    read: () => Promise<T>,
+    bytesOf: (part: T) => number,
+    clock: Clock,
+  ): Promise<T> {
+    if (this.amount > SMALL_PAGE_BYTES) return await read()
+    const outcome = await read().then((part) => {
+      const bytes = bytesOf(part)
+      if (bytes > SMALL_PAGE_BYTES && !this.budget.fits(bytes - this.amount, this.caller)) return bytes
+      this.resize(bytes)
+      return part
+    })
+    if (typeof outcome !== 'number') return outcome
+    this.resize(0)
+    await this.budget.take(outcome, this.caller, clock)
+    this.amount += outcome
+    return await read().catch((thrown: unknown) => {
+      this.resize(0)
+      throw thrown
+    })
   }
 
   /** Accounts for memory that is allocated already, so it may exceed the budget. */
   resize(amount: number): void {
     const freed = this.amount - amount
     this.amount = amount
-    this.#budget.give(freed)
+    if (freed !== 0) this.budget.give(freed, this.caller)
   }
 }
 
+/** A request body that is still arriving. */
+export interface Upload {
+  readonly memory: Reservation
+  readonly startMs: number
+  /** Refuses the request, and frees its memory at once. */
+  readonly cutOff: () => void
+}
+
 export class Budgets {
-  readonly bodies = new Budget(BODIES_MAX_BYTES, 'writes in progress')
-  readonly pages = new Budget(PAGES_MAX_BYTES, 'responses in progress')
-  readonly liveReaders: Budget
+  readonly bodies = new Budget(MEMORY, 'writes in progress')
+  readonly pages = new Budget(MEMORY, 'responses in progress')
+  /** The oldest comes first. */
+  readonly uploads = new Set<Upload>()
+  readonly liveReaders: LivePlaces
   readonly #readsByLeader = new Map<NodeId | null, Budget>()
 
   constructor(maxLiveReaders: number) {
-    this.liveReaders = new Budget(maxLiveReaders, `live readers (the limit is ${maxLiveReaders})`)
+    this.liveReaders = new LivePlaces(maxLiveReaders)
   }
 
   readsAt(leader: NodeId | null): Budget {
-    const reads = this.#readsByLeader.get(leader) ?? new Budget(READS_PER_LEADER_MAX, 'reads in progress')
+    const reads = this.#readsByLeader.get(leader) ?? new Budget(READS_PER_LEADER, 'reads in progress')
     this.#readsByLeader.set(leader, reads)
     return reads
   }

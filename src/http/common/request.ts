@@ -1,8 +1,6 @@
-// Reads the parameters, headers and body of a request. Whatever could be read in two ways is refused.
-import { concatBytes } from '../../base/bytes.ts'
-import type { Clock } from '../../base/clock.ts'
+// Reads the parameters and headers of a request. Whatever could be read in two ways is refused.
 import { showValue } from '../../client/common/options.ts'
-import { REQUEST_TIMEOUT_MS, type Reservation } from './budgets.ts'
+import type { Budgets, Reservation } from './budgets.ts'
 import { HttpError, type Reply } from './reply.ts'
 import type { ServedTopic } from './served-topic.ts'
 
@@ -13,6 +11,11 @@ export interface Call<Key extends string | null = string> {
   readonly topic: ServedTopic
   /** The key that was authorized; null for the whole topic. */
   readonly key: Key
+  /** Whose share of the budgets the request uses. */
+  readonly caller: string
+  readonly budgets: Budgets
+  /** Whether a framework has had the request before the handler. */
+  readonly isMounted: boolean
   /** Holds the request's body until the response is ready. */
   readonly memory: Reservation
 }
@@ -21,12 +24,6 @@ export type Methods<Key extends string | null = string> = ReadonlyMap<
   string,
   (call: Call<Key>) => Promise<Reply>
 >
-
-/** All that is used of a request's body. The gateway provides no more. */
-export type BodyReader = Pick<ReadableStreamDefaultReader<Uint8Array>, 'read' | 'cancel'>
-
-/** What a write takes besides its body. It limits the number of small writes. */
-const WRITE_OVERHEAD_BYTES = 4096
 
 const CONTENT_TYPE_MAX_CHARACTERS = 256
 
@@ -111,57 +108,4 @@ export function trimJson(bytes: Uint8Array): Uint8Array {
   while (isSpace(bytes[start])) start++
   while (end > start && isSpace(bytes[end - 1])) end--
   return bytes.subarray(start, end)
-}
-
-/** Stops at the first byte beyond the limit. */
-export async function readBody(
-  { request, memory }: Call<string | null>,
-  maxBytes: number,
-  clock: Clock,
-): Promise<Uint8Array> {
-  const { headers } = request
-  if ((headers.get('content-encoding') ?? 'identity').toLowerCase() !== 'identity')
-    throw new HttpError('UNSUPPORTED_ENCODING', 'Send the body uncompressed, without Content-Encoding.')
-  if (Number(headers.get('content-length')) > maxBytes) throw tooLargeError(maxBytes)
-  if (request.bodyUsed)
-    throw new HttpError(
-      'INTERNAL_ERROR',
-      'The body was read before the handler got it. Read request.clone() there.',
-    )
-  memory.addNow(WRITE_OVERHEAD_BYTES)
-  const reader: BodyReader | undefined = request.body?.getReader()
-  if (reader === undefined) return new Uint8Array(0)
-  const cancel = (): void => void reader.cancel().catch(() => {})
-  let isLate = false
-  const timer = clock.setTimer(REQUEST_TIMEOUT_MS, () => {
-    isLate = true
-    cancel()
-  })
-  let parts: Uint8Array[] = []
-  let length = 0
-  try {
-    for (let next = await reader.read(); !next.done; next = await reader.read()) {
-      length += next.value.length
-      if (length > maxBytes) throw tooLargeError(maxBytes)
-      memory.addNow(next.value.length)
-      // Each part costs far more than its bytes, if a sender chooses one byte for each.
-      if (parts.push(next.value) > 1024) parts = [concatBytes(parts)]
-    }
-  } catch (thrown) {
-    cancel()
-    throw thrown instanceof HttpError ? thrown : badRequest('The body ended before it was complete.')
-  } finally {
-    timer.cancel()
-  }
-  if (isLate)
-    throw new HttpError(
-      'BODY_TIMED_OUT',
-      `The body did not arrive within ${REQUEST_TIMEOUT_MS / 1000} seconds.`,
-    )
-  return concatBytes(parts)
-}
-
-function tooLargeError(maxBytes: number): HttpError {
-  const message = `The body has more than ${maxBytes} bytes, the max.message.bytes of the topic. Send less at a time.`
-  return new HttpError('BODY_TOO_LARGE', message)
 }

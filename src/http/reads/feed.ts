@@ -26,12 +26,15 @@ interface Chunk {
   readonly sizeBytes: number
 }
 
-export function recordSizeBytes({ key, value, headers }: ConsumerRecord): number {
+export function recordSizeBytes(
+  { key, value, headers }: ConsumerRecord,
+  overheadBytes = RECORD_OVERHEAD_BYTES,
+): number {
   const headerBytes = headers.reduce(
     (sum, header) => sum + header.key.length + (header.value?.length ?? 0),
     0,
   )
-  return (key?.length ?? 0) + (value?.length ?? 0) + headerBytes + RECORD_OVERHEAD_BYTES
+  return (key?.length ?? 0) + (value?.length ?? 0) + headerBytes + overheadBytes
 }
 
 /** Evicts the oldest records of all feeds. */

@@ -1,7 +1,7 @@
 // One reader's position in one partition. It reads the log until it reaches the end, and from then on the feed, if that covers it.
 import { parseToken } from '../../client/common/token.ts'
 import type { EpochPosition } from '../../model/errors.ts'
-import { type Budgets, PAGE_BYTES, type Reservation, SMALL_PAGE_BYTES } from '../common/budgets.ts'
+import { type Budgets, type Reservation, SMALL_PAGE_BYTES } from '../common/budgets.ts'
 import { HttpError } from '../common/reply.ts'
 import { type Feed, type RecordPage, recordSizeBytes } from './feed.ts'
 import type { Feeds, PartitionAddress } from './partition-feeds.ts'
@@ -10,7 +10,10 @@ import type { Feeds, PartitionAddress } from './partition-feeds.ts'
 const POLL_INTERVAL_MS = 250
 
 /** As objects, this many small records take about as much memory as a full page. */
-const PAGE_RECORDS_MAX = 2_000
+const READ_RECORDS_MAX = 2_000
+
+/** What a record takes in a response, besides its key, value and headers. */
+const RECORD_TEXT_BYTES = 100
 
 export interface ReadServices {
   readonly budgets: Budgets
@@ -20,6 +23,7 @@ export interface ReadServices {
 export interface CursorAddress extends PartitionAddress {
   /** null for all records. */
   readonly key: Uint8Array | null
+  readonly pageBytes: number
   /** A consistency token that each read of the log must include. */
   readonly after?: string
 }
@@ -44,14 +48,22 @@ export class PartitionCursor {
     this.#services = services
   }
 
-  /** Never waits for new records. The reservation then covers the page. */
-  async next(memory: Reservation): Promise<RecordPage> {
-    const { clock } = this.address.topic.context.environment
-    const buffered = this.#readFeed()
-    const page = buffered ?? (await this.#readLog(memory))
-    const sizeBytes = page.records.reduce((sum, record) => sum + recordSizeBytes(record), 0)
-    if (buffered === null) memory.resize(memory.amount - PAGE_BYTES + sizeBytes)
-    else if (sizeBytes > SMALL_PAGE_BYTES) await memory.add(sizeBytes, clock)
+  /**
+   * Never waits for new records. The reservation then covers the page.
+   * @param isAlone whether the response has no other partition
+   */
+  async next(memory: Reservation, isAlone = true): Promise<RecordPage> {
+    const bytesOf = ({ records, isAtEnd }: RecordPage): number => {
+      const bytes = records.reduce(
+        (sum, record) => sum + recordSizeBytes(record, RECORD_TEXT_BYTES),
+        memory.amount,
+      )
+      return bytes <= SMALL_PAGE_BYTES || (isAtEnd && isAlone)
+        ? bytes
+        : Math.max(bytes, this.address.pageBytes)
+    }
+    const read = async (): Promise<RecordPage> => this.#readFeed() ?? (await this.#readLog(memory.caller))
+    const page = await memory.read(read, bytesOf, this.address.topic.context.environment.clock)
     this.position = page.end
     this.#isAtEnd = page.isAtEnd
     return page
@@ -81,8 +93,8 @@ export class PartitionCursor {
     return typeof this.position === 'string' ? null : (this.#feed?.read(this.position) ?? null)
   }
 
-  async #readLog(memory: Reservation): Promise<RecordPage> {
-    const { topic, partition, key, after } = this.address
+  async #readLog(caller: string): Promise<RecordPage> {
+    const { topic, partition, key, after, pageBytes } = this.address
     const { metadata, environment } = topic.context
     const { position: from } = this
     const range = { topic: topic.name, partition, keys: key === null ? undefined : [key], from, after }
@@ -90,18 +102,16 @@ export class PartitionCursor {
     // The metadata is stale, or the offset is forged. That can take the whole timeout, so it is settled without a turn.
     if (typeof from !== 'string' && known !== undefined && from.leaderEpoch > known.leaderEpoch)
       await topic.client.read({ ...range, limit: 1 })
-    // A reader that holds memory must not wait for a turn, because the readers that have one may be waiting for memory.
-    const turns = memory.amount === 0 ? this.#services.budgets.readsAt(known?.leader ?? null) : null
-    await turns?.take(1, environment.clock)
+    const turns = this.#services.budgets.readsAt(known?.leader ?? null)
+    await turns.take(1, caller, environment.clock)
     try {
-      await memory.add(PAGE_BYTES, environment.clock)
-      const result = await topic.client.read({ ...range, limit: PAGE_RECORDS_MAX, maxBytes: PAGE_BYTES })
+      const result = await topic.client.read({ ...range, limit: READ_RECORDS_MAX, maxBytes: pageBytes })
       const { records, nextOffset: offset, leaderEpoch = -1 } = result
       if (parseToken(result.token).some((position) => position.topic.topicId !== this.address.topicId))
         throw offsetGone(`Topic "${topic.name}" was created again or restored.`)
       return { records, end: { offset, leaderEpoch }, isAtEnd: offset >= result.highWatermark }
     } finally {
-      turns?.give(1)
+      turns.give(1, caller)
     }
   }
 }

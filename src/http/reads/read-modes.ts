@@ -1,34 +1,35 @@
 // The three read modes of Durable Streams: catch-up, long poll and server-sent events.
 import { showValue } from '../../client/common/options.ts'
-import { type Budgets, Reservation } from '../common/budgets.ts'
-import type { Reply, ReplyHeaders } from '../common/reply.ts'
+import { PAGE_BYTES, Reservation } from '../common/budgets.ts'
+import { HttpError, type Reply, type ReplyHeaders } from '../common/reply.ts'
 import { badRequest, type Call, isNotModified, parameter } from '../common/request.ts'
 import { EventStream, type EventStreamServices } from './event-stream.ts'
 import { LiveRead, LiveReads } from './live-read.ts'
 import { bodyOf } from './response-body.ts'
 import { END_ID_SUFFIX, EVENT_STREAM_TYPE, eventEncodingOf } from './server-sent-events.ts'
-import { NOW, type Page, type Source, START } from './source.ts'
+import { joinData, NOW, type Page, type Source, START } from './source.ts'
 
 /** Each new request is authorized again. The random part spreads readers that came together. */
 const SSE_DURATION = { minMs: 50_000, maxMs: 60_000 } as const
 
-/** A search for a key without an index can give empty pages. A catch-up read passes this many before it returns one. */
-const EMPTY_PAGES_MAX = 16
+/** An event is smaller than a page, so that more slow readers fit into the budget. */
+const EVENT_BYTES = PAGE_BYTES / 4
+
+/** How long a catch-up read fills its page. Tiny records, or a search in a long log, need many reads. */
+const FILL_MAX_MS = 10_000
 
 /** The protocol's cursor counts intervals of 20 seconds since 9 October 2024. */
 const CURSOR = { epochMs: 1_728_432_000_000, intervalMs: 20_000, jitterMax: 180 } as const
 
 export interface ReadModesOptions extends EventStreamServices {
-  readonly budgets: Budgets
   readonly longPollMs: number
 }
 
-type OpenSource = (offset: string) => Promise<Source>
+type OpenSource = (offset: string, pageBytes: number) => Promise<Source>
 
 export class ReadModes {
   readonly #options: ReadModesOptions
   readonly #liveReads: LiveReads
-  readonly #freePlace = (): void => this.#options.budgets.liveReaders.give(1)
   #isClosed = false
 
   constructor(options: ReadModesOptions) {
@@ -51,13 +52,25 @@ export class ReadModes {
     const offset = eventId ?? parameter(call.url, 'offset')
     if (mode !== null && offset === null)
       throw badRequest('A live read needs the parameter "offset": -1 for the beginning, or "now".')
-    const memory = new Reservation(this.#options.budgets.pages)
+    const memory = new Reservation(call.budgets.pages, call.caller)
+    const start = offset ?? START
     try {
-      if (mode === null)
-        return await this.#catchUp(call, await open(offset ?? START), offset ?? START, memory)
+      if (mode === null) {
+        const source = await open(start, PAGE_BYTES)
+        const page = await this.#fillPage(call.request, source, memory)
+        const headers = {
+          ...pageHeaders(page),
+          ...(start !== NOW && { 'cache-control': 'private, no-cache' }),
+        }
+        return this.#pageReply(call.request, start, source, page, headers, memory)
+      }
       const cursor = this.#nextCursor(parameter(call.url, 'cursor'))
-      const live = await this.#openLive(() => open(offset!), memory, mode)
-      return await (mode === 'sse' ? this.#sendEvents(live, cursor) : this.#longPoll(call, live, cursor))
+      call.budgets.liveReaders.requirePlace(call.caller)
+      const source = await open(start, mode === 'sse' ? EVENT_BYTES : PAGE_BYTES)
+      const live = this.#openLive(call, source, memory, mode)
+      return await (mode === 'sse'
+        ? this.#sendEvents(live, cursor)
+        : this.#longPoll(call.request, start, live, cursor))
     } catch (thrown) {
       memory.resize(0)
       throw thrown
@@ -70,33 +83,31 @@ export class ReadModes {
     for (const live of this.#liveReads.open) live.end()
   }
 
-  async #catchUp(
-    { request }: Call<string | null>,
-    source: Source,
-    offset: string,
-    memory: Reservation,
-  ): Promise<Reply> {
+  /** The protocol's clients may read only one page, so it is short only if the source ends or fails there. */
+  async #fillPage(request: Request, source: Source, memory: Reservation): Promise<Page> {
+    const { clock } = this.#options.environment
+    const endMs = clock.monotonicMs() + FILL_MAX_MS
+    const parts: Uint8Array[] = []
     let page = await source.next(memory)
-    for (let count = 1; page.data === null && !page.isUpToDate && count < EMPTY_PAGES_MAX; count++) {
-      memory.resize(0)
-      page = await source.next(memory)
+    for (let bytes = 0; ; ) {
+      if (page.data !== null) parts.push(page.data)
+      bytes += page.data?.length ?? 0
+      if (page.isUpToDate || bytes >= PAGE_BYTES || clock.monotonicMs() >= endMs || request.signal.aborted)
+        break
+      try {
+        page = await source.next(memory)
+      } catch (thrown) {
+        // The data before a gap must stay readable. The next request gets the error.
+        if (bytes > 0 && thrown instanceof HttpError && thrown.code !== 'BUSY') break
+        throw thrown
+      }
     }
-    const headers = pageHeaders(page)
-    if (offset === NOW) return this.#pageReply(source, page, headers, memory)
-    // Offsets name their stream and leader epoch. The size differs once records are deleted from the page (HTTP-06).
-    const state = page.isClosed ? 'closed' : page.isUpToDate ? 'end' : 'more'
-    headers['etag'] = `"${offset}:${page.nextOffset}:${page.data?.length ?? 0}:${state}"`
-    headers['cache-control'] = 'private, no-cache'
-    if (!isNotModified(request, headers['etag'])) return this.#pageReply(source, page, headers, memory)
-    memory.resize(0)
-    return { status: 304, headers, body: null }
+    const isJson = eventEncodingOf(source.contentType) === 'json'
+    return { ...page, data: parts.length === 1 ? parts[0]! : joinData(parts, isJson) }
   }
 
-  async #longPoll(
-    { request: { signal } }: Call<string | null>,
-    live: LiveRead,
-    cursor: string,
-  ): Promise<Reply> {
+  async #longPoll(request: Request, offset: string, live: LiveRead, cursor: string): Promise<Reply> {
+    const { signal } = request
     const { source, memory } = live
     const end = (): void => live.end()
     signal.addEventListener('abort', end)
@@ -114,7 +125,8 @@ export class ReadModes {
       })
       const headers = pageHeaders(page)
       if (!page.isClosed) headers['stream-cursor'] = cursor
-      if (page.data !== null || !page.isUpToDate) return this.#pageReply(source, page, headers, memory)
+      if (page.data !== null || !page.isUpToDate)
+        return this.#pageReply(request, offset, source, page, headers, memory)
       memory.resize(0)
       return { status: 204, headers, body: null }
     } finally {
@@ -136,21 +148,39 @@ export class ReadModes {
     return { status: 200, headers, body: events.body }
   }
 
-  async #openLive(open: () => Promise<Source>, memory: Reservation, mode: string): Promise<LiveRead> {
-    const { budgets, environment, longPollMs } = this.#options
-    budgets.liveReaders.takeNow(1)
-    try {
-      const { minMs, maxMs } = SSE_DURATION
-      const durationMs = mode === 'sse' ? minMs + environment.random.below(maxMs - minMs) : longPollMs
-      const source = await open()
-      return new LiveRead(this.#liveReads, source, memory, this.#isClosed ? 0 : durationMs, this.#freePlace)
-    } catch (thrown) {
-      this.#freePlace()
-      throw thrown
-    }
+  /** The place is taken only now, so that a request which is refused or throttled at the brokers holds none. */
+  #openLive(
+    { budgets, caller }: Call<string | null>,
+    source: Source,
+    memory: Reservation,
+    mode: string,
+  ): LiveRead {
+    const { environment, longPollMs } = this.#options
+    const { liveReaders } = budgets
+    const { minMs, maxMs } = SSE_DURATION
+    const durationMs = mode === 'sse' ? minMs + environment.random.below(maxMs - minMs) : longPollMs
+    const freePlace = (): void => liveReaders.delete(caller, live)
+    liveReaders.requirePlace(caller)
+    const live = new LiveRead(this.#liveReads, source, memory, this.#isClosed ? 0 : durationMs, freePlace)
+    liveReaders.add(caller, live)
+    return live
   }
 
-  #pageReply({ contentType }: Source, page: Page, headers: ReplyHeaders, memory: Reservation): Reply {
+  #pageReply(
+    request: Request,
+    offset: string,
+    { contentType }: Source,
+    page: Page,
+    headers: ReplyHeaders,
+    memory: Reservation,
+  ): Reply {
+    // Offsets name their stream and leader epoch. The size differs once records are deleted from the page (HTTP-06).
+    const state = page.isClosed ? 'closed' : page.isUpToDate ? 'end' : 'more'
+    if (offset !== NOW) headers['etag'] = `"${offset}:${page.nextOffset}:${page.data?.length ?? 0}:${state}"`
+    if (offset !== NOW && isNotModified(request, headers['etag']!)) {
+      memory.resize(0)
+      return { status: 304, headers, body: null }
+    }
     const { environment } = this.#options
     const bytes = page.data ?? environment.cpu.encodeUtf8(eventEncodingOf(contentType) === 'json' ? '[]' : '')
     headers['content-type'] = contentType

@@ -8,9 +8,10 @@ import type { ConsumerRecord } from '../../client/common/records.ts'
 import { chosenPartitions } from '../../client/reads/key-filter.ts'
 import type { EpochPosition } from '../../model/errors.ts'
 import type { PartitionIndex } from '../../model/ids.ts'
-import { PAGE_BYTES, type Reservation } from '../common/budgets.ts'
+import type { Reservation } from '../common/budgets.ts'
 import { HttpError, hasCode } from '../common/reply.ts'
 import { badRequest, type Call, JSON_TYPE, parameter, parseInteger } from '../common/request.ts'
+import { recordSizeBytes } from './feed.ts'
 import { offsetGone, PartitionCursor, type ReadServices } from './partition-cursor.ts'
 import { invalidOffset, NOW, type Page, padOffset, type Source, START } from './source.ts'
 
@@ -26,6 +27,7 @@ export async function openRecords(
   services: ReadServices,
   { topic, key: keyText, url }: Call<string | null>,
   offset: string,
+  pageBytes: number,
 ): Promise<Source> {
   const { cpu } = topic.context.environment
   const key = keyText === null ? null : cpu.encodeUtf8(keyText)
@@ -59,7 +61,11 @@ export async function openRecords(
     )
   const cursors = partitions.map((partition) => {
     const position = offset === NOW ? 'end' : (given?.positions.get(partition) ?? 'beginning')
-    return new PartitionCursor(services, { topic, topicId: view.topicId, partition, key }, position)
+    return new PartitionCursor(
+      services,
+      { topic, topicId: view.topicId, partition, key, pageBytes },
+      position,
+    )
   })
   return new RecordSource(cursors, scopeOf(view))
 }
@@ -88,13 +94,16 @@ class RecordSource implements Source {
 
   async next(memory: Reservation): Promise<Page> {
     const cursors = this.#cursors
-    const { cpu } = cursors[0]!.address.topic.context.environment
+    const { topic, pageBytes } = cursors[0]!.address
+    const { cpu } = topic.context.environment
     // The first partition changes from page to page, so that a busy one cannot starve the others. The same offset gives the same page.
     const first = crc32c(cpu.encodeUtf8(this.#offset())) % cursors.length
     const pages: (readonly ConsumerRecord[])[] = []
     let atEndCount = 0
-    for (let i = 0; i < cursors.length && memory.amount < PAGE_BYTES; i++) {
-      const { records, isAtEnd } = await cursors[(first + i) % cursors.length]!.next(memory).catch(asGone)
+    for (let i = 0, bytes = 0; i < cursors.length && bytes < pageBytes; i++) {
+      const cursor = cursors[(first + i) % cursors.length]!
+      const { records, isAtEnd } = await cursor.next(memory, cursors.length === 1).catch(asGone)
+      for (const record of records) bytes += recordSizeBytes(record)
       pages.push(records)
       if (isAtEnd) atEndCount++
     }

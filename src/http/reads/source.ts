@@ -1,8 +1,11 @@
 // What the three read modes need from a stream, or from the records of a topic.
+import { concatBytes } from '../../base/bytes.ts'
 import { showValue } from '../../client/common/options.ts'
 import type { Reservation } from '../common/budgets.ts'
 import type { HttpError } from '../common/reply.ts'
 import { badRequest } from '../common/request.ts'
+
+const COMMA = 0x2c
 
 export interface Page {
   /** null if nothing is new. A JSON page is one array. */
@@ -38,4 +41,18 @@ export function invalidOffset(text: string): HttpError {
 /** Offsets must sort as text. */
 export function padOffset(offset: number): string {
   return String(offset).padStart(16, '0')
+}
+
+/** The data of a page. JSON parts are the texts of arrays that are not empty, and become one array. */
+export function joinData(parts: readonly Uint8Array[], isJson: boolean): Uint8Array | null {
+  if (parts.length === 0) return null
+  if (!isJson) return concatBytes(parts)
+  const joined = new Uint8Array(parts.reduce((sum, { length }) => sum + length - 1, 1))
+  let at = 0
+  for (const array of parts) {
+    joined.set(array, at)
+    if (at > 0) joined[at] = COMMA
+    at += array.length - 1
+  }
+  return joined
 }

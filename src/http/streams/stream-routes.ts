@@ -2,7 +2,8 @@
 import { toBase64Url } from '../../base/bytes.ts'
 import { utcText } from '../../base/utc-text.ts'
 import { HttpError, type Reply } from '../common/reply.ts'
-import { badRequest, type Call, type Methods, readBody } from '../common/request.ts'
+import { badRequest, type Call, type Methods } from '../common/request.ts'
+import { readBody } from '../common/request-body.ts'
 import type { ReadServices } from '../reads/partition-cursor.ts'
 import type { ReadModes } from '../reads/read-modes.ts'
 import { type CreateRequest, decideAppend, decideCreate, tailHeaders } from './stream-decisions.ts'
@@ -15,7 +16,11 @@ const STREAM_ID_BYTES = 9
 
 export function streamMethods(store: StreamStore, reads: ReadModes, services: ReadServices): Methods {
   return new Map<string, (call: Call) => Promise<Reply>>([
-    ['GET', (call) => reads.serve(call, (offset) => openStream(services, store, call.key, offset))],
+    [
+      'GET',
+      (call) =>
+        reads.serve(call, (offset, pageBytes) => openStream(services, store, call.key, offset, pageBytes)),
+    ],
     ['HEAD', (call) => describe(store, call)],
     ['PUT', (call) => create(store, call)],
     ['POST', (call) => append(store, call)],

@@ -1,5 +1,4 @@
 // Reads one stream, and checks that each record continues it.
-import { concatBytes } from '../../base/bytes.ts'
 import type { ConsumerRecord } from '../../client/common/records.ts'
 import { partitionForKey } from '../../formats/record/key-partition.ts'
 import type { Reservation } from '../common/budgets.ts'
@@ -7,7 +6,7 @@ import { HttpError, hasCode } from '../common/reply.ts'
 import type { RecordPage } from '../reads/feed.ts'
 import { offsetGone, PartitionCursor, type ReadServices } from '../reads/partition-cursor.ts'
 import { eventEncodingOf } from '../reads/server-sent-events.ts'
-import { invalidOffset, NOW, type Page, type Source, START } from '../reads/source.ts'
+import { invalidOffset, joinData, NOW, type Page, type Source, START } from '../reads/source.ts'
 import {
   formatOffset,
   hasEnded,
@@ -24,7 +23,6 @@ import {
 import type { StreamStore } from './stream-store.ts'
 
 const OPEN_BRACKET = 0x5b
-const COMMA = 0x2c
 const CLOSE_BRACKET = 0x5d
 
 export async function openStream(
@@ -32,6 +30,7 @@ export async function openStream(
   store: StreamStore,
   path: string,
   offset: string,
+  pageBytes: number,
 ): Promise<Source> {
   const given = offset === START || offset === NOW ? undefined : parseOffset(offset)
   if (given === null) throw invalidOffset(offset)
@@ -50,7 +49,14 @@ export async function openStream(
   const start = offset === NOW || (offset === START && tail.count === 0) ? tail : (given ?? null)
   const cursor = new PartitionCursor(
     services,
-    { topic, topicId, key, partition: partitionForKey(key, partitions.length), after: head.version },
+    {
+      topic,
+      topicId,
+      key,
+      partition: partitionForKey(key, partitions.length),
+      pageBytes,
+      after: head.version,
+    },
     start === null ? 'beginning' : { offset: start.offset, leaderEpoch: start.leaderEpoch },
   )
   const { ttl, expiresAt = Number.POSITIVE_INFINITY } = head.state
@@ -87,12 +93,7 @@ class StreamSource implements Source {
     let lead: Page['lead']
     let isAtEnd = this.#isKnownAtEnd
     this.#isKnownAtEnd = false
-    for (
-      let needsRead = !isAtEnd;
-      needsRead && this.#pendingError === null;
-      needsRead = this.#position === null
-    ) {
-      memory.resize(0)
+    for (let needsRead = !isAtEnd; needsRead && this.#pendingError === null; ) {
       const page = await this.#read(memory)
       isAtEnd = page.isAtEnd
       for (const record of page.records) {
@@ -102,12 +103,14 @@ class StreamSource implements Source {
         if (this.#pendingError !== null) break
       }
       if (isAtEnd && (this.#position?.count ?? -1) < this.#latest.count) this.#pendingError ??= gapError()
+      // A record without data ends a read if the next record is large.
+      needsRead = this.#position === null || (values.length === 0 && page.records.length > 0 && !isAtEnd)
     }
     if (this.#pendingError !== null && values.length === 0) throw this.#pendingError
     const position = this.#position!
     const isClosed = this.#latest.closed !== undefined && position.count === this.#latest.count
     return {
-      data: values.length === 0 ? null : this.#isJson ? joinArrays(values) : concatBytes(values),
+      data: joinData(values, this.#isJson),
       lead,
       nextOffset: formatOffset(position),
       isUpToDate: isClosed || (isAtEnd && this.#pendingError === null),
@@ -132,7 +135,6 @@ class StreamSource implements Source {
       if (!hasCode(thrown, 'OFFSET_OUT_OF_RANGE') || this.#cursor.position === 'beginning') throw thrown
       // The deleted records may all have had other keys. The count of the next append tells (HTTP-05).
       this.#cursor.position = 'beginning'
-      memory.resize(0)
       return await this.#read(memory)
     }
   }
@@ -168,16 +170,4 @@ function gapError(): HttpError {
 
 function isArrayText(bytes: Uint8Array): boolean {
   return bytes.length > 2 && bytes[0] === OPEN_BRACKET && bytes.at(-1) === CLOSE_BRACKET
-}
-
-/** Joins the texts of arrays that are not empty. */
-function joinArrays(arrays: readonly Uint8Array[]): Uint8Array {
-  const joined = new Uint8Array(arrays.reduce((sum, { length }) => sum + length - 1, 1))
-  let at = 0
-  for (const array of arrays) {
-    joined.set(array, at)
-    if (at > 0) joined[at] = COMMA
-    at += array.length - 1
-  }
-  return joined
 }

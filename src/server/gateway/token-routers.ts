@@ -40,7 +40,7 @@ export class TokenRouters {
   /** The least recently used comes first. */
   readonly #entries = new Map<Token, Entry>()
   readonly #logins = new Map<Token, Promise<void>>()
-  readonly #loginSlots = new Budget(LOGINS_MAX, 'new tokens to check')
+  readonly #loginSlots = new Budget({ max: LOGINS_MAX + 1, callerMax: LOGINS_MAX }, 'new tokens to check')
   readonly #closing = new Set<Promise<unknown>>()
   #sweepTimer: Timer
   #isClosed = false
@@ -83,7 +83,7 @@ export class TokenRouters {
     const { clock, clientsMax, connect, createRouter } = this.#options
     if (this.#logins.size >= Math.max(clientsMax, WAITING_TOKENS_MAX))
       throw new HttpError('BUSY', 'The server has too many new tokens to check. Try again.')
-    await this.#loginSlots.take(1, clock)
+    await this.#loginSlots.take(1, '', clock)
     let client: Client | null = null
     try {
       this.#requireOpen()
@@ -96,7 +96,7 @@ export class TokenRouters {
       if (token !== null || !hasCode(thrown, 'SASL_AUTHENTICATION_FAILED')) throw thrown
       throw new HttpError('UNAUTHORIZED', 'This cluster needs a token. Send "Authorization: Bearer <token>".')
     } finally {
-      this.#loginSlots.give(1)
+      this.#loginSlots.give(1, '')
     }
   }
 

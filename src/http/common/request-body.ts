@@ -1,0 +1,111 @@
+// Reads the body of a request, within the budget for bodies.
+import { concatBytes } from '../../base/bytes.ts'
+import type { Clock } from '../../base/clock.ts'
+import { REQUEST_TIMEOUT_MS, type Upload } from './budgets.ts'
+import { HttpError } from './reply.ts'
+import { badRequest, type Call } from './request.ts'
+
+/** All that is used of a request's body. The gateway provides no more. */
+export type BodyReader = Pick<ReadableStreamDefaultReader<Uint8Array>, 'read' | 'cancel'>
+
+/** What a write takes besides its body. It limits the number of small writes. */
+const WRITE_OVERHEAD_BYTES = 4096
+
+/** An upload that takes longer gives way to new ones when memory is short. */
+const SLOW_UPLOAD_MS = 1_000
+
+const PARSER_REMEDY =
+  'Mount the handler before any body parser, and read only request.clone() in your own code.'
+
+/** Stops at the first byte beyond the limit. */
+export async function readBody(
+  call: Call<string | null>,
+  maxBytes: number,
+  clock: Clock,
+): Promise<Uint8Array> {
+  const { headers, bodyUsed } = call.request
+  const announcedBytes = Number(headers.get('content-length'))
+  if ((headers.get('content-encoding') ?? 'identity').toLowerCase() !== 'identity')
+    throw new HttpError('UNSUPPORTED_ENCODING', 'Send the body uncompressed, without Content-Encoding.')
+  if (announcedBytes > maxBytes) throw tooLargeError(maxBytes)
+  if (bodyUsed) throw consumedError()
+  const body = await receive(call, maxBytes, clock)
+  // Adapters turn a stream that a body parser has drained into an empty body, so only the headers show that something is missing.
+  const mayBeDrained = call.isMounted && body.length === 0 && headers.has('transfer-encoding')
+  if (body.length < announcedBytes || mayBeDrained) throw consumedError()
+  return body
+}
+
+async function receive(call: Call<string | null>, maxBytes: number, clock: Clock): Promise<Uint8Array> {
+  const { request, memory, budgets } = call
+  const reader: BodyReader | undefined = request.body?.getReader()
+  let parts: Uint8Array[] = []
+  let refusal: HttpError | null = null
+  const refuse = (error: HttpError): void => {
+    refusal ??= error
+    parts = []
+    memory.resize(0)
+    reader?.cancel().catch(() => {})
+  }
+  const upload: Upload = {
+    memory,
+    startMs: clock.monotonicMs(),
+    cutOff: () => refuse(new HttpError('BUSY', 'The server has too many slow uploads. Try again.')),
+  }
+  const timer = clock.setTimer(REQUEST_TIMEOUT_MS, () =>
+    refuse(
+      new HttpError('BODY_TIMED_OUT', `The body did not arrive within ${REQUEST_TIMEOUT_MS / 1000} seconds.`),
+    ),
+  )
+  budgets.uploads.add(upload)
+  try {
+    reserve(budgets.uploads, upload, WRITE_OVERHEAD_BYTES, clock)
+    let length = 0
+    for (
+      let next = await reader?.read();
+      next?.done === false && refusal === null;
+      next = await reader!.read()
+    ) {
+      length += next.value.length
+      if (length > maxBytes) throw tooLargeError(maxBytes)
+      reserve(budgets.uploads, upload, next.value.length, clock)
+      // Each part costs far more than its bytes, if a sender chooses one byte for each.
+      if (parts.push(next.value) > 1024) parts = [concatBytes(parts)]
+    }
+  } catch (thrown) {
+    const remedy = call.isMounted
+      ? ` If the sender did not stop, the server has read it. ${PARSER_REMEDY}`
+      : ''
+    refuse(
+      thrown instanceof HttpError ? thrown : badRequest(`The body ended before it was complete.${remedy}`),
+    )
+  }
+  timer.cancel()
+  budgets.uploads.delete(upload)
+  if (refusal !== null) throw refusal
+  return concatBytes(parts)
+}
+
+/** Several users can count as one caller, as behind a proxy, so a share alone would not protect them from each other. */
+function reserve(uploads: Set<Upload>, { memory, startMs }: Upload, bytes: number, clock: Clock): void {
+  const { budget, caller } = memory
+  for (const other of uploads) {
+    if (budget.fits(bytes, caller)) break
+    const slowBeforeMs = clock.monotonicMs() - SLOW_UPLOAD_MS
+    if (startMs < slowBeforeMs || other.startMs >= slowBeforeMs) break
+    if (budget.heldBy(other.memory.caller) >= budget.heldBy(caller)) other.cutOff()
+  }
+  memory.addNow(bytes)
+}
+
+function tooLargeError(maxBytes: number): HttpError {
+  const message = `The body has more than ${maxBytes} bytes, the max.message.bytes of the topic. Send less at a time.`
+  return new HttpError('BODY_TOO_LARGE', message)
+}
+
+function consumedError(): HttpError {
+  return new HttpError(
+    'INTERNAL_ERROR',
+    `The body was read before the handler got it. ${PARSER_REMEDY} Send an empty body with Content-Length: 0.`,
+  )
+}
