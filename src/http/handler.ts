@@ -17,6 +17,7 @@ import { LIVE_READERS_DEFAULT } from './common/budgets.ts'
 import { isOrigin } from './common/origins.ts'
 import { isStreamed, type StreamedBody } from './common/reply.ts'
 import { withEventSourceRetry } from './reads/server-sent-events.ts'
+import { type HeaderOptions, isStorableHeader, UNSTORABLE_HEADERS } from './record-headers.ts'
 import { type AccessRequest, createSharedState, LONG_POLL_DEFAULT_MS, Router } from './router.ts'
 
 const UTF8 = new TextEncoder()
@@ -24,7 +25,7 @@ const UTF8 = new TextEncoder()
 type AnyTopic = Topic<unknown, unknown, never, never>
 
 /** The options of `createHandler()`. `client`, `authorize`, and `topics` or `streams` are required. */
-export interface HandlerOptions {
+export interface HandlerOptions extends HeaderOptions {
   /** The client that serves all requests. The handler does not close it. */
   readonly client: Client
   /** Decides each request before its body is read. Only `true` allows it; any other result is a 403. */
@@ -94,6 +95,12 @@ const HANDLER_OPTIONS = {
   longPoll: durationOption({ min: '100ms', max: '5m', fallback: LONG_POLL_DEFAULT_MS }),
   maxLiveReaders: integerOption({ min: 1, max: 1_000_000, fallback: LIVE_READERS_DEFAULT }),
   eraseExpired: booleanOption(true),
+  storedHeaders: listOption<string>(`a list of header names, except ${UNSTORABLE_HEADERS}`, isStorableHeader),
+  idHeader: customOption<string>({
+    fallback: 'Idempotency-Key',
+    allowed: `a header name, except ${UNSTORABLE_HEADERS}`,
+    check: isStorableHeader,
+  }),
 } as const
 
 /**

@@ -1,12 +1,16 @@
 // The methods of `/records` and `/keys/{key}`.
 import { DURATION_FORMS, parseDurationMs } from '../base/units.ts'
+import type { TopicView } from '../client/cluster/cluster-view.ts'
 import { showValue } from '../client/common/options.ts'
 import type { Receipt } from '../client/common/records.ts'
 import type { AppendReceipt } from '../client/keys/append-api.ts'
+import { fittingCodec } from '../client/producer/fitting-codec.ts'
+import { toRecordInput } from '../client/producer/record-input.ts'
 import type { VersionedRecord } from '../client/typed/topic-keys.ts'
 import { VltavaError } from '../model/errors.ts'
 import { hasKeyIndex } from '../model/keys.ts'
 import { TIMER_DELAY_MAX_MS } from '../model/limits.ts'
+import { PUBLISHED_TIMER_HEADERS } from '../model/timers/timer-headers.ts'
 import { REQUEST_TIMEOUT_MS, Reservation } from './common/budgets.ts'
 import { HttpError, isConflict, jsonReply, type Reply } from './common/reply.ts'
 import {
@@ -28,20 +32,26 @@ import type { ReadServices } from './reads/partition-cursor.ts'
 import type { ReadModes } from './reads/read-modes.ts'
 import { openRecords } from './reads/record-source.ts'
 import { bodyOf } from './reads/response-body.ts'
+import { type HeaderOptions, idOf, storedHeadersOf, toHeaderBytes } from './record-headers.ts'
 
-const JSON_LINES_TYPES: readonly (string | null)[] = [
-  'application/x-ndjson',
-  'application/ndjson',
-  'application/jsonl',
-]
+const JSON_LINES_PATTERN = /^application\/(?:x-ndjson|ndjson|jsonl)$/
 
 /** curl sends this type by default, so it says nothing about the body. */
 const FORM_TYPE = 'application/x-www-form-urlencoded'
 
 const LINES_MAX = 10_000
 
+/** The stored headers of all lines together, since each line gets a copy. */
+const LINE_HEADERS_MAX_BYTES = 2 * 1024 * 1024
+
 /** A record's objects and its receipt, which take much more memory than a short line. */
 const LINE_OVERHEAD_BYTES = 512
+
+/** What a delayed record gains when it is published: a random id and its due time. */
+const TIMER_HEADERS = {
+  [PUBLISHED_TIMER_HEADERS.id]: '0'.repeat(24),
+  [PUBLISHED_TIMER_HEADERS.due]: '0'.repeat(13),
+}
 
 type AnyCall = Call<string | null>
 
@@ -56,36 +66,40 @@ interface Guards {
   readonly version: string | null | undefined
 }
 
-export function recordMethods(reads: ReadModes, services: ReadServices): Methods<string | null> {
+export function recordMethods(
+  reads: ReadModes,
+  services: ReadServices,
+  options: HeaderOptions,
+): Methods<string | null> {
   return new Map<string, (call: AnyCall) => Promise<Reply>>([
-    [
-      'GET',
-      (call) => reads.serve(call, (offset, pageBytes) => openRecords(services, call, offset, pageBytes)),
-    ],
-    ['POST', postRecords],
+    ['GET', (call) => reads.serve(call, (offset, maxBytes) => openRecords(services, call, offset, maxBytes))],
+    ['POST', (call) => postRecords(call, options)],
   ])
 }
 
-export function keyMethods(): Methods {
+export function keyMethods(options: HeaderOptions): Methods {
   return new Map<string, (call: Call) => Promise<Reply>>([
     ['GET', getKey],
     ['HEAD', getKey],
-    ['PUT', putKey],
-    ['DELETE', deleteKey],
+    ['PUT', (call) => putKey(call, options)],
+    ['DELETE', (call) => deleteKey(call, options)],
   ])
 }
 
-async function postRecords(call: AnyCall): Promise<Reply> {
+async function postRecords(call: AnyCall, options: HeaderOptions): Promise<Reply> {
   const { request, url, topic } = call
-  const guards = guardsOf(call)
+  const guards = guardsOf(call, options)
   const isGuarded = guards.id !== undefined || guards.version !== undefined
   const delay = delayOf(url)
   if (delay !== undefined && isGuarded)
-    throw badRequest('A delayed record takes neither Idempotency-Key nor a condition.')
+    throw badRequest(
+      `A delayed record takes neither ${options.idHeader ?? 'Idempotency-Key'} nor a condition.`,
+    )
   const view = await topic.view()
-  const isLines = JSON_LINES_TYPES.includes(mediaTypeOf(contentTypeOf(request) ?? ''))
+  const isLines = JSON_LINES_PATTERN.test(mediaTypeOf(contentTypeOf(request) ?? '') ?? '')
   const body = await readBody(call, view.maxMessageBytes, topic.context.environment.clock)
-  const write = isLines ? { values: splitLines(call, body), headers: {} } : singleValue(request, body)
+  const stored = storedHeadersOf(request, options)
+  const write = isLines ? splitLines(call, body, stored) : singleValue(request, body, stored)
   if (body.length === 0 || write.values.length === 0)
     throw badRequest('The body is empty. It is the value of the record.')
   await topic.validate(call.key, write.values, write.headers)
@@ -96,6 +110,7 @@ async function postRecords(call: AnyCall): Promise<Reply> {
     const receipt = await append(call, write, guards)
     return reply(200, receiptsOf(receipt), call.key === null ? {} : { etag: `"${receipt.version}"` })
   }
+  if (write.values.length > 1) requireEachFits(call, view, write, delay !== undefined)
   const results = await send(call, write, delay)
   return reply(
     delay === undefined ? 200 : 202,
@@ -119,10 +134,8 @@ async function getKey({ request, topic, key, caller, budgets }: Call): Promise<R
   if (record === null) throw new HttpError('NOT_FOUND', `Topic "${topic.name}" has no key ${showValue(key)}.`)
   const validators = { etag: `"${record.version}"`, 'cache-control': 'private, no-cache' }
   if (isNotModified(request, validators.etag)) return { status: 304, headers: validators, body: null }
-  const {
-    value,
-    headers: { 'content-type': type = '' },
-  } = record
+  const { value } = record
+  const type = record.headers['content-type'] ?? ''
   const headers = {
     ...validators,
     'content-type': mediaTypeOf(type) === null ? BINARY_TYPE : type,
@@ -132,24 +145,25 @@ async function getKey({ request, topic, key, caller, budgets }: Call): Promise<R
   return { status: 200, headers, body: bodyOf(value, memory, environment) }
 }
 
-async function putKey(call: Call): Promise<Reply> {
+async function putKey(call: Call, options: HeaderOptions): Promise<Reply> {
   const { request, topic, key } = call
-  const guards = guardsOf(call)
-  const { maxMessageBytes } = await topic.view()
-  const write = singleValue(request, await readBody(call, maxMessageBytes, topic.context.environment.clock))
+  const guards = guardsOf(call, options)
+  const body = await readBody(call, (await topic.view()).maxMessageBytes, topic.context.environment.clock)
+  const write = singleValue(request, body, storedHeadersOf(request, options))
   await topic.validate(key, write.values, write.headers)
   const receipt = await append(call, write, guards)
   return jsonReply(200, receiptsOf(receipt)[0], { etag: `"${receipt.version}"` })
 }
 
-async function deleteKey(call: Call): Promise<Reply> {
-  const { topic, key } = call
+async function deleteKey(call: Call, options: HeaderOptions): Promise<Reply> {
+  const { request, topic, key } = call
   if (!topic.allowsTombstones) {
     const message = `Topic "${topic.name}" is defined without tombstones: true, so its consumers could not read a deletion.`
     throw new HttpError('METHOD_NOT_ALLOWED', message, { allow: 'GET, HEAD, PUT' })
   }
-  await topic.validate(key, [null], {})
-  await append(call, { values: [null], headers: {} }, guardsOf(call))
+  const headers = storedHeadersOf(request, options)
+  await topic.validate(key, [null], headers)
+  await append(call, { values: [null], headers }, guardsOf(call, options))
   return { status: 204, headers: {}, body: null }
 }
 
@@ -160,21 +174,41 @@ async function append(
 ): Promise<AppendReceipt> {
   const { clock } = topic.context.environment
   const deadlineMs = clock.monotonicMs() + REQUEST_TIMEOUT_MS
-  const options = { id, headers, timeout: REQUEST_TIMEOUT_MS }
+  const options = { id, headers: toHeaderBytes(headers), timeout: REQUEST_TIMEOUT_MS }
   if (version === undefined) return await topic.raw.append(key, values, options)
   for (;;) {
     const ifVersion = version === '*' ? (await topic.raw.get(key!, { linearizable: true }))?.version : version
-    if (ifVersion === undefined)
-      throw new VltavaError('CONDITION_FAILED', 'If-Match: * failed, because the key is absent.')
+    if (ifVersion === undefined && id === undefined) throw absentKeyError()
+    // The key may be absent because of this request's original. The leader finds an id before it checks a condition that never holds.
+    const condition = ifVersion === undefined ? { ifEndOffset: Number.MAX_SAFE_INTEGER } : { ifVersion }
     try {
-      return await topic.raw.append(key, values, { ...options, ifVersion })
+      return await topic.raw.append(key, values, { ...options, ...condition })
     } catch (thrown) {
       if (!isConflict(thrown)) throw thrown
+      if (ifVersion === undefined) throw absentKeyError()
       if (version !== '*') throw new VltavaError('CONDITION_FAILED', thrown.message)
       if (clock.monotonicMs() >= deadlineMs)
         throw new HttpError('BUSY', 'The key changes too often. Try again.')
     }
   }
+}
+
+const absentKeyError = (): VltavaError =>
+  new VltavaError('CONDITION_FAILED', 'If-Match: * failed, because the key is absent.')
+
+/** Without an append, the lines go in several batches, so the refusal of one would come after others were stored. */
+function requireEachFits({ topic, key }: AnyCall, view: TopicView, write: Write, isDelayed: boolean): void {
+  const { cpu } = topic.context.environment
+  const value = write.values.reduce((longest, line) => (line!.length > longest!.length ? line : longest))
+  const named = toHeaderBytes({ ...write.headers, ...(isDelayed && TIMER_HEADERS) })
+  const headers = Object.entries(named).map(([name, bytes]) => ({ key: name, value: bytes }))
+  // Brokers leave this much of a timer's limit free if its topic compresses.
+  const mayGrow = isDelayed && /gzip|snappy|lz4|zstd/.test(view.allConfigs.get('compression.type') ?? '')
+  const maxBytes = view.maxMessageBytes - (mayGrow ? 64 + (view.maxMessageBytes >> 7) : 0)
+  const record = toRecordInput({ topic: topic.name, key, value, headers }, cpu, 0)
+  if (fittingCodec(record, ['none'], { cpu, maxBytes }) !== null) return
+  const message = `Record ${write.values.indexOf(value) + 1}, with its key and headers, exceeds the max.message.bytes of the topic.`
+  throw new HttpError('BODY_TOO_LARGE', message)
 }
 
 /** Its error is `definite` only if none of the records is stored. */
@@ -186,20 +220,18 @@ async function send(
   const timeout = new AbortController()
   const timer = topic.context.environment.clock.setTimer(REQUEST_TIMEOUT_MS, () => timeout.abort())
   try {
-    return await topic.raw.sendAll(
-      values.map((value) => ({ key, value, headers })),
-      { delay, signal: timeout.signal },
-    )
+    const shared = { key, headers: toHeaderBytes(headers) }
+    const records = values.map((value) => ({ ...shared, value }))
+    return await topic.raw.sendAll(records, { delay, signal: timeout.signal })
   } finally {
     timer.cancel()
   }
 }
 
-function guardsOf({ request, key }: AnyCall): Guards {
-  const id = request.headers.get('idempotency-key') ?? undefined
+function guardsOf({ request, key }: AnyCall, options: HeaderOptions): Guards {
+  const id = idOf(request, options)
   const ifMatch = conditionOf(request, 'if-match')
   const ifNoneMatch = conditionOf(request, 'if-none-match')
-  if (id === '') throw badRequest('Idempotency-Key is empty. Give it a value, or leave it out.')
   if (ifMatch === null && ifNoneMatch === null) return { id, version: undefined }
   if (key === null) throw badRequest('A condition needs the parameter "key".')
   if (ifMatch === null && ifNoneMatch === '*') return { id, version: null }
@@ -215,19 +247,22 @@ function delayOf(url: URL): number | undefined {
   throw badRequest(`The delay must be ${DURATION_FORMS}, and at most 366 days; got ${showValue(text)}.`)
 }
 
-function singleValue(request: Request, body: Uint8Array): Write {
+function singleValue(request: Request, body: Uint8Array, stored: Write['headers']): Write {
   const type = contentTypeOf(request)
   const mediaType = mediaTypeOf(type ?? '')
   const value = mediaType === JSON_TYPE && body[0] === 0xef ? trimJson(body) : body
   if (mediaType === JSON_TYPE) parseJson(value, 'The body')
   return {
-    values: [value],
-    headers: type === null || mediaType === FORM_TYPE ? {} : { 'content-type': type },
+    // A stored header may be a signature, which covers the byte-order mark too.
+    values: [Object.keys(stored).length > 0 ? body : value],
+    headers: type === null || mediaType === FORM_TYPE ? stored : { 'content-type': type, ...stored },
   }
 }
 
-function splitLines({ memory }: AnyCall, body: Uint8Array): Uint8Array[] {
+function splitLines({ memory }: AnyCall, body: Uint8Array, headers: Write['headers']): Write {
   const values: Uint8Array[] = []
+  const headerBytes = Object.entries(headers).flat().join('').length
+  const linesMax = Math.min(LINES_MAX, Math.floor(LINE_HEADERS_MAX_BYTES / headerBytes))
   for (let start = 0, number = 1; start < body.length; number++) {
     const newline = body.indexOf(0x0a, start)
     const end = newline < 0 ? body.length : newline
@@ -235,14 +270,14 @@ function splitLines({ memory }: AnyCall, body: Uint8Array): Uint8Array[] {
     start = end + 1
     if (line.length === 0) continue
     parseJson(line, `Line ${number}`)
-    if (values.push(line) > LINES_MAX)
+    if (values.push(line) > linesMax)
       throw new HttpError(
         'BODY_TOO_LARGE',
-        `The body has more than ${LINES_MAX} records. Send fewer at a time.`,
+        `The body has more than ${linesMax} records. Send fewer at a time.`,
       )
   }
-  memory.addNow(values.length * LINE_OVERHEAD_BYTES)
-  return values
+  memory.addNow(values.length * (LINE_OVERHEAD_BYTES + headerBytes))
+  return { values, headers }
 }
 
 function receiptJson({ topic, partition, offset, timestampMs }: Receipt): object {

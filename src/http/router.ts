@@ -24,6 +24,7 @@ import { requireMatch, requireSupportedInputs } from './common/unsupported-input
 import { FeedBuffer } from './reads/feed.ts'
 import { Feeds } from './reads/partition-feeds.ts'
 import { ReadModes } from './reads/read-modes.ts'
+import type { HeaderOptions } from './record-headers.ts'
 import { keyMethods, recordMethods } from './record-routes.ts'
 import { StreamExpiry } from './streams/stream-expiry.ts'
 import { streamMethods } from './streams/stream-routes.ts'
@@ -56,7 +57,7 @@ export function createSharedState(maxLiveReaders: number): SharedState {
   return { budgets: new Budgets(maxLiveReaders), feedBuffer: new FeedBuffer(), heads: new Map() }
 }
 
-export interface RouterOptions extends OriginPolicy {
+export interface RouterOptions extends OriginPolicy, HeaderOptions {
   readonly client: Client
   readonly shared: SharedState
   readonly basePath: string
@@ -97,8 +98,8 @@ export class Router {
     this.#log = options.log ?? new RateLimitedLog(environment)
     this.#reads = new ReadModes({ environment, longPollMs, log: this.#log })
     const services = { budgets, feeds: this.#feeds }
-    this.#recordMethods = recordMethods(this.#reads, services)
-    this.#keyMethods = keyMethods()
+    this.#recordMethods = recordMethods(this.#reads, services, options)
+    this.#keyMethods = keyMethods(options)
     for (const [name, format] of topics === 'all' ? [] : topics)
       this.#topics.set(name, new ServedTopic(client, this.#views, name, format))
     for (const name of streams) {
