@@ -6,6 +6,8 @@ info:
   description: |
     The API of `vltava gateway` and of `createHandler`, which puts its `basePath` before these paths.
     A 4xx means that nothing was stored. A method that a path lacks gets 405, and OPTIONS is a CORS preflight.
+    A header or parameter that would change the meaning of an operation which does not take it gets 400, such as Content-Range.
+    The operator can name request headers that are stored with a record, and one that counts as Idempotency-Key.
     Every response has `Cache-Control`, and headers that keep a browser from running its content.
   license: { name: Apache 2.0, identifier: Apache-2.0 }
 servers:
@@ -39,6 +41,7 @@ paths:
             description: Needed if the read would span over 64 partitions.,
             schema: { type: integer, minimum: 0 },
           }
+        - $ref: "#/components/parameters/IfMatchOnRead"
       responses:
         "200":
           description: A page of about 1 MiB at most, or events whose data is such a page.
@@ -60,6 +63,7 @@ paths:
         "403": { $ref: "#/components/responses/Forbidden" }
         "404": { $ref: "#/components/responses/NotFound" }
         "410": { $ref: "#/components/responses/Gone" }
+        "412": { $ref: "#/components/responses/ConditionFailed" }
         "500": { $ref: "#/components/responses/Failed" }
         "501": { $ref: "#/components/responses/NotImplemented" }
         "503": { $ref: "#/components/responses/Unavailable" }
@@ -120,6 +124,7 @@ paths:
       summary: Read the latest value of a key
       parameters:
         - $ref: "#/components/parameters/IfNoneMatch"
+        - $ref: "#/components/parameters/IfMatchOnRead"
       responses:
         "200":
           description: The value, with the content type that it was written with.
@@ -131,6 +136,7 @@ paths:
         "401": { $ref: "#/components/responses/Unauthorized" }
         "403": { $ref: "#/components/responses/Forbidden" }
         "404": { $ref: "#/components/responses/NotFound" }
+        "412": { $ref: "#/components/responses/ConditionFailed" }
         "500": { $ref: "#/components/responses/Failed" }
         "501": { $ref: "#/components/responses/NotImplemented" }
         "503": { $ref: "#/components/responses/Unavailable" }
@@ -139,6 +145,7 @@ paths:
       summary: Read the version of a key
       parameters:
         - $ref: "#/components/parameters/IfNoneMatch"
+        - $ref: "#/components/parameters/IfMatchOnRead"
       responses:
         "200":
           description: The key has a value.
@@ -149,6 +156,7 @@ paths:
         "401": { $ref: "#/components/responses/Unauthorized" }
         "403": { $ref: "#/components/responses/Forbidden" }
         "404": { $ref: "#/components/responses/NotFound" }
+        "412": { $ref: "#/components/responses/ConditionFailed" }
         "500": { $ref: "#/components/responses/Failed" }
         "501": { $ref: "#/components/responses/NotImplemented" }
         "503": { $ref: "#/components/responses/Unavailable" }
@@ -221,6 +229,7 @@ paths:
         - $ref: "#/components/parameters/Cursor"
         - $ref: "#/components/parameters/LastEventId"
         - $ref: "#/components/parameters/IfNoneMatch"
+        - $ref: "#/components/parameters/IfMatchOnRead"
       responses:
         "200":
           description: A page in the content type of the stream, or events. A page of a JSON stream is an array.
@@ -244,12 +253,15 @@ paths:
         "404": { $ref: "#/components/responses/NotFound" }
         "409": { $ref: "#/components/responses/Conflict" }
         "410": { $ref: "#/components/responses/Gone" }
+        "412": { $ref: "#/components/responses/ConditionFailed" }
         "500": { $ref: "#/components/responses/Failed" }
         "501": { $ref: "#/components/responses/NotImplemented" }
         "503": { $ref: "#/components/responses/Unavailable" }
     head:
       operationId: describeStream
       summary: Read the end and the settings of a stream
+      parameters:
+        - $ref: "#/components/parameters/IfMatchOnRead"
       responses:
         "200":
           description: The stream exists, and has this Content-Type.
@@ -263,6 +275,7 @@ paths:
         "403": { $ref: "#/components/responses/Forbidden" }
         "404": { $ref: "#/components/responses/NotFound" }
         "409": { $ref: "#/components/responses/Conflict" }
+        "412": { $ref: "#/components/responses/ConditionFailed" }
         "500": { $ref: "#/components/responses/Failed" }
         "501": { $ref: "#/components/responses/NotImplemented" }
         "503": { $ref: "#/components/responses/Unavailable" }
@@ -418,6 +431,11 @@ components:
       name: If-Match
       in: header
       description: Write only if the key has this ETag, or with * any value.
+      schema: { type: string }
+    IfMatchOnRead:
+      name: If-Match
+      in: header
+      description: ETags, or *. The read gets 412 unless one of them is that of the response.
       schema: { type: string }
     IfAbsent:
       name: If-None-Match

@@ -44,9 +44,10 @@ function installed(
   return underWay.get(directory)!
 }
 
-/** The directory that holds `node_modules`. */
-export function nodePackages(): Promise<string> {
-  return installed('npm', ['package.json', 'package-lock.json'].map(driverFile), (directory) => [
+/** The directory that holds `node_modules` for the manifest in `source`. */
+export function nodePackages(source: string = driverFile('')): Promise<string> {
+  const files = ['package.json', 'package-lock.json'].map((name) => join(source, name))
+  return installed('npm', files, (directory) => [
     'npm',
     'ci',
     '--prefix',

@@ -329,7 +329,11 @@ describe('the OpenAPI file', () => {
       await withClientError(new VltavaError('UNSUPPORTED_VERSION'), ['append', 'get'], () =>
         call(501, line, { via: handlerWith({}) }),
       )
-      if (method === 'GET' || method === 'HEAD') continue
+      if (method === 'GET' || method === 'HEAD') {
+        await call(200, line, sent({ 'if-match': '*' }))
+        await call(412, line, sent({ 'if-match': '"another"' }))
+        continue
+      }
       await withClientError(new VltavaError('REQUEST_TIMED_OUT'), ['append'], () => call(504, fresh))
       if (requestBody === undefined) continue
       await call(413, line, { body: 'a'.repeat(5_000) })

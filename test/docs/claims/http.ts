@@ -65,6 +65,8 @@ export const CLAIMS: Claims = {
       await expect.poll(() => sources[0]!.readyState, { timeout: 60_000 }).toBe(EventSource.CLOSED)
       expect(shown).toBe('Dobrý den')
     },
+    Express: { runBy: 'test/http/frameworks.slow.test.ts' },
+    Fastify: { runBy: 'test/http/frameworks.slow.test.ts' },
     'Add it to your server': async ({ client, run }) => {
       for (const name of ['orders', 'chats']) await client.admin.createTopic({ name, keyIndex: true })
       const sample = await run({ globals: { userOf: ({ headers }: Request) => headers.get('x-user') } })

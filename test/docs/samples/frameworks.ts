@@ -33,5 +33,25 @@ declare function expect<T>(actual: T): { toEqual(expected: T): void }`
 
 export const FRAMEWORK_DECLARATIONS = NEXT + NEST
 
+/** For the samples of the HTTP guide, which test/http/frameworks.slow.test.ts runs with the real frameworks. */
+export const SERVER_DECLARATIONS = `
+declare module 'express' {
+  type Middleware = (req: import('node:http').IncomingMessage, res: import('node:http').ServerResponse) => unknown
+  const express: { (): { all(path: string, serve: Middleware): void; use(serve: Middleware): void }; json(): Middleware }
+  export default express
+}
+declare module 'fastify' {
+  interface Request { raw: import('node:http').IncomingMessage }
+  interface Reply { raw: import('node:http').ServerResponse; hijack(): void }
+  interface Instance {
+    register(plugin: (instance: Instance) => Promise<void>): void
+    removeAllContentTypeParsers(): void
+    addContentTypeParser(type: string, parse: (request: Request, body: unknown, done: (error: null) => void) => void): void
+    all(path: string, serve: (request: Request, reply: Reply) => Promise<void>): void
+    addHook(name: 'preClose', hook: () => Promise<void>): void
+  }
+  export default function Fastify(): Instance
+}`
+
 /** The pages whose samples are the files of one project. Each sample begins with its path in a comment. */
 export const RECIPE_PAGES: readonly string[] = ['docs/guides/nextjs.md', 'docs/guides/nestjs.md']

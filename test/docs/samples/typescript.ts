@@ -3,7 +3,7 @@ import { join } from 'node:path'
 import ts from 'typescript'
 import { REPOSITORY_ROOT } from '../../tidy/real-tree.ts'
 import { ENTRIES } from '../entries.ts'
-import { FRAMEWORK_DECLARATIONS, RECIPE_PAGES } from './frameworks.ts'
+import { FRAMEWORK_DECLARATIONS, RECIPE_PAGES, SERVER_DECLARATIONS } from './frameworks.ts'
 import { problemAt, type Sample } from './sample.ts'
 
 export const COMPILER_OPTIONS: ts.CompilerOptions = {
@@ -41,6 +41,8 @@ const FRAMEWORKS: Sample = {
   mark: null,
   text: `// frameworks.d.ts${FRAMEWORK_DECLARATIONS}`,
 }
+
+const SERVERS: Sample = { ...FRAMEWORKS, text: `// servers.d.ts${SERVER_DECLARATIONS}` }
 
 /** Only these get the DOM, whose globals (`name`, `event`, `status`) would hide an undeclared variable in the others. */
 function isForBrowsers({ path, text }: Sample): boolean {
@@ -96,11 +98,7 @@ export function problemsOfPrograms(all: readonly Sample[]): readonly string[] {
   // All programs import most of src.
   const parsed = new Map<string, ts.SourceFile | undefined>()
   return [
-    ...compile(
-      samples.filter((sample) => !isForBrowsers(sample)),
-      COMPILER_OPTIONS,
-      parsed,
-    ),
+    ...compile([SERVERS, ...samples.filter((sample) => !isForBrowsers(sample))], COMPILER_OPTIONS, parsed),
     ...compile(samples.filter(isForBrowsers), withDom, parsed),
     ...compile(recipes.length === 0 ? [] : [FRAMEWORKS, ...recipes], RECIPE_OPTIONS, parsed),
   ]
