@@ -92,7 +92,7 @@ describe('POST /records', () => {
         },
       })
       expect(await one.post('t/records', endless)).toMatchObject({ status: 413, code: 'BODY_TOO_LARGE' })
-      expect([isCancelled, sentBytes < 1_300_000]).toEqual([true, true])
+      expect([isCancelled, sentBytes < 4_500_000]).toEqual([true, true])
       const silent = new ReadableStream<Uint8Array>({
         start: (controller) => controller.enqueue(Uint8Array.of(1)),
       })

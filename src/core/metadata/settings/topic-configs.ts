@@ -33,7 +33,7 @@ export const TOPIC_SETTINGS = {
     min: 0,
     max: INT32_MAX,
     default: MAX_MESSAGE_BYTES_DEFAULT,
-    doc: 'The largest record batch that is accepted, measured after compression. A value above 8 MiB acts as 8 MiB.',
+    doc: 'The largest record batch that is accepted, measured after compression. A value above 8 MiB acts as 8 MiB. With `key.index`, the default is 4 MiB, unless the topic is a queue.',
   },
   'cleanup.policy': {
     type: 'choice',

@@ -99,6 +99,29 @@ describe('key.index', () => {
   })
 })
 
+describe('max.message.bytes of an indexed topic', () => {
+  const LIMIT = 'max.message.bytes'
+  function withDefault(value: string) {
+    const image = create(INDEX)
+    const request = { name: '', changes: listOf({ 'message.max.bytes': value }), validateOnly: false }
+    return decided(image, decideAlterBrokerConfigs(contextWith(image), request))
+  }
+
+  it.each([
+    ['nothing set', () => create(INDEX), 4_194_304, 'default'],
+    ['a queue', () => create({ ...INDEX, 'retention.wait.for.queues': 'true' }), 1_048_588, 'default'],
+    ['no index', () => create({}), 1_048_588, 'default'],
+    ['a cluster default', () => withDefault('5000'), 5_000, 'all-brokers'],
+    ['an override', () => create({ ...INDEX, [LIMIT]: '6000' }), 6_000, 'topic'],
+  ])('%s -> described as it applies', (_name, build, maxBytes, source) => {
+    const image = build()
+    const { configs, overrides } = topicNamed(image, 't')
+    expect(topicConfigOf(configs).maxMessageBytes).toBe(maxBytes)
+    const described = topicConfigEntries(overrides, topicDefaultsOf(image)).find(({ name }) => name === LIMIT)
+    expect(described).toMatchObject({ value: String(maxBytes), source })
+  })
+})
+
 describe('the retention of an indexed topic', () => {
   const NAMES = ['cleanup.policy', 'retention.ms', 'retention.bytes']
   function withDefaults(policy: string) {
