@@ -2,29 +2,44 @@
 //
 // A consumer group sets a timer for each new stream that can expire. When it is due, a queue worker erases the stream, or sets the
 // timer again if the stream was renewed. The cluster holds all of that, so any number of gateways share the work.
+// Any producer may have written a record of either topic, so no record may stop the workers, or change the timer of another stream.
 import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
+import { equalBytes, toBase64Url } from '../../base/bytes.ts'
 import { RateLimitedLog } from '../../base/rate-limited-log.ts'
+import type { Client } from '../../client/client.ts'
 import { RetryLater } from '../../client/queues/retry-later.ts'
 import { bytes } from '../../client/typed/codec.ts'
 import type { TypedRecord } from '../../client/typed/record-decoder.ts'
-import { text } from '../../client/typed/text-codecs.ts'
 import type { Topic } from '../../client/typed/topic.ts'
 import { toVltavaError, type VltavaError } from '../../model/errors.ts'
+import { LOOKUP_KEY_MAX_BYTES } from '../../model/keys.ts'
 import { SHARE_DELIVERY_COUNT_MAX, TIMER_DELAY_MAX_MS } from '../../model/limits.ts'
 import { hasCode } from '../common/reply.ts'
-import { expiryMsOf, parseState, STATE_HEADER } from './stream-state.ts'
+import { expiryMsOf, isStreamId, parseState, STATE_HEADER } from './stream-state.ts'
 import type { StreamStore } from './stream-store.ts'
 
 const RETRY_DELAY_MS = 10_000
 
 const RECHECK_DELAY_MIN_MS = 1_000
 
+/** Timers refuse times that are far away. A stream that expires later gets another timer when this one is due. */
+const TIMER_REACH_MS = TIMER_DELAY_MAX_MS / 2
+
 const WORKER_OPTIONS = { from: 'beginning', shutdownTimeout: '5s' } as const
+
+/** An open transaction would hold back its whole partition. An aborted record only causes a needless look at its key. */
+const ISOLATION = { isolation: 'read_uncommitted' } as const
+
+/** No record can fail to be decoded. */
+const rawTopic = (client: Client, name: string): Topic<Uint8Array | null, Uint8Array> =>
+  client.topic(name, { key: bytes(), value: bytes(), tombstones: true })
+
+type RawRecord = TypedRecord<Uint8Array | null, Uint8Array>
 
 export class StreamExpiry {
   erasedCount = 0
   readonly #store: StreamStore
-  readonly #due: Topic<string, Uint8Array>
+  readonly #due: Topic<Uint8Array | null, Uint8Array>
   readonly #stop = new AbortController()
   readonly #sleeper: InterruptibleSleep
   readonly #log: RateLimitedLog
@@ -35,7 +50,7 @@ export class StreamExpiry {
   constructor(store: StreamStore) {
     const { client, context, name } = store.topic
     this.#store = store
-    this.#due = client.topic(`expiry.${name}`, { key: bytes(), value: text() })
+    this.#due = rawTopic(client, `expiry.${name}`)
     this.#sleeper = new InterruptibleSleep(context.environment.clock)
     this.#log = new RateLimitedLog(context.environment)
     this.#running = this.#run()
@@ -75,19 +90,19 @@ export class StreamExpiry {
     // A misspelt name must not leave a topic for timers behind.
     await this.#store.topic.freshView(signal)
     await due.create({ queue: true, ifNotExists: true, signal })
-    const streams = client.topic(name, { key: bytes(), value: bytes(), tombstones: true })
-    const scheduler = streams.consumeBatches(
+    const scheduler = rawTopic(client, name).consumeBatches(
       `${due.name}.scheduler`,
       (records) => this.#scheduleNew(records),
       {
         ...WORKER_OPTIONS,
         maxBuffered: '2MiB',
-        consumer: { autoOffsetReset: 'earliest' },
+        consumer: { autoOffsetReset: 'earliest', ...ISOLATION },
         signal,
       },
     )
     const eraser = due.work(`${due.name}.eraser`, (timer) => this.#check(timer), {
       ...WORKER_OPTIONS,
+      ...ISOLATION,
       concurrency: 32,
       retry: { attempts: SHARE_DELIVERY_COUNT_MAX },
       deadLetter: false,
@@ -104,42 +119,69 @@ export class StreamExpiry {
     }
   }
 
-  async #scheduleNew(records: readonly TypedRecord<Uint8Array | null, Uint8Array>[]): Promise<void> {
-    const timers: Promise<unknown>[] = []
-    for (const { key, headers, timestampMs } of records) {
-      const state = parseState(headers[STATE_HEADER])
+  async #scheduleNew(records: readonly RawRecord[]): Promise<void> {
+    const timers: Promise<void>[] = []
+    for (const record of records) {
+      const state = parseState(record.headers[STATE_HEADER])
+      if (state === null && record.value !== null) this.#skip(record, 'It is no part of a stream.')
       // The first append passes too, and replaces the timer.
-      if (key === null || state === null || state.count > 1 || state.tail !== undefined) continue
-      const expiryMs = expiryMsOf({ state, timestampMs })
-      if (Number.isFinite(expiryMs)) timers.push(this.#schedule(key, state.id, expiryMs))
+      if (state === null || state.count > 1 || state.tail !== undefined) continue
+      const expiryMs = expiryMsOf({ state, timestampMs: record.timestampMs })
+      if (Number.isFinite(expiryMs) && this.#pathOf(record) !== null)
+        timers.push(this.#schedule(record, state.id, expiryMs))
     }
     await Promise.all(timers)
   }
 
-  #schedule(key: Uint8Array, id: string, expiryMs: number): Promise<string> {
-    const nowMs = this.#store.topic.context.environment.clock.wallMs()
-    return this.#due.send(id, {
-      key,
-      timerId: id,
-      at: Math.floor(Math.min(expiryMs, nowMs + TIMER_DELAY_MAX_MS / 2)),
-    })
+  /** @param due when to look at the stream: a time, or a delay by the broker's clock */
+  async #schedule(record: RawRecord, id: string, due: number | { readonly delay: number }): Promise<void> {
+    const { clock, cpu, hashing } = this.#store.topic.context.environment
+    const key = record.key!
+    // Any writer can copy the id of a stream to another key. That must not replace the stream's timer.
+    const timerId = `${id}.${toBase64Url((await hashing?.digest('SHA-256', key)) ?? key.subarray(0, 128))}`
+    const [earliestMs, latestMs] = [clock.wallMs() - TIMER_REACH_MS, clock.wallMs() + TIMER_REACH_MS]
+    const when = typeof due === 'number' ? { at: Math.min(Math.max(due, earliestMs), latestMs) } : due
+    try {
+      await this.#due.send(cpu.encodeUtf8(id), { key, timerId, ...when })
+    } catch (thrown) {
+      if (!hasCode(thrown, 'MESSAGE_TOO_LARGE', 'RECORD_TOO_LARGE')) throw thrown
+      this.#skip(record, thrown.message)
+    }
   }
 
-  async #check({ key, value: id, timestampMs }: TypedRecord<string, Uint8Array>): Promise<void> {
-    if (key === null) return
+  async #check(job: RawRecord): Promise<void> {
+    const id = job.value === null ? '' : this.#store.topic.context.environment.cpu.decodeUtf8(job.value)
+    if (!isStreamId(id)) return this.#skip(job, 'Its value is not the id of a stream.')
+    const path = this.#pathOf(job)
+    if (path === null) return
     try {
-      const outcome = await this.#store.eraseIfExpired(
-        this.#store.topic.context.environment.cpu.decodeUtf8(key),
-        id,
-      )
-      // With a slow clock, the expiry can already have passed for the broker that fires the timer.
-      if (typeof outcome === 'number')
-        await this.#schedule(key, id, Math.max(outcome, timestampMs + RECHECK_DELAY_MIN_MS))
+      const outcome = await this.#store.eraseIfExpired(path, id)
       if (outcome === 'erased') this.erasedCount++
+      if (typeof outcome !== 'number') return
+      // With a slow clock, the expiry can already have passed for the broker that fires the timer.
+      const isAhead = outcome > job.timestampMs + RECHECK_DELAY_MIN_MS
+      await this.#schedule(job, id, isAhead ? outcome : { delay: RECHECK_DELAY_MIN_MS })
     } catch (cause) {
       this.#report(cause)
-      throw new RetryLater(RETRY_DELAY_MS, { cause })
+      // A new timer joins the end of the queue. A retry stays at its front, where enough of them would keep all other jobs waiting.
+      await this.#schedule(job, id, { delay: RETRY_DELAY_MS }).catch(() => {
+        throw new RetryLater(RETRY_DELAY_MS, { cause })
+      })
     }
+  }
+
+  /** Skips a record whose key no request can name, and returns null. */
+  #pathOf(record: RawRecord): string | null {
+    const { cpu } = this.#store.topic.context.environment
+    const { key } = record
+    const path = key !== null && key.length <= LOOKUP_KEY_MAX_BYTES ? cpu.decodeUtf8(key) : ''
+    if (path !== '' && equalBytes(cpu.encodeUtf8(path), key!)) return path
+    this.#skip(record, 'Its key is not the path of a stream.')
+    return null
+  }
+
+  #skip({ topic, partition, offset }: RawRecord, detail: string): void {
+    this.#log.warn('stream-expiry-skipped', { topic, partition, offset, detail })
   }
 
   #report(thrown: unknown): void {

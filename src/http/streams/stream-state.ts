@@ -11,6 +11,9 @@ export const STATE_HEADER = 'vltava-stream'
 
 const FORMAT_VERSION = 1
 
+/** Twice what a gateway can write. Each later record repeats the state, so a larger one might leave no room to end the stream. */
+const STATE_MAX_CHARACTERS = 12_000
+
 /** A read renews a TTL only after this part of it, and the stream lives that much longer. */
 const RENEWAL_FRACTION = 0.1
 
@@ -61,6 +64,7 @@ export function formatState(state: StreamState): string {
   return JSON.stringify({ v: FORMAT_VERSION, ...state })
 }
 
+export const isStreamId = (text: string): boolean => /^[\w-]{12}$/.test(text)
 const isText = (value: unknown): value is string => typeof value === 'string'
 const isIntegers = (value: unknown, maxLength: number): value is number[] =>
   Array.isArray(value) && value.length <= maxLength && value.every(isNonNegativeInteger)
@@ -80,13 +84,14 @@ const OPTIONAL_FIELDS: readonly (readonly [keyof StreamState, (value: unknown) =
 
 /** Returns null for a record that no gateway of this format has written. Any producer can set the header, so all of it is checked. */
 export function parseState(header: string | undefined): StreamState | null {
+  if (header === undefined || header.length > STATE_MAX_CHARACTERS) return null
   try {
-    const { v, ...fields } = JSON.parse(header ?? '') as Record<string, unknown>
+    const { v, ...fields } = JSON.parse(header) as Record<string, unknown>
     const { id, type, count } = fields
     const isValid =
       v === FORMAT_VERSION &&
       isText(id) &&
-      /^[\w-]{12}$/.test(id) &&
+      isStreamId(id) &&
       isText(type) &&
       mediaTypeOf(type) !== null &&
       isNonNegativeInteger(count) &&

@@ -2,7 +2,8 @@
 // this record is still the latest.
 //
 // A remembered record may be stale, which only fails that condition. Whatever writes nothing, such as a refusal, is decided on a
-// linearizable get (HTTP-03).
+// linearizable get (HTTP-03). A store uses only the records that it wrote itself, so its client has passed the brokers' check for
+// reading the path before anything depends on the stream.
 import { concatBytes } from '../../base/bytes.ts'
 import type { Clock } from '../../base/clock.ts'
 import type { VersionedRecord } from '../../client/typed/topic-keys.ts'
@@ -34,8 +35,11 @@ const APPEND_TIMEOUT_MIN_MS = 1_000
 /** A read waits this long for its renewal, because a serverless function may be frozen once it has responded. */
 const RENEWAL_TIMEOUT_MS = 2_000
 
+/** A get waits while its key is in an open transaction. The eraser must not, because other streams wait for their turn. */
+const EXPIRY_GET_TIMEOUT_MS = 3_000
+
 /** The latest record of the streams that were written last, by topic and path. It saves a write its get. */
-export type HeadCache = Map<string, StreamHead>
+export type HeadCache = Map<string, { readonly head: StreamHead; readonly storeId: symbol }>
 
 export interface WriteResult {
   readonly head: StreamHead
@@ -47,6 +51,8 @@ export class StreamStore {
   /** The store whose client has the permissions for upkeep: to see the retention, and to erase expired streams. */
   readonly #owner: StreamStore
   readonly #heads: HeadCache
+  /** Stands for this store in the cache, which must not keep a closed client in memory. */
+  readonly #id = Symbol()
   readonly #clock: Clock
   /** For each path that is being written: resolves when its last write has ended. */
   readonly #lastWrites = new Map<string, Promise<unknown>>()
@@ -113,16 +119,13 @@ export class StreamStore {
     await this.#erase(path, state, record.offset)
   }
 
-  /** If the stream lives on, returns when it will expire. */
+  /** If the stream lives on, returns when to look at it again. */
   async eraseIfExpired(path: string, id: string): Promise<number | 'erased' | 'absent'> {
-    for (;;) {
-      const record = await this.#get(path, REQUEST_TIMEOUT_MS)
-      const head = record && toHead(record)
-      if (head?.state.id !== id) return 'absent'
-      if (!this.#hasExpired(head)) return expiryMsOf(head)
-      const outcome = await this.#expire(path, head)
-      if (outcome !== 'conflict') return outcome === 'erased' ? outcome : expiryMsOf(head)
-    }
+    const record = await this.#get(path, EXPIRY_GET_TIMEOUT_MS)
+    const head = record && toHead(record)
+    if (head?.state.id !== id) return 'absent'
+    const isErased = this.#hasExpired(head) && (await this.#expire(path, head)) === 'erased'
+    return isErased ? 'erased' : expiryMsOf(head)
   }
 
   async #write(
@@ -138,7 +141,10 @@ export class StreamStore {
         'The write has waited too long for the other writes of its stream. Try again.',
       )
     }
-    for (let remembered = this.#heads.get(this.#cacheKey(path)); ; remembered = undefined) {
+    const cached = this.#heads.get(this.#cacheKey(path))
+    // The owner ends an expired stream, and must not do so for a client that has lost its permission.
+    const isUsable = cached?.storeId === this.#id && !this.#hasExpired(cached.head)
+    for (let remembered = isUsable ? cached.head : undefined; ; remembered = undefined) {
       const head = remembered ?? (await this.#load(path, leftMs()))
       const current = head === null || this.#hasExpired(head) ? null : head
       const decision = decide(current)
@@ -180,7 +186,8 @@ export class StreamStore {
         options,
       )
       const next = { state, offset, leaderEpoch, timestampMs, version, nextLead: leadAfter(state, value) }
-      if (cacheKey.length + header.length <= REMEMBERED_HEADS.charactersMax) this.#heads.set(cacheKey, next)
+      if (cacheKey.length + header.length <= REMEMBERED_HEADS.charactersMax)
+        this.#heads.set(cacheKey, { head: next, storeId: this.#id })
       if (this.#heads.size > REMEMBERED_HEADS.countMax) this.#heads.delete(this.#heads.keys().next().value!)
       return next
     } catch (thrown) {
