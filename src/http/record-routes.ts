@@ -97,7 +97,9 @@ async function postRecords(call: AnyCall, options: HeaderOptions): Promise<Reply
     )
   const view = await topic.view()
   const isLines = JSON_LINES_PATTERN.test(mediaTypeOf(contentTypeOf(request) ?? '') ?? '')
-  const body = await readBody(call, view.maxMessageBytes, topic.context.environment.clock)
+  // An append is atomic, and is the only write that a token for some keys allows.
+  const isAppend = delay === undefined && (isGuarded || hasKeyIndex(view.configs))
+  const body = await readBody(call, () => topic.requireWrite(isAppend ? call.key : null))
   const stored = storedHeadersOf(request, options)
   const write = isLines ? splitLines(call, body, stored) : singleValue(request, body, stored)
   if (body.length === 0 || write.values.length === 0)
@@ -105,8 +107,7 @@ async function postRecords(call: AnyCall, options: HeaderOptions): Promise<Reply
   await topic.validate(call.key, write.values, write.headers)
   const reply = (status: number, receipts: readonly object[], headers = {}): Reply =>
     jsonReply(status, isLines ? receipts : receipts[0], headers)
-  // An append is atomic, and is the only write that a token for some keys allows.
-  if (delay === undefined && (isGuarded || hasKeyIndex(view.configs))) {
+  if (isAppend) {
     const receipt = await append(call, write, guards)
     return reply(200, receiptsOf(receipt), call.key === null ? {} : { etag: `"${receipt.version}"` })
   }
@@ -148,7 +149,7 @@ async function getKey({ request, topic, key, caller, budgets }: Call): Promise<R
 async function putKey(call: Call, options: HeaderOptions): Promise<Reply> {
   const { request, topic, key } = call
   const guards = guardsOf(call, options)
-  const body = await readBody(call, (await topic.view()).maxMessageBytes, topic.context.environment.clock)
+  const body = await readBody(call)
   const write = singleValue(request, body, storedHeadersOf(request, options))
   await topic.validate(key, write.values, write.headers)
   const receipt = await append(call, write, guards)

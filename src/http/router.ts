@@ -7,7 +7,7 @@ import type { Client } from '../client/client.ts'
 import { showValue } from '../client/common/options.ts'
 import { requireOwnRequest } from '../client/common/own-request.ts'
 import type { TopicFormat } from '../client/typed/topic-codecs.ts'
-import { toVltavaError } from '../model/errors.ts'
+import { toVltavaError, VltavaError } from '../model/errors.ts'
 import { LOOKUP_KEY_MAX_BYTES } from '../model/keys.ts'
 import { checkTopicName, isInternalTopicName } from '../model/topic-name.ts'
 import { Budgets, Reservation } from './common/budgets.ts'
@@ -17,8 +17,9 @@ import {
   preflightReply,
   requireAllowedOrigin,
 } from './common/origins.ts'
-import { failureReply, HttpError, type Reply, toLoggedFailure } from './common/reply.ts'
+import { failureReply, HttpError, hasCode, type Reply, toLoggedFailure } from './common/reply.ts'
 import { badRequest, decodeComponent, type Methods, parameter } from './common/request.ts'
+import { tooLargeMessage } from './common/request-body.ts'
 import { contextOf, ServedTopic, TopicViews } from './common/served-topic.ts'
 import { requireMatch, requireSupportedInputs } from './common/unsupported-inputs.ts'
 import { FeedBuffer } from './reads/feed.ts'
@@ -172,6 +173,10 @@ export class Router {
     try {
       const reply = await serve({ request, url, topic, key: key!, caller, budgets, memory, isMounted })
       return access === 'read' ? requireMatch(request, reply) : reply
+    } catch (thrown) {
+      // The body alone was within the limit, and the brokers' message speaks of batches.
+      if (!hasCode(thrown, 'MESSAGE_TOO_LARGE', 'RECORD_TOO_LARGE') || !thrown.definite) throw thrown
+      throw new VltavaError(thrown.code, tooLargeMessage(await topic.freshView().catch(() => topic.view())))
     } finally {
       memory.resize(0)
     }

@@ -1,6 +1,8 @@
 // Reads the body of a request, within the budget for bodies.
 import { concatBytes } from '../../base/bytes.ts'
 import type { Clock } from '../../base/clock.ts'
+import type { TopicView } from '../../client/cluster/cluster-view.ts'
+import { BATCH_ABSOLUTE_MAX_BYTES } from '../../model/limits.ts'
 import { REQUEST_TIMEOUT_MS, type Upload } from './budgets.ts'
 import { HttpError } from './reply.ts'
 import { badRequest, type Call } from './request.ts'
@@ -14,34 +16,55 @@ const WRITE_OVERHEAD_BYTES = 4096
 /** An upload that takes longer gives way to new ones when memory is short. */
 const SLOW_UPLOAD_MS = 1_000
 
+/** Such a body costs less than the round trip to check its permission, which the write checks in any case. */
+const UNCHECKED_BODY = { maxBytes: 32 * 1024, maxMs: 100 } as const
+
 const PARSER_REMEDY =
   'Mount the handler before any body parser, and read only request.clone() in your own code.'
 
-/** Stops at the first byte beyond the limit. */
+/**
+ * Stops at the first byte beyond the topic's limit.
+ * @param requirePermission called unless the body is small and arrives at once
+ */
 export async function readBody(
   call: Call<string | null>,
-  maxBytes: number,
-  clock: Clock,
+  requirePermission: () => Promise<void> = () => call.topic.requireWrite(call.key),
 ): Promise<Uint8Array> {
-  const { headers, bodyUsed } = call.request
+  const { request, topic } = call
+  const { headers, bodyUsed } = request
   const announcedBytes = Number(headers.get('content-length'))
   if ((headers.get('content-encoding') ?? 'identity').toLowerCase() !== 'identity')
     throw new HttpError('UNSUPPORTED_ENCODING', 'Send the body uncompressed, without Content-Encoding.')
-  if (announcedBytes > maxBytes) throw tooLargeError(maxBytes)
+  let view = await topic.view()
+  let permission: Promise<void> | undefined
+  const admit = async (bytes: number): Promise<void> => {
+    // The limit may have been raised a moment ago.
+    if (bytes > view.maxMessageBytes) view = await topic.freshView()
+    if (bytes > view.maxMessageBytes) throw new HttpError('BODY_TOO_LARGE', tooLargeMessage(view))
+    permission ??= requirePermission()
+    await permission
+  }
+  const uncheckedBytes = Math.min(UNCHECKED_BODY.maxBytes, view.maxMessageBytes)
+  if (announcedBytes > uncheckedBytes) await admit(announcedBytes)
   if (bodyUsed) throw consumedError()
-  const body = await receive(call, maxBytes, clock)
+  const body = await receive(call, uncheckedBytes, admit)
   // Adapters turn a stream that a body parser has drained into an empty body, so only the headers show that something is missing.
   const mayBeDrained = call.isMounted && body.length === 0 && headers.has('transfer-encoding')
   if (body.length < announcedBytes || mayBeDrained) throw consumedError()
   return body
 }
 
-async function receive(call: Call<string | null>, maxBytes: number, clock: Clock): Promise<Uint8Array> {
+async function receive(
+  call: Call<string | null>,
+  uncheckedBytes: number,
+  admit: (bytes: number) => Promise<void>,
+): Promise<Uint8Array> {
   const { request, memory, budgets } = call
+  const { clock } = call.topic.context.environment
   const reader: BodyReader | undefined = request.body?.getReader()
   let parts: Uint8Array[] = []
-  let refusal: HttpError | null = null
-  const refuse = (error: HttpError): void => {
+  let refusal: Error | null = null
+  const refuse = (error: Error): void => {
     refusal ??= error
     parts = []
     memory.resize(0)
@@ -52,22 +75,20 @@ async function receive(call: Call<string | null>, maxBytes: number, clock: Clock
     startMs: clock.monotonicMs(),
     cutOff: () => refuse(new HttpError('BUSY', 'The server has too many slow uploads. Try again.')),
   }
-  const timer = clock.setTimer(REQUEST_TIMEOUT_MS, () =>
-    refuse(
-      new HttpError('BODY_TIMED_OUT', `The body did not arrive within ${REQUEST_TIMEOUT_MS / 1000} seconds.`),
-    ),
-  )
+  let timer = clock.setTimer(UNCHECKED_BODY.maxMs, () => {
+    const late = `The body did not arrive within ${REQUEST_TIMEOUT_MS / 1000} seconds.`
+    const leftMs = REQUEST_TIMEOUT_MS - UNCHECKED_BODY.maxMs
+    timer = clock.setTimer(leftMs, () => refuse(new HttpError('BODY_TIMED_OUT', late)))
+    admit(0).catch(refuse)
+  })
   budgets.uploads.add(upload)
   try {
     reserve(budgets.uploads, upload, WRITE_OVERHEAD_BYTES, clock)
     let length = 0
-    for (
-      let next = await reader?.read();
-      next?.done === false && refusal === null;
-      next = await reader!.read()
-    ) {
+    for (let next = await reader?.read(); next?.done === false; next = await reader!.read()) {
       length += next.value.length
-      if (length > maxBytes) throw tooLargeError(maxBytes)
+      if (length > uncheckedBytes) await admit(length).catch(refuse)
+      if (refusal !== null) break
       reserve(budgets.uploads, upload, next.value.length, clock)
       // Each part costs far more than its bytes, if a sender chooses one byte for each.
       if (parts.push(next.value) > 1024) parts = [concatBytes(parts)]
@@ -98,9 +119,9 @@ function reserve(uploads: Set<Upload>, { memory, startMs }: Upload, bytes: numbe
   memory.addNow(bytes)
 }
 
-function tooLargeError(maxBytes: number): HttpError {
-  const message = `The body has more than ${maxBytes} bytes, the max.message.bytes of the topic. Send less at a time.`
-  return new HttpError('BODY_TOO_LARGE', message)
+export function tooLargeMessage({ name, maxMessageBytes }: TopicView): string {
+  const raise = `, or raise the limit: vltava config alter --topic ${name} --set max.message.bytes=8MiB`
+  return `The body, with its key and headers, takes more than ${maxMessageBytes} bytes, the max.message.bytes of the topic. Send less at a time (a producer of Durable Streams has the option maxBatchBytes)${maxMessageBytes < BATCH_ABSOLUTE_MAX_BYTES ? raise : '.'}`
 }
 
 function consumedError(): HttpError {

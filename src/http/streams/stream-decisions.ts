@@ -23,12 +23,15 @@ export interface NewRecord {
 /** A record to append, a refusal, or 'done' if the stream is already as the request wants it. */
 export type Decision = NewRecord | HttpError | 'done'
 
-export interface CreateRequest extends Pick<StreamState, 'id' | 'type' | 'ttl' | 'expiresAt'> {
+export type Expiry = Pick<StreamState, 'ttl' | 'expiresAt'>
+
+export interface CreateRequest extends Expiry, Pick<StreamState, 'id' | 'type'> {
   readonly data: Uint8Array | null
   readonly closes: boolean
 }
 
-export interface AppendRequest {
+/** It may repeat the stream's expiry, but cannot change it. */
+export interface AppendRequest extends Expiry {
   /** null only closes the stream. */
   readonly body: { readonly data: Uint8Array; readonly type: string } | null
   readonly closes: boolean
@@ -54,7 +57,7 @@ export function decideCreate(head: StreamHead | null, { data, closes, ...config 
 export function decideAppend(head: StreamHead | null, request: AppendRequest): Decision {
   if (head === null) return streamNotFound()
   const { state } = head
-  const { body, closes, seq, producer } = request
+  const { body, closes, seq, producer, ttl = state.ttl, expiresAt = state.expiresAt } = request
   const known = producer === null ? undefined : state.producers?.find(([id]) => id === producer[0])
   if (known !== undefined && producer![1] < known[1]) {
     const message = `Producer ${showValue(known[0])} has the newer epoch ${known[1]}.`
@@ -72,6 +75,8 @@ export function decideAppend(head: StreamHead | null, request: AppendRequest): D
       'STREAM_CONFLICT',
       `The stream has the content type ${state.type}, not ${body.type}.`,
     )
+  if (ttl !== state.ttl || expiresAt !== state.expiresAt)
+    return new HttpError('STREAM_CONFLICT', 'The stream has another expiry, and a POST cannot change it.')
   const verdict = producer === null ? null : checkProducer(producer, known, state.producers?.length ?? 0)
   if (verdict !== null) return verdict
   // Header values have one character for each byte, so this compares bytes.

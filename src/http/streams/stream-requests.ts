@@ -12,7 +12,7 @@ import {
   parseJson,
   trimJson,
 } from '../common/request.ts'
-import type { AppendRequest, CreateRequest } from './stream-decisions.ts'
+import type { AppendRequest, CreateRequest, Expiry } from './stream-decisions.ts'
 import type { ProducerState } from './stream-state.ts'
 
 /** Every later record of the stream carries such an id or sequence. */
@@ -25,7 +25,7 @@ const RFC_3339_PATTERN =
   /^(\d{4})-(\d\d)-(\d\d)[Tt ]([01]\d|2[0-3]):([0-5]\d):([0-5]\d|60)(\.\d+)?(?:[Zz]|([+-])([01]\d|2[0-3]):([0-5]\d))$/
 
 /** A write that ignored one of these would do something else than its sender expects. */
-export function requireSupportedHeaders({ headers }: Request): void {
+export function requireSupportedHeaders({ headers, method }: Request): void {
   if (
     ['stream-forked-from', 'stream-fork-offset', 'stream-fork-sub-offset'].some((name) => headers.has(name))
   )
@@ -34,11 +34,16 @@ export function requireSupportedHeaders({ headers }: Request): void {
     throw badRequest(
       'A stream takes neither Idempotency-Key nor If-Match. Use Producer-Id, Producer-Epoch and Producer-Seq.',
     )
+  if (headers.has('if-none-match') && (method !== 'PUT' || headers.get('if-none-match') !== '*'))
+    throw badRequest('The only If-None-Match that a write to a stream takes is *, on a PUT.')
 }
 
 export function parseCreate(request: Request, body: Uint8Array, id: string): CreateRequest {
-  const { headers } = request
   const type = contentTypeOf(request) ?? BINARY_TYPE
+  return { id, type, ...parseExpiry(request), data: dataOf(body, type), closes: closes(request) }
+}
+
+function parseExpiry({ headers }: Request): Expiry {
   const ttlText = headers.get('stream-ttl')
   const expiresAtText = headers.get('stream-expires-at')
   if (ttlText !== null && expiresAtText !== null)
@@ -46,12 +51,12 @@ export function parseCreate(request: Request, body: Uint8Array, id: string): Cre
   const ttl = ttlText === null ? undefined : parseInteger(ttlText, 'Stream-TTL')
   if (ttl !== undefined && ttl > TTL_MAX_SECONDS)
     throw badRequest(`Stream-TTL is in seconds, and at most ${TTL_MAX_SECONDS}; got ${ttl}.`)
-  const expiresAt = expiresAtText === null ? undefined : parseTimeMs(expiresAtText)
-  return { id, type, ttl, expiresAt, data: dataOf(body, type), closes: closes(request) }
+  return { ttl, expiresAt: expiresAtText === null ? undefined : parseTimeMs(expiresAtText) }
 }
 
 export function parseAppend(request: Request, body: Uint8Array): AppendRequest {
   const rest = {
+    ...parseExpiry(request),
     closes: closes(request),
     seq: shortText(request, 'Stream-Seq'),
     producer: producerOf(request),
@@ -77,6 +82,7 @@ function dataOf(body: Uint8Array, type: string): Uint8Array | null {
   return concatBytes([Uint8Array.of(0x5b), text, Uint8Array.of(0x5d)])
 }
 
+/** The protocol demands that any other value counts as no header. */
 function closes({ headers }: Request): boolean {
   return headers.get('stream-closed')?.toLowerCase() === 'true'
 }

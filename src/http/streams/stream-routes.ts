@@ -1,7 +1,8 @@
 // The methods of `/streams/{path}`: Durable Streams without forks and subscriptions.
 import { toBase64Url } from '../../base/bytes.ts'
 import { utcText } from '../../base/utc-text.ts'
-import { HttpError, type Reply } from '../common/reply.ts'
+import { VltavaError } from '../../model/errors.ts'
+import { HTTP_ERRORS, HttpError, type Reply } from '../common/reply.ts'
 import { badRequest, type Call, type Methods } from '../common/request.ts'
 import { readBody } from '../common/request-body.ts'
 import type { ReadServices } from '../reads/partition-cursor.ts'
@@ -45,7 +46,12 @@ async function create(store: StreamStore, call: Call): Promise<Reply> {
   store.topic.context.environment.random.fill(id)
   const wanted = parseCreate(call.request, await readWrite(call), toBase64Url(id))
   await requireRetention(store, wanted)
-  const { head, hasAppended } = await store.write(call.key, (current) => decideCreate(current, wanted))
+  const mustBeNew = call.request.headers.has('if-none-match')
+  const { head, hasAppended } = await store.write(call.key, (current) =>
+    mustBeNew && current !== null ? 'done' : decideCreate(current, wanted),
+  )
+  if (mustBeNew && !hasAppended)
+    throw new VltavaError('CONDITION_FAILED', 'If-None-Match: * failed, because the stream exists.')
   const headers = { ...tailHeaders(head), 'content-type': head.state.type }
   if (!hasAppended) return { status: 200, headers, body: null }
   return { status: 201, headers: { ...headers, location: call.url.origin + call.url.pathname }, body: null }
@@ -53,7 +59,14 @@ async function create(store: StreamStore, call: Call): Promise<Reply> {
 
 async function append(store: StreamStore, call: Call): Promise<Reply> {
   const wanted = parseAppend(call.request, await readWrite(call))
-  const { head, hasAppended } = await store.write(call.key, (current) => decideAppend(current, wanted))
+  const { head, hasAppended } = await store
+    .write(call.key, (current) => decideAppend(current, wanted))
+    .catch((thrown: unknown) => {
+      // The official producers take every 409 for a gap, and repeat the request for ever unless its own sequence is the expected one.
+      if (wanted.producer !== null && thrown instanceof HttpError && HTTP_ERRORS[thrown.code] === 409)
+        thrown.headers['producer-expected-seq'] ??= String(wanted.producer[2])
+      throw thrown
+    })
   const headers = tailHeaders(head)
   const producer = wanted.producer && head.state.producers?.find(([id]) => id === wanted.producer![0])
   if (!producer) return { status: 204, headers, body: null }
@@ -72,13 +85,11 @@ async function remove(store: StreamStore, { request, key }: Call): Promise<Reply
 async function readWrite(call: Call): Promise<Uint8Array> {
   const { request, topic } = call
   requireSupportedHeaders(request)
-  const cached = await topic.view()
-  const { isCompacted, maxMessageBytes } = cached.isCompacted ? await topic.freshView() : cached
-  if (isCompacted) {
+  if ((await topic.view()).isCompacted && (await topic.freshView()).isCompacted) {
     const message = `Topic "${topic.name}" is compacted, so it would keep only the last append of each stream. Use a topic without compaction.`
     throw new HttpError('NOT_A_STREAM', message)
   }
-  return await readBody(call, maxMessageBytes, topic.context.environment.clock)
+  return await readBody(call, () => topic.requireWrite(call.key, true))
 }
 
 async function requireRetention(store: StreamStore, { ttl, expiresAt }: CreateRequest): Promise<void> {

@@ -1,0 +1,73 @@
+// Asks a leader whether this client may write a key, without writing it. `describe-permissions` cannot tell, because it knows nothing
+// of tokens that cover only some keys.
+//
+// The requests name a partition that no topic has. A broker authorizes the keys of a request before it looks for their partition, so
+// it responds either with the denial or with an error about the partition. It reads and stores nothing, and counts no failed write.
+import { settledWithin } from '../../base/async/settled-within.ts'
+import { fromWireError, type WireError } from '../../formats/protocol/error-schema.ts'
+import { append, getKeys } from '../../formats/protocol/keys/key-apis.ts'
+import { partitionForKey } from '../../formats/record/key-partition.ts'
+import type { VltavaError } from '../../model/errors.ts'
+import type { TopicId } from '../../model/ids.ts'
+import { Call } from '../cluster/call.ts'
+import type { ClientContext } from '../cluster/client-context.ts'
+import { leaderOf, type TopicView } from '../cluster/cluster-view.ts'
+import { type Route, toBroker } from '../cluster/routes.ts'
+
+const ABSENT_PARTITION = { partition: 2 ** 31 - 1, currentLeaderEpoch: -1 } as const
+
+const EMPTY_ITEM = {
+  batchBytes: 0,
+  isIdGenerated: true,
+  condition: 'none',
+  expectedOffset: 0,
+  expectedEpoch: -1,
+} as const
+
+/** The write itself is authorized in any case, so it is not worth waiting longer. */
+const TIMEOUT_MS = 2_000
+
+export interface KeyWrite {
+  /** null stands for a write that needs the permission for the whole topic. */
+  readonly key: Uint8Array | null
+  /** Whether the write reads the key first. */
+  readonly readsKey: boolean
+}
+
+/** Resolves to the error with which the leader would refuse the write. null means that it would not, or that it has not told. */
+export async function findWriteDenial(
+  context: ClientContext,
+  topic: TopicView,
+  write: KeyWrite,
+): Promise<VltavaError | null> {
+  // Another broker may not know a new ACL yet.
+  const partition = write.key === null ? 0 : partitionForKey(write.key, topic.partitions.length)
+  const leader = leaderOf(context.metadata.view, topic, partition)
+  if (leader === null) return null
+  let denial: VltavaError | null = null
+  const asking = ask(new Call(context, TIMEOUT_MS), toBroker(leader), topic.topicId, write).then((errors) => {
+    denial = errors.find(({ code }) => code === 'TOPIC_AUTHORIZATION_FAILED') ?? null
+  })
+  await settledWithin(context.environment.clock, [asking], TIMEOUT_MS)
+  return denial
+}
+
+/** The error of the read comes first, as it would in the write. */
+async function ask(
+  call: Call,
+  route: Route,
+  topicId: TopicId,
+  { key, readsKey }: KeyWrite,
+): Promise<VltavaError[]> {
+  const target = { topicId, ...ABSENT_PARTITION }
+  const responses = await Promise.all([
+    readsKey && key !== null
+      ? call.send(getKeys, { maxWaitMs: 0, partitions: [{ ...target, after: [], keys: [key] }] }, route)
+      : null,
+    call.send(append, { partitions: [{ ...target, items: [{ ...EMPTY_ITEM, key }] }] }, route),
+  ])
+  return responses
+    .map((response) => response?.partitions[0]?.error ?? null)
+    .filter((error): error is WireError => error !== null)
+    .map((error) => fromWireError(error))
+}
