@@ -1,5 +1,4 @@
 // The gateway's listener, health and options, in front of a broker without logins.
-import { once } from 'node:events'
 import { writeFileSync } from 'node:fs'
 import { get } from 'node:https'
 import { connect, type Socket } from 'node:net'
@@ -138,12 +137,6 @@ describe('gateway: requests', () => {
       expect.stringMatching(/^retry:1000\n:\{"code":"BUSY".*\}\n$/),
     ])
     expect(await metric(own, 'requests_total{resource="records",method="GET",status="503"}')).toBe(3)
-  })
-
-  it('more connections than the limit -> the further ones are closed', async () => {
-    const own = await ownGateway({ limits: { liveReaders: 1, tokens: 2, connections: 1 } })
-    await once(send(own, headOf('GET /healthz')).socket, 'data')
-    expect(await send(own, headOf('GET /healthz')).received).toBe('')
   })
 })
 

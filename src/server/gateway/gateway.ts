@@ -14,6 +14,7 @@ import {
   hasCode,
   jsonReply,
   type Reply,
+  toFailure,
   toLoggedFailure,
 } from '../../http/common/reply.ts'
 import { withEventSourceRetry } from '../../http/reads/server-sent-events.ts'
@@ -29,7 +30,7 @@ import {
   createCallerConnector,
   probeCluster,
 } from './caller-clients.ts'
-import { HttpListener } from './http-listener.ts'
+import { type Arrival, HttpListener } from './http-listener.ts'
 import { bearerTokenOf, parseUrl, requireKnownHost } from './request-checks.ts'
 import { TokenRouters } from './token-routers.ts'
 
@@ -65,7 +66,6 @@ export class Gateway {
   readonly #sleeper: InterruptibleSleep
   readonly #listeners: HttpListener[] = []
   #metrics: GatewayMetrics | null = null
-  #pendingCount = 0
   #watching: Promise<void> | null = null
   /** Of the last check of the cluster; undefined before the first. */
   #checkError: VltavaError | null | undefined
@@ -131,7 +131,8 @@ export class Gateway {
       address,
       connectionsMax: limits.connections,
       credentials: tls?.listener.credentials,
-      handle: (request, target) => this.#handle(request, target),
+      callerOf: (_, source) => [source],
+      handle: (request, target, arrival) => this.#handle(request, target, arrival),
     })
     this.url = await this.#listeners[0].listen()
     if (metricsAddress !== null) {
@@ -146,7 +147,9 @@ export class Gateway {
         ...common,
         address: metricsAddress,
         connectionsMax: METRICS_CONNECTIONS_MAX,
-        handle: async (_, target) => this.#healthReply(target) ?? (await metrics.reply(target)),
+        handle: async (_, target, { isAdmitted }) =>
+          this.#healthReply(target) ??
+          (isAdmitted ? await metrics.reply(target) : failureReply(toFailure(noPlaceError(), false))),
       })
       this.metricsUrl = await this.#listeners[1].listen()
     }
@@ -155,28 +158,24 @@ export class Gateway {
     this.#watching = this.#watchCluster()
   }
 
-  async #handle(request: Request, target: string): Promise<Reply> {
+  async #handle(request: Request, target: string, arrival: Arrival): Promise<Reply> {
     const clock = this.#clock
     const startMs = clock.monotonicMs()
-    this.#pendingCount++
-    const reply = await this.#route(request, target).catch((thrown: unknown) =>
+    const reply = await this.#route(request, target, arrival).catch((thrown: unknown) =>
       failureReply(toLoggedFailure(this.#routerOptions.log, thrown, false)),
     )
-    this.#pendingCount--
     addBrowserHeaders(reply.headers, request, this.#routerOptions)
     this.#metrics?.observe(request.method, target, reply.status, clock.monotonicMs() - startMs)
     return withEventSourceRetry(request, reply)
   }
 
-  async #route(request: Request, target: string): Promise<Reply> {
-    const { address, allowedHosts, limits } = this.#options
+  async #route(request: Request, target: string, arrival: Arrival): Promise<Reply> {
+    const { address, allowedHosts } = this.#options
     const health = this.#healthReply(target)
     if (health !== null) return health
     // A browser sends its preflight without the token.
     if (request.method === 'OPTIONS') return preflightReply()
-    // Pipelining lets one connection have any number of requests.
-    if (this.#pendingCount > limits.connections)
-      throw new HttpError('BUSY', 'The server has too many requests in progress. Try again.')
+    if (!arrival.isAdmitted) throw noPlaceError()
     const url = parseUrl(request, target)
     if (url.pathname === '/metrics')
       throw new HttpError('NOT_FOUND', 'The metrics are at the address of --metrics-listen.')
@@ -243,4 +242,8 @@ export class Gateway {
     if (error === null) log.warn('gateway-exposed', { reason })
     return error === null || !error.retriable
   }
+}
+
+function noPlaceError(): HttpError {
+  return new HttpError('BUSY', 'The server has too many requests in progress. Try again.')
 }

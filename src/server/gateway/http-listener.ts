@@ -1,30 +1,28 @@
-// A Node HTTP server for a function from `Request` to `Reply`, with the timeouts and limits that a public listener needs.
-import { createServer, type IncomingMessage, type Server, type ServerResponse, STATUS_CODES } from 'node:http'
-import { createServer as createSecureServer } from 'node:https'
-import { ReadableStream } from 'node:stream/web'
-import { FastResponse, NodeRequest, sendNodeResponse } from 'srvx/node'
+// Serves a function from `Request` to `Reply`, and divides the places for requests among the callers (HTTP-12).
+import type { Server } from 'node:http'
+import { Http2ServerRequest, type ServerHttp2Session } from 'node:http2'
+import type { Socket } from 'node:net'
 import { settledWithin } from '../../base/async/settled-within.ts'
-import type { Clock } from '../../base/clock.ts'
+import type { Clock, Timer } from '../../base/clock.ts'
 import type { Log } from '../../base/log.ts'
 import { RateLimitedLog } from '../../base/rate-limited-log.ts'
 import { isStreamed, type Reply, type StreamedBody } from '../../http/common/reply.ts'
-import type { BodyReader } from '../../http/common/request-body.ts'
 import { listenOn } from '../../io/net/node/listening.ts'
-import { secureContextOptions } from '../../io/net/node/tls-credentials.ts'
 import { type HostPort, hostInUrl } from '../../io/net/server-address.ts'
 import type { TlsCredentials } from '../../io/net/tls.ts'
-
-const TIMEOUTS = {
-  handshakeTimeout: 10_000,
-  headersTimeout: 10_000,
-  requestTimeout: 60_000,
-  connectionsCheckingInterval: 2_000,
-  /** Longer than that of load balancers, which would otherwise send a request into a connection that is closing. */
-  keepAliveTimeout: 65_000,
-} as const
-
-/** How long the rest of a refused body is discarded. Closing at once would reset the connection, and the sender could lose the response. */
-const LINGER_MS = 2_000
+import { type Caller, FairSet, FairTurns } from './fair-shares.ts'
+import { type HttpConnection, HttpConnections } from './http-connections.ts'
+import {
+  breakOff,
+  discardUnreadBody,
+  headersRefusalOf,
+  type Incoming,
+  LINGER_MS,
+  type Outgoing,
+  sendReply,
+  toRequest,
+} from './node-messages.ts'
+import { createNodeServer, type NodeServer } from './node-servers.ts'
 
 /** How long a stop waits for readers to take their last bytes. */
 const FLUSH_TIMEOUT_MS = 3_000
@@ -36,48 +34,104 @@ const GATHER_STEPS_MAX = 256
 /** Event streams that are being opened. A turn ends in time, so that the readers of an offline partition cannot keep the others out. */
 const OPENING = { countMax: 128, turnMs: 1_000 } as const
 
+/** Connections beyond the limit on requests, so that a new caller can say who it is while all places for requests are taken. */
+const SPARE_CONNECTIONS = { share: 1 / 16, countMax: 256 } as const
+
+/** What the handler knows of a request besides its content. */
+export interface Arrival {
+  /** The client's address, as the name of a caller. */
+  readonly source: string
+  /** false if the request has got no place. The handler must then respond at once. */
+  readonly isAdmitted: boolean
+  /** Moves the request to the share of another caller, as after a login. */
+  countFor(caller: Caller): void
+}
+
 export interface HttpListenerOptions {
   readonly address: HostPort
   readonly clock: Clock
   readonly log: Log
+  /** The most requests in progress, live reads included. A few more connections are accepted. */
   readonly connectionsMax: number
-  /** A connection that moves no byte for this long is closed. */
+  /** A connection that moves no byte for this long is closed, and so is an HTTP/2 stream whose response stays unread. */
   readonly idleTimeoutMs: number
   /** Called for each connection, so that changed files apply. */
   readonly credentials?: (() => TlsCredentials) | undefined
+  /** Never throws. Default: each connection of an address is a caller. */
+  readonly callerOf?: (req: Incoming, source: string) => Caller
   /** Never rejects. `target` is the path and query as they were sent. */
-  readonly handle: (request: Request, target: string) => Promise<Reply>
+  readonly handle: (request: Request, target: string, arrival: Arrival) => Promise<Reply>
+}
+
+/** A request and its response. It keeps its place until the handler has returned, even if its client has left. */
+class Exchange {
+  readonly req: Incoming
+  readonly res: Outgoing
+  readonly connection: HttpConnection
+  readonly #release: (exchange: Exchange) => void
+  place: 'none' | 'held' | 'lost' = 'none'
+  isHandled = false
+  isClosed = false
+  body: StreamedBody | null = null
+  unreadTimer: Timer | null = null
+
+  constructor(
+    req: Incoming,
+    res: Outgoing,
+    connection: HttpConnection,
+    release: (exchange: Exchange) => void,
+  ) {
+    this.req = req
+    this.res = res
+    this.connection = connection
+    this.#release = release
+  }
+
+  onClose(): void {
+    this.isClosed = true
+    this.unreadTimer?.cancel()
+    this.body?.cancel()
+    if (this.isHandled) this.#release(this)
+  }
 }
 
 export class HttpListener {
   readonly #options: HttpListenerOptions
-  readonly #server: Server
+  readonly #log: RateLimitedLog
+  readonly #server: NodeServer
+  readonly #connections: HttpConnections
+  readonly #requests = new FairSet<Exchange>()
+  /** A request takes much more memory until its first event than after it, so readers that reload together take turns. */
+  readonly #openings: FairTurns<Exchange>
+  /** Requests that have lost their place to another caller, and whose handler has not returned yet. */
+  #displacedCount = 0
   #gathering: Promise<void> | null = null
   #hasAccepted = false
-  readonly #unopenedStreams: (() => Promise<void>)[] = []
-  #openingCount = 0
 
   constructor(options: HttpListenerOptions) {
-    const { credentials, connectionsMax } = options
-    const log = new RateLimitedLog(options)
+    const { clock, credentials, connectionsMax } = options
+    const spareCount = Math.min(
+      Math.ceil(connectionsMax * SPARE_CONNECTIONS.share),
+      SPARE_CONNECTIONS.countMax,
+    )
     this.#options = options
-    this.#server = credentials === undefined ? createServer(TIMEOUTS) : createReloadingServer(credentials)
-    this.#server.maxConnections = connectionsMax
-    this.#server.timeout = options.idleTimeoutMs
-    this.#server.on('connection', () => (this.#hasAccepted = true))
-    this.#server.on('drop', () => log.warn('connection-refused', { connectionsMax }))
-    this.#server.on('request', (req, res) => {
-      const serve = (): Promise<void> =>
-        this.#serve(req, res).catch((error: unknown) => {
-          log.warn('http-response-failed', { error })
-          res.destroy()
-        })
-      if (req.method !== 'GET' || !req.url!.includes('live=sse')) serve().catch(() => {})
-      else {
-        this.#unopenedStreams.push(serve)
-        this.#openStreams()
-      }
+    this.#log = new RateLimitedLog(options)
+    this.#connections = new HttpConnections(clock, connectionsMax + spareCount)
+    this.#openings = new FairTurns(OPENING.countMax, (exchange) =>
+      settledWithin(clock, [this.#serve(exchange)], OPENING.turnMs),
+    )
+    this.#server = createNodeServer(credentials)
+    const server = this.#server as Server
+    server.timeout = options.idleTimeoutMs
+    server.on('connection', (socket: Socket) => {
+      this.#hasAccepted = true
+      if (this.#connections.add(socket)) this.#log.warn('connection-refused', { connectionsMax })
     })
+    server.on('session', (session: ServerHttp2Session) => {
+      this.#connections.addSession(session)
+      if (!server.listening) session.close()
+    })
+    server.on('request', (req: Incoming, res: Outgoing) => this.#accept(req, res))
   }
 
   /** Resolves to the URL. */
@@ -90,8 +144,10 @@ export class HttpListener {
   /** Stops accepting at once, and closes the connections after `finishRequests`. */
   async close(finishRequests?: () => Promise<unknown>): Promise<void> {
     const { clock } = this.#options
-    const server = this.#server
+    // The HTTP/2 server has closeIdleConnections too, for its HTTP/1.1 connections.
+    const server = this.#server as Server
     const closed = new Promise((resolve) => server.close(resolve))
+    this.#connections.closeSessions()
     await finishRequests?.()
     // An event stream that began before the stop leaves its connection open.
     const closeIdle = (): void => {
@@ -99,10 +155,69 @@ export class HttpListener {
       poll = clock.setTimer(FLUSH_POLL_MS, closeIdle)
     }
     let poll = clock.setTimer(FLUSH_POLL_MS, closeIdle)
-    const timer = clock.setTimer(FLUSH_TIMEOUT_MS, () => server.closeAllConnections())
+    const timer = clock.setTimer(FLUSH_TIMEOUT_MS, () => this.#connections.destroyAll())
     await closed
     poll.cancel()
     timer.cancel()
+  }
+
+  #accept(req: Incoming, res: Outgoing): void {
+    const connection = this.#connections.of(req.socket)
+    if (connection === undefined) {
+      breakOff(res)
+      return
+    }
+    const { source, socket } = connection
+    const caller = this.#options.callerOf?.(req, source) ?? [source, String(socket.remotePort)]
+    const exchange = new Exchange(req, res, connection, this.#release)
+    const closing = req instanceof Http2ServerRequest ? req.stream : res
+    closing.on('close', () => exchange.onClose())
+    this.#admit(exchange, caller)
+    if (exchange.place === 'held' && req.method === 'GET' && req.url!.includes('live=sse'))
+      this.#openings.add(exchange, caller)
+    else this.#serve(exchange).catch(() => {})
+  }
+
+  /** At the limit, the request takes the place of one of the caller who holds the most, if that caller holds more. */
+  #admit(exchange: Exchange, caller: Caller): void {
+    const { connectionsMax } = this.#options
+    this.#requests.add(exchange, caller)
+    if (this.#requests.size > connectionsMax) {
+      const largest = this.#requests.largestShare(caller)
+      if (largest.has(exchange) || this.#displacedCount >= connectionsMax) {
+        this.#requests.delete(exchange)
+        return
+      }
+      this.#displace(largest)
+    }
+    exchange.place = 'held'
+    this.#connections.addRequest(exchange.connection, exchange)
+  }
+
+  /** A read is preferred, because the sender of a write would not learn its outcome. */
+  #displace(share: ReadonlySet<Exchange>): void {
+    let victim = share.values().next().value!
+    for (const exchange of share) {
+      if (exchange.req.method !== 'GET') continue
+      victim = exchange
+      break
+    }
+    this.#log.warn('http-request-displaced', { requestsMax: this.#options.connectionsMax })
+    this.#requests.delete(victim)
+    victim.place = 'lost'
+    this.#displacedCount++
+    if (this.#openings.waiting.delete(victim)) victim.isHandled = true
+    // A pipelined response has no socket yet that it could close.
+    if (victim.connection.session === null) victim.connection.socket.destroy()
+    else breakOff(victim.res)
+    victim.onClose()
+  }
+
+  readonly #release = (exchange: Exchange): void => {
+    if (exchange.place === 'lost') this.#displacedCount--
+    exchange.place = 'none'
+    this.#requests.delete(exchange)
+    this.#connections.deleteRequest(exchange.connection, exchange)
   }
 
   /**
@@ -118,68 +233,55 @@ export class HttpListener {
     this.#gathering = null
   }
 
-  /** A request takes much more memory until its first event than after it, so readers that reload together take turns (HTTP-12). */
-  #openStreams(): void {
-    const { clock, connectionsMax } = this.#options
-    const waiting = this.#unopenedStreams
-    // Pipelining can make the queue longer than there are connections. The handler refuses those requests.
-    while (waiting.length > (this.#openingCount < OPENING.countMax ? 0 : connectionsMax)) {
-      this.#openingCount++
-      const release = (): void => {
-        this.#openingCount--
-        this.#openStreams()
+  async #serve(exchange: Exchange): Promise<void> {
+    const { req, res, connection } = exchange
+    const fail = (error: unknown): void => {
+      this.#log.warn('http-response-failed', { error })
+      breakOff(res)
+    }
+    try {
+      // A request without a place is not counted, so it must not wait.
+      if (exchange.place === 'held') {
+        this.#gathering ??= this.#gather()
+        await this.#gathering
       }
-      settledWithin(clock, [waiting.shift()!()], OPENING.turnMs).then(release, release)
+      const reply = await this.#replyTo(exchange)
+      if (reply === null) return
+      if (isStreamed(reply.body)) exchange.body = reply.body
+      if (exchange.isClosed) return
+      if (!this.#server.listening && connection.session === null) reply.headers['connection'] = 'close'
+      discardUnreadBody(req, this.#options.clock)
+      sendReply(res, reply, () => this.#onResponseEnd(exchange), fail)
+    } catch (error) {
+      fail(error)
+    } finally {
+      exchange.isHandled = true
+      if (exchange.isClosed) exchange.onClose()
     }
   }
 
-  async #serve(req: IncomingMessage, res: ServerResponse): Promise<void> {
-    const { socket } = req
-    this.#gathering ??= this.#gather()
-    await this.#gathering
-    const request = new NodeRequest({ req, res })
-    if (req.method === 'POST' || req.method === 'PUT')
-      Object.defineProperty(request, 'body', { value: bodyOf(req) })
-    const { status, headers, body } = await this.#options.handle(request, req.url!)
-    if (!this.#server.listening) headers['connection'] = 'close'
-    if (!req.complete) {
-      req.resume()
-      const timer = this.#options.clock.setTimer(LINGER_MS, () => {
-        if (!req.complete) socket.destroy()
-      })
-      req.once('end', () => timer.cancel())
+  /** null for a read whose client has left. A write that has arrived in full is stored even then. */
+  #replyTo(exchange: Exchange): Promise<Reply> | Reply | null {
+    const { req, res, connection, place } = exchange
+    if (exchange.isClosed && req.method === 'GET') return null
+    const status = headersRefusalOf(req)
+    if (status !== null) return { status, headers: {}, body: null }
+    return this.#options.handle(toRequest(req, res), req.url!, {
+      source: connection.source,
+      isAdmitted: place === 'held',
+      countFor: (caller) => {
+        if (exchange.place === 'held') this.#requests.add(exchange, caller)
+      },
+    })
+  }
+
+  /** Node stops reading an HTTP/1.1 connection whose responses pile up. An unread HTTP/2 stream needs its place and a timeout instead. */
+  #onResponseEnd(exchange: Exchange): void {
+    const { clock, idleTimeoutMs } = this.#options
+    if (exchange.connection.session === null) this.#release(exchange)
+    else if (!exchange.isClosed) {
+      const timeoutMs = exchange.place === 'held' ? idleTimeoutMs : LINGER_MS
+      exchange.unreadTimer = clock.setTimer(timeoutMs, () => breakOff(exchange.res))
     }
-    const init = { status, statusText: STATUS_CODES[status] ?? '', headers }
-    if (isStreamed(body)) pipeBody(body, res.writeHead(status, headers))
-    else await sendNodeResponse(res, new FastResponse(body, init))
   }
-}
-
-function pipeBody(body: StreamedBody, res: ServerResponse): void {
-  res.on('drain', () => body.resume()).on('close', () => body.cancel())
-  if (res.destroyed) body.cancel()
-  else body.start({ write: (chunk) => res.write(chunk), end: () => res.end(), fail: () => res.destroy() })
-}
-
-/** Cancelling the adapter's own stream would destroy `req`, whose rest could then not be discarded. */
-function bodyOf(req: IncomingMessage): { getReader(): BodyReader } {
-  if (!req.complete || req.destroyed) return ReadableStream.from(req.iterator({ destroyOnReturn: false }))
-  // A body that has arrived needs no web stream, which is costly beside a small write.
-  const chunks: Uint8Array[] = []
-  for (let chunk = req.read(); chunk !== null; chunk = req.read()) chunks.push(chunk)
-  const read: BodyReader['read'] = () => {
-    const value = chunks.shift()
-    return Promise.resolve(value === undefined ? { done: true, value } : { done: false, value })
-  }
-  return { getReader: () => ({ read, cancel: () => Promise.resolve() }) }
-}
-
-function createReloadingServer(credentials: () => TlsCredentials): Server {
-  let applied = credentials()
-  const server = createSecureServer({ ...TIMEOUTS, ...secureContextOptions(applied) })
-  return server.prependListener('connection', () => {
-    if (applied === credentials()) return
-    applied = credentials()
-    server.setSecureContext(secureContextOptions(applied))
-  })
 }

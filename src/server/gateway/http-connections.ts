@@ -1,0 +1,116 @@
+// The connections of a listener. At the limit, a new connection replaces one that has no request in progress (HTTP-12). The brokers'
+// ConnectionSlots does not fit: it knows no addresses, and never replaces a connection that has completed its handshake.
+import type { ServerHttp2Session } from 'node:http2'
+import type { Socket } from 'node:net'
+import type { Clock, Timer } from '../../base/clock.ts'
+import { canonicalIp, networkBits } from '../../model/ip-address.ts'
+import { FairSet } from './fair-shares.ts'
+import { TIMEOUTS } from './node-servers.ts'
+
+/** The bytes of request bodies that may be on their way on one HTTP/2 connection. Each stream has 64 KiB of them. */
+const SESSION_WINDOW_BYTES = 1024 * 1024
+
+/** How long a client has to close its HTTP/2 connection after a GOAWAY. */
+const GOAWAY_TIMEOUT_MS = 2_000
+
+export interface HttpConnection {
+  /** The TCP socket, also with TLS. */
+  readonly socket: Socket
+  /** See `sourceOf`. */
+  readonly source: string
+  /** The requests that hold a place. */
+  readonly requests: Set<{ onClose(): void }>
+  session: ServerHttp2Session | null
+  idleTimer: Timer | null
+}
+
+/** An IP address as the name of a caller. One IPv6 host can use any address of its /64 network. */
+export function sourceOf(address: string): string {
+  const ip = canonicalIp(address) ?? address
+  return ip.includes(':') ? networkBits(`${ip}/64`) : ip
+}
+
+/** Node does not tell which TCP socket is below a TLS socket, but both have the same endpoints. */
+const endpointsOf = (socket: Socket): string =>
+  `${socket.remoteAddress} ${socket.remotePort} ${socket.localAddress}`
+
+export class HttpConnections {
+  readonly #clock: Clock
+  readonly #countMax: number
+  readonly #all = new Map<string, HttpConnection>()
+  /** They are in the TLS handshake, send headers, wait for the next request, or leave a complete response unread. */
+  readonly #idle = new FairSet<HttpConnection>()
+
+  constructor(clock: Clock, countMax: number) {
+    this.#clock = clock
+    this.#countMax = countMax
+  }
+
+  /** undefined if the connection has closed. */
+  of(socket: Socket): HttpConnection | undefined {
+    return this.#all.get(endpointsOf(socket))
+  }
+
+  /** Returns whether that closed a connection. */
+  add(socket: Socket): boolean {
+    const endpoints = endpointsOf(socket)
+    const source = sourceOf(socket.remoteAddress ?? '')
+    const connection: HttpConnection = { socket, source, requests: new Set(), session: null, idleTimer: null }
+    this.#all.set(endpoints, connection)
+    this.#idle.add(connection, [source])
+    socket.on('close', () => {
+      if (this.#all.get(endpoints) === connection) this.#all.delete(endpoints)
+      this.#idle.delete(connection)
+      connection.idleTimer?.cancel()
+      for (const request of connection.requests) request.onClose()
+    })
+    if (this.#all.size <= this.#countMax) return false
+    const [oldest] = this.#idle.largestShare()
+    this.#all.delete(endpointsOf(oldest!.socket))
+    this.#idle.delete(oldest!)
+    oldest!.socket.destroy()
+    return true
+  }
+
+  addSession(session: ServerHttp2Session): void {
+    const connection = this.of(session.socket)
+    if (connection === undefined) {
+      session.destroy()
+      return
+    }
+    connection.session = session
+    session.setLocalWindowSize(SESSION_WINDOW_BYTES)
+    this.#closeSessionAfter(connection, TIMEOUTS.headersTimeout)
+  }
+
+  addRequest(connection: HttpConnection, request: { onClose(): void }): void {
+    connection.requests.add(request)
+    connection.idleTimer?.cancel()
+    connection.idleTimer = null
+    this.#idle.delete(connection)
+  }
+
+  deleteRequest(connection: HttpConnection, request: { onClose(): void }): void {
+    const { requests, socket, source, session } = connection
+    if (!requests.delete(request) || requests.size > 0 || socket.destroyed) return
+    this.#idle.add(connection, [source])
+    if (session !== null) this.#closeSessionAfter(connection, TIMEOUTS.keepAliveTimeout)
+  }
+
+  /** Sends GOAWAY on each HTTP/2 connection, which then closes after its last stream. */
+  closeSessions(): void {
+    for (const { session } of this.#all.values()) session?.close()
+  }
+
+  destroyAll(): void {
+    for (const { socket } of this.#all.values()) socket.destroy()
+  }
+
+  /** Node has no timeout for the headers of HTTP/2, and its idle timeout starts again with any traffic. */
+  #closeSessionAfter(connection: HttpConnection, delayMs: number): void {
+    connection.idleTimer = this.#clock.setTimer(delayMs, () => {
+      connection.session!.close()
+      connection.idleTimer = this.#clock.setTimer(GOAWAY_TIMEOUT_MS, () => connection.socket.destroy())
+    })
+  }
+}

@@ -1,0 +1,103 @@
+// Reads Node's requests and writes its responses. The objects of HTTP/2 look like those of HTTP/1.1, but report a reset differently.
+import { type IncomingMessage, maxHeaderSize, type ServerResponse, STATUS_CODES } from 'node:http'
+import { Http2ServerRequest, Http2ServerResponse } from 'node:http2'
+import { ReadableStream } from 'node:stream/web'
+import { FastResponse, NodeRequest, sendNodeResponse } from 'srvx/node'
+import type { Clock } from '../../base/clock.ts'
+import { isStreamed, type Reply } from '../../http/common/reply.ts'
+import type { BodyReader } from '../../http/common/request-body.ts'
+
+/** How long the rest of a refused body is discarded. Closing at once would reset the connection, and the sender could lose the response. */
+export const LINGER_MS = 2_000
+
+export type Incoming = IncomingMessage | Http2ServerRequest
+export type Outgoing = ServerResponse | Http2ServerResponse
+
+/** The status for an HTTP/2 request whose headers are refused before the handler, as Node does for HTTP/1.1; else null. */
+export function headersRefusalOf(req: Incoming): number | null {
+  if (!(req instanceof Http2ServerRequest)) return null
+  if (req.rawHeaders.reduce((sum, text) => sum + text.length, 0) > maxHeaderSize) return 431
+  // The adapter prefers Host, while a proxy may have routed or checked the request by :authority.
+  const { host, ':authority': authority = host } = req.headers
+  return host === undefined || host.toLowerCase() === authority!.toLowerCase() ? null : 400
+}
+
+export function toRequest(req: Incoming, res: Outgoing): Request {
+  const request = new NodeRequest({ req, res })
+  if (req.method === 'POST' || req.method === 'PUT')
+    Object.defineProperty(request, 'body', { value: bodyOf(req) })
+  if (!(req instanceof Http2ServerRequest)) return request
+  // The adapter's signal never aborts, because Node marks the response of a reset stream as ended.
+  let signal: AbortSignal | undefined
+  return Object.defineProperty(request, 'signal', { get: () => (signal ??= resetSignalOf(req)) })
+}
+
+function resetSignalOf(req: Http2ServerRequest): AbortSignal {
+  const controller = new AbortController()
+  if (req.aborted) controller.abort()
+  else req.once('aborted', () => controller.abort())
+  return controller.signal
+}
+
+/** Cancelling the adapter's own stream would destroy `req`, whose rest could then not be discarded. */
+function bodyOf(req: Incoming): { getReader(): BodyReader } {
+  if (req instanceof Http2ServerRequest) return ReadableStream.from(http2BodyOf(req))
+  if (!req.complete || req.destroyed) return ReadableStream.from(req.iterator({ destroyOnReturn: false }))
+  // A body that has arrived needs no web stream, which is costly beside a small write.
+  const chunks: Uint8Array[] = []
+  for (let chunk = req.read(); chunk !== null; chunk = req.read()) chunks.push(chunk)
+  const read: BodyReader['read'] = () => {
+    const value = chunks.shift()
+    return Promise.resolve(value === undefined ? { done: true, value } : { done: false, value })
+  }
+  return { getReader: () => ({ read, cancel: () => Promise.resolve() }) }
+}
+
+/** Node ends the body of a reset stream without an error, so a part of it would be stored as the whole. */
+async function* http2BodyOf(req: Http2ServerRequest): AsyncGenerator<Uint8Array> {
+  yield* req.iterator({ destroyOnReturn: false })
+  if (req.aborted) throw new Error('The stream was reset.')
+}
+
+export function discardUnreadBody(req: Incoming, clock: Clock): void {
+  const stream = req instanceof Http2ServerRequest ? req.stream : null
+  if (stream === null ? req.complete : stream.endAfterHeaders || req.readableEnded) return
+  const { socket } = req
+  // Even a stream that was reset closes only when its body has been read.
+  req.resume()
+  const timer = clock.setTimer(LINGER_MS, () => {
+    if (req.complete) return
+    if (stream === null) socket.destroy()
+    // A reset without an error tells the sender to stop, and leaves the response valid (RFC 9113, 8.1).
+    else if (stream.writableEnded) stream.close()
+  })
+  req.once('end', () => timer.cancel())
+}
+
+/** Breaks the response off, so that the client cannot take a part of it for the whole. */
+export function breakOff(res: Outgoing): void {
+  if (res instanceof Http2ServerResponse) res.destroy(new Error('The response was broken off.'))
+  else res.destroy()
+}
+
+/** `onEnd` is called when Node has got the last byte. */
+export function sendReply(
+  res: Outgoing,
+  { status, headers, body }: Reply,
+  onEnd: () => void,
+  onError: (error: unknown) => void,
+): void {
+  if (!isStreamed(body)) {
+    const init = { status, statusText: STATUS_CODES[status] ?? '', headers }
+    sendNodeResponse(res, new FastResponse(body, init)).catch(onError)
+    onEnd()
+    return
+  }
+  const output = res as ServerResponse
+  output.writeHead(status, headers).on('drain', () => body.resume())
+  const end = (): void => {
+    output.end()
+    onEnd()
+  }
+  body.start({ write: (chunk) => output.write(chunk), end, fail: () => breakOff(res) })
+}
