@@ -72,7 +72,7 @@ export function recordMethods(
   options: HeaderOptions,
 ): Methods<string | null> {
   return new Map<string, (call: AnyCall) => Promise<Reply>>([
-    ['GET', (call) => reads.serve(call, (offset, maxBytes) => openRecords(services, call, offset, maxBytes))],
+    ['GET', (call) => reads.serve(call, (offset) => openRecords(services, call, offset))],
     ['POST', (call) => postRecords(call, options)],
   ])
 }

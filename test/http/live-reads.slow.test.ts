@@ -74,7 +74,7 @@ describe('live reads', () => {
         return response
       })
       await sleep(10_000)
-      expect(openedCount).toBe(33)
+      expect(openedCount).toBe(27)
       expect((await one.post(S, 'y')).status).toBe(204)
       const responses = await Promise.all(opening)
       expect(new Set(responses.map(({ status }) => status))).toEqual(new Set([200]))

@@ -18,8 +18,11 @@ export const REQUEST_TIMEOUT_MS = 30_000
 
 export const LIVE_READERS_DEFAULT = 10_000
 
-/** Request bodies from their first byte until they are stored, and likewise pages from their read until they are sent. */
-const MEMORY = { max: 40 * MIB, callerMax: 32 * MIB } as const
+/**
+ * Request bodies from their first byte until they are stored, and likewise pages from their read until they are sent. The bodies
+ * must fit into the buffer of a client's producer, which serves its callers in order.
+ */
+const MEMORY = { max: 32 * MIB, callerMax: 26 * MIB } as const
 
 /** Reads in flight to one leader. A quota or a silent leader can hold each of them for seconds. */
 const READS_PER_LEADER = { max: 60, callerMax: 12 } as const
@@ -124,6 +127,8 @@ export class Budget {
 /** What one request holds of a budget for memory. */
 export class Reservation {
   amount = 0
+  /** For a page: how much its next read of the log may fetch. */
+  readBytes = PAGE_BYTES
   readonly budget: Budget
   readonly caller: string
 

@@ -23,7 +23,6 @@ export interface ReadServices {
 export interface CursorAddress extends PartitionAddress {
   /** null for all records. */
   readonly key: Uint8Array | null
-  readonly pageBytes: number
   /** A consistency token that each read of the log must include. */
   readonly after?: string
 }
@@ -58,11 +57,9 @@ export class PartitionCursor {
         (sum, record) => sum + recordSizeBytes(record, RECORD_TEXT_BYTES),
         memory.amount,
       )
-      return bytes <= SMALL_PAGE_BYTES || (isAtEnd && isAlone)
-        ? bytes
-        : Math.max(bytes, this.address.pageBytes)
+      return bytes <= SMALL_PAGE_BYTES || (isAtEnd && isAlone) ? bytes : Math.max(bytes, memory.readBytes)
     }
-    const read = async (): Promise<RecordPage> => this.#readFeed() ?? (await this.#readLog(memory.caller))
+    const read = async (): Promise<RecordPage> => this.#readFeed() ?? (await this.#readLog(memory))
     const page = await memory.read(read, bytesOf, this.address.topic.context.environment.clock)
     this.position = page.end
     this.#isAtEnd = page.isAtEnd
@@ -93,8 +90,8 @@ export class PartitionCursor {
     return typeof this.position === 'string' ? null : (this.#feed?.read(this.position) ?? null)
   }
 
-  async #readLog(caller: string): Promise<RecordPage> {
-    const { topic, partition, key, after, pageBytes } = this.address
+  async #readLog({ caller, readBytes }: Reservation): Promise<RecordPage> {
+    const { topic, partition, key, after } = this.address
     const { metadata, environment } = topic.context
     const { position: from } = this
     const range = { topic: topic.name, partition, keys: key === null ? undefined : [key], from, after }
@@ -105,7 +102,7 @@ export class PartitionCursor {
     const turns = this.#services.budgets.readsAt(known?.leader ?? null)
     await turns.take(1, caller, environment.clock)
     try {
-      const result = await topic.client.read({ ...range, limit: READ_RECORDS_MAX, maxBytes: pageBytes })
+      const result = await topic.client.read({ ...range, limit: READ_RECORDS_MAX, maxBytes: readBytes })
       const { records, nextOffset: offset, leaderEpoch = -1 } = result
       if (parseToken(result.token).some((position) => position.topic.topicId !== this.address.topicId))
         throw offsetGone(`Topic "${topic.name}" was created again or restored.`)

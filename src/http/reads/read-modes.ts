@@ -12,8 +12,8 @@ import { joinData, NOW, type Page, type Source, START } from './source.ts'
 /** Each new request is authorized again. The random part spreads readers that came together. */
 const SSE_DURATION = { minMs: 50_000, maxMs: 60_000 } as const
 
-/** An event is smaller than a page, so that more slow readers fit into the budget. */
-const EVENT_BYTES = PAGE_BYTES / 4
+/** The size of an event, so that more slow readers fit into the budget; and of a read that tops up a page. */
+const PART_BYTES = PAGE_BYTES / 4
 
 /** How long a catch-up read fills its page. Tiny records, or a search in a long log, need many reads. */
 const FILL_MAX_MS = 10_000
@@ -25,7 +25,7 @@ export interface ReadModesOptions extends EventStreamServices {
   readonly longPollMs: number
 }
 
-type OpenSource = (offset: string, pageBytes: number) => Promise<Source>
+type OpenSource = (offset: string) => Promise<Source>
 
 export class ReadModes {
   readonly #options: ReadModesOptions
@@ -56,7 +56,7 @@ export class ReadModes {
     const start = offset ?? START
     try {
       if (mode === null) {
-        const source = await open(start, PAGE_BYTES)
+        const source = await open(start)
         const page = await this.#fillPage(call.request, source, memory)
         const headers = {
           ...pageHeaders(page),
@@ -66,8 +66,8 @@ export class ReadModes {
       }
       const cursor = this.#nextCursor(parameter(call.url, 'cursor'))
       call.budgets.liveReaders.requirePlace(call.caller)
-      const source = await open(start, mode === 'sse' ? EVENT_BYTES : PAGE_BYTES)
-      const live = this.#openLive(call, source, memory, mode)
+      if (mode === 'sse') memory.readBytes = PART_BYTES
+      const live = this.#openLive(call, await open(start), memory, mode)
       return await (mode === 'sse'
         ? this.#sendEvents(live, cursor)
         : this.#longPoll(call.request, start, live, cursor))
@@ -94,6 +94,7 @@ export class ReadModes {
       bytes += page.data?.length ?? 0
       if (page.isUpToDate || bytes >= PAGE_BYTES || clock.monotonicMs() >= endMs || request.signal.aborted)
         break
+      memory.readBytes = Math.max(PAGE_BYTES - bytes, PART_BYTES)
       try {
         page = await source.next(memory)
       } catch (thrown) {

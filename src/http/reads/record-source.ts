@@ -27,7 +27,6 @@ export async function openRecords(
   services: ReadServices,
   { topic, key: keyText, url }: Call<string | null>,
   offset: string,
-  pageBytes: number,
 ): Promise<Source> {
   const { cpu } = topic.context.environment
   const key = keyText === null ? null : cpu.encodeUtf8(keyText)
@@ -61,11 +60,7 @@ export async function openRecords(
     )
   const cursors = partitions.map((partition) => {
     const position = offset === NOW ? 'end' : (given?.positions.get(partition) ?? 'beginning')
-    return new PartitionCursor(
-      services,
-      { topic, topicId: view.topicId, partition, key, pageBytes },
-      position,
-    )
+    return new PartitionCursor(services, { topic, topicId: view.topicId, partition, key }, position)
   })
   return new RecordSource(cursors, scopeOf(view))
 }
@@ -94,13 +89,12 @@ class RecordSource implements Source {
 
   async next(memory: Reservation): Promise<Page> {
     const cursors = this.#cursors
-    const { topic, pageBytes } = cursors[0]!.address
-    const { cpu } = topic.context.environment
+    const { cpu } = cursors[0]!.address.topic.context.environment
     // The first partition changes from page to page, so that a busy one cannot starve the others. The same offset gives the same page.
     const first = crc32c(cpu.encodeUtf8(this.#offset())) % cursors.length
     const pages: (readonly ConsumerRecord[])[] = []
     let atEndCount = 0
-    for (let i = 0, bytes = 0; i < cursors.length && bytes < pageBytes; i++) {
+    for (let i = 0, bytes = 0; i < cursors.length && bytes < memory.readBytes; i++) {
       const cursor = cursors[(first + i) % cursors.length]!
       const { records, isAtEnd } = await cursor.next(memory, cursors.length === 1).catch(asGone)
       for (const record of records) bytes += recordSizeBytes(record)

@@ -17,11 +17,7 @@ const STREAM_ID_BYTES = 9
 
 export function streamMethods(store: StreamStore, reads: ReadModes, services: ReadServices): Methods {
   return new Map<string, (call: Call) => Promise<Reply>>([
-    [
-      'GET',
-      (call) =>
-        reads.serve(call, (offset, pageBytes) => openStream(services, store, call.key, offset, pageBytes)),
-    ],
+    ['GET', (call) => reads.serve(call, (offset) => openStream(services, store, call.key, offset))],
     ['HEAD', (call) => describe(store, call)],
     ['PUT', (call) => create(store, call)],
     ['POST', (call) => append(store, call)],

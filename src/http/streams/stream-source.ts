@@ -30,7 +30,6 @@ export async function openStream(
   store: StreamStore,
   path: string,
   offset: string,
-  pageBytes: number,
 ): Promise<Source> {
   const given = offset === START || offset === NOW ? undefined : parseOffset(offset)
   if (given === null) throw invalidOffset(offset)
@@ -49,14 +48,7 @@ export async function openStream(
   const start = offset === NOW || (offset === START && tail.count === 0) ? tail : (given ?? null)
   const cursor = new PartitionCursor(
     services,
-    {
-      topic,
-      topicId,
-      key,
-      partition: partitionForKey(key, partitions.length),
-      pageBytes,
-      after: head.version,
-    },
+    { topic, topicId, key, partition: partitionForKey(key, partitions.length), after: head.version },
     start === null ? 'beginning' : { offset: start.offset, leaderEpoch: start.leaderEpoch },
   )
   const { ttl, expiresAt = Number.POSITIVE_INFINITY } = head.state

@@ -1,0 +1,102 @@
+import { describe, expect, it } from 'vitest'
+import { range } from '../client/keys/stage.ts'
+import { CLOSE, playHttp } from './stage.ts'
+
+const S = 't/streams/s'
+
+const streamOf = (text: string) => new Response(text).body!
+
+it.each([
+  ['no bytes, but a length', '', { 'content-length': '5' }],
+  ['a part', 'ab', { 'content-length': '5' }],
+  ['no bytes of a chunked body', '', { 'transfer-encoding': 'chunked' }],
+])('a body parser has left %s -> every write is refused with the remedy', (_, rest, headers) =>
+  playHttp({}, async ({ gateway, client }) => {
+    await client.admin.createTopic({ name: 'values', partitions: 1, keyIndex: true })
+    const one = gateway({ topics: ['values'] })
+    await one.put('values/keys/a', 'first')
+    await one.put(S)
+    const results = [
+      await one.put('values/keys/a', streamOf(rest), headers),
+      await one.put('values/keys/a', undefined, headers),
+      await one.post('values/records?key=a', streamOf(rest), headers),
+      await one.put('t/streams/new', streamOf(rest), headers),
+      await one.post(S, streamOf(rest), { ...headers, ...CLOSE }),
+    ]
+    for (const { status, json } of results)
+      expect([status, json]).toMatchObject([
+        500,
+        { definite: true, message: expect.stringContaining('before any body parser') },
+      ])
+    expect((await one.get('values/keys/a')).text).toBe('first')
+    expect((await one.get('t/streams/new')).status).toBe(404)
+    expect((await one.get(S)).headers['stream-closed']).toBeUndefined()
+  }),
+)
+
+describe('a page of a stream', () => {
+  const recordsOf = (values: readonly string[], type: string) =>
+    values.map((value, index) => {
+      const state = JSON.stringify({ v: 1, id: 'abcdefghijkl', type, count: index + 1 })
+      return { topic: 't', key: 's', value, headers: [{ key: 'vltava-stream', value: state }] }
+    })
+
+  it.each([
+    ['4,500 words', 4_500, 5],
+    ['just under 1 MiB', 2_080, 500],
+  ])('%s of text or JSON -> the first page has all', (_, count, length) =>
+    playHttp({}, async ({ gateway, client }) => {
+      const words = range(count).map((index) => String(index).padEnd(length, '.'))
+      const producer = client.producer()
+      const one = gateway()
+      for (const isJson of [false, true]) {
+        const values = isJson ? words.map((word) => `["${word}"]`) : words
+        await one.call('DELETE', S)
+        await Promise.all(
+          recordsOf(values, isJson ? 'application/json' : 'text/plain').map((record) =>
+            producer.send(record),
+          ),
+        )
+        const { text, headers } = await one.get(S)
+        expect(text === (isJson ? JSON.stringify(words) : words.join(''))).toBe(true)
+        expect(headers['stream-up-to-date']).toBe('true')
+      }
+    }),
+  )
+
+  it('a longer stream -> each page but the last has 1 MiB, and together they have all once', () =>
+    playHttp({}, async ({ gateway }) => {
+      const one = gateway()
+      const parts = range(30).map((index) => String(index).padEnd(100_000, '.'))
+      await one.put(S)
+      for (const part of parts) await one.post(S, part)
+      const pages = [await one.get(S)]
+      while (pages.length < 9 && pages.at(-1)!.headers['stream-up-to-date'] === undefined)
+        pages.push(await one.get(`${S}?offset=${pages.at(-1)!.offset}`))
+      expect(pages.map(({ text }) => text.length)).toEqual([1_200_000, 1_200_000, 600_000])
+      expect(pages.map(({ text }) => text).join('') === parts.join('')).toBe(true)
+    }))
+
+  it('a foreign record interrupts the stream -> the page has the data before it, and the next request the error', () =>
+    playHttp({}, async ({ gateway, client }) => {
+      const [first, second] = recordsOf(['a', 'b'], 'text/plain')
+      for (const record of [first!, { topic: 't', key: 's', value: 'foreign' }, second!])
+        await client.producer().send(record)
+      const one = gateway()
+      const { text, offset, headers } = await one.get(S)
+      expect([text, headers['stream-up-to-date']]).toEqual(['a', undefined])
+      expect((await one.get(`${S}?offset=${offset}`)).code).toBe('NOT_A_STREAM')
+    }))
+
+  it('a long poll -> the ETag of the same catch-up read, 304 for it, and another one once the stream is closed', () =>
+    playHttp({}, async ({ gateway }) => {
+      const one = gateway()
+      await one.put(S, 'a')
+      const url = `${S}?offset=-1&live=long-poll`
+      const etag = (await one.get(`${S}?offset=-1`)).headers['etag']!
+      expect((await one.get(url)).headers['etag']).toBe(etag)
+      expect((await one.get(url, { 'if-none-match': etag })).status).toBe(304)
+      await one.post(S, undefined, CLOSE)
+      expect(await one.get(url, { 'if-none-match': etag })).toMatchObject({ status: 200, text: 'a' })
+    }))
+})
