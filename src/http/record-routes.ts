@@ -51,7 +51,7 @@ const LINE_OVERHEAD_BYTES = 512
 const TIMER_HEADERS = {
   [PUBLISHED_TIMER_HEADERS.id]: '0'.repeat(24),
   [PUBLISHED_TIMER_HEADERS.due]: '0'.repeat(13),
-}
+} as const
 
 type AnyCall = Call<string | null>
 
