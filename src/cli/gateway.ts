@@ -3,6 +3,7 @@ import { type Command, Option } from 'commander'
 import type { Log } from '../base/log.ts'
 import { LIVE_READERS_DEFAULT } from '../http/common/budgets.ts'
 import { isOrigin } from '../http/common/origins.ts'
+import { isStorableHeader, UNSTORABLE_HEADERS } from '../http/record-headers.ts'
 import { LONG_POLL_DEFAULT_MS } from '../http/router.ts'
 import { type HostPort, hostInUrl, isLoopbackHost, withoutBrackets } from '../io/net/server-address.ts'
 import { createNodeClock } from '../io/platform/node/node-clock.ts'
@@ -34,6 +35,8 @@ interface GatewayFlags extends CommonOptions {
   readonly streams?: readonly string[]
   readonly allowOrigin?: readonly string[]
   readonly allowHost?: readonly string[]
+  readonly storeHeader?: readonly string[]
+  readonly idHeader?: string
   readonly longPoll: string
   readonly maxLiveReaders?: string
   readonly maxTokens?: string
@@ -61,6 +64,8 @@ export function addGatewayCommand(command: Command, terminal: Terminal, run: Run
         "accept requests without a token for this host name, such as a proxy's",
       ),
     )
+    .addOption(repeated('--store-header <name>', 'store this request header with each written record'))
+    .option('--id-header <name>', 'treat this request header as Idempotency-Key, such as X-GitHub-Delivery')
     .option(
       '--long-poll <duration>',
       'how long a long poll waits for data',
@@ -128,7 +133,15 @@ async function serveGateway(flags: GatewayFlags, terminal: Terminal): Promise<nu
 }
 
 function parseFlags(flags: GatewayFlags): Omit<GatewayOptions, 'connection' | 'tls' | 'log'> {
-  const { topic, streams = [], allowOrigin = [], allowHost = [], metricsListen } = flags
+  const {
+    topic,
+    streams = [],
+    allowOrigin = [],
+    allowHost = [],
+    storeHeader,
+    idHeader,
+    metricsListen,
+  } = flags
   const names = [...(topic ?? []), ...streams].map((name) => checkTopicName(name))
   const twice = names.find((name, index) => names.indexOf(name) !== index)
   if (twice !== undefined) throw new UsageError(`topic "${twice}" is given twice in --topic and --streams`)
@@ -140,7 +153,14 @@ function parseFlags(flags: GatewayFlags): Omit<GatewayOptions, 'connection' | 't
     throw new UsageError(
       `--allow-host: must be a host name without a scheme or port, got ${JSON.stringify(host)}`,
     )
+  for (const name of [...(storeHeader ?? []), idHeader])
+    if (name !== undefined && !isStorableHeader(name))
+      throw new UsageError(
+        `--store-header and --id-header take a header name, except ${UNSTORABLE_HEADERS}; got ${JSON.stringify(name)}`,
+      )
   return {
+    storedHeaders: storeHeader,
+    idHeader,
     address: parseAddress(flags.listen, '--listen'),
     metricsAddress: metricsListen === undefined ? null : parseAddress(metricsListen, '--metrics-listen'),
     topics: topic ?? 'all',

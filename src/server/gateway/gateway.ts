@@ -41,7 +41,8 @@ const METRICS_CONNECTIONS_MAX = 32
 
 const CLOSE_TIMEOUT_MS = 3_000
 
-export interface GatewayOptions extends Pick<RouterOptions, 'streams' | 'allowedOrigins' | 'longPollMs'> {
+export interface GatewayOptions
+  extends Pick<RouterOptions, 'streams' | 'allowedOrigins' | 'longPollMs' | 'storedHeaders' | 'idHeader'> {
   readonly connection: ClusterConnection
   readonly address: HostPort
   readonly metricsAddress: HostPort | null
@@ -86,6 +87,8 @@ export class Gateway {
       allowedOrigins,
       trustsOwnOrigin: false,
       authorize: () => true,
+      storedHeaders: options.storedHeaders,
+      idHeader: options.idHeader,
       longPollMs,
       log: new RateLimitedLog({ clock, log }),
     }
