@@ -18,6 +18,7 @@ const withQuery = (lines: readonly string[], query: string): Row[] =>
 
 const REFUSED: readonly Row[] = [
   ...withHeader(WRITES, 'content-range', 'bytes 5-5/10'),
+  ...withHeader(WRITES, 'transfer-encoding', 'gzip, chunked'),
   ...withHeader(WRITES, 'range', 'bytes=5-5'),
   ...withHeader(WRITES, 'if-unmodified-since', DATE),
   ...['x-http-method-override', 'x-http-method', 'x-method-override'].flatMap((name) =>
@@ -26,7 +27,7 @@ const REFUSED: readonly Row[] = [
   ...['stream-seq', 'producer-id', 'producer-epoch', 'producer-seq'].flatMap((name) =>
     withHeader([...KEY_WRITES, 'PUT streams/s', 'DELETE streams/s'], name, '1'),
   ),
-  ...['stream-ttl', 'stream-expires-at', 'stream-closed'].flatMap((name) =>
+  ...['stream-ttl', 'stream-expires-at', 'stream-closed', 'stream-forked-from'].flatMap((name) =>
     withHeader(['POST records', 'PUT keys/a'], name, '60'),
   ),
   ...withQuery(WRITES, '_method=PATCH'),
@@ -44,6 +45,7 @@ const IGNORED: readonly Row[] = [
   ...withQuery(WRITES, 'live=true'),
   // An API key for `authorize`, where the path names the key.
   ...withQuery(['GET keys/a', 'PUT keys/a', 'GET streams/s', 'POST streams/s'], 'key=secret'),
+  ...withHeader(WRITES, 'transfer-encoding', 'chunked'),
   ['POST records?key=a&Key=secret'],
   ['PUT keys/a', { 'x-http-method-override': 'put' }],
   ['PUT keys/a', { 'if-unmodified-since': DATE, 'if-match': '*' }],

@@ -12,11 +12,16 @@ const REFUSALS: readonly (readonly [operations: RegExp, names: string, remedy: s
   [/./, 'X-HTTP-Method-Override X-HTTP-Method X-Method-Override ?_method', 'Use that method itself.'],
   [WRITES, 'Content-Range Range ?offset', 'A write always applies to a whole value or stream.'],
   [WRITES, 'If-Unmodified-Since', 'Use If-Match with an ETag.'],
+  [WRITES, 'Transfer-Encoding', 'Send the body uncompressed.'],
   [WRITES, '?partition', 'The key chooses the partition.'],
   [/^(?:PUT|DELETE|POST streams)/, '?delay', 'Only a POST to /records can be delayed.'],
   [/^(?:GET|HEAD) keys/, '?offset ?live', 'Read or follow the history of a key at /records?key=.'],
   [/^(?:PUT|DELETE|POST records)/, 'Stream-Seq Producer-Id Producer-Epoch Producer-Seq', 'POST to a stream.'],
-  [/^(?:POST|PUT) (?:records|keys)/, 'Stream-TTL Stream-Expires-At Stream-Closed', 'Use a stream.'],
+  [
+    /^(?:POST|PUT) (?!streams)/,
+    'Stream-TTL Stream-Expires-At Stream-Closed Stream-Forked-From',
+    'Use a stream.',
+  ],
 ]
 
 /** The parameters that an operation obeys, and whose absence is no error. */
@@ -26,22 +31,27 @@ const PARAMETERS: Readonly<Record<string, readonly string[]>> = {
   'GET streams': ['offset', 'live'],
 }
 
-export function requireSupportedInputs({ method, headers }: Request, url: URL, resource: string): void {
-  const operation = `${method} ${resource}`
+export function requireSupportedInputs(request: Request, url: URL, resource: string): void {
+  const operation = `${request.method} ${resource}`
   const query = url.searchParams
   for (const [operations, names, remedy] of REFUSALS)
     for (const name of operations.test(operation) ? names.split(' ') : []) {
-      const value = name.startsWith('?') ? query.get(name.slice(1)) : headers.get(name)
-      // An override that names the actual method changes nothing, and If-Match takes precedence over a date (RFC 9110, 13.1.4).
-      const isMoot =
-        name === 'If-Unmodified-Since' ? headers.has('if-match') : value?.toUpperCase() === method
-      if (value !== null && !isMoot) throw badRequest(`${method} /${resource} takes no "${name}". ${remedy}`)
+      const value = name.startsWith('?') ? query.get(name.slice(1)) : request.headers.get(name)
+      if (value !== null && !isHarmless(name, value, request))
+        throw badRequest(`${request.method} /${resource} does not take this "${name}". ${remedy}`)
     }
   for (const given of query.keys()) {
     const meant = PARAMETERS[operation]?.find((name) => isMisspelling(given.toLowerCase(), name))
     if (meant !== undefined && !query.has(meant))
       throw badRequest(`There is no parameter "${given}". Did you mean "${meant}"?`)
   }
+}
+
+function isHarmless(name: string, value: string, { method, headers }: Request): boolean {
+  // If-Match takes precedence over a date (RFC 9110, 13.1.4).
+  if (name === 'If-Unmodified-Since') return headers.has('if-match')
+  // Servers undo no other transfer coding. An override that names the actual method changes nothing.
+  return value.toUpperCase() === (name === 'Transfer-Encoding' ? 'CHUNKED' : method)
 }
 
 /** Obeys If-Match on a read. A response without an ETag matches only `*`. */
