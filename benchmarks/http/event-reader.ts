@@ -1,11 +1,51 @@
-// Follows a stream as an EventSource does, and checks that each message is the next one.
-import { type ClientRequest, get, type IncomingMessage } from 'node:http'
+// Follows a stream as an EventSource does, and checks that each message is the next one. It uses a plain socket, because Node's HTTP
+// client would take as much CPU time as the gateway, on the same cores.
+import { connect, type Socket } from 'node:net'
+import { statusOf } from './connection.js'
 import { type Message, until } from './stage.js'
 
 /** The gateway's `retry` field. */
 const RETRY_MS = 250
 
 const DATA_EVENT = /^event: data\ndata:(.*)$/m
+
+/** All sockets read into this, and each read is decoded at once. */
+const READ_BUFFER = Buffer.allocUnsafe(64 * 1024)
+
+/** Takes a chunked response apart as its bytes arrive. */
+class ResponseParser {
+  /** 0 until the head is complete. */
+  status = 0
+  hasEnded = false
+  #unparsed = ''
+  /** What is left of the current chunk, with the line end after it. */
+  #chunkLeftBytes = 0
+
+  /** Returns the new part of the body. */
+  push(text: string): string {
+    const input = this.#unparsed + text
+    let at = 0
+    let body = ''
+    while (at < input.length && !this.hasEnded) {
+      if (this.#chunkLeftBytes > 0) {
+        const count = Math.min(this.#chunkLeftBytes, input.length - at)
+        body += input.slice(at, at + Math.max(0, Math.min(count, this.#chunkLeftBytes - 2)))
+        this.#chunkLeftBytes -= count
+        at += count
+        continue
+      }
+      const separator = this.status === 0 ? '\r\n\r\n' : '\r\n'
+      const end = input.indexOf(separator, at)
+      if (end < 0) break
+      if (this.status === 0) this.status = statusOf(input)
+      else this.#chunkLeftBytes = Number.parseInt(input.slice(at, end), 16) + 2
+      this.hasEnded = this.status !== 200 || this.#chunkLeftBytes === 2
+      at = end + separator.length
+    }
+    this.#unparsed = input.slice(at)
+    return body
+  }
+}
 
 export class EventReader {
   readonly path: string
@@ -18,8 +58,7 @@ export class EventReader {
   fault: string | null = null
   readonly #port: number
   readonly #onMessage: (message: Message) => void
-  #request: ClientRequest | null = null
-  #response: IncomingMessage | null = null
+  #socket: Socket | null = null
   #lastEventId: string | null = null
 
   constructor(port: number, path: string, onMessage: (message: Message) => void = () => {}) {
@@ -37,41 +76,40 @@ export class EventReader {
 
   #connect(): void {
     this.close()
-    const headers = {
-      connection: 'keep-alive',
-      ...(this.#lastEventId && { 'last-event-id': this.#lastEventId }),
+    const response = new ResponseParser()
+    let unparsed = ''
+    const callback = (size: number): boolean => {
+      const events = (unparsed + response.push(READ_BUFFER.toString('latin1', 0, size))).split('\n\n')
+      unparsed = events.pop()!
+      for (const event of events) this.#dispatch(event)
+      if (response.hasEnded) socket.destroy()
+      if (response.hasEnded && response.status !== 200) this.refusals++
+      return true
     }
-    const path = `${this.path}?offset=-1&live=sse`
-    const request = get({ host: '127.0.0.1', port: this.#port, path, headers, agent: false })
-    this.#request = request
+    const socket = connect({ host: '127.0.0.1', port: this.#port, onread: { buffer: READ_BUFFER, callback } })
+    const lastEventId = this.#lastEventId === null ? '' : `last-event-id: ${this.#lastEventId}\r\n`
+    this.#socket = socket
+    socket.write(
+      `GET ${this.path}?offset=-1&live=sse HTTP/1.1\r\nhost: 127.0.0.1:${this.#port}\r\nconnection: keep-alive\r\n${lastEventId}\r\n`,
+    )
     const retry = (): void => {
-      if (this.#request === request) setTimeout(() => this.#request === request && this.#connect(), RETRY_MS)
+      if (this.#socket === socket) setTimeout(() => this.#socket === socket && this.#connect(), RETRY_MS)
     }
-    request.on('error', retry).on('response', (response) => {
-      this.#response = response
-      if (response.statusCode !== 200) this.refusals++
-      let unparsed = ''
-      response.setEncoding('latin1').on('error', retry).on('close', retry)
-      response.on('data', (text: string) => {
-        const events = (unparsed + text).split('\n\n')
-        unparsed = events.pop()!
-        if (this.#request === request) for (const event of events) this.#dispatch(event)
-      })
-    })
+    socket.on('error', () => {}).on('close', retry)
   }
 
   /** Stops reading from the socket. */
   stall(): void {
-    this.#response!.pause()
+    this.#socket!.pause()
   }
 
   resume(): void {
-    this.#response!.resume()
+    this.#socket!.resume()
   }
 
   close(): void {
-    this.#request?.destroy()
-    this.#request = null
+    this.#socket?.destroy()
+    this.#socket = null
   }
 
   #dispatch(event: string): void {
