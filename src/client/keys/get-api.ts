@@ -48,6 +48,8 @@ export interface Lookup extends KeyCall {
 export interface FoundRecord {
   readonly record: ConsumerRecord
   readonly version: string
+  /** The replica's high watermark at the lookup. The key has no later record below it. */
+  readonly committed: EpochPosition
 }
 
 type Sent = SentCall<Lookup, FoundRecord | null>
@@ -248,7 +250,8 @@ export class GetApi implements KeyApi<Lookup, FoundRecord | null> {
     if (!cursor.next()) throw mismatchedResponseError(getKeys.name)
     const record = cursor.record()
     if (record.value === null) return null
-    return { record, version: this.#versions.format(target, { offset: record.offset + 1, leaderEpoch }) }
+    const version = this.#versions.format(target, { offset: record.offset + 1, leaderEpoch })
+    return { record, version, committed }
   }
 }
 

@@ -57,6 +57,8 @@ export interface VersionedRecord<Value, Key = string> extends TypedRecord<Value,
   readonly version: string
 }
 
+export type LatestRecord<Value, Key = string> = VersionedRecord<Value, Key> & Pick<FoundRecord, 'committed'>
+
 export interface TopicKeysClient {
   readonly context: ClientContext
   readonly tracing: Tracing
@@ -161,6 +163,15 @@ export class TopicKeys {
     // The caller may reuse its options while the codec runs.
     const copy = { ...options, linearizable }
     return await this.decode(await this.lookUp(await encoding, copy, limits), limits)
+  }
+
+  /** A linearizable `get` that also returns how far the log went. */
+  async getLatest(key: unknown, timeout: number): Promise<LatestRecord<unknown, unknown> | null> {
+    const options = { linearizable: true, timeout }
+    const limits = this.limitsOf(options, 'get')
+    const found = await this.lookUp(await this.keyBytesOf(key, limits), options, limits)
+    const record = await this.decode(found, limits)
+    return record && Object.assign(record, { committed: found!.committed })
   }
 
   lookUp(key: Uint8Array, options: GetOptions, limits: CallLimits): Promise<FoundRecord | null> {

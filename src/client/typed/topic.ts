@@ -65,7 +65,7 @@ import type {
   TimerCallOptions,
 } from './send-types.ts'
 import { CODEC_OPTIONS, type TopicCodecs, type TopicFormat, topicFormat } from './topic-codecs.ts'
-import { TopicKeys, type TopicKeysClient, type VersionedRecord } from './topic-keys.ts'
+import { type LatestRecord, TopicKeys, type TopicKeysClient, type VersionedRecord } from './topic-keys.ts'
 import { TopicSender } from './topic-sender.ts'
 import { clientTableSource, type TopicTableOptions } from './topic-table.ts'
 import type { Unchanged, UnchangedResult } from './unchanged.ts'
@@ -580,6 +580,15 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key, _Nam
   /** Internal. `vltava/http` checks request bodies with the topic's codecs. */
   static formatOf(topic: Topic<unknown, unknown, never, never>): TopicFormat {
     return topic.#format
+  }
+
+  /** Internal. `vltava/http` follows a key from where the log ended when it got the key's latest record. */
+  static getLatest<Value>(
+    topic: Topic<Value>,
+    key: string,
+    timeoutMs: number,
+  ): Promise<LatestRecord<NonNullable<Value>> | null> {
+    return topic.#keys.getLatest(key, timeoutMs) as Promise<LatestRecord<NonNullable<Value>> | null>
   }
 
   /** Internal. Checks the topics of `client.work()`. */
