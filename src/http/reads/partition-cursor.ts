@@ -82,6 +82,11 @@ export class PartitionCursor {
     return page.records.length > 0 ? 0 : Number.POSITIVE_INFINITY
   }
 
+  skipToEnd(end: EpochPosition): void {
+    this.position = end
+    this.#isAtEnd = true
+  }
+
   close(): void {
     this.#feed?.listeners.delete(this.#listener)
   }

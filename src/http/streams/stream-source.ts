@@ -10,11 +10,11 @@ import { invalidOffset, joinData, NOW, type Page, type Source, START } from '../
 import {
   formatOffset,
   hasEnded,
+  type LoadedHead,
   notAStream,
   parseOffset,
   parseState,
   STATE_HEADER,
-  type StreamHead,
   type StreamOffset,
   type StreamState,
   streamNotFound,
@@ -70,7 +70,7 @@ class StreamSource implements Source {
   /** An error that follows the data of the last page. */
   #pendingError: HttpError | null = null
 
-  constructor(cursor: PartitionCursor, head: StreamHead, start: StreamOffset | null, maxLiveMs: number) {
+  constructor(cursor: PartitionCursor, head: LoadedHead, start: StreamOffset | null, maxLiveMs: number) {
     this.contentType = head.state.type
     this.maxLiveMs = maxLiveMs
     this.#cursor = cursor
@@ -78,6 +78,8 @@ class StreamSource implements Source {
     this.#latest = head.state
     this.#position = start
     this.#isKnownAtEnd = start !== null && formatOffset(start) === formatOffset(tailOf(head))
+    // Otherwise each reconnection would search all that the partition has received since the stream's last append.
+    if (this.#isKnownAtEnd) cursor.skipToEnd(head.committed)
   }
 
   async next(memory: Reservation): Promise<Page> {

@@ -2,6 +2,7 @@
 // commits data and state together, and gateways need to share nothing.
 import { isNonNegativeInteger } from '../../client/common/options.ts'
 import type { ConsumerRecord } from '../../client/common/records.ts'
+import type { EpochPosition } from '../../model/errors.ts'
 import type { LeaderEpoch, Offset } from '../../model/ids.ts'
 import { HttpError } from '../common/reply.ts'
 import { mediaTypeOf } from '../common/request.ts'
@@ -51,6 +52,9 @@ export interface StreamHead extends Pick<ConsumerRecord, 'offset' | 'leaderEpoch
   /** The `lead` of the next record. */
   readonly nextLead: readonly number[] | undefined
 }
+
+/** A head that a get has returned. The stream has no later record below `committed`. */
+export type LoadedHead = StreamHead & { readonly committed: EpochPosition }
 
 /** The position after an append. */
 export interface StreamOffset {

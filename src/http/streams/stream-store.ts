@@ -6,7 +6,8 @@
 // reading the path before anything depends on the stream.
 import { concatBytes } from '../../base/bytes.ts'
 import type { Clock } from '../../base/clock.ts'
-import type { VersionedRecord } from '../../client/typed/topic-keys.ts'
+import type { Topic } from '../../client/typed/topic.ts'
+import type { LatestRecord } from '../../client/typed/topic-keys.ts'
 import { REQUEST_TIMEOUT_MS } from '../common/budgets.ts'
 import { HttpError, hasCode, isConflict } from '../common/reply.ts'
 import type { ServedTopic } from '../common/served-topic.ts'
@@ -16,6 +17,7 @@ import {
   expiryMsOf,
   formatState,
   hasEnded,
+  type LoadedHead,
   needsRenewal,
   notAStream,
   parseState,
@@ -81,7 +83,7 @@ export class StreamStore {
   }
 
   /** @throws HttpError NOT_FOUND, NOT_A_STREAM */
-  async require(path: string): Promise<StreamHead> {
+  async require(path: string): Promise<LoadedHead> {
     const head = await this.#load(path, REQUEST_TIMEOUT_MS)
     if (head === null || this.#hasExpired(head)) throw streamNotFound()
     return head
@@ -220,15 +222,15 @@ export class StreamStore {
       await this.topic.raw.erase(path, { id: `erase-${state.id}-${lastOffset}` })
   }
 
-  async #load(path: string, timeoutMs: number): Promise<StreamHead | null> {
+  async #load(path: string, timeoutMs: number): Promise<LoadedHead | null> {
     const record = await this.#get(path, timeoutMs)
     const head = record && toHead(record)
     if (record !== null && head === null) throw notAStream(record.raw)
     return head
   }
 
-  #get(path: string, timeout: number): Promise<VersionedRecord<Uint8Array> | null> {
-    return this.topic.raw.get(path, { linearizable: true, timeout })
+  #get(path: string, timeoutMs: number): Promise<LatestRecord<Uint8Array> | null> {
+    return (this.topic.raw.constructor as typeof Topic).getLatest(this.topic.raw, path, timeoutMs)
   }
 
   #hasExpired(head: Pick<StreamHead, 'state' | 'timestampMs'>): boolean {
@@ -240,10 +242,11 @@ export class StreamStore {
   }
 }
 
-function toHead({ headers, value, version, raw }: VersionedRecord<Uint8Array>): StreamHead | null {
+function toHead({ headers, value, version, raw, committed }: LatestRecord<Uint8Array>): LoadedHead | null {
   const state = parseState(headers[STATE_HEADER])
   const { offset, leaderEpoch, timestampMs } = raw
-  return state && { state, version, offset, leaderEpoch, timestampMs, nextLead: leadAfter(state, value) }
+  if (state === null) return null
+  return { state, version, offset, leaderEpoch, timestampMs, committed, nextLead: leadAfter(state, value) }
 }
 
 function leadAfter({ type, lead = [] }: StreamState, value: Uint8Array): readonly number[] | undefined {
