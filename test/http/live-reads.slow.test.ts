@@ -1,8 +1,9 @@
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { Client } from '../../src/client/client.ts'
-import { read } from '../../src/formats/protocol/fetch.ts'
+import { fetch, read } from '../../src/formats/protocol/fetch.ts'
+import { getKeys } from '../../src/formats/protocol/keys/key-apis.ts'
 import { range, tap } from '../client/keys/stage.ts'
-import { EventReader, playHttp, RECORDS } from './stage.ts'
+import { CLOSE, EventReader, playHttp, RECORDS } from './stage.ts'
 
 const S = 't/streams/s'
 
@@ -42,6 +43,110 @@ describe('live reads', () => {
       await Promise.all(readers.map((reader) => reader.cancel()))
       await sleep(16_000)
       expect(openCount()).toBe(0)
+    }))
+
+  it.each(['sse', 'long-poll'])(
+    'HTTP-12: a reader comes back at the end of a quiet stream, with %s -> it follows from the end of the log, without a search',
+    (mode) =>
+      playHttp({}, async ({ gateway, sleep }) => {
+        const one = gateway()
+        const { offset } = await one.put(S, 'a')
+        for (const i of range(20)) await one.put(`${S}${i}`)
+        const [reads, consumers] = [tap(read), vi.spyOn(one.client, 'consumer')]
+        const reading = one.get(`${S}?offset=${offset}&live=${mode}`)
+        await sleep(100)
+        await one.post(S, 'news', CLOSE)
+        expect((await reading).text).toMatch(/^(?:data:)?news$/m)
+        expect(reads.requests).toEqual([])
+        expect(consumers.mock.calls).toMatchObject([[{ from: { 0: { offset: 21 } } }]])
+      }),
+  )
+
+  it('an append commits between the get of a reader at the end and its first fetch -> the reader gets it', () =>
+    playHttp({}, async ({ gateway, sleep }) => {
+      const [one, other] = [gateway(), gateway()]
+      const { offset } = await other.put(S, 'a')
+      tap(getKeys).next.push(async (send) => {
+        const response = await send()
+        await other.post(S, 'b')
+        return response
+      })
+      const reader = await one.listen(S, offset)
+      await sleep(100)
+      expect(reader.data).toEqual(['b'])
+    }))
+
+  it('a reader comes to the end of its stream while a foreign transaction is open -> it gets the next append once that ends', () =>
+    playHttp({}, async ({ gateway, sleep }) => {
+      const one = gateway()
+      const { offset } = await one.put(S, 'a')
+      let reader: EventReader | undefined
+      let write: Promise<unknown> | undefined
+      await one.client.transaction(async (transaction) => {
+        await transaction.send({ topic: 't', key: 'foreign', value: 'x' })
+        reader = await one.listen(S, offset)
+        write = one.post(S, 'b')
+        await sleep(1_000)
+      })
+      await write
+      await sleep(100)
+      expect(reader!.data).toEqual(['b'])
+    }))
+
+  it('HTTP-12: most readers of each consumer leave -> the others share one consumer, which fetches only their keys', () =>
+    playHttp({}, async ({ gateway, sleep }) => {
+      const one = gateway()
+      const paths = range(256).map((i) => `${S}${i}`)
+      await Promise.all(paths.map((path) => one.put(path)))
+      const readers = await Promise.all(paths.map((path) => one.listen(path)))
+      const stays = (_: unknown, i: number) => i % 64 === 0
+      await sleep(1_000)
+      await Promise.all(readers.map((reader, i) => stays(reader, i) || reader.cancel()))
+      await sleep(16_000)
+      const fetches = tap(fetch)
+      for (const path of paths.filter(stays)) await one.post(path, 'a')
+      await sleep(100)
+      expect(readers.filter(stays).map(({ data }) => data)).toEqual(range(4).map(() => ['a']))
+      expect(new Set(fetches.requests.map(({ keys }) => keys!.length))).toEqual(new Set([4]))
+    }))
+
+  it("HTTP-12: a busy stream overflows the feeds' buffer -> the reader of a quiet stream still needs no read", () =>
+    playHttp({}, async ({ gateway, sleep }) => {
+      const one = gateway()
+      await Promise.all([one.put(S), one.put(`${S}-busy`)])
+      await one.listen(`${S}-busy`)
+      const paused = await one.open('GET', `${S}?offset=-1&live=sse`)
+      const bytes = paused.body!.getReader()
+      await bytes.read()
+      // The reader waits for data, takes the first append, and then pauses.
+      const first = bytes.read()
+      await sleep(200)
+      await one.post(S, 'a')
+      await first
+      bytes.releaseLock()
+      await one.post(S, 'b')
+      for (const _ of range(6)) await one.post(`${S}-busy`, 'x'.repeat(900_000))
+      await sleep(100)
+      const reads = tap(read)
+      const reader = new EventReader(paused)
+      await sleep(100)
+      expect([reader.data, reads.requests]).toEqual([['b'], []])
+    }))
+
+  it("HTTP-12: an append wakes 200 readers of one caller -> another caller's reader gets it in the first turn", () =>
+    playHttp({}, async ({ gateway, sleep }) => {
+      const one = gateway()
+      await one.put(S)
+      const served: string[] = []
+      const poll = (cookie: string) =>
+        one.get(`${S}?offset=now&live=long-poll`, { cookie }).then(() => served.push(cookie))
+      const polls = range(200).map(() => poll('ada'))
+      await sleep(200)
+      polls.push(poll('bob'))
+      await sleep(200)
+      await one.post(S, 'a')
+      await Promise.all(polls)
+      expect(served.slice(0, 2)).toEqual(['ada', 'bob'])
     }))
 
   it('HTTP-12: a reader pauses while more flows than the buffer holds -> it catches up from the log; one that stops is cut off', () =>

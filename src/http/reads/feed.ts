@@ -5,10 +5,10 @@ import type { ConsumerRecord } from '../../client/common/records.ts'
 import type { EpochPosition } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
 import { isErasure } from '../../model/keys.ts'
-import { PAGE_BYTES } from '../common/budgets.ts'
+import { PAGE_BYTES, SMALL_PAGE_BYTES } from '../common/budgets.ts'
 
-/** The records of all feeds together. A reader that keeps up needs them only for a moment. */
-const BUFFER_MAX_BYTES = 4 * 1024 * 1024
+/** The small chunks of all feeds together, and likewise the large ones. A reader that keeps up needs them only for a moment. */
+const BUFFER_MAX_BYTES = 2 * 1024 * 1024
 
 /** The objects of one record on the heap. */
 const RECORD_OVERHEAD_BYTES = 1024
@@ -37,8 +37,13 @@ export function recordSizeBytes(
   return (key?.length ?? 0) + (value?.length ?? 0) + headerBytes + overheadBytes
 }
 
-/** Evicts the oldest records of all feeds. */
+/** A busy feed gets its records in large chunks. Those evict only each other, so the readers of quiet feeds stay covered (HTTP-12). */
 export class FeedBuffer {
+  readonly small = new ChunkQueue()
+  readonly large = new ChunkQueue()
+}
+
+class ChunkQueue {
   readonly #chunks = new LinkedQueue<{ readonly sizeBytes: number; readonly evict: () => void }>()
   #sizeBytes = 0
 
@@ -111,7 +116,7 @@ export class Feed {
     if (erasure !== undefined) this.#dropBelow(erasure.offset)
     const sizeBytes = added.reduce((sum, record) => sum + recordSizeBytes(record), 0)
     this.#chunks.push({ records: added, end, sizeBytes })
-    this.#buffer.add(sizeBytes, this.#evictorOf(end.offset))
+    this.#buffer[sizeBytes > SMALL_PAGE_BYTES ? 'large' : 'small'].add(sizeBytes, this.#evictorOf(end.offset))
     for (const listener of this.listeners) listener()
   }
 

@@ -19,20 +19,28 @@ export interface PageListener {
 export class LiveReads {
   readonly clock: Clock
   readonly open = new Set<LiveRead>()
-  /** A turn is scheduled whenever this is not empty. */
-  readonly #due: LiveRead[] = []
+  /** By caller; the one that was served longest ago comes first. A turn is scheduled whenever this is not empty. */
+  readonly #due = new Map<string, LiveRead[]>()
 
   constructor(clock: Clock) {
     this.clock = clock
   }
 
   schedule(read: LiveRead): void {
-    if (this.#due.push(read) === 1) this.clock.afterPendingIo(() => this.#run())
+    const { caller } = read.memory
+    if (this.#due.size === 0) this.clock.afterPendingIo(() => this.#run())
+    if (this.#due.has(caller)) this.#due.get(caller)!.push(read)
+    else this.#due.set(caller, [read])
   }
 
   #run(): void {
-    const reads = this.#due.splice(0, READERS_PER_TURN)
-    if (this.#due.length > 0) this.clock.afterPendingIo(() => this.#run())
+    const reads: LiveRead[] = []
+    for (const [caller, due] of this.#due) {
+      this.#due.delete(caller)
+      if (due.length > 1) this.#due.set(caller, due)
+      if (reads.push(due.shift()!) === READERS_PER_TURN) break
+    }
+    if (this.#due.size > 0) this.clock.afterPendingIo(() => this.#run())
     for (const read of reads) read.read()
   }
 }

@@ -1,9 +1,10 @@
 // Keeps the feeds of one partition up to date. Up to 64 keys share a consumer, because a client can park only 768 fetches at a broker.
 //
 // A consumer's keys are fixed, so new keys get a new one. That takes over only the consumers that have no more keys than it has. A
-// key thus moves at most six times while readers come and go, and there are few consumers.
+// key thus moves at most six times while readers arrive. A sweep regroups the keys of each consumer that has lost one, so the
+// consumers stay few however readers leave, and none goes on fetching a key that nobody reads (HTTP-12).
 import { fromByteString, toByteString } from '../../base/byte-string.ts'
-import type { Timer } from '../../base/clock.ts'
+import type { Clock, Timer } from '../../base/clock.ts'
 import { groupBy } from '../../base/group-by.ts'
 import type { EpochPosition } from '../../model/errors.ts'
 import type { PartitionIndex, TopicId } from '../../model/ids.ts'
@@ -29,7 +30,7 @@ export interface PartitionAddress {
 }
 
 interface FeedGroup {
-  feeds: readonly Feed[]
+  readonly feeds: readonly Feed[]
   /** Closes its consumer. */
   readonly stop: AbortController
 }
@@ -62,6 +63,7 @@ class PartitionFeeds {
   readonly #address: PartitionAddress
   readonly #buffer: FeedBuffer
   readonly #onClosed: () => void
+  readonly #clock: Clock
   readonly #feeds = new Map<string | null, Feed>()
   readonly #groups = new Set<FeedGroup>()
   readonly #unstarted: Feed[] = []
@@ -73,22 +75,17 @@ class PartitionFeeds {
     this.#address = address
     this.#buffer = buffer
     this.#onClosed = onClosed
-    this.#sweepTimer = address.topic.context.environment.clock.setTimer(SWEEP_INTERVAL_MS, () =>
-      this.#sweep(),
-    )
+    this.#clock = address.topic.context.environment.clock
+    this.#sweepTimer = this.#clock.setTimer(SWEEP_INTERVAL_MS, () => this.#sweep())
   }
 
   open(key: Uint8Array | null, start: EpochPosition): Feed {
     const name = key && toByteString(key)
     let feed = this.#feeds.get(name)
     if (feed === undefined || feed.isClosed) {
-      const { clock } = this.#address.topic.context.environment
       feed = new Feed(name, start, this.#buffer)
       this.#feeds.set(name, feed)
-      this.#unstarted.push(feed)
-      this.#startTimer ??= clock.setTimer(this.#nextStartMs - clock.monotonicMs(), () =>
-        this.#startConsumers(),
-      )
+      this.#startSoon([feed])
     }
     feed.wasUsed = true
     return feed
@@ -102,9 +99,15 @@ class PartitionFeeds {
     this.#onClosed()
   }
 
+  #startSoon(feeds: readonly Feed[]): void {
+    this.#unstarted.push(...feeds)
+    const delayMs = this.#nextStartMs - this.#clock.monotonicMs()
+    this.#startTimer ??= this.#clock.setTimer(delayMs, () => this.#startConsumers())
+  }
+
   #startConsumers(): void {
     this.#startTimer = null
-    this.#nextStartMs = this.#address.topic.context.environment.clock.monotonicMs() + START_INTERVAL_MS
+    this.#nextStartMs = this.#clock.monotonicMs() + START_INTERVAL_MS
     const unstarted = this.#unstarted.splice(0).filter(({ isClosed }) => !isClosed)
     for (const feed of unstarted) if (feed.key === null) this.#start([feed])
     const keyed = unstarted.filter(({ key }) => key !== null)
@@ -132,15 +135,11 @@ class PartitionFeeds {
       for (const feed of feeds) feed.close()
     }
     this.#groups.add(group)
-    this.#consume(group).then(onEnd, onEnd)
+    this.#consume(feeds, group.stop.signal).then(onEnd, onEnd)
   }
 
-  async #consume(group: FeedGroup): Promise<void> {
+  async #consume(feeds: readonly Feed[], signal: AbortSignal): Promise<void> {
     const { topic, topicId, partition } = this.#address
-    const {
-      feeds,
-      stop: { signal },
-    } = group
     let position = feeds.reduce((first, { end }) => (end.offset < first.offset ? end : first), feeds[0]!.end)
     const keys = feeds[0]!.key === null ? undefined : feeds.map(({ key }) => fromByteString(key!))
     const from = { [partition]: position }
@@ -149,7 +148,7 @@ class PartitionFeeds {
       if (signal.aborted || topic.context.metadata.view.topic(topic.name)?.topicId !== topicId) return
       const end = { offset: nextOffset, leaderEpoch }
       const byKey = keys && groupBy(records, ({ key }) => toByteString(key!))
-      for (const feed of group.feeds)
+      for (const feed of feeds)
         feed.add(byKey ? (byKey.get(feed.key!) ?? NO_RECORDS) : records, position.offset, end)
       position = end
     }
@@ -167,11 +166,11 @@ class PartitionFeeds {
       feed.wasUsed = feed.listeners.size > 0
     }
     for (const group of this.#groups) {
-      group.feeds = group.feeds.filter(({ isClosed }) => !isClosed)
-      if (group.feeds.length === 0) this.#stop(group)
+      if (!group.feeds.some(({ isClosed }) => isClosed)) continue
+      this.#stop(group)
+      this.#startSoon(group.feeds)
     }
-    const { clock } = this.#address.topic.context.environment
     if (this.#feeds.size === 0) this.close()
-    else this.#sweepTimer = clock.setTimer(SWEEP_INTERVAL_MS, () => this.#sweep())
+    else this.#sweepTimer = this.#clock.setTimer(SWEEP_INTERVAL_MS, () => this.#sweep())
   }
 }
