@@ -2,7 +2,7 @@
 // more than they do.
 import { connect, type Socket } from 'node:net'
 
-/** A whole response to a write: without a body, with a length, or chunked. */
+/** A whole response: without a body, with a length, or chunked. */
 function isComplete(response: string): boolean {
   const bodyStart = response.indexOf('\r\n\r\n') + 4
   if (bodyStart < 4) return false

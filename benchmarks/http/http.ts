@@ -12,10 +12,16 @@ import { BENCHMARKS_DIRECTORY } from '../report/saved-runs.js'
 import { measureAppends } from './appends.js'
 import { measureLeaderKills } from './leader-kills.js'
 import { measureLiveReaders } from './live-readers.js'
+import { measureSlowReaders } from './slow-readers.js'
 import { PARTITIONS, type Stage, type Table, TOPIC } from './stage.js'
 
 /** `kills` comes last, because it leaves a broker down. */
-const SCENARIOS = { appends: measureAppends, readers: measureLiveReaders, kills: measureLeaderKills } as const
+const SCENARIOS = {
+  appends: measureAppends,
+  readers: measureLiveReaders,
+  slow: measureSlowReaders,
+  kills: measureLeaderKills,
+} as const
 
 export function benchmarkHttp(
   flags: Flags,
