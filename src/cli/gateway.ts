@@ -94,7 +94,7 @@ export function addGatewayCommand(command: Command, terminal: Terminal, run: Run
     .addOption(new Option('--data-dir <directory>').hideHelp())
     .addHelpText(
       'after',
-      '\nEach request acts with its own bearer token, or anonymously. The login of this command only erases expired streams.',
+      '\nEach request acts with its own token or password, or anonymously. The login of this command only erases expired streams.',
     )
     .addHelpText(
       'after',

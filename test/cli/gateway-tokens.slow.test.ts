@@ -11,6 +11,8 @@ import type { Router } from '../../src/http/router.ts'
 import { createNodeClock } from '../../src/io/platform/node/node-clock.ts'
 import { VltavaError } from '../../src/model/errors.ts'
 import type { EmbeddedBroker } from '../../src/server/embedded-broker.ts'
+import type { ConnectCaller } from '../../src/server/gateway/caller-clients.ts'
+import { idOf } from '../../src/server/gateway/credentials.ts'
 import type { Gateway } from '../../src/server/gateway/gateway.ts'
 import { TokenRouters } from '../../src/server/gateway/token-routers.ts'
 import { startBroker } from '../../src/server/start-broker.ts'
@@ -80,7 +82,10 @@ describe('gateway: tokens', () => {
     await until(() => metric(gateway, 'stream_expiry_failing{topic="chats"}'), 0)
     for (const one of [gateway, other]) {
       const response = await fetch(records('nobody', one), { method: 'POST', body: 'x' })
-      expect([response.status, response.headers.get('www-authenticate')]).toEqual([401, 'Bearer'])
+      expect([response.status, response.headers.get('www-authenticate')]).toEqual([
+        401,
+        expect.stringMatching(/Bearer$/),
+      ])
       expect(await response.json()).toMatchObject({ code: 'UNAUTHORIZED', definite: true })
     }
     expect(await root.topic('orders', { value: text() }).get('nobody')).toBeNull()
@@ -98,8 +103,8 @@ describe('gateway: tokens', () => {
   })
 
   it.each([
-    ['Basic YTpi', 'The only scheme is Bearer'],
-    ['Bearer', 'The only scheme is Bearer'],
+    ['Digest YTpi', 'Bearer <token>'],
+    ['Bearer', 'Bearer <token>'],
     ['Bearer wrong', 'token'],
   ])(
     'Authorization: %s -> a 401 that a listed page can read, and no client is kept',
@@ -157,11 +162,11 @@ describe('gateway: tokens', () => {
 
   it('HTTP-12: 10,000 tokens at once, then in turn -> bounded clients and logins, and a known token is always served', async () => {
     const open = { now: 0, most: 0 }
-    const connect = async (token: string | null): Promise<Client> => {
+    const connect: ConnectCaller = async (credentials) => {
       open.most = Math.max(open.most, ++open.now)
       await new Promise(setImmediate)
       const close = async (): Promise<void> => void open.now--
-      if (!token!.startsWith('invalid')) return { close } as Client
+      if (!idOf(credentials).startsWith('invalid')) return { close } as Client
       await close()
       throw new VltavaError('SASL_AUTHENTICATION_FAILED', 'refused')
     }
@@ -170,10 +175,12 @@ describe('gateway: tokens', () => {
     const routers = new TokenRouters({ clock: createNodeClock(), clientsMax: 100, connect, createRouter })
     const request = new Request('http://localhost/')
     const send = (token: string): Promise<unknown> =>
-      routers.handle(token, request, false).then(
-        ({ status }) => status,
-        ({ code }) => code,
-      )
+      routers
+        .handle(request, { credentials: { token }, sender: ['a', ''], isLiveRead: false, onLogin() {} })
+        .then(
+          ({ status }) => status,
+          ({ code }) => code,
+        )
     await send('known')
     const flood = Promise.all(Array.from({ length: 10_000 }, (_, i) => send(`invalid-${i}`)))
     expect(await send('known')).toBe(200)

@@ -1,8 +1,15 @@
 // The clients that act for the gateway's callers. Invariant: they have neither its login nor its client certificate.
+import { SerialExecutor } from '../../base/async/serial-executor.ts'
+import type { Hashing } from '../../base/hashing.ts'
 import { silentLog } from '../../base/log.ts'
 import { Client } from '../../client/client.ts'
 import { metadataRequest } from '../../client/cluster/any-broker.ts'
+import { type Auth, type PasswordAuth, requireHashing } from '../../client/common/auth.ts'
 import { type ClientTls, type CreateClientOptions, createClient } from '../../client/node.ts'
+import { authenticationFailed } from '../../core/security/sasl-messages.ts'
+import { hasCode } from '../../http/common/reply.ts'
+import { SCRAM_MECHANISMS } from '../../model/users.ts'
+import type { Credentials } from './credentials.ts'
 
 export const CLIENT_ID = 'vltava-gateway'
 
@@ -12,16 +19,16 @@ export interface ClusterConnection extends Pick<CreateClientOptions, 'bootstrap'
   readonly tls?: ClientTls | undefined
 }
 
-/** Resolves to a client that a broker has accepted. Without a token, it is anonymous. */
-export type ConnectCaller = (token: string | null) => Promise<Client>
+/** Resolves to a client that a broker has accepted. Without credentials, it is anonymous. */
+export type ConnectCaller = (credentials: Credentials | null) => Promise<Client>
 
 export function createCallerConnector({ bootstrap, tls }: ClusterConnection): ConnectCaller {
   const trust = tls && { ca: tls.ca, servername: tls.servername }
   // The clients share one environment, so the CAs are parsed once. The template never connects.
   const template = createClient({ bootstrap, tls: trust, clientId: CLIENT_ID, log: silentLog })
-  const { environment, settings } = Client.contextOf(template)
-  return async (token) => {
-    const auth = token === null ? null : { token }
+  const { environment: shared, settings } = Client.contextOf(template)
+  const environment = { ...shared, hashing: oneStretchAtATime(requireHashing(shared.hashing)) }
+  const connect = async (auth: Auth | null): Promise<Client> => {
     const client = new Client({
       bootstrap,
       environment,
@@ -34,6 +41,35 @@ export function createCallerConnector({ bootstrap, tls }: ClusterConnection): Co
     })
     return client
   }
+  return (credentials) =>
+    credentials !== null && 'user' in credentials
+      ? connectWithPassword(connect, credentials)
+      : connect(credentials)
+}
+
+/** As on a broker: PBKDF2 runs on the thread pool, and DNS lookups and file reads need the rest of it. */
+function oneStretchAtATime(hashing: Hashing): Hashing {
+  // The turns for logins and the places for clients bound this queue.
+  const queue = new SerialExecutor(Number.POSITIVE_INFINITY)
+  return { ...hashing, stretch: (...args) => queue.run(() => hashing.stretch(...args)) }
+}
+
+/** A user or a cluster may have only one SCRAM mechanism, and a broker does not reveal which one a user has. */
+async function connectWithPassword(
+  connect: (auth: Auth) => Promise<Client>,
+  auth: PasswordAuth,
+): Promise<Client> {
+  const refusals: string[] = []
+  for (const mechanism of SCRAM_MECHANISMS) {
+    try {
+      return await connect({ ...auth, mechanism })
+    } catch (thrown) {
+      if (!hasCode(thrown, 'SASL_AUTHENTICATION_FAILED')) throw thrown
+      refusals.push(thrown.message)
+    }
+  }
+  const isWrong = refusals.some((message) => message.includes('password is wrong'))
+  throw authenticationFailed(isWrong ? 'The user name or the password is wrong.' : refusals[0]!)
 }
 
 /** Logs in if necessary, and asks for the metadata of no topic, which needs no ACL. It tries each broker once. */

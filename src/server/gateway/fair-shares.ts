@@ -6,6 +6,9 @@
  */
 export type Caller = readonly string[]
 
+/** The most names that a caller has. */
+const LEVELS_MAX = 4
+
 interface Share<T> {
   count: number
   /** The inner shares, or at the last level the items. */
@@ -53,21 +56,14 @@ export class FairSet<T> {
     return share.items!.delete(item)
   }
 
-  /** How many of the caller's names, counted from the inside, hold nothing. 0 means that the caller itself holds an item. */
-  unknownLevels(caller: Caller): number {
+  /** The first level at which the caller's name holds nothing; null if the caller itself holds an item. */
+  firstNewLevel(caller: Caller): number | null {
     let share: Share<T> | undefined = this.#root
     for (const [level, name] of caller.entries()) {
       share = share.inner?.get(name)
-      if (share === undefined) return caller.length - level
+      if (share === undefined) return level
     }
-    return 0
-  }
-
-  /** How many different names hold items directly below this beginning of a name. */
-  namesBelow(outer: Caller): number {
-    let share: Share<T> | undefined = this.#root
-    for (const name of outer) share = share?.inner?.get(name)
-    return share?.inner?.size ?? 0
+    return null
   }
 
   /**
@@ -79,7 +75,7 @@ export class FairSet<T> {
     let isOwn = true
     for (let level = 0; share.inner !== null && share.count > 0; level++) {
       const own: Share<T> | undefined = isOwn ? share.inner.get(asking[level]!) : undefined
-      let largest = own
+      let largest: Share<T> | undefined = own
       for (const other of share.inner.values()) if (other.count > (largest?.count ?? 0)) largest = other
       isOwn = largest === own
       share = largest!
@@ -107,28 +103,38 @@ export class FairSet<T> {
 /** Runs a limited number of tasks at a time. The callers who wait take turns. */
 export class FairTurns<T> {
   readonly waiting = new FairSet<T>()
+  /** A change applies when the next task ends. */
+  countMax: number
   readonly #running = new FairSet<T>()
-  readonly #countMax: number
   readonly #run: (task: T) => Promise<unknown>
+  /** The running tasks that have no spare turn. Counting the others too would let new callers keep the waiting ones out. */
+  #regularCount = 0
 
   constructor(countMax: number, run: (task: T) => Promise<unknown>) {
-    this.#countMax = countMax
+    this.countMax = countMax
     this.#run = run
   }
 
-  /** Slow tasks can hold all turns. So a caller who has none gets a spare one, and each level of names has an eighth more of those. */
+  /**
+   * Slow tasks can hold all turns, so a caller who has none gets a spare one. Each outer level of names has an eighth of the turns more
+   * to spare, so that invented inner names cannot take them all.
+   */
   add(task: T, caller: Caller): void {
-    const spareCount = this.#running.unknownLevels(caller) * Math.ceil(this.#countMax / 8)
-    if (this.#running.size < this.#countMax + spareCount) this.#start(task, caller)
+    const level = this.#running.firstNewLevel(caller) ?? LEVELS_MAX
+    const sparesMax = (LEVELS_MAX - level) * Math.ceil(this.countMax / 8)
+    if (this.#regularCount < this.countMax && this.waiting.size === 0) this.#start(task, caller, true)
+    else if (this.#running.size - this.#regularCount < sparesMax) this.#start(task, caller, false)
     else this.waiting.add(task, caller)
   }
 
-  #start(task: T, caller: Caller): void {
+  #start(task: T, caller: Caller, isRegular: boolean): void {
     this.#running.add(task, caller)
+    if (isRegular) this.#regularCount++
     const end = (): void => {
       this.#running.delete(task)
-      if (this.waiting.size > 0 && this.#running.size < this.#countMax)
-        this.#start(...this.waiting.takeNext())
+      if (isRegular) this.#regularCount--
+      while (this.waiting.size > 0 && this.#regularCount < this.countMax)
+        this.#start(...this.waiting.takeNext(), true)
     }
     this.#run(task).then(end, end)
   }

@@ -1,4 +1,4 @@
-// The HTTP handler as a server of its own. A request acts with its own token, or anonymously. The gateway's credentials serve only to
+// The HTTP handler as a server of its own. A request acts with its own token or password, or anonymously. The gateway's credentials serve only to
 // erase expired streams and to check the cluster.
 import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
 import type { Clock } from '../../base/clock.ts'
@@ -30,9 +30,13 @@ import {
   createCallerConnector,
   probeCluster,
 } from './caller-clients.ts'
+import { challengeFor, credentialsOf, requireIntendedPassword } from './credentials.ts'
+import type { Caller } from './fair-shares.ts'
+import { sourceOf } from './http-connections.ts'
 import { type Arrival, HttpListener } from './http-listener.ts'
-import { bearerTokenOf, parseUrl, requireKnownHost } from './request-checks.ts'
-import { TokenRouters } from './token-routers.ts'
+import type { Incoming } from './node-messages.ts'
+import { parseUrl, requireKnownHost } from './request-checks.ts'
+import { type Sender, TokenRouters } from './token-routers.ts'
 
 /** Brokers audit each refused login, so those are repeated less often. */
 const CHECK_INTERVALS = { usualMs: 1_000, refusedMs: 10_000 } as const
@@ -134,7 +138,7 @@ export class Gateway {
       address,
       connectionsMax: limits.connections,
       credentials: tls?.listener.credentials,
-      callerOf: (_, source) => [source],
+      callerOf: (req, source) => this.#callerOf(req, source),
       handle: (request, target, arrival) => this.#handle(request, target, arrival),
     })
     this.url = await this.#listeners[0].listen()
@@ -167,13 +171,14 @@ export class Gateway {
     const reply = await this.#route(request, target, arrival).catch((thrown: unknown) =>
       failureReply(toLoggedFailure(this.#routerOptions.log, thrown, false)),
     )
+    if (reply.status === 401) reply.headers['www-authenticate'] = challengeFor(request, target)
     addBrowserHeaders(reply.headers, request, this.#routerOptions)
     this.#metrics?.observe(request.method, target, reply.status, clock.monotonicMs() - startMs)
     return withEventSourceRetry(request, reply)
   }
 
   async #route(request: Request, target: string, arrival: Arrival): Promise<Reply> {
-    const { address, allowedHosts } = this.#options
+    const { address, allowedHosts, allowedOrigins } = this.#options
     const health = this.#healthReply(target)
     if (health !== null) return health
     // A browser sends its preflight without the token.
@@ -182,10 +187,28 @@ export class Gateway {
     const url = parseUrl(request, target)
     if (url.pathname === '/metrics')
       throw new HttpError('NOT_FOUND', 'The metrics are at the address of --metrics-listen.')
-    const token = bearerTokenOf(request, url)
-    if (token === null && (isLoopbackHost(address.host) || allowedHosts.length > 0))
+    const credentials = credentialsOf(request.headers.get('authorization'), request.method, url)
+    if (credentials === null && (isLoopbackHost(address.host) || allowedHosts.length > 0))
       requireKnownHost(url, allowedHosts)
-    return await this.#tokens.handle(token, request, url.searchParams.has('live'))
+    if (credentials !== null && 'user' in credentials) requireIntendedPassword(request, allowedOrigins)
+    const sender = senderOf(arrival.source, request.headers.get('x-forwarded-for'))
+    const isLiveRead = url.searchParams.has('live')
+    return await this.#tokens.handle(request, { credentials, sender, isLiveRead, onLogin: arrival.countFor })
+  }
+
+  #callerOf({ headers, method, url }: Incoming, source: string): Caller {
+    const { authorization = null } = headers
+    const sender = senderOf(source, headers['x-forwarded-for']?.toString() ?? null)
+    if (authorization === null && !url!.includes('access_token')) return this.#tokens.callerOf(null, sender)
+    try {
+      return this.#tokens.callerOf(
+        credentialsOf(authorization, method!, new URL(url!, 'http://localhost')),
+        sender,
+      )
+    } catch {
+      // The handler refuses this request.
+      return this.#tokens.callerOf(null, sender)
+    }
   }
 
   #healthReply(target: string): Reply | null {
@@ -249,4 +272,12 @@ export class Gateway {
 
 function noPlaceError(): HttpError {
   return new HttpError('BUSY', 'The server has too many requests in progress. Try again.')
+}
+
+/** X-Forwarded-For needs no trust here: a sender who forges it only divides the share of its own address. */
+function senderOf(source: string, forwardedFor: string | null): Sender {
+  return [
+    source,
+    forwardedFor === null ? '' : sourceOf(forwardedFor.slice(forwardedFor.lastIndexOf(',') + 1).trim()),
+  ]
 }

@@ -1,7 +1,7 @@
 // What the gateway reads from a request before a router gets it.
 import { showValue } from '../../client/common/options.ts'
 import { HttpError } from '../../http/common/reply.ts'
-import { badRequest, parameter } from '../../http/common/request.ts'
+import { badRequest } from '../../http/common/request.ts'
 import { isLoopbackHost, withoutBrackets } from '../../io/net/server-address.ts'
 
 /** URL parsers resolve dot segments and backslashes, and cut at "#". The key would then differ from the one that was sent (HTTP-10). */
@@ -15,24 +15,6 @@ export function parseUrl(request: Request, target: string): URL {
   } catch {
     throw badRequest('The Host header is not a host name or address.')
   }
-}
-
-/** null if the request has none. No message quotes it. */
-export function bearerTokenOf({ headers, method }: Request, url: URL): string | null {
-  const header = headers.get('authorization')
-  const inUrl = parameter(url, 'access_token')
-  if (inUrl !== null && header !== null)
-    throw badRequest('Send the token once: in the Authorization header, or as "access_token".')
-  if (inUrl !== null && method !== 'GET')
-    throw new HttpError(
-      'UNAUTHORIZED',
-      '"access_token" is only for GET. Send "Authorization: Bearer <token>".',
-    )
-  if (inUrl === null && header === null) return null
-  const token = inUrl ?? /^Bearer +(.*)$/i.exec(header!)?.[1]
-  if (token !== undefined && /^[!-~]+$/.test(token)) return token
-  const message = 'The only scheme is Bearer, with one token. Send "Authorization: Bearer <token>".'
-  throw new HttpError('UNAUTHORIZED', message)
 }
 
 /** A page that points its own name at this machine (DNS rebinding) sends no Origin with a GET, but it does send that name. */

@@ -1,17 +1,17 @@
-// One client and one router for each bearer token, so that the brokers enforce its ACLs and quotas. A token gets its place only after a
+// One client and one router for each token or password, so that the brokers enforce its ACLs and quotas. It gets its place only after a
 // broker has accepted it, so invalid ones never displace valid ones (HTTP-12).
 import type { Clock, Timer } from '../../base/clock.ts'
 import type { Client } from '../../client/client.ts'
-import { Budget } from '../../http/common/budgets.ts'
 import { HttpError, hasCode, type Reply } from '../../http/common/reply.ts'
 import type { Router } from '../../http/router.ts'
+import { AcceptedPasswords } from './accepted-passwords.ts'
 import type { ConnectCaller } from './caller-clients.ts'
+import { type Credentials, type Identity, identityOf, idOf } from './credentials.ts'
+import { type Caller, FairSet } from './fair-shares.ts'
+import { LoginQueue } from './login-queue.ts'
 
-/** Each has a connection to a broker. Further tokens wait for their turn. */
-const LOGINS_MAX = 32
-
-/** Unless there may be more clients. Each waiting token holds a connection, which the known ones need too. */
-const WAITING_TOKENS_MAX = 1_024
+/** Unless there may be more clients. Each waiting login holds a request, which the known callers need too. */
+const WAITING_LOGINS_MAX = 1_024
 
 /** An unused client is closed after one or two of these. */
 const SWEEP_INTERVAL_MS = 60_000
@@ -19,8 +19,16 @@ const SWEEP_INTERVAL_MS = 60_000
 /** Live reads keep their clients in use for minutes, so they leave some places to writers. */
 const LIVE_READS_SHARE = 0.9
 
-/** The token null stands for all requests without one. */
-type Token = string | null
+/** A router's budgets know callers of only one level. A user's end users get this many of them, however many tokens the user mints. */
+const END_USER_SHARES_MAX = 16
+
+/** How long requests without credentials get their 401 without a new connection to a broker. */
+const ANONYMOUS_REFUSAL_MS = 1_000
+
+const ANONYMOUS: Identity = ['anonymous', '']
+
+/** The address of the connection, and the address that a proxy has added to X-Forwarded-For, if any. */
+export type Sender = readonly [source: string, forwardedFor: string]
 
 export interface TokenRoutersOptions {
   readonly clock: Clock
@@ -29,7 +37,19 @@ export interface TokenRoutersOptions {
   readonly createRouter: (client: Client) => Router
 }
 
+export interface RoutedCall {
+  readonly credentials: Credentials | null
+  readonly sender: Sender
+  readonly isLiveRead: boolean
+  /** Called if the request has waited for a login that has shown who its caller is. */
+  readonly onLogin: (caller: Caller) => void
+}
+
 interface Entry {
+  readonly id: string
+  readonly identity: Identity
+  /** The caller in the router's budgets. */
+  readonly share: string
   readonly client: Client
   readonly router: Router
   wasUsed: boolean
@@ -38,36 +58,54 @@ interface Entry {
 export class TokenRouters {
   readonly #options: TokenRoutersOptions
   /** The least recently used comes first. */
-  readonly #entries = new Map<Token, Entry>()
-  readonly #logins = new Map<Token, Promise<void>>()
-  readonly #loginSlots = new Budget({ max: LOGINS_MAX + 1, callerMax: LOGINS_MAX }, 'new tokens to check')
+  readonly #entries = new Map<string, Entry>()
+  readonly #places = new FairSet<string>()
+  readonly #logins = new Map<string, Promise<void>>()
+  readonly #loginQueue: LoginQueue
+  readonly #passwords = new AcceptedPasswords()
   readonly #closing = new Set<Promise<unknown>>()
+  #anonymousRefusedUntilMs = Number.NEGATIVE_INFINITY
   #sweepTimer: Timer
   #isClosed = false
 
   constructor(options: TokenRoutersOptions) {
+    const { clock, clientsMax } = options
     this.#options = options
-    this.#sweepTimer = options.clock.setTimer(SWEEP_INTERVAL_MS, () => this.#sweep())
+    this.#loginQueue = new LoginQueue({ clock, waitingMax: Math.max(clientsMax, WAITING_LOGINS_MAX) })
+    this.#sweepTimer = clock.setTimer(SWEEP_INTERVAL_MS, () => this.#sweep())
   }
 
   get size(): number {
     return this.#entries.size
   }
 
+  /** Anybody can claim a user's name. So credentials count for their sender's address until a broker has accepted them. */
+  callerOf(credentials: Credentials | null, sender: Sender): Caller {
+    if (credentials === null) return [...sender, ...ANONYMOUS]
+    const known = this.#entries.get(idOf(credentials))?.identity
+    if (known !== undefined) return known
+    const identity = identityOf(credentials)
+    return this.#passwords.has(credentials) ? identity : [...sender, ...identity]
+  }
+
   /** Throws only before the request has reached a router, so nothing is stored then. */
-  async handle(token: Token, request: Request, isLiveRead: boolean): Promise<Reply> {
-    while (!this.#entries.has(token)) {
-      const login = this.#logins.get(token) ?? this.#logIn(token).finally(() => this.#logins.delete(token))
-      this.#logins.set(token, login)
+  async handle(request: Request, { credentials, sender, isLiveRead, onLogin }: RoutedCall): Promise<Reply> {
+    const id = idOf(credentials)
+    while (!this.#entries.has(id)) {
+      const login =
+        this.#logins.get(id) ?? this.#logIn(credentials, sender).finally(() => this.#logins.delete(id))
+      this.#logins.set(id, login)
       await login
+      onLogin(this.callerOf(credentials, sender))
     }
-    const entry = this.#entries.get(token)!
-    if (isLiveRead && entry.router.isIdle && !this.#hasPlaceForReader()) throw this.#fullError()
+    const entry = this.#entries.get(id)!
+    while (isLiveRead && entry.router.isIdle && !this.#hasPlaceForReader())
+      if (!this.#displaceFor(id, entry.identity)) throw this.#fullError()
     entry.wasUsed = true
-    this.#entries.delete(token)
-    this.#entries.set(token, entry)
-    const reply = await entry.router.handle(request)
-    if (reply.status === 401 && this.#entries.get(token) === entry) this.#remove(token)
+    this.#entries.delete(id)
+    this.#entries.set(id, entry)
+    const reply = await entry.router.handle(request, credentials === null ? sender[0] : entry.share)
+    if (reply.status === 401 && this.#entries.get(id) === entry) this.#remove(id)
     return reply
   }
 
@@ -75,29 +113,57 @@ export class TokenRouters {
   async close(): Promise<void> {
     this.#isClosed = true
     this.#sweepTimer.cancel()
-    for (const token of this.#entries.keys()) this.#remove(token)
+    this.#loginQueue.stop()
+    for (const id of this.#entries.keys()) this.#remove(id)
     await Promise.allSettled([...this.#closing, ...this.#logins.values()])
   }
 
-  async #logIn(token: Token): Promise<void> {
+  async #logIn(credentials: Credentials | null, sender: Sender): Promise<void> {
     const { clock, clientsMax, connect, createRouter } = this.#options
-    if (this.#logins.size >= Math.max(clientsMax, WAITING_TOKENS_MAX))
-      throw new HttpError('BUSY', 'The server has too many new tokens to check. Try again.')
-    await this.#loginSlots.take(1, '', clock)
-    let client: Client | null = null
-    try {
+    if (credentials === null && clock.monotonicMs() < this.#anonymousRefusedUntilMs) throw anonymousError()
+    const id = idOf(credentials)
+    const identity = credentials === null ? ANONYMOUS : identityOf(credentials)
+    const logIn = async (): Promise<void> => {
       this.#requireOpen()
-      client = await connect(token)
-      this.#requireOpen()
-      if (this.#entries.size >= clientsMax) this.#evict()
-      this.#entries.set(token, { client, router: createRouter(client), wasUsed: true })
-    } catch (thrown) {
-      await client?.close()
-      if (token !== null || !hasCode(thrown, 'SASL_AUTHENTICATION_FAILED')) throw thrown
-      throw new HttpError('UNAUTHORIZED', 'This cluster needs a token. Send "Authorization: Bearer <token>".')
-    } finally {
-      this.#loginSlots.give(1, '')
+      const client = await connect(credentials)
+      try {
+        this.#requireOpen()
+        if (this.#entries.size >= clientsMax && !this.#makeRoom(id, identity)) throw this.#fullError()
+        const share = this.#shareFor(identity)
+        this.#entries.set(id, { id, identity, share, client, router: createRouter(client), wasUsed: true })
+        this.#places.add(id, identity)
+      } catch (thrown) {
+        await client.close()
+        throw thrown
+      }
     }
+    try {
+      await this.#loginQueue.run({
+        caller: credentials === null ? ANONYMOUS : this.callerOf(credentials, sender),
+        logIn,
+        makeRoom: (among) => (among === 'all' ? this.#makeRoom(id, identity) : this.#evictIdle(identity[0])),
+      })
+      if (credentials !== null) this.#passwords.add(credentials)
+    } catch (thrown) {
+      if (!hasCode(thrown, 'SASL_AUTHENTICATION_FAILED')) throw thrown
+      if (credentials === null) this.#anonymousRefusedUntilMs = clock.monotonicMs() + ANONYMOUS_REFUSAL_MS
+      else this.#passwords.delete(credentials)
+      throw credentials === null ? anonymousError() : thrown
+    }
+  }
+
+  /** An end user keeps the share that it has, and otherwise gets the one that the fewest clients use. */
+  #shareFor([user, keys]: Identity): string {
+    if (keys === '') return user
+    const counts = new Map(
+      Array.from({ length: END_USER_SHARES_MAX }, (_, index) => [`${user}\n${index}`, 0]),
+    )
+    for (const { identity, share } of this.#entries.values()) {
+      if (identity[0] !== user || identity[1] === '') continue
+      if (identity[1] === keys) return share
+      counts.set(share, counts.get(share)! + 1)
+    }
+    return [...counts].reduce((least, next) => (next[1] < least[1] ? next : least))[0]
   }
 
   #requireOpen(): void {
@@ -110,13 +176,30 @@ export class TokenRouters {
     return [...this.#entries.values()].filter(({ router }) => !router.isIdle).length < readersMax
   }
 
-  #evict(): void {
-    for (const [token, { router }] of this.#entries) {
-      if (!router.isIdle) continue
-      this.#remove(token)
-      return
+  #makeRoom(id: string, identity: Identity): boolean {
+    if (this.#evictIdle(null)) return true
+    this.#places.add(id, identity)
+    const hasRoom = this.#displaceFor(id, identity)
+    this.#places.delete(id)
+    return hasRoom
+  }
+
+  /** @param user null for any */
+  #evictIdle(user: string | null): boolean {
+    for (const { id, identity, router } of this.#entries.values()) {
+      if (!router.isIdle || (user !== null && identity[0] !== user)) continue
+      this.#remove(id)
+      return true
     }
-    throw this.#fullError()
+    return false
+  }
+
+  /** Removes the oldest client of the caller who has the most, unless this caller has as many. That client finishes its writes first. */
+  #displaceFor(id: string, identity: Identity): boolean {
+    const largest = this.#places.largestShare(identity)
+    if (largest.has(id) || this.#closing.size >= this.#options.clientsMax) return false
+    this.#remove(largest.values().next().value!)
+    return true
   }
 
   #fullError(): HttpError {
@@ -124,9 +207,10 @@ export class TokenRouters {
     return new HttpError('BUSY', message)
   }
 
-  #remove(token: Token): void {
-    const { client, router } = this.#entries.get(token)!
-    this.#entries.delete(token)
+  #remove(id: string): void {
+    const { client, router } = this.#entries.get(id)!
+    this.#entries.delete(id)
+    this.#places.delete(id)
     const closing: Promise<unknown> = router
       .close()
       .then(() => client.close())
@@ -135,10 +219,16 @@ export class TokenRouters {
   }
 
   #sweep(): void {
-    for (const [token, entry] of this.#entries) {
-      if (!entry.wasUsed && entry.router.isIdle) this.#remove(token)
+    for (const [id, entry] of this.#entries) {
+      if (!entry.wasUsed && entry.router.isIdle) this.#remove(id)
       entry.wasUsed = !entry.router.isIdle
     }
     this.#sweepTimer = this.#options.clock.setTimer(SWEEP_INTERVAL_MS, () => this.#sweep())
   }
+}
+
+function anonymousError(): HttpError {
+  const message =
+    'This cluster needs a token. Send "Authorization: Bearer <token>", or a user and password with the scheme Basic.'
+  return new HttpError('UNAUTHORIZED', message)
 }

@@ -59,7 +59,7 @@ export const GATEWAY_METRICS: readonly GatewayMetric[] = [
     name: 'vltava_gateway_token_clients',
     type: 'gauge',
     labels: [],
-    help: 'Clients that the gateway keeps: one for each token, and one for all requests without a token. The limit is --max-tokens.',
+    help: 'Clients that the gateway keeps: one for each token or password, and one for all requests without either. The limit is --max-tokens.',
     samples: ({ tokens }) => [{ value: tokens.size }],
   },
   {
