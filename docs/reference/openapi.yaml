@@ -15,6 +15,7 @@ servers:
 security:
   - {}
   - bearer: []
+  - basic: []
 
 paths:
   /v1/topics/{topic}/records:
@@ -399,6 +400,10 @@ components:
       type: http
       scheme: bearer
       description: For a gateway of a cluster that requires authentication. A handler leaves this to its `authorize` function.
+    basic:
+      type: http
+      scheme: basic
+      description: For a gateway. The name and password of a user of the cluster, in UTF-8. A browser may send them only from a listed origin.
 
   parameters:
     Topic: { name: topic, in: path, required: true, schema: { type: string } }
