@@ -10,6 +10,9 @@ import { badRequest, type Call } from './request.ts'
 /** All that is used of a request's body. The gateway provides no more. */
 export type BodyReader = Pick<ReadableStreamDefaultReader<Uint8Array>, 'read' | 'cancel'>
 
+/** Rejects if the body may not go on. */
+type Admit = (bytes: number, isLate?: boolean) => Promise<void>
+
 /** What a write takes besides its body. It limits the number of small writes. */
 const WRITE_OVERHEAD_BYTES = 4096
 
@@ -22,43 +25,34 @@ const UNCHECKED_BODY = { maxBytes: 32 * 1024, maxMs: 100 } as const
 const PARSER_REMEDY =
   'Mount the handler before any body parser, and read only request.clone() in your own code.'
 
-/**
- * Stops at the first byte beyond the topic's limit.
- * @param requirePermission called unless the body is small and arrives at once
- */
+/** Stops at the first byte beyond the topic's limit. Calls `requirePermission` unless the body is small and arrives at once. */
 export async function readBody(
   call: Call<string | null>,
   requirePermission: () => Promise<void> = () => call.topic.requireWrite(call.key),
 ): Promise<Uint8Array> {
-  const { request, topic } = call
-  const { headers, bodyUsed } = request
+  const { headers, bodyUsed } = call.request
   const announcedBytes = Number(headers.get('content-length'))
   if ((headers.get('content-encoding') ?? 'identity').toLowerCase() !== 'identity')
     throw new HttpError('UNSUPPORTED_ENCODING', 'Send the body uncompressed, without Content-Encoding.')
-  let view = await topic.view()
+  let view = await call.topic.view()
   let permission: Promise<void> | undefined
-  const admit = async (bytes: number): Promise<void> => {
+  const admit: Admit = async (bytes, isLate = false) => {
     // The limit may have been raised a moment ago.
-    if (bytes > view.maxMessageBytes) view = await topic.freshView()
+    if (bytes > view.maxMessageBytes) view = await call.topic.freshView()
     if (bytes > view.maxMessageBytes) throw new HttpError('BODY_TOO_LARGE', tooLargeMessage(view))
-    permission ??= requirePermission()
+    if (isLate || bytes > UNCHECKED_BODY.maxBytes) permission ??= requirePermission()
     await permission
   }
-  const uncheckedBytes = Math.min(UNCHECKED_BODY.maxBytes, view.maxMessageBytes)
-  if (announcedBytes > uncheckedBytes) await admit(announcedBytes)
+  await admit(announcedBytes)
   if (bodyUsed) throw consumedError()
-  const body = await receive(call, uncheckedBytes, admit)
+  const body = await receive(call, admit)
   // Adapters turn a stream that a body parser has drained into an empty body, so only the headers show that something is missing.
   const mayBeDrained = call.isMounted && body.length === 0 && headers.has('transfer-encoding')
   if (body.length < announcedBytes || mayBeDrained) throw consumedError()
   return body
 }
 
-async function receive(
-  call: Call<string | null>,
-  uncheckedBytes: number,
-  admit: (bytes: number) => Promise<void>,
-): Promise<Uint8Array> {
+async function receive(call: Call<string | null>, admit: Admit): Promise<Uint8Array> {
   const { request, memory, budgets } = call
   const { clock } = call.topic.context.environment
   const reader: BodyReader | undefined = request.body?.getReader()
@@ -79,7 +73,7 @@ async function receive(
     const late = `The body did not arrive within ${REQUEST_TIMEOUT_MS / 1000} seconds.`
     const leftMs = REQUEST_TIMEOUT_MS - UNCHECKED_BODY.maxMs
     timer = clock.setTimer(leftMs, () => refuse(new HttpError('BODY_TIMED_OUT', late)))
-    admit(0).catch(refuse)
+    admit(0, true).catch(refuse)
   })
   budgets.uploads.add(upload)
   try {
@@ -87,7 +81,7 @@ async function receive(
     let length = 0
     for (let next = await reader?.read(); next?.done === false; next = await reader!.read()) {
       length += next.value.length
-      if (length > uncheckedBytes) await admit(length).catch(refuse)
+      await admit(length).catch(refuse)
       if (refusal !== null) break
       reserve(budgets.uploads, upload, next.value.length, clock)
       // Each part costs far more than its bytes, if a sender chooses one byte for each.

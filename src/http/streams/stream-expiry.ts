@@ -6,7 +6,6 @@
 import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
 import { equalBytes, toBase64Url } from '../../base/bytes.ts'
 import { RateLimitedLog } from '../../base/rate-limited-log.ts'
-import type { Client } from '../../client/client.ts'
 import { RetryLater } from '../../client/queues/retry-later.ts'
 import { bytes } from '../../client/typed/codec.ts'
 import type { TypedRecord } from '../../client/typed/record-decoder.ts'
@@ -31,8 +30,7 @@ const WORKER_OPTIONS = { from: 'beginning', shutdownTimeout: '5s' } as const
 const ISOLATION = { isolation: 'read_uncommitted' } as const
 
 /** No record can fail to be decoded. */
-const rawTopic = (client: Client, name: string): Topic<Uint8Array | null, Uint8Array> =>
-  client.topic(name, { key: bytes(), value: bytes(), tombstones: true })
+const RAW = { key: bytes(), value: bytes(), tombstones: true } as const
 
 type RawRecord = TypedRecord<Uint8Array | null, Uint8Array>
 
@@ -50,7 +48,7 @@ export class StreamExpiry {
   constructor(store: StreamStore) {
     const { client, context, name } = store.topic
     this.#store = store
-    this.#due = rawTopic(client, `expiry.${name}`)
+    this.#due = client.topic(`expiry.${name}`, RAW)
     this.#sleeper = new InterruptibleSleep(context.environment.clock)
     this.#log = new RateLimitedLog(context.environment)
     this.#running = this.#run()
@@ -90,16 +88,13 @@ export class StreamExpiry {
     // A misspelt name must not leave a topic for timers behind.
     await this.#store.topic.freshView(signal)
     await due.create({ queue: true, ifNotExists: true, signal })
-    const scheduler = rawTopic(client, name).consumeBatches(
-      `${due.name}.scheduler`,
-      (records) => this.#scheduleNew(records),
-      {
-        ...WORKER_OPTIONS,
-        maxBuffered: '2MiB',
-        consumer: { autoOffsetReset: 'earliest', ...ISOLATION },
-        signal,
-      },
-    )
+    const streams = client.topic(name, RAW)
+    const scheduler = streams.consumeBatches(`${due.name}.scheduler`, (batch) => this.#scheduleNew(batch), {
+      ...WORKER_OPTIONS,
+      maxBuffered: '2MiB',
+      consumer: { autoOffsetReset: 'earliest', ...ISOLATION },
+      signal,
+    })
     const eraser = due.work(`${due.name}.eraser`, (timer) => this.#check(timer), {
       ...WORKER_OPTIONS,
       ...ISOLATION,
@@ -127,8 +122,8 @@ export class StreamExpiry {
       // The first append passes too, and replaces the timer.
       if (state === null || state.count > 1 || state.tail !== undefined) continue
       const expiryMs = expiryMsOf({ state, timestampMs: record.timestampMs })
-      if (Number.isFinite(expiryMs) && this.#pathOf(record) !== null)
-        timers.push(this.#schedule(record, state.id, expiryMs))
+      if (this.#pathOf(record) === null) this.#skip(record, 'Its key is not the path of a stream.')
+      else if (Number.isFinite(expiryMs)) timers.push(this.#schedule(record, state.id, expiryMs))
     }
     await Promise.all(timers)
   }
@@ -151,9 +146,8 @@ export class StreamExpiry {
 
   async #check(job: RawRecord): Promise<void> {
     const id = job.value === null ? '' : this.#store.topic.context.environment.cpu.decodeUtf8(job.value)
-    if (!isStreamId(id)) return this.#skip(job, 'Its value is not the id of a stream.')
     const path = this.#pathOf(job)
-    if (path === null) return
+    if (path === null || !isStreamId(id)) return this.#skip(job, 'It lacks the path or the id of a stream.')
     try {
       const outcome = await this.#store.eraseIfExpired(path, id)
       if (outcome === 'erased') this.erasedCount++
@@ -170,14 +164,11 @@ export class StreamExpiry {
     }
   }
 
-  /** Skips a record whose key no request can name, and returns null. */
-  #pathOf(record: RawRecord): string | null {
+  /** null if no request can name the key. */
+  #pathOf({ key }: RawRecord): string | null {
     const { cpu } = this.#store.topic.context.environment
-    const { key } = record
     const path = key !== null && key.length <= LOOKUP_KEY_MAX_BYTES ? cpu.decodeUtf8(key) : ''
-    if (path !== '' && equalBytes(cpu.encodeUtf8(path), key!)) return path
-    this.#skip(record, 'Its key is not the path of a stream.')
-    return null
+    return path !== '' && equalBytes(cpu.encodeUtf8(path), key!) ? path : null
   }
 
   #skip({ topic, partition, offset }: RawRecord, detail: string): void {

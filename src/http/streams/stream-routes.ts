@@ -55,14 +55,13 @@ async function create(store: StreamStore, call: Call): Promise<Reply> {
 
 async function append(store: StreamStore, call: Call): Promise<Reply> {
   const wanted = parseAppend(call.request, await readWrite(call))
-  const { head, hasAppended } = await store
-    .write(call.key, (current) => decideAppend(current, wanted))
-    .catch((thrown: unknown) => {
-      // The official producers take every 409 for a gap, and repeat the request for ever unless its own sequence is the expected one.
-      if (wanted.producer !== null && thrown instanceof HttpError && HTTP_ERRORS[thrown.code] === 409)
-        thrown.headers['producer-expected-seq'] ??= String(wanted.producer[2])
-      throw thrown
-    })
+  const writing = store.write(call.key, (current) => decideAppend(current, wanted))
+  const { head, hasAppended } = await writing.catch((thrown: unknown) => {
+    // The official producers take every 409 for a gap, and repeat the request for ever unless its own sequence is the expected one.
+    if (wanted.producer !== null && thrown instanceof HttpError && HTTP_ERRORS[thrown.code] === 409)
+      thrown.headers['producer-expected-seq'] ??= String(wanted.producer[2])
+    throw thrown
+  })
   const headers = tailHeaders(head)
   const producer = wanted.producer && head.state.producers?.find(([id]) => id === wanted.producer![0])
   if (!producer) return { status: 204, headers, body: null }
@@ -79,8 +78,8 @@ async function remove(store: StreamStore, { request, key }: Call): Promise<Reply
 
 /** Checks that the topic can take the write, and returns its body. */
 async function readWrite(call: Call): Promise<Uint8Array> {
-  const { request, topic } = call
-  requireSupportedHeaders(request)
+  const { topic } = call
+  requireSupportedHeaders(call.request)
   if ((await topic.view()).isCompacted && (await topic.freshView()).isCompacted) {
     const message = `Topic "${topic.name}" is compacted, so it would keep only the last append of each stream. Use a topic without compaction.`
     throw new HttpError('NOT_A_STREAM', message)
