@@ -4,7 +4,9 @@ import { type Deferred, deferred } from '../../src/base/async/deferred.ts'
 import type { Client } from '../../src/client/client.ts'
 import type { Router } from '../../src/http/router.ts'
 import { createNodeClock } from '../../src/io/platform/node/node-clock.ts'
+import { createNodeHashing } from '../../src/io/platform/node/node-hashing.ts'
 import { VltavaError } from '../../src/model/errors.ts'
+import { oneStretchAtATime } from '../../src/server/gateway/caller-clients.ts'
 import { type Credentials, identityOf, idOf } from '../../src/server/gateway/credentials.ts'
 import { FairSet, FairTurns } from '../../src/server/gateway/fair-shares.ts'
 import { sourceOf } from '../../src/server/gateway/http-connections.ts'
@@ -31,7 +33,7 @@ describe('FairSet', () => {
     ['ax1 ay1 ay2 bx1', 'ax', 'ay1 ay2'],
     ['ax1 ay1 bx1', 'ay', 'ay1'],
   ])('%s, and %s asks -> the largest share is %s', (items, asking, expected) => {
-    expect([...setOf(items).largestShare([...asking])].join(' ')).toBe(expected)
+    expect([...setOf(items).largestShare(asking.split(''))].join(' ')).toBe(expected)
   })
 
   it('a caller with many inner names -> it gets no more turns than another', () => {
@@ -55,6 +57,8 @@ it('FairTurns: slow tasks hold all turns and the inner spare ones -> a new calle
 it.each([
   ['::ffff:10.0.0.1', '10.0.0.1', true],
   ['10.0.0.1', '10.0.0.2', false],
+  ['10.0.0.1:50000', '10.0.0.1', true],
+  ['[2001:db8::1]:50000', '2001:db8::1', true],
   ['2001:db8::1', '2001:db8::2:3', true],
   ['2001:db8::1', '2001:db8:0:1::1', false],
 ])('the addresses %s and %s -> one caller: %s', (one, other, isSame) => {
@@ -69,6 +73,21 @@ it.each<[Credentials, string, string]>([
   [{ token: 'no JWT' }, 'User:', ''],
 ])('the credentials %j -> user %s, keys "%s"', (credentials, user, keys) => {
   expect(identityOf(credentials)).toEqual([user, keys])
+})
+
+it('passwords to hash at the same time -> one at a time', async () => {
+  const ends: Deferred<Uint8Array>[] = []
+  const hashing = oneStretchAtATime({
+    ...createNodeHashing(),
+    stretch: () => ends[ends.push(deferred()) - 1]!.promise,
+  })
+  const params = { salt: new Uint8Array(1), iterations: 4_096 }
+  const [first] = ['a', 'b', 'c'].map((password) => hashing.stretch('SHA-256', password, params))
+  await settle()
+  expect(ends).toHaveLength(1)
+  ends[0]!.resolve(Uint8Array.of(7))
+  await settle()
+  expect([await first, ends.length]).toEqual([Uint8Array.of(7), 2])
 })
 
 describe('TokenRouters', () => {

@@ -168,6 +168,19 @@ describe("gateway: the brokers' limits on connections", () => {
     await Promise.all(flood)
   })
 
+  it('a user has all its connections -> an idle client of its own makes room, and a busy one does not', async () => {
+    const { own, bootstrap } = await startBehind('user', { 'max.connections.per.user': 1 })
+    const hook = createClient({ bootstrap, auth: { user: 'hook', password: PASSWORD }, log: null })
+    const scopes = [{ resource: 'topic', name: 'orders', access: 'read' }] as const
+    const { token } = await hook.admin.tokens
+      .create({ scopes, lifetimeMs: 900_000 })
+      .finally(() => hook.close())
+    expect(await post(HOOK, own)).toBe(200)
+    const events = await fetch(`${records('idle', own)}&offset=now&live=sse`, { headers: bearer(token) })
+    onTestFinished(() => events.body!.cancel())
+    expect([events.status, await post(HOOK, own)]).toEqual([200, 503])
+  })
+
   it("HTTP-12: one user's readers hold all connections of the gateway's address -> another user is served", async () => {
     const { own, client, bootstrap } = await startBehind('address', { 'max.connections.per.ip': 8 })
     await client.admin.users.create({ name: 'greedy', password: PASSWORD })

@@ -48,7 +48,7 @@ export function createCallerConnector({ bootstrap, tls }: ClusterConnection): Co
 }
 
 /** As on a broker: PBKDF2 runs on the thread pool, and DNS lookups and file reads need the rest of it. */
-function oneStretchAtATime(hashing: Hashing): Hashing {
+export function oneStretchAtATime(hashing: Hashing): Hashing {
   // The turns for logins and the places for clients bound this queue.
   const queue = new SerialExecutor(Number.POSITIVE_INFINITY)
   return { ...hashing, stretch: (...args) => queue.run(() => hashing.stretch(...args)) }

@@ -24,9 +24,10 @@ export interface HttpConnection {
   idleTimer: Timer | null
 }
 
-/** An IP address as the name of a caller. One IPv6 host can use any address of its /64 network. */
+/** An IP address as the name of a caller. One IPv6 host can use any address of its /64 network. Some proxies add a port. */
 export function sourceOf(address: string): string {
-  const ip = canonicalIp(address) ?? address
+  const host = /^\[(.*)\]/.exec(address)?.[1] ?? address.replace(/^([\d.]+):\d+$/, '$1')
+  const ip = canonicalIp(host) ?? host
   return ip.includes(':') ? networkBits(`${ip}/64`) : ip
 }
 

@@ -44,7 +44,7 @@ export interface Arrival {
   /** false if the request has got no place. The handler must then respond at once. */
   readonly isAdmitted: boolean
   /** Moves the request to the share of another caller, as after a login. */
-  countFor(caller: Caller): void
+  readonly countFor: (caller: Caller) => void
 }
 
 export interface HttpListenerOptions {

@@ -16,7 +16,7 @@ const PACING = { pauseMs: 100, durationMs: 2_000 } as const
 
 /** The brokers refuse a connection with SERVER_BUSY, and the client wraps that error. Only its text tells the limit. */
 const LIMIT_PATTERN =
-  /max\.connections\.per\.(ip|user)|connection[._]creation[._]rate|as many connections of clients/
+  /or raise (?:max\.connections\.per\.(ip|user)|[\w.]*creation[._]rate)|as many connections of clients/
 
 export interface LoginQueueOptions {
   readonly clock: Clock

@@ -25,7 +25,7 @@ const END_USER_SHARES_MAX = 16
 /** How long requests without credentials get their 401 without a new connection to a broker. */
 const ANONYMOUS_REFUSAL_MS = 1_000
 
-const ANONYMOUS: Identity = ['anonymous', '']
+const ANONYMOUS = ['anonymous', ''] as const
 
 /** The address of the connection, and the address that a proxy has added to X-Forwarded-For, if any. */
 export type Sender = readonly [source: string, forwardedFor: string]
