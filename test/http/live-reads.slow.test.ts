@@ -149,6 +149,28 @@ describe('live reads', () => {
       expect(served.slice(0, 2)).toEqual(['ada', 'bob'])
     }))
 
+  it('HTTP-12: 30 readers of a backlog wait for their reads -> a small read of the same caller passes them', () =>
+    playHttp({}, async ({ gateway, sleep, timed }) => {
+      const one = gateway()
+      const caller = { cookie: 'ada' }
+      await Promise.all([one.put(S, 'small'), one.put(`${S}-large`)])
+      for (const _ of range(3)) await one.post(`${S}-large`, 'x'.repeat(300_000))
+      const open = () => one.open('GET', `${S}-large?offset=-1&live=sse`, undefined, caller)
+      const responses = await Promise.all(range(30).map(open))
+      const reads = tap(read)
+      for (const _ of range(31))
+        reads.next.push(async (send, { from }) => {
+          if (from.type === 'place') await sleep(1_000)
+          return await send()
+        })
+      const readers = responses.map((response) => new EventReader(response))
+      await sleep(100)
+      const [{ text }, tookMs] = await timed(one.get(S, caller))
+      expect([text, tookMs < 100]).toEqual(['small', true])
+      await sleep(10_000)
+      expect(new Set(readers.map(({ data }) => data.join('').length))).toEqual(new Set([900_000]))
+    }))
+
   it('HTTP-12: a reader pauses while more flows than the buffer holds -> it catches up from the log; one that stops is cut off', () =>
     playHttp({}, async ({ gateway, sleep }) => {
       const one = gateway({ maxLiveReaders: 3 })

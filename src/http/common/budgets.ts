@@ -24,8 +24,11 @@ export const LIVE_READERS_DEFAULT = 10_000
  */
 const MEMORY = { max: 32 * MIB, callerMax: 26 * MIB } as const
 
-/** Reads in flight to one leader. A quota or a silent leader can hold each of them for seconds. */
-const READS_PER_LEADER = { max: 60, callerMax: 12 } as const
+/**
+ * Reads in flight to one leader. A quota or a silent leader can hold each of them for seconds. The readers of a backlog have turns of
+ * their own, so that a small read does not wait for them even if both have the same caller.
+ */
+const READS_PER_LEADER = { fresh: { max: 60, callerMax: 12 }, backlog: { max: 20, callerMax: 4 } } as const
 
 const WAIT_MAX_MS = REQUEST_TIMEOUT_MS / 2
 
@@ -192,15 +195,16 @@ export class Budgets {
   /** The oldest comes first. */
   readonly uploads = new Set<Upload>()
   readonly liveReaders: LivePlaces
-  readonly #readsByLeader = new Map<NodeId | null, Budget>()
+  readonly #readsByLeader = new Map<string, Budget>()
 
   constructor(maxLiveReaders: number) {
     this.liveReaders = new LivePlaces(maxLiveReaders)
   }
 
-  readsAt(leader: NodeId | null): Budget {
-    const reads = this.#readsByLeader.get(leader) ?? new Budget(READS_PER_LEADER, 'reads in progress')
-    this.#readsByLeader.set(leader, reads)
+  readsAt(leader: NodeId | null, kind: keyof typeof READS_PER_LEADER): Budget {
+    const name = `${leader}/${kind}`
+    const reads = this.#readsByLeader.get(name) ?? new Budget(READS_PER_LEADER[kind], 'reads in progress')
+    this.#readsByLeader.set(name, reads)
     return reads
   }
 }

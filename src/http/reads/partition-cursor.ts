@@ -39,6 +39,7 @@ export class PartitionCursor {
   #feed: Feed | null = null
   #listener: () => void = () => {}
   #isAtEnd = false
+  #hasBacklog = false
   #wasUncovered = false
 
   constructor(services: ReadServices, address: CursorAddress, position: PartitionCursor['position']) {
@@ -63,6 +64,7 @@ export class PartitionCursor {
     const page = await memory.read(read, bytesOf, this.address.topic.context.environment.clock)
     this.position = page.end
     this.#isAtEnd = page.isAtEnd
+    this.#hasBacklog = !page.isAtEnd
     return page
   }
 
@@ -104,9 +106,14 @@ export class PartitionCursor {
     // The metadata is stale, or the offset is forged. That can take the whole timeout, so it is settled without a turn.
     if (typeof from !== 'string' && known !== undefined && from.leaderEpoch > known.leaderEpoch)
       await topic.client.read({ ...range, limit: 1 })
-    const turns = this.#services.budgets.readsAt(known?.leader ?? null)
+    const turns = this.#services.budgets.readsAt(
+      known?.leader ?? null,
+      this.#hasBacklog ? 'backlog' : 'fresh',
+    )
     await turns.take(1, caller, environment.clock)
     try {
+      // Node goes on reading a socket while data arrives, so a chain of large reads would keep the event loop from other requests.
+      if (this.#hasBacklog) await new Promise<void>((resolve) => environment.clock.afterPendingIo(resolve))
       const result = await topic.client.read({ ...range, limit: READ_RECORDS_MAX, maxBytes: readBytes })
       const { records, nextOffset: offset, leaderEpoch = -1 } = result
       if (parseToken(result.token).some((position) => position.topic.topicId !== this.address.topicId))

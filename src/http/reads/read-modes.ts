@@ -104,7 +104,7 @@ export class ReadModes {
       }
     }
     const isJson = eventEncodingOf(source.contentType) === 'json'
-    return { ...page, data: parts.length === 1 ? parts[0]! : joinData(parts, isJson) }
+    return { ...page, data: joinData(parts, isJson) }
   }
 
   async #longPoll(request: Request, offset: string, live: LiveRead, cursor: string): Promise<Reply> {

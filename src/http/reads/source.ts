@@ -45,7 +45,7 @@ export function padOffset(offset: number): string {
 
 /** The data of a page. JSON parts are the texts of arrays that are not empty, and become one array. */
 export function joinData(parts: readonly Uint8Array[], isJson: boolean): Uint8Array | null {
-  if (parts.length === 0) return null
+  if (parts.length <= 1) return parts[0] ?? null
   if (!isJson) return concatBytes(parts)
   const joined = new Uint8Array(parts.reduce((sum, { length }) => sum + length - 1, 1))
   let at = 0

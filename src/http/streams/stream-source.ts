@@ -78,7 +78,7 @@ class StreamSource implements Source {
     this.#latest = head.state
     this.#position = start
     this.#isKnownAtEnd = start !== null && formatOffset(start) === formatOffset(tailOf(head))
-    // Otherwise each reconnection would search all that the partition has received since the stream's last append.
+    // The get has shown that no record follows, so the reader needs no read of the log before it waits.
     if (this.#isKnownAtEnd) cursor.skipToEnd(head.committed)
   }
 
