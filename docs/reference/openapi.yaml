@@ -284,6 +284,12 @@ paths:
       operationId: createStream
       summary: Create a stream
       parameters:
+        - {
+            name: If-None-Match,
+            in: header,
+            description: Respond with 412 if the stream exists.,
+            schema: { type: string, const: "*" },
+          }
         - $ref: "#/components/parameters/StreamClosed"
         - {
             name: Stream-TTL,
@@ -318,6 +324,7 @@ paths:
         "404": { $ref: "#/components/responses/NotFound" }
         "408": { $ref: "#/components/responses/BodyTimedOut" }
         "409": { $ref: "#/components/responses/Conflict" }
+        "412": { $ref: "#/components/responses/ConditionFailed" }
         "413": { $ref: "#/components/responses/TooLarge" }
         "415": { $ref: "#/components/responses/UnsupportedEncoding" }
         "500": { $ref: "#/components/responses/Failed" }
@@ -327,7 +334,7 @@ paths:
     post:
       operationId: appendToStream
       summary: Append to a stream, or close it
-      description: The three Producer headers come together, and make the request safe to repeat.
+      description: The three Producer headers come together, and make the request safe to repeat. A Stream-TTL or Stream-Expires-At that is not the stream's gets a 409.
       parameters:
         - $ref: "#/components/parameters/StreamClosed"
         - { name: Producer-Id, in: header, schema: { type: string, minLength: 1, maxLength: 128 } }
@@ -611,7 +618,9 @@ components:
       headers:
         Stream-Next-Offset: { $ref: "#/components/headers/StreamNextOffsetOptional" }
         Stream-Closed: { $ref: "#/components/headers/StreamClosed" }
-        Producer-Expected-Seq: { schema: { type: integer, minimum: 0 } }
+        Producer-Expected-Seq:
+          description: The next sequence after a gap. In any other conflict, the sequence of the request.
+          schema: { type: integer, minimum: 0 }
         Producer-Received-Seq: { schema: { type: integer, minimum: 0 } }
       content:
         application/json:
@@ -642,7 +651,7 @@ components:
               code: { enum: [CONDITION_FAILED] }
               definite: { const: true }
     TooLarge:
-      description: The body exceeds the topic's max.message.bytes, or has over 10,000 lines.
+      description: The body, with its key and headers, exceeds the topic's max.message.bytes, or has over 10,000 lines.
       content:
         application/json:
           schema:

@@ -258,10 +258,11 @@ describe('the OpenAPI file', () => {
     // Streams.
     const producer = (epoch: number, seq: number, more = {}): Options =>
       sent({ 'producer-id': 'p', 'producer-epoch': `${epoch}`, 'producer-seq': `${seq}`, ...more })
-    await call(201, 'PUT chats/streams/kept')
+    await call(201, 'PUT chats/streams/kept', { headers: { 'if-none-match': '*' } })
     for (const status of [201, 200])
       await call(status, 'PUT chats/streams/a/b', sent({ 'stream-ttl': '3600' }))
     await call(409, 'PUT chats/streams/a/b')
+    await call(412, 'PUT chats/streams/a/b', sent({ 'if-none-match': '*' }))
     for (const status of [200, 204])
       await call(status, 'POST chats/streams/a/b', producer(1, 0, { 'stream-seq': 'a' }))
     await call(403, 'POST chats/streams/a/b', producer(0, 0))
@@ -338,9 +339,12 @@ describe('the OpenAPI file', () => {
       if (requestBody === undefined) continue
       await call(413, line, { body: 'a'.repeat(5_000) })
       await call(415, line, sent({ 'content-encoding': 'gzip' }))
-      // The handler sets the timer of a body just before it reads.
+      // The handler sets the timer of a body just before it reads. That checks the permission, and sets the timer that ends the wait.
       const timers = vi.spyOn(contextOf(client).environment.clock, 'setTimer')
-      const late = new ReadableStream({ pull: () => timers.mock.lastCall![1]() }, { highWaterMark: 0 })
+      const pull = (): void => {
+        for (let count = 0; count < 2; count++) timers.mock.lastCall![1]()
+      }
+      const late = new ReadableStream({ pull }, { highWaterMark: 0 })
       await call(408, line, { body: late }).finally(() => timers.mockRestore())
     }
     expect({ unseen: [...unseen], unused: [...unused] }).toEqual({ unseen: [], unused: [] })

@@ -65,6 +65,13 @@ export const CLAIMS: Claims = {
       await expect.poll(() => sources[0]!.readyState, { timeout: 60_000 }).toBe(EventSource.CLOSED)
       expect(shown).toBe('Dobrý den')
     },
+    'Use the clients of Durable Streams': async ({ client, run }) => {
+      const url = `${await served(client, 'streams', 'streams')}/streams/export`
+      const rows = Array.from({ length: 3_000 }, (_, row) => ({ row, text: 'x'.repeat(1_000) }))
+      const sample = await run({ globals: { fetch } })
+      await sample.call('writeRows', url, rows)
+      expect(await sample.call('readRows', url)).toEqual(rows)
+    },
     Express: { runBy: 'test/http/frameworks.slow.test.ts' },
     Fastify: { runBy: 'test/http/frameworks.slow.test.ts' },
     'Add it to your server': async ({ client, run }) => {
