@@ -172,9 +172,8 @@ describe("gateway: the brokers' limits on connections", () => {
     const { own, bootstrap } = await startBehind('user', { 'max.connections.per.user': 1 })
     const hook = createClient({ bootstrap, auth: { user: 'hook', password: PASSWORD }, log: null })
     const scopes = [{ resource: 'topic', name: 'orders', access: 'read' }] as const
-    const { token } = await hook.admin.tokens
-      .create({ scopes, lifetimeMs: 900_000 })
-      .finally(() => hook.close())
+    const { token } = await hook.admin.tokens.create({ scopes, lifetimeMs: 900_000 })
+    await hook.close()
     expect(await post(HOOK, own)).toBe(200)
     const events = await fetch(`${records('idle', own)}&offset=now&live=sse`, { headers: bearer(token) })
     onTestFinished(() => events.body!.cancel())
