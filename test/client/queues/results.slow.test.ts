@@ -307,7 +307,7 @@ describe('a worker with results', () => {
   it.each([
     ['nothing', () => undefined, 'tombstones: true'],
     ['an invalid value', () => 7, 'expected a string'],
-    ['too much', () => 'x'.repeat(2_000_000), 'cannot be stored'],
+    ['too much', () => 'x'.repeat(5_000_000), 'cannot be stored'],
   ])('the handler returns %s -> a dead letter without a retry', (_, handler, part) =>
     run(async ({ jobs, results, result }) => {
       // @ts-expect-error the handler must return a string
