@@ -76,6 +76,7 @@ describe('the official client: writing', () => {
     [10_000, 200],
     [10_000, 800],
     [8, 900_000],
+    [2, 4_190_000],
   ])(
     'its producer, with %i messages of %i bytes -> all, once and in order, in every mode of reading',
     async (count, bytes) => {
@@ -172,7 +173,7 @@ describe('the official client: reading', () => {
     const isPolling = deferred<void>()
     const etags: (string | null)[] = []
     const watching: typeof fetch = async (url, init) => {
-      const isPoll = String(url).includes('live=long-poll')
+      const isPoll = new Request(url).url.includes('live=long-poll')
       if (isPoll) isPolling.resolve()
       const response = await fetch(url, init)
       if (isPoll) etags.push(response.headers.get('etag'))

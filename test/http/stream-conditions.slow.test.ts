@@ -10,7 +10,7 @@ describe('the conditions of a write to a stream', () => {
       const [one, other] = [gateway(), gateway()]
       const headers = { ...NEW, 'stream-ttl': '5' }
       const results = await Promise.all([one.put(S, 'a', headers), other.put(S, 'b', headers)])
-      expect(results.map(({ status }) => status).sort()).toEqual([201, 412])
+      expect(results.map(({ status }) => status).sort((a, b) => a - b)).toEqual([201, 412])
       expect(await one.put(S, '1', { ...NEW, ...JSON_BODY })).toMatchObject({
         status: 412,
         code: 'CONDITION_FAILED',
