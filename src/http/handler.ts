@@ -159,7 +159,8 @@ function toWebStream(body: StreamedBody): ReadableStream<Uint8Array> {
     }
     hasStarted = true
     const write = (chunk: string | Uint8Array): boolean => {
-      controller.enqueue(typeof chunk === 'string' ? UTF8.encode(chunk) : chunk)
+      // Other readers may share these bytes, and the server may detach the buffer of a chunk.
+      controller.enqueue(typeof chunk === 'string' ? UTF8.encode(chunk) : new Uint8Array(chunk))
       return false
     }
     body.start({ write, end: () => controller.close(), fail: (error) => controller.error(error) })

@@ -98,7 +98,7 @@ export class Router {
     this.#feeds = new Feeds(shared.feedBuffer)
     this.#log = options.log ?? new RateLimitedLog(environment)
     this.#reads = new ReadModes({ environment, longPollMs, log: this.#log })
-    const services = { budgets, feeds: this.#feeds }
+    const services = { budgets, feeds: this.#feeds, readsInFlight: new Map() }
     this.#recordMethods = recordMethods(this.#reads, services, options)
     this.#keyMethods = keyMethods(options)
     for (const [name, format] of topics === 'all' ? [] : topics)

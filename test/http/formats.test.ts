@@ -3,6 +3,7 @@ import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { HTTP_ERRORS, toFailure } from '../../src/http/common/reply.ts'
 import { Feed, FeedBuffer } from '../../src/http/reads/feed.ts'
+import { PartitionCursor } from '../../src/http/reads/partition-cursor.ts'
 import { encodePage } from '../../src/http/reads/server-sent-events.ts'
 import { parseCreate } from '../../src/http/streams/stream-requests.ts'
 import { formatState, parseState } from '../../src/http/streams/stream-state.ts'
@@ -19,6 +20,11 @@ it('HTTP-02: every error of the client -> a write that may be stored is 504, and
     expect(toFailure(new VltavaError(code, 'x', { definite: true }), true).status).not.toBe(504)
   }
   expect(toFailure(new TypeError('x'), true)).toMatchObject({ status: 500, definite: false })
+})
+
+it("HTTP-12: a reader's key is a view into Node's pool -> the cursor keeps only a copy", () => {
+  const { key } = new PartitionCursor({} as never, { key: Buffer.from('ada') } as never, 'end').address
+  expect([[...key!], key!.buffer.byteLength]).toEqual([[97, 100, 97], 3])
 })
 
 it('the reference -> has each code of HTTP with its status', () => {
@@ -131,16 +137,23 @@ describe('a feed', () => {
     expect([offsets(feed, at(10)), offsets(feed, at(11))]).toEqual([undefined, [11]])
   })
 
-  it('HTTP-12: other feeds fill the buffer -> it drops its records, and still covers a reader that has them', () => {
-    const buffer = new FeedBuffer()
-    const [quiet, busy] = [new Feed(null, at(0), buffer), new Feed(null, at(0), buffer)]
-    quiet.add([record(3)], 0, at(9))
-    for (let i = 0; i < 9; i++) busy.add([record(i, new Uint8Array(1 << 20))], i, at(i + 1))
-    expect([
-      offsets(quiet, at(3)),
-      offsets(quiet, at(4)),
-      offsets(busy, at(0)),
-      offsets(busy, at(7)),
-    ]).toEqual([undefined, [], undefined, [7]])
-  })
+  it.each([
+    { quietBytes: 1, busyBytes: 8_000, kept: undefined },
+    { quietBytes: 20_000, busyBytes: 100_000, kept: undefined },
+    { quietBytes: 1, busyBytes: 100_000, kept: [3] },
+  ])(
+    'HTTP-12: records of $busyBytes bytes fill the buffer -> it drops the oldest of their kind, and still covers a reader that has them',
+    ({ quietBytes, busyBytes, kept }) => {
+      const buffer = new FeedBuffer()
+      const [quiet, busy] = [new Feed(null, at(0), buffer), new Feed(null, at(0), buffer)]
+      quiet.add([record(3, new Uint8Array(quietBytes))], 0, at(9))
+      for (let i = 0; i < 300; i++) busy.add([record(i, new Uint8Array(busyBytes))], i, at(i + 1))
+      expect([
+        offsets(quiet, at(3)),
+        offsets(quiet, at(4)),
+        offsets(busy, at(0)),
+        offsets(busy, at(298)),
+      ]).toEqual([kept, [], undefined, [298, 299]])
+    },
+  )
 })

@@ -3,7 +3,7 @@ import { Client } from '../../src/client/client.ts'
 import { fetch, read } from '../../src/formats/protocol/fetch.ts'
 import { getKeys } from '../../src/formats/protocol/keys/key-apis.ts'
 import { range, tap } from '../client/keys/stage.ts'
-import { CLOSE, EventReader, playHttp, RECORDS } from './stage.ts'
+import { CLOSE, EventReader, JSON_BODY, playHttp, RECORDS } from './stage.ts'
 
 const S = 't/streams/s'
 
@@ -101,7 +101,7 @@ describe('live reads', () => {
       const readers = await Promise.all(paths.map((path) => one.listen(path)))
       const stays = (_: unknown, i: number) => i % 64 === 0
       await sleep(1_000)
-      await Promise.all(readers.map((reader, i) => stays(reader, i) || reader.cancel()))
+      await Promise.all(readers.filter((reader, i) => !stays(reader, i)).map((reader) => reader.cancel()))
       await sleep(16_000)
       const fetches = tap(fetch)
       for (const path of paths.filter(stays)) await one.post(path, 'a')
@@ -169,6 +169,63 @@ describe('live reads', () => {
       expect([text, tookMs < 100]).toEqual(['small', true])
       await sleep(10_000)
       expect(new Set(readers.map(({ data }) => data.join('').length))).toEqual(new Set([900_000]))
+    }))
+
+  it('HTTP-12: 100 readers of one stream come back together, at two offsets -> they share two reads, and each gets its own rest', () =>
+    playHttp({}, async ({ gateway, sleep }) => {
+      const one = gateway()
+      const offsets = [(await one.put(S, 'a')).offset, (await one.post(S, 'b')).offset]
+      await one.post(S, 'c')
+      const reads = tap(read)
+      const readers = await Promise.all(range(100).map((i) => one.listen(S, offsets[i % 2])))
+      await sleep(100)
+      expect(readers.map(({ data }) => data.join(''))).toEqual(range(100).map((i) => ['bc', 'c'][i % 2]))
+      expect(reads.requests).toHaveLength(2)
+    }))
+
+  it('HTTP-04: a read begins after an append, while an older read of the same offset is in flight -> it has that append', () =>
+    playHttp({}, async ({ gateway, sleep }) => {
+      const one = gateway()
+      await one.put(S, 'a')
+      tap(read).next.push(async (send) => {
+        const response = await send()
+        await sleep(1_000)
+        return response
+      })
+      const older = one.get(S)
+      await sleep(100)
+      await one.post(S, 'b')
+      expect([(await one.get(S)).text, (await older).text]).toEqual(['ab', 'a'])
+    }))
+
+  it.each([
+    ['one line', `"${'é'.repeat(100_000)}"`],
+    ['several lines', `{\n"text": "${'é'.repeat(100_000)}"\r}`],
+  ])('HTTP-07: a long JSON message of %s -> its events are those of a short one', (_, text) =>
+    playHttp({}, async ({ gateway }) => {
+      const one = gateway()
+      const { offset } = await one.put(S, text, { ...JSON_BODY, ...CLOSE })
+      const reader = await one.listen(S)
+      await reader.ended
+      expect(reader.text.startsWith('retry:250\nevent: data\n')).toBe(true)
+      expect(reader.events.map(({ event, id }) => [event, id])).toEqual([
+        ['data', offset],
+        ['control', `${offset}~end`],
+      ])
+      expect(JSON.parse(reader.data[0]!)).toEqual([JSON.parse(text)])
+    }),
+  )
+
+  it("HTTP-07: a server detaches the buffers of one reader's chunks -> that reader and another get all data", () =>
+    playHttp({}, async ({ gateway }) => {
+      const one = gateway()
+      const text = 'x'.repeat(200_000)
+      await one.put(S, text)
+      const responses = await Promise.all([one.open('GET', S), one.open('GET', S)])
+      let sizeBytes = 0
+      for await (const chunk of responses[0].body!)
+        sizeBytes += structuredClone(chunk, { transfer: [chunk.buffer] }).length
+      expect([sizeBytes, (await responses[1].text()) === text]).toEqual([text.length, true])
     }))
 
   it('HTTP-12: a reader pauses while more flows than the buffer holds -> it catches up from the log; one that stops is cut off', () =>

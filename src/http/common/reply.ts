@@ -22,9 +22,11 @@ export interface StreamedBody {
   cancel(): void
 }
 
+export type BodyPart = string | Uint8Array
+
 export interface BodySink {
   /** Returns false if it takes no more until `resume`. */
-  write(chunk: string | Uint8Array): boolean
+  write(chunk: BodyPart): boolean
   end(): void
   fail(error: Error): void
 }

@@ -7,7 +7,7 @@ import { type BodyListener, PacedBody } from './response-body.ts'
 import {
   type EventEncoding,
   encodeFailure,
-  encodePage,
+  encodeParts,
   eventEncodingOf,
   KEEP_ALIVE_COMMENT,
   RETRY_FIELD,
@@ -60,13 +60,14 @@ export class EventStream implements PageListener, BodyListener {
       page.isClosed ||
       (page.isUpToDate && !this.#isSentUpToDate) ||
       (isDue && page.nextOffset !== this.#sentOffset)
-    const text = isNews ? encodePage(page, this.encoding, this.#cursor) : isDue ? KEEP_ALIVE_COMMENT : ''
+    const parts = isNews ? encodeParts(page, this.encoding, this.#cursor) : isDue ? [KEEP_ALIVE_COMMENT] : []
     if (isDue) this.#keepAliveAtMs = nowMs + KEEP_ALIVE_MS
     if (isNews) {
       this.#sentOffset = page.nextOffset
       this.#isSentUpToDate = page.isUpToDate
     }
-    this.body.send(this.#opening === null ? text : RETRY_FIELD + text, isLast)
+    if (this.#opening !== null) parts[0] = RETRY_FIELD + (parts[0] as string)
+    this.body.send(parts, isLast)
     this.#opening?.resolve()
     this.#opening = null
   }
@@ -77,10 +78,8 @@ export class EventStream implements PageListener, BodyListener {
       this.#opening.reject(thrown)
     } else {
       // Once the reader has left, its client may be closed, which is no failure.
-      this.body.send(
-        this.#hasEnded ? '' : encodeFailure(toLoggedFailure(this.#services.log, thrown, false)),
-        true,
-      )
+      const failure = this.#hasEnded ? null : toLoggedFailure(this.#services.log, thrown, false)
+      this.body.send(failure === null ? [] : [encodeFailure(failure)], true)
     }
   }
 

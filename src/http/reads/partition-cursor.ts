@@ -1,5 +1,6 @@
 // One reader's position in one partition. It reads the log until it reaches the end, and from then on the feed, if that covers it.
 import { parseToken } from '../../client/common/token.ts'
+import type { ReadOptions } from '../../client/session/read-options.ts'
 import type { EpochPosition } from '../../model/errors.ts'
 import { type Budgets, type Reservation, SMALL_PAGE_BYTES } from '../common/budgets.ts'
 import { HttpError } from '../common/reply.ts'
@@ -18,6 +19,8 @@ const RECORD_TEXT_BYTES = 100
 export interface ReadServices {
   readonly budgets: Budgets
   readonly feeds: Feeds
+  /** Those of one client, so that its permissions apply to every reader that shares one. */
+  readonly readsInFlight: Map<unknown, Promise<RecordPage>>
 }
 
 export interface CursorAddress extends PartitionAddress {
@@ -44,7 +47,8 @@ export class PartitionCursor {
 
   constructor(services: ReadServices, address: CursorAddress, position: PartitionCursor['position']) {
     this.position = position
-    this.address = address
+    // Node encodes a short text into a shared pool, all of which a waiting reader would keep in memory.
+    this.address = { ...address, key: address.key && new Uint8Array(address.key) }
     this.#services = services
   }
 
@@ -106,21 +110,30 @@ export class PartitionCursor {
     // The metadata is stale, or the offset is forged. That can take the whole timeout, so it is settled without a turn.
     if (typeof from !== 'string' && known !== undefined && from.leaderEpoch > known.leaderEpoch)
       await topic.client.read({ ...range, limit: 1 })
-    const turns = this.#services.budgets.readsAt(
-      known?.leader ?? null,
-      this.#hasBacklog ? 'backlog' : 'fresh',
-    )
+    const { budgets, readsInFlight } = this.#services
+    const turns = budgets.readsAt(known?.leader ?? null, this.#hasBacklog ? 'backlog' : 'fresh')
     await turns.take(1, caller, environment.clock)
+    // Readers of one stream that come back together share a read. `after` names the stream and the last record that they need.
+    const name = after === undefined ? this : JSON.stringify([after, from, readBytes])
+    const shared = readsInFlight.get(name)
     try {
-      // Node goes on reading a socket while data arrives, so a chain of large reads would keep the event loop from other requests.
-      if (this.#hasBacklog) await new Promise<void>((resolve) => environment.clock.afterPendingIo(resolve))
-      const result = await topic.client.read({ ...range, limit: READ_RECORDS_MAX, maxBytes: readBytes })
-      const { records, nextOffset: offset, leaderEpoch = -1 } = result
-      if (parseToken(result.token).some((position) => position.topic.topicId !== this.address.topicId))
-        throw offsetGone(`Topic "${topic.name}" was created again or restored.`)
-      return { records, end: { offset, leaderEpoch }, isAtEnd: offset >= result.highWatermark }
+      if (shared !== undefined) return shared
+      readsInFlight.set(name, this.#send({ ...range, limit: READ_RECORDS_MAX, maxBytes: readBytes }))
+      return await readsInFlight.get(name)!.finally(() => readsInFlight.delete(name))
     } finally {
       turns.give(1, caller)
     }
+  }
+
+  async #send(options: ReadOptions): Promise<RecordPage> {
+    const { topic, topicId } = this.address
+    // Node goes on reading a socket while data arrives, so a chain of large reads would keep the event loop from other requests.
+    if (this.#hasBacklog)
+      await new Promise<void>((resolve) => topic.context.environment.clock.afterPendingIo(resolve))
+    const result = await topic.client.read(options)
+    const { records, nextOffset: offset, leaderEpoch = -1 } = result
+    if (parseToken(result.token).some((position) => position.topic.topicId !== topicId))
+      throw offsetGone(`Topic "${topic.name}" was created again or restored.`)
+    return { records, end: { offset, leaderEpoch }, isAtEnd: offset >= result.highWatermark }
   }
 }

@@ -2,7 +2,7 @@
 import type { Timer } from '../../base/clock.ts'
 import type { ClientEnvironment } from '../../client/common/client-options.ts'
 import { type Reservation, SMALL_PAGE_BYTES } from '../common/budgets.ts'
-import type { BodySink, Reply, StreamedBody } from '../common/reply.ts'
+import type { BodyPart, BodySink, Reply, StreamedBody } from '../common/reply.ts'
 
 const CHUNK_BYTES = 64 * 1024
 
@@ -28,7 +28,7 @@ export function bodyOf(
     return new Uint8Array(bytes)
   }
   const body = new PacedBody(memory, environment, null)
-  body.send(bytes, true)
+  body.send([bytes], true)
   return body
 }
 
@@ -37,7 +37,7 @@ export class PacedBody implements StreamedBody {
   readonly #environment: ClientEnvironment
   readonly #listener: BodyListener | null
   #sink: BodySink | null = null
-  #unsent: string | Uint8Array = ''
+  #unsent: BodyPart[] = []
   #isLast = false
   #hasEnded = false
   /** Set while the sink takes no more. */
@@ -50,15 +50,16 @@ export class PacedBody implements StreamedBody {
   }
 
   /** Call it again only after `onSent`. The reservation is free by then. */
-  send(data: string | Uint8Array, isLast: boolean): void {
+  send(parts: readonly BodyPart[], isLast: boolean): void {
     if (this.#hasEnded) {
       this.#memory.resize(0)
       return
     }
-    const isLongText = typeof data === 'string' && data.length > CHUNK_BYTES
-    this.#unsent = isLongText ? this.#environment.cpu.encodeUtf8(data) : data
+    this.#unsent = parts.map((part) =>
+      typeof part === 'string' && part.length > CHUNK_BYTES ? this.#environment.cpu.encodeUtf8(part) : part,
+    )
     this.#isLast = isLast
-    this.#memory.resize(this.#unsent.length)
+    this.#memory.resize(this.#unsent.reduce((sum, { length }) => sum + length, 0))
     this.#flush()
   }
 
@@ -80,7 +81,7 @@ export class PacedBody implements StreamedBody {
     this.#hasEnded = true
     this.#stallTimer?.cancel()
     this.#stallTimer = null
-    this.#unsent = ''
+    this.#unsent = []
     this.#memory.resize(0)
     this.#listener?.onEnd()
   }
@@ -89,9 +90,9 @@ export class PacedBody implements StreamedBody {
     const sink = this.#sink
     let takesMore = sink !== null
     while (takesMore && this.#unsent.length > 0) {
-      const data = this.#unsent
+      const data = this.#unsent.shift()!
       const isWhole = typeof data === 'string' || data.length <= CHUNK_BYTES
-      this.#unsent = isWhole ? '' : data.subarray(CHUNK_BYTES)
+      if (!isWhole) this.#unsent.unshift(data.subarray(CHUNK_BYTES))
       takesMore = sink!.write(isWhole ? data : data.subarray(0, CHUNK_BYTES))
     }
     if (!takesMore) {

@@ -1,6 +1,7 @@
 // Encodes pages as the server-sent events of Durable Streams. Every line of data gets a prefix, so data cannot forge an event (KEY-22).
 import { concatBytes, toBase64 } from '../../base/bytes.ts'
-import type { Failure, Reply } from '../common/reply.ts'
+import { SMALL_PAGE_BYTES } from '../common/budgets.ts'
+import type { BodyPart, Failure, Reply } from '../common/reply.ts'
 import { JSON_TYPE, mediaTypeOf } from '../common/request.ts'
 import type { Page } from './source.ts'
 
@@ -45,6 +46,15 @@ export function encodePage(page: Page, encoding: EventEncoding, cursor: string):
   })
   const data = lines === '' ? '' : `event: data\n${lines}id:${nextOffset}\n\n`
   return `${data}event: control\ndata:${control}\nid:${nextOffset}${isClosed ? END_ID_SUFFIX : ''}\n\n`
+}
+
+/** As `encodePage`, but one long line of JSON goes out as it is. As text it would leave three copies of itself to the collector. */
+export function encodeParts(page: Page, encoding: EventEncoding, cursor: string): BodyPart[] {
+  const { data, nextOffset } = page
+  const isLongJson = encoding === 'json' && data !== null && data.length > SMALL_PAGE_BYTES
+  if (!isLongJson || data.includes(0x0a) || data.includes(0x0d)) return [encodePage(page, encoding, cursor)]
+  const control = encodePage({ ...page, data: null }, encoding, cursor)
+  return ['event: data\ndata:', data, `\nid:${nextOffset}\n\n${control}`]
 }
 
 export function encodeFailure({ status, code, message }: Failure): string {
