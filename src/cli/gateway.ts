@@ -7,7 +7,7 @@ import { isStorableHeader, UNSTORABLE_HEADERS } from '../http/record-headers.ts'
 import { LONG_POLL_DEFAULT_MS } from '../http/router.ts'
 import { type HostPort, hostInUrl, isLoopbackHost, withoutBrackets } from '../io/net/server-address.ts'
 import { createNodeClock } from '../io/platform/node/node-clock.ts'
-import { tuneHeap } from '../io/platform/node/node-heap.ts'
+import { tuneGatewayHeap } from '../io/platform/node/node-heap.ts'
 import { checkTopicName } from '../model/topic-name.ts'
 import { Gateway, type GatewayOptions } from '../server/gateway/gateway.ts'
 import { createLogger } from '../server/logger.ts'
@@ -119,7 +119,7 @@ async function serveGateway(flags: GatewayFlags, terminal: Terminal): Promise<nu
     log.info('signal-ignored', { signal, stopping: terminal.interrupted.aborted }),
   )
   const gateway = await Gateway.start({ ...options, connection, tls, log })
-  const heapTuning = tuneHeap(nodeProcess().memoryMaxBytes)
+  const heapTuning = tuneGatewayHeap(nodeProcess().memoryMaxBytes)
   const { url, metricsUrl } = gateway
   log.info('serving', { url, metricsUrl, bootstrap: connection.bootstrap, limits: options.limits })
   // Under a local cluster, stdout is the log file.

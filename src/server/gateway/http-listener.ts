@@ -1,5 +1,5 @@
 // Serves a function from `Request` to `Reply`, and divides the places for requests among the callers (HTTP-12).
-import type { Server } from 'node:http'
+import { type Server, setMaxIdleHTTPParsers } from 'node:http'
 import { Http2ServerRequest, type ServerHttp2Session } from 'node:http2'
 import type { Socket } from 'node:net'
 import { settledWithin } from '../../base/async/settled-within.ts'
@@ -120,6 +120,8 @@ export class HttpListener {
     this.#openings = new FairTurns(OPENING.countMax, (exchange) =>
       settledWithin(clock, [this.#serve(exchange)], OPENING.turnMs),
     )
+    // Node reuses only 1,000 parsers, of 10 kB each. Allocating the others again when all readers reload fragments the memory.
+    if (connectionsMax > 1_000) setMaxIdleHTTPParsers(connectionsMax)
     this.#server = createNodeServer(credentials)
     const server = this.#server as Server
     server.timeout = options.idleTimeoutMs

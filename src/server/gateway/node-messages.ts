@@ -99,5 +99,10 @@ export function sendReply(
     output.end()
     onEnd()
   }
+  // Node keeps the head as a chain of its parts, 1 kB for each live reader, unless it has been sent on its own.
+  const socket = res instanceof Http2ServerResponse ? null : res.socket
+  socket?.cork()
+  if (socket !== null) output.flushHeaders()
   body.start({ write: (chunk) => output.write(chunk), end, fail: () => breakOff(res) })
+  socket?.uncork()
 }

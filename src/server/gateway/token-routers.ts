@@ -81,7 +81,7 @@ export class TokenRouters {
 
   /** Anybody can claim a user's name. So credentials count for their sender's address until a broker has accepted them. */
   callerOf(credentials: Credentials | null, sender: Sender): Caller {
-    if (credentials === null) return [...sender, ...ANONYMOUS]
+    if (credentials === null) return sender.concat(ANONYMOUS)
     const known = this.#entries.get(idOf(credentials))?.identity
     if (known !== undefined) return known
     const identity = identityOf(credentials)

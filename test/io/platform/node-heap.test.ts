@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
-import { tuneHeap } from '../../../src/io/platform/node/node-heap.ts'
+import { tuneGatewayHeap, tuneHeap } from '../../../src/io/platform/node/node-heap.ts'
 
 const MIB = 2 ** 20
 
@@ -53,3 +53,21 @@ test.each([
     expect(saving).toEqual(expected)
   },
 )
+
+test.each([
+  [256, [], ['--no-maglev-inlining', '--no-optimize-for-size', '--optimize-for-size']],
+  [256, ['--heap-growing-percent=0'], []],
+  [512, [], []],
+])('a gateway with %d MiB and the flags %j -> V8 gets %j', (memoryMiB, flags, expected) => {
+  const shares = [0.6, 0.61]
+  const set: string[] = []
+  const tuning = tuneGatewayHeap(memoryMiB * MIB, {
+    flags,
+    heapBytes: () => 40 * MIB,
+    residentBytes: () => shares.shift()! * memoryMiB * MIB,
+    setFlag: (flag) => flag.includes('percent') || set.push(flag),
+  })
+  vi.advanceTimersByTime(2_000)
+  expect(set).toEqual(expected)
+  tuning.cancel()
+})

@@ -15,6 +15,8 @@ const V8_DEFAULT_GROWING_PERCENT = 0
 const SMALL_MEMORY_BYTES = 512 * 1024 * 1024
 /** Saving memory costs CPU time, so it begins only at this share of the limit. */
 const SAVING_SHARE = 0.75
+/** A gateway begins earlier, because readers that connect together add a fifth of such a limit within one interval. */
+const GATEWAY_SAVING_SHARE = 0.6
 
 export interface JsEngine {
   readonly flags: readonly string[]
@@ -35,8 +37,8 @@ const V8: JsEngine = {
  * Makes full GCs rarer by letting a small heap grow by a fixed amount between them, until cancelled. A larger heap grows as V8
  * decides. Near a small memory limit, V8 saves memory instead of time. Does nothing if the user set --heap-growing-percent.
  */
-export function tuneHeap(memoryMaxBytes: number, engine: JsEngine = V8): Timer {
-  if (engine.flags.some((flag) => /^--heap[-_]growing[-_]percent/.test(flag))) return { cancel: () => {} }
+export function tuneHeap(memoryMaxBytes: number, engine: JsEngine = V8, savingShare = SAVING_SHARE): Timer {
+  if (isTunedByUser(engine)) return { cancel: () => {} }
   const headroomBytes = Math.min(HEADROOM_MAX_BYTES, memoryMaxBytes / MEMORY_TO_HEADROOM_RATIO)
   const maySave =
     memoryMaxBytes < SMALL_MEMORY_BYTES && !engine.flags.some((flag) => /optimize[-_]for[-_]size/.test(flag))
@@ -48,7 +50,7 @@ export function tuneHeap(memoryMaxBytes: number, engine: JsEngine = V8): Timer {
   const update = (): void =>
     set(
       100 * Math.floor(headroomBytes / engine.heapBytes()),
-      maySave && engine.residentBytes() > SAVING_SHARE * memoryMaxBytes,
+      maySave && engine.residentBytes() > savingShare * memoryMaxBytes,
     )
   // Delay the first update: a flag change invalidates Node's code cache, which would slow startup.
   const interval = setInterval(update, FLAG_UPDATE_INTERVAL_MS).unref()
@@ -58,6 +60,19 @@ export function tuneHeap(memoryMaxBytes: number, engine: JsEngine = V8): Timer {
       set(V8_DEFAULT_GROWING_PERCENT, false)
     },
   }
+}
+
+/**
+ * As `tuneHeap`, for a process that runs only a gateway. With a small limit, V8's mid-tier compiler also stops inlining. In Node 24 that
+ * takes 20 MB or more at times, which malloc then keeps. The top-tier compiler still inlines.
+ */
+export function tuneGatewayHeap(memoryMaxBytes: number, engine: JsEngine = V8): Timer {
+  if (memoryMaxBytes < SMALL_MEMORY_BYTES && !isTunedByUser(engine)) engine.setFlag('--no-maglev-inlining')
+  return tuneHeap(memoryMaxBytes, engine, GATEWAY_SAVING_SHARE)
+}
+
+function isTunedByUser({ flags }: JsEngine): boolean {
+  return flags.some((flag) => /^--heap[-_]growing[-_]percent/.test(flag))
 }
 
 function readResidentBytes(): number {
