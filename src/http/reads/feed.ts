@@ -143,15 +143,7 @@ export class Feed {
 function copyRecord(record: ConsumerRecord): ConsumerRecord {
   const { topic, partition, offset, leaderEpoch, timestampMs } = record
   const copy = (bytes: Uint8Array | null): Uint8Array | null => bytes && new Uint8Array(bytes)
-  const headers = record.headers.map(({ key, value }) => ({ key, value: copy(value) }))
-  return {
-    topic,
-    partition,
-    offset,
-    leaderEpoch,
-    timestampMs,
-    key: copy(record.key),
-    value: copy(record.value),
-    headers,
-  }
+  const headers = record.headers.map((header) => ({ key: header.key, value: copy(header.value) }))
+  const [key, value] = [copy(record.key), copy(record.value)]
+  return { topic, partition, offset, leaderEpoch, timestampMs, key, value, headers }
 }
