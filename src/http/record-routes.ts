@@ -99,7 +99,7 @@ async function postRecords(call: AnyCall, options: HeaderOptions): Promise<Reply
   const isLines = JSON_LINES_PATTERN.test(mediaTypeOf(contentTypeOf(request) ?? '') ?? '')
   // An append is atomic, and is the only write that a token for some keys allows.
   const isAppend = delay === undefined && (isGuarded || hasKeyIndex(view.configs))
-  const body = await readBody(call, () => topic.requireWrite(isAppend ? call.key : null))
+  const body = await readBody(call, () => topic.requireWrite(call.key, isAppend ? 'append' : 'send'))
   const stored = storedHeadersOf(request, options)
   const write = isLines ? splitLines(call, body, stored) : singleValue(request, body, stored)
   if (body.length === 0 || write.values.length === 0)

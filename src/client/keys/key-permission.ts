@@ -28,10 +28,9 @@ const EMPTY_ITEM = {
 const TIMEOUT_MS = 2_000
 
 export interface KeyWrite {
-  /** null stands for a write that needs the permission for the whole topic. */
   readonly key: Uint8Array | null
-  /** Whether the write reads the key first. */
-  readonly readsKey: boolean
+  /** An update reads its key first. A send needs the permission for the whole topic, and so does any write without a key. */
+  readonly kind: 'append' | 'update' | 'send'
 }
 
 /** Resolves to the error with which the leader would refuse the write. null means that it would not, or that it has not told. */
@@ -40,7 +39,7 @@ export async function findWriteDenial(
   topic: TopicView,
   write: KeyWrite,
 ): Promise<VltavaError | null> {
-  // Another broker may not know a new ACL yet.
+  // Another broker may be down, or may not know a new ACL yet.
   const partition = write.key === null ? 0 : partitionForKey(write.key, topic.partitions.length)
   const leader = leaderOf(context.metadata.view, topic, partition)
   if (leader === null) return null
@@ -57,14 +56,18 @@ async function ask(
   call: Call,
   route: Route,
   topicId: TopicId,
-  { key, readsKey }: KeyWrite,
+  { key, kind }: KeyWrite,
 ): Promise<VltavaError[]> {
   const target = { topicId, ...ABSENT_PARTITION }
   const responses = await Promise.all([
-    readsKey && key !== null
+    kind === 'update' && key !== null
       ? call.send(getKeys, { maxWaitMs: 0, partitions: [{ ...target, after: [], keys: [key] }] }, route)
       : null,
-    call.send(append, { partitions: [{ ...target, items: [{ ...EMPTY_ITEM, key }] }] }, route),
+    call.send(
+      append,
+      { partitions: [{ ...target, items: [{ ...EMPTY_ITEM, key: kind === 'send' ? null : key }] }] },
+      route,
+    ),
   ])
   return responses
     .map((response) => response?.partitions[0]?.error ?? null)

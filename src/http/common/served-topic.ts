@@ -5,7 +5,7 @@ import type { ClientContext } from '../../client/cluster/client-context.ts'
 import type { TopicView } from '../../client/cluster/cluster-view.ts'
 import { neverAborted } from '../../client/common/abort.ts'
 import type { ConsumerRecord } from '../../client/common/records.ts'
-import { findWriteDenial } from '../../client/keys/key-permission.ts'
+import { findWriteDenial, type KeyWrite } from '../../client/keys/key-permission.ts'
 import { fetchFreshTopic } from '../../client/keys/versions.ts'
 import { ReadRoutingCache } from '../../client/session/read-routing-cache.ts'
 import { bytes } from '../../client/typed/codec.ts'
@@ -80,10 +80,10 @@ export class ServedTopic {
     return this.#views.fresh(this.name, signal)
   }
 
-  /** @throws VltavaError TOPIC_AUTHORIZATION_FAILED if the brokers would refuse a write of the key; null is the whole topic */
-  async requireWrite(key: string | null, readsKey = false): Promise<void> {
+  /** @throws VltavaError TOPIC_AUTHORIZATION_FAILED if the brokers would refuse a write of the key */
+  async requireWrite(key: string | null, kind: KeyWrite['kind'] = 'append'): Promise<void> {
     const bytes = key === null ? null : this.context.environment.cpu.encodeUtf8(key)
-    const denial = await findWriteDenial(this.context, await this.view(), { key: bytes, readsKey })
+    const denial = await findWriteDenial(this.context, await this.view(), { key: bytes, kind })
     if (denial !== null) throw denial
   }
 

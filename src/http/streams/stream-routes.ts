@@ -84,7 +84,7 @@ async function readWrite(call: Call): Promise<Uint8Array> {
     const message = `Topic "${topic.name}" is compacted, so it would keep only the last append of each stream. Use a topic without compaction.`
     throw new HttpError('NOT_A_STREAM', message)
   }
-  return await readBody(call, () => topic.requireWrite(call.key, true))
+  return await readBody(call, () => topic.requireWrite(call.key, 'update'))
 }
 
 async function requireRetention(store: StreamStore, { ttl, expiresAt }: CreateRequest): Promise<void> {
