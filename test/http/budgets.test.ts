@@ -55,5 +55,5 @@ it('one caller has all live places -> another takes them over, oldest first, unt
   expect(() => add('a', '6')).toThrow('the limit is 5')
   for (const name of 'xy') add('b', name)
   for (const caller of 'ab') expect(() => add(caller, 'z')).toThrow('the limit is 5')
-  expect([ended, places.used]).toEqual([['1', '2'], 5])
+  expect([ended, places.readers.size]).toEqual([['1', '2'], 5])
 })

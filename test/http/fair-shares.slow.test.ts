@@ -33,7 +33,7 @@ function startUpload(one: Caller, path: string, bytes: number, headers: Record<s
   return { result: one.put(path, new ReadableStream({ start }), headers), finish: () => finish() }
 }
 
-describe('bodies', () => {
+describe('HTTP-12: bodies', () => {
   it.each([
     ['one caller', () => ADA, BOB],
     ['a caller with a new cookie for each', (index: number) => ({ cookie: `junk=${index}` }), BOB],
@@ -91,7 +91,7 @@ describe('bodies', () => {
   )
 })
 
-describe('pages', () => {
+describe('HTTP-12: pages', () => {
   it.each([
     ['one caller', () => ADA, 1_000_000],
     ['many callers', (index: number) => ({ authorization: `Bearer ${index}` }), 100_000],

@@ -1,4 +1,5 @@
 // The places of long polls and event streams. One caller may have them all until another caller needs one (HTTP-12).
+import { FairSet } from '../../base/fair-shares.ts'
 import { HttpError } from './reply.ts'
 
 export interface LiveReader {
@@ -7,23 +8,25 @@ export interface LiveReader {
 }
 
 export class LivePlaces {
-  used = 0
+  readonly readers = new FairSet<LiveReader>()
   readonly #max: number
-  readonly #byCaller = new Map<string, Set<LiveReader>>()
 
   constructor(max: number) {
     this.#max = max
   }
 
   /**
-   * Returns null if a place is free, and otherwise the caller that has the most and must give one up.
+   * Returns null if a place is free, and otherwise the reader that must give way: the oldest of the caller that has the most.
    * @throws HttpError BUSY if that caller would then have fewer than this one
    */
-  requirePlace(caller: string): string | null {
-    if (this.used < this.#max) return null
-    let largest = { caller, size: (this.#byCaller.get(caller)?.size ?? 0) + 1 }
-    for (const [other, { size }] of this.#byCaller) if (size > largest.size) largest = { caller: other, size }
-    if (largest.caller !== caller) return largest.caller
+  requirePlace(caller: string): LiveReader | null {
+    if (this.readers.size < this.#max) return null
+    const newcomer = { end: (): void => {} }
+    this.readers.add(newcomer, [caller])
+    const largest = this.readers.largestShare([caller])
+    const isOwn = largest.has(newcomer)
+    this.readers.delete(newcomer)
+    if (!isOwn) return largest.values().next().value!
     throw new HttpError(
       'BUSY',
       `The server has too many live readers (the limit is ${this.#max}). Try again.`,
@@ -32,19 +35,8 @@ export class LivePlaces {
 
   /** @throws HttpError BUSY */
   add(caller: string, reader: LiveReader): void {
-    const loser = this.requirePlace(caller)
-    if (loser !== null) {
-      const oldest = this.#byCaller.get(loser)!.values().next().value!
-      this.delete(loser, oldest)
-      oldest.end()
-    }
-    this.#byCaller.set(caller, (this.#byCaller.get(caller) ?? new Set<LiveReader>()).add(reader))
-    this.used++
-  }
-
-  delete(caller: string, reader: LiveReader): void {
-    const readers = this.#byCaller.get(caller)
-    if (readers?.delete(reader)) this.used--
-    if (readers?.size === 0) this.#byCaller.delete(caller)
+    const displaced = this.requirePlace(caller)
+    if (displaced !== null && this.readers.delete(displaced)) displaced.end()
+    this.readers.add(reader, [caller])
   }
 }

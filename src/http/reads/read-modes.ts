@@ -160,7 +160,7 @@ export class ReadModes {
     const { liveReaders } = budgets
     const { minMs, maxMs } = SSE_DURATION
     const durationMs = mode === 'sse' ? minMs + environment.random.below(maxMs - minMs) : longPollMs
-    const freePlace = (): void => liveReaders.delete(caller, live)
+    const freePlace = (): void => void liveReaders.readers.delete(live)
     liveReaders.requirePlace(caller)
     const live = new LiveRead(this.#liveReads, source, memory, this.#isClosed ? 0 : durationMs, freePlace)
     liveReaders.add(caller, live)

@@ -2,6 +2,7 @@
 // erase expired streams and to check the cluster.
 import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
 import type { Clock } from '../../base/clock.ts'
+import type { Caller } from '../../base/fair-shares.ts'
 import type { Log } from '../../base/log.ts'
 import { RateLimitedLog } from '../../base/rate-limited-log.ts'
 import { Client } from '../../client/client.ts'
@@ -31,7 +32,6 @@ import {
   probeCluster,
 } from './caller-clients.ts'
 import { challengeFor, credentialsOf, requireIntendedPassword } from './credentials.ts'
-import type { Caller } from './fair-shares.ts'
 import { sourceOf } from './http-connections.ts'
 import { type Arrival, HttpListener } from './http-listener.ts'
 import type { Incoming } from './node-messages.ts'

@@ -3,8 +3,8 @@
 import type { ServerHttp2Session } from 'node:http2'
 import type { Socket } from 'node:net'
 import type { Clock, Timer } from '../../base/clock.ts'
+import { FairSet } from '../../base/fair-shares.ts'
 import { canonicalIp, networkBits } from '../../model/ip-address.ts'
-import { FairSet } from './fair-shares.ts'
 import { TIMEOUTS } from './node-servers.ts'
 
 /** The bytes of request bodies that may be on their way on one HTTP/2 connection. Each stream has 64 KiB of them. */

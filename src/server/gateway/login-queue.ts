@@ -2,9 +2,9 @@
 import { type Deferred, deferred } from '../../base/async/deferred.ts'
 import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
 import type { Clock } from '../../base/clock.ts'
+import { type Caller, FairTurns } from '../../base/fair-shares.ts'
 import { HttpError } from '../../http/common/reply.ts'
 import { toVltavaError } from '../../model/errors.ts'
-import { type Caller, FairTurns } from './fair-shares.ts'
 
 /** Each has a connection to a broker. Further logins wait for their turn. */
 const LOGINS_MAX = 32

@@ -1,13 +1,13 @@
 // One client and one router for each token or password, so that the brokers enforce its ACLs and quotas. It gets its place only after a
 // broker has accepted it, so invalid ones never displace valid ones (HTTP-12).
 import type { Clock, Timer } from '../../base/clock.ts'
+import { type Caller, FairSet } from '../../base/fair-shares.ts'
 import type { Client } from '../../client/client.ts'
 import { HttpError, hasCode, type Reply } from '../../http/common/reply.ts'
 import type { Router } from '../../http/router.ts'
 import { AcceptedPasswords } from './accepted-passwords.ts'
 import type { ConnectCaller } from './caller-clients.ts'
 import { type Credentials, type Identity, identityOf, idOf } from './credentials.ts'
-import { type Caller, FairSet } from './fair-shares.ts'
 import { LoginQueue } from './login-queue.ts'
 
 /** Unless there may be more clients. Each waiting login holds a request, which the known callers need too. */

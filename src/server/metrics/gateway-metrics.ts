@@ -53,7 +53,7 @@ export const GATEWAY_METRICS: readonly GatewayMetric[] = [
     type: 'gauge',
     labels: [],
     help: 'Open long polls and event streams. The limit is --max-live-readers.',
-    samples: ({ budgets }) => [{ value: budgets.liveReaders.used }],
+    samples: ({ budgets }) => [{ value: budgets.liveReaders.readers.size }],
   },
   {
     name: 'vltava_gateway_token_clients',
