@@ -1,7 +1,7 @@
 // How places, turns and logins are divided, without sockets.
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { type Deferred, deferred } from '../../src/base/async/deferred.ts'
-import { FairSet, FairTurns } from '../../src/base/fair-shares.ts'
+import { FairSet } from '../../src/base/fair-set.ts'
 import type { Client } from '../../src/client/client.ts'
 import type { Router } from '../../src/http/router.ts'
 import { createNodeClock } from '../../src/io/platform/node/node-clock.ts'
@@ -9,6 +9,7 @@ import { createNodeHashing } from '../../src/io/platform/node/node-hashing.ts'
 import { VltavaError } from '../../src/model/errors.ts'
 import { oneStretchAtATime } from '../../src/server/gateway/caller-clients.ts'
 import { type Credentials, identityOf, idOf } from '../../src/server/gateway/credentials.ts'
+import { FairTurns } from '../../src/server/gateway/fair-turns.ts'
 import { sourceOf } from '../../src/server/gateway/http-connections.ts'
 import { type Sender, TokenRouters } from '../../src/server/gateway/token-routers.ts'
 

@@ -1,5 +1,5 @@
 // The places of long polls and event streams. One caller may have them all until another caller needs one (HTTP-12).
-import { FairSet } from '../../base/fair-shares.ts'
+import { FairSet } from '../../base/fair-set.ts'
 import { HttpError } from './reply.ts'
 
 export interface LiveReader {

@@ -2,7 +2,7 @@
 // erase expired streams and to check the cluster.
 import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
 import type { Clock } from '../../base/clock.ts'
-import type { Caller } from '../../base/fair-shares.ts'
+import type { Caller } from '../../base/fair-set.ts'
 import type { Log } from '../../base/log.ts'
 import { RateLimitedLog } from '../../base/rate-limited-log.ts'
 import { Client } from '../../client/client.ts'

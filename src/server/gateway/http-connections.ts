@@ -3,7 +3,7 @@
 import type { ServerHttp2Session } from 'node:http2'
 import type { Socket } from 'node:net'
 import type { Clock, Timer } from '../../base/clock.ts'
-import { FairSet } from '../../base/fair-shares.ts'
+import { FairSet } from '../../base/fair-set.ts'
 import { canonicalIp, networkBits } from '../../model/ip-address.ts'
 import { TIMEOUTS } from './node-servers.ts'
 

@@ -2,9 +2,10 @@
 import { type Deferred, deferred } from '../../base/async/deferred.ts'
 import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
 import type { Clock } from '../../base/clock.ts'
-import { type Caller, FairTurns } from '../../base/fair-shares.ts'
+import type { Caller } from '../../base/fair-set.ts'
 import { HttpError } from '../../http/common/reply.ts'
 import { toVltavaError } from '../../model/errors.ts'
+import { FairTurns } from './fair-turns.ts'
 
 /** Each has a connection to a broker. Further logins wait for their turn. */
 const LOGINS_MAX = 32

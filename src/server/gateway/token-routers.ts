@@ -1,7 +1,7 @@
 // One client and one router for each token or password, so that the brokers enforce its ACLs and quotas. It gets its place only after a
 // broker has accepted it, so invalid ones never displace valid ones (HTTP-12).
 import type { Clock, Timer } from '../../base/clock.ts'
-import { type Caller, FairSet } from '../../base/fair-shares.ts'
+import { type Caller, FairSet } from '../../base/fair-set.ts'
 import type { Client } from '../../client/client.ts'
 import { HttpError, hasCode, type Reply } from '../../http/common/reply.ts'
 import type { Router } from '../../http/router.ts'
