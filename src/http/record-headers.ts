@@ -25,7 +25,8 @@ export function idOf(
   const standard = headers.get('idempotency-key')
   const id = headers.get(idHeader) ?? standard ?? undefined
   if (id !== (standard ?? id)) throw badRequest(`${idHeader} and Idempotency-Key differ. Give only one id.`)
-  if (id === '') throw badRequest(`${idHeader} is empty. Give it a value, or leave it out.`)
+  const name = standard === null ? idHeader : 'Idempotency-Key'
+  if (id === '') throw badRequest(`${name} is empty. Give it a value, or leave it out.`)
   return id
 }
 

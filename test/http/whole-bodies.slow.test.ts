@@ -34,6 +34,29 @@ it.each([
   }),
 )
 
+it.each([
+  ['ends', 10, { sentCount: 10, isCancelled: false }],
+  ['goes on and on', 1_000, { sentCount: 68, isCancelled: true }],
+])(
+  'a body without a length is too large, and %s -> 413, and the rest is read within a limit',
+  (_, count, expected) =>
+    playHttp({}, async ({ gateway, sleep }) => {
+      const seen = { sentCount: 0, isCancelled: false }
+      const source = {
+        pull(controller: ReadableStreamDefaultController<Uint8Array>) {
+          controller.enqueue(new Uint8Array(1_000_000))
+          if (++seen.sentCount === count) controller.close()
+        },
+        cancel() {
+          seen.isCancelled = true
+        },
+      }
+      expect((await gateway().put(S, new ReadableStream(source, { highWaterMark: 0 }))).status).toBe(413)
+      await sleep(100)
+      expect(seen).toEqual(expected)
+    }),
+)
+
 describe('a page of a stream', () => {
   const recordsOf = (values: readonly string[], type: string) =>
     values.map((value, index) => {
@@ -75,6 +98,19 @@ describe('a page of a stream', () => {
         pages.push(await one.get(`${S}?offset=${pages.at(-1)!.offset}`))
       expect(pages.map(({ text }) => text.length)).toEqual([1_200_000, 1_200_000, 600_000])
       expect(pages.map(({ text }) => text).join('') === parts.join('')).toBe(true)
+    }))
+
+  it('appends of text end inside characters -> each page ends with a whole one', () =>
+    playHttp({}, async ({ gateway }) => {
+      const one = gateway()
+      const text = `a${'😀'.repeat(600_000)}`
+      const bytes = new TextEncoder().encode(text)
+      await one.put(S)
+      for (let at = 0; at < bytes.length; at += 65_539) await one.post(S, bytes.subarray(at, at + 65_539))
+      const pages = [await one.get(S)]
+      while (pages.length < 9 && pages.at(-1)!.headers['stream-up-to-date'] === undefined)
+        pages.push(await one.get(`${S}?offset=${pages.at(-1)!.offset}`))
+      expect([pages.length > 1, pages.map((page) => page.text).join('') === text]).toEqual([true, true])
     }))
 
   it('a foreign record interrupts the stream -> the page has the data before it, and the next request the error', () =>

@@ -1,4 +1,5 @@
 // Reads the body of a request, within the budget for bodies.
+import { deferred } from '../../base/async/deferred.ts'
 import { concatBytes } from '../../base/bytes.ts'
 import type { Clock } from '../../base/clock.ts'
 import type { TopicView } from '../../client/cluster/cluster-view.ts'
@@ -22,8 +23,8 @@ const SLOW_UPLOAD_MS = 1_000
 /** Such a body costs less than the round trip to check its permission, which the write checks in any case. */
 const UNCHECKED_BODY = { maxBytes: 32 * 1024, maxMs: 100 } as const
 
-const PARSER_REMEDY =
-  'Mount the handler before any body parser, and read only request.clone() in your own code.'
+/** How much of a refused body is read, so that its connection stays usable. */
+const DISCARDED_MAX_BYTES = 64 * 1024 * 1024
 
 /** Stops at the first byte beyond the topic's limit. Calls `requirePermission` unless the body is small and arrives at once. */
 export async function readBody(
@@ -52,53 +53,52 @@ export async function readBody(
   return body
 }
 
-async function receive(call: Call<string | null>, admit: Admit): Promise<Uint8Array> {
-  const { request, memory, budgets } = call
+function receive(call: Call<string | null>, admit: Admit): Promise<Uint8Array> {
+  const { request, memory, budgets, isMounted } = call
   const { clock } = call.topic.context.environment
   const reader: BodyReader | undefined = request.body?.getReader()
-  let parts: Uint8Array[] = []
-  let refusal: Error | null = null
-  const refuse = (error: Error): void => {
-    refusal ??= error
-    parts = []
+  const { promise, resolve, reject } = deferred<Uint8Array>()
+  /** null once the request is refused. */
+  let parts: Uint8Array[] | null = []
+  let length = 0
+  const refuse = (error: unknown): void => {
+    if (!budgets.uploads.delete(upload)) return
+    parts = null
     memory.resize(0)
-    reader?.cancel().catch(() => {})
+    reject(error)
+    // An adapter stops reading its connection if the body is cancelled, so the next request on it would hang.
+    if (!isMounted) reader?.cancel().catch(() => {})
   }
-  const upload: Upload = {
-    memory,
-    startMs: clock.monotonicMs(),
-    cutOff: () => refuse(new HttpError('BUSY', 'The server has too many slow uploads. Try again.')),
-  }
+  const cutOff = (): void => refuse(new HttpError('BUSY', 'The server has too many slow uploads. Try again.'))
+  const upload: Upload = { memory, startMs: clock.monotonicMs(), cutOff }
   let timer = clock.setTimer(UNCHECKED_BODY.maxMs, () => {
     const late = `The body did not arrive within ${REQUEST_TIMEOUT_MS / 1000} seconds.`
     const leftMs = REQUEST_TIMEOUT_MS - UNCHECKED_BODY.maxMs
     timer = clock.setTimer(leftMs, () => refuse(new HttpError('BODY_TIMED_OUT', late)))
     admit(0, true).catch(refuse)
   })
-  budgets.uploads.add(upload)
-  try {
-    reserve(budgets.uploads, upload, WRITE_OVERHEAD_BYTES, clock)
-    let length = 0
+  const keep = async (part: Uint8Array, bytes = part.length): Promise<void> => {
+    await admit(length)
+    if (parts === null) return
+    reserve(budgets.uploads, upload, bytes, clock)
+    // Each part costs far more than its bytes, if a sender chooses one byte for each.
+    if (parts.push(part) > 1024) parts = [concatBytes(parts)]
+  }
+  const readAll = async (): Promise<void> => {
+    await keep(new Uint8Array(0), WRITE_OVERHEAD_BYTES).catch(refuse)
     for (let next = await reader?.read(); next?.done === false; next = await reader!.read()) {
       length += next.value.length
-      await admit(length).catch(refuse)
-      if (refusal !== null) break
-      reserve(budgets.uploads, upload, next.value.length, clock)
-      // Each part costs far more than its bytes, if a sender chooses one byte for each.
-      if (parts.push(next.value) > 1024) parts = [concatBytes(parts)]
+      if (parts !== null) await keep(next.value).catch(refuse)
+      else if (length > DISCARDED_MAX_BYTES) return await reader!.cancel()
     }
-  } catch (thrown) {
-    const remedy = call.isMounted
-      ? ` If the sender did not stop, the server has read it. ${PARSER_REMEDY}`
-      : ''
-    refuse(
-      thrown instanceof HttpError ? thrown : badRequest(`The body ended before it was complete.${remedy}`),
-    )
+    if (budgets.uploads.delete(upload)) resolve(concatBytes(parts!))
   }
-  timer.cancel()
-  budgets.uploads.delete(upload)
-  if (refusal !== null) throw refusal
-  return concatBytes(parts)
+  budgets.uploads.add(upload)
+  readAll().catch(() => {
+    const wasConsumed = isMounted && length === 0 && !request.signal.aborted
+    refuse(wasConsumed ? consumedError() : badRequest('The body ended before it was complete.'))
+  })
+  return promise.finally(() => timer.cancel())
 }
 
 /** Several users can count as one caller, as behind a proxy, so a share alone would not protect them from each other. */
@@ -115,12 +115,12 @@ function reserve(uploads: Set<Upload>, { memory, startMs }: Upload, bytes: numbe
 
 export function tooLargeMessage({ name, maxMessageBytes }: TopicView): string {
   const raise = `, or raise the limit: vltava config alter --topic ${name} --set max.message.bytes=8MiB`
-  return `The body, with its key and headers, takes more than ${maxMessageBytes} bytes, the max.message.bytes of the topic. Send less at a time (a producer of Durable Streams has the option maxBatchBytes)${maxMessageBytes < BATCH_ABSOLUTE_MAX_BYTES ? raise : '.'}`
+  return `The body, with its key and headers, takes more than ${maxMessageBytes} bytes, the max.message.bytes of the topic. Send less at a time (the IdempotentProducer of Durable Streams has the option maxBatchBytes)${maxMessageBytes < BATCH_ABSOLUTE_MAX_BYTES ? raise : '.'}`
 }
 
 function consumedError(): HttpError {
   return new HttpError(
     'INTERNAL_ERROR',
-    `The body was read before the handler got it. ${PARSER_REMEDY} Send an empty body with Content-Length: 0.`,
+    'The body was read before the handler got it. Mount the handler before any body parser, and read only request.clone() in your own code. Send an empty body with Content-Length: 0.',
   )
 }

@@ -6,7 +6,12 @@ import { badRequest, type Call, isNotModified, parameter } from '../common/reque
 import { EventStream, type EventStreamServices } from './event-stream.ts'
 import { LiveRead, LiveReads } from './live-read.ts'
 import { bodyOf } from './response-body.ts'
-import { END_ID_SUFFIX, EVENT_STREAM_TYPE, eventEncodingOf } from './server-sent-events.ts'
+import {
+  END_ID_SUFFIX,
+  EVENT_STREAM_TYPE,
+  eventEncodingOf,
+  incompleteCharacter,
+} from './server-sent-events.ts'
 import { joinData, NOW, type Page, type Source, START } from './source.ts'
 
 /** Each new request is authorized again. The random part spreads readers that came together. */
@@ -14,6 +19,8 @@ const SSE_DURATION = { minMs: 50_000, maxMs: 60_000 } as const
 
 /** The size of an event, so that more slow readers fit into the budget; and of a read that tops up a page. */
 const PART_BYTES = PAGE_BYTES / 4
+
+const READ_MIN_BYTES = 1024
 
 /** How long a catch-up read fills its page. Tiny records, or a search in a long log, need many reads. */
 const FILL_MAX_MS = 10_000
@@ -87,14 +94,17 @@ export class ReadModes {
   async #fillPage(request: Request, source: Source, memory: Reservation): Promise<Page> {
     const { clock } = this.#options.environment
     const endMs = clock.monotonicMs() + FILL_MAX_MS
+    const encoding = eventEncodingOf(source.contentType)
     const parts: Uint8Array[] = []
     let page = await source.next(memory)
     for (let bytes = 0; ; ) {
       if (page.data !== null) parts.push(page.data)
       bytes += page.data?.length ?? 0
-      if (page.isUpToDate || bytes >= PAGE_BYTES || clock.monotonicMs() >= endMs || request.signal.aborted)
-        break
-      memory.readBytes = Math.max(PAGE_BYTES - bytes, PART_BYTES)
+      // The official client decodes each page of text alone, so a page goes on, append by append, until a character ends with one.
+      const isCut = encoding === 'text' && bytes > 0 && incompleteCharacter(parts.at(-1)!).length > 0
+      const isFull = bytes >= (isCut ? 2 * PAGE_BYTES : PAGE_BYTES)
+      if (page.isUpToDate || isFull || clock.monotonicMs() >= endMs || request.signal.aborted) break
+      memory.readBytes = bytes >= PAGE_BYTES ? READ_MIN_BYTES : Math.max(PAGE_BYTES - bytes, PART_BYTES)
       try {
         page = await source.next(memory)
       } catch (thrown) {
@@ -103,8 +113,7 @@ export class ReadModes {
         throw thrown
       }
     }
-    const isJson = eventEncodingOf(source.contentType) === 'json'
-    return { ...page, data: joinData(parts, isJson) }
+    return { ...page, data: joinData(parts, encoding === 'json') }
   }
 
   async #longPoll(request: Request, offset: string, live: LiveRead, cursor: string): Promise<Reply> {
