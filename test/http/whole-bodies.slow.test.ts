@@ -113,6 +113,22 @@ describe('a page of a stream', () => {
       expect([pages.length > 1, pages.map((page) => page.text).join('') === text]).toEqual([true, true])
     }))
 
+  it('a quota allows no second read in time -> the reader gets the first part, and in the end all', () =>
+    playHttp({}, async ({ gateway, client, sleep }) => {
+      const one = gateway({}, { options: { clientId: 'throttled' } })
+      await one.put(S)
+      for (const _ of range(20)) await one.post(S, 'x'.repeat(100_000))
+      await client.admin.quotas.set({ clientId: 'throttled' }, { consumer_byte_rate: 50 * 1024 })
+      await sleep(500)
+      let offset = '-1'
+      let length = 0
+      for (let count = 0; count < 8 && length < 2_000_000; count++) {
+        const page = await one.get(`${S}?offset=${offset}`)
+        if (page.status === 200) [offset, length] = [page.offset, length + page.text.length]
+      }
+      expect(length).toBe(2_000_000)
+    }))
+
   it('a foreign record interrupts the stream -> the page has the data before it, and the next request the error', () =>
     playHttp({}, async ({ gateway, client }) => {
       const [first, second] = recordsOf(['a', 'b'], 'text/plain')

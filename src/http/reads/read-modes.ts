@@ -90,7 +90,7 @@ export class ReadModes {
     for (const live of this.#liveReads.open) live.end()
   }
 
-  /** The protocol's clients may read only one page, so it is short only if the source ends or fails there. */
+  /** The protocol's clients may read only one page, so it is short only at the end, at a gap, or when the time is up. */
   async #fillPage(request: Request, source: Source, memory: Reservation): Promise<Page> {
     const { clock } = this.#options.environment
     const endMs = clock.monotonicMs() + FILL_MAX_MS
@@ -108,8 +108,9 @@ export class ReadModes {
       try {
         page = await source.next(memory)
       } catch (thrown) {
-        // The data before a gap must stay readable. The next request gets the error.
-        if (bytes > 0 && thrown instanceof HttpError && thrown.code !== 'BUSY') break
+        // The data before a gap must stay readable, and a reader with a low quota must get what it has paid for.
+        const isGap = thrown instanceof HttpError && thrown.code !== 'BUSY'
+        if (bytes > 0 && (isGap || clock.monotonicMs() >= endMs)) break
         throw thrown
       }
     }
