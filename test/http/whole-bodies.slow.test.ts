@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { range } from '../client/keys/stage.ts'
-import { CLOSE, playHttp } from './stage.ts'
+import { CLOSE, ORIGIN, playHttp, TEXT } from './stage.ts'
 
 const S = 't/streams/s'
 
@@ -56,6 +56,33 @@ it.each([
       expect(seen).toEqual(expected)
     }),
 )
+
+it.each(['', 'first half'])(
+  'a sender without Content-Length has left, and its body ends after %j -> nothing is stored',
+  (part) =>
+    playHttp({}, async ({ gateway }) => {
+      const one = gateway()
+      await one.put(S, 'a')
+      const init = {
+        method: 'POST',
+        headers: { ...TEXT, ...CLOSE },
+        body: streamOf(part),
+        signal: AbortSignal.abort(),
+      }
+      const response = await one.handler(new Request(`${ORIGIN}/v1/topics/${S}`, { ...init, duplex: 'half' }))
+      const { text, headers } = await one.get(S)
+      expect([response.status, text, headers['stream-closed']]).toEqual([400, 'a', undefined])
+    }),
+)
+
+it('an empty chunked body without a type, which no parser reads -> it closes the stream', () =>
+  playHttp({}, async ({ gateway }) => {
+    const one = gateway()
+    await one.put(S)
+    expect(
+      (await one.call('POST', S, streamOf(''), { ...CLOSE, 'transfer-encoding': 'chunked' })).status,
+    ).toBe(204)
+  }))
 
 describe('a page of a stream', () => {
   const recordsOf = (values: readonly string[], type: string) =>

@@ -11,6 +11,9 @@ import { badRequest, type Call } from './request.ts'
 /** All that is used of a request's body. The gateway provides no more. */
 export type BodyReader = Pick<ReadableStreamDefaultReader<Uint8Array>, 'read' | 'cancel'>
 
+/** srvx shows Node's own request, which knows whether it has had any data. */
+type AdaptedRequest = Request & { runtime?: { node?: { req: { readableDidRead?: boolean } } } }
+
 /** Rejects if the body may not go on. */
 type Admit = (bytes: number, isLate?: boolean) => Promise<void>
 
@@ -47,10 +50,18 @@ export async function readBody(
   await admit(announcedBytes)
   if (bodyUsed) throw consumedError()
   const body = await receive(call, admit)
-  // Adapters turn a stream that a body parser has drained into an empty body, so only the headers show that something is missing.
-  const mayBeDrained = call.isMounted && body.length === 0 && headers.has('transfer-encoding')
-  if (body.length < announcedBytes || mayBeDrained) throw consumedError()
+  if (body.length < announcedBytes) throw consumedError()
+  if (call.isMounted) requireUnharmed(call.request, body)
   return body
+}
+
+/** Some adapters end a body without an error, although a parser has drained its stream, or its HTTP/2 sender has reset it. */
+function requireUnharmed(request: AdaptedRequest, body: Uint8Array): void {
+  const { headers } = request
+  if (headers.has('transfer-encoding')) {
+    const mayBeParsed = headers.has('content-type') && request.runtime?.node?.req.readableDidRead !== false
+    if (body.length === 0 && mayBeParsed) throw consumedError()
+  } else if (!headers.has('content-length') && request.signal.aborted) throw incompleteError()
 }
 
 function receive(call: Call<string | null>, admit: Admit): Promise<Uint8Array> {
@@ -96,7 +107,7 @@ function receive(call: Call<string | null>, admit: Admit): Promise<Uint8Array> {
   budgets.uploads.add(upload)
   readAll().catch(() => {
     const wasConsumed = isMounted && length === 0 && !request.signal.aborted
-    refuse(wasConsumed ? consumedError() : badRequest('The body ended before it was complete.'))
+    refuse(wasConsumed ? consumedError() : incompleteError())
   })
   return promise.finally(() => timer.cancel())
 }
@@ -116,6 +127,10 @@ function reserve(uploads: Set<Upload>, { memory, startMs }: Upload, bytes: numbe
 export function tooLargeMessage({ name, maxMessageBytes }: TopicView): string {
   const raise = `, or raise the limit: vltava config alter --topic ${name} --set max.message.bytes=8MiB`
   return `The body, with its key and headers, takes more than ${maxMessageBytes} bytes, the max.message.bytes of the topic. Send less at a time (the IdempotentProducer of Durable Streams has the option maxBatchBytes)${maxMessageBytes < BATCH_ABSOLUTE_MAX_BYTES ? raise : '.'}`
+}
+
+function incompleteError(): HttpError {
+  return badRequest('The body ended before it was complete.')
 }
 
 function consumedError(): HttpError {
