@@ -11,8 +11,10 @@ import { badRequest, type Call } from './request.ts'
 /** All that is used of a request's body. The gateway provides no more. */
 export type BodyReader = Pick<ReadableStreamDefaultReader<Uint8Array>, 'read' | 'cancel'>
 
-/** srvx shows Node's own request, which knows whether it has had any data. */
-type AdaptedRequest = Request & { runtime?: { node?: { req: { readableDidRead?: boolean } } } }
+interface NodeRequest {
+  readonly readableDidRead: boolean
+  listenerCount(event: string): number
+}
 
 /** Rejects if the body may not go on. */
 type Admit = (bytes: number, isLate?: boolean) => Promise<void>
@@ -49,19 +51,33 @@ export async function readBody(
   }
   await admit(announcedBytes)
   if (bodyUsed) throw consumedError()
+  const hadData = nodeRequestOf(call.request)?.readableDidRead
   const body = await receive(call, admit)
   if (body.length < announcedBytes) throw consumedError()
-  if (call.isMounted) requireUnharmed(call.request, body)
+  if (call.isMounted && announcedBytes === 0) requireWhole(call.request, body, hadData)
   return body
 }
 
-/** Some adapters end a body without an error, although a parser has drained its stream, or its HTTP/2 sender has reset it. */
-function requireUnharmed(request: AdaptedRequest, body: Uint8Array): void {
+/**
+ * Adapters end a body without an error although a middleware has taken some of its bytes, or its HTTP/2 sender has reset it. Without
+ * a length, only other signs show that.
+ * @param hadData whether Node had passed on any data before the handler began to read; undefined if the adapter does not tell
+ */
+function requireWhole(request: Request, body: Uint8Array, hadData: boolean | undefined): void {
   const { headers } = request
-  if (headers.has('transfer-encoding')) {
-    const mayBeParsed = headers.has('content-type') && request.runtime?.node?.req.readableDidRead !== false
-    if (body.length === 0 && mayBeParsed) throw consumedError()
-  } else if (!headers.has('content-length') && request.signal.aborted) throw incompleteError()
+  const isChunked = headers.has('transfer-encoding')
+  // One listener is the adapter's, which may have begun to read for request.clone().
+  if (hadData && nodeRequestOf(request)!.listenerCount('data') > 1) throw consumedError()
+  if (isChunked && body.length === 0 && headers.has('content-type') && hadData !== false)
+    throw consumedError()
+  if (!isChunked && !headers.has('content-length') && request.signal.aborted) throw incompleteError()
+}
+
+/** srvx shows Node's own request. */
+function nodeRequestOf(
+  request: Request & { runtime?: { node?: { req: NodeRequest } } },
+): NodeRequest | undefined {
+  return request.runtime?.node?.req
 }
 
 function receive(call: Call<string | null>, admit: Admit): Promise<Uint8Array> {
@@ -136,6 +152,6 @@ function incompleteError(): HttpError {
 function consumedError(): HttpError {
   return new HttpError(
     'INTERNAL_ERROR',
-    'The body was read before the handler got it. Mount the handler before any body parser, and read only request.clone() in your own code. Send an empty body with Content-Length: 0.',
+    'The body was read before the handler got it. Mount the handler before any body parser or other reader of the body, and read only request.clone() in your own code. Send an empty body with Content-Length: 0.',
   )
 }
