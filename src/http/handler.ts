@@ -13,6 +13,7 @@ import type { Topic } from '../client/typed/topic.ts'
 import type { TopicFormat } from '../client/typed/topic-codecs.ts'
 import { VltavaError } from '../model/errors.ts'
 import { checkTopicName } from '../model/topic-name.ts'
+import { resetSignalOf } from './common/adapted-body.ts'
 import { LIVE_READERS_DEFAULT } from './common/budgets.ts'
 import { isOrigin } from './common/origins.ts'
 import { isStreamed, type StreamedBody } from './common/reply.ts'
@@ -142,6 +143,8 @@ export function createHandler(options: HandlerOptions): Handler {
     isMounted: true,
   })
   const handle = async (request: Request): Promise<Response> => {
+    // The signal must exist before `authorize` reads a clone.
+    resetSignalOf(request)
     if (eraseExpired) router.eraseExpiredStreams()
     const { status, headers, body } = withEventSourceRetry(request, await router.handle(request))
     return new Response(isStreamed(body) ? toWebStream(body) : body, { status, headers })

@@ -4,17 +4,13 @@ import { concatBytes } from '../../base/bytes.ts'
 import type { Clock } from '../../base/clock.ts'
 import type { TopicView } from '../../client/cluster/cluster-view.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES } from '../../model/limits.ts'
+import { watchBody } from './adapted-body.ts'
 import { REQUEST_TIMEOUT_MS, type Upload } from './budgets.ts'
 import { HttpError } from './reply.ts'
 import { badRequest, type Call } from './request.ts'
 
 /** All that is used of a request's body. The gateway provides no more. */
 export type BodyReader = Pick<ReadableStreamDefaultReader<Uint8Array>, 'read' | 'cancel'>
-
-interface NodeRequest {
-  readonly readableDidRead: boolean
-  listenerCount(event: string): number
-}
 
 /** Rejects if the body may not go on. */
 type Admit = (bytes: number, isLate?: boolean) => Promise<void>
@@ -51,33 +47,11 @@ export async function readBody(
   }
   await admit(announcedBytes)
   if (bodyUsed) throw consumedError()
-  const hadData = nodeRequestOf(call.request)?.readableDidRead
+  const findHarm = call.isMounted && announcedBytes === 0 ? watchBody(call.request) : null
   const body = await receive(call, admit)
-  if (body.length < announcedBytes) throw consumedError()
-  if (call.isMounted && announcedBytes === 0) requireWhole(call.request, body, hadData)
+  const harm = body.length < announcedBytes ? 'consumed' : findHarm?.(body)
+  if (harm) throw harm === 'consumed' ? consumedError() : incompleteError()
   return body
-}
-
-/**
- * Adapters end a body without an error although a middleware has taken some of its bytes, or its HTTP/2 sender has reset it. Without
- * a length, only other signs show that.
- * @param hadData whether Node had passed on any data before the handler began to read; undefined if the adapter does not tell
- */
-function requireWhole(request: Request, body: Uint8Array, hadData: boolean | undefined): void {
-  const { headers } = request
-  const isChunked = headers.has('transfer-encoding')
-  // One listener is the adapter's, which may have begun to read for request.clone().
-  if (hadData && nodeRequestOf(request)!.listenerCount('data') > 1) throw consumedError()
-  if (isChunked && body.length === 0 && headers.has('content-type') && hadData !== false)
-    throw consumedError()
-  if (!isChunked && !headers.has('content-length') && request.signal.aborted) throw incompleteError()
-}
-
-/** srvx shows Node's own request. */
-function nodeRequestOf(
-  request: Request & { runtime?: { node?: { req: NodeRequest } } },
-): NodeRequest | undefined {
-  return request.runtime?.node?.req
 }
 
 function receive(call: Call<string | null>, admit: Admit): Promise<Uint8Array> {
