@@ -14,11 +14,11 @@ describe.each([
     ['a body that a clone has read', TYPED, { readableDidRead: true }, 5, null],
     ['a drained body without a type', CHUNKED, { readableDidRead: true }, 0, 'consumed'],
     ['a drained HTTP/2 body', {}, { readableDidRead: true }, 0, 'consumed'],
-    ['a second listener that came in time', TYPED, { listenerCount: () => 2 }, 5, null],
+    ['a second listener that came in time', TYPED, { listenerCount: (): number => 2 }, 5, null],
     [
       'a second listener that had data first',
       TYPED,
-      { readableDidRead: true, listenerCount: () => 2 },
+      { readableDidRead: true, listenerCount: (): number => 2 },
       5,
       'consumed',
     ],
