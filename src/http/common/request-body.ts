@@ -78,18 +78,24 @@ function receive(call: Call<string | null>, admit: Admit): Promise<Uint8Array> {
     timer = clock.setTimer(leftMs, () => refuse(new HttpError('BODY_TIMED_OUT', late)))
     admit(0, true).catch(refuse)
   })
-  const keep = async (part: Uint8Array, bytes = part.length): Promise<void> => {
-    await admit(length)
-    if (parts === null) return
-    reserve(budgets.uploads, upload, bytes, clock)
+  const hold = (bytes: number): void => {
+    try {
+      reserve(budgets.uploads, upload, bytes, clock)
+    } catch (thrown) {
+      refuse(thrown)
+    }
+  }
+  const keep = async (part: Uint8Array): Promise<void> => {
+    await admit(length).catch(refuse)
+    if (parts !== null) hold(part.length)
     // Each part costs far more than its bytes, if a sender chooses one byte for each.
-    if (parts.push(part) > 1024) parts = [concatBytes(parts)]
+    if (parts !== null && parts.push(part) > 1024) parts = [concatBytes(parts)]
   }
   const readAll = async (): Promise<void> => {
-    await keep(new Uint8Array(0), WRITE_OVERHEAD_BYTES).catch(refuse)
+    hold(WRITE_OVERHEAD_BYTES)
     for (let next = await reader?.read(); next?.done === false; next = await reader!.read()) {
       length += next.value.length
-      if (parts !== null) await keep(next.value).catch(refuse)
+      if (parts !== null) await keep(next.value)
       else if (length > DISCARDED_MAX_BYTES) return await reader!.cancel()
     }
     if (budgets.uploads.delete(upload)) resolve(concatBytes(parts!))
