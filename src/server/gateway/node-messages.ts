@@ -29,10 +29,10 @@ export function toRequest(req: Incoming, res: Outgoing): Request {
   if (!(req instanceof Http2ServerRequest)) return request
   // The adapter's signal never aborts, because Node marks the response of a reset stream as ended.
   let signal: AbortSignal | undefined
-  return Object.defineProperty(request, 'signal', { get: () => (signal ??= resetSignalOf(req)) })
+  return Object.defineProperty(request, 'signal', { get: () => (signal ??= http2SignalOf(req)) })
 }
 
-function resetSignalOf(req: Http2ServerRequest): AbortSignal {
+function http2SignalOf(req: Http2ServerRequest): AbortSignal {
   const controller = new AbortController()
   if (req.aborted) controller.abort()
   else req.once('aborted', () => controller.abort())
