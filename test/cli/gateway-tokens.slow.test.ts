@@ -84,7 +84,7 @@ describe('gateway: tokens', () => {
       const response = await fetch(records('nobody', one), { method: 'POST', body: 'x' })
       expect([response.status, response.headers.get('www-authenticate')]).toEqual([
         401,
-        expect.stringMatching(/Bearer$/),
+        'Basic realm="vltava", charset="UTF-8", Bearer',
       ])
       expect(await response.json()).toMatchObject({ code: 'UNAUTHORIZED', definite: true })
     }

@@ -303,7 +303,7 @@ describe('GET /records', () => {
   it('more than a page in each partition -> every record once, in order, with growing offsets', () =>
     playHttp({ ...PLAIN, partitions: 2 }, async ({ gateway, client }) => {
       const one = gateway(RECORDS)
-      const sent = range(9_000).map((i) => ({ value: String(i), partition: i % 2 }))
+      const sent = range(20_000).map((i) => ({ value: String(i), partition: i % 2 }))
       await client.topic('t', { value: text() }).sendAll(sent)
       const pages = [await one.get('t/records')]
       while (pages.at(-1)!.headers['stream-up-to-date'] === undefined && pages.length < 20)
@@ -315,7 +315,7 @@ describe('GET /records', () => {
         expect(of(records)).toEqual(of(sent))
       }
       const offsets = pages.map(({ offset }) => offset)
-      expect([pages.length > 1, offsets]).toEqual([true, [...new Set(offsets)].toSorted()])
+      expect([pages.length > 2, offsets]).toEqual([true, [...new Set(offsets)].toSorted()])
     }))
 
   it('HTTP-05, HTTP-06: deleted records, another key or a new topic -> 410', () =>
