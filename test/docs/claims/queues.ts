@@ -52,9 +52,8 @@ export const CLAIMS: Claims = {
       ])
       expect(sample.lines.at(-1)).toMatch(/offset: 3,\s+attempt: 10,\s+action: 'dead-letter'/)
     },
-    'Get the result of a job': async ({ run }) => {
-      expect((await run()).lines).toEqual(['{ percent: 50 }', '/reports/sales.pdf'])
-    },
+  },
+  'docs/guides/job-order.md': {
     'Run the jobs of a key in order': async ({ start, cluster }) => {
       const steps: string[] = []
       const log = (key: string, step: string): void => {
@@ -97,13 +96,16 @@ export const CLAIMS: Claims = {
     },
   },
   'docs/guides/job-ids.md': {
-    'Find and cancel a job': async ({ run }) => {
+    'Find a job': async ({ run }) => {
       for (let i = 0; i < 2; i++) expect((await run()).lines).toEqual(['waiting 1 null', 'cancelled'])
     },
     'Send a job only once': async ({ run, client, cluster }) => {
       expect([(await run()).lines, (await run()).lines]).toEqual([['false'], ['true']])
       await cluster.advanceTime('11m')
       expect(await stored(client, 'invoice-jobs')).toEqual(['order-7'])
+    },
+    'Get the result of a job': async ({ run }) => {
+      expect((await run()).lines).toEqual(['{ percent: 50 }', '/reports/sales.pdf'])
     },
     "Show a user's jobs in a page": async ({ start, client }) => {
       const downloads = client.topic('downloads', { value: text() })
@@ -115,8 +117,8 @@ export const CLAIMS: Claims = {
       await sample.printed('export-7 waiting', 'export-7 cancelled')
     },
   },
-  'docs/operations/queues.md': {
-    'Look up a job': async ({ run, client }) => {
+  'docs/reference/queue-behavior.md': {
+    'The state of one job': async ({ run, client }) => {
       await fill(client, 'emails', ['earlier'])
       await client.topic('emails', { value: text() }).work('senders', () => {}, { limit: 1 }).done
       expect((await run()).lines).toEqual(['waiting 1 null'])
@@ -135,8 +137,8 @@ export const CLAIMS: Claims = {
       await sample.printed('sales.pdf')
     },
   },
-  'docs/guides/schedules.md': {
-    'Skip late runs': async ({ run, cluster, client }) => {
+  'docs/reference/schedules.md': {
+    'Skip late runs in the handler': async ({ run, cluster, client }) => {
       let workerLateMs = 0
       const sample = await run({ globals: { Date: { now: () => cluster.now() + workerLateMs } } })
       const nextRun = async (): Promise<void> => {
