@@ -156,7 +156,6 @@ export const CLAIMS: Claims = {
   },
   'docs/operations/queues.md': {
     'sh: Manage queues': withQueue(/senders/, COUNTS, /@42 +waiting/),
-    'sh: Count the records of a queue': withQueue(IN_BACKOFF),
     'sh: List jobs': withQueue(
       /@141 +waiting(?!.*@142 +waiting)/s,
       /no job/,
@@ -168,13 +167,19 @@ export const CLAIMS: Claims = {
     'sh: Take records from a shell': withQueue(/^(\d+\n){10}$/, /^(\d+\n){98}$/),
     'sh: Change the policy': withQueue(CHANGED, /ATTEMPTS/),
     'sh: Change the policy (2)': empty(CREATED, CHANGED),
-    'sh: Set order and limits': withQueue(CHANGED, CHANGED),
     'sh: Pin the policy': withQueue(/emails +5 +1h/, /emails +10 +5s/, /is unpinned/),
     'sh: Reset a queue': after([
       fillQueue,
       `vltava produce emails --partition 3 ${numbers(1_500).join(' ')}`,
     ])(/emails +0 +41 +150 +0/, /emails +0 +41 +150 +0/, /emails +0 +150 +0 +150/, /emails +3 +0 +1500 +0/),
     'sh: Delete a queue': withQueue(/emails/, /Deleted queue/),
+  },
+  'docs/operations/stuck-queue.md': {
+    'sh: Find the cause': withQueue(COUNTS),
+    'sh: Find the cause (2)': withQueue(IN_BACKOFF),
+  },
+  'docs/reference/queue-behavior.md': {
+    'sh: Set order and limits': withQueue(CHANGED, CHANGED),
   },
   'docs/operations/quotas.md': {
     'sh: Quotas': empty(CHANGED, CHANGED, /shop .*10485760/, CHANGED),
