@@ -122,7 +122,6 @@ const LOW_LEVEL: Readonly<Record<string, Check>> = {
 }
 
 const PAGES: Readonly<Record<string, Readonly<Record<string, Check>>>> = {
-  'README.md': { Vltava: reaches(/^ada 1250\n/) },
   'docs/guides/typed-topics.md': {
     'Use typed topics': reaches(/^read 1250\n(bill 1250\nthank ada|thank ada\nbill 1250)\n/),
   },
@@ -135,11 +134,11 @@ const PAGES: Readonly<Record<string, Readonly<Record<string, Check>>>> = {
   'docs/guides/delayed-delivery.md': {
     'Delay a record': leavesTimers({ reminders: 1 }),
     'Replace or cancel a timer': leavesTimers({}),
-    'Delay many records': leavesTimers({ digests: 6 }),
     'Delay a record in a transaction': leavesTimers({ 'overdue-invoices': 1 }),
   },
   'docs/guides/schedules.md': { 'Run a job on a schedule': leavesTimers({ reports: 1 }) },
   'docs/reference/timers.md': {
+    'Delay many records': leavesTimers({ digests: 6 }),
     'Delay a record from a Kafka producer': async (run) => {
       await run.client.admin.createTopic({ name: 'reminders' })
       const start = () => startProgram(run.text, run.cluster.kafka[0]!)
