@@ -1,11 +1,11 @@
-// Runs a worker, a listing and both kinds of replay with exactly the ACLs that the guide lists.
+// Runs a worker, a listing and both kinds of replay with exactly the ACLs that the manual lists.
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { type Client, type NewAcl, PermanentError, text } from '../../../src/index.ts'
 import { startCluster, type TestCluster } from '../../../src/testing/index.ts'
 import { readDocument } from '../../docs/documents.ts'
 
 const ROWS = [
-  ...readDocument('docs/guides/dead-letters.md').matchAll(
+  ...readDocument('docs/reference/dead-letter-topics.md').matchAll(
     /^\| (worker|replay) \| `(\w+)` \| ([\w-]+) \| `(\S+)` \|/gm,
   ),
 ].map((match) => match.slice(1) as [who: string, operation: string, resource: string, name: string])

@@ -69,12 +69,6 @@ const CONSUMING: Readonly<Record<string, Check>> = {
     expect(await worker.terminate()).toMatchObject({ code: 0, stdout: 'o-1,o-2\n' })
     expect(await client.admin.groups.describe('warehouse')).toMatchObject({ lag: 0, members: [] })
   },
-  'Notice when a worker stops': async ({ client, start }) => {
-    await fill(client, 'orders', ORDERS)
-    const { code, stderr } = await start().ended
-    expect(code).toBe(1)
-    expect(stderr).toMatch(/HANDLER_FAILED[\s\S]*no courier/)
-  },
   'Add a health check': async ({ client, start, text }) => {
     await fill(client, 'orders', [])
     const onFreePort = ".listen(0, '127.0.0.1', () => console.log(server.address().port))"
@@ -129,8 +123,8 @@ const PAGES: Readonly<Record<string, Readonly<Record<string, Check>>>> = {
     'Produce records': prints(/^stored in partition \d at offset 0\n$/),
     'Send many records': prints('1000 records stored\n'),
     'Handle errors': prints('UNKNOWN_TOPIC_OR_PARTITION was not stored\n'),
-    'Configure the producer': stores('logs', 1),
   },
+  'docs/reference/producer-behavior.md': { 'Use your own producer': stores('logs', 1) },
   'docs/guides/delayed-delivery.md': {
     'Delay a record': leavesTimers({ reminders: 1 }),
     'Replace or cancel a timer': leavesTimers({}),
@@ -146,6 +140,14 @@ const PAGES: Readonly<Record<string, Readonly<Record<string, Check>>>> = {
     },
   },
   'docs/guides/consuming.md': CONSUMING,
+  'docs/reference/consumer-behavior.md': {
+    'When a worker stops': async ({ client, start }) => {
+      await fill(client, 'orders', ORDERS)
+      const { code, stderr } = await start().ended
+      expect(code).toBe(1)
+      expect(stderr).toMatch(/HANDLER_FAILED[\s\S]*no courier/)
+    },
+  },
   'docs/guides/low-level-api.md': LOW_LEVEL,
   'docs/guides/transactions.md': {
     'Use transactions and exactly-once processing': prints(/^(ada -500\nbob 500|bob 500\nada -500)\n$/),
@@ -153,8 +155,8 @@ const PAGES: Readonly<Record<string, Readonly<Record<string, Check>>>> = {
   'docs/guides/reading-from-replicas.md': {
     'Read your own writes': prints('1\n'),
     'Use a session for each user': prints('1\n'),
-    'Keep order between partitions': prints('Lunch?\nYes.\n'),
   },
+  'docs/reference/replica-reads.md': { 'Causal order': prints('Lunch?\nYes.\n') },
   'docs/guides/coming-from-kafkajs.md': {
     'The same program in both': async ({ text, cluster }) => {
       expect(await startProgram(text, cluster.kafka[0]!).printed(/^o-.*\n/m)).toBe('o-1\n')
@@ -191,7 +193,7 @@ const PAGES: Readonly<Record<string, Readonly<Record<string, Check>>>> = {
 
 function asClaim(path: string, check: Check): Claim {
   return {
-    cluster: { brokers: path.endsWith('reading-from-replicas.md') ? 3 : 1, sockets: true },
+    cluster: { brokers: path.includes('replica') ? 3 : 1, sockets: true },
     check: ({ text, cluster, client }) =>
       check({ text, cluster, client, start: (program = text) => startProgram(program, cluster.bootstrap) }),
   }

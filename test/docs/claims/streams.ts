@@ -6,7 +6,7 @@ import { deadLetters, fill, hasStarted, prints, stored, whenFollowing } from '..
 
 export const CLAIMS: Claims = {
   'docs/guides/dead-letters.md': {
-    'Retries and dead letters': async ({ start, cluster, client }) => {
+    'Retry failed records and replay dead letters': async ({ start, cluster, client }) => {
       const charges: number[] = []
       const charge = async (cents: number): Promise<void> => {
         charges.push(cents)
