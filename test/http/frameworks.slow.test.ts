@@ -1,4 +1,4 @@
-// Runs the guide's recipes for Express and Fastify with the real frameworks, which it installs into a cache.
+// Runs the documented recipes for Express and Fastify with the real frameworks, which it installs into a cache.
 import { once } from 'node:events'
 import type { IncomingMessage, Server, ServerResponse } from 'node:http'
 import { createRequire } from 'node:module'
@@ -15,7 +15,7 @@ import { programsOf } from '../docs/samples/claims.ts'
 import { POLL } from '../docs/samples/running-sample.ts'
 import { runCheck } from '../docs/samples/stage.ts'
 
-const GUIDE = 'docs/guides/http.md'
+const PAGE = 'docs/reference/http-frameworks.md'
 
 const isSkipped = process.env['REQUIRE_FRAMEWORKS'] === undefined
 if (isSkipped)
@@ -66,7 +66,7 @@ describe.skipIf(isSkipped).each(['Express', 'Fastify'] as const)('the recipe for
     adapter: (handler: Handler) => Adapter = toNodeHandler,
   ): Promise<void> {
     const require = createRequire(join(await nodePackages(packageFile('test/http/frameworks')), 'index.js'))
-    await runCheck(programsOf(GUIDE, readDocument(GUIDE)), framework, {
+    await runCheck(programsOf(PAGE, readDocument(PAGE)), framework, {
       check: async ({ client, run }) => {
         for (const name of ['notes', 'chats'])
           await client.admin.createTopic({ name, partitions: 1, keyIndex: true })

@@ -91,6 +91,8 @@ export const CLAIMS: Claims = {
       await page.printed('1', '3')
       await Promise.all([reader.close(), showing])
     }),
+  },
+  'docs/reference/browser-reader.md': {
     'Handle lost connections and errors': open(async ({ start, cluster, client }) => {
       await fill(client, 'news', ['before'])
       const sample = start()

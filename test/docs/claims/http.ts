@@ -65,15 +65,6 @@ export const CLAIMS: Claims = {
       await expect.poll(() => sources[0]!.readyState, { timeout: 60_000 }).toBe(EventSource.CLOSED)
       expect(shown).toBe('Dobrý den')
     },
-    'Use the clients of Durable Streams': async ({ client, run }) => {
-      const url = `${await served(client, 'streams', 'streams')}/streams/export`
-      const rows = Array.from({ length: 3_000 }, (_, row) => ({ row, text: 'x'.repeat(1_000) }))
-      const sample = await run({ globals: { fetch } })
-      await sample.call('writeRows', url, rows)
-      expect(await sample.call('readRows', url)).toEqual(rows)
-    },
-    Express: { runBy: 'test/http/frameworks.slow.test.ts' },
-    Fastify: { runBy: 'test/http/frameworks.slow.test.ts' },
     'Add it to your server': async ({ client, run }) => {
       for (const name of ['orders', 'chats']) await client.admin.createTopic({ name, keyIndex: true })
       const sample = await run({ globals: { userOf: ({ headers }: Request) => headers.get('x-user') } })
@@ -91,6 +82,19 @@ export const CLAIMS: Claims = {
         await status('PUT', 'chats/streams/adam/1'),
       ]).toEqual([200, 400, 403, 403, 201, 403])
     },
+  },
+  'docs/reference/durable-streams-clients.md': {
+    'Write and read a stream': async ({ client, run }) => {
+      const url = `${await served(client, 'streams', 'streams')}/streams/export`
+      const rows = Array.from({ length: 3_000 }, (_, row) => ({ row, text: 'x'.repeat(1_000) }))
+      const sample = await run({ globals: { fetch } })
+      await sample.call('writeRows', url, rows)
+      expect(await sample.call('readRows', url)).toEqual(rows)
+    },
+  },
+  'docs/reference/http-frameworks.md': {
+    Express: { runBy: 'test/http/frameworks.slow.test.ts' },
+    Fastify: { runBy: 'test/http/frameworks.slow.test.ts' },
   },
   'src/http/handler.ts': {
     '@example': async ({ client, run }) => {

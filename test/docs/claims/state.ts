@@ -10,8 +10,6 @@ async function indexed(client: Client, name: string): Promise<Topic<object | nul
   return topic
 }
 
-const setsFlag = prints(expect.stringContaining('dark-mode'), 'true')
-
 export const CLAIMS: Claims = {
   'docs/guides/state.md': {
     'State by key': prints('20'),
@@ -60,7 +58,6 @@ export const CLAIMS: Claims = {
       await sample.printed('1', '3')
       await Promise.all([client.close(), following])
     },
-    'Keep a table in memory': setsFlag,
   },
   'docs/reference/append-behavior.md': {
     "Append to a key's history": async ({ client, run }) => {
@@ -73,7 +70,9 @@ export const CLAIMS: Claims = {
       expect((await stored(client, 'ledger')).slice(3)).toEqual(['{"cents":-80}'])
     },
   },
-  'docs/reference/table-behavior.md': { 'Table behavior': setsFlag },
+  'docs/reference/table-behavior.md': {
+    'Table behavior': prints(expect.stringContaining('dark-mode'), 'true'),
+  },
   'docs/guides/postgres-outbox.md': {
     'Publish events from PostgreSQL': async ({ client, run }) => {
       const rows = ['placed', 'paid'].map((value, i) => ({ id: `row-${i}`, key: 'o-1', value }))

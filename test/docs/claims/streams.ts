@@ -58,6 +58,8 @@ export const CLAIMS: Claims = {
   },
   'docs/guides/read-models.md': {
     'Read your own writes in a read model': prints('1250'),
+  },
+  'docs/reference/wait-for-group.md': {
     'Keep the model in memory': async ({ run, client }) => {
       await fill(client, 'orders', ['no JSON', '{"id":"o-1","cents":1250}'])
       for (const { lines } of [await run(), await run()])
