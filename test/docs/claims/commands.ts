@@ -214,9 +214,11 @@ export const CLAIMS: Claims = {
     'sh: Add partitions': withOrders(/has 12 partitions/),
   },
   'docs/operations/transactions.md': {
-    'sh: Manage transactions': withTransaction(/billing-1 +ongoing/, /orders +0/),
-    'sh: Find the transaction that blocks a consumer': withTransaction(/waiting for transaction.*billing-1/),
+    'sh: A transaction is open for too long': withTransaction(/billing-1 +ongoing/, /orders +0/),
     'sh: Abort a transaction': withTransaction(/Aborted transaction "billing-1"/),
+  },
+  'docs/reference/transaction-commands.md': {
+    'sh: Find the transaction that blocks a consumer': withTransaction(/waiting for transaction.*billing-1/),
     'sh: List all transactional ids': withTransaction(/billing-1/),
   },
   'docs/operations/cluster-changes.md': {
@@ -225,8 +227,8 @@ export const CLAIMS: Claims = {
     'sh: Controllers': withThreeBrokers(/is the active controller/),
     'sh: Change the active controller': withThreeBrokers(/Node 3 is the active controller/),
   },
-  'docs/operations/troubleshooting.md': {
-    'sh: Troubleshooting': withGroup(
+  'docs/operations/incidents.md': {
+    'sh: Incidents: find the right runbook': withGroup(
       /is healthy/,
       /alive/,
       /active controller/,
@@ -234,6 +236,8 @@ export const CLAIMS: Claims = {
       /was created/,
       /lag 2 records/,
     ),
+  },
+  'docs/operations/troubleshooting.md': {
     'sh: Producers hang or fail with NOT_ENOUGH_REPLICAS': withOrders(CHANGED),
     'sh: A record is too large: RECORD_TOO_LARGE or MESSAGE_TOO_LARGE': withOrders(CHANGED),
   },

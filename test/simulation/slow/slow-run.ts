@@ -33,7 +33,7 @@ export const RARE_HEARTBEATS = {
   'replica.fetch.wait.max.ms': 2_000,
 }
 
-/** As docs/operations/failures.md advises. With the defaults, a node at this distance counts as dead. */
+/** As docs/reference/failures.md advises. With the defaults, a node at this distance counts as dead. */
 const DISTANT_NODES = { 'controller.quorum.election.timeout.ms': 5_000, 'broker.session.timeout.ms': 20_000 }
 
 function settingsOf({ features, hasJournal, slowness }: SlowPlan): Record<string, string | number> {
