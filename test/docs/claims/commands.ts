@@ -143,7 +143,7 @@ export const CLAIMS: Claims = {
     ),
   },
   'docs/operations/consumer-groups.md': {
-    'sh: Manage consumer groups': withGroup(/billing +empty/, /lag 2 records/),
+    'sh: Consumer groups and consumer lag': withGroup(/billing +empty/, /lag 2 records/),
     'sh: Reset committed offsets': withGroup(
       /Nothing has changed/,
       /Stored 6/,
@@ -204,7 +204,6 @@ export const CLAIMS: Claims = {
     'sh: Add the index to an existing topic': after('vltava topic create accounts --partitions 3')(
       /Changed the configs of accounts/,
     ),
-    'sh: Set the codec on the topic': withOrders(CHANGED),
     "sh: Use the leader's time": withOrders(CHANGED),
     'sh: Refuse timestamps that are too old or too new': withOrders(CHANGED),
     'sh: Change the replication factor': after(
@@ -213,6 +212,7 @@ export const CLAIMS: Claims = {
     )(/orders has replication factor 3.*payments has replication factor 3/s),
     'sh: Add partitions': withOrders(/has 12 partitions/),
   },
+  'docs/reference/topic-behavior.md': { 'sh: Set the codec on the topic': withOrders(CHANGED) },
   'docs/operations/transactions.md': {
     'sh: A transaction is open for too long': withTransaction(/billing-1 +ongoing/, /orders +0/),
     'sh: Abort a transaction': withTransaction(/Aborted transaction "billing-1"/),
@@ -244,10 +244,10 @@ export const CLAIMS: Claims = {
   'docs/operations/tiered-storage.md': {
     'sh: Tiered storage': withStore(CREATED, /REMOTE-END/),
     'sh: Tiered storage (2)': withStore(CHANGED),
-    'sh: Uploads': withStore(CHANGED),
     'sh: Pause or turn off': withTieredTopic(CHANGED, CHANGED),
     'sh: Pause or turn off (2)': withTieredTopic(CHANGED),
   },
+  'docs/reference/tiered-storage.md': { 'sh: Uploads': withStore(CHANGED) },
   'docs/reference/dead-letter-topics.md': { "sh: Confirm a letter's source": withLetters(/Replayed 20/) },
   'docs/reference/configuration.md': {
     'sh: Durations and sizes': empty(CREATED),
