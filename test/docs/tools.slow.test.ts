@@ -1,4 +1,4 @@
-// Makes the examples of docs/operations/tools.md by running the commands on a small data directory.
+// Makes the examples of docs/reference/tools.md by running the commands on a small data directory.
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join, sep } from 'node:path'
@@ -72,11 +72,11 @@ async function example(name: string, commands: readonly string[]): Promise<strin
     } else sessions.push(await session(command))
   }
   const body = `\`\`\`text\n${sessions.join('\n')}\`\`\``
-  expectGenerated({ path: 'docs/operations/tools.md', name, body })
+  expectGenerated({ path: 'docs/reference/tools.md', name, body })
   return body
 }
 
-describe('docs/operations/tools.md', () => {
+describe('docs/reference/tools.md', () => {
   it('the examples: are what the commands print', async () => {
     await example('dump', [
       `dump ${SHOWN_PATH}`,
