@@ -25,7 +25,7 @@ const TOOLS = [
   'pino@10',
 ]
 
-/** webpack warns about the optional peer dependencies of ws in every project that bundles it (docs/guides/client.md). */
+/** webpack warns about the optional peer dependencies of ws in every bundle (docs/reference/client-environments.md). */
 const WS_OPTIONAL_PEERS = {
   module: /node_modules[\\/]ws[\\/]/,
   message: /Can't resolve '(bufferutil|utf-8-validate)'/,

@@ -10,7 +10,10 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { pathToFileURL } from 'node:url'
 import { npm } from './npm.mjs'
 
-/** docs/start/installation.md names these versions. The binaries are optional dependencies, so no install script is needed. */
+/**
+ * docs/reference/client-environments.md names these versions. The binaries are optional dependencies, so no install script
+ * is needed.
+ */
 export const WEB_RUNTIMES = {
   deno: { packages: ['deno@2.9.6'], start: startDeno },
   workerd: { packages: ['workerd@1.20261217.1', 'esbuild@0.28'], start: startWorkerd, check: checkWorker },
@@ -37,11 +40,9 @@ function startDeno({ project, tools, env }) {
 
 function startWorkerd({ project, tools, env }) {
   const require = createRequire(join(tools, 'package.json'))
-  const manual = readFileSync(join(project, 'node_modules/vltava/docs/start/installation.md'), 'utf8')
-  writeFileSync(
-    join(project, 'manual-worker.ts'),
-    /^## Deno and Cloudflare Workers$.*?^```ts$(.*?)^```$/ms.exec(manual)[1],
-  )
+  const manual = readFileSync(join(project, 'node_modules/vltava/docs/guides/runtimes.md'), 'utf8')
+  const [, worker] = /^## Cloudflare Workers$.*?^```ts$(.*?)^```$/ms.exec(manual)
+  writeFileSync(join(project, 'manual-worker.ts'), worker)
   const settings = Object.entries(env)
   // Wrangler bundles with these conditions.
   require('esbuild').buildSync({

@@ -3,7 +3,7 @@ import { SimulationError } from '../../src/testing/scenario/simulation-error.ts'
 import { expectGeneratedPage, readDocument } from '../docs/documents.ts'
 import { codeBlocks } from '../docs/markdown.ts'
 import { makeDirectory, removeDirectory } from '../end-to-end/command.ts'
-import { bookkeeper, GUIDE, runScript } from './guide-scripts.ts'
+import { bookkeeper, runScript, SIMULATION_GUIDE } from './guide-scripts.ts'
 
 /** Any change of timing changes the seed, the time and the balance. */
 const withoutNumbers = (text: string): string => text.replaceAll(/\d[\d.]*/g, 'N')
@@ -16,10 +16,10 @@ it('the bookkeeper: fails under a seed, with the message that the guide shows', 
   const { message, cause } = error as SimulationError
   expect(cause).toMatchObject({ name: 'AssertionError', expected: 500 })
   const summary = message.split('\nwhat happened last')[0]!.trim()
-  const guide = readDocument(GUIDE)
+  const guide = readDocument(SIMULATION_GUIDE)
   const shown = codeBlocks(guide)
     .find(({ mark }) => mark === 'what the script says')!
     .text.trim()
   const isCurrent = withoutNumbers(shown) === withoutNumbers(summary)
-  expectGeneratedPage(GUIDE, isCurrent ? guide : guide.replace(shown, () => summary))
+  expectGeneratedPage(SIMULATION_GUIDE, isCurrent ? guide : guide.replace(shown, () => summary))
 })

@@ -1,4 +1,4 @@
-// The samples of docs/guides/testing.md, as they stand there.
+// The samples of docs/guides/testing.md and docs/guides/simulation.md, as they stand there.
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect } from 'vitest'
@@ -6,11 +6,12 @@ import { readDocument } from '../docs/documents.ts'
 import { ENTRIES } from '../docs/entries.ts'
 import { type CodeBlock, codeBlocks } from '../docs/markdown.ts'
 
-export const GUIDE = 'docs/guides/testing.md'
+export const SIMULATION_GUIDE = 'docs/guides/simulation.md'
 
-const marked = codeBlocks(readDocument(GUIDE)).filter(({ mark }) => mark === 'runs in CI')
-export const vitestFiles = marked.slice(0, -2)
-export const [bookkeeper, difference] = marked.slice(-2) as [CodeBlock, CodeBlock]
+const markedIn = (path: string): CodeBlock[] =>
+  codeBlocks(readDocument(path)).filter(({ mark }) => mark === 'runs in CI')
+export const vitestFiles = markedIn('docs/guides/testing.md')
+export const [bookkeeper, difference] = markedIn(SIMULATION_GUIDE) as [CodeBlock, CodeBlock]
 
 /** Runs a script of the guide; resolves when its top level is through. */
 export async function runScript(directory: string, name: string, text: string): Promise<void> {

@@ -1,4 +1,5 @@
-// Runs the samples of docs/guides/testing.md. guide-output.slow.test.ts checks the failure that the page shows.
+// Runs the samples of docs/guides/testing.md and docs/guides/simulation.md. guide-output.slow.test.ts checks the failure that
+// the second page shows.
 import { afterAll, describe, expect, it } from 'vitest'
 import { SimulationError } from '../../src/testing/scenario/simulation-error.ts'
 import { makeDirectory, removeDirectory } from '../end-to-end/command.ts'

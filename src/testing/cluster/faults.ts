@@ -1,6 +1,6 @@
 // The fault names shared by the simulation, `simulate` and `vltava chaos run`. Seeds pick faults by index, so keep the order.
 
-/** The faults that users of `vltava/testing` can enable. docs/guides/testing.md describes them. */
+/** The faults that users of `vltava/testing` can enable. docs/reference/testing.md describes them. */
 export const PUBLIC_FAULTS = [
   'kill',
   'kill-all',

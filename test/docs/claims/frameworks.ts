@@ -100,6 +100,8 @@ export const CLAIMS: Claims = {
       exception:
         "It shows Nest's own injector, which is not installed. A stand-in for that would test only itself.",
     },
+  },
+  'docs/reference/testing.md': {
     'Jest in NestJS 11': {
       exception:
         'A transformer for Jest that calls only esbuild. Neither is installed, and it uses no broker.',

@@ -10,7 +10,7 @@ export const CLAIMS: Claims = {
     'Write a program',
     'Run jobs from a queue',
   ]),
-  'docs/start/installation.md': runBy('scripts/web-runtimes.mjs', ['Deno and Cloudflare Workers']),
+  'docs/guides/runtimes.md': runBy('scripts/web-runtimes.mjs', ['Cloudflare Workers']),
   'docs/operations/security.md': runBy('test/docs/security.slow.test.ts', [
     'Try a secure cluster in ten minutes',
   ]),
@@ -20,6 +20,6 @@ export const CLAIMS: Claims = {
     'Test a delayed job',
     'Test a consumer and its dead letters',
     'Kill a broker',
-    'A bug that a seed finds',
   ]),
+  'docs/guides/simulation.md': runBy('test/testing/guide.slow.test.ts', ['A bug that a seed finds']),
 }

@@ -54,4 +54,8 @@ declare module 'fastify' {
 }`
 
 /** The pages whose samples are the files of one project. Each sample begins with its path in a comment. */
-export const RECIPE_PAGES: readonly string[] = ['docs/guides/nextjs.md', 'docs/guides/nestjs.md']
+export const RECIPE_PAGES: readonly string[] = [
+  'docs/guides/nextjs.md',
+  'docs/guides/nestjs.md',
+  'docs/reference/testing.md',
+]
