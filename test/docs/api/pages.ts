@@ -235,7 +235,7 @@ export const PAGES: readonly Page[] = [
     file: 'simulation.md',
     title: 'Simulation',
     purpose: 'Run your own code under seeded faults on virtual time.',
-    intro: `These are exports of \`vltava/testing\`. For a walkthrough, see ${guide('Testing', 'testing')}.`,
+    intro: `These are exports of \`vltava/testing\`. For a walkthrough, see ${guide('the guide to simulations', 'simulation')}.`,
     sources: /^src\/(?:testing\/scenario\/|io\/platform\/node\/nondeterministic)/,
     main: ['simulate', 'simulateMany', 'Simulation'],
   },
