@@ -108,6 +108,9 @@ const LOW_LEVEL: Readonly<Record<string, Check>> = {
     await consumer.printed(/booked/)
     expect(await consumer.terminate()).toMatchObject({ code: 0, stdout: 'booked offset 1\n' })
   },
+}
+
+const FAST_PATHS: Readonly<Record<string, Check>> = {
   'Send as fast as possible': stores('readings', 10_000),
   'Read as fast as possible': async (run) => {
     await fill(run.client, 'orders', [ORDERS[0]!, 'no JSON'])
@@ -149,6 +152,7 @@ const PAGES: Readonly<Record<string, Readonly<Record<string, Check>>>> = {
     },
   },
   'docs/guides/low-level-api.md': LOW_LEVEL,
+  'docs/reference/low-level-api.md': FAST_PATHS,
   'docs/guides/transactions.md': {
     'Use transactions and exactly-once processing': prints(/^(ada -500\nbob 500|bob 500\nada -500)\n$/),
   },
