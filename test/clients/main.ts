@@ -35,7 +35,7 @@ const command = new Command('npm run test:clients --')
   .option('--step-seconds <seconds>', 'the deadline of each step', between(1, 3_600), 300)
   .addOption(new Option('--only <scenario>', 'default: all').choices(Object.keys(SCENARIOS)))
   .option('--verbose', 'print the logs of the clients')
-  .option('--publish', 'write the table into docs/guides/kafka-clients.md; needs all clients')
+  .option('--publish', 'write the table into docs/reference/tested-kafka-clients.md; needs all clients')
   .parse()
 const options = command.opts<{
   records: number

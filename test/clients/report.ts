@@ -1,4 +1,4 @@
-// The table of docs/guides/kafka-clients.md.
+// The table of docs/reference/tested-kafka-clients.md.
 import { readFileSync, writeFileSync } from 'node:fs'
 import { COMPRESSION_TYPES } from '../../src/formats/record/batch-format.ts'
 import { packageFile } from '../../src/server/package-files.ts'
@@ -58,7 +58,7 @@ export function tableOf(results: readonly Result[]): string {
 }
 
 export function publish(results: readonly Result[], records: number): void {
-  const path = packageFile('docs/guides/kafka-clients.md')
-  const body = `${tableOf(results)}\n\nEach client wrote ${records.toLocaleString('en')} keyed records, an equal share with each codec. A dash: the client has no such call.`
+  const path = packageFile('docs/reference/tested-kafka-clients.md')
+  const body = `${tableOf(results)}\n\nEach client wrote ${records.toLocaleString('en')} keyed records, an equal share with each compression codec. A dash means that the client has no such feature.`
   writeFileSync(path, withSection(readFileSync(path, 'utf8'), { path, name: 'clients', body }))
 }

@@ -13,5 +13,5 @@ it.each([
 ])('the table of engines: %s -> the version that the tests pin', (engine, jars, artifact) => {
   const pom = read(`test/engines/jars/${jars}/pom.xml`)
   const version = new RegExp(`>${artifact}</artifactId>\\s*<version>([^<]+)`).exec(pom)![1]
-  expect(read('docs/guides/kafka-clients.md')).toContain(`| ${engine} | ${version} |`)
+  expect(read('docs/reference/tested-kafka-clients.md')).toContain(`| ${engine} | ${version} |`)
 })
