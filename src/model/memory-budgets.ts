@@ -1,4 +1,4 @@
-// Divides a node's memory limit among the structures that grow with load. docs/operations/sizing.md describes each budget.
+// Divides a node's memory limit among the structures that grow with load. See docs/reference/memory-budgets.md.
 import {
   CONNECTIONS_MAX,
   FETCH_SESSION_PARTITIONS_PER_BROKER_MAX,

@@ -91,9 +91,9 @@ describe('docs/monitoring', () => {
     )
   })
 
-  it('the alerts: each metric that docs/operations/monitoring.md advises -> has a rule', () => {
+  it('the alerts: each metric that docs/reference/monitoring.md advises -> has a rule', () => {
     const advised = /\| Alert on.*?\n\n/s
-      .exec(read('operations/monitoring.md'))![0]
+      .exec(read('reference/monitoring.md'))![0]
       .match(/(?<=`)\w+_\w+(?=`)/g)!
     expect(advised.filter((name) => !rules.some(({ expr }) => expr.includes(name)))).toEqual([])
   })

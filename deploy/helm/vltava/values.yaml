@@ -1,4 +1,4 @@
-# docs/operations/kubernetes.md explains these values.
+# docs/reference/helm-chart.md explains these values.
 
 image:
   # Build the image from deploy/Dockerfile, and push it to a registry that your cluster can reach.

@@ -118,10 +118,7 @@ describeWith(['helm', 'namespaces'], 'the Helm chart: three brokers with generat
   })
 
   it('the gateway, prepared as in the manual -> serves a token through its Service, has metrics, and stops gracefully', async () => {
-    const { files } = await runExecCommands(
-      kubernetes,
-      pageBlock('prepare the gateway', 'docs/operations/kubernetes.md'),
-    )
+    const { files } = await runExecCommands(kubernetes, pageBlock('prepare the gateway'))
     kubernetes.add(
       secret('vltava-gateway', { username: 'gateway', password: files.get('gateway.password')! }),
     )
@@ -237,7 +234,7 @@ describeWith(['helm', 'namespaces'], 'the Helm chart: three brokers with generat
     ]
     await upgrade({})
     await expect(kubernetes.exec(0, 'vltava topic list')).rejects.toThrow(/password is wrong/)
-    await runExecCommands(kubernetes, pageBlock('apply the new password', 'docs/operations/kubernetes.md'))
+    await runExecCommands(kubernetes, pageBlock('apply the new password'))
     await kubernetes.pods.get(0)!.container.waitUntilHealthy(['vltava', 'topic', 'list'])
   })
 

@@ -224,8 +224,8 @@ describeWith(['helm'], 'the Helm chart: valid values', () => {
   })
 
   it('the values in the manual -> render', async () => {
-    const samples = ['deployment', 'kubernetes']
-      .map((name) => `docs/operations/${name}.md`)
+    const samples = ['operations/deployment', 'operations/kubernetes', 'reference/helm-chart']
+      .map((name) => `docs/${name}.md`)
       .flatMap((path) => samplesOfDocument(path, readDocument(path)))
       .filter(({ text }) => text.startsWith('# values.yaml'))
     expect(samples.length).toBeGreaterThan(3)
@@ -331,7 +331,7 @@ describeWith(['helm'], 'the Helm chart: valid values', () => {
   })
 
   it('values.yaml -> the manual describes every key', () => {
-    const page = readDocument('docs/operations/kubernetes.md')
+    const page = readDocument('docs/reference/helm-chart.md')
     const keys = Object.keys(parse(readFileSync(`${CHART}/values.yaml`, 'utf8')) as object)
     expect(keys.filter((key) => !page.includes(`\`${key}`))).toEqual([])
   })

@@ -1,4 +1,4 @@
-// The commands of the deployment page, which the tests execute so that they stay true.
+// The commands of the deployment pages, which the tests execute so that they stay true.
 import { symlinkSync } from 'node:fs'
 import { delimiter, join } from 'node:path'
 import { readDocument } from '../../docs/documents.ts'
@@ -7,12 +7,16 @@ import type { Host, Network } from './network.ts'
 import { succeed } from './processes.ts'
 import { CHECKOUT } from './tools.ts'
 
-const PAGE = 'docs/operations/deployment.md'
+const PAGES = [
+  'docs/operations/deployment.md',
+  'docs/reference/compose.md',
+  'docs/reference/helm-chart.md',
+] as const
 
 /** The code block that follows the comment `<!-- mark -->`. */
-export function pageBlock(mark: string, page: string = PAGE): string {
-  const block = codeBlocks(readDocument(page)).find((found) => found.mark === mark)
-  if (block === undefined) throw new Error(`${page} has no block marked "${mark}".`)
+export function pageBlock(mark: string): string {
+  const block = PAGES.flatMap((page) => codeBlocks(readDocument(page))).find((found) => found.mark === mark)
+  if (block === undefined) throw new Error(`None of ${PAGES.join(', ')} has a block marked "${mark}".`)
   return block.text
 }
 
