@@ -148,13 +148,14 @@ function summary(
   const failed = streams.reduce((sum, stream) => sum + stream.failed, 0)
   const result = {
     medianMs: Math.round(median(gaps)),
+    minMs: Math.round(Math.min(...gaps)),
     maxMs: Math.round(Math.max(...gaps)),
     failed,
     rounds: gaps.length,
   }
   options.print(
     `failover, ${what}: longest gap between acknowledged records ${result.medianMs} ms (median of ${result.rounds}), ` +
-      `at most ${result.maxMs} ms; ${failed} sends failed`,
+      `from ${result.minMs} to ${result.maxMs} ms; ${failed} sends failed`,
   )
   return result
 }

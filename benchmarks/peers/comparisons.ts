@@ -13,9 +13,12 @@ const UNITS: Readonly<Record<Measure, Unit>> = {
 }
 const OTHER_MEASURES = ['p50Ms', 'p99Ms', 'serverSeconds', 'clientSeconds'] as const
 
-export function comparisonsOf(results: readonly Result[]): readonly Row[] {
+/** @param selected the results that get rows. Their peers can be in another scenario of the same family. */
+export function comparisonsOf(results: readonly Result[], selected = results): readonly Row[] {
   const measured = results.filter(({ samples }) => samples.length > 0)
-  return measured.filter(({ contender }) => contender === 'vltava').flatMap((own) => rowsOf(own, measured))
+  return measured
+    .filter((own) => own.contender === 'vltava' && selected.includes(own))
+    .flatMap((own) => rowsOf(own, measured))
 }
 
 export function peersTables(results: readonly Result[]): string {

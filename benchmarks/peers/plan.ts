@@ -35,7 +35,7 @@ export interface Scenario {
   /** Each turn has new servers and a new client, and no warm-up. */
   readonly isCold: boolean
   readonly contenders: readonly ContenderName[]
-  /** These contenders take long turns, and the summary always shows them. */
+  /** These contenders take long turns, and the main results show them. */
   readonly headline: readonly ContenderName[]
 }
 
@@ -43,7 +43,7 @@ export interface Scenario {
 export const FIXED_RATE = 10_000
 /** Records per second. Each is also read three times. */
 export const PRODUCTION_RATE = 2_000
-export const HEADLINE_SECONDS = 20
+export const HEADLINE_SECONDS = 10
 const SHORT_SECONDS = 3
 const WARM_SECONDS_MAX = 180
 /** Published figures come from a Node that is still supported. */
@@ -127,7 +127,7 @@ export const SCENARIOS = {
     ...AWAITED,
     title: 'one awaited send at a time',
     contenders: ['pipeline', ...AWAITED.contenders, 'kafka-no-linger'],
-    headline: ['pipeline', ...VLTAVAS],
+    headline: ['pipeline', ...AWAITED.contenders],
   },
   'consume-group': {
     ...CONSUME,

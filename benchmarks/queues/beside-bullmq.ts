@@ -23,7 +23,6 @@ type Load = 'drain' | 'flow' | 'lone'
 interface JobSystem {
   readonly title: string
   readonly client: ClientProcess<JobRequest, JobResponse>
-  readonly fsync: boolean
   readonly serverPids: readonly number[]
 }
 
@@ -64,9 +63,7 @@ export function measureLoneJob(stage: Stage): Promise<readonly Row[]> {
   return withSystems(stage, async (vltava, peers) => {
     const contenders = [vltava, ...peers].map((system) => contender(stage, system, 'lone'))
     const [own, ...others] = await takeTurns(stage, { scenario: 'lone', unit: ' ms' }, contenders)
-    return comparedRows('a lone job, from `send()` to its handler: p50', own!, others).map((row, i) =>
-      peers[i]?.fsync === false ? row : asHeadline(row),
-    )
+    return comparedRows('a lone job, from `send()` to its handler: p50', own!, others).map(asHeadline)
   })
 }
 
@@ -76,7 +73,7 @@ function asHeadline(row: Row): Row {
 
 function contender(
   stage: Stage,
-  { title, fsync, client, serverPids }: JobSystem,
+  { title, client, serverPids }: JobSystem,
   load: Load,
   {
     partitions = PARTITIONS,
@@ -91,7 +88,7 @@ function contender(
     title,
     // The first backlog is small, and only finds the rate.
     warmTurns: load === 'drain' ? 4 : 3,
-    isHeadline: load === 'drain' ? partitions === PARTITIONS && keys === 0 : load === 'lone' && fsync,
+    isHeadline: load === 'drain' ? partitions === PARTITIONS && keys === 0 : load === 'lone',
     async turn(turnMs, isWarmUp) {
       const durationMs = turnMs / (stage.pace.small ? 3 : 1)
       // With its pauses, `lone` would take minutes to reach the number of calls at which V8 optimizes.
@@ -126,7 +123,7 @@ async function withSystems(
     await installPackages(true)
     const { dependencies } = JSON.parse(readFileSync(clientSource('package.json'), 'utf8'))
     stage.versions.add(`BullMQ ${dependencies.bullmq} on ${version}`)
-    return { title, fsync, client: startClient('bullmq', String(ports[0])), serverPids: pids }
+    return { title, client: startClient('bullmq', String(ports[0])), serverPids: pids }
   }
   const peers = stage.peers.includes('bullmq')
     ? await ifInstalled(stage, 'BullMQ', async () => [
@@ -135,12 +132,7 @@ async function withSystems(
       ])
     : null
   const { bootstrap, pids } = await stage.vltava()
-  const vltava = {
-    title: 'Vltava',
-    fsync: true,
-    client: startClient('vltava', bootstrap),
-    serverPids: pids(),
-  }
+  const vltava = { title: 'Vltava', client: startClient('vltava', bootstrap), serverPids: pids() }
   const rows = await task(vltava, peers ?? [])
   for (const processes of groups) processes.end()
   return rows

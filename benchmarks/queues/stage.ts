@@ -8,7 +8,7 @@ export const PARTITIONS = 6
 /** Beyond its duration, a turn may take this long. It bounds the wait for a job that never comes. */
 export const GRACE_MS = 120_000
 /** A turn that is faster than the one before it should still last its time. */
-const BACKLOG_MARGIN = 1.5
+const BACKLOG_MARGIN = 2
 
 export interface Stage {
   /** Starts the cluster at the first call. */

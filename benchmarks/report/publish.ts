@@ -1,12 +1,14 @@
-// Writes the summary, the tables and the plots from the saved runs. It measures nothing.
+// Writes the main results, the tables and the plots from the saved runs. It measures nothing.
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { comparisonsOf, gapsOf, peersTables } from '../peers/comparisons.js'
 import { KEYED_TITLE, keyedPlot } from '../peers/keyed-plot.js'
-import { SCENARIOS, type ScenarioName } from '../peers/plan.js'
+import { CONTENDERS, SCENARIOS, type ScenarioName } from '../peers/plan.js'
 import { plot } from '../peers/plot.js'
 import { keyedResults, type Result } from '../peers/results.js'
-import { mayPeerBeAhead, type Row, rowsTable, sideBySideTable } from './rows.js'
+import { isCompiling } from '../warm-up.js'
+import { type Comparison, MAIN_TITLE, mainChart, mainTable } from './main-results.js'
+import { mayPeerBeAhead, type Row, rowsTable, sideBySideTable, warmRows } from './rows.js'
 import {
   BENCHMARKS_DIRECTORY,
   conditionsText,
@@ -21,11 +23,12 @@ import {
 const BAR_PLOTS: readonly ScenarioName[] = ['produce', 'produce-no-fsync', 'produce-1k', 'consume', 'latency']
 const ROW_PAGES = [
   ['queues', 'queues/README.md'],
+  ['job-ids', 'queues/README.md'],
   ['keys', 'keys/README.md'],
   ['kafka', 'kafka/README.md'],
   ['transactions', 'kafka/README.md'],
 ] as const
-const ROUND_TRIPS_TITLE = '**[Round trips](round-trips/README.md)**: fewer are better. Only Vltava fsyncs.'
+const MAIN_CHART = 'main-results.svg'
 const NO_RESULTS = 'No results are saved. Run the benchmark with `--write` to fill in this table.'
 
 /** What `--write` does after each scenario. */
@@ -52,44 +55,62 @@ export function publish(directory: string = BENCHMARKS_DIRECTORY): void {
       name,
       runs.length === 0 ? NO_RESULTS : [...parts, conditionsText(runs)].filter(Boolean).join('\n\n'),
     )
-  const saved = loadRuns(directory, 'peers')
-  const ofPeers = Object.keys(SCENARIOS).flatMap((scenario) => saved[scenario] ?? [])
+  const ofPeers = peersRuns(directory)
   const results = ofPeers.flatMap((run) => run.results)
-  const gaps = gapsOf(results)
+  const warm = results.filter(isWarm)
   write('peers/README.md', 'peers', ofPeers, [
-    peersTables(results),
-    writePlots(join(directory, 'peers'), results),
-    gaps,
+    peersTables(warm),
+    writePlots(join(directory, 'peers'), warm),
+    gapsOf(results),
   ])
-  const ofOthers = ROW_PAGES.flatMap(([name, page]) => {
+  for (const [name, page] of ROW_PAGES) {
     const runs = Object.values(loadRuns(directory, name))
-    write(page, name, runs, [rowsTable(runs.flatMap((run) => run.results))])
-    return runs
-  })
-  const ofIds = Object.values(loadRuns(directory, 'job-ids'))
-  write('queues/README.md', 'job-ids', ofIds, [rowsTable(ofIds.flatMap((run) => run.results))])
-  const rows = [...comparisonsOf(results), ...ofOthers.flatMap((run) => run.results)]
+    write(page, name, runs, [rowsTable(warmRows(runs.flatMap((run) => run.results)))])
+  }
   const ofRoundTrips = Object.values(loadRuns(directory, 'round-trips'))
-  const roundTrips = ofRoundTrips.flatMap((run) => run.results)
-  write('round-trips/README.md', 'round-trips', ofRoundTrips, [rowsTable(roundTrips)])
-  write(
-    'README.md',
-    'summary',
-    [...ofPeers, ...ofOthers, ...ofRoundTrips],
-    [...summaryOf(rows, roundTrips), gaps],
+  write('round-trips/README.md', 'round-trips', ofRoundTrips, [
+    sideBySideTable(ofRoundTrips.flatMap((run) => run.results)),
+  ])
+  const losses = comparedRuns(directory, (row): row is Row => mayPeerBeAhead(row))
+  write('peers-ahead.md', 'peers-ahead', losses, [
+    rowsTable(losses.flatMap((run) => run.results)),
+    gapsOf(results),
+  ])
+  const main = mainRuns(directory)
+  const comparisons = main.flatMap((run) => run.results)
+  writeFileSync(join(directory, MAIN_CHART), mainChart(comparisons))
+  write('README.md', 'summary', main, [`![${MAIN_TITLE}](${MAIN_CHART})`, mainTable(comparisons)])
+}
+
+/** The stripped pipeline is a yardstick for developers, and no system that a user could choose. */
+export function mainRuns(directory: string): readonly Run<Comparison>[] {
+  return comparedRuns(
+    directory,
+    (row): row is Comparison =>
+      row.isHeadline === true && row.peer !== undefined && row.peer.title !== CONTENDERS.pipeline.title,
   )
 }
 
-function summaryOf(rows: readonly Row[], roundTrips: readonly Row[]): readonly string[] {
-  const table = (title: string, some: readonly Row[]): readonly string[] =>
-    some.length === 0 ? [] : [title, rowsTable(some, { hasRanges: false })]
-  const headlines = rows.filter((row) => row.isHeadline)
-  const losses = rows.filter((row) => !row.isHeadline && mayPeerBeAhead(row))
-  return [
-    ...table('**Main results**', headlines),
-    ...(roundTrips.length === 0 ? [] : [ROUND_TRIPS_TITLE, sideBySideTable(roundTrips)]),
-    ...table('**Every other result in which a peer is ahead**', losses),
+function peersRuns(directory: string): readonly Run<Result>[] {
+  const saved = loadRuns(directory, 'peers')
+  return Object.keys(SCENARIOS).flatMap((scenario) => saved[scenario] ?? [])
+}
+
+/** The runs of all benchmarks that have such rows, each with only these rows. */
+function comparedRuns<T extends Row>(directory: string, isWanted: (row: Row) => row is T): readonly Run<T>[] {
+  const ofPeers = peersRuns(directory)
+  const warm = ofPeers.flatMap((run) => run.results).filter(isWarm)
+  const runs = [
+    ...ofPeers.map((run) => ({ ...run, results: comparisonsOf(warm, run.results) })),
+    ...ROW_PAGES.flatMap(([name]) => Object.values(loadRuns(directory, name))),
   ]
+  return runs
+    .map((run) => ({ ...run, results: warmRows(run.results).filter(isWanted) }))
+    .filter(({ results }) => results.length > 0)
+}
+
+function isWarm({ samples }: Result): boolean {
+  return !samples.some(({ compilingShare }) => isCompiling(compilingShare))
 }
 
 export function writeSection(page: string, name: string, text: string): void {

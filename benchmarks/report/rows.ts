@@ -34,7 +34,7 @@ export interface Row {
   readonly measure: string
   readonly own: Omit<Series, 'title'>
   readonly peer?: Series
-  /** The summary shows it, whoever is ahead. */
+  /** It takes long turns, and belongs to the main results whoever is ahead. */
   readonly isHeadline?: boolean
   /** The ratios of further measures of the same turns, by title. */
   readonly otherRatios?: Readonly<Record<string, number>>
@@ -73,13 +73,24 @@ export function mayPeerBeAhead({ own, peer, otherRatios = {} }: Row): boolean {
   return [leadOver(own, peer), ...Object.values(otherRatios)].some(isLoss)
 }
 
+/** A figure of a JVM that was still compiling says little about that system, so it is not published. */
+export function warmRows(rows: readonly Row[]): readonly Row[] {
+  const measured = rows.filter(({ own }) => !isCompiling(own.compilingShare))
+  const isWarm = (row: Row): boolean => !isCompiling(row.peer?.compilingShare)
+  return measured.flatMap((row) => {
+    if (isWarm(row)) return [row]
+    const same = measured.filter(({ measure }) => measure === row.measure)
+    return same[0] === row && !same.some(isWarm) ? [soleRow(row.measure, row.own)] : []
+  })
+}
+
 /** Leaves out the columns that no row fills. */
-export function rowsTable(rows: readonly Row[], { hasRanges = true } = {}): string {
+export function rowsTable(rows: readonly Row[]): string {
   const columns = Object.entries<(row: Row) => string>({
     Measure: ({ measure }) => measure,
-    Vltava: ({ own }) => seriesText(own, hasRanges),
+    Vltava: ({ own }) => seriesText(own),
     'Compared with': ({ peer }) => peer?.title ?? '',
-    'Its figure': ({ peer }) => (peer === undefined ? '' : seriesText(peer, hasRanges)),
+    'Its figure': ({ peer }) => (peer === undefined ? '' : seriesText(peer)),
     Ratio: ({ own, peer }) => (own.isOverloaded ? '' : ratioText(leadOver(own, peer))),
     'Other ratios below 1': ({ otherRatios = {} }) =>
       Object.entries(otherRatios)
@@ -100,7 +111,7 @@ export function sideBySideTable(rows: readonly Row[]): string {
   const lines = [...new Set(rows.map(({ measure }) => measure))].map((measure) => {
     const same = rows.filter((row) => row.measure === measure)
     const peers = titles.map((title) => same.find(({ peer }) => peer?.title === title)?.peer)
-    return [measure, ...[same[0]!.own, ...peers].map((series) => (series ? seriesText(series, false) : '-'))]
+    return [measure, ...[same[0]!.own, ...peers].map((series) => (series ? seriesText(series) : '-'))]
   })
   return markdown([['Measure', 'Vltava', ...titles], ...lines])
 }
@@ -111,19 +122,19 @@ export function amountText(figure: number, unit: Unit = ''): string {
     : '-'
 }
 
-function seriesText({ samples, unit, isOverloaded }: Row['own'], hasRange: boolean): string {
+export function seriesText({ samples, unit, isOverloaded }: Row['own']): string {
   const text = amountText(middleOf(samples), unit)
   if (isOverloaded) return `≥ ${text}, overloaded`
-  if (!hasRange || samples.length < 2) return text
+  if (samples.length < 2) return text
   return `${text} (${amountText(Math.min(...samples))} to ${amountText(Math.max(...samples))})`
 }
 
-function isLoss(ratio: number): boolean {
+export function isLoss(ratio: number): boolean {
   return ratio * 100 + EPSILON < 100
 }
 
 /** Rounded against Vltava, so that a loss never looks like a draw. */
-function ratioText(ratio: number): string {
+export function ratioText(ratio: number): string {
   return Number.isFinite(ratio) ? (Math.floor(ratio * 100 + EPSILON) / 100).toFixed(2) : ''
 }
 

@@ -43,7 +43,8 @@ export interface Minio {
 
 /** @param ports two free ones */
 export async function startMinioOn(ports: readonly number[], parentDirectory = tmpdir()): Promise<Minio> {
-  if (PROGRAM === undefined) throw new Error('minio is not installed; CONTRIBUTING.md says how to get it')
+  if (PROGRAM === undefined)
+    throw new Error('minio is not installed; docs/internals/testing.md says how to get it')
   const home = mkdtempSync(join(parentDirectory, 'vltava-minio-'))
   const [address, consoleAddress] = ports.map((port) => `127.0.0.1:${port}`)
   const endpoint = `http://${address}`

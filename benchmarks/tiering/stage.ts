@@ -51,7 +51,7 @@ export function benchmarkWithMinio(
   measure: (stage: Stage) => ReturnType<Benchmark>,
 ): Benchmark {
   return async (options) => {
-    if (SKIP_MINIO) return { skipped: 'minio is not installed; CONTRIBUTING.md says how to get it' }
+    if (SKIP_MINIO) return { skipped: 'minio is not installed; docs/internals/testing.md says how to get it' }
     const parent = inMemory && !options.small && existsSync(MEMORY_DIRECTORY) ? MEMORY_DIRECTORY : undefined
     const minio = await startMinioOn(await freePorts(2), parent)
     const { endpoint } = minio.access

@@ -2,6 +2,8 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, it } from 'vitest'
 import { gapsOf } from '../../benchmarks/peers/comparisons.ts'
+import { mainRuns } from '../../benchmarks/report/publish.ts'
+import type { Row } from '../../benchmarks/report/rows.ts'
 import { BENCHMARKS_DIRECTORY, loadRuns } from '../../benchmarks/report/saved-runs.ts'
 
 const SCENARIO_COUNTS = [
@@ -13,11 +15,31 @@ const SCENARIO_COUNTS = [
 ] as const
 
 describe('the saved results', () => {
-  it('all benchmarks -> one commit, without uncommitted changes', () => {
+  it('all benchmarks -> no uncommitted changes', () => {
     const commits = ['peers' as const, ...SCENARIO_COUNTS.map(([name]) => name)].flatMap((name) =>
       Object.values(loadRuns(BENCHMARKS_DIRECTORY, name)).map(({ commit }) => commit),
     )
-    expect([...new Set(commits)]).toEqual([expect.stringMatching(/^[0-9a-f]+$/)])
+    expect(commits.filter((commit) => !/^[0-9a-f]+$/.test(commit))).toEqual([])
+  })
+
+  it('the main results -> one commit, and at least three turns of at least 10 s on both sides', () => {
+    const runs = mainRuns(BENCHMARKS_DIRECTORY)
+    expect(new Set(runs.map(({ commit }) => commit)).size).toBe(1)
+    const isBrief = ({ samples, seconds = 0 }: Row['own']): boolean => samples.length < 3 || seconds < 10
+    const rows = runs.flatMap((run) => run.results)
+    expect(rows.filter(({ own, peer }) => isBrief(own) || isBrief(peer))).toEqual([])
+  })
+
+  it("the README's figures -> those of the main results and of the failovers, each with its range", () => {
+    const read = (path: string): string => readFileSync(join(BENCHMARKS_DIRECTORY, path), 'utf8')
+    const table = /^## Performance$.*?^## /ms.exec(read('../README.md'))![0].match(/^\|.*/gm)!.slice(2)
+    const published = read('README.md') + read('others.md')
+    expect(table).toHaveLength(6)
+    for (const row of table) {
+      const figures = row.match(/[\d,.]+(?:\/s| m?s) \([\d,.]+ to [\d,.]+\)/g) ?? []
+      expect(figures, row).toHaveLength(2)
+      for (const figure of figures) expect(published).toContain(` ${figure}`)
+    }
   })
 
   it('peers -> no contender is missing or has failed', () => {

@@ -70,7 +70,7 @@ describe('a run beside the peers', () => {
     expect(await stepsOf({ scenarios: 'keyed-100' }, [0.5, 0.05, 0.2, 0.09, 0.08])).toEqual([
       ...Array(5).fill('kafka-default 5'),
       ...Array(3).fill('vltava 5'),
-      ...['vltava 20', 'kafka-default 20', 'kafka-default 20', 'vltava 20', 'save 2,2,0'],
+      ...['vltava 10', 'kafka-default 10', 'kafka-default 10', 'vltava 10', 'save 2,2,0'],
       ...['kafka 3', 'kafka 3', 'kafka 3', 'save 2,2,2'],
     ])
   })
@@ -80,7 +80,7 @@ describe('a run beside the peers', () => {
     ['never settles again -> four attempts for each turn', Array(8).fill(0.2), 8],
   ])('a warm Kafka that %s', async (_, shares, turns) => {
     const steps = await stepsOf({ scenarios: 'keyed-100' }, [0, 0, 0, ...shares])
-    expect(steps.filter((step) => step === 'kafka-default 20')).toHaveLength(turns)
+    expect(steps.filter((step) => step === 'kafka-default 10')).toHaveLength(turns)
     expect(steps).toContain('save 2,2,0')
   })
 

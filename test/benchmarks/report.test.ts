@@ -5,11 +5,13 @@ import { describe, expect, it, onTestFinished } from 'vitest'
 import { keyedPlot } from '../../benchmarks/peers/keyed-plot.ts'
 import { CONTENDERS, type ContenderName, type ScenarioName } from '../../benchmarks/peers/plan.ts'
 import { keyedResults, type Result, type Sample } from '../../benchmarks/peers/results.ts'
+import { mainChart } from '../../benchmarks/report/main-results.ts'
 import { publish } from '../../benchmarks/report/publish.ts'
 import { BENCHMARKS_DIRECTORY, saveRuns } from '../../benchmarks/report/saved-runs.ts'
 
 const PAGES = [
   'README.md',
+  'peers-ahead.md',
   'peers/README.md',
   'queues/README.md',
   'keys/README.md',
@@ -37,36 +39,82 @@ function copyOf(paths: readonly string[]): string {
   return directory
 }
 
-/** Saves the results, and returns the summary without the padding of its tables. */
+/** Without the padding of its tables. */
+function sectionOf(directory: string, page: string): string {
+  return readFileSync(join(directory, page), 'utf8')
+    .split('generated: ')[1]!
+    .replace(/ *\| */g, '|')
+}
+
+/** Saves the results, and returns the main results and those in which a peer is ahead. */
 function summaryAfter(results: readonly Result[], directory = copyOf(PAGES), commit = 'abc'): string {
   for (const { scenario } of results)
     saveRuns(directory, 'peers', {
       [scenario]: { ...CONDITIONS, commit, results: results.filter((one) => one.scenario === scenario) },
     })
   publish(directory)
-  return readFileSync(join(directory, 'README.md'), 'utf8')
-    .split('generated: summary')[1]!
-    .replace(/ *\| */g, '|')
+  return sectionOf(directory, 'README.md') + sectionOf(directory, 'peers-ahead.md')
 }
 
 describe('the published figures', () => {
   it('the pages of the repository -> are what the saved results give', () => {
     const directory = copyOf([...PAGES, 'results'])
     publish(directory)
-    for (const page of PAGES)
+    for (const page of [...PAGES, 'main-results.svg'])
       expect(readFileSync(join(BENCHMARKS_DIRECTORY, page), 'utf8'), 'npm run bench -- --rewrite').toBe(
         readFileSync(join(directory, page), 'utf8'),
       )
   })
 
-  it('a headline -> the ratio of medians, rounded against Vltava, with the worst compile share', () => {
+  it('a headline -> the ratio of medians, rounded against Vltava, with the ranges', () => {
     const summary = summaryAfter([
       result('produce', 'vltava', ...[900, 1, 199.9].map((recordsPerSecond) => ({ recordsPerSecond }))),
-      result('produce', 'kafka', { compilingShare: 0.02 }, { compilingShare: 0.1 }),
-      result('produce', 'kafka-default', { compilingShare: 0.0999, seconds: 19.99 }),
+      result('produce', 'kafka', {}, {}),
     ])
-    expect(summary).toContain('|200/s|Kafka|100/s|1.99|2 × 20 s|10 %, not warm|')
-    expect(summary).toContain('no fsync|100/s|1.99|1 × 19.9 s, short|9.9 %|')
+    expect(summary).toContain('|produce 100 B|200/s (1 to 900)|100/s (100 to 100) for Kafka|1.99|')
+  })
+
+  it('a Kafka that was compiling in one turn -> on no page and in no plot', () => {
+    const directory = copyOf(PAGES)
+    const own = { unit: '/s', samples: [7] } as const
+    const cold = (title: string) => ({ title, unit: '/s', samples: [9], compilingShare: 0.5 }) as const
+    const results = [
+      { measure: 'jobs', own, peer: cold('Kafka') },
+      { measure: 'jobs', own, peer: cold('Kafka, tuned') },
+      { measure: 'its Java client', own: cold('Vltava'), peer: cold('Kafka') },
+    ]
+    saveRuns(directory, 'queues', { java: { ...CONDITIONS, results } })
+    const summary = summaryAfter(
+      [
+        result('produce', 'vltava', {}),
+        result(
+          'produce',
+          'kafkajs',
+          { compilingShare: 0.02 },
+          { compilingShare: 0.1, recordsPerSecond: 900 },
+        ),
+        result('produce', 'kafka-default', { compilingShare: 0.0999, seconds: 9.99 }),
+      ],
+      directory,
+    )
+    const details = sectionOf(directory, 'peers/README.md')
+    expect(details).toContain('no fsync|100/s|1.00|1 × 9.9 s, short|9.9 %|')
+    expect(details + summary).not.toMatch(/\|kafkajs|\|jobs/)
+    expect(readFileSync(join(directory, 'peers/plots/produce.svg'), 'utf8')).not.toContain('kafkajs')
+    expect(sectionOf(directory, 'queues/README.md')).toMatch(/-\|\n\|jobs\|7\/s\|1\|\n\n/)
+  })
+
+  it("the chart -> half of a peer's rate and twice its rate are bars of equal length, on both sides of the axis", () => {
+    const series = (...samples: number[]) => ({ title: 'Kafka', unit: '/s', samples }) as const
+    const chart = mainChart([
+      { measure: 'slower', own: series(50), peer: series(100) },
+      { measure: 'faster', own: series(100, 200, 400), peer: series(100) },
+    ])
+    expect(chart.match(/(?<=<rect x=)\S+ \S+ \S+/g)).toEqual([
+      '"633" y="66" width="42"',
+      '"675" y="90" width="42"',
+    ])
+    expect(chart).toContain('M675 98H759')
   })
 
   it.each([
@@ -94,7 +142,7 @@ describe('the published figures', () => {
   it("a handler -> against Kafka's loop in a group", () => {
     const own = result('consume-handler', 'vltava', { recordsPerSecond: 200 })
     expect(summaryAfter([own, result('consume-group', 'kafka', {})])).toContain(
-      '`consume()`|200/s|Kafka|100/s|2.00|',
+      '`consume()`|200/s|100/s for Kafka|2.00|',
     )
   })
 
@@ -107,9 +155,9 @@ describe('the published figures', () => {
       { measure: 'append', own: series('Vltava', 1.3), peer: series('NATS', 1.1) },
     ]
     saveRuns(directory, 'round-trips', { send: { ...CONDITIONS, commit: 'def', results } })
-    const summary = summaryAfter([result('produce', 'vltava', {})], directory)
-    for (const text of ['|Vltava|Kafka|NATS|', '|send|1.2|1.6|1|\n|append|1.3|-|1.1|', 'abc, def'])
-      expect(summary).toContain(text)
+    publish(directory)
+    for (const text of ['|Vltava|Kafka|NATS|', '|send|1.2|1.6|1|\n|append|1.3|-|1.1|'])
+      expect(sectionOf(directory, 'round-trips/README.md')).toContain(text)
   })
 
   it('partial runs -> they add up, a scenario is replaced whole, and gaps and mixed commits are named', () => {
@@ -124,13 +172,11 @@ describe('the published figures', () => {
     )
     const again = [result('produce', 'vltava', { serverSeconds: Number.NaN }), result('produce', 'nats')]
     const summary = summaryAfter(again, directory, 'def')
-    for (const text of [
-      '|job|4 ms|BullMQ|2 ms|0.50|',
-      '|one awaited send',
-      'different commits of Vltava: def, abc',
-    ])
-      expect(summary).toContain(text)
-    expect(summary).not.toContain('|Kafka|')
+    expect(summary).toContain('|job|4 ms|BullMQ|2 ms|0.50|')
+    const details = sectionOf(directory, 'peers/README.md')
+    for (const text of ['|one awaited send', 'different commits of Vltava: def, abc'])
+      expect(details).toContain(text)
+    expect(details).not.toContain('|Kafka|')
     expect(summary).toMatch(/Not measured: .*`keyed-100`, `produce` \([^)]*NATS/)
     expect(readdirSync(join(directory, 'peers/plots'))).toEqual(['produce.svg'])
     expect(readFileSync(join(directory, 'peers/plots/produce.svg'), 'utf8')).not.toMatch(/NaN|NATS/)

@@ -28,7 +28,7 @@ describe('warm-up and turns', () => {
       { title: 'b', warmTurns: 2, turn },
     ])
     expect(series).toMatchObject([
-      { samples: [3, 6], seconds: 20 },
+      { samples: [3, 6], seconds: 10 },
       { samples: [4, 5], seconds: 3 },
     ])
   })
