@@ -6,6 +6,7 @@ import { LocalCluster } from '../../../src/cli/local/local-cluster.ts'
 import { makeDirectory, removeDirectory } from '../../end-to-end/command.ts'
 import { readDocument } from '../documents.ts'
 import { codeBlocks } from '../markdown.ts'
+import { expectShown, outputAfter } from './shown-output.ts'
 import { BROKERS, freeBasePort, runScript, scriptOf, TOUR_TIMEOUT_MS } from './tour.ts'
 
 const blocks = codeBlocks(readDocument('docs/start/getting-started.md'))
@@ -27,7 +28,9 @@ describe('getting started', () => {
       const basePort = await freeBasePort()
       const { code, stdout, stderr } = await runScript(scriptOf(tour, basePort), directory)
       expect(code, `${stdout}\n${stderr}`).toBe(0)
-      const [started, written, , afterKill, , ordered, emailed] = stdout.split(/^== \d\n/m).slice(1)
+      const outputs = stdout.split(/^== \d\n/m).slice(1)
+      for (const [i, block] of tour.entries()) expectShown(outputAfter(blocks, block) ?? '', outputs[i]!)
+      const [started, written, , afterKill, , ordered, emailed] = outputs
       expect(started!.match(/ up$/gm)).toHaveLength(BROKERS)
       expect(written).toMatch(/^ahoj\nhello\nbonjour\ntopic greetings, id /)
       expect(afterKill).toMatch(/^ahoj\nhello\nbonjour\nstill here\ncluster /)

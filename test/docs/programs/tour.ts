@@ -17,7 +17,7 @@ export function scriptOf(blocks: readonly CodeBlock[], basePort: number): string
   const steps = blocks.map(({ language, text }, i) => {
     const commands = text
       .replaceAll('vltava cluster up', `vltava cluster up --base-port ${basePort}`)
-      .replaceAll(/(?<=wss?:\/\/127\.0\.0\.1:)\d+/g, (port) =>
+      .replaceAll(/(?<=(?:wss?:\/\/|')127\.0\.0\.1:)\d+/g, (port) =>
         String(Number(port) - DEFAULT_BASE_PORT + basePort),
       )
     const twice = `cat > orders.mjs <<'END'\n${commands}\nEND\nnode orders.mjs\nnode orders.mjs`
