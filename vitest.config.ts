@@ -100,6 +100,14 @@ const ENGINE_PROJECT: TestProjectInlineConfiguration = {
   },
 }
 
+const SITE_FILES = 'site/*'
+
+/** Reads what `npm run docs:build` has written. */
+const SITE_PROJECT: TestProjectInlineConfiguration = {
+  extends: true,
+  test: { name: 'slow-site', include: toPaths([SITE_FILES]) },
+}
+
 const SHARED_WORKER_FLAGS = [
   // By default V8 lets the heap grow to four times its live size.
   '--heap-growing-percent=100',
@@ -130,7 +138,12 @@ const SLOW_WORKERS = { maxWorkers: availableParallelism() + 1, sequence: { group
 
 function projectsOf(group: Group, index: number): TestProjectInlineConfiguration[] {
   const { name, files, slowName = `slow:${name}` } = group
-  const earlier = [DEPLOY_FILES, ENGINE_FILES, ...GROUPS.slice(0, index).flatMap((other) => other.files)]
+  const earlier = [
+    DEPLOY_FILES,
+    ENGINE_FILES,
+    SITE_FILES,
+    ...GROUPS.slice(0, index).flatMap((other) => other.files),
+  ]
   return [
     { name, include: toPaths(files), exclude: toPaths([...earlier, '**/*.slow']) },
     { name: slowName, include: toPaths(files, ['.slow']), exclude: toPaths(earlier), ...SLOW_WORKERS },
@@ -139,7 +152,7 @@ function projectsOf(group: Group, index: number): TestProjectInlineConfiguration
 
 export default defineConfig({
   test: {
-    projects: [...GROUPS.flatMap(projectsOf), DEPLOY_PROJECT, ENGINE_PROJECT],
+    projects: [...GROUPS.flatMap(projectsOf), DEPLOY_PROJECT, ENGINE_PROJECT, SITE_PROJECT],
     pool: 'forks',
     setupFiles: ['test/support/setup.ts'],
     reporters: ['./scripts/progress-reporter.mjs', 'minimal'],

@@ -32,6 +32,11 @@ const PARTS = {
     landing: { onThisNode: false },
   },
   released: { vitest: '--project slow-released --no-file-parallelism', needs: ['chromium', 'postgres'] },
+  site: {
+    command: 'npm run --silent docs:build && vitest run --project slow-site',
+    needs: ['chromium'],
+    landing: {},
+  },
   demo: { command: 'node bin/vltava.cjs demo', onThisNode: true, landing: {} },
   benchmarks: {
     command: 'npm run --silent build:benchmarks && node dist-benchmarks/main.js --small',
@@ -165,7 +170,7 @@ await run(['quick'])
 if (results.length === 0 && !options.landing) build('build')
 if (['slow', 'mutants', 'simulation'].some((name) => selected.has(name))) build('build:simulation')
 // The slow tests keep every core busy themselves.
-await run(['package-lint', 'zstd', 'slow'])
+await run(['package-lint', 'zstd', 'slow', 'site'])
 // These only compute, so they take whatever CPU the others leave idle while they wait for real processes.
 const computing = run(['mutants', 'simulation'], 10)
 // Their brokers have short timeouts, so nothing else of normal priority runs beside them.

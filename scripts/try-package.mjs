@@ -47,7 +47,7 @@ function installWithPnpm(source, cwd) {
   run('npm', ['exec', '--yes', '--', 'pnpm@10', 'add', '--config.strict-dep-builds=true', source], { cwd })
 }
 
-/** Follows docs/start/installation.md: pnpm builds a git dependency only if the project allows that commit. */
+/** Follows docs/reference/platforms.md: pnpm builds a git dependency only if the project allows that commit. */
 function installFromGitWithPnpm(gitUrl, cwd) {
   const source = `${gitUrl}#${run('git', ['rev-parse', 'HEAD'], { cwd: checkout }).trim()}`
   writeFileSync(join(cwd, 'pnpm-workspace.yaml'), `onlyBuiltDependencies:\n  - "vltava@${source}"\n`)

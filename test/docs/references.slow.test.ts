@@ -9,7 +9,7 @@ import type { MANIFEST } from './entries.ts'
 import { anchors, codeBlocks, linkTargets, table, withSection } from './markdown.ts'
 import { packedAmong } from './packed-files.ts'
 
-const FOLDERS = ['src', 'test', 'bin', 'benchmarks', 'scripts', 'docs', 'examples'] as const
+const FOLDERS = ['src', 'test', 'bin', 'benchmarks', 'scripts', 'docs', 'examples', 'site'] as const
 /** Such as `src/io/net/` or `test/docs/readme.test.ts`; the end of a sentence does not belong to it. */
 const PATHS = new RegExp(`(?<![\\w./-])(?:${FOLDERS.join('|')})/[\\w./-]*[\\w/]`, 'g')
 
@@ -73,7 +73,7 @@ function problemsOfNamedDocuments(text: string): readonly string[] {
 
 /** Everything that can name a document in a comment or a message. Tests are left out, because they name wrong ones on purpose. */
 function sourcePaths(): readonly string[] {
-  return ['src', 'console', 'bin', 'scripts', 'benchmarks', 'examples', 'docs/monitoring'].flatMap(
+  return ['src', 'console', 'bin', 'scripts', 'benchmarks', 'examples', 'deploy', 'docs/monitoring'].flatMap(
     (directory) =>
       readdirSync(join(REPOSITORY_ROOT, directory), { recursive: true, encoding: 'utf8' })
         .map((path) => `${directory}/${path.replaceAll('\\', '/')}`)
@@ -115,6 +115,7 @@ describe('documents', () => {
     const pages = documents.map(({ path }) => path)
     const packed = packedAmong([...new Set([...pages, ...pages.flatMap(linkedPaths).flatMap(filesAt)])])
     expect(packed).toContain('docs/reference/guarantees.md')
+    expect([...packed].filter((path) => /^(?:docs\/(?:adr|internals)|benchmarks)\//.test(path))).toEqual([])
     const isDead = (linked: string): boolean => !filesAt(linked).some((file) => packed.has(file))
     expect(
       findings(({ path }) => (packed.has(path) ? linkedPaths(path).filter(isDead) : [])),
@@ -122,8 +123,8 @@ describe('documents', () => {
     ).toEqual([])
   })
 
-  it('each page of the manual and each example: is reachable from the README', () => {
-    const reached = new Set(['README.md'])
+  it('each page of the manual and each example: is reachable from the README or from CONTRIBUTING.md', () => {
+    const reached = new Set(['README.md', 'CONTRIBUTING.md'])
     // A Set also iterates over the elements that are added meanwhile.
     for (const page of reached) {
       const linked = linkedPaths(page).map((path) =>
