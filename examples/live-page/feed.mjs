@@ -4,7 +4,7 @@ import { createClient, json } from 'vltava/client'
 
 const SENSORS = ['kitchen', 'cellar', 'attic']
 
-const client = createClient({ bootstrap: process.env.VLTAVA_BOOTSTRAP ?? 'localhost:7101' })
+const client = createClient({ bootstrap: process.env.VLTAVA_BOOTSTRAP ?? '127.0.0.1:7101' })
 const temperatures = client.topic('temperatures', { value: json() })
 await temperatures.create({ partitions: 1, retention: '1h', ifNotExists: true })
 console.log('Writing to the topic "temperatures". Press Ctrl+C to stop.')

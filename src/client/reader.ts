@@ -50,7 +50,7 @@ declare const WebSocket: BrowserWebSocketConstructor | undefined
  * ```ts
  * import { createReader, json } from 'vltava/client/reader'
  *
- * const reader = createReader({ bootstrap: 'localhost:7101' })
+ * const reader = createReader({ bootstrap: '127.0.0.1:7101' })
  * const prices = reader.topic('prices', { value: json<{ cents: number }>() })
  * for await (const { key, value } of prices.records({ from: { last: 10 } })) console.log(key, value.cents)
  * ```

@@ -23,7 +23,7 @@ export type ReadonlyTable<Value, Key = string> = Omit<Table<Value, Key>, 'set' |
  * import { createReader, json } from 'vltava/client/reader'
  * import { openTable } from 'vltava/client/table'
  *
- * const reader = createReader({ bootstrap: 'localhost:7101' })
+ * const reader = createReader({ bootstrap: '127.0.0.1:7101' })
  * const flags = await openTable(reader.topic('flags', { value: json<boolean>() }))
  * flags.subscribe(() => console.log(flags.get('dark-mode')))
  * ```

@@ -15,7 +15,7 @@ function showRow(cells: string[]): void {
   if (rows.rows.length > ROWS_MAX) rows.deleteRow(-1)
 }
 
-const reader = createReader({ bootstrap: import.meta.env.VITE_BOOTSTRAP ?? 'localhost:7101' })
+const reader = createReader({ bootstrap: import.meta.env.VITE_BOOTSTRAP ?? '127.0.0.1:7101' })
 const temperatures = reader.topic('temperatures', { value: json<Temperature>() })
 
 const records = temperatures.records({

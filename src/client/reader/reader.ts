@@ -23,7 +23,7 @@ export interface ReaderRecordsOptions<Key = never> extends Omit<RecordsOptions<K
  * ```ts
  * import { createReader, text } from 'vltava/client/reader'
  *
- * const reader = createReader({ bootstrap: 'localhost:7101' })
+ * const reader = createReader({ bootstrap: '127.0.0.1:7101' })
  * const news = reader.topic('news', { value: text() })
  * for await (const { value } of news.records({ from: new Date(Date.now() - 60_000) })) console.log(value)
  * ```
@@ -47,7 +47,7 @@ export interface ReaderTopic<Value, Key = string, KeyInput = unknown> {
  * ```ts
  * import { createReader, text } from 'vltava/client/reader'
  *
- * await using reader = createReader({ bootstrap: 'localhost:7101' })
+ * await using reader = createReader({ bootstrap: '127.0.0.1:7101' })
  * for await (const { value } of reader.topic('news', { value: text() }).records({ follow: false })) console.log(value)
  * ```
  */

@@ -14,9 +14,10 @@ const PAGES = [
 ] as const
 
 /** The code block that follows the comment `<!-- mark -->`. */
-export function pageBlock(mark: string): string {
-  const block = PAGES.flatMap((page) => codeBlocks(readDocument(page))).find((found) => found.mark === mark)
-  if (block === undefined) throw new Error(`None of ${PAGES.join(', ')} has a block marked "${mark}".`)
+export function pageBlock(mark: string, onlyPage?: string): string {
+  const pages = onlyPage === undefined ? PAGES : [onlyPage]
+  const block = pages.flatMap((page) => codeBlocks(readDocument(page))).find((found) => found.mark === mark)
+  if (block === undefined) throw new Error(`None of ${pages.join(', ')} has a block marked "${mark}".`)
   return block.text
 }
 
