@@ -569,8 +569,8 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key, _Nam
   }
 
   /**
-   * Returns the key of a job's progress and result, for `records({ keys })` and for a token's scope. For a delayed job, it waits
-   * until the job is published.
+   * Returns the key of a job's progress and result, for `records({ keys })` and for a token's scope. For a `DelayedJob`, it waits
+   * until the job is published. The receipt of a delayed send has no offset, and is refused.
    * @throws VltavaError RESULT_UNAVAILABLE if it finds no such job; REQUEST_TIMED_OUT, INVALID_ARGUMENT, ABORTED, CLOSED
    */
   resultKey(job: JobAddress | DelayedJob, options: ResultKeyOptions): Promise<string> {
