@@ -9,6 +9,7 @@ import { parsePartitionName } from '../terminal/partition-name.ts'
 import {
   EXIT,
   printJson,
+  printLinesToStderr,
   printToStderr,
   type RunAction,
   type Terminal,
@@ -66,7 +67,7 @@ export async function acceptLoss(
   else if (listed === '')
     printToStderr(terminal, `Broker ${plan.brokerId} knows of no corrupt records in ${name}.`)
   else if (accepted) printToStderr(terminal, `Offsets ${listed} of ${name} are gone. Readers now skip them.`)
-  else printToStderr(terminal, describeLoss(plan, name, listed))
+  else printLinesToStderr(terminal, describeLoss(plan, name, listed))
   return accepted || listed === '' ? EXIT.done : EXIT.failed
 }
 

@@ -106,7 +106,10 @@ describe('a corrupt record that no replica has', () => {
     await damage([1])
     const command = (options = {}) => run(capture((terminal) => acceptLoss(admin, TARGET, options, terminal)))
     await expect(command({ offsets: '0-1' })).rejects.toThrow(/are 1-1/)
-    expect(await command()).toEqual({ code: 1, text: expect.stringContaining('--offsets 1-1') })
+    expect(await command()).toEqual({
+      code: 1,
+      text: expect.stringMatching(/up to 1 record\.\nTheir keys .*\n.*--offsets 1-1\n$/),
+    })
     expect(await command({ offsets: '1-1' })).toMatchObject({ code: 0 })
     expect(await command()).toEqual({ code: 0, text: expect.stringContaining('no corrupt records') })
     expect(await get('a')).toBe('a1')
