@@ -15,18 +15,16 @@ const SCENARIO_COUNTS = [
 ] as const
 
 describe('the saved results', () => {
-  it('all benchmarks -> no uncommitted changes', () => {
+  it('all benchmarks -> one commit, without uncommitted changes', () => {
     const commits = ['peers' as const, ...SCENARIO_COUNTS.map(([name]) => name)].flatMap((name) =>
       Object.values(loadRuns(BENCHMARKS_DIRECTORY, name)).map(({ commit }) => commit),
     )
-    expect(commits.filter((commit) => !/^[0-9a-f]+$/.test(commit))).toEqual([])
+    expect([...new Set(commits)]).toEqual([expect.stringMatching(/^[0-9a-f]+$/)])
   })
 
-  it('the main results -> one commit, and at least three turns of at least 10 s on both sides', () => {
-    const runs = mainRuns(BENCHMARKS_DIRECTORY)
-    expect(new Set(runs.map(({ commit }) => commit)).size).toBe(1)
+  it('the main results -> at least three turns of at least 10 s on both sides', () => {
     const isBrief = ({ samples, seconds = 0 }: Row['own']): boolean => samples.length < 3 || seconds < 10
-    const rows = runs.flatMap((run) => run.results)
+    const rows = mainRuns(BENCHMARKS_DIRECTORY).flatMap((run) => run.results)
     expect(rows.filter(({ own, peer }) => isBrief(own) || isBrief(peer))).toEqual([])
   })
 
