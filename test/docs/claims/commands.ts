@@ -230,6 +230,7 @@ export const CLAIMS: Claims = {
   'docs/operations/incidents.md': {
     'sh: Incidents: find the right runbook': withGroup(
       /is healthy/,
+      /"problems":\[\]/,
       /alive/,
       /active controller/,
       /ISR/,
