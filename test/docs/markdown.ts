@@ -1,4 +1,5 @@
 // As much Markdown as the checks of the documents need.
+import { anchorOf } from '../../site/pages.ts'
 
 /** A table with the texts as they are. */
 export function table(header: readonly string[], rows: readonly (readonly string[])[]): string {
@@ -59,10 +60,7 @@ export function linkTargets(text: string): readonly string[] {
 export function anchors(text: string): ReadonlySet<string> {
   const found = new Set<string>()
   for (const [, heading] of withoutCodeBlocks(text).matchAll(/^#{1,6} (.+)$/gm)) {
-    const slug = heading!
-      .toLowerCase()
-      .replaceAll(/[^\p{L}\p{N} _-]/gu, '')
-      .replaceAll(' ', '-')
+    const slug = anchorOf(heading!)
     let anchor = slug
     for (let again = 1; found.has(anchor); again++) anchor = `${slug}-${again}`
     found.add(anchor)
