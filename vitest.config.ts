@@ -47,7 +47,7 @@ const GROUPS: readonly Group[] = [
     // These replace globals, measure the heap or count the handles of their process.
     name: 'isolated',
     files: [
-      'client/{entries,typed/tracing}',
+      'client/{entries,typed/common/tracing}',
       'io/platform/{node-fence,node-heap,node-poison}',
       'scenarios/work-counts',
       'server/{memory-limit,setting-paths}',

@@ -38,7 +38,11 @@ const SEPARATE_CHUNKS = {
   bytes: ['base/bytes', 'base/codec'],
   errors: ['model/errors'],
   'permanent-error': ['client/groups/permanent-error'],
-  codecs: ['client/typed/codec', 'client/typed/contextual-codec', 'client/typed/text-codecs'],
+  codecs: [
+    'client/typed/codecs/codec',
+    'client/typed/codecs/contextual-codec',
+    'client/typed/codecs/text-codecs',
+  ],
 }
 
 /** Stack traces show the names of chunks. Each of these is named after a module that it contains. */

@@ -7,7 +7,7 @@ import type { JobAddress, JobPreview, JobStatus } from '../../src/client/browser
 import type { Call } from '../../src/client/cluster/call.ts'
 import type { ClientContext } from '../../src/client/cluster/client-context.ts'
 import type { TopicPartition } from '../../src/client/common/topic-partition.ts'
-import { fetchStatuses } from '../../src/client/typed/job-status.ts'
+import { fetchStatuses } from '../../src/client/typed/jobs/job-status.ts'
 import { VltavaError } from '../../src/model/errors.ts'
 import type { Offset } from '../../src/model/ids.ts'
 import { plural } from '../ui/format.ts'

@@ -1,6 +1,6 @@
 import type { Command } from 'commander'
 import type { ErasureStatus, PendingErasure } from '../client/keys/erasure-status.ts'
-import { bytes } from '../client/typed/codec.ts'
+import { bytes } from '../client/typed/codecs/codec.ts'
 import { type CommonOptions, withClient, withConnectionOptions } from './terminal/client-options.ts'
 import { type Paint, painter } from './terminal/colors.ts'
 import { describeArguments, examples } from './terminal/help-text.ts'

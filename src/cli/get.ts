@@ -1,5 +1,5 @@
 import type { Command } from 'commander'
-import { bytes } from '../client/typed/codec.ts'
+import { bytes } from '../client/typed/codecs/codec.ts'
 import { printableBytes } from './records/record-format.ts'
 import { recordToJson } from './records/record-json.ts'
 import { parseTokenOption } from './records/tokens.ts'

@@ -301,47 +301,32 @@ export type {
   WorkerTransaction,
 } from './transactions/transaction.ts'
 export type { TransactionOptions } from './transactions/transaction-options.ts'
-export type {
-  BatchContext,
-  BatchHandler,
-  ExactlyOnceBatchContext,
-  ExactlyOnceBatchHandler,
-} from './typed/batch-handler.ts'
-export type {
-  BatchWorkerOptions,
-  ExactlyOnceBatchWorkerOptions,
-  FailedBatchAttempt,
-} from './typed/batch-options.ts'
-export { bytes, type Codec } from './typed/codec.ts'
+export { bytes, type Codec } from './typed/codecs/codec.ts'
 export {
   type ContextualCodecFunctions,
   contextualCodec,
   type DecodeContext,
   type EncodeContext,
-} from './typed/contextual-codec.ts'
+} from './typed/codecs/contextual-codec.ts'
+export { msgpack } from './typed/codecs/msgpack-codec.ts'
+export type { TypedRecord } from './typed/codecs/record-decoder.ts'
+export type { OutgoingRecord, SendAllOptions, SendOptions } from './typed/codecs/record-encoder.ts'
+export { type SchemaIssue, type StandardSchema, ValidationError } from './typed/codecs/standard-schema.ts'
+export { json, text } from './typed/codecs/text-codecs.ts'
+export type { RecordStream, RecordsOptions } from './typed/common/record-stream.ts'
+export { UNCHANGED, type Unchanged, type UnchangedResult } from './typed/common/unchanged.ts'
 export type { TopicCreateOptions } from './typed/create-options.ts'
-export type { Job, JobCallOptions, JobOptions } from './typed/job.ts'
-export type { FollowJobsOptions, JobUpdate } from './typed/job-follower.ts'
-export type { ResultsTopic } from './typed/job-result-format.ts'
-export type { DelayedJob, ResultKeyOptions, ResultOptions } from './typed/job-result-options.ts'
-export type { JobStatus } from './typed/job-status.ts'
-export type { EraseOptions, ErasureStatusOptions } from './typed/key-erasure.ts'
-export type { AppendOptions, GetOptions, SendWithIdOptions, UpdateOptions } from './typed/key-options.ts'
-export type { UpdateReceipt } from './typed/key-update.ts'
-export { msgpack } from './typed/msgpack-codec.ts'
-export type { QueueWorker, QueueWorkerCloseOptions } from './typed/queue-worker.ts'
-export type { QueueHandler, QueueRecord, ResultHandler, ResultRecord } from './typed/queue-worker-handler.ts'
-export type { QueueRateLimitOptions } from './typed/queue-worker-limits.ts'
-export type {
-  FailedQueueAttempt,
-  QueueAcknowledgement,
-  QueueRetryOptions,
-  QueueWorkerOptions,
-} from './typed/queue-worker-options.ts'
+export type { Job, JobCallOptions, JobOptions } from './typed/jobs/job.ts'
+export type { FollowJobsOptions, JobUpdate } from './typed/jobs/job-follower.ts'
+export type { ResultsTopic } from './typed/jobs/job-result-format.ts'
+export type { DelayedJob, ResultKeyOptions, ResultOptions } from './typed/jobs/job-result-options.ts'
+export type { JobStatus } from './typed/jobs/job-status.ts'
+export type { EraseOptions, ErasureStatusOptions } from './typed/keys/key-erasure.ts'
+export type { AppendOptions, GetOptions, SendWithIdOptions, UpdateOptions } from './typed/keys/key-options.ts'
+export type { UpdateReceipt } from './typed/keys/key-update.ts'
+export type { VersionedRecord } from './typed/keys/topic-keys.ts'
+export type { RecordVersions } from './typed/keys/versioned-stream.ts'
 export type { TopicsHandler } from './typed/queue-worker-types.ts'
-export type { TypedRecord } from './typed/record-decoder.ts'
-export type { OutgoingRecord, SendAllOptions, SendOptions } from './typed/record-encoder.ts'
-export type { RecordStream, RecordsOptions } from './typed/record-stream.ts'
 export type { ScheduleOptions } from './typed/schedule-record.ts'
 export type {
   SendAllArgument,
@@ -351,8 +336,6 @@ export type {
   SendResult,
   TimerCallOptions,
 } from './typed/send-types.ts'
-export { type SchemaIssue, type StandardSchema, ValidationError } from './typed/standard-schema.ts'
-export { json, text } from './typed/text-codecs.ts'
 export type {
   Topic,
   TopicKey,
@@ -360,24 +343,46 @@ export type {
   TopicValue,
   WorkerArgument,
 } from './typed/topic.ts'
-export type { VersionedRecord } from './typed/topic-keys.ts'
 export type { TopicTableOptions } from './typed/topic-table.ts'
-export { UNCHANGED, type Unchanged, type UnchangedResult } from './typed/unchanged.ts'
-export type { RecordVersions } from './typed/versioned-stream.ts'
-export type { Worker } from './typed/worker.ts'
+export type {
+  BatchContext,
+  BatchHandler,
+  ExactlyOnceBatchContext,
+  ExactlyOnceBatchHandler,
+} from './typed/workers/batch-handler.ts'
+export type {
+  BatchWorkerOptions,
+  ExactlyOnceBatchWorkerOptions,
+  FailedBatchAttempt,
+} from './typed/workers/batch-options.ts'
+export type { QueueWorker, QueueWorkerCloseOptions } from './typed/workers/queue-worker.ts'
+export type {
+  QueueHandler,
+  QueueRecord,
+  ResultHandler,
+  ResultRecord,
+} from './typed/workers/queue-worker-handler.ts'
+export type { QueueRateLimitOptions } from './typed/workers/queue-worker-limits.ts'
+export type {
+  FailedQueueAttempt,
+  QueueAcknowledgement,
+  QueueRetryOptions,
+  QueueWorkerOptions,
+} from './typed/workers/queue-worker-options.ts'
+export type { Worker } from './typed/workers/worker.ts'
 export type {
   ExactlyOnceHandler,
   ExactlyOnceRecord,
   WorkerHandler,
   WorkerRecord,
-} from './typed/worker-handler.ts'
+} from './typed/workers/worker-handler.ts'
 export type {
   ExactlyOnceOptions,
   ExactlyOnceWorkerOptions,
   FailedAttempt,
   WorkerOptions,
   WorkerRetryOptions,
-} from './typed/worker-options.ts'
+} from './typed/workers/worker-options.ts'
 
 // The browser's global, declared here because the package is compiled with Node's types.
 declare const WebSocket: BrowserWebSocketConstructor

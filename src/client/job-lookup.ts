@@ -6,9 +6,9 @@ import { JOB_STATE_TEXTS, jobName } from './admin/queues/job-text.ts'
 import type { JobAddress, QueueJob } from './admin/queues/job-types.ts'
 import type { QueueDescription } from './admin/queues/queue-description.ts'
 import type { Client } from './client.ts'
-import { bytes } from './typed/codec.ts'
-import type { Job } from './typed/job.ts'
-import type { JobStatus } from './typed/job-status.ts'
+import { bytes } from './typed/codecs/codec.ts'
+import type { Job } from './typed/jobs/job.ts'
+import type { JobStatus } from './typed/jobs/job-status.ts'
 
 export type JobTarget =
   | JobAddress

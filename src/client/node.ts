@@ -23,12 +23,12 @@ export { VltavaError } from '../model/errors.ts'
 export type * from './browser.ts'
 export { PermanentError } from './groups/permanent-error.ts'
 export { RetryLater } from './queues/retry-later.ts'
-export { bytes } from './typed/codec.ts'
-export { contextualCodec } from './typed/contextual-codec.ts'
-export { msgpack } from './typed/msgpack-codec.ts'
-export { ValidationError } from './typed/standard-schema.ts'
-export { json, text } from './typed/text-codecs.ts'
-export { UNCHANGED } from './typed/unchanged.ts'
+export { bytes } from './typed/codecs/codec.ts'
+export { contextualCodec } from './typed/codecs/contextual-codec.ts'
+export { msgpack } from './typed/codecs/msgpack-codec.ts'
+export { ValidationError } from './typed/codecs/standard-schema.ts'
+export { json, text } from './typed/codecs/text-codecs.ts'
+export { UNCHANGED } from './typed/common/unchanged.ts'
 
 /**
  * Creates a client, which connects on first use. A few `bootstrap` brokers are enough; the others are discovered.

@@ -25,19 +25,19 @@ export type { ConsumerRecord } from './common/records.ts'
 export type { ConsumerProblem } from './consumer/basic-consumer-options.ts'
 export type { Reader, ReaderRecordsOptions, ReaderTopic } from './reader/reader.ts'
 export type { CreateReaderOptions, ReaderConsumerOptions } from './reader/reader-options.ts'
-export { bytes, type Codec } from './typed/codec.ts'
+export { bytes, type Codec } from './typed/codecs/codec.ts'
 export {
   type ContextualCodecFunctions,
   contextualCodec,
   type DecodeContext,
   type EncodeContext,
-} from './typed/contextual-codec.ts'
-export { msgpack } from './typed/msgpack-codec.ts'
-export type { TypedRecord } from './typed/record-decoder.ts'
-export type { RecordStream } from './typed/record-stream.ts'
-export { type SchemaIssue, type StandardSchema, ValidationError } from './typed/standard-schema.ts'
-export { json, text } from './typed/text-codecs.ts'
-export type { TopicCodecs } from './typed/topic-codecs.ts'
+} from './typed/codecs/contextual-codec.ts'
+export { msgpack } from './typed/codecs/msgpack-codec.ts'
+export type { TypedRecord } from './typed/codecs/record-decoder.ts'
+export { type SchemaIssue, type StandardSchema, ValidationError } from './typed/codecs/standard-schema.ts'
+export { json, text } from './typed/codecs/text-codecs.ts'
+export type { TopicCodecs } from './typed/codecs/topic-codecs.ts'
+export type { RecordStream } from './typed/common/record-stream.ts'
 
 // The browser's global, declared here because the package is compiled with Node's types.
 declare const WebSocket: BrowserWebSocketConstructor | undefined

@@ -9,8 +9,8 @@ import {
   resolveOptions,
 } from '../client/common/options.ts'
 import { durationOption, toMs } from '../client/common/unit-options.ts'
+import type { TopicFormat } from '../client/typed/codecs/topic-codecs.ts'
 import type { Topic } from '../client/typed/topic.ts'
-import type { TopicFormat } from '../client/typed/topic-codecs.ts'
 import { VltavaError } from '../model/errors.ts'
 import { checkTopicName } from '../model/topic-name.ts'
 import { resetSignalOf } from './common/adapted-body.ts'

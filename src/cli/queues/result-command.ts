@@ -2,7 +2,7 @@
 import type { Command } from 'commander'
 import { likelyMsgpack } from '../../client/common/msgpack-text.ts'
 import { jobHandle } from '../../client/job-lookup.ts'
-import { bytes } from '../../client/typed/codec.ts'
+import { bytes } from '../../client/typed/codecs/codec.ts'
 import { printableBytes } from '../records/record-format.ts'
 import { encodeBytes } from '../records/record-json.ts'
 import { withClient } from '../terminal/client-options.ts'

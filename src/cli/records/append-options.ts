@@ -1,7 +1,7 @@
 // The flags that make `vltava produce` send its whole input as one append.
 import type { Command } from 'commander'
 import { parseVersion } from '../../client/keys/versions.ts'
-import type { AppendOptions } from '../../client/typed/key-options.ts'
+import type { AppendOptions } from '../../client/typed/keys/key-options.ts'
 import { toVltavaError } from '../../model/errors.ts'
 import { ID_MAX_BYTES } from '../../model/keys.ts'
 import { UsageError } from '../terminal/terminal.ts'

@@ -1,4 +1,4 @@
-import { text } from '../../client/typed/text-codecs.ts'
+import { text } from '../../client/typed/codecs/text-codecs.ts'
 import { toVltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
 import { recoveryLossText } from '../../model/standby/standby-text.ts'

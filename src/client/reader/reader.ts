@@ -5,8 +5,13 @@ import { ASYNC_DISPOSE } from '../../base/async/dispose.ts'
 import { checkExistingTopicName } from '../../model/topic-name.ts'
 import { closedError, type OptionsInput, requireTopicName, resolveOptions } from '../common/options.ts'
 import { requireOwnRequest } from '../common/own-request.ts'
-import { RecordStream, type RecordsOptions } from '../typed/record-stream.ts'
-import { CODEC_OPTIONS, type TopicCodecs, topicFormat, type WithTombstones } from '../typed/topic-codecs.ts'
+import {
+  CODEC_OPTIONS,
+  type TopicCodecs,
+  topicFormat,
+  type WithTombstones,
+} from '../typed/codecs/topic-codecs.ts'
+import { RecordStream, type RecordsOptions } from '../typed/common/record-stream.ts'
 import { ReaderConsumer } from './reader-consumer.ts'
 import { createReaderContext, type ReaderContext, type ReaderInit } from './reader-context.ts'
 import { type ReaderConsumerOptions, resolveReaderConsumerOptions } from './reader-options.ts'

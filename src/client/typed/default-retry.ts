@@ -2,7 +2,7 @@
 import { toVltavaError } from '../../model/errors.ts'
 import type { TopicWarnings } from '../common/topic-warnings.ts'
 import { type JobRetryOptions, withRetryHeader } from '../queues/job-retry.ts'
-import type { OutgoingRecord } from './record-encoder.ts'
+import type { OutgoingRecord } from './codecs/record-encoder.ts'
 
 type Records = Iterable<OutgoingRecord<unknown, unknown>>
 

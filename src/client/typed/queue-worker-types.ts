@@ -1,6 +1,7 @@
 // The types with which the `topic` of a record narrows its `value` and `key` in `client.work()`.
-import type { QueueRecord, ResultHandler, ResultRecord } from './queue-worker-handler.ts'
+
 import type { Topic, TopicKey, TopicValue } from './topic.ts'
+import type { QueueRecord, ResultHandler, ResultRecord } from './workers/queue-worker-handler.ts'
 
 type TopicName<T> = T extends Topic<unknown, unknown, never, never, infer Name> ? Name : string
 

@@ -12,8 +12,8 @@ import type { ProducerHeader, ProducerRecord } from '../common/records.ts'
 import { toMs } from '../common/unit-options.ts'
 import { toTimerRecord } from '../producer/timer-record.ts'
 import type { AnyTransaction } from '../transactions/transaction.ts'
-import { encodeRecord, type RecordOptions } from './record-encoder.ts'
-import type { TopicFormat } from './topic-codecs.ts'
+import { encodeRecord, type RecordOptions } from './codecs/record-encoder.ts'
+import type { TopicFormat } from './codecs/topic-codecs.ts'
 
 /** The options of `topic.schedule()`. Give either `cron` or `every`. */
 export interface ScheduleOptions<Key = string>

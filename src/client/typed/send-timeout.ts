@@ -3,8 +3,8 @@ import { VltavaError } from '../../model/errors.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import { resolveSignal } from '../common/abort.ts'
 import { toMs } from '../common/unit-options.ts'
-import { CALL_OPTIONS, checkOptions } from './key-options.ts'
-import type { SendOptions } from './record-encoder.ts'
+import type { SendOptions } from './codecs/record-encoder.ts'
+import { CALL_OPTIONS, checkOptions } from './keys/key-options.ts'
 
 const TIMED_OUT = Symbol('timed out')
 

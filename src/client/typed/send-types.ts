@@ -23,8 +23,8 @@ import type {
   TimerIdIfDelayed,
 } from '../producer/timer-record.ts'
 import type { AnyTransaction, Transaction } from '../transactions/transaction.ts'
-import type { SendWithIdOptions } from './key-options.ts'
-import type { OutgoingRecord, SendAllOptions, SendOptions } from './record-encoder.ts'
+import type { OutgoingRecord, SendAllOptions, SendOptions } from './codecs/record-encoder.ts'
+import type { SendWithIdOptions } from './keys/key-options.ts'
 
 /** The options that every call on timers takes. */
 export interface TimerCallOptions extends AbortOptions {

@@ -26,17 +26,22 @@ import {
   toTimerRecord,
 } from '../producer/timer-record.ts'
 import { trackIn } from '../transactions/pending-writes.ts'
-import { BulkDelivery } from './bulk-delivery.ts'
+import {
+  encodeRecord,
+  type OutgoingRecord,
+  type SendAllOptions,
+  type SendOptions,
+} from './codecs/record-encoder.ts'
+import type { TopicFormat } from './codecs/topic-codecs.ts'
+import { BulkDelivery } from './common/bulk-delivery.ts'
+import type { SendSpan, Tracing } from './common/tracing.ts'
+import type { Write, WriteLine } from './common/write-line.ts'
 import { usableRetry, withDefaultRetry } from './default-retry.ts'
 import { warnOfIgnoredOptions } from './ignored-options.ts'
-import { hasId } from './key-options.ts'
-import { encodeRecord, type OutgoingRecord, type SendAllOptions, type SendOptions } from './record-encoder.ts'
+import { hasId } from './keys/key-options.ts'
+import type { TopicKeys } from './keys/topic-keys.ts'
 import { type ScheduleOptions, toScheduleError, toScheduleRecord } from './schedule-record.ts'
 import { withSendTimeout } from './send-timeout.ts'
-import type { TopicFormat } from './topic-codecs.ts'
-import type { TopicKeys } from './topic-keys.ts'
-import type { SendSpan, Tracing } from './tracing.ts'
-import type { Write, WriteLine } from './write-line.ts'
 
 export interface TopicSenderOptions {
   readonly format: TopicFormat

@@ -8,8 +8,8 @@ import type { ConsumerOptions } from '../consumer/consumer-options.ts'
 import { type ReadFrom, readFromOption } from '../reads/replica-choice.ts'
 import type { TableOptions } from '../table/table-options.ts'
 import type { TableConsumer, TableSource } from '../table/table-source.ts'
-import { tableCodecs } from './table-codecs.ts'
-import type { TopicFormat } from './topic-codecs.ts'
+import { tableCodecs } from './codecs/table-codecs.ts'
+import type { TopicFormat } from './codecs/topic-codecs.ts'
 
 /** The options of `topic.table()`. All are optional. */
 export interface TopicTableOptions<Key = string> extends TableOptions<Key> {

@@ -28,32 +28,36 @@ import type { AppendReceipt } from '../keys/append-api.ts'
 import type { ErasureStatus } from '../keys/erasure-status.ts'
 import { Producer } from '../producer/producer.ts'
 import { loadTable, type Table } from '../table/table.ts'
-import {
-  type BatchContext,
-  createBatchDeliver,
-  type ExactlyOnceBatchContext,
-  type ExactlyOnceBatchHandler,
-} from './batch-handler.ts'
-import { type BatchWorkerOptions, resolveBatchOptions } from './batch-options.ts'
-import { withKeyWarning } from './codec-definition.ts'
+import { withKeyWarning } from './codecs/codec-definition.ts'
+import { RecordDecoder, type TypedRecord } from './codecs/record-decoder.ts'
+import type { OutgoingRecord, SendOptions } from './codecs/record-encoder.ts'
+import { CODEC_OPTIONS, type TopicCodecs, type TopicFormat, topicFormat } from './codecs/topic-codecs.ts'
+import { withUnknownFieldWarning } from './codecs/unknown-fields.ts'
+import { RecordStream, type RecordsOptions } from './common/record-stream.ts'
+import type { Unchanged, UnchangedResult } from './common/unchanged.ts'
+import { WriteLine } from './common/write-line.ts'
 import { type TopicCreateOptions, toCreateTopicOptions } from './create-options.ts'
-import { createFailureTopics } from './failure-topics.ts'
 import { warnOfSecondOptions } from './ignored-options.ts'
-import { Job, type JobOptions } from './job.ts'
-import { type FollowJobsOptions, followJobs, type JobUpdate } from './job-follower.ts'
-import type { DelayedJob, ResultKeyOptions, ResultOptions } from './job-result-options.ts'
-import { findResultKey, waitForResult } from './job-result-wait.ts'
-import type { JobClient } from './job-tracker.ts'
-import { type EraseOptions, type ErasureStatusOptions, eraseKey, erasureStatusOf } from './key-erasure.ts'
-import type { AppendOptions, GetOptions, UpdateOptions } from './key-options.ts'
-import { KeyUpdate, type UpdateReceipt } from './key-update.ts'
-import type { QueueWorker } from './queue-worker.ts'
-import type { QueueHandler, ResultHandler } from './queue-worker-handler.ts'
-import type { QueueWorkerOptions } from './queue-worker-options.ts'
-import { type QueueWorkerClient, startQueueWorker } from './queue-worker-start.ts'
-import { RecordDecoder, type TypedRecord } from './record-decoder.ts'
-import type { OutgoingRecord, SendOptions } from './record-encoder.ts'
-import { RecordStream, type RecordsOptions } from './record-stream.ts'
+import { Job, type JobOptions } from './jobs/job.ts'
+import { type FollowJobsOptions, followJobs, type JobUpdate } from './jobs/job-follower.ts'
+import type { DelayedJob, ResultKeyOptions, ResultOptions } from './jobs/job-result-options.ts'
+import { findResultKey, waitForResult } from './jobs/job-result-wait.ts'
+import type { JobClient } from './jobs/job-tracker.ts'
+import {
+  type EraseOptions,
+  type ErasureStatusOptions,
+  eraseKey,
+  erasureStatusOf,
+} from './keys/key-erasure.ts'
+import type { AppendOptions, GetOptions, UpdateOptions } from './keys/key-options.ts'
+import { KeyUpdate, type UpdateReceipt } from './keys/key-update.ts'
+import {
+  type LatestRecord,
+  TopicKeys,
+  type TopicKeysClient,
+  type VersionedRecord,
+} from './keys/topic-keys.ts'
+import { type RecordVersions, withVersions } from './keys/versioned-stream.ts'
 import type { ScheduleOptions } from './schedule-record.ts'
 import type {
   SendAllArgument,
@@ -63,14 +67,21 @@ import type {
   SendResult,
   TimerCallOptions,
 } from './send-types.ts'
-import { CODEC_OPTIONS, type TopicCodecs, type TopicFormat, topicFormat } from './topic-codecs.ts'
-import { type LatestRecord, TopicKeys, type TopicKeysClient, type VersionedRecord } from './topic-keys.ts'
 import { TopicSender } from './topic-sender.ts'
 import { clientTableSource, type TopicTableOptions } from './topic-table.ts'
-import type { Unchanged, UnchangedResult } from './unchanged.ts'
-import { withUnknownFieldWarning } from './unknown-fields.ts'
-import { type RecordVersions, withVersions } from './versioned-stream.ts'
-import { Worker } from './worker.ts'
+import {
+  type BatchContext,
+  createBatchDeliver,
+  type ExactlyOnceBatchContext,
+  type ExactlyOnceBatchHandler,
+} from './workers/batch-handler.ts'
+import { type BatchWorkerOptions, resolveBatchOptions } from './workers/batch-options.ts'
+import { createFailureTopics } from './workers/failure-topics.ts'
+import type { QueueWorker } from './workers/queue-worker.ts'
+import type { QueueHandler, ResultHandler } from './workers/queue-worker-handler.ts'
+import type { QueueWorkerOptions } from './workers/queue-worker-options.ts'
+import { type QueueWorkerClient, startQueueWorker } from './workers/queue-worker-start.ts'
+import { Worker } from './workers/worker.ts'
 import {
   createDeliver,
   type Deliver,
@@ -80,14 +91,13 @@ import {
   toRecordHandler,
   type WorkerHandlerParts,
   type WorkerRecord,
-} from './worker-handler.ts'
+} from './workers/worker-handler.ts'
 import {
   type ResolvedWorkerOptions,
   requireGroupName,
   resolveWorkerOptions,
   type WorkerOptions,
-} from './worker-options.ts'
-import { WriteLine } from './write-line.ts'
+} from './workers/worker-options.ts'
 
 /** The options of `client.topic()`. Only `value` is required. */
 export interface TopicOptions<

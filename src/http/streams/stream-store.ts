@@ -6,8 +6,8 @@
 // reading the path before anything depends on the stream.
 import { concatBytes } from '../../base/bytes.ts'
 import type { Clock } from '../../base/clock.ts'
+import type { LatestRecord } from '../../client/typed/keys/topic-keys.ts'
 import type { Topic } from '../../client/typed/topic.ts'
-import type { LatestRecord } from '../../client/typed/topic-keys.ts'
 import { REQUEST_TIMEOUT_MS } from '../common/budgets.ts'
 import { HttpError, hasCode, isConflict } from '../common/reply.ts'
 import type { ServedTopic } from '../common/served-topic.ts'

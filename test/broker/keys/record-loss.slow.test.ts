@@ -1,6 +1,6 @@
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { acceptLoss } from '../../../src/cli/topics/accept-loss.ts'
-import { text } from '../../../src/client/typed/text-codecs.ts'
+import { text } from '../../../src/client/typed/codecs/text-codecs.ts'
 import { batchSizeOf, nextOffsetOf } from '../../../src/formats/record/batch-format.ts'
 import { capture } from '../../cli/capture.ts'
 import { VirtualCluster } from '../../scenarios/virtual-cluster.ts'

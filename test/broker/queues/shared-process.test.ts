@@ -1,7 +1,7 @@
 // A broker and its workers in one process, as with startBroker: they crash and pause together.
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { text } from '../../../src/client/node.ts'
-import type { QueueWorkerOptions } from '../../../src/client/typed/queue-worker-options.ts'
+import type { QueueWorkerOptions } from '../../../src/client/typed/workers/queue-worker-options.ts'
 import { VirtualCluster } from '../../scenarios/virtual-cluster.ts'
 
 async function start(values: readonly string[]) {

@@ -1,5 +1,5 @@
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
-import { ResultWriter } from '../../../src/client/typed/job-result-writer.ts'
+import { ResultWriter } from '../../../src/client/typed/workers/job-result-writer.ts'
 import { findJobs } from '../../../src/formats/protocol/queues/queue-jobs.ts'
 import { type AppendReceipt, VltavaError } from '../../../src/index.ts'
 import { never } from '../groups/stage.ts'

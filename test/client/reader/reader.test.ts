@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest'
 import { deferred } from '../../../src/base/async/deferred.ts'
 import { seededRandom } from '../../../src/base/random.ts'
-import { text } from '../../../src/client/typed/text-codecs.ts'
+import { text } from '../../../src/client/typed/codecs/text-codecs.ts'
 import { fetch } from '../../../src/formats/protocol/fetch.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
 import { BAD_BATCHES, BATCH_VALUES, sampleBatch } from '../../formats/compression/samples.ts'

@@ -8,9 +8,9 @@ import {
   type TableChange,
   type TableOptions,
 } from '../../../src/client/table.ts'
-import type { Codec } from '../../../src/client/typed/codec.ts'
+import type { Codec } from '../../../src/client/typed/codecs/codec.ts'
+import { text } from '../../../src/client/typed/codecs/text-codecs.ts'
 import type { TopicCreateOptions } from '../../../src/client/typed/create-options.ts'
-import { text } from '../../../src/client/typed/text-codecs.ts'
 import { createWebCpu } from '../../../src/io/platform/web/web-cpu.ts'
 import { RecordingLog } from '../../../src/testing/index.ts'
 import { Site } from '../../broker/object-storage/restore/site.ts'

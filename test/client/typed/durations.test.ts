@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest'
 import { resolveWithDurations } from '../../../src/client/common/duration-names.ts'
 import { CONSUMER_OPTIONS } from '../../../src/client/consumer/consumer-options.ts'
 import { resolveReaderConsumerOptions } from '../../../src/client/reader/reader-options.ts'
-import { resolveWorkerOptions, type WorkerOptions } from '../../../src/client/typed/worker-options.ts'
+import { resolveWorkerOptions, type WorkerOptions } from '../../../src/client/typed/workers/worker-options.ts'
 import { errorOf, staged } from '../groups/stage.ts'
 import { ordersOf } from './stage.ts'
 

@@ -162,7 +162,7 @@ const CLIENT: Examples = {
   }),
   node: given('orders', [], async ({ run }) => expect((await run()).lines).toContainEqual(like(/'orders'/))),
   'producer/producer': stores('orders', 'two coffees', 'stored in partition 0 at offset 0'),
-  'typed/job': async ({ run }) => {
+  'typed/jobs/job': async ({ run }) => {
     expect((await run()).lines).toEqual(['cancelled'])
   },
   'queues/retry-later': queued('webhooks', ['a'], async ({ start, cluster }) => {
@@ -199,7 +199,7 @@ const CLIENT: Examples = {
       expect(await both()).toEqual(['two coffees', '7.00'])
     }),
   ),
-  'typed/codec': [
+  'typed/codecs/codec': [
     async ({ run, client }) => {
       const numbers = client.topic('numbers', { value: (await run()).exports['integer'] as Codec<bigint> })
       await numbers.create()
@@ -208,7 +208,7 @@ const CLIENT: Examples = {
     },
     stores('thumbnails', '\x89PNG'),
   ],
-  'typed/contextual-codec': given('notes', [], async ({ run, client }) => {
+  'typed/codecs/contextual-codec': given('notes', [], async ({ run, client }) => {
     const notes = client.topic('notes', { value: (await run()).exports['anyCharset'] as Codec<string> })
     await notes.send('é')
     await client
@@ -216,16 +216,19 @@ const CLIENT: Examples = {
       .send(Uint8Array.of(0xe9, 0), { headers: { charset: 'utf-16le' } })
     expect(await toArray(notes.records({ follow: false }))).toMatchObject([{ value: 'é' }, { value: 'é' }])
   }),
-  'typed/msgpack-codec': given('readings', [], async ({ run, client }) => {
+  'typed/codecs/msgpack-codec': given('readings', [], async ({ run, client }) => {
     await run()
     const records = await toArray(client.topic('readings', { value: msgpack() }).records({ follow: false }))
     expect(records).toMatchObject([{ value: { at: expect.any(Date), celsius: 21.5 } }])
   }),
-  'typed/queue-worker': queued('emails', ['{"to":"ada"}'], worksUntilSignal('ada')),
-  'typed/record-stream': given('orders', ['{"cents":5}'], prints('0 5')),
-  'typed/text-codecs': [stores('orders', '{"customer":"ada","cents":1250}'), stores('greetings', 'hello')],
+  'typed/workers/queue-worker': queued('emails', ['{"to":"ada"}'], worksUntilSignal('ada')),
+  'typed/common/record-stream': given('orders', ['{"cents":5}'], prints('0 5')),
+  'typed/codecs/text-codecs': [
+    stores('orders', '{"customer":"ada","cents":1250}'),
+    stores('greetings', 'hello'),
+  ],
   'typed/topic': prints('1250'),
-  'typed/worker': given('orders', ['{"id":"o-1"}'], worksUntilSignal('o-1')),
+  'typed/workers/worker': given('orders', ['{"id":"o-1"}'], worksUntilSignal('o-1')),
 }
 
 const OTHERS: Examples = {

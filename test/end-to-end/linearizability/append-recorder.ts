@@ -2,7 +2,7 @@
 import { setTimeout as delay } from 'node:timers/promises'
 import type { Client } from '../../../src/client/client.ts'
 import { parseToken } from '../../../src/client/common/token.ts'
-import { text } from '../../../src/client/typed/text-codecs.ts'
+import { text } from '../../../src/client/typed/codecs/text-codecs.ts'
 import type { Topic } from '../../../src/client/typed/topic.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
 import { eventually } from '../numbered-stream.ts'

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { json } from '../../../src/client/typed/text-codecs.ts'
+import { json } from '../../../src/client/typed/codecs/text-codecs.ts'
 import { lines, VirtualTopic } from '../virtual-topic.ts'
 import { outcomesOf, Stage } from './stage.ts'
 

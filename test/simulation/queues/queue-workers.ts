@@ -2,8 +2,8 @@
 import type { Random } from '../../../src/base/random.ts'
 import { PermanentError } from '../../../src/client/groups/permanent-error.ts'
 import { RetryLater } from '../../../src/client/queues/retry-later.ts'
-import type { QueueWorkerOptions as WorkOptions } from '../../../src/client/typed/queue-worker-options.ts'
-import { text } from '../../../src/client/typed/text-codecs.ts'
+import { text } from '../../../src/client/typed/codecs/text-codecs.ts'
+import type { QueueWorkerOptions as WorkOptions } from '../../../src/client/typed/workers/queue-worker-options.ts'
 import {
   randomChance,
   randomElement,

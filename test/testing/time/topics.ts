@@ -1,6 +1,6 @@
 import type { Client } from '../../../src/client/client.ts'
+import { text } from '../../../src/client/typed/codecs/text-codecs.ts'
 import type { TopicCreateOptions } from '../../../src/client/typed/create-options.ts'
-import { text } from '../../../src/client/typed/text-codecs.ts'
 import type { Topic } from '../../../src/client/typed/topic.ts'
 
 export const MINUTE_MS = 60_000

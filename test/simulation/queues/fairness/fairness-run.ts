@@ -1,6 +1,6 @@
 // Runs a queue on a cluster without faults, because a fault excuses any wait, and IDLE-SLOT is about those without an excuse.
 import type { Random } from '../../../../src/base/random.ts'
-import { text } from '../../../../src/client/typed/text-codecs.ts'
+import { text } from '../../../../src/client/typed/codecs/text-codecs.ts'
 import { randomElement, randomIntBetween } from '../../../../src/testing/process/random-choices.ts'
 import { unhealthyReason } from '../../../../src/testing/simulation/cluster-health.ts'
 import { RandomStreams } from '../../../../src/testing/simulation/random-streams.ts'

@@ -1,0 +1,123 @@
+// The order of the writes that a topic's line holds back.
+//
+// A write follows the held writes of its keys. A plain send also follows the held plain sends of its partitions, because a producer
+// keeps that order. The exception is a send that waits for a transaction: the transaction may itself be waiting for the later send.
+import { type Deferred, deferred } from '../../../base/async/deferred.ts'
+import { WakeTimer } from '../../../base/async/wake-timer.ts'
+import type { PartitionIndex } from '../../../model/ids.ts'
+import type { ClientContext } from '../../cluster/client-context.ts'
+
+/** Most transactions end sooner, and then no send overtakes another. */
+const TRANSACTION_CHECK_INTERVAL_MS = 250
+
+/** For a record without a key, and for every record until the topic's metadata is known. */
+export const ANY_PARTITION = -1
+
+export interface HeldWrite {
+  readonly isPlainSend: boolean
+  readonly orderKeys: readonly string[]
+  /** For each of `orderKeys`, the write that was the last one of that key. */
+  readonly predecessors: (HeldWrite | undefined)[]
+  /** Resolves when it and the earlier writes of its keys are submitted or have failed. */
+  readonly released: Deferred<void>
+  /** Resolves when it is released or waits for a transaction. */
+  readonly passable: Deferred<void>
+  isSubmitted: boolean
+}
+
+export class HeldWrites {
+  readonly #clock: ClientContext['environment']['clock']
+  readonly #waitsForTransaction: (orderKey: string) => boolean
+  readonly #timer: WakeTimer
+  /** In the order of the calls. */
+  readonly #all = new Set<HeldWrite>()
+  readonly #lastByKey = new Map<string, HeldWrite>()
+  /** Each resolves when all sends to the partition so far are passable. The one of ANY_PARTITION is older than the others. */
+  readonly #lastByPartition = new Map<PartitionIndex, Promise<unknown>>()
+
+  constructor({ environment: { clock } }: ClientContext, waitsForTransaction: (orderKey: string) => boolean) {
+    this.#clock = clock
+    this.#waitsForTransaction = waitsForTransaction
+    this.#timer = new WakeTimer(clock, () => this.#checkTransactions())
+  }
+
+  get isEmpty(): boolean {
+    return this.#all.size === 0
+  }
+
+  whenReleased(): Promise<unknown> {
+    return Promise.all(Array.from(this.#all, ({ released }) => released.promise))
+  }
+
+  /**
+   * @param partitions those of a plain send; empty for an append
+   * @returns the write, and what it must wait for; null if nothing
+   */
+  add(
+    orderKeys: readonly string[],
+    partitions: ReadonlySet<PartitionIndex>,
+  ): { readonly held: HeldWrite; readonly earlier: Promise<unknown> | null } {
+    const held: HeldWrite = {
+      isPlainSend: partitions.size > 0,
+      orderKeys,
+      predecessors: orderKeys.map((key) => this.#lastByKey.get(key)),
+      released: deferred(),
+      passable: deferred(),
+      isSubmitted: false,
+    }
+    this.#all.add(held)
+    for (const key of orderKeys) this.#lastByKey.set(key, held)
+    const earlier = new Set([
+      ...held.predecessors.flatMap((one) => one?.released.promise ?? []),
+      ...this.#joinPartitions(held, partitions),
+    ])
+    return { held, earlier: earlier.size === 0 ? null : Promise.all(earlier) }
+  }
+
+  release(held: HeldWrite): void {
+    this.#all.delete(held)
+    for (const key of held.orderKeys) if (this.#lastByKey.get(key) === held) this.#lastByKey.delete(key)
+    held.predecessors.length = 0
+    held.released.resolve()
+    held.passable.resolve()
+    if (!this.isEmpty) return
+    this.#lastByPartition.clear()
+    this.#timer.cancel()
+  }
+
+  /** Call it when a write begins to wait for the appends of its keys. */
+  watchTransactions(): void {
+    this.#timer.arm(this.#clock.monotonicMs() + TRANSACTION_CHECK_INTERVAL_MS)
+  }
+
+  /** Returns what the send must wait for. */
+  #joinPartitions({ passable }: HeldWrite, partitions: ReadonlySet<PartitionIndex>): Promise<unknown>[] {
+    if (partitions.size === 0) return []
+    const last = this.#lastByPartition
+    const isAnywhere = partitions.has(ANY_PARTITION)
+    const own = isAnywhere ? [ANY_PARTITION] : [...partitions]
+    const earlier = isAnywhere
+      ? [...last.values()]
+      : own.flatMap((partition) => last.get(partition) ?? last.get(ANY_PARTITION) ?? [])
+    if (isAnywhere) last.clear()
+    const all = Promise.all([...earlier, passable.promise])
+    for (const partition of own) last.set(partition, all)
+    const forget = (): void => {
+      for (const partition of own) if (last.get(partition) === all) last.delete(partition)
+    }
+    all.then(forget, forget)
+    return earlier
+  }
+
+  #checkTransactions(): void {
+    const blockedKeys = new Set<string>()
+    for (const { isPlainSend, isSubmitted, orderKeys, passable } of this.#all) {
+      const isBlocked = (key: string): boolean =>
+        blockedKeys.has(key) || (isPlainSend && this.#waitsForTransaction(key))
+      if (isSubmitted || !orderKeys.some(isBlocked)) continue
+      for (const key of orderKeys) blockedKeys.add(key)
+      passable.resolve()
+    }
+    if (!this.isEmpty) this.watchTransactions()
+  }
+}

@@ -1,0 +1,86 @@
+// Cancels a job where it is now. Each request names one offset or one send, so a repeated one cannot hit a later job with the id.
+import { resetQueue } from '../../../formats/protocol/queues/queue-admin.ts'
+import { cancelDelayedJob, cancelQueueJobs } from '../../../formats/protocol/queues/queue-jobs.ts'
+import { VltavaError } from '../../../model/errors.ts'
+import { isUnfinished } from '../../../model/queues/jobs.ts'
+import { atJobLeader } from '../../admin/queues/job-calls.ts'
+import type { Call } from '../../cluster/call.ts'
+import { Coordinator } from '../../cluster/coordinator.ts'
+import { fetchTopic } from '../../cluster/routes.ts'
+import {
+  type FoundJob,
+  fetchStatus,
+  findJob,
+  type JobId,
+  type JobQuery,
+  type JobStatus,
+  needsCancellation,
+  pinJob,
+} from './job-status.ts'
+
+export function cancelJob(call: Call, named: JobQuery): Promise<JobStatus> {
+  let query = named
+  let cancelledCount = 0
+  return call.retry(async () => {
+    const found = await findJob(call, query)
+    const { status, location, sendId } = found
+    if (status.state === 'unknown' && status.receipt === null) warnIfUnknownId(call, named.job)
+    query = { ...query, job: pinJob(query.job, found) }
+    if (sendId === null) {
+      const { otherReplays = [] } = found
+      if (status.receipt === null || !(needsCancellation(status.state) || otherReplays.length > 0))
+        return status
+      cancelledCount += await cancelRecord(call, query.queue, found)
+      for (const replay of otherReplays)
+        cancelledCount += await cancelRecord(call, query.queue, await fetchStatus(call, query.queue, replay))
+      const after = (await findJob(call, { ...query, job: status.receipt })).status
+      if (isUnfinished(after.state))
+        return new VltavaError('REQUEST_TIMED_OUT', 'The job has another replay, which is not cancelled yet.')
+      // Many other cancellations may have pushed this one out of the queue's history already.
+      return cancelledCount > 0 && after.state === 'unknown' ? { ...after, state: 'cancelled' } : after
+    }
+    const { key, id } = query.job as JobId
+    const { isCancelled } = await atJobLeader(call, query.queue, location, (send, { topicId }) =>
+      send(cancelDelayedJob, { topicId, key, id, sendId }),
+    )
+    return isCancelled
+      ? { ...status, state: 'cancelled', attempt: 0, dueMs: null }
+      : new VltavaError(
+          'REQUEST_TIMED_OUT',
+          'The job is due, and can be cancelled once its topic has taken it. "vltava timer list" shows what blocks it.',
+        )
+  })
+}
+
+/** The status alone would not tell a caller that it has left out the key, and that the job will run. */
+function warnIfUnknownId({ context }: Call, job: JobQuery['job']): void {
+  if ('offset' in job || job.send !== undefined) return
+  const id = JSON.stringify(context.environment.cpu.decodeUtf8(job.id))
+  const detail = `cancel() found no job with the id ${id} and ${job.key === null ? 'no' : 'the given'} key, so it cancelled nothing. An id is scoped to its key: pass job() the key with which the job was sent, if any.`
+  context.warnings.warn('job-not-found', job.topic, detail)
+}
+
+/** Resolves to 1 if this call has cancelled the record, and otherwise to 0. */
+async function cancelRecord(
+  call: Call,
+  queue: string,
+  { status, location, hasQueue }: FoundJob,
+): Promise<number> {
+  const { topic, partition, offset } = location
+  if (offset === null || !needsCancellation(status.state)) return 0
+  if (!hasQueue) {
+    const detail = `The topic has no queue yet, so the cancellation creates "${queue}". It holds only for workers with that name.`
+    call.context.warnings.warn('queue-created', topic, detail)
+    const partitions = [{ topicId: (await fetchTopic(call, topic)).topic.topicId, partition, startOffset: 0 }]
+    await call.send(
+      resetQueue,
+      { groupId: queue, partitions, isProvisional: true },
+      new Coordinator(call.context, queue, { create: true }),
+    )
+  }
+  const range = { firstOffset: offset, lastOffset: offset, includesBackoff: true, includesActive: true }
+  const { cancelledCount } = await atJobLeader(call, queue, location, (send, id) =>
+    send(cancelQueueJobs, { ...id, ...range }),
+  )
+  return cancelledCount
+}

@@ -1,0 +1,115 @@
+// Finds the dead letter and the replays of one job. The leaders of those topics search for it, so that the cost does not grow with
+// the failures of other jobs. Only the logs of older leaders are read here.
+import { findJobCopies } from '../../../formats/protocol/queues/queue-jobs.ts'
+import type { Offset, PartitionIndex } from '../../../model/ids.ts'
+import {
+  type DeadLetterInfo,
+  parseDeadLetter,
+  retryTopicName,
+} from '../../../model/queues/dead-letter-format.ts'
+import { jobName } from '../../admin/queues/job-text.ts'
+import type { JobAddress } from '../../admin/queues/job-types.ts'
+import { Call } from '../../cluster/call.ts'
+import { toLeader } from '../../cluster/routes.ts'
+import { CallAbort } from '../../common/abort.ts'
+import {
+  type DeadLetterCall,
+  fetchStableOffsets,
+  findTopic,
+  startScan,
+  TRANSACTION_WAIT_MS,
+} from '../../dead-letters/letter-scan.ts'
+import { incompleteReadError } from '../../reads/transaction-wait.ts'
+import { type JobSearch, scanTopic } from './job-scan.ts'
+
+type TimedAddress = JobAddress & { readonly timestampMs: number }
+
+interface SearchedRange {
+  readonly topic: string
+  readonly partition: PartitionIndex
+  readonly from: Offset
+  readonly to: Offset
+}
+
+/** The job's dead letter, unless it was replayed or skipped. */
+export async function findLetter(
+  search: JobSearch,
+  job: TimedAddress,
+  topic: string,
+): Promise<DeadLetterInfo | null> {
+  const call = toDeadLetterCall(search)
+  const scan = await startScan(call, await findTopic(call, topic), TRANSACTION_WAIT_MS)
+  for (const scanned of scan.partitions) {
+    const { partition, committedOffset, logStartOffset, endOffset } = scanned
+    const whole = { topic, partition, from: Math.max(committedOffset, logStartOffset), to: endOffset }
+    const copies = await fetchCopies(call, search.queue, job, whole)
+    for (const range of copies?.map(({ offset }) => ({ from: offset, to: offset + 1 })) ?? [whole])
+      for await (const { letters } of scan.pages(scanned, range)) {
+        const letter = letters.find(
+          ({ source, isPending }) => isPending && isCopyOf(source, search.queue, job),
+        )
+        if (letter !== undefined) return letter.source
+      }
+  }
+  return null
+}
+
+/** The job's records in the retry topic of its queue, the oldest first. */
+export async function findReplays(search: JobSearch, job: TimedAddress): Promise<TimedAddress[]> {
+  const call = toDeadLetterCall(search)
+  const topic = retryTopicName(job.topic, search.queue)
+  const { logs, blocked } = await fetchStableOffsets(call, await findTopic(call, topic), TRANSACTION_WAIT_MS)
+  if (blocked.length > 0) throw incompleteReadError(blocked)
+  const found = await Promise.all(
+    Array.from(logs, ([partition, { logStartOffset: from, lastStableOffset: to }]) =>
+      fetchCopies(call, search.queue, job, { topic, partition, from, to }),
+    ),
+  )
+  const replays = found.every((copies) => copies !== null)
+    ? found.flat()
+    : await readReplays(search, job, topic)
+  return replays.toSorted((a, b) => a.timestampMs - b.timestampMs)
+}
+
+async function readReplays(search: JobSearch, job: TimedAddress, topic: string): Promise<TimedAddress[]> {
+  const replays: TimedAddress[] = []
+  for await (const { raw, partition, offset, timestampMs } of scanTopic(search, topic, 'beginning'))
+    if (isCopyOf(parseDeadLetter(raw), search.queue, job))
+      replays.push({ topic, partition, offset, timestampMs })
+  return replays
+}
+
+/** Returns null if the leader is too old to search. */
+async function fetchCopies(
+  { context, abort }: DeadLetterCall,
+  groupId: string,
+  job: TimedAddress,
+  { topic, partition, from, to }: SearchedRange,
+): Promise<TimedAddress[] | null> {
+  const copies: TimedAddress[] = []
+  for (let fromOffset = from; fromOffset < to; ) {
+    const request = { groupId, partition, job, fromOffset, endOffset: to }
+    const page = await new Call(context, undefined, abort).exchange(
+      toLeader(topic, partition),
+      async ({ connection, send, target: { topicId } }) =>
+        connection.supports(findJobCopies) ? await send(findJobCopies, { ...request, topicId }) : null,
+    )
+    if (page === null) return null
+    copies.push(...page.copies.map((copy) => ({ topic, partition, ...copy })))
+    fromOffset = page.nextOffset
+  }
+  return copies
+}
+
+function isCopyOf(source: DeadLetterInfo | null, queue: string, job: TimedAddress): boolean {
+  return source?.group === queue && source.timestampMs === job.timestampMs && jobName(source) === jobName(job)
+}
+
+function toDeadLetterCall({ client: { context, admin, read }, signal }: JobSearch): DeadLetterCall {
+  return {
+    context,
+    admin,
+    read,
+    abort: new CallAbort(context.abortListeners, signal, 'the search for a job'),
+  }
+}

@@ -1,0 +1,250 @@
+// Reads the status of a job from the leader of its partition, and follows a failed one to its replay or its dead letter.
+import { equalBytes } from '../../../base/bytes.ts'
+import { groupBy } from '../../../base/group-by.ts'
+import type { RequestOf, ResponseOf } from '../../../formats/protocol/api.ts'
+import { findJobs } from '../../../formats/protocol/queues/queue-jobs.ts'
+import { partitionForKey } from '../../../formats/record/key-partition.ts'
+import { VltavaError } from '../../../model/errors.ts'
+import type { Offset } from '../../../model/ids.ts'
+import { JOB_PAGE_MAX } from '../../../model/limits.ts'
+import { retryTopicName } from '../../../model/queues/dead-letter-format.ts'
+import { isUnfinished, type JobStatusState } from '../../../model/queues/jobs.ts'
+import { attemptWithin } from '../../admin/admin-call.ts'
+import { fetchQueue } from '../../admin/queues/fetch-queue.ts'
+import { atJobLeader, topicIdOf } from '../../admin/queues/job-calls.ts'
+import type { JobAddress } from '../../admin/queues/job-types.ts'
+import type { Call } from '../../cluster/call.ts'
+import { fetchMetadata, fetchTopic } from '../../cluster/routes.ts'
+import type { TopicPartition } from '../../common/topic-partition.ts'
+import { findLetter, findReplays } from './job-copies.ts'
+import type { JobClient } from './job-tracker.ts'
+
+/** The search for a dead letter only adds to a status, and a leader's first search reads all pending letters. */
+const LETTER_SEARCH_MAX_MS = 5_000
+
+/** What a queue knows about a job. */
+export interface JobStatus {
+  /** Where the job is, or how it has ended. */
+  readonly state: JobStatusState
+  /** From 1: the attempt that is running, comes next or was the last. 0 if the job was cancelled before any; null if unknown. */
+  readonly attempt: number | null
+  /** The start of the error of the last failed attempt. null if none has failed, if it is forgotten, or without `read` on the topic. */
+  readonly lastError: string | null
+  /** When the delay or the backoff ends, in milliseconds since 1970. null in other states. */
+  readonly dueMs: number | null
+  /** The job's id, if it has one. */
+  readonly id: string | null
+  /** Look the job up by this receipt to find the same job after its id was used again. null while the topic has no record of it, as for a delayed job. */
+  readonly receipt: (JobAddress & { readonly timestampMs: number }) | null
+}
+
+export interface JobId {
+  readonly topic: string
+  readonly key: Uint8Array | null
+  readonly id: Uint8Array
+  /** Names the job of one delayed send instead of the latest with the id. */
+  readonly send?: RequestOf<typeof findJobs>['send']
+}
+
+export interface JobQuery {
+  readonly client: JobClient
+  readonly queue: string
+  readonly job: JobId | JobAddress
+}
+
+export interface FoundJob {
+  readonly status: JobStatus
+  /** The partition that has or gets the record in question, which may be a replay. */
+  readonly location: TopicPartition & { readonly offset: Offset | null }
+  /** Of a delayed job. */
+  readonly sendId: Uint8Array | null
+  readonly hasQueue: boolean
+  /** The job's replays that are unfinished or cancelled, apart from the one at `location`. */
+  readonly otherReplays?: readonly JobAddress[]
+}
+
+interface ReplayState {
+  readonly address: JobAddress
+  readonly state: JobStatusState
+}
+
+const UNKNOWN: JobStatus = {
+  state: 'unknown',
+  attempt: null,
+  lastError: null,
+  dueMs: null,
+  id: null,
+  receipt: null,
+}
+
+export async function findJob(call: Call, query: JobQuery): Promise<FoundJob> {
+  const { queue } = query
+  const found = await fetchStatus(call, queue, query.job)
+  const { state, receipt, lastError } = found.status
+  // A job that was cancelled can have replays from before a reset of its queue.
+  if (receipt === null || isUnfinished(state) || state === 'succeeded') return found
+  const replays = await fetchReplayStates(call, queue, await listReplays(call, query, receipt))
+  // A letter can be replayed twice, so the latest replay may end before an earlier one.
+  const described =
+    replays.findLast((one) => isUnfinished(one.state)) ?? (state === 'cancelled' ? undefined : replays.at(-1))
+  const otherReplays = replays
+    .filter((one) => one !== described && needsCancellation(one.state))
+    .map(({ address }) => address)
+  if (described !== undefined) {
+    const replay = await fetchStatus(call, queue, described.address)
+    // It has ended since its state was read, and another replay may not have.
+    if (isUnfinished(described.state) && !isUnfinished(replay.status.state)) return await findJob(call, query)
+    const status = { ...replay.status, lastError: replay.status.lastError ?? lastError, receipt }
+    if (status.state !== 'cancelled') return { ...replay, status, otherReplays }
+    // The next replay of the dead letters would deliver a job that still has a pending one.
+    const failure = await findFailure(call, query, receipt, call.remainingMs)
+    if (failure instanceof VltavaError && failure.retriable) throw failure
+    return failure === null || failure instanceof VltavaError
+      ? { ...replay, status, otherReplays }
+      : { ...found, status: { ...status, ...failure }, otherReplays: [...otherReplays, described.address] }
+  }
+  if (state === 'cancelled') return { ...found, otherReplays }
+  if (state === 'failed' && lastError !== null) return found
+  const failure = await findFailure(
+    call,
+    query,
+    receipt,
+    Math.min(LETTER_SEARCH_MAX_MS, call.remainingMs / 2),
+  )
+  if (failure === null || failure instanceof VltavaError) return found
+  return { ...found, status: { ...found.status, ...failure } }
+}
+
+/** What the job's pending dead letter reports; null if it has none. */
+function findFailure(
+  call: Call,
+  { client, queue }: JobQuery,
+  job: NonNullable<JobStatus['receipt']>,
+  timeoutMs: number,
+): Promise<Pick<JobStatus, 'state' | 'attempt' | 'lastError'> | VltavaError | null> {
+  return attemptWithin(call, timeoutMs, async (part, signal) => {
+    const { topics } = (await fetchQueue(part, queue)).response
+    const deadLetterTopic = topics.find(({ topic }) => topic === job.topic)?.policy.deadLetterTopic
+    const letter = deadLetterTopic ? await findLetter({ client, queue, signal }, job, deadLetterTopic) : null
+    if (letter === null) return null
+    const { name, message } = letter.error
+    return {
+      state: 'failed',
+      attempt: letter.attempts,
+      lastError: name === null ? message : `${name}: ${message}`,
+    } as const
+  })
+}
+
+/** A cancellation that is only stored is repeated, because the response also waits for the previous leader's lease. */
+export function needsCancellation(state: JobStatusState): boolean {
+  return isUnfinished(state) || state === 'cancelled'
+}
+
+/** Names the job that was found, so that the next lookup cannot find a later one with its id. */
+export function pinJob(job: JobQuery['job'], { status, sendId }: FoundJob): JobQuery['job'] {
+  if ('offset' in job) return job
+  return status.receipt ?? (sendId === null ? job : { ...job, send: { sendId, dueMs: status.dueMs! } })
+}
+
+/** Returns the statuses of at least the first of the ascending offsets. The jobs of other keys are unknown. */
+export async function fetchStatuses(
+  call: Call,
+  queue: string,
+  target: TopicPartition,
+  { key, offsets }: Pick<RequestOf<typeof findJobs>, 'key' | 'offsets'>,
+): Promise<JobStatus[]> {
+  const request = { key, id: null, offsets: offsets.slice(0, JOB_PAGE_MAX) }
+  const { jobs } = await atJobLeader(call, queue, target, (send, id) => send(findJobs, { ...id, ...request }))
+  return jobs.map((job) => toStatus(call, target, job))
+}
+
+/** Unlike `findJob`, it follows no replay. */
+export async function fetchStatus(call: Call, queue: string, job: JobId | JobAddress): Promise<FoundJob> {
+  const isAddress = 'offset' in job
+  const target = isAddress ? job : await partitionOf(call, job)
+  const request = isAddress
+    ? { key: null, id: null, offsets: [job.offset] }
+    : { key: job.key, id: job.id, offsets: [], send: job.send }
+  return await atJobLeader(call, queue, target, async (send, id) => {
+    const { jobs, hasQueue } = await send(findJobs, { ...id, ...request })
+    const { record, sendId, id: storedId } = jobs[0]!
+    // Offsets are used again after a topic was recreated, or has lost records.
+    const isOtherJob = isAddress
+      ? (topicIdOf(job) ?? id.topicId) !== id.topicId ||
+        (job.timestampMs ?? record?.timestampMs) !== record?.timestampMs
+      : isOtherTimer(job, jobs[0]!)
+    const status = isOtherJob ? UNKNOWN : toStatus(call, target, { ...jobs[0]!, id: request.id ?? storedId })
+    const location = {
+      topic: target.topic,
+      partition: target.partition,
+      offset: status.receipt?.offset ?? null,
+    }
+    return { status, location, sendId: isOtherJob ? null : sendId, hasQueue }
+  })
+}
+
+/** A leader of 0.5.0 ignores `send`, and reports the latest job with the id. */
+function isOtherTimer(
+  { send }: JobId,
+  { sendId, dueMs }: ResponseOf<typeof findJobs>['jobs'][number],
+): boolean {
+  if (send === undefined || sendId === null) return false
+  return send.sendId === null ? send.dueMs !== dueMs : !equalBytes(send.sendId, sendId)
+}
+
+/** The metadata is fetched anew, because the topic may have been recreated with other partitions. */
+async function partitionOf(call: Call, { topic, key, id }: JobId): Promise<TopicPartition> {
+  const { partitions } = (await fetchTopic(call, topic)).topic
+  return { topic, partition: partitionForKey(key ?? id, partitions.length) }
+}
+
+/** The oldest first. A caller who may not read the retry topic finds none. */
+async function listReplays(
+  call: Call,
+  { client, queue }: JobQuery,
+  job: NonNullable<JobStatus['receipt']>,
+): Promise<JobAddress[]> {
+  const [retryTopic] = (await fetchMetadata(call, [retryTopicName(job.topic, queue)])).topics
+  if (retryTopic?.error !== null) return []
+  const replays = await attemptWithin(call, call.remainingMs, (_, signal) =>
+    findReplays({ client, queue, signal }, job),
+  )
+  if (!(replays instanceof VltavaError)) return replays
+  if (replays.code === 'TOPIC_AUTHORIZATION_FAILED') return []
+  throw replays
+}
+
+async function fetchReplayStates(
+  call: Call,
+  queue: string,
+  replays: readonly JobAddress[],
+): Promise<ReplayState[]> {
+  const states = new Map<JobAddress, JobStatusState>()
+  for (const group of groupBy(replays, ({ partition }) => partition).values()) {
+    const unread = group.toSorted((a, b) => a.offset - b.offset)
+    while (unread.length > 0) {
+      const offsets = unread.map(({ offset }) => offset)
+      for (const { state, receipt } of await fetchStatuses(call, queue, unread[0]!, { key: null, offsets })) {
+        const replay = unread.shift()!
+        states.set(replay, receipt?.timestampMs === replay.timestampMs ? state : 'unknown')
+      }
+    }
+  }
+  return replays.map((address) => ({ address, state: states.get(address)! }))
+}
+
+function toStatus(
+  { context }: Call,
+  { topic, partition }: TopicPartition,
+  { state, attempt, lastError, dueMs, id, record }: ResponseOf<typeof findJobs>['jobs'][number],
+): JobStatus {
+  return {
+    state,
+    attempt,
+    lastError,
+    dueMs,
+    id: id && context.environment.cpu.decodeUtf8(id),
+    receipt: record && { topic, partition, ...record },
+  }
+}

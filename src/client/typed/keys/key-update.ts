@@ -1,0 +1,277 @@
+// One `topic.update()` call: rounds of get, the caller's function, and a conditional append. All rounds share one id, so at most one
+// of them is stored. The get is a plain one, because the condition catches a stale value. Only a function that stores nothing
+// needs a linearizable one (KEY-23).
+import { deferred } from '../../../base/async/deferred.ts'
+import { isPromiseLike, type MaybeAsync } from '../../../base/async/maybe-async.ts'
+import { toByteString } from '../../../base/byte-string.ts'
+import { messageWithCauses } from '../../../base/error-causes.ts'
+import type { ErrorName } from '../../../model/error-codes.ts'
+import { toVltavaError, VltavaError } from '../../../model/errors.ts'
+import { abortedError } from '../../common/abort.ts'
+import { showValue } from '../../common/options.ts'
+import type { ConsumerRecord } from '../../common/records.ts'
+import { BatchCursor } from '../../consumer/batch-cursor.ts'
+import type { AppendReceipt } from '../../keys/append-api.ts'
+import { type AppendItem, type ItemOptions, orderKeyOf } from '../../keys/append-item.ts'
+import type { FoundRecord } from '../../keys/get-api.ts'
+import { restated, withDefinite } from '../../keys/key-errors.ts'
+import type { SendSpan } from '../common/tracing.ts'
+import { UNCHANGED, type UnchangedResult } from '../common/unchanged.ts'
+import {
+  checkOptions,
+  invalidArgument,
+  toCondition,
+  UPDATE_ATTEMPTS_DEFAULT,
+  UPDATE_OPTIONS,
+  type UpdateOptions,
+} from './key-options.ts'
+import type { TopicKeys } from './topic-keys.ts'
+import { UpdateValue } from './update-value.ts'
+
+/** The result of `topic.update()`. */
+export interface UpdateReceipt<Value> extends AppendReceipt {
+  /** The stored value, as `get` would decode it. */
+  readonly value: Value
+  /** Absent, unlike in an `UnchangedResult`. */
+  readonly unchanged?: undefined
+}
+
+type UpdateResult = UpdateReceipt<unknown> | UnchangedResult<unknown>
+
+const CONFLICT_BACKOFF_MAX_MS = 500
+/** These end a round whatever the key's value is. */
+const INTERRUPTIONS: ReadonlySet<ErrorName> = new Set<ErrorName>(['REQUEST_TIMED_OUT', 'ABORTED', 'CLOSED'])
+
+export class KeyUpdate {
+  readonly #topic: TopicKeys
+  readonly #change: (value: unknown) => unknown
+  readonly #options: UpdateOptions
+  readonly #item: ItemOptions
+  readonly #span: SendSpan | null
+  /** Whether an attempt of an earlier round may still be stored (KEY-05). */
+  #hasUnknownRound = false
+
+  constructor(topic: TopicKeys, change: (value: unknown) => unknown, options: UpdateOptions) {
+    checkOptions(UPDATE_OPTIONS, options, 'update')
+    if (typeof change !== 'function')
+      throw invalidArgument(
+        'update',
+        `needs a function that returns the next value, got ${showValue(change)}`,
+      )
+    this.#topic = topic
+    this.#change = change
+    this.#options = { ...options }
+    this.#item = topic.itemOptionsOf(options, topic.limitsOf(options, 'update'))
+    this.#span = topic.client.tracing.startSend(topic.format.topic, null)
+  }
+
+  run(key: unknown): Promise<UpdateResult> {
+    const running = this.#runInTurn(key)
+    const { accepted } = this.#topic.client.keys
+    const drain = (): Promise<unknown> => running
+    const forget = (): void => accepted.delete(drain)
+    accepted.add(drain)
+    running.then(forget, forget)
+    return this.#span === null ? running : this.#span.endAfter(running)
+  }
+
+  /** A client's updates of one key take turns, since n at once would take n * n / 2 rounds. */
+  async #runInTurn(givenKey: unknown): Promise<UpdateResult> {
+    const { lastUpdates } = this.#topic.client.keys
+    const { key, earlierAppends } = await this.#passLine(givenKey)
+    const name = `${this.#topic.format.topic}/${toByteString(key)}`
+    const earlier = lastUpdates.get(name)
+    const ended = deferred<void>()
+    lastUpdates.set(name, ended.promise)
+    try {
+      await this.#wait(earlier, 'an earlier update of the key')
+      await this.#wait(earlierAppends, 'an earlier append to the key')
+      return await this.#runRounds(key)
+    } catch (thrown) {
+      throw this.#hasUnknownRound ? this.#withUnknownOutcome(thrown) : thrown
+    } finally {
+      const release = (): void => {
+        if (lastUpdates.get(name) === ended.promise) lastUpdates.delete(name)
+        ended.resolve()
+      }
+      Promise.resolve(earlier).then(release, release)
+    }
+  }
+
+  /** An update follows the earlier writes of its key. Later ones cannot wait for it, because its function may make and await them. */
+  #passLine(
+    givenKey: unknown,
+  ): Promise<{ readonly key: Uint8Array; readonly earlierAppends: Promise<unknown> | null }> {
+    const { client, format } = this.#topic
+    const { limits } = this.#item
+    const bytes = this.#topic.keyBytesOf(givenKey, limits, this.#options.headers)
+    return this.#topic.afterEarlierWrites(bytes, limits, (key) =>
+      Promise.resolve({ key, earlierAppends: client.keys.whenAppendsEnd(format.topic, [orderKeyOf(key)]) }),
+    )
+  }
+
+  async #runRounds(key: Uint8Array): Promise<UpdateResult> {
+    const { keys, context } = this.#topic.client
+    const { clock, random } = context.environment
+    const { attempts = UPDATE_ATTEMPTS_DEFAULT } = this.#options
+    let current = await this.#topic.lookUp(key, {}, this.#item.limits)
+    let isConfirmed = false
+    for (let round = 1; ; round++) {
+      const item = await this.#prepareItem(key, current).catch((thrown: unknown) => ({ thrown }))
+      if (item === null || 'thrown' in item) {
+        const thrown = item?.thrown
+        const isInterrupted = thrown instanceof VltavaError && INTERRUPTIONS.has(thrown.code)
+        const latest = isConfirmed || isInterrupted ? current : await this.#readLatest(key)
+        if (latest?.version === current?.version)
+          return await (item === null ? this.#unchanged(key, latest) : this.#originalOr(thrown, key))
+        if (round === attempts) return await this.#originalOr(staleValueError(latest, thrown), key)
+        current = latest
+        isConfirmed = true
+        continue
+      }
+      const result = await keys.append(item).catch(toVltavaError)
+      if (!(result instanceof VltavaError)) return await this.#withStoredValue(result, item)
+      if (result.code !== 'CONDITION_FAILED') throw result
+      this.#hasUnknownRound ||= !result.definite
+      // A conflict is reported when the winner commits. Against a writer that never pauses, only an immediate retry can win.
+      const pauseMs = random.below(2) * random.below(Math.min(CONFLICT_BACKOFF_MAX_MS, 4 * 2 ** round))
+      if (round === attempts || clock.monotonicMs() + pauseMs >= item.limits.deadlineMs) {
+        const detail = `update: other writers changed the key in each of ${round} attempts. Raise "attempts" and "timeout", or use fewer writers. ${result.message}`
+        throw restated(result, detail, result.definite)
+      }
+      if (pauseMs > 0) await this.#wait(context.backoffSleeper.sleep(pauseMs), 'its next attempt')
+      current = await this.#topic.lookUp(key, {}, this.#item.limits)
+      isConfirmed = false
+    }
+  }
+
+  /** A leader of an older release cannot confirm a value, so its plain get has to do. */
+  async #readLatest(key: Uint8Array): Promise<FoundRecord | null> {
+    try {
+      return await this.#topic.lookUp(key, { linearizable: true }, this.#item.limits)
+    } catch (error) {
+      if (error instanceof VltavaError && error.code === 'UNSUPPORTED_VERSION')
+        return await this.#topic.lookUp(key, {}, this.#item.limits)
+      throw error
+    }
+  }
+
+  /** Returns null for UNCHANGED. */
+  async #prepareItem(key: Uint8Array, found: FoundRecord | null): Promise<AppendItem | null> {
+    const topic = this.#topic
+    const change = this.#change
+    const current = await topic.decode(found, this.#item.limits)
+    const value = new UpdateValue(topic, this.#options)
+    if (current !== null) await this.#wait(value.remember(current), 'the codec')
+    const next = await this.#wait(change(current === null ? null : current.value), 'its function')
+    if (next === UNCHANGED) return null
+    const record = await this.#wait(value.encode(next), 'the codec')
+    const condition = toCondition({ ifVersion: current?.version ?? null })
+    // The broker looks for a generated id only where this condition could have stored it.
+    const isIdGenerated = this.#item.isIdGenerated && !this.#hasUnknownRound
+    return topic.toItem([{ ...record, key }], { ...this.#item, condition, isIdGenerated }, this.#span)
+  }
+
+  async #unchanged(key: Uint8Array, found: FoundRecord | null): Promise<UpdateResult> {
+    const original = await this.#findOriginal(key)
+    if (original !== null) return original
+    const version = found?.version ?? null
+    if (this.#hasUnknownRound) {
+      const error = new VltavaError(
+        'CONDITION_FAILED',
+        'update: after a conflict, the function returned UNCHANGED.',
+      )
+      throw Object.assign(error, { currentVersion: version })
+    }
+    // The function may have modified the value that it got.
+    const current = await this.#topic.decode(found, this.#item.limits)
+    return { unchanged: true, value: current === null ? null : current.value, version }
+  }
+
+  async #originalOr(thrown: unknown, key: Uint8Array): Promise<UpdateReceipt<unknown>> {
+    const original = await this.#findOriginal(key)
+    if (original === null) throw thrown
+    return original
+  }
+
+  /**
+   * The function may have declined only because this update is already applied, as when a purchase has used up the balance. The leader
+   * checks the id before the condition, so an item whose condition never holds looks the id up.
+   */
+  async #findOriginal(key: Uint8Array): Promise<UpdateReceipt<unknown> | null> {
+    if (this.#item.isIdGenerated && !this.#hasUnknownRound) return null
+    const topic = this.#topic
+    const condition = toCondition({ ifEndOffset: Number.MAX_SAFE_INTEGER })
+    const probe = topic.toItem(
+      [{ topic: topic.format.topic, key, value: '' }],
+      { ...this.#item, condition, isIdGenerated: false },
+      null,
+    )
+    const result = await topic.client.keys.append(probe).catch(toVltavaError)
+    if (!(result instanceof VltavaError)) return await this.#withStoredValue(result, probe)
+    if (result.code === 'CONDITION_FAILED') return null
+    throw result
+  }
+
+  async #withStoredValue(receipt: AppendReceipt, item: AppendItem): Promise<UpdateReceipt<unknown>> {
+    try {
+      // The original of a duplicate may be from another round or call, with another value.
+      const record = receipt.duplicate
+        ? await this.#readOriginal(receipt, item)
+        : this.#sentRecord(receipt, item)
+      const { value } = await this.#wait(this.#topic.decoder.decode(record), 'the codec')
+      return Object.assign(receipt, { value, duplicate: receipt.duplicate && !this.#item.isIdGenerated })
+    } catch (thrown) {
+      const cause = toVltavaError(thrown)
+      const detail = `update: the record is stored at offset ${receipt.offset}, but its value cannot be read (${cause.code}).`
+      throw new VltavaError(cause.code, detail, { cause, definite: false, retriable: false })
+    }
+  }
+
+  #sentRecord(
+    { topic, partition, offset, leaderEpoch, timestampMs }: AppendReceipt,
+    { batch }: AppendItem,
+  ): ConsumerRecord {
+    const range = { firstOffset: 0, nextOffset: 1, highWatermark: 1 }
+    const slice = { ...range, bytes: batch, topic, partition, leaderEpoch, decompressed: undefined }
+    const cursor = new BatchCursor(slice, this.#topic.client.context.environment.cpu)
+    cursor.next()
+    return { ...cursor.record(), offset, timestampMs }
+  }
+
+  async #readOriginal(
+    { topic, offset, version }: AppendReceipt,
+    { key, limits }: AppendItem,
+  ): Promise<ConsumerRecord> {
+    // The record is in no transaction, but may follow an open one.
+    const range = { from: offset, limit: 1, after: version, isolation: 'read_uncommitted' } as const
+    const reading = this.#topic.client.read({ topic, keys: [key!], ...range, signal: limits.signal })
+    const [record] = (await this.#wait(reading, 'the stored record')).records
+    if (record?.offset === offset) return record
+    throw new VltavaError('OFFSET_OUT_OF_RANGE', 'Compaction has removed the record.')
+  }
+
+  #withUnknownOutcome(thrown: unknown): VltavaError {
+    const { signal } = this.#item.limits
+    if (!(thrown instanceof VltavaError)) {
+      const detail = `update: the function failed (${messageWithCauses(thrown)}).`
+      return withDefinite(new VltavaError('HANDLER_FAILED', detail, { cause: thrown }), false)
+    }
+    if (!thrown.definite) return thrown
+    return thrown.code === 'ABORTED' && signal !== null
+      ? abortedError(signal, { call: 'update', possibleEffect: 'an earlier attempt may still be stored' })
+      : withDefinite(thrown, false)
+  }
+
+  #wait<T>(step: MaybeAsync<T>, what: string): MaybeAsync<T> {
+    return isPromiseLike(step) ? this.#topic.client.keys.wait(step, this.#item.limits, what) : step
+  }
+}
+
+function staleValueError(latest: FoundRecord | null, cause: unknown): VltavaError {
+  const detail =
+    'update: in the last attempt, the function threw or returned UNCHANGED for a value that another writer has replaced. Raise "attempts".'
+  return Object.assign(new VltavaError('CONDITION_FAILED', detail, { cause }), {
+    currentVersion: latest?.version ?? null,
+  })
+}

@@ -1,0 +1,26 @@
+// Apart from RecordStream, because `vltava/reader` cannot append and need not carry the code for tokens.
+import { requireObject } from '../../common/options.ts'
+import type { Consumer } from '../../consumer/consumer.ts'
+import type { TypedRecord } from '../codecs/record-decoder.ts'
+import type { RecordStream } from '../common/record-stream.ts'
+
+/** What `topic.records()` of a client adds to a `RecordStream`. */
+export interface RecordVersions {
+  /** The `ifVersion` that holds while this record of the stream is its key's latest: null for a tombstone. It also works after the loop. */
+  readonly versionOf: (record: TypedRecord<unknown, unknown>) => string | null
+}
+
+/**
+ * The topic id comes from the stream's consumer: the client's metadata may already describe a new topic of that name (KEY-07).
+ * @param consumer returns the current one, because a stream with `keys` replaces its first
+ */
+export function withVersions<Value, Key>(
+  stream: RecordStream<Value, Key>,
+  consumer: () => Consumer,
+): RecordStream<Value, Key> & RecordVersions {
+  const versionOf: RecordVersions['versionOf'] = (record) => {
+    const raw = requireObject(record?.raw, { call: 'versionOf', required: ['raw'] })
+    return raw.value === null ? null : consumer().tokenOf(raw)
+  }
+  return Object.assign(stream, { versionOf })
+}

@@ -1,0 +1,147 @@
+// Decodes the records of one call of a batch handler. A call ends before an undecodable record, which then fails alone in the next.
+import { andThen, type MaybeAsync } from '../../../base/async/maybe-async.ts'
+import type { ConsumerRecord } from '../../common/records.ts'
+import type { WorkerHandlerContext } from '../../groups/run-options.ts'
+import type { WorkerTransaction } from '../../transactions/transaction.ts'
+import type { TypedRecord } from '../codecs/record-decoder.ts'
+import { findErasedBeforeAttempt } from './replay-check.ts'
+import { type Deliver, decodeRetriably, originalRecord, type WorkerHandlerParts } from './worker-handler.ts'
+
+/** The second argument of the handler of `topic.consumeBatches()`. */
+export interface BatchContext {
+  /** The attempt number, from 1. It restarts if the batch is split or moves to another worker. */
+  readonly attempt: number
+  /** Aborts if the worker loses the partition, or `shutdownTimeout` passes. The records are then delivered again. */
+  readonly signal: AbortSignal
+  /** Whether the records are replayed dead letters. Each then has the partition, offset and timestamp of its original. */
+  readonly isReplay: boolean
+}
+
+/** Processes one or more records of a partition. All count as processed when the handler returns or its promise resolves. */
+export type BatchHandler<Value, Key = string> = (
+  records: TypedRecord<Value, Key>[],
+  context: BatchContext,
+) => unknown
+
+/** The second argument of a batch handler with `exactlyOnce`. */
+export interface ExactlyOnceBatchContext extends BatchContext {
+  /** What the handler sends with it is committed together with the offsets of the batch. */
+  readonly tx: WorkerTransaction
+}
+
+/** Processes a batch. A record may be in several calls, but the output of only one of them is committed. */
+export type ExactlyOnceBatchHandler<Value, Key = string> = (
+  records: TypedRecord<Value, Key>[],
+  context: ExactlyOnceBatchContext,
+) => unknown
+
+type Decoded = TypedRecord<unknown, unknown>
+
+export interface BatchHandlerParts extends WorkerHandlerParts {
+  readonly handler: BatchHandler<unknown, unknown>
+}
+
+export function createBatchDeliver(parts: BatchHandlerParts): Deliver {
+  return (_source, first, context) => new BatchCall(parts, first, context).run()
+}
+
+class BatchCall {
+  readonly #parts: BatchHandlerParts
+  readonly #context: WorkerHandlerContext
+  readonly #stored: readonly ConsumerRecord[]
+  readonly #isReplay: boolean
+  readonly #records: Decoded[] = []
+  #erased: ReadonlySet<ConsumerRecord> | null = null
+
+  constructor(parts: BatchHandlerParts, first: ConsumerRecord, context: WorkerHandlerContext) {
+    this.#parts = parts
+    this.#context = context
+    // The call that reports a record's refused output has no batch.
+    this.#stored = context.batch?.beginCall() ?? [first]
+    this.#isReplay = first.topic !== parts.options.topic
+  }
+
+  run(): unknown {
+    if (!this.#isReplay && this.#context.isRetry !== true) return this.#deliver()
+    const { context, options } = this.#parts
+    const finding = findErasedBeforeAttempt(
+      { context, sourceTopic: options.topic },
+      this.#stored,
+      this.#context,
+    )
+    return andThen(finding, (erased) => {
+      this.#erased = erased
+      return this.#deliver()
+    })
+  }
+
+  #deliver(): unknown {
+    return andThen(this.#decodeFrom(0), () =>
+      this.#records.length === 0 ? undefined : this.#traced(this.#records, () => this.#callHandler()),
+    )
+  }
+
+  #decodeFrom(startIndex: number): unknown {
+    const { decoder } = this.#parts
+    const stored = this.#stored
+    let index = startIndex
+    try {
+      for (; index < stored.length; index++) {
+        const raw = stored[index]!
+        if (decoder.skips(raw) || this.#erased?.has(raw)) continue
+        const decoded = this.#isReplay ? this.#decodeReplayed(raw) : this.#decode(raw)
+        // Cheaper than `isPromiseLike`, whose many callers make it megamorphic.
+        if ('then' in decoded) return this.#awaitRecord(decoded, index)
+        this.#records.push(decoded)
+      }
+      return undefined
+    } catch (thrown) {
+      return this.#endAtUndecodable(index, thrown)
+    }
+  }
+
+  #awaitRecord(decoding: PromiseLike<Decoded>, index: number): unknown {
+    return decoding.then(
+      (record) => {
+        this.#records.push(record)
+        return this.#decodeFrom(index + 1)
+      },
+      (thrown: unknown) => this.#endAtUndecodable(index, thrown),
+    )
+  }
+
+  #decode(source: ConsumerRecord): MaybeAsync<Decoded> {
+    const { decoder, options } = this.#parts
+    return options.retryDecodeErrors ? decodeRetriably(decoder, source) : decoder.decode(source)
+  }
+
+  #decodeReplayed(raw: ConsumerRecord): MaybeAsync<Decoded> {
+    const source = originalRecord(raw, this.#parts.options.topic)
+    return andThen(this.#decode(source), (record) => Object.assign(record, { raw }))
+  }
+
+  #endAtUndecodable(index: number, thrown: unknown): unknown {
+    this.#context.batch?.shortenCall(Math.max(1, index))
+    if (index > 0) return undefined
+    const { decoder, options } = this.#parts
+    const source = originalRecord(this.#stored[0]!, options.topic)
+    return this.#traced([{ ...source, headers: decoder.decodeHeaders(source) }], () => Promise.reject(thrown))
+  }
+
+  #traced(records: readonly Omit<Decoded, 'raw'>[], run: () => unknown): unknown {
+    const { tracing, options } = this.#parts
+    if (!tracing.isEnabled) return run()
+    return tracing.processBatch(records, { group: options.group, attempt: this.#context.attempt }, run)
+  }
+
+  #callHandler(): unknown {
+    const { handler } = this.#parts
+    const call = this.#context
+    // No getter for `signal`: V8 puts a literal's accessors in the old generation, where one would keep the whole batch alive.
+    const context: BatchContext = { attempt: call.attempt, signal: call.signal, isReplay: this.#isReplay }
+    call.decoded = this.#records[0]
+    return call.collectOutput === undefined
+      ? handler(this.#records, context)
+      : call.collectOutput((tx) => handler(this.#records, Object.assign(context, { tx })))
+  }
+}

@@ -1,0 +1,106 @@
+// Names and creates the dead-letter and retry topics of a worker.
+import { toVltavaError, VltavaError } from '../../../model/errors.ts'
+import { BATCH_ABSOLUTE_MAX_BYTES } from '../../../model/limits.ts'
+import { deadLetterTopicName, retryTopicName } from '../../../model/queues/dead-letter-format.ts'
+import { WAIT_FOR_QUEUES } from '../../../model/queues/queue-retention.ts'
+import { checkTopicName } from '../../../model/topic-name.ts'
+import { startCall } from '../../admin/admin-call.ts'
+import { resolveCreateTopic } from '../../admin/admin-options.ts'
+import { requestTopicCreation } from '../../admin/create-topic.ts'
+import { Call } from '../../cluster/call.ts'
+import type { ClientContext } from '../../cluster/client-context.ts'
+import { fetchMetadata, fetchTopic } from '../../cluster/routes.ts'
+import { toMs } from '../../common/unit-options.ts'
+
+const CONFIGS = {
+  // Longer than a topic's default, so that a dead letter outlasts a holiday.
+  'retention.ms': String(toMs('30d')),
+  // Compaction would keep only the last failure of each key.
+  'cleanup.policy': 'delete',
+  // Any record of the source must fit, even after its limit is raised.
+  'max.message.bytes': String(BATCH_ABSOLUTE_MAX_BYTES),
+} as const
+
+export interface FailureTopics {
+  /** The method that starts the worker, for error messages. */
+  readonly call: string
+  readonly source: string
+  readonly deadLetter: string
+  readonly retry: string
+}
+
+/** @param option the option `deadLetter`. */
+export function resolveFailureTopics(
+  { call, topic, group }: { readonly call: string; readonly topic: string; readonly group: string },
+  option: boolean | string,
+): FailureTopics | null {
+  if (option === false) return null
+  const deadLetter = option === true ? deadLetterTopicName(topic, group) : checkTopicName(option)
+  const retry = retryTopicName(topic, group)
+  if (deadLetter !== topic && deadLetter !== retry) return { call, source: topic, deadLetter, retry }
+  const detail = `${call}: the worker reads "${deadLetter}", so it would get its own dead letters. Give deadLetter another name.`
+  throw new VltavaError('INVALID_ARGUMENT', detail)
+}
+
+/** Existing topics are left as they are, so a worker needs neither a controller nor the permission to create them. */
+export async function createFailureTopics(
+  context: ClientContext,
+  failureTopics: FailureTopics | null,
+  options: {
+    readonly signal: AbortSignal
+    readonly requestTimeoutMs?: number
+    readonly waitForTopics?: boolean
+    readonly isQueue?: boolean
+  },
+): Promise<void> {
+  if (failureTopics === null) return
+  const { call, source } = failureTopics
+  const { signal, requestTimeoutMs, waitForTopics = false, isQueue = false } = options
+  const names = [failureTopics.deadLetter, failureTopics.retry]
+  const lookup = new Call(context, requestTimeoutMs)
+  const { topics } = await fetchMetadata(lookup, names)
+  const missing = names.filter((name) => !topics.some((one) => one.name === name && one.error === null))
+  if (missing.length === 0) return
+  // A misspelled source must not leave topics behind.
+  if (!waitForTopics) await fetchTopic(lookup, source)
+  const creation = startCall(context, { signal }, call)
+  const create = async (name: string): Promise<void> => {
+    try {
+      await (isQueue && name === failureTopics.retry
+        ? createQueueRetryTopic(creation, name)
+        : createIfMissing(creation, name, CONFIGS))
+      // The permission to create a topic does not include the permission to use it.
+      await fetchTopic(creation, name)
+    } catch (thrown) {
+      const cause = toVltavaError(thrown)
+      const detail =
+        cause.code === 'TOPIC_AUTHORIZATION_FAILED'
+          ? `${call}: the option deadLetter needs ACLs for write on "${failureTopics.deadLetter}" and read on "${failureTopics.retry}", and for create on each that does not exist.`
+          : `${call}: the option deadLetter needs the topic "${name}", and the worker could not create it.`
+      throw new VltavaError(cause.code, `${detail} ${cause.message}`, { cause, definite: cause.definite })
+    }
+  }
+  await creation.run(async () => {
+    // Whether a refusal is definite depends on the other topic too.
+    for (const result of await Promise.allSettled(missing.map(create)))
+      if (result.status === 'rejected') throw result.reason
+  })
+}
+
+/** A worker must also start in a cluster with an older node, where the retry topic gets the ordinary retention. */
+async function createQueueRetryTopic(call: Call, name: string): Promise<void> {
+  try {
+    await createIfMissing(call, name, { ...CONFIGS, [WAIT_FOR_QUEUES]: 'true' })
+  } catch (thrown) {
+    if (toVltavaError(thrown).code !== 'UNSUPPORTED_VERSION') throw thrown
+    await createIfMissing(call, name, CONFIGS)
+  }
+}
+
+async function createIfMissing(
+  call: Call,
+  name: string,
+  configs: Readonly<Record<string, string>>,
+): Promise<void> {
+  await requestTopicCreation(call, resolveCreateTopic({ name, configs, ifNotExists: true }))
+}

@@ -1,0 +1,184 @@
+// Stores what a handler returns before its job is accepted, so that a finished job has its result (ADR 91).
+
+import { mayBeUnawaited } from '../../../base/async/maybe-async.ts'
+import { toVltavaError, VltavaError } from '../../../model/errors.ts'
+import { ID_HEADER, JOB_HEADER, JOB_ID_HEADER } from '../../../model/keys.ts'
+import { SEND_ID_HEADER } from '../../../model/queues/jobs.ts'
+import { startCall } from '../../admin/admin-call.ts'
+import { queryPermissions } from '../../admin/permissions.ts'
+import { jobName } from '../../admin/queues/job-text.ts'
+import type { ClientContext } from '../../cluster/client-context.ts'
+import { retryDelayMs } from '../../cluster/retry.ts'
+import type { ConsumerRecord } from '../../common/records.ts'
+import { nextRetryState, type RetryState } from '../../groups/group-context.ts'
+import { PermanentError } from '../../groups/permanent-error.ts'
+import { type Delivery, RETURN } from '../../queues/delivery.ts'
+import {
+  describeResultsTopic,
+  ID_KIND_HEADER,
+  jobKey,
+  RESULT_ID,
+  type ResultsTopic,
+} from '../jobs/job-result-format.ts'
+import type { WorkerHandler } from './worker-handler.ts'
+
+/** Errors that concern one value. Any other would hit every job. */
+const VALUE_ERRORS: ReadonlySet<string> = new Set([
+  'INVALID_VALUE',
+  'RECORD_TOO_LARGE',
+  'MESSAGE_TOO_LARGE',
+  'INVALID_ARGUMENT',
+])
+
+/** Where the progress and the result of a job go. */
+interface Destination {
+  readonly key: string
+  readonly resultId: string
+  readonly headers: Readonly<Record<string, string>>
+}
+
+export interface ResultWriterOptions {
+  readonly context: ClientContext
+  readonly group: string
+  readonly results: ResultsTopic<unknown>
+  readonly resultsByKey: boolean
+  readonly stopWorker: (error: VltavaError) => void
+}
+
+export class ResultWriter {
+  readonly #options: ResultWriterOptions
+  /** At most one entry for each running job. */
+  readonly #retries = new Map<Delivery, RetryState>()
+
+  constructor(options: ResultWriterOptions) {
+    this.#options = options
+  }
+
+  /** Why a result is not stored yet, if an append has failed. */
+  get outage(): RetryState | null {
+    return this.#retries.values().next().value ?? null
+  }
+
+  /** Runs before the first job, whose effects a worker that cannot store results would repeat at each restart. */
+  async checkTopic(signal: AbortSignal): Promise<void> {
+    const { name } = this.#options.results
+    const call = startCall(this.#options.context, { signal }, 'work')
+    const { topics } = await queryPermissions(call, { topics: [name], groups: [] })
+    if (!topics.get(name)?.includes('write'))
+      throw new VltavaError(
+        'TOPIC_AUTHORIZATION_FAILED',
+        `work: the option results needs an ACL for write on "${name}".`,
+      )
+    if ((await describeResultsTopic(call, name)).isCompacted)
+      throw new VltavaError(
+        'INVALID_CONFIG',
+        `work: topic "${name}" is compacted, so the progress of a repeated job could replace its result. Set its cleanup.policy to delete.`,
+      )
+  }
+
+  /** The handler for one delivery. `source` is the job as it was first consumed. */
+  wrap(
+    handler: WorkerHandler<unknown, unknown>,
+    source: ConsumerRecord,
+    delivery: Delivery,
+  ): WorkerHandler<unknown, unknown> {
+    const { context, group, resultsByKey } = this.#options
+    // A replay does not name the id of its topic.
+    const origin = source === delivery.record ? null : context.metadata.view.topic(source.topic)
+    const key = jobKey(group, { ...source, topicId: (origin ?? delivery.lock.partition).topicId })
+    const destinations: Destination[] = [{ key, resultId: RESULT_ID, headers: {} }]
+    let hasReturned = false
+    const progress = (value: unknown): Promise<void> =>
+      hasReturned || delivery.status !== 'open'
+        ? Promise.resolve()
+        : mayBeUnawaited(
+            Promise.all(destinations.map((one) => this.#storeProgress(one, value, delivery.signal))).then(
+              () => {},
+            ),
+          )
+    return async (record) => {
+      if (resultsByKey && record.key !== null) {
+        if (typeof record.key !== 'string')
+          throw new PermanentError('The option resultsByKey needs a topic whose keys are text.')
+        const headers = { [JOB_ID_HEADER]: record.headers[ID_HEADER] ?? jobName(source) }
+        destinations.push({ key: record.key, resultId: key, headers })
+      }
+      const idKind = idKindOf(source)
+      const result = await handler(Object.assign(record, { progress }))
+      hasReturned = true
+      try {
+        for (const one of destinations)
+          await this.#storeResult(
+            { ...one, headers: { ...one.headers, ...idKind } },
+            result ?? null,
+            delivery,
+          )
+      } finally {
+        this.#retries.delete(delivery)
+      }
+    }
+  }
+
+  async #storeProgress({ key, headers }: Destination, value: unknown, signal: AbortSignal): Promise<void> {
+    const { context, group, results } = this.#options
+    try {
+      await results.append(key, [value], { headers: { ...headers, [JOB_HEADER]: 'progress' }, signal })
+    } catch (thrown) {
+      if (signal.aborted) return
+      const error = toVltavaError(thrown)
+      context.environment.log.warn('progress-not-stored', { group, key, detail: error.message })
+      if (VALUE_ERRORS.has(error.code)) throw error
+    }
+  }
+
+  /** Waits out an outage for as long as the job is locked, because failing the attempt would run the handler again. */
+  async #storeResult(
+    { key, resultId, headers }: Destination,
+    value: unknown,
+    delivery: Delivery,
+  ): Promise<void> {
+    const { context, results, stopWorker } = this.#options
+    const { clock, random } = context.environment
+    const { signal } = delivery
+    while (delivery.status === 'open') {
+      const startedAtMs = clock.monotonicMs()
+      try {
+        await results.append(key, [value], {
+          id: resultId,
+          headers: { ...headers, [JOB_HEADER]: 'result' },
+          signal,
+        })
+        return
+      } catch (thrown) {
+        if (signal.aborted) return
+        const cause = toVltavaError(thrown)
+        if (VALUE_ERRORS.has(cause.code)) throw invalidResultError(results.name, value, cause)
+        const detail = `The result of a job cannot be stored in "${results.name}". ${cause.message}`
+        const error = new VltavaError(cause.code, detail, { cause })
+        if (!cause.retriable && cause.code !== 'DELIVERY_TIMEOUT') {
+          delivery.decide(RETURN)
+          stopWorker(error)
+          return
+        }
+        const state = nextRetryState(this.#retries.get(delivery) ?? null, error, startedAtMs)
+        this.#retries.set(delivery, state)
+        await context.backoffSleeper.sleep(retryDelayMs(state.failures, context.settings, random))
+      }
+    }
+  }
+}
+
+/** Lets `result()` return at once for a job that has no id to free. */
+function idKindOf({ headers }: ConsumerRecord): Destination['headers'] {
+  const has = (name: string): boolean => headers.some(({ key }) => key === name)
+  return has(ID_HEADER) ? { [ID_KIND_HEADER]: has(SEND_ID_HEADER) ? 'until-finished' : 'plain' } : {}
+}
+
+/** Another attempt would repeat the job's effects, and most likely return the same. */
+function invalidResultError(topic: string, value: unknown, cause: VltavaError): PermanentError {
+  const detail =
+    value === null
+      ? `The handler returned no result. Return one, or define "${topic}" with tombstones: true to store null.`
+      : `The handler returned a result that cannot be stored. ${cause.message}`
+  return new PermanentError(detail, { cause })
+}

@@ -1,0 +1,131 @@
+// Adapts a typed handler and its callbacks to a queue consumer, which knows only raw records.
+
+import { isPromiseLike } from '../../../base/async/maybe-async.ts'
+import type { Log } from '../../../base/log.ts'
+import { describeThrown } from '../../groups/failure-reason.ts'
+import type { Delivery } from '../../queues/delivery.ts'
+import type { QueueConsumerOptions } from '../../queues/queue-context.ts'
+import { ReplayWatch } from './job-replay-watch.ts'
+import type { ResultWriter } from './job-result-writer.ts'
+import type { ResolvedQueueWorkerOptions } from './queue-worker-options.ts'
+import { mayBeErased } from './replay-check.ts'
+import {
+  createDeliver,
+  type Deliver,
+  type DeliveryParts,
+  decodedFields,
+  originalRecord,
+  reportFailure,
+  type WorkerRecord,
+} from './worker-handler.ts'
+
+/** The argument of a queue worker's handler. A replayed record has the topic, partition, offset and timestamp of the original. */
+export interface QueueRecord<Value, Key = string> extends WorkerRecord<Value, Key> {
+  /** The `id` with which the job was sent. Absent if it has none. */
+  readonly id?: string
+  /** The attempt number, from 1. The broker counts it across all workers. It restarts if the record is replayed. */
+  readonly attempt: number
+  /**
+   * Aborts when the handler's outcome no longer counts. Its `reason` is a VltavaError: JOB_CANCELLED, LOCK_LOST, HANDLER_FAILED after
+   * `timeout`, or CLOSED after `shutdownTimeout`.
+   */
+  readonly signal: AbortSignal
+}
+
+/** Processes one record of a queue. Returning accepts the record, and throwing fails the attempt. */
+export type QueueHandler<Value, Key = string> = (record: QueueRecord<Value, Key>) => unknown
+
+/** The argument of the handler of a queue worker with `results`. */
+export interface ResultRecord<Value, Key, Result> extends QueueRecord<Value, Key> {
+  /**
+   * Appends a value to the results topic, under the job's key. It need not be awaited. It rejects only for a value that is invalid or
+   * too large, and logs other errors. After the attempt has ended, it does nothing.
+   */
+  readonly progress: (value: Result) => Promise<void>
+}
+
+/** Processes one record of a queue, and returns its result. It may return nothing if the results topic has `tombstones: true`. */
+export type ResultHandler<Value, Key, Result> = (
+  record: ResultRecord<Value, Key, Result>,
+  // biome-ignore lint/suspicious/noConfusingVoidType: a function without a return statement has this type
+) => Result | PromiseLike<Result> | (null extends Result ? void | PromiseLike<Result | void> : never)
+
+export interface QueueHandlerParts extends Omit<DeliveryParts, 'decoder'> {
+  /** By priority. */
+  readonly decoders: readonly DeliveryParts['decoder'][]
+  readonly options: ResolvedQueueWorkerOptions
+  readonly log: Log
+  readonly resultWriter: ResultWriter | null
+}
+
+function createResultDeliver(parts: DeliveryParts, resultWriter: ResultWriter | null): Deliver {
+  if (resultWriter === null) return createDeliver(parts, { isQueue: true })
+  return (source, raw, context) => {
+    const handler = resultWriter.wrap(parts.handler, source, context as Delivery)
+    return createDeliver({ ...parts, handler }, { isQueue: true })(source, raw, context)
+  }
+}
+
+function createQueueDeliver(parts: DeliveryParts, resultWriter: ResultWriter | null): Deliver {
+  const deliver = createResultDeliver(parts, resultWriter)
+  const deliverReplay: Deliver = async (source, raw, context) => {
+    const watch = new ReplayWatch({ context: parts.context, sourceTopic: source.topic }, context as Delivery)
+    const handler = watch.wrap(parts.handler, { storesResult: resultWriter !== null })
+    try {
+      await createResultDeliver({ ...parts, handler }, resultWriter)(source, raw, context)
+    } finally {
+      watch.stop()
+    }
+  }
+  return (source, raw, context) =>
+    source !== raw && mayBeErased({ context: parts.context, sourceTopic: source.topic }, [raw])
+      ? deliverReplay(source, raw, context)
+      : deliver(source, raw, context)
+}
+
+export function toQueueCallbacks(
+  parts: QueueHandlerParts,
+): Pick<QueueConsumerOptions, 'handler' | 'onFailure' | 'onAcknowledged'> {
+  const { options, log } = parts
+  const { group, onAcknowledged } = options
+  const routes = new Map(
+    options.consumer.topics.map(({ topic, priority }) => {
+      const deliver = createQueueDeliver({ ...parts, decoder: parts.decoders[priority]! }, parts.resultWriter)
+      return [topic, { source: options.sources[priority]!.topic, deliver }]
+    }),
+  )
+  const logCallbackError = (thrown: unknown): void =>
+    log.warn('on-acknowledged-failed', { group, error: describeThrown(thrown) })
+  return {
+    handler: (raw, context) => {
+      const { source, deliver } = routes.get(raw.topic)!
+      return deliver(originalRecord(raw, source), raw, context)
+    },
+    onFailure: ({ record: raw, attempt, decoded }, thrown, action) => {
+      const { topic, partition, offset } = originalRecord(raw, routes.get(raw.topic)!.source)
+      return reportFailure(parts, thrown, {
+        topic,
+        partition,
+        offset,
+        attempt,
+        action,
+        raw,
+        ...decodedFields(decoded),
+      })
+    },
+    onAcknowledged:
+      onAcknowledged &&
+      (({ record: raw, attempt, decoded }, { type, outcome, error }) => {
+        const original = originalRecord(raw, routes.get(raw.topic)!.source)
+        // Only an erased replay is accepted without being decoded, and `raw` has its value.
+        if (original !== raw && type === 'accept' && decoded === undefined) return
+        const { topic, partition, offset } = original
+        try {
+          const result = onAcknowledged({ topic, partition, offset, attempt, type, outcome, error, raw })
+          if (isPromiseLike(result)) result.then(undefined, logCallbackError)
+        } catch (thrown) {
+          logCallbackError(thrown)
+        }
+      }),
+  }
+}

@@ -1,0 +1,262 @@
+// The options of `topic.work()`, and their translation into what the worker asks of its share group.
+import { isDate } from '../../../base/type-checks.ts'
+import { VltavaError } from '../../../model/errors.ts'
+import { checkGroupId } from '../../../model/group-names.ts'
+import type { Offset, PartitionIndex } from '../../../model/ids.ts'
+import { SHARE_DELIVERY_COUNT_MAX } from '../../../model/limits.ts'
+import type { QueueOptions, QueueStart } from '../../../model/queues/queue-policy.ts'
+import { ISOLATION_LEVELS } from '../../../model/transactions/transaction.ts'
+import { isStartPosition } from '../../cluster/start-position.ts'
+import { SIGNAL_OPTION } from '../../common/abort.ts'
+import {
+  booleanOption,
+  choiceOption,
+  customOption,
+  integerOption,
+  type Option,
+  type OptionsInput,
+  type ResolvedOptions,
+  resolveOptions,
+} from '../../common/options.ts'
+import type { ConsumerRecord } from '../../common/records.ts'
+import { durationOption, toMs } from '../../common/unit-options.ts'
+import { callbackOption } from '../../consumer/consumer-options.ts'
+import type { Stall } from '../../groups/group-options.ts'
+import { RUN_OPTIONS } from '../../groups/run-options.ts'
+import type { QueueConsumerOptions } from '../../queues/queue-context.ts'
+import { RESULTS_OPTION, type ResultsTopic } from '../jobs/job-result-format.ts'
+import { type FailureTopics, resolveFailureTopics } from './failure-topics.ts'
+import { LIMIT_OPTIONS, toLimitOptions } from './queue-worker-limits.ts'
+import { type QueueSource, toSubscriptions } from './queue-worker-topics.ts'
+import { requireGroupName, WORKER_OPTIONS } from './worker-options.ts'
+
+/** Describes a failed attempt to the `onError` of a queue worker. */
+export interface FailedQueueAttempt<Value = unknown, Key = unknown> {
+  /** The record's topic. For a replayed record, this and the next two fields name the original. */
+  readonly topic: string
+  /** The record's partition. */
+  readonly partition: PartitionIndex
+  /** The record's offset. */
+  readonly offset: Offset
+  /** The attempt that failed, from 1. */
+  readonly attempt: number
+  /** What follows. After `'lock-lost'` the record is delivered again, unless the broker counts that as its last attempt. */
+  readonly action: 'retry' | 'dead-letter' | 'discard' | 'lock-lost'
+  /** The decoded key, which is null if the record has none. Absent if the record was not decoded. */
+  readonly key?: Key | null
+  /** The decoded value. Absent if the record was not decoded. */
+  readonly value?: Value
+  /** The record as it is stored. */
+  readonly raw: ConsumerRecord
+}
+
+/** Tells `onAcknowledged` whether the broker stored the outcome of an attempt. */
+export interface QueueAcknowledgement {
+  /** The record's topic. For a replayed record, this and the next two fields name the original. */
+  readonly topic: string
+  /** The record's partition. */
+  readonly partition: PartitionIndex
+  /** The record's offset. */
+  readonly offset: Offset
+  /** The attempt, from 1. */
+  readonly attempt: number
+  /** `'accept'` if the handler succeeded, `'reject'` if a retry cannot help, and `'release'` after `RetryLater` or any other error. */
+  readonly type: 'accept' | 'release' | 'reject'
+  /**
+   * - `'confirmed'`: stored. After a confirmed accept, the record is never delivered again.
+   * - `'refused'`: not stored, because the worker had lost the lock.
+   * - `'unknown'`: there was no confirmation, so it may or may not be stored.
+   */
+  readonly outcome: 'confirmed' | 'refused' | 'unknown'
+  /** Why it was not confirmed; null if it was. */
+  readonly error: VltavaError | null
+  /** The record as it is stored. */
+  readonly raw: ConsumerRecord
+}
+
+function optionalInteger(min: number, max: number): Option<number | null> {
+  const { allowed, check } = integerOption({ min, max, fallback: min })
+  return customOption<number | null>({
+    fallback: null,
+    allowed,
+    check: (value) => value === null || check(value),
+  })
+}
+
+const QUEUE_RETRY_OPTIONS = {
+  /** Maximum deliveries per record, including the first. 1 to 1,000. Default: the group config, or else 5. */
+  attempts: optionalInteger(1, SHARE_DELIVERY_COUNT_MAX),
+  /** The wait before the first retry. It doubles each time. At most `'24h'`. Default: the group config, or else `'1s'`. */
+  backoff: durationOption({ min: 0, max: '24h', fallback: null }),
+  /** The longest wait between attempts. At most `'24h'`. Default: the group config, or else `'5m'`; never less than `backoff`. */
+  maxBackoff: durationOption({ min: 0, max: '24h', fallback: null }),
+  /**
+   * Shortens each backoff by a random part of up to this fraction, so that jobs that failed together are not retried together. 0 to 1,
+   * in steps of 0.01. Default: the group config, or else 0.
+   */
+  jitter: customOption<number | null>({
+    fallback: null,
+    allowed: 'a number from 0 to 1',
+    check: (value) => value === null || (typeof value === 'number' && value >= 0 && value <= 1),
+  }),
+} as const
+
+/** How a queue retries a record whose handler throws. */
+export type QueueRetryOptions = OptionsInput<typeof QUEUE_RETRY_OPTIONS>
+
+/** The options that apply to the whole group. */
+const GROUP_WIDE_OPTIONS = {
+  /** How the broker retries a record whose handler throws. Default: 5 attempts, with a backoff from 1 s up to 5 minutes. */
+  retry: customOption<QueueRetryOptions>({
+    fallback: {},
+    allowed: WORKER_OPTIONS.retry.allowed,
+    check: WORKER_OPTIONS.retry.check,
+  }),
+  /**
+   * Where a record goes after its last attempt: with `true` to `dlq.<topic>.<group>`, or to the topic with this name. The worker
+   * creates that topic if it is missing, and also a retry topic, from which it reads replayed records. `false` discards the record.
+   * Default true.
+   */
+  deadLetter: customOption<boolean | string>({ ...WORKER_OPTIONS.deadLetter, fallback: true }),
+  /**
+   * How long a record stays locked without a renewal. The worker renews locks by itself, so this limits only how long the event
+   * loop may be blocked or the worker unreachable. `'1s'` to `'1h'`. Default: the group config, or else `'30s'`.
+   */
+  lockDuration: durationOption({ min: '1s', max: '1h', fallback: null }),
+  /** `'read_uncommitted'` also delivers records of open and aborted transactions. Default: the group config, or else `'read_committed'`. */
+  isolation: choiceOption([...ISOLATION_LEVELS, null], null),
+  ...LIMIT_OPTIONS,
+} as const
+
+const QUEUE_WORKER_OPTIONS = {
+  /** Maximum concurrent handlers of this worker. Without `orderByKey`, records run in no particular order. 1 to 10,000, default 1. */
+  concurrency: RUN_OPTIONS.concurrency,
+  ...GROUP_WIDE_OPTIONS,
+  /**
+   * Leaves the group's `retry`, `deadLetter`, `lockDuration`, `isolation`, order and limits as they are, for a script that joins an
+   * existing queue. The worker then creates no topics and gets no replayed records. Default false: the worker that joined last sets them.
+   */
+  keepOptions: booleanOption(false),
+  /** Where a new queue starts: `'beginning'`, `'end'` or a `Date`. Default: the group config, or else `'beginning'`. */
+  from: customOption<'beginning' | 'end' | Date | null>({
+    fallback: null,
+    allowed: '"beginning", "end" or a Date from 1970 on',
+    check: (value) =>
+      value === null || ((typeof value === 'string' || isDate(value)) && isStartPosition(value)),
+  }),
+  /**
+   * How long a handler may run. After that its `signal` aborts, the attempt fails with HANDLER_FAILED, and the next record takes
+   * its slot. Default: no limit.
+   */
+  timeout: durationOption({ min: 1, fallback: null }),
+  /** Closes the worker after this many handler calls. It never takes more records than that. Default: no limit. */
+  limit: optionalInteger(1, Number.MAX_SAFE_INTEGER),
+  /** Whether `retry` also applies to a record that cannot be decoded, which a newer worker may understand. Default false. */
+  retryDecodeErrors: WORKER_OPTIONS.retryDecodeErrors,
+  results: customOption<ResultsTopic<unknown> | null>({ ...RESULTS_OPTION, fallback: null }),
+  /** Also stores progress and results under the job's own key, so that a page can follow all jobs of its user. Default false. */
+  resultsByKey: booleanOption(false),
+  onError: callbackOption<(error: unknown, failure: FailedQueueAttempt) => unknown>(),
+  /** Called when the broker has stored the outcome of an attempt, or has not. It is not awaited, and its errors are logged. */
+  onAcknowledged: callbackOption<(acknowledgement: QueueAcknowledgement) => unknown>(),
+  /** Called every 10 seconds while `health()` reports a stall. It is not awaited, and its errors are logged. */
+  onStalled: callbackOption<(stall: Stall) => unknown>(),
+  /**
+   * How long `close()` waits for running handlers. After that their `signal` aborts, and their records are delivered again without
+   * losing an attempt. At most `'1h'`, default `'30s'`.
+   */
+  shutdownTimeout: WORKER_OPTIONS.shutdownTimeout,
+  /** Aborting it closes the worker. Default: none. */
+  signal: SIGNAL_OPTION,
+} as const
+
+/** The options of `topic.work()` and `client.work()`. All are optional. */
+export type QueueWorkerOptions<Value = unknown, Key = unknown, Result = never> = Omit<
+  OptionsInput<typeof QUEUE_WORKER_OPTIONS>,
+  'onError' | 'results'
+> & {
+  /** Called after every failed attempt, with what the handler threw, DECODE_FAILED or LOCK_LOST. Its own errors are logged. */
+  readonly onError?: ((error: unknown, failure: FailedQueueAttempt<Value, Key>) => unknown) | null | undefined
+  /** Where the worker stores what the handler returns, before it accepts the job. Only a job's first result is stored. Default: none. */
+  readonly results?: ResultsTopic<unknown, Result> | undefined
+}
+
+type Resolved = ResolvedOptions<typeof QUEUE_WORKER_OPTIONS>
+
+export interface ResolvedQueueWorkerOptions
+  extends Pick<Resolved, 'retryDecodeErrors' | 'onError' | 'onAcknowledged' | 'results' | 'resultsByKey'> {
+  readonly group: string
+  /** By priority. */
+  readonly sources: readonly QueueSource[]
+  readonly consumer: Omit<QueueConsumerOptions, 'prepare' | 'handler' | 'onFailure' | 'onAcknowledged'>
+}
+
+export function resolveQueueWorkerOptions(
+  topics: readonly string[],
+  group: string,
+  given: QueueWorkerOptions<unknown, unknown, unknown>,
+): ResolvedQueueWorkerOptions {
+  requireGroupName(group, 'work')
+  checkGroupId(group)
+  const options = resolveOptions(QUEUE_WORKER_OPTIONS, given, 'work')
+  const { concurrency, keepOptions, timeout, limit, signal, onError, onAcknowledged } = options
+  const [conflicting] =
+    Object.entries(given).find(([name, value]) => name in GROUP_WIDE_OPTIONS && value !== undefined) ?? []
+  if (keepOptions && conflicting !== undefined) {
+    const detail = `work: option "${conflicting}" changes the group's options, and keepOptions keeps them. Leave one of the two out.`
+    throw new VltavaError('INVALID_ARGUMENT', detail)
+  }
+  const { results, resultsByKey } = options
+  if (resultsByKey && results === null)
+    throw new VltavaError('INVALID_ARGUMENT', 'work: option "resultsByKey" needs "results".')
+  if (results !== null && topics.includes(results.name)) {
+    const detail = `work: the worker reads "${results.name}", so it would get its own results as jobs. Give results another topic.`
+    throw new VltavaError('INVALID_ARGUMENT', detail)
+  }
+  const deadLetter = !keepOptions && options.deadLetter
+  const sources = topics.map((topic) => ({
+    topic,
+    failureTopics: resolveFailureTopics({ call: 'work', topic, group }, deadLetter),
+  }))
+  const consumer = {
+    group,
+    topics: toSubscriptions(sources, toQueueStart(options.from)),
+    groupOptions: keepOptions ? null : toGroupOptions(options, sources[0]!.failureTopics),
+    concurrency,
+    limit: limit ?? Number.POSITIVE_INFINITY,
+    handlerTimeoutMs: timeout === null ? Number.POSITIVE_INFINITY : toMs(timeout),
+    shutdownTimeoutMs: toMs(options.shutdownTimeout),
+    onStalled: options.onStalled,
+    signal,
+  }
+  return {
+    group,
+    sources,
+    consumer,
+    onError,
+    onAcknowledged,
+    results,
+    resultsByKey,
+    retryDecodeErrors: options.retryDecodeErrors,
+  }
+}
+
+function toGroupOptions(options: Resolved, failureTopics: FailureTopics | null): QueueOptions {
+  const { retry, lockDuration, isolation } = options
+  const { attempts, backoff, maxBackoff, jitter } = resolveOptions(QUEUE_RETRY_OPTIONS, retry, 'work: retry')
+  return {
+    deliveryCountLimit: attempts,
+    lockDurationMs: lockDuration === null ? null : toMs(lockDuration),
+    backoffMs: backoff === null ? null : toMs(backoff),
+    backoffMaxMs: maxBackoff === null ? null : toMs(maxBackoff),
+    deadLetterTopic: failureTopics?.deadLetter ?? '',
+    isolation,
+    ...(jitter !== null && { backoffJitterPercent: Math.round(jitter * 100) }),
+    ...toLimitOptions(options),
+  }
+}
+
+function toQueueStart(from: Resolved['from']): QueueStart | null {
+  if (from === null) return null
+  return typeof from === 'string' ? { type: from } : { type: 'timestamp', timestampMs: from.getTime() }
+}

@@ -1,0 +1,78 @@
+// Keeps erased records from a worker's handler: replays, and records that wait in its memory for a retry. It checks before each
+// attempt, because the erasure may come between two.
+import type { MaybeAsync } from '../../../base/async/maybe-async.ts'
+import { toVltavaError, VltavaError } from '../../../model/errors.ts'
+import { hasKeyIndex } from '../../../model/keys.ts'
+import { parseCopySources } from '../../../model/queues/dead-letter-format.ts'
+import { Call } from '../../cluster/call.ts'
+import type { ClientContext } from '../../cluster/client-context.ts'
+import type { ConsumerRecord } from '../../common/records.ts'
+import type { WorkerHandlerContext } from '../../groups/run-options.ts'
+import { fetchTopicIfVisible, findErasedCopies, type TopicLookup } from '../../keys/erased-copies.ts'
+
+/** After this time the records are postponed, which frees their slots. */
+const CHECK_TIMEOUT_MS = 10_000
+
+/** A worker keeps the metadata of its topics fresh. */
+const lookUpTopic: TopicLookup = async (call, name) =>
+  call.view.topic(name) ?? (await fetchTopicIfVisible(call, name))
+
+export interface ErasureScope {
+  readonly context: ClientContext
+  /** The worker's topic. The records are from it, or are replays from its retry topic. */
+  readonly sourceTopic: string
+}
+
+/** If this is false, the records need no request. They are all from one topic. */
+export function mayBeErased(
+  { context, sourceTopic }: ErasureScope,
+  records: readonly ConsumerRecord[],
+): boolean {
+  const mayHaveMarkers = (name: string): boolean => {
+    const topic = context.metadata.view.topic(name)
+    return topic === null || hasKeyIndex(topic.allConfigs)
+  }
+  // The worker may read a dead-letter topic, whose records are erased in another one.
+  if (records.some((record) => parseCopySources(record).some(({ topic }) => mayHaveMarkers(topic))))
+    return true
+  const { topic } = records[0]!
+  // A replay without a key may have omitted it.
+  if (topic !== sourceTopic) return mayHaveMarkers(sourceTopic) || mayHaveMarkers(topic)
+  return mayHaveMarkers(topic) && records.some(({ key }) => key !== null)
+}
+
+/**
+ * Returns the erased ones among the records of an attempt that is about to start.
+ * @throws VltavaError LEADER_NOT_AVAILABLE if that is unknown, which costs the records no attempt
+ */
+export function findErasedBeforeAttempt(
+  scope: ErasureScope,
+  records: readonly ConsumerRecord[],
+  attempt: WorkerHandlerContext,
+): MaybeAsync<ReadonlySet<ConsumerRecord>> {
+  // A final call only reports an error.
+  if (attempt.isFinal || !mayBeErased(scope, records)) return new Set()
+  return findErased(scope.context, records, attempt.signal)
+}
+
+/** @throws VltavaError LEADER_NOT_AVAILABLE if that is unknown */
+export async function isErased(scope: ErasureScope, record: ConsumerRecord): Promise<boolean> {
+  return mayBeErased(scope, [record]) && (await findErased(scope.context, [record], null)).size > 0
+}
+
+async function findErased(
+  client: ClientContext,
+  records: readonly ConsumerRecord[],
+  signal: AbortSignal | null,
+): Promise<ReadonlySet<ConsumerRecord>> {
+  try {
+    const erased = await findErasedCopies(new Call(client, CHECK_TIMEOUT_MS), records, lookUpTopic)
+    // The handler of a job that was cancelled or lost meanwhile must not start.
+    signal?.throwIfAborted()
+    return erased
+  } catch (thrown) {
+    const cause = toVltavaError(thrown)
+    const detail = `A record waits, because it may be erased. ${cause.message}`
+    throw new VltavaError('LEADER_NOT_AVAILABLE', detail, { cause })
+  }
+}

@@ -1,0 +1,304 @@
+// Adapts a typed handler to one of raw records: decodes the record, traces the attempt, and reports its failure.
+
+import { andThen, isPromiseLike, type MaybeAsync } from '../../../base/async/maybe-async.ts'
+import type { Log } from '../../../base/log.ts'
+import { VltavaError } from '../../../model/errors.ts'
+import type { Offset, PartitionIndex } from '../../../model/ids.ts'
+import { ID_HEADER } from '../../../model/keys.ts'
+import { parseReplayedRecord, withoutDeadLetterHeaders } from '../../../model/queues/dead-letter-format.ts'
+import type { ClientContext } from '../../cluster/client-context.ts'
+import { showValue } from '../../common/options.ts'
+import type { ConsumerRecord } from '../../common/records.ts'
+import { costsNoAttempt } from '../../groups/codec-outage.ts'
+import { describeThrown } from '../../groups/failure-reason.ts'
+import { stepAfterFailure } from '../../groups/handler-invoker.ts'
+import { PermanentError } from '../../groups/permanent-error.ts'
+import type { HandlerContext, RecordHandler, WorkerHandlerContext } from '../../groups/run-options.ts'
+import type { Delivery as QueueDelivery } from '../../queues/delivery.ts'
+import type { WorkerTransaction } from '../../transactions/transaction.ts'
+import type { RecordDecoder, TypedRecord } from '../codecs/record-decoder.ts'
+import type { Tracing } from '../common/tracing.ts'
+import type { FailedBatchAttempt } from './batch-options.ts'
+import { findErasedBeforeAttempt } from './replay-check.ts'
+import type { FailedAttempt, ResolvedWorkerOptions } from './worker-options.ts'
+
+/** The argument of a worker's handler. A replayed record has the topic, partition, offset and timestamp of the original. */
+export interface WorkerRecord<Value, Key = string> extends TypedRecord<Value, Key> {
+  /** The attempt number, from 1. It restarts if the record is replayed or moves to another worker. */
+  readonly attempt: number
+  /** Aborts if the worker loses the partition, or `shutdownTimeout` passes. The record is then delivered again. */
+  readonly signal: AbortSignal
+  /** Whether the record is a dead letter that was replayed to this group. */
+  readonly isReplay: boolean
+}
+
+/** Processes one record. The record counts as processed when the handler returns or its promise resolves. */
+export type WorkerHandler<Value, Key = string> = (record: WorkerRecord<Value, Key>) => unknown
+
+/** The argument of the handler of a worker with `exactlyOnce`. */
+export interface ExactlyOnceRecord<Value, Key = string> extends WorkerRecord<Value, Key> {
+  /** What the handler sends with it is committed together with the record's offset. */
+  readonly tx: WorkerTransaction
+}
+
+/** Processes one record. It may be called again for the same record, but the output of only one call is committed. */
+export type ExactlyOnceHandler<Value, Key = string> = (record: ExactlyOnceRecord<Value, Key>) => unknown
+
+export interface DeliveryParts {
+  readonly context: ClientContext
+  readonly handler: WorkerHandler<unknown, unknown>
+  readonly options: { readonly group: string; readonly retryDecodeErrors: boolean }
+  readonly decoder: RecordDecoder
+  readonly tracing: Tracing
+}
+
+export interface WorkerHandlerParts extends Omit<DeliveryParts, 'handler'> {
+  readonly options: ResolvedWorkerOptions
+  readonly log: Log
+}
+
+export function requireHandler(handler: unknown, call: string): (...args: unknown[]) => unknown {
+  if (typeof handler === 'function') return handler as (...args: unknown[]) => unknown
+  throw new VltavaError(
+    'INVALID_ARGUMENT',
+    `${call}: the handler must be a function, got ${showValue(handler)}.`,
+  )
+}
+
+/** Calls the typed handler once. `source` is what `originalRecord` returns for `raw`. */
+export type Deliver = (source: ConsumerRecord, raw: ConsumerRecord, context: HandlerContext) => unknown
+
+export function createDeliver(
+  { context: client, handler, options, decoder, tracing }: DeliveryParts,
+  { isQueue = false } = {},
+): Deliver {
+  const { group, retryDecodeErrors } = options
+  const call = (
+    record: TypedRecord<unknown, unknown>,
+    raw: ConsumerRecord,
+    context: WorkerHandlerContext,
+  ): unknown => {
+    context.decoded = record
+    const delivery = new Delivery(record, raw, context)
+    if (isQueue && raw.headers.length > 0 && ID_HEADER in record.headers)
+      delivery.id = record.headers[ID_HEADER]
+    return context.collectOutput === undefined
+      ? handler(delivery)
+      : context.collectOutput((tx) => handler(Object.assign(delivery, { tx })))
+  }
+  const deliver: Deliver = (source, raw, context) => {
+    if (decoder.skips(source)) return undefined
+    const decoded = retryDecodeErrors ? decodeRetriably(decoder, source) : decoder.decode(source)
+    if (!isPromiseLike(decoded)) return call(decoded, raw, context)
+    // A job that was cancelled or lost meanwhile must not start: its handler would wait for an abort event that has passed.
+    return decoded.then((record) =>
+      isQueue && (context as QueueDelivery).isAborted ? undefined : call(record, raw, context),
+    )
+  }
+  const deliverTraced: Deliver = (source, raw, context) => {
+    const { partition, offset } = source
+    const traced = { topic: source.topic, partition, offset, headers: decoder.decodeHeaders(source) }
+    return tracing.process(traced, { group, attempt: context.attempt, isQueue }, () =>
+      deliver(source, raw, context),
+    )
+  }
+  const deliverOwn: Deliver = (source, raw, context) =>
+    (tracing.isEnabled ? deliverTraced : deliver)(source, raw, context)
+  // Separate, so that other records do not allocate the context of its closure.
+  const deliverUnlessErased: Deliver = (source, raw, context) =>
+    andThen(
+      findErasedBeforeAttempt({ context: client, sourceTopic: source.topic }, [raw], context),
+      (erased) => (erased.size > 0 ? undefined : deliverOwn(source, raw, context)),
+    )
+  return (source, raw, context: WorkerHandlerContext) =>
+    (source === raw && context.isRetry !== true ? deliverOwn : deliverUnlessErased)(source, raw, context)
+}
+
+export function decodeRetriably(
+  decoder: RecordDecoder,
+  source: ConsumerRecord,
+): MaybeAsync<TypedRecord<unknown, unknown>> {
+  try {
+    const decoded = decoder.decode(source)
+    return isPromiseLike(decoded) ? decoded.then(undefined, throwAsRetriable) : decoded
+  } catch (thrown) {
+    return throwAsRetriable(thrown)
+  }
+}
+
+function throwAsRetriable(thrown: unknown): never {
+  if (!(thrown instanceof VltavaError) || thrown.cause instanceof PermanentError) throw thrown
+  throw new VltavaError(thrown.code, thrown.message, { cause: thrown.cause, retriable: true })
+}
+
+function withDecodeErrorCallback(
+  deliver: Deliver,
+  onDecodeError: ResolvedWorkerOptions['onDecodeError'],
+): Deliver {
+  if (onDecodeError === null) return deliver
+  return (source, raw, context: WorkerHandlerContext) => {
+    const skip = (thrown: unknown): unknown => {
+      // A handler can throw DECODE_FAILED too, as when it reads another topic.
+      if (
+        context.decoded !== undefined ||
+        !(thrown instanceof VltavaError) ||
+        thrown.code !== 'DECODE_FAILED'
+      )
+        throw thrown
+      return onDecodeError(thrown, source)
+    }
+    try {
+      const result = deliver(source, raw, context)
+      return isPromiseLike(result) ? result.then(undefined, skip) : result
+    } catch (thrown) {
+      return skip(thrown)
+    }
+  }
+}
+
+export function decodedFields(
+  decoded: WorkerHandlerContext['decoded'],
+): Pick<FailedAttempt, 'key' | 'value'> {
+  return decoded === undefined ? {} : { key: decoded.key, value: decoded.value }
+}
+
+export function toRecordHandler(parts: WorkerHandlerParts, deliverTyped: Deliver): RecordHandler {
+  const { options } = parts
+  const { topic, onDecodeError, onError } = options
+  const deliver = withDecodeErrorCallback(deliverTyped, onDecodeError)
+  const reportAndThrow = async (
+    thrown: unknown,
+    source: ConsumerRecord,
+    raw: ConsumerRecord,
+    context: WorkerHandlerContext,
+  ): Promise<never> => {
+    if (!context.isFinal && costsNoAttempt(thrown, context)) throw thrown
+    const { partition, offset } = source
+    // Only a batch is split, and the `onError` of its worker takes a FailedBatchAttempt.
+    const action = actionAfter(thrown, context, options) as FailedAttempt['action']
+    await reportFailure<FailedAttempt>(parts, thrown, {
+      topic: source.topic,
+      partition,
+      offset,
+      attempt: context.attempt,
+      action,
+      raw,
+      ...decodedFields(context.decoded),
+      ...(options.consumer.batchLimits && { recordsCount: context.batch?.count ?? 1 }),
+    })
+    throw thrown
+  }
+  return (raw, context) => {
+    const source = originalRecord(raw, topic)
+    try {
+      const result = deliver(source, raw, context)
+      if (onError === null || !isPromiseLike(result)) return result
+      return Promise.resolve(result).catch((thrown: unknown) => reportAndThrow(thrown, source, raw, context))
+    } catch (thrown) {
+      return reportAndThrow(thrown, source, raw, context)
+    }
+  }
+}
+
+/** A replayed record as it was first consumed, so that a handler which deduplicates by offset recognizes it. */
+export function originalRecord(raw: ConsumerRecord, workerTopic: string): ConsumerRecord {
+  const letter = raw.topic === workerTopic ? null : parseReplayedRecord(raw)
+  if (letter === null) return raw
+  const { topic, partition, offset, timestampMs } = letter
+  const { key, value, leaderEpoch } = raw
+  return {
+    topic,
+    partition,
+    offset,
+    leaderEpoch,
+    timestampMs,
+    key,
+    value,
+    headers: withoutDeadLetterHeaders(raw.headers),
+  }
+}
+
+function actionAfter(
+  thrown: unknown,
+  { attempt, signal, batch, isFinal = false }: WorkerHandlerContext,
+  { attempts, failureTopics }: ResolvedWorkerOptions,
+): FailedBatchAttempt['action'] {
+  if (signal.aborted) return 'retry'
+  const step = isFinal ? 'give-up' : stepAfterFailure(thrown, { attempt, batch: batch ?? null }, attempts)
+  if (step !== 'give-up') return step
+  return failureTopics === null ? 'stop' : 'dead-letter'
+}
+
+interface FailureReportParts<Failure> {
+  readonly options: {
+    readonly group: string
+    readonly onError: ((error: unknown, failure: Failure) => unknown) | null
+  }
+  readonly log: Log
+}
+
+/** Calls `onError`, and logs what it throws. */
+export async function reportFailure<Failure extends Pick<FailedAttempt, 'topic' | 'partition' | 'offset'>>(
+  { options, log }: FailureReportParts<Failure>,
+  thrown: unknown,
+  failure: Failure,
+): Promise<void> {
+  const { group, onError } = options
+  try {
+    await onError?.(thrown, failure)
+  } catch (own) {
+    const { topic, partition, offset } = failure
+    log.warn('on-error-failed', { group, topic, partition, offset, error: describeThrown(own) })
+  }
+}
+
+/** Makes `JSON.stringify` and the codecs leave the signal out of a copy such as `{ ...record }`. */
+const NOT_SERIALIZED: PropertyDescriptor = { value: () => undefined }
+
+class Delivery implements WorkerRecord<unknown, unknown> {
+  /**
+   * A getter, because on Node 20 an AbortSignal costs more than the rest of a delivery, and few handlers use it. It is an own
+   * property, so that `{ ...record }` keeps it.
+   */
+  static readonly #SIGNAL: { readonly get: () => AbortSignal } = {
+    get(this: Delivery): AbortSignal {
+      return Object.defineProperty(this.#context.signal, 'toJSON', NOT_SERIALIZED)
+    },
+  }
+
+  /** Inherited from Object. It is a third faster than `Object.defineProperty`, which must parse a descriptor. */
+  declare readonly __defineGetter__: (name: string, get: () => unknown) => void
+  declare readonly signal: AbortSignal
+  declare readonly topic: string
+  declare readonly partition: PartitionIndex
+  declare readonly offset: Offset
+  declare readonly timestampMs: number
+  declare readonly key: unknown
+  declare readonly value: unknown
+  declare readonly headers: TypedRecord<unknown>['headers']
+  declare readonly raw: ConsumerRecord
+  declare readonly attempt: number
+  declare readonly isReplay: boolean
+  declare id?: unknown
+  readonly #context: HandlerContext
+
+  constructor(record: TypedRecord<unknown, unknown>, raw: ConsumerRecord, context: HandlerContext) {
+    this.topic = record.topic
+    this.partition = record.partition
+    this.offset = record.offset
+    this.timestampMs = record.timestampMs
+    this.key = record.key
+    this.value = record.value
+    this.headers = record.headers
+    this.raw = raw
+    this.attempt = context.attempt
+    this.isReplay = record.raw !== raw
+    this.#context = context
+    this.__defineGetter__('signal', Delivery.#SIGNAL.get)
+  }
+
+  /** Leaves out `signal`, which is no data, so that a record can be logged or sent as JSON. */
+  toJSON(): object {
+    return Object.assign({}, this, { signal: undefined })
+  }
+}

@@ -1,0 +1,124 @@
+import { ASYNC_DISPOSE } from '../../../base/async/dispose.ts'
+import { type AbortOptions, CallAbort, resolveSignal } from '../../common/abort.ts'
+import type { SharedAbortListeners } from '../../common/shared-abort-listeners.ts'
+import { GroupConsumer } from '../../groups/group-consumer.ts'
+import type { GroupConsumerHealth } from '../../groups/group-health.ts'
+import type { RecordHandler, RunOptions } from '../../groups/run-options.ts'
+
+export interface WorkerParts {
+  /** Creates the consumer, which calls `onClosed` once it has closed for any reason. */
+  readonly createConsumer: (onClosed: () => void) => GroupConsumer
+  readonly createTopics: (signal: AbortSignal) => Promise<void>
+  readonly handler: RecordHandler
+  readonly runOptions: RunOptions
+  readonly abortListeners: SharedAbortListeners
+}
+
+/**
+ * A running member of a consumer group, created by `topic.consume()` or `topic.consumeBatches()`. It passes each record to its
+ * handler at least once, and commits the offsets of processed records.
+ * @example
+ * ```ts
+ * import { createClient, json } from 'vltava/client'
+ *
+ * const client = createClient({ bootstrap: '127.0.0.1:7101' })
+ * const orders = client.topic('orders', { value: json<{ id: string }>() })
+ * const worker = orders.consume('billing', ({ value }) => console.log(value.id), { from: 'beginning', deadLetter: true })
+ * process.once('SIGTERM', () => worker.close())
+ * await worker.done
+ * await client.close()
+ * ```
+ */
+export class Worker {
+  /**
+   * Resolves when the worker has closed. Rejects if it stops with an error, such as HANDLER_FAILED after a record's last attempt
+   * without `deadLetter`. The worker has left its group by then. Unless you await or catch this promise, the rejection is
+   * unhandled, which ends a Node process.
+   */
+  readonly done: Promise<void>
+  readonly #consumer: GroupConsumer
+  readonly #abortListeners: SharedAbortListeners
+  readonly #topicsCreated: Promise<void>
+  /** The latest one. `ready` reports its failure, while the worker tries again. */
+  #creationAttempt: Promise<void> = Promise.resolve()
+  /** Like `done`, but for internal use: waiting on `done` itself would mark its rejection as handled. */
+  readonly #stopped: Promise<void>
+
+  /** Internal; use `topic.consume()`. */
+  constructor(parts: WorkerParts) {
+    const { createConsumer, createTopics, abortListeners } = parts
+    const closed = new AbortController()
+    this.#abortListeners = abortListeners
+    this.#consumer = createConsumer(() => closed.abort())
+    this.#topicsCreated = GroupConsumer.prepare(
+      this.#consumer,
+      (signal) => {
+        this.#creationAttempt = createTopics(signal)
+        return this.#creationAttempt
+      },
+      closed.signal,
+    )
+    this.#stopped = this.#run(parts)
+    this.done = this.#stopped.then(() => {})
+  }
+
+  /** True as soon as the worker begins to stop. */
+  get isClosed(): boolean {
+    return this.#consumer.isClosed
+  }
+
+  /**
+   * Resolves once the worker has joined its group and its start offsets are fixed. From then on, `from: 'end'` misses no record.
+   * @throws VltavaError the error that stopped the worker, which `done` reports too; after `requestTimeoutMs`, the error of an
+   * outage that the worker is still waiting out; CLOSED, ABORTED
+   */
+  async ready(options?: AbortOptions): Promise<void> {
+    const abort = new CallAbort(this.#abortListeners, resolveSignal(options, 'ready'), 'ready')
+    await abort.step(() =>
+      Promise.race([
+        this.#topicsCreated,
+        this.#creationAttempt.catch((thrown: unknown) => {
+          if (!this.isClosed) throw thrown
+        }),
+      ]),
+    )
+    await this.#consumer.ready(options)
+  }
+
+  /** The worker's status, for a health check. It sends no request, so it is cheap to call. */
+  health(): GroupConsumerHealth {
+    return this.#consumer.health()
+  }
+
+  /** Stops taking new records, and stays in the group. Records that were already taken are finished. Throws CLOSED. */
+  pause(): void {
+    this.#consumer.pause()
+  }
+
+  /** Takes records again after `pause`. Throws CLOSED. */
+  resume(): void {
+    this.#consumer.resume()
+  }
+
+  /**
+   * Waits for running handlers, commits and leaves the group, so a handler must not await it. Never rejects: `done` reports errors.
+   */
+  async close(): Promise<void> {
+    await this.#consumer.close()
+    await this.#stopped.catch(() => {})
+  }
+
+  /** Closes the worker at the end of an `await using` block. */
+  [ASYNC_DISPOSE](): Promise<void> {
+    return this.close()
+  }
+
+  async #run({ handler, runOptions }: WorkerParts): Promise<void> {
+    try {
+      await this.#topicsCreated
+      await this.#consumer.run(handler, runOptions)
+    } finally {
+      await this.#consumer.close()
+    }
+  }
+}

@@ -1,0 +1,267 @@
+import { describe, expect, it } from 'vitest'
+import { bytes, type FailedAttempt, PermanentError, type WorkerRecord } from '../../../../src/index.ts'
+import { errorOf, logOfWarnings, type Stage, staged } from '../../groups/stage.ts'
+import { lettersIn, ordersOf, withIds } from '../stage.ts'
+
+const FROM_START = { from: 'beginning' } as const
+
+const topicNames = async ({ client }: Stage) =>
+  (await client.admin.listTopics()).map(({ name }) => name).toSorted()
+
+describe('a worker', () => {
+  it(
+    'retries, permanent failures and undecodable records, concurrently -> each is processed or dead-lettered',
+    staged({ brokers: 3 }, async (stage) => {
+      const orders = ordersOf(stage)
+      await orders.sendAll(withIds(0, 1, 2, 3))
+      await stage.producer.send({ topic: 'orders', value: '{"id":"four"}' })
+      await stage.producer.send({ topic: 'orders', key: 'gone', value: null })
+      const [processed, failures] = [[] as number[], [] as string[]]
+      const onError = (_: unknown, { offset, attempt, action }: FailedAttempt) =>
+        failures.push(`${offset}#${attempt} ${action}`)
+      const worker = orders.consume(
+        'billing',
+        ({ value: { id }, attempt }) => {
+          if (id === 1 && attempt < 2) throw new Error('busy')
+          if (id === 2) throw new RangeError('declined: no funds', { cause: new Error('HTTP 402') })
+          if (id === 3) throw new PermanentError('negative amount')
+          processed.push(id)
+        },
+        { ...FROM_START, concurrency: 4, retry: { attempts: 3, backoff: '1s' }, deadLetter: true, onError },
+      )
+      expect(await stage.timeUntil(() => failures.length === 7)).toBeGreaterThanOrEqual(3_000)
+      await worker.close()
+      await worker.done
+      expect(processed).toEqual([0, 1])
+      expect(failures.toSorted()).toEqual([
+        '1#1 retry',
+        '2#1 retry',
+        '2#2 retry',
+        '2#3 dead-letter',
+        '3#1 dead-letter',
+        '4#1 dead-letter',
+        '5#1 dead-letter',
+      ])
+      const letters = (await lettersIn(stage)).toSorted((a, b) => a!.offset - b!.offset)
+      expect(letters).toMatchObject([
+        {
+          topic: 'orders',
+          offset: 2,
+          group: 'billing',
+          attempts: 3,
+          error: { name: 'RangeError', message: 'declined: no funds', cause: 'Error: HTTP 402' },
+        },
+        {
+          offset: 3,
+          attempts: 1,
+          error: { name: 'PermanentError', message: 'negative amount', cause: null },
+        },
+        {
+          offset: 4,
+          attempts: 1,
+          error: { message: expect.stringContaining('Topic "orders", partition 0, offset 4: cannot decode') },
+        },
+        { offset: 5, attempts: 1, error: { message: expect.stringContaining('tombstone') } },
+      ])
+      expect(await stage.resumesAt()).toEqual([6])
+    }),
+  )
+
+  it(
+    'the last attempt fails without deadLetter -> done rejects, and the worker leaves its group at that record',
+    staged({}, async (stage) => {
+      const orders = ordersOf(stage)
+      await orders.sendAll(withIds(0, 1, 2))
+      const [cause, actions] = [new PermanentError('no'), [] as string[]]
+      const worker = orders.consume(
+        'billing',
+        ({ value }) => {
+          if (value.id === 1) throw cause
+        },
+        { ...FROM_START, retry: { attempts: 9 }, onError: (_, { action }) => actions.push(action) },
+      )
+      const error = await errorOf(worker.done)
+      expect(error).toMatchObject({ code: 'HANDLER_FAILED', cause })
+      expect(error!.message).toMatch(
+        /offset 1 .* in attempt 1: PermanentError: no\. .* set the option deadLetter\. .* to offset 2 with "vltava group reset"/,
+      )
+      expect([actions, worker.isClosed]).toEqual([['stop'], true])
+      expect((await stage.client.admin.groups.describe('billing')).members).toEqual([])
+      await worker.close()
+      expect(await stage.resumesAt()).toEqual([1])
+      expect(await topicNames(stage)).toEqual(['orders', 'refunds'])
+    }),
+  )
+
+  it(
+    'a replayed record -> seen as the original, also when it fails again, and left out of a reset',
+    staged({}, async (stage, sim) => {
+      const orders = ordersOf(stage)
+      const seen: Partial<WorkerRecord<unknown>>[] = []
+      const worker = orders.consume(
+        'billing',
+        (record) => {
+          seen.push({ ...record })
+          throw new Error('no')
+        },
+        { deadLetter: 'failed' },
+      )
+      await worker.ready()
+      await orders.send({ id: 1 }, { key: 'ada', headers: { source: 'web' } })
+      await stage.client.consumer({ topic: 'failed', from: 'beginning' }).batches().next()
+      await stage.client.deadLetters.replay({ deadLetterTopic: 'failed' })
+      await sim.until(() => seen.length === 2)
+      await worker.close()
+      const { raw, isReplay, ...original } = seen[0]!
+      expect([raw!.topic, isReplay]).toEqual(['orders', false])
+      expect(seen[1]).toEqual({
+        ...original,
+        signal: expect.any(AbortSignal),
+        isReplay: true,
+        raw: expect.objectContaining({ topic: 'retry.orders.billing' }),
+      })
+      const letters = await lettersIn(stage, 'failed')
+      expect(letters).toEqual([letters[0], letters[0]])
+      const reset = await stage.client.admin.groups.reset({ group: 'billing', to: 'beginning' })
+      expect(reset.map(({ topic }) => topic)).toEqual(['orders'])
+      const misspelled = await errorOf(stage.client.deadLetters.list({ topic: 'orders', group: 'biling' }))
+      expect(misspelled?.message).toContain('"vltava dlq list" shows those that exist')
+    }),
+  )
+
+  it(
+    'from the end, with records in its retry topic -> reads those',
+    staged({}, async (stage, sim) => {
+      await stage.client.admin.createTopic({ name: 'retry.orders.billing' })
+      await stage.producer.send({ topic: 'retry.orders.billing', value: '{"id":7}' })
+      await ordersOf(stage).send({ id: 1 })
+      const seen: number[] = []
+      const worker = ordersOf(stage).consume('billing', ({ value }) => seen.push(value.id), {
+        deadLetter: true,
+      })
+      await worker.ready()
+      await ordersOf(stage).send({ id: 2 })
+      await sim.until(() => seen.length === 2)
+      expect(seen.toSorted((a, b) => a - b)).toEqual([2, 7])
+    }),
+  )
+
+  it(
+    'two that start together -> share the partitions and the topics that they create',
+    staged({ partitions: 2 }, async (stage, sim) => {
+      const workers = [0, 1].map(() =>
+        ordersOf({ client: sim.client() }).consume('billing', () => {}, { deadLetter: true }),
+      )
+      await Promise.all(workers.map((worker) => worker.ready()))
+      await sim.until(() => workers.every((worker) => worker.health().assigned))
+      expect(await topicNames(stage)).toEqual([
+        'dlq.orders.billing',
+        'orders',
+        'refunds',
+        'retry.orders.billing',
+      ])
+    }),
+  )
+
+  it(
+    'a missing topic -> done and ready reject, and no topic is created',
+    staged({}, async (stage) => {
+      const worker = stage.client
+        .topic('odrers', { value: bytes() })
+        .consume('billing', () => {}, { deadLetter: true })
+      const errors = await Promise.all([errorOf(worker.done), errorOf(worker.ready())])
+      expect(errors.map((error) => error?.code)).toEqual([
+        'UNKNOWN_TOPIC_OR_PARTITION',
+        'UNKNOWN_TOPIC_OR_PARTITION',
+      ])
+      expect(await topicNames(stage)).toEqual(['orders', 'refunds'])
+    }),
+  )
+
+  it.each(['close', 'dispose', 'signal', 'aborted before', 'client'] as const)(
+    'stopped at once by %s -> done resolves, and no topic is created',
+    (by) =>
+      staged({}, async (stage, sim) => {
+        const [client, controller] = [sim.client(), new AbortController()]
+        if (by === 'aborted before') controller.abort()
+        const worker = ordersOf({ client }).consume('billing', () => {}, {
+          deadLetter: true,
+          signal: controller.signal,
+        })
+        if (by === 'close') await worker.close()
+        else if (by === 'dispose') await worker[Symbol.asyncDispose]()
+        else if (by === 'client') await client.close()
+        else controller.abort()
+        await worker.done
+        await sim.sleep(5_000)
+        expect(await topicNames(stage)).toEqual(['orders', 'refunds'])
+      })(),
+  )
+
+  it(
+    'a handler that outlasts shutdownTimeout -> its signal aborts, and the record is neither committed nor dead-lettered',
+    staged({}, async (stage, sim) => {
+      await ordersOf(stage).send({ id: 1 })
+      const [started, actions] = [[] as AbortSignal[], [] as string[]]
+      const worker = ordersOf(stage).consume(
+        'billing',
+        ({ signal }) => {
+          started.push(signal)
+          return new Promise((_, reject) => signal.addEventListener('abort', () => reject(signal.reason)))
+        },
+        {
+          ...FROM_START,
+          shutdownTimeout: '2s',
+          deadLetter: true,
+          onError: (_, { action }) => actions.push(action),
+        },
+      )
+      await sim.until(() => started.length === 1)
+      // A close first waits for the commit of the start offset.
+      await sim.sleep(500)
+      const closing = worker.close()
+      expect(await stage.timeUntil(() => started[0]!.aborted)).toBeCloseTo(2_000, -2)
+      await closing
+      expect([actions, await lettersIn(stage), await stage.resumesAt()]).toEqual([['retry'], [], [0]])
+    }),
+  )
+
+  it(
+    'paused -> no records until it is resumed; an onError that throws -> logged',
+    staged({}, async (stage, sim) => {
+      const events: string[] = []
+      const orders = ordersOf({ client: sim.client({ log: logOfWarnings((event) => events.push(event)) }) })
+      const worker = orders.consume('billing', () => Promise.reject(new Error('no')), {
+        ...FROM_START,
+        deadLetter: true,
+        onError: () => Promise.reject(new Error('too')),
+      })
+      worker.pause()
+      await ordersOf(stage).send({ id: 1 })
+      await sim.sleep(5_000)
+      expect(events).toEqual([])
+      worker.resume()
+      await sim.until(() => events.length === 3)
+      expect(events).toEqual(['on-error-failed', 'handler-failed', 'dead-letter-sent'])
+    }),
+  )
+
+  it(
+    'bad arguments -> thrown by consume',
+    staged({}, async (stage) => {
+      const handler = () => {}
+      const cases = [
+        [[handler], 'must be the name of a group, got a function'],
+        [['billing'], 'the handler must be a function'],
+        [['billing', handler, { retry: { backoffMs: 1 } }], 'there are attempts, backoff, maxBackoff'],
+        [['billing', handler, { retry: { backoff: '2h' } }], 'from 0 to 1h, got "2h"'],
+        [['billing', handler, { maxBuffered: '1KiB' }], 'from 64KiB to 1GiB'],
+        [['billing', handler, { deadLetter: 'orders' }], 'would get its own dead letters'],
+        [['billing', handler, { deadLetter: 'a b' }], 'may hold only'],
+        [['billing', handler, { consumer: { autoCommit: false } }], 'an object without group, topics'],
+      ] as const
+      for (const [args, message] of cases)
+        expect(() => ordersOf(stage).consume(...(args as unknown as [never, never]))).toThrow(message)
+    }),
+  )
+})
