@@ -40,7 +40,7 @@ export class AutoJoiner {
   readonly #options: AutoJoinerOptions
   /** By directory, because two processes may claim one node id. The least recently heard comes first. */
   readonly #lastMessages = new Map<DirectoryId, LastMessage>()
-  /** A standby hears only its leader, so silence counts from when this node became active. */
+  /** An inactive controller hears only its leader, so silence counts from when this node became active. */
   #activeSince: { readonly term: number; readonly atMs: number } | null = null
   #isStepInFlight = false
 

@@ -123,17 +123,17 @@ export class Controller implements StateMachine {
     return voter?.url ?? this.#image.brokers.get(nodeId)?.url ?? null
   }
 
-  /** The term in which this node is the active controller; null on a standby. */
+  /** The term in which this node is the active controller; null on an inactive controller. */
   get activeTerm(): number | null {
     return this.#activeTermState?.term ?? null
   }
 
-  /** The sessions by which the active controller tracks broker liveness; null on a standby. */
+  /** The sessions by which the active controller tracks broker liveness; null on an inactive controller. */
   get sessions(): BrokerSessions | null {
     return this.#activeTermState?.sessions ?? null
   }
 
-  /** Throws NOT_CONTROLLER on a standby. */
+  /** Throws NOT_CONTROLLER on an inactive controller. */
   get uncleanElections(): UncleanElections {
     if (this.#activeTermState === null) throw this.notControllerError()
     return this.#activeTermState.uncleanElections
@@ -194,7 +194,7 @@ export class Controller implements StateMachine {
   /**
    * Runs a command synchronously against the image that includes uncommitted records, and resolves once its records are
    * committed. Errors and read-only results also wait, because the uncommitted records behind them could be lost. Throws
-   * NOT_CONTROLLER on a standby, or when leadership is lost (outcome unknown if records were proposed).
+   * NOT_CONTROLLER on an inactive controller, or when leadership is lost (outcome unknown if records were proposed).
    */
   async run<Response>(decide: DecideCommand<Response>, timeoutMs?: number): Promise<Response> {
     const active = this.#activeTermState

@@ -29,7 +29,7 @@ async function replaceDisk(cluster: ControllerCluster, nodeId: NodeId): Promise<
   await cluster.start(nodeId)
 }
 
-async function standbyOf(cluster: ControllerCluster): Promise<NodeId> {
+async function inactiveControllerOf(cluster: ControllerCluster): Promise<NodeId> {
   return (await cluster.active()).nodeId === 3 ? 2 : 3
 }
 
@@ -64,7 +64,7 @@ describe('a controller on a new disk', () => {
     ['every node', 2],
   ])('%s loses power as step %i is proposed -> it gets its vote all the same', async (who, step) => {
     const cluster = await formed()
-    const victim = await standbyOf(cluster)
+    const victim = await inactiveControllerOf(cluster)
     const active = await cluster.active()
     const { driver } = active.node.voter!
     const propose = driver.propose.bind(driver)
@@ -88,7 +88,7 @@ describe('a controller on a new disk', () => {
 
   it('the former disk comes back instead -> it has no vote by its old log, and gets one anew', async () => {
     const cluster = await formed()
-    const victim = await standbyOf(cluster)
+    const victim = await inactiveControllerOf(cluster)
     const former = cluster.disk(victim)
     await replaceDisk(cluster, victim)
     await allVote(cluster)
@@ -104,7 +104,7 @@ describe('a controller on a new disk', () => {
 
   it('a process on the former disk still campaigns -> its vote is not taken until it has stopped', async () => {
     const cluster = await formed()
-    const victim = await standbyOf(cluster)
+    const victim = await inactiveControllerOf(cluster)
     const { nodeId: to } = await cluster.active()
     const { directoryId } = cluster.get(victim).directory
     await replaceDisk(cluster, victim)

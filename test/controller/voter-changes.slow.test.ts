@@ -214,11 +214,11 @@ describe('a voter more', () => {
     await expect(cluster.answer(reused)).rejects.toThrow(/votes with directory .*remove it first/)
   })
 
-  it('a standby is asked -> NOT_CONTROLLER that says who is', async () => {
+  it('an inactive controller is asked -> NOT_CONTROLLER that says who is', async () => {
     const cluster = await formed()
     const { nodeId } = await cluster.active()
-    const standby = FIRST.find((id) => id !== nodeId)!
-    const connection = await cluster.connect(standby, null)
+    const inactive = FIRST.find((id) => id !== nodeId)!
+    const connection = await cluster.connect(inactive, null)
     const asked = connection.request(
       addVoter,
       { nodeId: 4, directoryId: null, timeoutMs: 500 },

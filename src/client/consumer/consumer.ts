@@ -1,5 +1,5 @@
 // The public API of the single-topic consumer. A record's path: fetcher.ts requests it, topic-fetch.ts validates its batch,
-// subscription-state.ts buffers the batch, and reader.ts delivers the record.
+// subscription-state.ts buffers the batch, and record-delivery.ts delivers the record.
 
 import { ASYNC_DISPOSE } from '../../base/async/dispose.ts'
 import { type EpochPosition, VltavaError } from '../../model/errors.ts'
@@ -28,7 +28,7 @@ import { type ConsumerHealth, consumerHealth } from './consumer-health.ts'
 import type { ConsumerSetup, ResolvedConsumerOptions } from './consumer-options.ts'
 import { Fetcher } from './fetcher.ts'
 import type { PartitionState } from './partition-state.ts'
-import { ConsumerIterator, Reader } from './reader.ts'
+import { ConsumerIterator, RecordDelivery } from './record-delivery.ts'
 import type { SubscriptionState } from './subscription-state.ts'
 import { TopicDiscovery } from './topic-discovery.ts'
 import type { TopicFetch } from './topic-fetch.ts'
@@ -64,7 +64,7 @@ export class Consumer implements AsyncIterable<ConsumerRecord> {
   readonly #onClosed: (consumer: Consumer) => void
   readonly #notifier: ChangeNotifier
   readonly #fetcher: Fetcher
-  readonly #reader: Reader
+  readonly #recordDelivery: RecordDelivery
   #topic: TopicFetch | null = null
   #subscription: SubscriptionState | null = null
   #fatalError: VltavaError | null = null
@@ -101,7 +101,7 @@ export class Consumer implements AsyncIterable<ConsumerRecord> {
         onProgress()
       },
     })
-    this.#reader = new Reader(this.#fetcher, {
+    this.#recordDelivery = new RecordDelivery(this.#fetcher, {
       context,
       options,
       sessionPositions,
@@ -131,8 +131,8 @@ export class Consumer implements AsyncIterable<ConsumerRecord> {
    */
   [Symbol.asyncIterator](): AsyncIterableIterator<ConsumerRecord> {
     return this.#createIterator(
-      () => this.#reader.nextRecordInBatch(),
-      () => this.#reader.pollRecord(),
+      () => this.#recordDelivery.nextRecordInBatch(),
+      () => this.#recordDelivery.pollRecord(),
     )
   }
 
@@ -145,7 +145,7 @@ export class Consumer implements AsyncIterable<ConsumerRecord> {
   batches(): AsyncIterableIterator<ConsumerBatch> {
     return this.#createIterator(
       () => null,
-      () => this.#reader.pollBatch(),
+      () => this.#recordDelivery.pollBatch(),
     )
   }
 
@@ -285,7 +285,7 @@ export class Consumer implements AsyncIterable<ConsumerRecord> {
       isOpen: !this.#isClosed,
       fatal: this.#fatalError,
       subscription: this.#subscription,
-      unmetDependencies: this.#reader.unmetDependencyCount,
+      unmetDependencies: this.#recordDelivery.unmetDependencyCount,
       problemAfterMs: this.#options.problemAfterMs,
       nowMs: this.#context.environment.clock.monotonicMs(),
     })
@@ -347,7 +347,7 @@ export class Consumer implements AsyncIterable<ConsumerRecord> {
     if (this.#isClosed) return
     this.#isClosed = true
     this.#removeAbortListener?.()
-    this.#reader.close()
+    this.#recordDelivery.close()
     if (this.#topic !== null) this.#fetcher.removeTopic(this.#topic)
     this.#notifier.notify()
     this.#onClosed(this)
@@ -363,7 +363,7 @@ export class Consumer implements AsyncIterable<ConsumerRecord> {
       nextIfReady,
       next: () => this.#pollUntilAvailable(poll),
       onEnd: () => {
-        this.#reader.returnBatchToBuffer()
+        this.#recordDelivery.returnBatchToBuffer()
         this.#isReading = false
       },
     })

@@ -1,4 +1,4 @@
-// The assigned partitions of one topic, with their positions and the batches that the Fetcher buffers for the Reader.
+// The assigned partitions of one topic, with their positions and the batches that the Fetcher buffers for RecordDelivery.
 import { assert } from '../../base/assert.ts'
 import type { EpochPosition, VltavaError } from '../../model/errors.ts'
 import type { Offset, PartitionIndex } from '../../model/ids.ts'

@@ -10,7 +10,7 @@ import type { TokenPosition, TopicIdentity } from '../common/token.ts'
 import type { TopicPartition } from '../common/topic-partition.ts'
 import { ConsumerBatch } from '../consumer/consumer-batch.ts'
 import { Fetcher } from '../consumer/fetcher.ts'
-import { type BatchLimits, type PolledRecords, Reader } from '../consumer/reader.ts'
+import { type BatchLimits, type PolledRecords, RecordDelivery } from '../consumer/record-delivery.ts'
 import type { SubscriptionState } from '../consumer/subscription-state.ts'
 import type { TopicFetch } from '../consumer/topic-fetch.ts'
 import { TokenPositions } from '../reads/token-positions.ts'
@@ -18,8 +18,8 @@ import type { GroupContext } from './group-context.ts'
 import {
   type AssignedPartition,
   OwnedPartition,
+  type PendingDelivery,
   partitionKeyOf,
-  type RecordDelivery,
 } from './owned-partition.ts'
 
 /**
@@ -44,11 +44,11 @@ export class Assignment {
   readonly #onOffsetMoved: () => void
   readonly #onProgress: () => void
   readonly #fetcher: Fetcher
-  readonly #reader: Reader
+  readonly #recordDelivery: RecordDelivery
   readonly #topics = new Map<string, OwnedTopic>()
   /** The identities of topics that are no longer assigned, kept because a running handler may still call `tokenOf()`. */
   readonly #unassignedTopicIdentities = new Map<string, TopicIdentity | null>()
-  readonly #inFlightDeliveries = new Set<RecordDelivery>()
+  readonly #inFlightDeliveries = new Set<PendingDelivery>()
   /** Whether the latest `consumer.run()` had `concurrency` above 1. Stays set afterwards: its handlers may still be running. */
   #isConcurrent = false
   #readAheadMemory: ReadAheadMemory | null = null
@@ -81,7 +81,7 @@ export class Assignment {
       onProgress: this.#onProgress,
       onFatal: fail,
     })
-    this.#reader = new Reader(this.#fetcher, {
+    this.#recordDelivery = new RecordDelivery(this.#fetcher, {
       context: client,
       options,
       sessionPositions,
@@ -90,7 +90,7 @@ export class Assignment {
   }
 
   /** The records or batches being processed, oldest first. Their partitions may have been revoked since. */
-  get inFlightDeliveries(): ReadonlySet<RecordDelivery> {
+  get inFlightDeliveries(): ReadonlySet<PendingDelivery> {
     return this.#inFlightDeliveries
   }
 
@@ -104,11 +104,11 @@ export class Assignment {
   }
 
   get hasBufferedRecords(): boolean {
-    return this.#reader.hasRecords
+    return this.#recordDelivery.hasRecords
   }
 
   get unmetDependencyCount(): number {
-    return this.#reader.unmetDependencyCount
+    return this.#recordDelivery.unmetDependencyCount
   }
 
   get partitionCount(): number {
@@ -170,7 +170,7 @@ export class Assignment {
     const { fetch, partitions } = this.#topics.get(topic)!
     fetch.subscription.remove(state)
     partitions.delete(partition)
-    this.#reader.forgetCausalState(state)
+    this.#recordDelivery.forgetCausalState(state)
     if (partitions.size === 0) {
       this.#fetcher.removeTopic(fetch)
       this.#rememberIdentity(topic)
@@ -187,13 +187,13 @@ export class Assignment {
   beginReading(isConcurrent: boolean, readAheadMemory: ReadAheadMemory | null): void {
     this.#isConcurrent = isConcurrent
     this.#readAheadMemory = readAheadMemory
-    this.#reader.readsAhead = readAheadMemory !== null
+    this.#recordDelivery.readsAhead = readAheadMemory !== null
   }
 
   /** Rewinds each partition to its oldest unfinished record, so that the next reading loop starts there. */
   endReading(): void {
     this.#readAheadMemory = null
-    this.#reader.returnBatchToBuffer()
+    this.#recordDelivery.returnBatchToBuffer()
     for (const owned of this.partitions()) {
       if (owned.oldestUnfinished !== null) this.#seekTo(owned, owned.processedPosition!, 0)
       if (owned.isThrottled) this.setThrottled(owned, false)
@@ -205,8 +205,12 @@ export class Assignment {
     return this.#nextEventLoopYield === null || nowMs < this.#nextEventLoopYield.endMs
   }
 
-  takeRecord(): RecordDelivery<ConsumerRecord> | null {
-    for (let record = this.#reader.pollRecord(); record !== null; record = this.#reader.pollRecord()) {
+  takeRecord(): PendingDelivery<ConsumerRecord> | null {
+    for (
+      let record = this.#recordDelivery.pollRecord();
+      record !== null;
+      record = this.#recordDelivery.pollRecord()
+    ) {
       const owned = this.find(record)!
       const seek = owned.deferredSeek
       if (seek !== null && record.offset >= seek.fromOffset) {
@@ -225,9 +229,9 @@ export class Assignment {
    * The fast path of loops and handlers: ends the delivery as processed and starts it again with the next record of its batch.
    * Returns false, with the delivery unchanged, at the end of the batch and after a seek, pause, commit or rebalance.
    */
-  advanceToNextRecord(delivery: RecordDelivery<ConsumerRecord | null>, nowMs: number): boolean {
+  advanceToNextRecord(delivery: PendingDelivery<ConsumerRecord | null>, nowMs: number): boolean {
     const { owned, pending } = delivery
-    const record = owned.mayAdvanceDelivery(pending) ? this.#reader.nextRecordInBatch() : null
+    const record = owned.mayAdvanceDelivery(pending) ? this.#recordDelivery.nextRecordInBatch() : null
     if (record === null) return false
     owned.advanceDelivery(delivery, record)
     this.#markStarted(delivery, nowMs)
@@ -236,8 +240,8 @@ export class Assignment {
     return true
   }
 
-  takeBatch(): RecordDelivery<ConsumerBatch> | null {
-    const batch = this.#reader.pollBatch()
+  takeBatch(): PendingDelivery<ConsumerBatch> | null {
+    const batch = this.#recordDelivery.pollBatch()
     if (batch === null) return null
     const owned = this.find(batch)!
     // Discard a deferred seek (one that waits until a certain record is read), because batches are not read record by record.
@@ -246,8 +250,8 @@ export class Assignment {
   }
 
   /** Takes consecutive records of a partition that has no unfinished ones. */
-  takeRecords(limits: BatchLimits): RecordDelivery<PolledRecords> | null {
-    const polled = this.#reader.pollRecords(
+  takeRecords(limits: BatchLimits): PendingDelivery<PolledRecords> | null {
+    const polled = this.#recordDelivery.pollRecords(
       limits,
       (topic, { partition }) => this.find({ topic, partition })!.oldestUnfinished === null,
     )
@@ -256,12 +260,12 @@ export class Assignment {
     return this.find(first)!.beginDelivery(polled, first, this.#nextDeliverySequence++)
   }
 
-  startDelivery(delivery: RecordDelivery, nowMs: number): void {
+  startDelivery(delivery: PendingDelivery, nowMs: number): void {
     this.#inFlightDeliveries.add(delivery)
     this.#markStarted(delivery, nowMs)
   }
 
-  #markStarted({ owned, pending }: RecordDelivery, nowMs: number): void {
+  #markStarted({ owned, pending }: PendingDelivery, nowMs: number): void {
     pending.startedAtMs = nowMs
     if (pending.offset > owned.highestStartedOffset) owned.highestStartedOffset = pending.offset
     if (this.#nextEventLoopYield === null) this.#scheduleEventLoopYield(nowMs)
@@ -276,7 +280,7 @@ export class Assignment {
     this.#nextEventLoopYield = { endMs: nowMs + YIELD_TO_EVENT_LOOP_AFTER_MS, timer }
   }
 
-  endDelivery(delivery: RecordDelivery, isProcessed: boolean): void {
+  endDelivery(delivery: PendingDelivery, isProcessed: boolean): void {
     const { owned, pending } = delivery
     this.#inFlightDeliveries.delete(delivery)
     if (isProcessed) owned.finishDelivery(pending)
@@ -290,7 +294,7 @@ export class Assignment {
   }
 
   /** Discards a partition's newest pending record and rewinds, so that it is refetched. */
-  rewindToRefetch({ owned, pending }: RecordDelivery): void {
+  rewindToRefetch({ owned, pending }: PendingDelivery): void {
     this.#seekTo(owned, pending, pending.offset)
   }
 
@@ -340,7 +344,7 @@ export class Assignment {
 
   close(): void {
     this.#nextEventLoopYield?.timer.cancel()
-    this.#reader.close()
+    this.#recordDelivery.close()
   }
 
   #addTopic({ topic: name, topicId }: AssignedPartition): OwnedTopic {

@@ -14,7 +14,7 @@ import type { GroupContext, RetryState } from './group-context.ts'
 import { type GroupConsumerHealth, groupHealth } from './group-health.ts'
 import { isFenced, Membership } from './membership.ts'
 import { notOwnedError, OffsetCommitter } from './offset-committer.ts'
-import type { RecordDelivery } from './owned-partition.ts'
+import type { PendingDelivery } from './owned-partition.ts'
 import { Rebalancer, rebalanceMaxMs } from './rebalancer.ts'
 import { StartOffsetResolver } from './start-offset-resolver.ts'
 import { TopicWatcher } from './topic-watcher.ts'
@@ -217,14 +217,14 @@ export class ConsumerCoordinator {
    * Commits the processed offsets; requires a group. `current`, the record or batch in the `for await` body, counts as processed
    * unless a rebalance callback is running.
    */
-  commit(current: RecordDelivery | null): Promise<void> {
+  commit(current: PendingDelivery | null): Promise<void> {
     assert(this.#committer instanceof OffsetCommitter, 'a worker offers no commit()')
     this.#beginCommit(current, null)
     return this.#committer.commit(this.#assignment.partitions(), this.#context.options.requestTimeoutMs)
   }
 
   /** Like `commit`, as part of a transaction. Unless that commits, the consumer returns to its committed offsets. */
-  commitInTransaction(tx: OpenTransaction, current: RecordDelivery): Promise<void> {
+  commitInTransaction(tx: OpenTransaction, current: PendingDelivery): Promise<void> {
     const offsets = this.#transactionalOffsets!
     // The group keeps the offset that it stored last, which could be the plain one.
     if (
@@ -242,7 +242,7 @@ export class ConsumerCoordinator {
     return offsets.add(tx, positions, 'reload')
   }
 
-  #beginCommit(current: RecordDelivery | null, tx: OpenTransaction | null): void {
+  #beginCommit(current: PendingDelivery | null, tx: OpenTransaction | null): void {
     this.checkUsable()
     this.#transactionalOffsets!.requireNoOtherThan(tx)
     if (current === null || (tx === null && this.#rebalancer.isInCallback)) return

@@ -1,5 +1,5 @@
 // The public API of the multi-topic consumer, a facade over three parts:
-// - Assignment: the owned partitions and their records, on top of the Fetcher and Reader that Consumer uses too.
+// - Assignment: the owned partitions and their records, on top of the Fetcher and RecordDelivery that Consumer uses too.
 // - ConsumerCoordinator: group membership, rebalances, offset commits, startup and shutdown.
 // - PollLoop or HandlerScheduler: delivery to a `for await` loop or to the handlers of `run`.
 import { ASYNC_DISPOSE } from '../../base/async/dispose.ts'
@@ -19,7 +19,7 @@ import type { TopicPartition } from '../common/topic-partition.ts'
 import { ChangeNotifier } from '../consumer/change-notifier.ts'
 import type { ConsumerBatch } from '../consumer/consumer-batch.ts'
 import type { ConsumerSetup } from '../consumer/consumer-options.ts'
-import { ConsumerIterator } from '../consumer/reader.ts'
+import { ConsumerIterator } from '../consumer/record-delivery.ts'
 import { OpenTransaction } from '../transactions/open-transaction.ts'
 import type { Transaction } from '../transactions/transaction.ts'
 import { Assignment } from './assignment.ts'

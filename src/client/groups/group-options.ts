@@ -19,7 +19,7 @@ import {
 import type { ConsumerRecord } from '../common/records.ts'
 import type { TopicPartition } from '../common/topic-partition.ts'
 import { CONSUMER_OPTIONS, callbackOption } from '../consumer/consumer-options.ts'
-import type { BatchLimits } from '../consumer/reader.ts'
+import type { BatchLimits } from '../consumer/record-delivery.ts'
 import type { TransactionOptions } from '../transactions/transaction-options.ts'
 import type { TopicPosition } from './owned-partition.ts'
 

@@ -1,24 +1,24 @@
 // The second argument of a handler. Its signal is created on first use, because that costs more than the rest of a delivery.
 import type { Offset } from '../../model/ids.ts'
-import { deliverySignal, type RecordDelivery } from './owned-partition.ts'
-import type { HandlerJob } from './read-ahead-limiter.ts'
+import { deliverySignal, type PendingDelivery } from './owned-partition.ts'
+import type { HandlerTask } from './read-ahead-limiter.ts'
 import type { HandlerContext, WorkerHandlerContext } from './run-options.ts'
 
 /** A spread would lose `signal`, so applications get `toApplicationContext(call)` instead. */
 export class HandlerCall implements WorkerHandlerContext {
   declare readonly attempt: number
   readonly #offset: Offset
-  #delivery: RecordDelivery
+  #delivery: PendingDelivery
 
-  constructor(job: HandlerJob) {
-    this.attempt = job.attempt
-    this.#offset = job.pending.offset
-    this.#delivery = job
+  constructor(task: HandlerTask) {
+    this.attempt = task.attempt
+    this.#offset = task.pending.offset
+    this.#delivery = task
   }
 
   get signal(): AbortSignal {
     const { owned, pending } = this.#delivery
-    // The job has moved on to a later record, whose signal this finished call must not share.
+    // The task has moved on to a later record, whose signal this finished call must not share.
     if (pending.offset !== this.#offset) {
       const finished = { ...pending, offset: this.#offset, abortController: null }
       this.#delivery = { value: null, owned, pending: finished }

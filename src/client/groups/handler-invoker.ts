@@ -9,11 +9,11 @@ import { DeadLetterProducer } from './dead-letter-producer.ts'
 import { describeThrown } from './failure-reason.ts'
 import type { GroupContext, RetryState } from './group-context.ts'
 import { HandlerCall, toApplicationContext } from './handler-call.ts'
-import { isRetry } from './job-queue.ts'
+import { isRetry } from './handler-task-queue.ts'
 import type { OutputFallback, OutputQueue } from './output-queue.ts'
 import { describePartition, type OwnedPartition, type PendingOffset } from './owned-partition.ts'
 import { isPermanentFailure } from './permanent-error.ts'
-import type { HandlerJob } from './read-ahead-limiter.ts'
+import type { HandlerTask } from './read-ahead-limiter.ts'
 import type { RecordHandler, ResolvedRetryOptions, WorkerHandlerContext } from './run-options.ts'
 
 /** A record that failed its last attempt and was not dead-lettered. */
@@ -28,7 +28,7 @@ export interface HandlerFailure {
 /** `unfinished`: the record is abandoned and will be delivered again. `postponed`: a retry that costs no attempt. */
 export type HandlerOutcome = 'processed' | 'postponed' | 'unfinished' | 'retry' | 'split' | HandlerFailure
 
-type OnOutcome = (job: HandlerJob, outcome: HandlerOutcome) => void
+type OnOutcome = (task: HandlerTask, outcome: HandlerOutcome) => void
 
 export class HandlerInvoker {
   readonly #context: GroupContext
@@ -60,23 +60,23 @@ export class HandlerInvoker {
   }
 
   /**
-   * Calls the user's handler for the job's record. Returns true if the handler has processed it synchronously. Otherwise
+   * Calls the user's handler for the task's record. Returns true if the handler has processed it synchronously. Otherwise
    * `onOutcome` is called, always asynchronously.
    */
-  invoke(job: HandlerJob, onOutcome: OnOutcome): boolean {
+  invoke(task: HandlerTask, onOutcome: OnOutcome): boolean {
     const handler = this.#handler
-    const call = new HandlerCall(job)
+    const call = new HandlerCall(task)
     const context: WorkerHandlerContext = this.#context.options.isWorker ? call : toApplicationContext(call)
-    if (job.batch !== null) context.batch = job.batch
-    if (context === call && (isRetry(job) || job.batch?.isRetry === true)) context.isRetry = true
-    if (this.#outputs !== null) this.#enableOutput(job, context, this.#outputs)
+    if (task.batch !== null) context.batch = task.batch
+    if (context === call && (isRetry(task) || task.batch?.isRetry === true)) context.isRetry = true
+    if (this.#outputs !== null) this.#enableOutput(task, context, this.#outputs)
     try {
-      const result = handler(job.value!, context)
+      const result = handler(task.value!, context)
       if (typeof (result as Partial<PromiseLike<unknown>> | null | undefined)?.then !== 'function')
         return true
-      this.#awaitResult(job, context, result, onOutcome)
+      this.#awaitResult(task, context, result, onOutcome)
     } catch (cause) {
-      this.#reportFailure(job, context, cause, onOutcome)
+      this.#reportFailure(task, context, cause, onOutcome)
     }
     return false
   }
@@ -155,43 +155,53 @@ export class HandlerInvoker {
   }
 
   // The next three methods are separate from `invoke`, which would otherwise allocate their closures' context for every record.
-  #enableOutput(job: HandlerJob, context: WorkerHandlerContext, outputs: OutputQueue): void {
+  #enableOutput(task: HandlerTask, context: WorkerHandlerContext, outputs: OutputQueue): void {
     const fallback = this.#deadLetterProducer && {
-      input: job.value!,
-      attempt: job.attempt,
+      input: task.value!,
+      attempt: task.attempt,
       deadLetter: this.#deadLetterRefused,
     }
     context.collectOutput = (attempt) => {
-      const { batch } = job
+      const { batch } = task
       const isShared = fallback !== null && batch !== null && batch.count > 1
-      return outputs.collect(job, attempt, isShared ? { ...fallback, isolate: batch.isolator() } : fallback)
+      return outputs.collect(task, attempt, isShared ? { ...fallback, isolate: batch.isolator() } : fallback)
     }
   }
 
-  #awaitResult(job: HandlerJob, context: WorkerHandlerContext, result: unknown, onOutcome: OnOutcome): void {
+  #awaitResult(
+    task: HandlerTask,
+    context: WorkerHandlerContext,
+    result: unknown,
+    onOutcome: OnOutcome,
+  ): void {
     Promise.resolve(result).then(
-      () => onOutcome(job, 'processed'),
-      (cause: unknown) => this.#reportFailure(job, context, cause, onOutcome),
+      () => onOutcome(task, 'processed'),
+      (cause: unknown) => this.#reportFailure(task, context, cause, onOutcome),
     )
   }
 
-  #reportFailure(job: HandlerJob, context: WorkerHandlerContext, cause: unknown, onOutcome: OnOutcome): void {
-    this.#handleFailure(job, context, cause).then((outcome) => onOutcome(job, outcome), this.#context.fail)
+  #reportFailure(
+    task: HandlerTask,
+    context: WorkerHandlerContext,
+    cause: unknown,
+    onOutcome: OnOutcome,
+  ): void {
+    this.#handleFailure(task, context, cause).then((outcome) => onOutcome(task, outcome), this.#context.fail)
   }
 
   async #handleFailure(
-    job: HandlerJob,
+    task: HandlerTask,
     context: WorkerHandlerContext,
     cause: unknown,
   ): Promise<HandlerOutcome> {
-    job.batch?.noteFailure()
+    task.batch?.noteFailure()
     if (costsNoAttempt(cause, context)) {
-      job.codecOutage = nextCodecOutage(this.#context, job.codecOutage ?? null, cause)
+      task.codecOutage = nextCodecOutage(this.#context, task.codecOutage ?? null, cause)
       return 'postponed'
     }
-    job.codecOutage = undefined
-    const { owned: ownedPartition, pending: pendingOffset, attempt, batch } = job
-    const record = job.value!
+    task.codecOutage = undefined
+    const { owned: ownedPartition, pending: pendingOffset, attempt, batch } = task
+    const record = task.value!
     const { options, log } = this.#context
     const error = describeThrown(cause)
     const fields = {
@@ -220,7 +230,7 @@ export class HandlerInvoker {
           record,
           attempt,
           cause,
-          outputs && ((letter) => outputs.collectDeadLetter(job, letter)),
+          outputs && ((letter) => outputs.collectDeadLetter(task, letter)),
         )
         return 'processed'
       } catch (thrown) {
@@ -243,7 +253,7 @@ export function isRetried(thrown: unknown, attempt: number, attempts: number): b
 /** Only a record that has failed alone is given up. */
 export function stepAfterFailure(
   thrown: unknown,
-  { attempt, batch }: Pick<HandlerJob, 'attempt' | 'batch'>,
+  { attempt, batch }: Pick<HandlerTask, 'attempt' | 'batch'>,
   attempts: number,
 ): 'retry' | 'split' | 'give-up' {
   if (isRetried(thrown, attempt, attempts) && batch?.mayRetry !== false) return 'retry'

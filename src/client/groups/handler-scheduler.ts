@@ -1,12 +1,12 @@
-// Implements one call of `run`: starts up to `concurrency` handlers on jobs from the JobQueue, and drains after a failure.
+// Implements one call of `run`: starts up to `concurrency` handlers on tasks from the HandlerTaskQueue, and drains after a failure.
 
 import type { Assignment } from './assignment.ts'
 import { codecPauseMs } from './codec-outage.ts'
 import type { ExactlyOnceCommitter } from './exactly-once-committer.ts'
 import type { GroupContext } from './group-context.ts'
 import { type HandlerFailure, HandlerInvoker, type HandlerOutcome } from './handler-invoker.ts'
-import { JobQueue } from './job-queue.ts'
-import { type HandlerJob, ReadAheadLimiter } from './read-ahead-limiter.ts'
+import { HandlerTaskQueue } from './handler-task-queue.ts'
+import { type HandlerTask, ReadAheadLimiter } from './read-ahead-limiter.ts'
 import type { RecordHandler, ResolvedRunOptions } from './run-options.ts'
 
 export interface HandlerSchedulerOptions extends ResolvedRunOptions {
@@ -22,7 +22,7 @@ export class HandlerScheduler {
   readonly #readAheadLimiter: ReadAheadLimiter
   readonly #options: HandlerSchedulerOptions
   readonly #invoker: HandlerInvoker
-  readonly #queue: JobQueue
+  readonly #queue: HandlerTaskQueue
   #runningHandlerCount = 0
   /** The lowest-offset failure in the partition that failed first. */
   #failure: HandlerFailure | null = null
@@ -43,11 +43,14 @@ export class HandlerScheduler {
       isConcurrent,
       mayEvictRecords: !causal,
     })
-    this.#queue = new JobQueue(context, assignment, { readAhead: this.#readAheadLimiter, isConcurrent })
+    this.#queue = new HandlerTaskQueue(context, assignment, {
+      readAhead: this.#readAheadLimiter,
+      isConcurrent,
+    })
   }
 
   get isBusy(): boolean {
-    return this.#runningHandlerCount > 0 || this.#queue.hasReadyJobs
+    return this.#runningHandlerCount > 0 || this.#queue.hasReadyTasks
   }
 
   get takesRecords(): boolean {
@@ -93,7 +96,7 @@ export class HandlerScheduler {
         clock.monotonicMs() < lastStartMs
       if (mayStart) this.#startHandlers()
       return (
-        !(mayStart && this.#queue.hasReadyJobs) &&
+        !(mayStart && this.#queue.hasReadyTasks) &&
         [...this.#assignment.inFlightDeliveries].every(({ owned }) => owned.phase === 'released')
       )
     }, options.revokeTimeoutMs)
@@ -107,60 +110,60 @@ export class HandlerScheduler {
     const { concurrency, exactlyOnce } = this.#options
     for (let startedCount = 0; ; ) {
       // Check on every iteration, because the handler that just started may have called `seek`.
-      this.#queue.removeObsoleteJobs()
+      this.#queue.removeObsoleteTasks()
       if (this.#runningHandlerCount >= concurrency || exactlyOnce?.outputs.isFull) return
       // A running handler may have failed already, so let it report before synchronous ones run far ahead. Their ends have
       // notified `changeNotifier`, which resumes this loop.
       if (this.#runningHandlerCount > 0 && startedCount >= concurrency) return
       const nowMs = clock.monotonicMs()
-      const job = this.#assignment.mayDeliverBeforeYield(nowMs) ? this.#queue.next() : null
-      if (job === null) return
-      if (this.#failure === null || precedesFailedRecord(job, this.#failure)) {
+      const task = this.#assignment.mayDeliverBeforeYield(nowMs) ? this.#queue.next() : null
+      if (task === null) return
+      if (this.#failure === null || precedesFailedRecord(task, this.#failure)) {
         startedCount++
-        this.#start(job, nowMs)
-      } else this.#queue.end(job, false)
+        this.#start(task, nowMs)
+      } else this.#queue.end(task, false)
     }
   }
 
-  #start(job: HandlerJob, nowMs: number): void {
+  #start(task: HandlerTask, nowMs: number): void {
     this.#runningHandlerCount++
-    if (job.pending.startedAtMs === null) this.#assignment.startDelivery(job, nowMs)
-    this.#callHandler(job)
+    if (task.pending.startedAtMs === null) this.#assignment.startDelivery(task, nowMs)
+    this.#callHandler(task)
   }
 
-  /** Handles the job's record, and the following ones of its batch for as long as the handler is synchronous. */
-  #callHandler(job: HandlerJob): void {
-    do if (!this.#invoker.invoke(job, this.#onAsyncOutcome)) return
-    while (this.#queue.advance(job))
-    this.#handleOutcome(job, 'processed')
+  /** Handles the task's record, and the following ones of its batch for as long as the handler is synchronous. */
+  #callHandler(task: HandlerTask): void {
+    do if (!this.#invoker.invoke(task, this.#onAsyncOutcome)) return
+    while (this.#queue.advance(task))
+    this.#handleOutcome(task, 'processed')
   }
 
-  readonly #onAsyncOutcome = (job: HandlerJob, outcome: HandlerOutcome): void => {
-    if (outcome === 'processed' && this.#queue.advance(job)) this.#callHandler(job)
-    else this.#handleOutcome(job, outcome)
+  readonly #onAsyncOutcome = (task: HandlerTask, outcome: HandlerOutcome): void => {
+    if (outcome === 'processed' && this.#queue.advance(task)) this.#callHandler(task)
+    else this.#handleOutcome(task, outcome)
   }
 
-  #handleOutcome(job: HandlerJob, outcome: HandlerOutcome): void {
+  #handleOutcome(task: HandlerTask, outcome: HandlerOutcome): void {
     this.#runningHandlerCount--
     if (this.#hasFinished) {
-      // The handler outlived its `run` call. Bypass that call's job queue, which could pause partitions of a later call.
-      this.#assignment.endDelivery(job, false)
+      // The handler outlived its `run` call. Bypass that call's task queue, which could pause partitions of a later call.
+      this.#assignment.endDelivery(task, false)
     } else if (outcome === 'retry') {
-      const { baseMs, jitterMs } = this.#invoker.backoff(job.attempt++)
-      this.#queue.retry(job, baseMs, jitterMs)
+      const { baseMs, jitterMs } = this.#invoker.backoff(task.attempt++)
+      this.#queue.retry(task, baseMs, jitterMs)
     } else if (outcome === 'split') {
-      this.#queue.split(job)
+      this.#queue.split(task)
     } else if (outcome === 'postponed') {
-      this.#queue.retry(job, codecPauseMs(job.codecOutage!, this.#context.clock.monotonicMs()))
+      this.#queue.retry(task, codecPauseMs(task.codecOutage!, this.#context.clock.monotonicMs()))
     } else {
-      const hasFailed = typeof outcome === 'object' && job.pending.status === 'open'
-      if (hasFailed && (this.#failure === null || precedesFailedRecord(job, this.#failure)))
+      const hasFailed = typeof outcome === 'object' && task.pending.status === 'open'
+      if (hasFailed && (this.#failure === null || precedesFailedRecord(task, this.#failure)))
         this.#failure = outcome
-      this.#queue.end(job, outcome === 'processed')
+      this.#queue.end(task, outcome === 'processed')
     }
   }
 }
 
-function precedesFailedRecord({ owned, pending }: HandlerJob, failure: HandlerFailure): boolean {
+function precedesFailedRecord({ owned, pending }: HandlerTask, failure: HandlerFailure): boolean {
   return owned === failure.ownedPartition && pending.offset < failure.pendingOffset.offset
 }

@@ -10,7 +10,7 @@ import { AttemptOutput, type AttemptOutputOptions } from '../transactions/attemp
 import { OutputChecker } from '../transactions/output-checker.ts'
 import type { WorkerTransaction } from '../transactions/transaction.ts'
 import type { GroupContext } from './group-context.ts'
-import type { OwnedPartition, RecordDelivery } from './owned-partition.ts'
+import type { OwnedPartition, PendingDelivery } from './owned-partition.ts'
 import { copyRecord, recordMemoryBytes } from './record-memory.ts'
 import type { Positions } from './transactional-offsets.ts'
 
@@ -66,14 +66,14 @@ export class OutputQueue {
 
   /** Runs one attempt of a handler. If it succeeds, its sends become the record's output. */
   collect(
-    delivery: RecordDelivery,
+    delivery: PendingDelivery,
     attempt: (tx: WorkerTransaction) => unknown,
     fallback: OutputFallback | null,
   ): Promise<void> {
     return this.#collect(delivery, attempt, this.#attemptOptions, fallback)
   }
 
-  collectDeadLetter(delivery: RecordDelivery, letter: ProducerRecord): Promise<void> {
+  collectDeadLetter(delivery: PendingDelivery, letter: ProducerRecord): Promise<void> {
     return this.#collect(delivery, (tx) => tx.send(letter), this.#letterOptions, null)
   }
 
@@ -130,7 +130,7 @@ export class OutputQueue {
   }
 
   async #collect(
-    { owned, pending }: RecordDelivery,
+    { owned, pending }: PendingDelivery,
     attempt: (tx: WorkerTransaction) => unknown,
     options: AttemptOutputOptions,
     given: OutputFallback | null,

@@ -22,7 +22,7 @@ export interface AssignedPartition extends TopicPartition {
 }
 
 /** A record or batch on its way to the application, or being processed by it. */
-export interface RecordDelivery<T = unknown> {
+export interface PendingDelivery<T = unknown> {
   value: T
   readonly owned: OwnedPartition
   readonly pending: PendingOffset
@@ -139,7 +139,7 @@ export class OwnedPartition implements AssignedPartition {
     value: T,
     first: EpochPosition & { readonly timestampMs: number },
     readOrder: number,
-  ): RecordDelivery<T> {
+  ): PendingDelivery<T> {
     const { offset, leaderEpoch, timestampMs } = first
     // A log truncation may have rewound the position. Forget pending records from here on, or a commit could skip the new ones.
     this.dropPendingFrom(offset)
@@ -174,7 +174,7 @@ export class OwnedPartition implements AssignedPartition {
   }
 
   /** Finishes a record and begins the next one of its batch, reusing the delivery. Call it synchronously after reading. */
-  advanceDelivery(delivery: RecordDelivery<ConsumerRecord | null>, record: ConsumerRecord): void {
+  advanceDelivery(delivery: PendingDelivery<ConsumerRecord | null>, record: ConsumerRecord): void {
     delivery.value = record
     delivery.pending.offset = record.offset
     delivery.pending.timestampMs = record.timestampMs
@@ -275,7 +275,7 @@ export class OwnedPartition implements AssignedPartition {
 }
 
 /** Each delivery has its own signal, because handlers' listeners would accumulate on a shared one. */
-export function deliverySignal({ owned, pending }: RecordDelivery): AbortSignal {
+export function deliverySignal({ owned, pending }: PendingDelivery): AbortSignal {
   pending.abortController ??= new AbortController()
   if (owned.phase === 'released') pending.abortController.abort()
   return pending.abortController.signal

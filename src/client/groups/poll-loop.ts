@@ -1,13 +1,13 @@
 // Implements one `for await` loop over a GroupConsumer. A record counts as processed when the loop requests the next (TXN-12).
-import type { IteratorSource } from '../consumer/reader.ts'
+import type { IteratorSource } from '../consumer/record-delivery.ts'
 import type { Assignment } from './assignment.ts'
 import type { GroupContext } from './group-context.ts'
-import type { RecordDelivery } from './owned-partition.ts'
+import type { PendingDelivery } from './owned-partition.ts'
 
 export interface PollLoopOptions<T> {
-  readonly take: () => RecordDelivery<T> | null
+  readonly take: () => PendingDelivery<T> | null
   /** Tries to finish the delivery and to reuse it for the next record, which is cheaper than `take`. */
-  readonly advance: (delivery: RecordDelivery<T>, nowMs: number) => boolean
+  readonly advance: (delivery: PendingDelivery<T>, nowMs: number) => boolean
   /** Whether the consumer has finished closing. If the consumer failed, throws its error, which ends the `for await` loop. */
   readonly hasEnded: () => boolean
   readonly onEnded: () => void
@@ -17,7 +17,7 @@ export class PollLoop<T> implements IteratorSource<T> {
   readonly #context: GroupContext
   readonly #assignment: Assignment
   readonly #options: PollLoopOptions<T>
-  #currentDelivery: RecordDelivery<T> | null = null
+  #currentDelivery: PendingDelivery<T> | null = null
   /** An error caught in `nextIfReady`, which must not throw; `next` rethrows it. */
   #failure: { readonly error: unknown } | null = null
 
@@ -29,7 +29,7 @@ export class PollLoop<T> implements IteratorSource<T> {
   }
 
   /** The record or batch that the loop body is processing; null while the loop waits. */
-  get current(): RecordDelivery<T> | null {
+  get current(): PendingDelivery<T> | null {
     return this.#currentDelivery
   }
 

@@ -1,30 +1,30 @@
 // Limits the memory of the unfinished records of one `run`, and throttles partitions that exceed their share.
 //
-// Unfinished records get half of `maxBufferedBytes`. Jobs delayed by a retry may stay for hours, so they are counted separately,
-// and active jobs get half of what remains. Once delayed jobs exceed a quarter of the buffer, the partitions with the most
+// Unfinished records get half of `maxBufferedBytes`. Tasks delayed by a retry may stay for hours, so they are counted separately,
+// and active tasks get half of what remains. Once delayed tasks exceed a quarter of the buffer, the partitions with the most
 // delayed bytes are throttled and their newest record is evicted. So retries never block other partitions.
 
 import type { PartitionKey } from '../../model/ids.ts'
 import type { ConsumerRecord } from '../common/records.ts'
-import type { BatchLimits } from '../consumer/reader.ts'
+import type { BatchLimits } from '../consumer/record-delivery.ts'
 import type { Assignment } from './assignment.ts'
-import type { JobBatch } from './job-batch.ts'
-import type { OwnedPartition, RecordDelivery } from './owned-partition.ts'
+import type { HandlerTaskBatch } from './handler-task-batch.ts'
+import type { OwnedPartition, PendingDelivery } from './owned-partition.ts'
 import { copyRecord, recordMemoryBytes } from './record-memory.ts'
 
 /** A record that is queued for, or being processed by, the handler of `consumer.run()`. */
-export interface HandlerJob extends RecordDelivery<ConsumerRecord | null> {
-  /** null if the record was dropped to save memory: the job keeps its place in the queue, and the record is refetched for it. */
+export interface HandlerTask extends PendingDelivery<ConsumerRecord | null> {
+  /** null if the record was dropped to save memory: the task keeps its place in the queue, and the record is refetched for it. */
   value: ConsumerRecord | null
   /** With `batchLimits`: the records that begin with `value`. They are dropped with it. */
-  batch: JobBatch | null
-  /** Jobs that share it run in order: a batch's partition, or the hash of a record's key, whose collisions only reduce concurrency. */
+  batch: HandlerTaskBatch | null
+  /** Tasks that share it run in order: a batch's partition, or the hash of a record's key, whose collisions only reduce concurrency. */
   readonly orderKey: PartitionKey | number | null
   /** The number of the current or next attempt, from 1. */
   attempt: number
-  /** The size of the job's own copy of the record; 0 if it has none. */
+  /** The size of the task's own copy of the record; 0 if it has none. */
   recordCopyBytes: number
-  /** Whether a retry (its own or an earlier record's) has delayed the job. Stays set until the job ends. */
+  /** Whether a retry (its own or an earlier record's) has delayed the task. Stays set until the task ends. */
   isDelayedByRetry: boolean
 }
 
@@ -37,19 +37,19 @@ export interface ReadAheadLimiterOptions {
   readonly mayEvictRecords: boolean
 }
 
-interface RetryDelayedJobs {
+interface RetryDelayedTasks {
   count: number
   bytes: number
-  /** While this is set, no later record of the partition is read. The job's end or `resumePartitionForJob` clears it. */
-  jobPausingPartition: HandlerJob | null
+  /** While this is set, no later record of the partition is read. The task's end or `resumePartitionForTask` clears it. */
+  taskPausingPartition: HandlerTask | null
 }
 
 export class ReadAheadLimiter {
   readonly #assignment: Assignment
   readonly #options: ReadAheadLimiterOptions
   readonly #limitBytes: number
-  readonly #retryDelayedByPartition = new Map<OwnedPartition, RetryDelayedJobs>()
-  #activeJobBytes = 0
+  readonly #retryDelayedByPartition = new Map<OwnedPartition, RetryDelayedTasks>()
+  #activeTaskBytes = 0
   #retryDelayedBytes = 0
 
   constructor(assignment: Assignment, options: ReadAheadLimiterOptions) {
@@ -59,7 +59,7 @@ export class ReadAheadLimiter {
   }
 
   get bytes(): number {
-    return this.#activeJobBytes + this.#retryDelayedBytes
+    return this.#activeTaskBytes + this.#retryDelayedBytes
   }
 
   /** The bytes of `maxBufferedBytes` that are reserved for unfinished records, so fetches must not use them. */
@@ -69,59 +69,59 @@ export class ReadAheadLimiter {
   }
 
   get hasSpace(): boolean {
-    if (this.#activeJobBytes === 0 && this.#options.mayEvictRecords) return true
-    return this.#activeJobBytes <= (this.#limitBytes - this.#retryDelayedBytes) / 2
+    if (this.#activeTaskBytes === 0 && this.#options.mayEvictRecords) return true
+    return this.#activeTaskBytes <= (this.#limitBytes - this.#retryDelayedBytes) / 2
   }
 
-  /** Copies a new job's record and counts its memory. Without concurrency, that is put off until the job needs a retry. */
-  add(job: HandlerJob): void {
+  /** Copies a new task's record and counts its memory. Without concurrency, that is put off until the task needs a retry. */
+  add(task: HandlerTask): void {
     if (!this.#options.isConcurrent) return
-    this.#copyAndCountRecord(job)
-    this.updateThrottle(job.owned)
+    this.#copyAndCountRecord(task)
+    this.updateThrottle(task.owned)
   }
 
-  /** Counts the job as waiting for a retry, and evicts its record if delayed jobs use too much memory. */
-  markDelayedByRetry(job: HandlerJob): void {
-    const { owned, pending } = job
-    if (job.value === null || pending.status !== 'open') return
-    const delayed = this.#countAsRetryDelayed(job)
+  /** Counts the task as waiting for a retry, and evicts its record if delayed tasks use too much memory. */
+  markDelayedByRetry(task: HandlerTask): void {
+    const { owned, pending } = task
+    if (task.value === null || pending.status !== 'open') return
+    const delayed = this.#countAsRetryDelayed(task)
     const isOverLimit = this.#retryDelayedBytes > this.#limitBytes || this.#exceedsDelayedBytesLimit(delayed)
     // Only the newest record can be evicted: refetching an older one would repeat the finished records after it.
-    const isNewest = owned.newestPendingOffset === pending && delayed.jobPausingPartition === null
+    const isNewest = owned.newestPendingOffset === pending && delayed.taskPausingPartition === null
     if (isOverLimit && isNewest && this.#options.mayEvictRecords && owned.phase === 'reading') {
-      this.#assignment.rewindToRefetch(job)
-      this.#retryDelayedBytes -= job.recordCopyBytes
-      delayed.bytes -= job.recordCopyBytes
-      delayed.jobPausingPartition = job
-      job.recordCopyBytes = 0
-      job.value = null
-      job.batch = null
+      this.#assignment.rewindToRefetch(task)
+      this.#retryDelayedBytes -= task.recordCopyBytes
+      delayed.bytes -= task.recordCopyBytes
+      delayed.taskPausingPartition = task
+      task.recordCopyBytes = 0
+      task.value = null
+      task.batch = null
     }
     this.updateThrottle(owned)
   }
 
-  /** Pauses the partition until `resumePartitionForJob` or the job's end, and counts the job as delayed by a retry. */
-  pausePartitionForJob(job: HandlerJob): void {
-    this.#countAsRetryDelayed(job).jobPausingPartition = job
-    this.updateThrottle(job.owned)
+  /** Pauses the partition until `resumePartitionForTask` or the task's end, and counts the task as delayed by a retry. */
+  pausePartitionForTask(task: HandlerTask): void {
+    this.#countAsRetryDelayed(task).taskPausingPartition = task
+    this.updateThrottle(task.owned)
   }
 
-  resumePartitionForJob(job: HandlerJob): void {
-    const delayed = this.#retryDelayedByPartition.get(job.owned)
-    if (delayed?.jobPausingPartition === job) delayed.jobPausingPartition = null
-    this.updateThrottle(job.owned)
+  resumePartitionForTask(task: HandlerTask): void {
+    const delayed = this.#retryDelayedByPartition.get(task.owned)
+    if (delayed?.taskPausingPartition === task) delayed.taskPausingPartition = null
+    this.updateThrottle(task.owned)
   }
 
-  remove(job: HandlerJob): void {
-    const { owned, recordCopyBytes, isDelayedByRetry } = job
+  remove(task: HandlerTask): void {
+    const { owned, recordCopyBytes, isDelayedByRetry } = task
     if (isDelayedByRetry) {
       const delayed = this.#retryDelayedByPartition.get(owned)!
       this.#retryDelayedBytes -= recordCopyBytes
       delayed.bytes -= recordCopyBytes
       if (--delayed.count === 0) this.#retryDelayedByPartition.delete(owned)
-      this.resumePartitionForJob(job)
+      this.resumePartitionForTask(task)
     } else {
-      this.#activeJobBytes -= recordCopyBytes
+      this.#activeTaskBytes -= recordCopyBytes
       if (owned.isThrottled) this.updateThrottle(owned)
     }
   }
@@ -133,7 +133,7 @@ export class ReadAheadLimiter {
       delayed !== undefined &&
       (!isConcurrent ||
         batchLimits !== null ||
-        delayed.jobPausingPartition !== null ||
+        delayed.taskPausingPartition !== null ||
         this.#exceedsDelayedBytesLimit(delayed))
     const isThrottled =
       isDelayed || (isConcurrent && this.#isTooFarAhead(owned)) || this.holdsTooMuchOutput(owned)
@@ -154,36 +154,36 @@ export class ReadAheadLimiter {
     // Fetching goes on during a call until the next batch is full. More would take the buffer from the other partitions.
     if (batchLimits !== null)
       return pendingOffsetCount > 0 && (isThrottled || hasFullBatchBuffered(owned, batchLimits))
-    // Resume only at half of `maxAheadRecords`, because each pause makes the reader decode its current batch again.
+    // Resume only at half of `maxAheadRecords`, because each pause makes RecordDelivery decode its current batch again.
     return isThrottled ? pendingOffsetCount > maxAheadRecords / 2 : pendingOffsetCount >= maxAheadRecords
   }
 
-  #exceedsDelayedBytesLimit({ bytes }: RetryDelayedJobs): boolean {
+  #exceedsDelayedBytesLimit({ bytes }: RetryDelayedTasks): boolean {
     const sharedBytes = this.#limitBytes / 2
     return this.#retryDelayedBytes > sharedBytes && bytes > sharedBytes / this.#retryDelayedByPartition.size
   }
 
-  #countAsRetryDelayed(job: HandlerJob): RetryDelayedJobs {
-    const delayed = this.#retryDelayedByPartition.get(job.owned) ?? {
+  #countAsRetryDelayed(task: HandlerTask): RetryDelayedTasks {
+    const delayed = this.#retryDelayedByPartition.get(task.owned) ?? {
       count: 0,
       bytes: 0,
-      jobPausingPartition: null,
+      taskPausingPartition: null,
     }
-    if (job.isDelayedByRetry) return delayed
-    if (job.recordCopyBytes === 0) this.#copyAndCountRecord(job)
-    job.isDelayedByRetry = true
-    this.#activeJobBytes -= job.recordCopyBytes
-    this.#retryDelayedBytes += job.recordCopyBytes
-    delayed.bytes += job.recordCopyBytes
+    if (task.isDelayedByRetry) return delayed
+    if (task.recordCopyBytes === 0) this.#copyAndCountRecord(task)
+    task.isDelayedByRetry = true
+    this.#activeTaskBytes -= task.recordCopyBytes
+    this.#retryDelayedBytes += task.recordCopyBytes
+    delayed.bytes += task.recordCopyBytes
     delayed.count++
-    this.#retryDelayedByPartition.set(job.owned, delayed)
+    this.#retryDelayedByPartition.set(task.owned, delayed)
     return delayed
   }
 
-  #copyAndCountRecord(job: HandlerJob): void {
-    job.recordCopyBytes = job.batch?.copyRecords() ?? recordMemoryBytes(job.value!)
-    job.value = job.batch?.first ?? copyRecord(job.value!)
-    this.#activeJobBytes += job.recordCopyBytes
+  #copyAndCountRecord(task: HandlerTask): void {
+    task.recordCopyBytes = task.batch?.copyRecords() ?? recordMemoryBytes(task.value!)
+    task.value = task.batch?.first ?? copyRecord(task.value!)
+    this.#activeTaskBytes += task.recordCopyBytes
   }
 }
 

@@ -9,7 +9,7 @@ import {
 } from '../common/options.ts'
 import type { ConsumerRecord } from '../common/records.ts'
 import type { WorkerTransaction } from '../transactions/transaction.ts'
-import type { JobBatch } from './job-batch.ts'
+import type { HandlerTaskBatch } from './handler-task-batch.ts'
 
 /** The second argument of the handler of `consumer.run()`. */
 export interface HandlerContext {
@@ -26,7 +26,7 @@ export interface WorkerHandlerContext extends HandlerContext {
   /** With `exactlyOnce`: runs the attempt, and makes its sends the record's output. Rejects if one of them fails. */
   collectOutput?: (attempt: (tx: WorkerTransaction) => unknown) => Promise<void>
   /** With `batchLimits`: the records, of which the handler's first argument is the first. */
-  batch?: JobBatch
+  batch?: HandlerTaskBatch
   /** Whether the call has a record of an earlier call that failed. That record has waited in memory, and may be erased by now. */
   isRetry?: boolean
   /** Whether no retry follows if this call fails. */

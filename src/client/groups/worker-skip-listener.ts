@@ -27,11 +27,11 @@ export function workerSkipListener(
       const { coordinator, scheduler } = parts()
       if (scheduler === null && !isWorker) return null
       if (scheduler?.isBusy) {
-        const attempts = Array.from(assignment.inFlightDeliveries, (job) => [
-          job.pending.startedAtMs,
-          job.pending.readOrder,
-          job.pending.offset,
-          'attempt' in job ? Number(job.attempt) : 1,
+        const attempts = Array.from(assignment.inFlightDeliveries, (task) => [
+          task.pending.startedAtMs,
+          task.pending.readOrder,
+          task.pending.offset,
+          'attempt' in task ? Number(task.attempt) : 1,
         ])
         return { what: `a handler of group ${group} is running`, progress: attempts.join() }
       }

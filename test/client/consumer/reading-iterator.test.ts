@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { deferred } from '../../../src/base/async/deferred.ts'
-import { ConsumerIterator } from '../../../src/client/consumer/reader.ts'
+import { ConsumerIterator } from '../../../src/client/consumer/record-delivery.ts'
 
 /** An iterator over what a test puts in. */
 function setUp() {

@@ -19,9 +19,9 @@ class Story {
     const { nodes } = virtual.cluster
     this.virtual = virtual
     this.active = nodes.find(({ server }) => server?.controller?.isActive)!
-    const standbys = nodes.slice(0, 3).filter((node) => node !== this.active)
-    this.victim = role === 'a voter' ? standbys[0]! : nodes[3]!
-    this.others = standbys.filter((node) => node !== this.victim)
+    const inactive = nodes.slice(0, 3).filter((node) => node !== this.active)
+    this.victim = role === 'a voter' ? inactive[0]! : nodes[3]!
+    this.others = inactive.filter((node) => node !== this.victim)
   }
 
   static async begin(seed: number, role: Role): Promise<Story> {

@@ -22,7 +22,7 @@ import type { BatchCursor } from '../../consumer/batch-cursor.ts'
 import type { Consumer } from '../../consumer/consumer.ts'
 import type { ConsumerBatch } from '../../consumer/consumer-batch.ts'
 import type { ConsumerOptions } from '../../consumer/consumer-options.ts'
-import { ConsumerIterator } from '../../consumer/reader.ts'
+import { ConsumerIterator } from '../../consumer/record-delivery.ts'
 import { FILTERED_MAX_WAIT_MS, type FilterKeys, KEYS_OPTION } from '../../reads/key-filter.ts'
 import {
   type BlockedPartition,

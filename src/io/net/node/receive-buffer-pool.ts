@@ -14,7 +14,7 @@ const SIZE_CLASSES_PER_DOUBLING = 8
 const OVERSIZE_FACTOR_MAX = 1.25
 
 /** One use of a buffer. */
-interface Lease {
+interface BufferUse {
   /** null until the message is handed over. */
   batchesBytes: number | null
   writtenBytes: number
@@ -29,7 +29,7 @@ interface Spare {
 
 export class ReceiveBufferPool implements ReceiveBuffers {
   readonly #limitBytes: number
-  readonly #leases = new WeakMap<ArrayBufferLike, Lease>()
+  readonly #uses = new WeakMap<ArrayBufferLike, BufferUse>()
   readonly #loans = new WeakSet<Uint8Array>()
   /** These wait until the code that made the last report, and its promise callbacks, have run. */
   readonly #unused: ArrayBufferLike[] = []
@@ -52,26 +52,26 @@ export class ReceiveBufferPool implements ReceiveBuffers {
   take(sizeBytes: number): Buffer {
     if (sizeBytes < POOLED_MIN_BYTES || sizeBytes > this.#limitBytes) return Buffer.allocUnsafeSlow(sizeBytes)
     const buffer = this.#takeSpare(sizeBytes) ?? Buffer.allocUnsafeSlow(roundUp(sizeBytes)).buffer
-    this.#leases.set(buffer, { batchesBytes: null, writtenBytes: 0, loanCount: 0 })
+    this.#uses.set(buffer, { batchesBytes: null, writtenBytes: 0, loanCount: 0 })
     return Buffer.from(buffer, 0, sizeBytes)
   }
 
   isPooled(view: Uint8Array): boolean {
-    return this.#leases.has(view.buffer)
+    return this.#uses.has(view.buffer)
   }
 
   handOver({ buffer }: Uint8Array, batchesBytes: number): void {
-    const lease = this.#leases.get(buffer)
-    if (lease === undefined || batchesBytes === 0) return
-    lease.batchesBytes ??= batchesBytes
-    this.#spareIfUnused(buffer, lease)
+    const use = this.#uses.get(buffer)
+    if (use === undefined || batchesBytes === 0) return
+    use.batchesBytes ??= batchesBytes
+    this.#spareIfUnused(buffer, use)
   }
 
   onWritten({ buffer, length }: Uint8Array): void {
-    const lease = this.#leases.get(buffer)
-    if (lease === undefined) return
-    lease.writtenBytes += length
-    this.#spareIfUnused(buffer, lease)
+    const use = this.#uses.get(buffer)
+    if (use === undefined) return
+    use.writtenBytes += length
+    this.#spareIfUnused(buffer, use)
   }
 
   move(parts: readonly Uint8Array[]): Uint8Array {
@@ -89,11 +89,11 @@ export class ReceiveBufferPool implements ReceiveBuffers {
   }
 
   lend(view: Uint8Array): Uint8Array {
-    const lease = this.#leases.get(view.buffer)
-    if (lease === undefined) return view
+    const use = this.#uses.get(view.buffer)
+    if (use === undefined) return view
     const loan = view.subarray()
     this.#loans.add(loan)
-    lease.loanCount++
+    use.loanCount++
     return loan
   }
 
@@ -108,14 +108,14 @@ export class ReceiveBufferPool implements ReceiveBuffers {
 
   endLoan(view: Uint8Array): void {
     if (!this.#loans.delete(view)) return
-    const lease = this.#leases.get(view.buffer)!
-    lease.loanCount--
-    this.#spareIfUnused(view.buffer, lease)
+    const use = this.#uses.get(view.buffer)!
+    use.loanCount--
+    this.#spareIfUnused(view.buffer, use)
   }
 
-  #spareIfUnused(buffer: ArrayBufferLike, lease: Lease): void {
-    if (lease.loanCount > 0 || lease.writtenBytes !== lease.batchesBytes) return
-    this.#leases.delete(buffer)
+  #spareIfUnused(buffer: ArrayBufferLike, use: BufferUse): void {
+    if (use.loanCount > 0 || use.writtenBytes !== use.batchesBytes) return
+    this.#uses.delete(buffer)
     this.adopt(buffer)
   }
 

@@ -18,7 +18,7 @@ import type { PartitionState } from './partition-state.ts'
 import type { DequeuedBatch } from './subscription-state.ts'
 import type { TopicFetch, TopicFetchOptions } from './topic-fetch.ts'
 
-export interface ReaderOptions extends Pick<TopicFetchOptions, 'context' | 'options'> {
+export interface RecordDeliveryOptions extends Pick<TopicFetchOptions, 'context' | 'options'> {
   /** The read-your-writes state of the session that created the consumer; advanced by each delivery. */
   readonly sessionPositions: TokenPositions | null
   /** Called when a wait for a causal dependency may have timed out. */
@@ -49,19 +49,19 @@ interface CurrentBatch {
   nextOffset: Offset
 }
 
-export class Reader {
+export class RecordDelivery {
   readonly #fetcher: Fetcher
-  readonly #options: ReaderOptions
+  readonly #options: RecordDeliveryOptions
   readonly #causalSplitter: CausalBatchSplitter | null
-  /** The batch being delivered. It counts as buffered until the reader moves on to the next. */
+  /** The batch being delivered. It counts as buffered until delivery moves on to the next. */
   #currentBatch: CurrentBatch | null = null
   /** Whether the application may still use a record after the next is read, as the handlers of `run` do. */
   readsAhead = false
 
-  constructor(fetcher: Fetcher, readerOptions: ReaderOptions) {
-    const { context, options, onDue } = readerOptions
+  constructor(fetcher: Fetcher, deliveryOptions: RecordDeliveryOptions) {
+    const { context, options, onDue } = deliveryOptions
     this.#fetcher = fetcher
-    this.#options = readerOptions
+    this.#options = deliveryOptions
     const findPartition = this.#findDependencyPartition.bind(this)
     this.#causalSplitter = options.causal
       ? new CausalBatchSplitter(context.environment, options, { findPartition, onDue })

@@ -1,8 +1,8 @@
-// Consecutive records of one partition that a batch worker has taken. A job passes the first of them to the handler, and leaves the
-// rest to a new job. So each successful call has its own pending offset, signal and output.
+// Consecutive records of one partition that a batch worker has taken. A task passes the first of them to the handler, and leaves the
+// rest to a new task. So each successful call has its own pending offset, signal and output.
 import type { Offset, PartitionKey } from '../../model/ids.ts'
 import type { ConsumerRecord } from '../common/records.ts'
-import type { BatchLimits, PolledRecords } from '../consumer/reader.ts'
+import type { BatchLimits, PolledRecords } from '../consumer/record-delivery.ts'
 import { BatchSizer } from './batch-sizer.ts'
 import { type OwnedPartition, partitionKeyOf } from './owned-partition.ts'
 import { copyRecord, recordDataBytes, recordMemoryBytes } from './record-memory.ts'
@@ -38,7 +38,7 @@ export class BatchSizing {
   }
 }
 
-export class JobBatch {
+export class HandlerTaskBatch {
   readonly #owned: OwnedPartition
   readonly #sizing: BatchSizing
   readonly #sizer: BatchSizer

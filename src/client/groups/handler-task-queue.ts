@@ -1,0 +1,321 @@
+// Takes records from the assignment and decides which may start next. A task waits for earlier records with its key, for its retry
+// backoff and, with `causal`, for its dependencies. None of these waits occupies a concurrency slot.
+import type { Timer } from '../../base/clock.ts'
+import { timeSkipsOf } from '../../base/time-skips.ts'
+import { murmur2 } from '../../formats/record/key-partition.ts'
+import { VltavaError } from '../../model/errors.ts'
+import type { Offset } from '../../model/ids.ts'
+import type { ConsumerRecord } from '../common/records.ts'
+import { parseDependencies } from '../consumer/causal-order.ts'
+import type { Assignment } from './assignment.ts'
+import type { GroupContext } from './group-context.ts'
+import { BatchSizing, HandlerTaskBatch } from './handler-task-batch.ts'
+import { type OwnedPartition, type PendingDelivery, partitionKeyOf } from './owned-partition.ts'
+import type { HandlerTask, ReadAheadLimiter } from './read-ahead-limiter.ts'
+
+export class HandlerTaskQueue {
+  readonly #readAhead: ReadAheadLimiter
+  readonly #context: GroupContext
+  readonly #assignment: Assignment
+  readonly #isConcurrent: boolean
+  /** False if each record needs a task of its own: for its key order, its dependencies or its output. */
+  readonly #mayReuseTasks: boolean
+  readonly #batchSizing: BatchSizing | null
+  /** Per order key: the tasks in order. Only the first can be ready, running or backing off. */
+  readonly #tasksByKey = new Map<HandlerTask['orderKey'], HandlerTask[]>()
+  readonly #readyTasks: HandlerTask[] = []
+  readonly #retryTimers = new Map<HandlerTask, Timer>()
+  /** Tasks whose causal dependencies are unprocessed. Each is the newest of its partition, and is not in `#tasksByKey` yet. */
+  readonly #tasksAwaitingDependencies = new Set<HandlerTask>()
+  /** With `exactlyOnce`: tasks that may not add to the output which waits for their partition's oldest record. */
+  readonly #tasksAwaitingOutputSpace = new Map<OwnedPartition, HandlerTask[]>()
+  /** The attempt number of each record that was dropped to save memory and is being refetched. */
+  readonly #evictedRecordAttemptNumber = new WeakMap<
+    OwnedPartition,
+    { readonly offset: Offset; readonly attempt: number }
+  >()
+  #seenAssignmentRevision: number
+  #isDraining = false
+
+  constructor(
+    context: GroupContext,
+    assignment: Assignment,
+    { readAhead, isConcurrent }: { readonly readAhead: ReadAheadLimiter; readonly isConcurrent: boolean },
+  ) {
+    this.#context = context
+    this.#assignment = assignment
+    this.#readAhead = readAhead
+    this.#isConcurrent = isConcurrent
+    const { causal, exactlyOnce, batchLimits } = context.options
+    this.#mayReuseTasks = !isConcurrent && !causal && exactlyOnce === null && batchLimits === null
+    this.#batchSizing = batchLimits && new BatchSizing(batchLimits)
+    this.#seenAssignmentRevision = assignment.revision
+  }
+
+  get hasReadyTasks(): boolean {
+    return this.#readyTasks.length > 0
+  }
+
+  /** The next task to run; null if none may start now. Throws the error of a failed partition. */
+  next(): HandlerTask | null {
+    for (;;) {
+      const task = this.#readyTasks.shift()
+      if (task === undefined) {
+        if (this.#isDraining || !this.#queueNextRecord()) return null
+      } else if (this.#isObsolete(task)) {
+        this.end(task, false)
+      } else if (
+        task.batch !== null &&
+        task.pending.startedAtMs === null &&
+        this.#assignment.isPaused(task.owned)
+      ) {
+        // The rest of a stored batch could take hundreds of calls.
+        this.#assignment.rewindToRefetch(task)
+        this.end(task, false)
+      } else if (task.value !== null) {
+        if (task.pending === task.owned.oldestUnfinished || !this.#readAhead.holdsTooMuchOutput(task.owned))
+          return task
+        this.#awaitOutputSpace(task)
+      } else {
+        this.#evictedRecordAttemptNumber.set(task.owned, {
+          offset: task.pending.offset,
+          attempt: task.attempt,
+        })
+        this.end(task, false)
+      }
+    }
+  }
+
+  /**
+   * Tries to end the task as processed and to start it again with the next record of its batch, which is far cheaper than `end`
+   * and `next`. Returns false, with the task unchanged, if anything else needs attention.
+   */
+  advance(task: HandlerTask): boolean {
+    if (!this.#mayReuseTasks || this.#isDraining || this.hasReadyTasks) return false
+    // During a retry's backoff, RecordDelivery has moved on to other batches.
+    if (isRetry(task) || this.#seenAssignmentRevision !== this.#assignment.revision) return false
+    // Read the clock for every record: any one of them may be the first that blocks the event loop for long.
+    const nowMs = this.#context.clock.monotonicMs()
+    return this.#assignment.mayDeliverBeforeYield(nowMs) && this.#assignment.advanceToNextRecord(task, nowMs)
+  }
+
+  /** Requeues the task after the backoff. Later records with the same key wait too. */
+  retry(task: HandlerTask, backoffMs: number, jitterMs = 0): void {
+    const { clock, changeNotifier } = this.#context
+    if (this.#isDraining || this.#isObsolete(task)) {
+      this.end(task, false)
+      return
+    }
+    // The service behind an unavailable codec recovers in real time.
+    const skips = task.codecOutage === undefined ? timeSkipsOf(clock) : undefined
+    const requeue = (): void => {
+      this.#retryTimers.delete(task)
+      this.#readyTasks.push(task)
+      changeNotifier.notify()
+    }
+    const timer =
+      skips?.setTimer(backoffMs, jitterMs, requeue) ?? clock.setTimer(backoffMs + jitterMs, requeue)
+    this.#retryTimers.set(task, timer)
+    this.#markDelayed(task)
+    changeNotifier.notify()
+  }
+
+  /** Requeues a failed batch at once. Its next call has fewer records. */
+  split(task: HandlerTask): void {
+    task.attempt = 1
+    if (this.#isDraining || this.#isObsolete(task)) this.end(task, false)
+    else this.#readyTasks.push(task)
+    this.#context.changeNotifier.notify()
+  }
+
+  /** Removes the task. The committed offset does not move past an unprocessed record, unless a seek has skipped it. */
+  end(task: HandlerTask, isProcessed: boolean): void {
+    const { batch, owned, pending } = task
+    const hasRest = isProcessed && batch !== null && pending.status === 'open' && batch.finishCall()
+    // The rest must be pending before the task ends, or a commit could skip it.
+    const rest = hasRest ? owned.beginDelivery(batch.first, batch.first, pending.readOrder) : null
+    this.#remove(task, isProcessed)
+    if (rest === null) return
+    if (this.#isDraining || owned.phase !== 'reading') this.#assignment.endDelivery(rest, false)
+    else this.#add(rest, task.orderKey, batch)
+  }
+
+  #remove(task: HandlerTask, isProcessed: boolean): void {
+    this.#assignment.endDelivery(task, isProcessed)
+    this.#readAhead.remove(task)
+    if (this.#tasksAwaitingOutputSpace.size > 0) this.#recheckOutputSpace(task.owned)
+    const sameKey = task.orderKey === null ? undefined : this.#tasksByKey.get(task.orderKey)
+    if (sameKey?.[0] !== task) return
+    sameKey.shift()
+    if (sameKey.length === 0) this.#tasksByKey.delete(task.orderKey)
+    else this.#readyTasks.push(sameKey[0]!)
+  }
+
+  /** Ends the tasks discarded by a seek or a rebalance, so that they block neither same-key records nor the rebalance. */
+  removeObsoleteTasks(): void {
+    if (this.#seenAssignmentRevision === this.#assignment.revision) return
+    this.#seenAssignmentRevision = this.#assignment.revision
+    for (const owned of this.#tasksAwaitingOutputSpace.keys()) this.#recheckOutputSpace(owned)
+    for (const sameKey of this.#tasksByKey.values()) {
+      for (const task of sameKey.splice(1)) {
+        if (this.#isObsolete(task)) this.end(task, false)
+        else sameKey.push(task)
+      }
+    }
+    for (const task of [...this.#retryTimers.keys(), ...this.#tasksAwaitingDependencies])
+      if (this.#isObsolete(task)) this.#cancel(task)
+    for (const owned of this.#assignment.partitions())
+      if (owned.isThrottled) this.#readAhead.updateThrottle(owned)
+  }
+
+  drain(): void {
+    this.#isDraining = true
+    for (const task of [...this.#retryTimers.keys(), ...this.#tasksAwaitingDependencies]) this.#cancel(task)
+    const waiting = [...this.#tasksAwaitingOutputSpace.values()].flat()
+    this.#tasksAwaitingOutputSpace.clear()
+    for (const task of waiting) this.end(task, false)
+  }
+
+  #markDelayed(task: HandlerTask): void {
+    for (const delayed of task.orderKey === null ? [task] : this.#tasksByKey.get(task.orderKey)!)
+      this.#readAhead.markDelayedByRetry(delayed)
+  }
+
+  /** The oldest record never waits here, and its end lets the others try again. It may be in a long backoff. */
+  #awaitOutputSpace(task: HandlerTask): void {
+    if (this.#isDraining) {
+      this.end(task, false)
+      return
+    }
+    const waiting = this.#tasksAwaitingOutputSpace.get(task.owned) ?? []
+    this.#tasksAwaitingOutputSpace.set(task.owned, waiting)
+    waiting.push(task)
+    this.#markDelayed(task)
+  }
+
+  #recheckOutputSpace(owned: OwnedPartition): void {
+    this.#readyTasks.push(...(this.#tasksAwaitingOutputSpace.get(owned) ?? []))
+    this.#tasksAwaitingOutputSpace.delete(owned)
+  }
+
+  #cancel(task: HandlerTask): void {
+    this.#retryTimers.get(task)?.cancel()
+    this.#retryTimers.delete(task)
+    this.#tasksAwaitingDependencies.delete(task)
+    this.end(task, false)
+  }
+
+  #isObsolete(task: HandlerTask): boolean {
+    const { value, owned, pending } = task
+    // The task's record was dropped to save memory. The task stays valid as long as that record is the next to be read.
+    if (value === null) return owned.phase !== 'reading' || owned.readOffset !== pending.offset
+    // A retry or the rest of a batch must not delay a rebalance or a shutdown.
+    return pending.status !== 'open' || ((isRetry(task) || task.batch !== null) && owned.phase !== 'reading')
+  }
+
+  /** @returns false if no record is available, or reading must wait for memory or a causal dependency. */
+  #queueNextRecord(): boolean {
+    if (this.#tasksAwaitingDependencies.size > 0 && this.#enqueueFirstUnblockedTask()) return true
+    if (
+      !this.#readAhead.hasSpace ||
+      (this.#tasksAwaitingDependencies.size > 0 && this.#retryTimers.size === 0)
+    )
+      return false
+    if (this.#batchSizing !== null) return this.#queueNextBatch(this.#batchSizing)
+    const delivery = this.#assignment.takeRecord()
+    if (delivery === null) return false
+    const { key } = delivery.value
+    this.#add(delivery, this.#isConcurrent && key !== null ? murmur2(key) : null, null)
+    return true
+  }
+
+  #queueNextBatch(sizing: BatchSizing): boolean {
+    const delivery = this.#assignment.takeRecords(sizing.limits)
+    if (delivery === null) {
+      // What has arrived may be for partitions whose handlers still run.
+      for (const { owned } of this.#assignment.inFlightDeliveries) this.#readAhead.updateThrottle(owned)
+      return false
+    }
+    const { value, owned, pending } = delivery
+    const batch = new HandlerTaskBatch(value, owned, sizing)
+    // A handler may still be running from before the partition was lost and assigned again.
+    this.#add(
+      { value: batch.first, owned, pending },
+      this.#isConcurrent ? partitionKeyOf(owned) : null,
+      batch,
+    )
+    return true
+  }
+
+  #add(
+    { value, owned, pending }: PendingDelivery<ConsumerRecord>,
+    orderKey: HandlerTask['orderKey'],
+    batch: HandlerTaskBatch | null,
+  ): void {
+    const task: HandlerTask = {
+      value,
+      batch,
+      owned,
+      pending,
+      orderKey,
+      attempt: this.#initialAttemptNumber(owned, pending.offset),
+      recordCopyBytes: 0,
+      isDelayedByRetry: false,
+    }
+    this.#readAhead.add(task)
+    if (this.#hasUnfinishedDependency(task)) this.#tasksAwaitingDependencies.add(task)
+    else this.#enqueue(task)
+  }
+
+  #initialAttemptNumber(owned: OwnedPartition, offset: Offset): number {
+    const evicted = this.#evictedRecordAttemptNumber.get(owned)
+    if (evicted === undefined) return 1
+    this.#evictedRecordAttemptNumber.delete(owned)
+    return evicted.offset === offset ? evicted.attempt : 1
+  }
+
+  #enqueue(task: HandlerTask): void {
+    const sameKey = task.orderKey === null ? undefined : this.#tasksByKey.get(task.orderKey)
+    if (sameKey === undefined) {
+      if (task.orderKey !== null) this.#tasksByKey.set(task.orderKey, [task])
+      this.#readyTasks.push(task)
+      return
+    }
+    sameKey.push(task)
+    if (isRetry(sameKey[0]!)) this.#readAhead.markDelayedByRetry(task)
+  }
+
+  /**
+   * Queues the first waiting task whose causal dependencies have been processed, and returns whether there was one. Dependencies
+   * usually finish soon, so while a task waits, no partition is read, which is cheaper than pausing one. If any task is in a retry
+   * backoff, only the partitions of the waiting tasks are paused.
+   */
+  #enqueueFirstUnblockedTask(): boolean {
+    for (const task of this.#tasksAwaitingDependencies) {
+      if (!this.#hasUnfinishedDependency(task)) {
+        this.#tasksAwaitingDependencies.delete(task)
+        this.#readAhead.resumePartitionForTask(task)
+        this.#enqueue(task)
+        return true
+      }
+      if (this.#retryTimers.size > 0) this.#readAhead.pausePartitionForTask(task)
+    }
+    return false
+  }
+
+  /** Whether a causal dependency of the task is unprocessed. Only records delivered earlier count, so no cycle can form. */
+  #hasUnfinishedDependency({ value, pending }: HandlerTask): boolean {
+    const { options, cpu } = this.#context
+    if (!options.causal || pending.status !== 'open') return false
+    const dependencies = parseDependencies(value!, cpu)
+    if (dependencies instanceof VltavaError) return false
+    return dependencies.some((dependency) => {
+      const oldest = this.#assignment.findByTokenPosition(dependency)?.oldestUnfinished ?? null
+      return oldest !== null && oldest.readOrder < pending.readOrder && oldest.offset < dependency.offset
+    })
+  }
+}
+
+export function isRetry({ attempt, codecOutage }: HandlerTask): boolean {
+  return attempt > 1 || codecOutage !== undefined
+}
