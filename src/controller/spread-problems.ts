@@ -66,9 +66,9 @@ function crowdedPartitions(image: ClusterImage, health: Health): Record<'rack' |
   )
   for (const { topic, partition } of partitionsOf(image)) {
     if (!mayMove(partition)) continue
-    const voters = nonObserverReplicas(partition)
-    const gain = bestSpreadGain(topology, voters, {
-      movable: voters.filter((id) => open.has(id)),
+    const synchronous = nonObserverReplicas(partition)
+    const gain = bestSpreadGain(topology, synchronous, {
+      movable: synchronous.filter((id) => open.has(id)),
       targets: usable.filter((id) => !partition.observers.includes(id)),
     })
     if (gain > 0) found[isRackGain(gain) ? 'rack' : 'host'].push(topic.name)

@@ -51,7 +51,7 @@ const replicaOutcomeSchema = struct({
    * `unreadable`, or runs a release that is `too-old` to report.
    */
   state: oneOf(['reported', 'down', 'starting', 'silent', 'unreadable', 'too-old']),
-  /** Whether the replica is an observer, which becomes a voter if it is elected. */
+  /** Whether the replica is an observer, which becomes a synchronous replica if it is elected. */
   isObserver: boolean(),
   /** Whether the replica is known to have every acknowledged record, so that starting it loses nothing. */
   isEligible: boolean(),

@@ -427,8 +427,8 @@ export class Admin {
   }
 
   /**
-   * Promotes an observer (an asynchronous replica) to a voter (a regular replica), which joins the ISR once it has caught up.
-   * Does nothing if it is already a voter.
+   * Promotes an observer (an asynchronous replica) to a synchronous replica, which joins the ISR once it has caught up.
+   * Does nothing if it is already a synchronous replica.
    * @throws VltavaError INVALID_REQUEST if the broker has no replica, UNKNOWN_TOPIC_OR_PARTITION, INVALID_TOPIC, INVALID_ARGUMENT
    */
   async promoteReplica(options: ReplicaRoleOptions): Promise<void> {
@@ -436,7 +436,7 @@ export class Admin {
   }
 
   /**
-   * Demotes a voter replica to an observer: it leaves the ISR and replicates asynchronously, so producers do not wait for it.
+   * Demotes a synchronous replica to an observer: it leaves the ISR and replicates asynchronously, so producers do not wait for it.
    * Does nothing if it is already an observer.
    * @throws VltavaError INVALID_REQUEST if the broker is the leader or has no replica, POLICY_VIOLATION if the ISR would become
    * too small, UNKNOWN_TOPIC_OR_PARTITION, INVALID_TOPIC, INVALID_ARGUMENT

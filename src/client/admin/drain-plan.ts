@@ -97,7 +97,7 @@ function withoutReplacement(
 ): readonly NodeId[] | string {
   const cause = `no other broker is alive and not cordoned that has none of its ${replicas.length} replicas`
   const rest = replicas.filter((brokerId) => brokerId !== drainedBrokerId)
-  const voters = rest.filter((brokerId) => !observers.includes(brokerId))
+  const synchronous = rest.filter((brokerId) => !observers.includes(brokerId))
   const full = brokers.find(
     ({ brokerId, fenced, cordoned }) => !fenced && !cordoned && !replicas.includes(brokerId),
   )
@@ -106,9 +106,9 @@ function withoutReplacement(
   // A broker that is only down could take the replica, and its restart must not cost one.
   if (brokers.some(({ brokerId, cordoned }) => !cordoned && !replicas.includes(brokerId)))
     return `${cause}; start one`
-  if (voters.length === 0) return `${cause}; add or uncordon one`
+  if (synchronous.length === 0) return `${cause}; add or uncordon one`
   if (!allowFewerReplicas) return `${cause}; add one, or drain with --allow-fewer-replicas`
-  const down = brokers.find(({ brokerId, fenced }) => fenced && voters.includes(brokerId))
+  const down = brokers.find(({ brokerId, fenced }) => fenced && synchronous.includes(brokerId))
   return down === undefined
     ? rest
     : `its replica on broker ${down.brokerId} is down; start that broker, or keep only live replicas with vltava topic alter --replication-factor`
@@ -126,7 +126,7 @@ function countReplicas({ drainedBrokerId, brokers, topics }: DrainInput): Map<No
   return replicaCounts
 }
 
-/** The replacement is a voter, and only voters keep a partition writable, so the observers do not count for the spread. */
+/** The replacement is a synchronous replica, and only synchronous replicas keep a partition writable, so the observers do not count for the spread. */
 function replacementPicker(
   { drainedBrokerId, brokers, replicasMax }: DrainInput,
   replicaCounts: ReadonlyMap<NodeId, number>,

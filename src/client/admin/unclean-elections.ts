@@ -18,7 +18,7 @@ export interface ReplicaInElection {
    * `unreadable`, or runs a release that is `too-old` to report. The numbers are then null.
    */
   readonly state: 'reported' | 'down' | 'starting' | 'silent' | 'unreadable' | 'too-old'
-  /** Whether the replica is an observer, which becomes a voter if it is elected. */
+  /** Whether the replica is an observer, which becomes a synchronous replica if it is elected. */
   readonly isObserver: boolean
   /** Whether the replica is known to have every acknowledged record. Starting its broker instead loses nothing. */
   readonly isEligible: boolean

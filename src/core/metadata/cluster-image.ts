@@ -113,7 +113,7 @@ export interface PartitionImage {
   readonly droppedTails: readonly TruncatedLogEnd[]
   /**
    * Asynchronous replicas, which are never in the ISR or ELR and do not count toward min.insync.replicas. The other replicas are
-   * called voters; a partition has at least one.
+   * called synchronous; a partition has at least one.
    */
   readonly observers: readonly NodeId[]
   readonly reassignment: Reassignment | null

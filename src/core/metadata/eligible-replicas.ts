@@ -7,7 +7,7 @@ import { effectiveMinInsyncReplicas, type TopicConfig, topicConfigOf } from './s
 export type ElrState = Pick<PartitionImage, 'elr' | 'lastKnownElr'>
 
 /**
- * The effective min.insync.replicas. During a reassignment it is capped by the original voters only, so that a partition growing
+ * The effective min.insync.replicas. During a reassignment it is capped by the original synchronous replicas only, so that a partition growing
  * from one replica to three does not wait for the new ones.
  */
 export function minIsrOf(topic: TopicImage, partition: PartitionImage): number {
@@ -19,8 +19,8 @@ export function minIsrLookup(topic: TopicImage): (partition: PartitionImage) => 
   let config: TopicConfig | null = null
   return ({ reassignment, replicas, observers }) => {
     config ??= topicConfigOf(topic.configs)
-    const voters = nonObserverReplicas({ replicas: reassignment?.original ?? replicas, observers })
-    return effectiveMinInsyncReplicas(config, voters.length)
+    const synchronous = nonObserverReplicas({ replicas: reassignment?.original ?? replicas, observers })
+    return effectiveMinInsyncReplicas(config, synchronous.length)
   }
 }
 

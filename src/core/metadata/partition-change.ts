@@ -193,10 +193,10 @@ export function maybeCompleteReassignment(
   const { reassignment, leader: current, observers } = { ...partition, ...state }
   if (reassignment === null || current === null) return state
   const { target } = reassignment
-  const voters = nonObserverReplicas({ replicas: target, observers })
-  if (!voters.every((brokerId) => state.isr.includes(brokerId))) return state
+  const synchronous = nonObserverReplicas({ replicas: target, observers })
+  if (!synchronous.every((brokerId) => state.isr.includes(brokerId))) return state
   if (!isRemovalChecked && mayRemoveLastCopy(partition, reassignment)) return state
-  const leader = voters.includes(current) ? current : voters.find(brokers.mayLead)
+  const leader = synchronous.includes(current) ? current : synchronous.find(brokers.mayLead)
   if (leader === undefined) return state
   const isr = state.isr.filter((brokerId) => target.includes(brokerId))
   const kept = observers.filter((brokerId) => target.includes(brokerId))

@@ -108,7 +108,7 @@ export function compareLogs(a: LogReport, b: LogReport): number {
   )
 }
 
-/** Among logs with the same end it prefers the right start, then the least damaged, then a voter, then the first. */
+/** Among logs with the same end it prefers the right start, then the least damaged, then a synchronous replica, then the first. */
 export function mostRecentLog(
   replicas: readonly ReportedLog[],
   partition: PartitionImage,
@@ -135,9 +135,9 @@ export function validStartOffset(equal: readonly ReportedLog[], partition: Parti
     logs: readonly ReportedLog[],
     test: (one: ReportedLog) => boolean,
   ): readonly ReportedLog[] => (logs.some(test) ? logs.filter(test) : logs)
-  // An observer would become a voter, which a start alone is not worth.
-  const voters = preferring(equal, ({ isObserver }) => !isObserver)
-  const current = preferring(voters, (one) => !predatesAcceptedLoss(one, partition))
+  // An observer would become a synchronous replica, which a start alone is not worth.
+  const synchronous = preferring(equal, ({ isObserver }) => !isObserver)
+  const current = preferring(synchronous, (one) => !predatesAcceptedLoss(one, partition))
   return Math.max(...current.map(({ log }) => log.logStartOffset))
 }
 

@@ -114,7 +114,7 @@ describe('observers', () => {
     expect(fetch(leader, 2, { offset: 20 })).toMatchObject({ highWatermark: 20 })
   })
 
-  it('min.insync.replicas counts voters only', () => {
+  it('min.insync.replicas counts synchronous replicas only', () => {
     const leader = observed({ replicas: [1, 3], isr: [1], minInsyncReplicas: 2 })
     append(leader, 10, 1)
     expect(leader.highWatermark).toBe(10)

@@ -78,7 +78,7 @@ describe('a topic with an observer', () => {
     expect((await state(client)).isr).not.toContain(follower)
   })
 
-  it('the leader stops -> the other voter leads, never the observer', async () => {
+  it('the leader stops -> the other synchronous replica leads, never the observer', async () => {
     const client = await start(64)
     await send(client, lines(5))
     const { observers, isr, leader } = await state(client)

@@ -91,31 +91,36 @@ export class Placements {
   }
 
   /**
-   * Tries every choice of voters that has enough live brokers for a write, or all live ones. None may have fewer pairs in one rack,
+   * Tries every choice of synchronous replicas that has enough live brokers for a write, or all live ones. None may have fewer pairs in one rack,
    * nor as many of those and fewer on one host. This shares no code with the product, which adds one replica at a time.
    */
   #checkSpread(record: MetadataRecordOf<'partition-created'>, where: string): void {
     const { topicId, partition, replicas, observers } = record
     const open = this.#brokers.open()
-    const voters = replicas.filter((id) => !observers.includes(id)).map((id) => this.#brokers.get(id)!)
+    const synchronous = replicas.filter((id) => !observers.includes(id)).map((id) => this.#brokers.get(id)!)
     const placed = `${where}: ${topicId}/${partition} is placed on ${replicas.join(',')}`
-    const liveMin = Math.min(this.#minIsrs.get(topicId) ?? MIN_ISR_DEFAULT, voters.length, liveCount(open))
-    demand(
-      liveCount(voters) >= liveMin,
-      'RACKS',
-      () => `${placed}, of which fewer than ${liveMin} voters are up`,
+    const liveMin = Math.min(
+      this.#minIsrs.get(topicId) ?? MIN_ISR_DEFAULT,
+      synchronous.length,
+      liveCount(open),
     )
-    if (liveCount(voters) < voters.length && liveCount(open) >= voters.length) this.#duringOutage++
+    demand(
+      liveCount(synchronous) >= liveMin,
+      'RACKS',
+      () => `${placed}, of which fewer than ${liveMin} synchronous replicas are up`,
+    )
+    if (liveCount(synchronous) < synchronous.length && liveCount(open) >= synchronous.length)
+      this.#duringOutage++
     // The nodes of a simulation all have a rack, or none has.
     if (new Set(open.map(({ rack }) => rack === null)).size > 1) return
-    let choices = subsets(open, voters.length).filter((choice) => liveCount(choice) >= liveMin)
+    let choices = subsets(open, synchronous.length).filter((choice) => liveCount(choice) >= liveMin)
     for (const [domain, invariant] of [
       ['rack', 'RACKS'],
       ['host', 'HOSTS'],
     ] as const) {
       if (open.some((broker) => broker[domain] === undefined)) return
       const pairs = choices.map((choice) => pairsSharing(choice, domain))
-      const [fewest, actual] = [Math.min(...pairs), pairsSharing(voters, domain)]
+      const [fewest, actual] = [Math.min(...pairs), pairsSharing(synchronous, domain)]
       demand(
         actual === fewest,
         invariant,

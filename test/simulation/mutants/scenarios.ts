@@ -46,7 +46,7 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
   P5: scenario('core/metadata/placement/placement.slow', /the first n replicas of any partition/),
   P6: scenario('core/metadata/decisions/decide-broker-removal', /is passed over by new partitions/),
   P7: scenario('io/net/stuck-connection-replacer', /another connection within two seconds/),
-  P8: scenario('core/metadata/placement/spread', /the best spread of the voters/),
+  P8: scenario('core/metadata/placement/spread', /the best spread of the synchronous replicas/),
   T1: scenario('scenarios/reads/uncommitted-token', /written but not committed/),
   T3: scenario('scenarios/reads/sessions', /no older replica answers/),
   U1: scenario('core/queues/model', /Q-11/),

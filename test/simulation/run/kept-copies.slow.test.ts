@@ -68,7 +68,7 @@ describe('copies that are kept', () => {
     expect(isKeptWithout(3)).toBe(true)
   })
 
-  it('a voter may become an observer -> counts as gone until the answer, whatever becomes of the moves', () => {
+  it('a synchronous replica may become an observer -> counts as gone until the answer, whatever becomes of the moves', () => {
     const { copies, isKeptWithout } = copiesOf({ isr: [1, 2] })
     const demoted: WantedMove = { ...OF, replicas: [2, 3] }
     expect(copies.ask(demoted, 'roles')).toBe(true)

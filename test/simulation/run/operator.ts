@@ -34,7 +34,8 @@ export interface CopiesOperatorOptions extends OperatorOptions {
 }
 
 /**
- * Turns voters into observers and back. The cluster may refuse a request, which is a valid outcome. A voter stays one while its
+ * Turns synchronous replicas into observers and back. The cluster may refuse a request, which is a valid outcome.
+ * A replica stays synchronous while its
  * copy is needed because another is damaged.
  */
 export async function changeRoles(options: CopiesOperatorOptions): Promise<void> {
@@ -46,12 +47,14 @@ export async function changeRoles(options: CopiesOperatorOptions): Promise<void>
     const broker = 1 + random.below(plan.nodes)
     if (randomChance(random, 60)) await admin.promoteReplica({ ...target, broker })
     else {
-      const voters = { ...target, replicas: nodesOf(plan).filter((node) => node !== broker) }
-      if (!copies.ask(voters, 'roles')) {
+      const synchronous = { ...target, replicas: nodesOf(plan).filter((node) => node !== broker) }
+      if (!copies.ask(synchronous, 'roles')) {
         onTrace(`operator role: ${topic}/${target.partition} keeps its voters while another copy is spoilt`)
         return
       }
-      await untilKnown(admin.demoteReplica({ ...target, broker }), () => copies.answered(voters, 'roles'))
+      await untilKnown(admin.demoteReplica({ ...target, broker }), () =>
+        copies.answered(synchronous, 'roles'),
+      )
     }
     onMark('role changed')
   })

@@ -151,7 +151,7 @@ describe('drawPlan', () => {
 describe('withOperator', () => {
   const operated = plans.map((plan, seed) => withOperator(plan, new RandomStreams(seed).stream('operator')))
 
-  it('any seed -> voters and observers that the cluster can place, and no more members needed than there are voters', () => {
+  it('any seed -> synchronous replicas and observers that the cluster can place, and no more members needed than there are synchronous replicas', () => {
     for (const { topics, nodes, changesRoles, leavesOneDead } of operated) {
       for (const { replicationFactor, observers = 0, configs } of topics) {
         expect(replicationFactor).toBeGreaterThanOrEqual(1)

@@ -75,10 +75,10 @@ export class SpareNodes {
     for (const { name, partitions, configs } of image.topics.values()) {
       const minIsr = Number(configs.get('min.insync.replicas') ?? 2)
       for (const partition of partitions) {
-        const voters = nonObserverReplicas(partition)
-        const left = voters.filter((replica) => replica !== id).length
+        const synchronous = nonObserverReplicas(partition)
+        const left = synchronous.filter((replica) => replica !== id).length
         if (!copies.isKeptByAnother(name, partition, id)) return false
-        if (left < Math.min(minIsr, voters.length)) return false
+        if (left < Math.min(minIsr, synchronous.length)) return false
       }
     }
     return true

@@ -92,9 +92,9 @@ function restoredTopic(
   if (!options.hasStore) overrides.delete('remote.storage.enable')
   const sizes = topic.partitions.map(({ reassignment, replicas: current, observers }) => {
     const replicas = reassignment?.target ?? current
-    return { all: replicas.length, voters: nonObserverReplicas({ replicas, observers }).length }
+    return { all: replicas.length, synchronous: nonObserverReplicas({ replicas, observers }).length }
   })
-  const replicationFactor = Math.max(1, ...sizes.map(({ voters }) => voters))
+  const replicationFactor = Math.max(1, ...sizes.map(({ synchronous }) => synchronous))
   const { topicId, name } = options.topic ?? topic
   return {
     topicId,

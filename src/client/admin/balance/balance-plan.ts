@@ -10,7 +10,7 @@ import {
   type BalancePartition,
   type BrokerState,
   mayGiveUp,
-  originalVoters,
+  originalSynchronous,
   type PartitionState,
   partitionWeigher,
 } from './layout.ts'
@@ -85,43 +85,43 @@ function placePartitions(
         broker.bytes += bytes
         broker.weight += weight
       }
-      const voters = originalVoters({ replicas, observers }).flatMap((id) => brokers.get(id) ?? [])
-      if (voters[0] !== undefined) voters[0].leaders++
+      const synchronous = originalSynchronous({ replicas, observers }).flatMap((id) => brokers.get(id) ?? [])
+      if (synchronous[0] !== undefined) synchronous[0].leaders++
       if (target !== undefined) continue
       const reason = whyPartitionMustStay(original)
       if (reason !== null) skipped.push({ topic, partition, reason })
-      else movable.push({ topic, original, weight, voters, rank: (partition + 0.5) / partitions.length })
+      else movable.push({ topic, original, weight, synchronous, rank: (partition + 0.5) / partitions.length })
     }
   }
   // The topics take turns in proportion to their partitions, so that a new broker gets its share of each.
   return { partitions: movable.sort((a, b) => a.rank - b.rank), skipped }
 }
 
-/** A reassignment ends only when all its voters are in sync, so it would wait for a missing one. */
+/** A reassignment ends only when all its synchronous replicas are in sync, so it would wait for a missing one. */
 export function whyPartitionMustStay(partition: Omit<BalancePartition, 'bytes'>): string | null {
   if (partition.leader === null) return 'it has no leader'
-  const missing = originalVoters(partition).find((id) => !partition.isr.includes(id))
+  const missing = originalSynchronous(partition).find((id) => !partition.isr.includes(id))
   return missing === undefined ? null : `its replica on broker ${missing} is not in sync`
 }
 
 /** Puts the replicas that stay back in their places, which the search may have changed, and updates the preferred leader's count. */
 function restoreOrder(partition: PartitionState, brokers: Brokers): void {
-  const { voters, original } = partition
-  const added = voters.filter(({ id }) => !original.replicas.includes(id))
-  const before = originalVoters(original).map((id) => brokers.get(id)!)
-  partition.voters = before.map((broker) => (voters.includes(broker) ? broker : added.shift()!))
+  const { synchronous, original } = partition
+  const added = synchronous.filter(({ id }) => !original.replicas.includes(id))
+  const before = originalSynchronous(original).map((id) => brokers.get(id)!)
+  partition.synchronous = before.map((broker) => (synchronous.includes(broker) ? broker : added.shift()!))
   before[0]!.leaders--
-  partition.voters[0]!.leaders++
+  partition.synchronous[0]!.leaders++
 }
 
-function addedReplicas({ voters, original }: PartitionState): number {
-  return voters.filter(({ id }) => !original.replicas.includes(id)).length
+function addedReplicas({ synchronous, original }: PartitionState): number {
+  return synchronous.filter(({ id }) => !original.replicas.includes(id)).length
 }
 
 function toMove(state: PartitionState): BalanceMove | null {
   const { partition, replicas: from, observers, bytes } = state.original
-  const voters = state.voters.map(({ id }) => id)
-  const replicas = from.map((id) => (observers.includes(id) ? id : voters.shift()!))
+  const synchronous = state.synchronous.map(({ id }) => id)
+  const replicas = from.map((id) => (observers.includes(id) ? id : synchronous.shift()!))
   if (replicas.every((id, i) => id === from[i])) return null
   return { topic: state.topic, partition, from, replicas, bytes: bytes * addedReplicas(state) }
 }

@@ -11,7 +11,7 @@ import { followMoves, type MoveRound } from '../follow-moves.ts'
 import { listMoves, type OngoingReassignment, partitionName, startMoves } from '../reassign-calls.ts'
 import { balancePlan, copiedReplicas, whyPartitionMustStay } from './balance-plan.ts'
 import type { BalanceMove, BalancePlan, BalanceProgress } from './balance-types.ts'
-import { originalVoters } from './layout.ts'
+import { originalSynchronous } from './layout.ts'
 import { readBalanceInput } from './read-balance-input.ts'
 
 /** Limits the topics of one metadata request, and the size of one metadata batch. */
@@ -142,7 +142,7 @@ export class BalanceRun {
     const awaited =
       this.#plan === null || this.#started.size === 0 ? ongoing : ongoing.filter((move) => this.owns(move))
     const isBlocked = ({ leader, target, observers }: OngoingReassignment): boolean =>
-      leader === null || originalVoters({ replicas: target, observers }).some((id) => fenced.has(id))
+      leader === null || originalSynchronous({ replicas: target, observers }).some((id) => fenced.has(id))
     const nowMs = environment.clock.monotonicMs()
     this.#blockedSinceMs =
       awaited[0] !== undefined && awaited.every(isBlocked) ? (this.#blockedSinceMs ?? nowMs) : null
@@ -170,7 +170,7 @@ export class BalanceRun {
     const mayLead = new Set(brokers.filter(({ restriction }) => restriction === null).map(({ id }) => id))
     const byTopic = new Map<string, number[]>()
     for (const view of partitions.values()) {
-      const preferred = originalVoters(view)[0]!
+      const preferred = originalSynchronous(view)[0]!
       if (view.leader === preferred || !mayLead.has(preferred) || !view.isr.includes(preferred)) continue
       if (!byTopic.has(view.topic)) byTopic.set(view.topic, [])
       byTopic.get(view.topic)!.push(view.partition)

@@ -45,8 +45,8 @@ export interface PartitionState {
   readonly original: BalancePartition
   /** Its size for the search; see `partitionWeigher`. */
   readonly weight: number
-  /** The replicas that are not observers, the preferred leader first. Observers stay, as their replacements would be voters. */
-  voters: BrokerState[]
+  /** The replicas that are not observers, the preferred leader first. Observers stay, as their replacements would be synchronous replicas. */
+  synchronous: BrokerState[]
 }
 
 export interface Layout {
@@ -70,7 +70,7 @@ export function mayGiveUp({ restriction }: BalanceBroker): boolean {
   return restriction === null || restriction === 'full'
 }
 
-export function originalVoters({
+export function originalSynchronous({
   replicas,
   observers,
 }: Pick<BalancePartition, 'replicas' | 'observers'>): readonly NodeId[] {

@@ -72,9 +72,9 @@ export function spreadReplicas({ brokers, partitions, topology }: Layout): void 
 export function crowdedForLackOfSpace({ brokers, partitions, topology }: Layout): readonly StuckPartition[] {
   if (!offersChoice(topology)) return []
   const belowLimit = brokers.filter(({ replicas, replicasMax }) => replicas < replicasMax).map(({ id }) => id)
-  return partitions.flatMap(({ topic, original: { partition, observers }, voters }) => {
-    const replicas = voters.map(({ id }) => id)
-    const movable = voters.filter(mayGiveUp).map(({ id }) => id)
+  return partitions.flatMap(({ topic, original: { partition, observers }, synchronous }) => {
+    const replicas = synchronous.map(({ id }) => id)
+    const movable = synchronous.filter(mayGiveUp).map(({ id }) => id)
     const targets = belowLimit.filter((id) => !observers.includes(id))
     if (bestSpreadGain(topology, replicas, { movable, targets }) === 0) return []
     const reason =
@@ -85,17 +85,17 @@ export function crowdedForLackOfSpace({ brokers, partitions, topology }: Layout)
 
 function bestMove(search: Search, partition: PartitionState, rule: Rule): Move | null {
   const { targets, topology, hasSpreadChoice, ignoresRacks, meanWeight, meanReplicas } = search
-  const { voters, weight } = partition
+  const { synchronous, weight } = partition
   const cost = weight * (COPY_COST * weight + rule.sizeTolerance * meanWeight)
   // Each of the two brokers adds its own part to the gain, which is half the decrease of the measure.
   const excess = (broker: BrokerState): number =>
     weight * (broker.weight - meanWeight) + broker.replicas - meanReplicas
   const halfStep = (weight * weight + 1) / 2
   let best: Move | null = null
-  for (const from of voters) {
+  for (const from of synchronous) {
     if (!mayGiveUp(from)) continue
     const sourceGain = excess(from) - halfStep
-    const others = voters.filter((voter) => voter !== from).map(({ id }) => id)
+    const others = synchronous.filter((replica) => replica !== from).map(({ id }) => id)
     const sharedNow = crowding(topology, from.id, others)
     for (const to of targets) {
       const targetGain = -excess(to) - halfStep
@@ -105,7 +105,7 @@ function bestMove(search: Search, partition: PartitionState, rule: Rule): Move |
       const spreadGain = sharedNow - crowding(topology, to.id, others)
       if (
         spreadGain < 0 ||
-        (spreadGain === 0 && (!evensOut || (ignoresRacks && joinsRack(voters, from, to))))
+        (spreadGain === 0 && (!evensOut || (ignoresRacks && joinsRack(synchronous, from, to))))
       )
         continue
       if (best === null || (spreadGain - best.spreadGain || gain - best.gain) > 0)
@@ -116,25 +116,25 @@ function bestMove(search: Search, partition: PartitionState, rule: Rule): Move |
 }
 
 /** Even while racks are ignored, a move that only evens out the load must not undo their spread. */
-function joinsRack(voters: readonly BrokerState[], from: BrokerState, to: BrokerState): boolean {
-  return othersInRack(voters, from, to.rack) > othersInRack(voters, from, from.rack)
+function joinsRack(synchronous: readonly BrokerState[], from: BrokerState, to: BrokerState): boolean {
+  return othersInRack(synchronous, from, to.rack) > othersInRack(synchronous, from, from.rack)
 }
 
 /** Brokers without a rack count as one rack. */
-function othersInRack(voters: readonly BrokerState[], moved: BrokerState, rack: string | null): number {
+function othersInRack(synchronous: readonly BrokerState[], moved: BrokerState, rack: string | null): number {
   let count = 0
-  for (const voter of voters) if (voter !== moved && voter.rack === rack) count++
+  for (const replica of synchronous) if (replica !== moved && replica.rack === rack) count++
   return count
 }
 
-function fits({ voters, original }: PartitionState, to: BrokerState): boolean {
+function fits({ synchronous, original }: PartitionState, to: BrokerState): boolean {
   if (to.replicas >= to.replicasMax || original.bytes > to.spareBytes) return false
-  return !voters.includes(to) && !original.observers.includes(to.id)
+  return !synchronous.includes(to) && !original.observers.includes(to.id)
 }
 
 function applyMove(partition: PartitionState, { from, to }: Move): void {
   const { bytes } = partition.original
-  partition.voters[partition.voters.indexOf(from)] = to
+  partition.synchronous[partition.synchronous.indexOf(from)] = to
   for (const [broker, sign] of [
     [from, -1],
     [to, 1],

@@ -192,8 +192,8 @@ class Step {
     const { image } = this.#context
     if (partition.leader === null) return 'has no leader; start its brokers'
     if (partition.remoteLog?.source?.download === true) return 'is being restored; wait for the restore'
-    const voters = nonObserverReplicas(partition)
-    if (replicationFactor < voters.length) {
+    const synchronous = nonObserverReplicas(partition)
+    if (replicationFactor < synchronous.length) {
       // Replicas keep different amounts of history, so any of them may have the last copy of a lost object.
       if (partition.remoteLog?.damage !== undefined)
         return 'has damaged history in the object store; "vltava cluster health" says how to repair it'
@@ -206,7 +206,7 @@ class Step {
         : `has too few replicas that are in sync and undamaged: [${intact.join(', ')}]; start its brokers, and let them catch up`
     }
     // The reassignment would wait for them, and block the drain that replaces them.
-    const lagging = voters.filter((id) => !partition.isr.includes(id))
+    const lagging = synchronous.filter((id) => !partition.isr.includes(id))
     if (lagging.length > 0)
       return `waits for replicas that are out of sync: ${lagging.join(', ')}; start or drain their brokers`
     const limits = isCoordinatorTopic(topic.name) ? undefined : this.#context.replicasMax
@@ -214,7 +214,7 @@ class Step {
       (id) => !partition.replicas.includes(id) && (this.#loads.get(id) ?? 0) < replicaLimit(limits, id),
     )
     // All new replicas are added at once: two replicas need both for a write, so stopping at two would make the topic less available.
-    return voters.length + free.length >= replicationFactor
+    return synchronous.length + free.length >= replicationFactor
       ? free
       : 'needs more brokers that are up, not cordoned, and neither out of disk space nor at their limit of replicas'
   }

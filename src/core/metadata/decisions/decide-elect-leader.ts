@@ -92,8 +92,9 @@ function wouldLoseLeadership(
   preferred: NodeId,
   { partition, health }: { readonly partition: PartitionImage; readonly health: BrokerHealth },
 ): boolean {
-  const isCutOffFrom = (voter: NodeId): boolean =>
-    health.bothReportUnreachable(preferred, voter) && !health.bothReportUnreachable(partition.leader!, voter)
+  const isCutOffFrom = (replica: NodeId): boolean =>
+    health.bothReportUnreachable(preferred, replica) &&
+    !health.bothReportUnreachable(partition.leader!, replica)
   return health.isDiskFull(preferred) || nonObserverReplicas(partition).some(isCutOffFrom)
 }
 

@@ -74,12 +74,12 @@ function leaderHandoverRecord(context: DecisionContext, handover: HandoverContex
   const { partition } = target
   const { leader, isr } = partition
   if (leader === null) return null
-  const voters = nonObserverReplicas(partition)
+  const synchronous = nonObserverReplicas(partition)
   const isFull = health.isDiskFull(leader)
-  const lost = voters.filter((brokerId) => health.bothReportUnreachable(leader, brokerId))
+  const lost = synchronous.filter((brokerId) => health.bothReportUnreachable(leader, brokerId))
   if (!isFull && lost.length === 0) return null
   const brokers = brokerEligibility(context.image)
-  const alive = voters.filter(brokers.mayLead)
+  const alive = synchronous.filter(brokers.mayLead)
   const minIsr = minIsrOf(partition)
   const usable = alive.filter((brokerId) => !health.isDiskFull(brokerId) && !lost.includes(brokerId))
   if (!isFull && usable.length >= minIsr) return null

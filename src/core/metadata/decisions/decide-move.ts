@@ -15,7 +15,7 @@ import {
   maybeCompleteReassignment,
   sameOrder,
 } from '../partition-change.ts'
-import { type MovedPartition, placeOnTargets, settledVoters } from '../placement/move-placement.ts'
+import { type MovedPartition, placeOnTargets, settledSynchronous } from '../placement/move-placement.ts'
 import { combinedReplicas } from '../reassignment.ts'
 import { hasVote } from '../vote-changes.ts'
 import { RECORDS_PER_STEP_MAX } from './decide-adjust-replicas.ts'
@@ -71,12 +71,12 @@ export function decideMoveStep(
   return { records, response, ...(voterChange && { voterChange }) }
 }
 
-function isMoved({ partition, voters }: MovedPartition): boolean {
+function isMoved({ partition, synchronous }: MovedPartition): boolean {
   return (
     partition.reassignment === null &&
-    partition.leader === voters[0] &&
-    partition.isr.length === voters.length &&
-    sameOrder(nonObserverReplicas(partition), voters)
+    partition.leader === synchronous[0] &&
+    partition.isr.length === synchronous.length &&
+    sameOrder(nonObserverReplicas(partition), synchronous)
   )
 }
 
@@ -100,14 +100,14 @@ function addTargets(
     if (image.brokers.get(brokerId)!.cordoned !== cordoned)
       records.push({ type: 'broker-cordon-changed', brokerId, cordoned, cause })
   }
-  for (const { topic, partition, voters, observers: observing } of plan) {
-    const added = voters.filter((id) => !settledVoters(partition).includes(id))
+  for (const { topic, partition, synchronous, observers: observing } of plan) {
+    const added = synchronous.filter((id) => !settledSynchronous(partition).includes(id))
     if (added.length === 0 && observing.every((id) => partition.replicas.includes(id))) continue
     // An observer that becomes synchronous counts as added, so that min.insync.replicas does not wait for it.
     const original = (partition.reassignment?.original ?? partition.replicas).filter(
       (id) => !added.includes(id),
     )
-    const target = combinedReplicas([...voters, ...observing], partition.replicas)
+    const target = combinedReplicas([...synchronous, ...observing], partition.replicas)
     const observers = [...partition.observers.filter((id) => formers.includes(id)), ...observing]
     const replicas = combinedReplicas(original, target)
     const state = { ...partition, replicas, observers, reassignment: { original, target } }
@@ -126,21 +126,24 @@ function switchPartitions(
   const cause = causeOf(context, 'operator', CAUSE_DETAIL)
   const ready = left.filter((moved) => whyPartitionWaits(moved, facts) === null)
   if (ready.length === 0) return { stage: 'partitions', waitingFor: whyPartitionWaits(left[0]!, facts)! }
-  const records = ready.slice(0, RECORDS_PER_STEP_MAX).map(({ topic, partition, voters, ...moved }) => {
+  const records = ready.slice(0, RECORDS_PER_STEP_MAX).map(({ topic, partition, synchronous, ...moved }) => {
     const observers = [...moved.observers, ...partition.replicas.filter((id) => formers.includes(id))]
-    const roles = { replicas: [...voters, ...observers], observers, reassignment: null }
-    const state = { ...roles, leader: voters[0]!, isr: voters, elr: [], lastKnownElr: [] }
+    const roles = { replicas: [...synchronous, ...observers], observers, reassignment: null }
+    const state = { ...roles, leader: synchronous[0]!, isr: synchronous, elr: [], lastKnownElr: [] }
     return changeRecordIfDifferent({ topic, partition, cause }, state)!
   })
   return { stage: 'partitions', records }
 }
 
-function whyPartitionWaits({ topic, partition, voters }: MovedPartition, facts: MoveFacts): string | null {
+function whyPartitionWaits(
+  { topic, partition, synchronous }: MovedPartition,
+  facts: MoveFacts,
+): string | null {
   const name = `${topic.name}/${partition.partition}`
-  const lagging = voters.find((id) => !partition.isr.includes(id))
+  const lagging = synchronous.find((id) => !partition.isr.includes(id))
   if (lagging !== undefined) return `Node ${lagging} is not in sync with ${name} yet.`
   const log = { topicId: topic.topicId, partition: partition.partition }
-  const damaged = voters.find((id) => !facts.isKnownIntact(id, log))
+  const damaged = synchronous.find((id) => !facts.isKnownIntact(id, log))
   return damaged === undefined
     ? null
     : `The log of ${name} on node ${damaged} is damaged. "vltava cluster health" shows its repair.`

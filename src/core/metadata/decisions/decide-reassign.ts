@@ -214,13 +214,15 @@ function invalidAssignmentReason(
   }
   const minIsr = minIsrOf(topic, partition)
   const { observers } = partition
-  const voters = nonObserverReplicas({ replicas, observers }).length
+  const synchronous = nonObserverReplicas({ replicas, observers }).length
   // The built-in min.insync.replicas follows the replication factor down, or no cluster could shrink to one broker.
   const isShrinking =
     explicitMinIsr(topic) === null && dropsOnlyCordonedReplicas(context.image, partition.replicas, replicas)
-  if (voters < (isShrinking ? 1 : minIsr)) {
+  if (synchronous < (isShrinking ? 1 : minIsr)) {
     const which =
-      voters === replicas.length ? 'replicas' : `replicas that are not observers [${observers.join(', ')}]`
+      synchronous === replicas.length
+        ? 'replicas'
+        : `replicas that are not observers [${observers.join(', ')}]`
     return `${shown} has fewer ${which} than min.insync.replicas asks for, which is ${minIsr}.`
   }
   for (const brokerId of replicas) {

@@ -1,4 +1,5 @@
-// Promotes an observer (an asynchronous replica, never in the ISR) to a voter (a regular replica), or demotes a voter.
+// Promotes an observer (an asynchronous replica, never in the ISR) to a synchronous replica, or demotes one.
+// The wire and the messages call the synchronous role `voter`, which has nothing to do with the voters of the controller quorum.
 
 import { VltavaError } from '../../../model/errors.ts'
 import type { NodeId, PartitionIndex } from '../../../model/ids.ts'

@@ -239,7 +239,7 @@ function chooseReplica(
     return refusal(target, `broker ${wanted} ${problem}.`)
   }
   const candidates = logs.filter(canLead)
-  if (candidates.every(({ isObserver }) => isObserver)) return refusal(target, noVoterProblem(logs))
+  if (candidates.every(({ isObserver }) => isObserver)) return refusal(target, onlyObserversProblem(logs))
   // A broker that runs may have the most, so the choice is never a guess.
   const unknown = logs.find(
     ({ state }) =>
@@ -253,7 +253,7 @@ function chooseReplica(
   return refusal(target, `broker ${unknown.brokerId} ${problem}, or name the replica to elect.`)
 }
 
-function noVoterProblem(logs: readonly ReplicaLog[]): string {
+function onlyObserversProblem(logs: readonly ReplicaLog[]): string {
   const observers = logs.filter(canLead).map(({ brokerId }) => brokerId)
   if (observers.length > 0)
     return `none of its replicas that vote is alive; start one first, or name one of the observers [${observers.join(', ')}], which lag behind.`

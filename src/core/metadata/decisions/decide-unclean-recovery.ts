@@ -105,7 +105,7 @@ function longestInElr(
 /**
  * A replica outside the ELR may still have the batch that recovery cut from the ELR's logs. It wins only if its log continues the
  * best of those: a later last epoch alone can belong to records that were never committed, in place of some that were. An
- * observer would become a voter, so it must also know that the missing records were committed.
+ * observer would become a synchronous replica, so it must also know that the missing records were committed.
  */
 function longerReplica(
   partition: PartitionImage,
@@ -134,11 +134,11 @@ function longerReplica(
  * over an unknown one of the last known ELR: after a lost disk or a recovery of the cluster, that is the only copy.
  */
 function chooseUncleanLeader(partition: PartitionImage, logs: readonly ReplicaLog[]): NodeId | undefined {
-  const voters = logs.filter((replica) => canLead(replica) && !replica.isObserver)
-  if (voters.length === 0) return undefined
+  const synchronous = logs.filter((replica) => canLead(replica) && !replica.isObserver)
+  if (synchronous.length === 0) return undefined
   const best = mostRecentLog(logs.filter(isReported), partition)
   if (best !== undefined && lastEpochOf(best.log) >= 0) return best.brokerId
-  const unknown = voters.filter(({ log }) => log === null).map(({ brokerId }) => brokerId)
+  const unknown = synchronous.filter(({ log }) => log === null).map(({ brokerId }) => brokerId)
   const { replicas, elr, droppedTails: tails, lastKnownElr } = partition
   return (
     electableReplicaWithLongestLog({ replicas, elr, tails, mayLead: (id) => unknown.includes(id) }) ??

@@ -202,10 +202,10 @@ function place(
   const { image, replicaCounts } = context
   const brokerCount = Math.max(1, [...image.brokers.values()].filter(mayTakeReplicas).length)
   const replicasCount = Math.min(brokerCount, part.replicationFactor + part.observerCount)
-  const voterCount = Math.min(brokerCount, part.replicationFactor)
+  const synchronousCount = Math.min(brokerCount, part.replicationFactor)
   const replicationFactor = checkedReplicationFactor(context, {
-    replicationFactor: voterCount,
-    observersCount: replicasCount - voterCount,
+    replicationFactor: synchronousCount,
+    observersCount: replicasCount - synchronousCount,
   })
   const placed = placeNewPartitions(context, {
     totalPartitionsCount: part.partitions.length,

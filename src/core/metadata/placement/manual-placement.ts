@@ -32,11 +32,11 @@ export function checkedAssignments(
       )
     }
   }
-  return assignments.map((replicas) => withActiveVoters(image, replicas, expected.replicationFactor))
+  return assignments.map((replicas) => withActiveSynchronous(image, replicas, expected.replicationFactor))
 }
 
 /** If enough of the brokers are active to fill the replication factor, the inactive ones become the observers. */
-function withActiveVoters(
+function withActiveSynchronous(
   { brokers }: ClusterImage,
   replicas: readonly NodeId[],
   replicationFactor: number,
@@ -61,8 +61,8 @@ function invalidAssignmentReason(
     if (broker.isStandby) return `names broker ${brokerId}, which is a standby`
     if (!mayTakeReplicas(broker)) return `names broker ${brokerId}, which is cordoned. Uncordon it first`
   }
-  const voters = replicas.slice(0, expected.replicationFactor)
-  return voters.some((brokerId) => isBrokerActive(brokers.get(brokerId)))
+  const synchronous = replicas.slice(0, expected.replicationFactor)
+  return synchronous.some((brokerId) => isBrokerActive(brokers.get(brokerId)))
     ? null
     : 'needs a broker that is alive, to lead'
 }

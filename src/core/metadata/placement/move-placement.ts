@@ -20,7 +20,7 @@ export interface MoveInput extends LimitedCluster {
 
 export interface MovedPartition extends TopicAndPartitionImage {
   /** The synchronous replicas after the move, the preferred leader first. */
-  readonly voters: readonly NodeId[]
+  readonly synchronous: readonly NodeId[]
   readonly observers: readonly NodeId[]
 }
 
@@ -54,7 +54,7 @@ export function placeOnTargets(input: MoveInput): readonly MovedPartition[] {
 }
 
 /** The synchronous replicas that the partition has once its reassignment, if any, has ended. */
-export function settledVoters({ reassignment, replicas, observers }: PartitionImage): readonly NodeId[] {
+export function settledSynchronous({ reassignment, replicas, observers }: PartitionImage): readonly NodeId[] {
   return nonObserverReplicas({ replicas: reassignment?.target ?? replicas, observers })
 }
 
@@ -63,10 +63,11 @@ function factorAfterMove(
   { image, targets, internalFactors, isFirstStep }: Placement,
   { topic, partition }: TopicAndPartitionImage,
 ): number {
-  const voters = settledVoters(partition)
-  const onTargets = voters.filter((id) => targets.includes(id)).length
+  const synchronous = settledSynchronous(partition)
+  const onTargets = synchronous.filter((id) => targets.includes(id)).length
   const isRequested = (topic.replication?.requested ?? null) !== null
-  const current = isFirstStep && !isRequested ? voters.length : Math.max(onTargets, voters.length - onTargets)
+  const current =
+    isFirstStep && !isRequested ? synchronous.length : Math.max(onTargets, synchronous.length - onTargets)
   const minIsr = explicitMinIsr(topic) ?? 1
   if (targets.length < Math.min(minIsr, current))
     throw new VltavaError(
@@ -90,11 +91,11 @@ function place(placement: Placement, { topic, partition, factor }: SizedPartitio
     const chosen = { ...partition, replicas, observers: [], reassignment: null }
     return withMoreReplicas({ image, topology, partition: chosen, replicationFactor, candidates, loads })
   }
-  const kept = settledVoters(partition).filter((id) => targets.includes(id))
+  const kept = settledSynchronous(partition).filter((id) => targets.includes(id))
   // If a move is reversed, the observers are the replicas that the partition had before it.
   const [preferred, further] = isFirstStep ? [free, observing] : [observing, free]
-  const voters = grow(grow(kept, preferred, factor), further, factor)
-  if (voters.length < factor) {
+  const synchronous = grow(grow(kept, preferred, factor), further, factor)
+  if (synchronous.length < factor) {
     const full = others.find((id) => !free.includes(id))!
     throw new VltavaError(
       'INVALID_REQUEST',
@@ -102,10 +103,10 @@ function place(placement: Placement, { topic, partition, factor }: SizedPartitio
         `of ${replicaLimit(limits, full)} replicas. Delete topics, move to more nodes, or give the node more memory.`,
     )
   }
-  const existing = [...voters, ...observing.filter((id) => !voters.includes(id))]
+  const existing = [...synchronous, ...observing.filter((id) => !synchronous.includes(id))]
   const all = isFirstStep ? grow(existing, free, factor + partition.observers.length) : existing
   for (const id of all) if (free.includes(id)) loads.set(id, (loads.get(id) ?? 0) + 1)
-  return { topic, partition, voters, observers: all.slice(voters.length) }
+  return { topic, partition, synchronous, observers: all.slice(synchronous.length) }
 }
 
 /** A partition keeps its preferred leader if that is a target, and it gains no replica. */
@@ -115,18 +116,20 @@ function withEvenLeaders(placed: readonly MovedPartition[]): readonly MovedParti
   const count = ({ topic }: MovedPartition, id: NodeId): void => {
     for (const key of [id, `${topic.topicId}/${id}`]) leaderCounts.set(key, countOf(key) + 1)
   }
-  const keepsLeader = ({ partition, voters }: MovedPartition): boolean => {
-    const before = settledVoters(partition)
-    return before[0] === voters[0] && voters.every((id) => before.includes(id))
+  const keepsLeader = ({ partition, synchronous }: MovedPartition): boolean => {
+    const before = settledSynchronous(partition)
+    return before[0] === synchronous[0] && synchronous.every((id) => before.includes(id))
   }
-  for (const moved of placed) if (keepsLeader(moved)) count(moved, moved.voters[0]!)
+  for (const moved of placed) if (keepsLeader(moved)) count(moved, moved.synchronous[0]!)
   return placed.map((moved) => {
     if (keepsLeader(moved)) return moved
     const inTopic = (id: NodeId): number => countOf(`${moved.topic.topicId}/${id}`)
-    const leader = moved.voters.toSorted((a, b) => countOf(a) - countOf(b) || inTopic(a) - inTopic(b))[0]!
+    const leader = moved.synchronous.toSorted(
+      (a, b) => countOf(a) - countOf(b) || inTopic(a) - inTopic(b),
+    )[0]!
     count(moved, leader)
     // Rotating keeps the order of the followers different, and with it the successors of a leader that fails.
-    const at = moved.voters.indexOf(leader)
-    return { ...moved, voters: [...moved.voters.slice(at), ...moved.voters.slice(0, at)] }
+    const at = moved.synchronous.indexOf(leader)
+    return { ...moved, synchronous: [...moved.synchronous.slice(at), ...moved.synchronous.slice(0, at)] }
   })
 }

@@ -33,7 +33,7 @@ interface Brokers {
 }
 
 /**
- * The replicas of each new partition: the preferred leader, which may be a fenced broker, the other voters, and the observers.
+ * The replicas of each new partition: the preferred leader, which may be a fenced broker, the other synchronous replicas, and the observers.
  * If the brokers cannot host them all, the result exceeds a limit, and `checkReplicasPerBrokerLimit` refuses it.
  */
 export function placeNewPartitions(
@@ -82,7 +82,7 @@ function fitsLimits({ free }: Brokers, placed: Assignments): boolean {
   return placed.flat().every((id) => add(left, id, -1) >= 0)
 }
 
-/** Whether a broker that is down would spread the voters, or all replicas, of some partition better. */
+/** Whether a broker that is down would spread the synchronous replicas, or all replicas, of some partition better. */
 function gainsFromInactive(
   { topology, ids, active }: Brokers,
   placed: Assignments,
@@ -108,7 +108,7 @@ function placeOneByOne(
 ): Assignments {
   const left = new Map(free)
   const leaderCounts = new Map<NodeId, number>()
-  const activeVotersMin = Math.min(minIsr, replicationFactor, active.size)
+  const activeSynchronousMin = Math.min(minIsr, replicationFactor, active.size)
   const compare = (a: NodeId, b: NodeId): number =>
     Number(active.has(b)) - Number(active.has(a)) || loads.get(a)! - loads.get(b)!
   const placed: (readonly NodeId[])[] = []
@@ -116,7 +116,7 @@ function placeOneByOne(
     const rotation = rotated(ids, (begin + partition) % ids.length)
     const replicas: NodeId[] = []
     while (replicas.length < replicasCount) {
-      const activeMissing = activeVotersMin - replicas.filter((id) => active.has(id)).length
+      const activeMissing = activeSynchronousMin - replicas.filter((id) => active.has(id)).length
       const mustBeActive = activeMissing > 0 && activeMissing >= replicationFactor - replicas.length
       const allowed = rotation.filter((id) => !replicas.includes(id) && (!mustBeActive || active.has(id)))
       const belowLimit = allowed.filter((id) => left.get(id)! > 0)

@@ -18,8 +18,8 @@ export interface Resize {
 /** Appends the new replicas, so that the preferred leader stays. */
 export function withMoreReplicas(resize: Resize): readonly NodeId[] {
   const { partition } = resize
-  const voters = nonObserverReplicas(partition)
-  return [...partition.replicas, ...extend(voters, resize).slice(voters.length)]
+  const synchronous = nonObserverReplicas(partition)
+  return [...partition.replicas, ...extend(synchronous, resize).slice(synchronous.length)]
 }
 
 /** Keeps the leader, so that no election is needed, unless its broker is cordoned or is no candidate. */

@@ -126,8 +126,8 @@ function moved(start: ClusterImage, targets: readonly number[]): ClusterImage {
 function layoutOf(image: ClusterImage): string[] {
   return [...partitionsOf(image)].map(({ partition: { leader, replicas, observers } }) => {
     expect(leader).toBe(replicas[0])
-    const voters = replicas.filter((id) => !observers.includes(id)).join(',')
-    return observers.length === 0 ? voters : `${voters} o${observers.join(',')}`
+    const synchronous = replicas.filter((id) => !observers.includes(id)).join(',')
+    return observers.length === 0 ? synchronous : `${synchronous} o${observers.join(',')}`
   })
 }
 

@@ -99,12 +99,12 @@ describe('a move of a partition with observers', () => {
     expect(partition(image).observers).toEqual([])
   })
 
-  it('an observer that is to lead the list -> the first voter leads', () => {
+  it('an observer that is to lead the list -> the first synchronous replica leads', () => {
     const image = inSync(move(observed([3]), [3, 4, 5]), [1, 2, 4, 5])
     expect(shown(image)).toBe('3,4,5: leader 4 isr 4,5 epochs 2/2')
   })
 
-  it('a new replica is a voter and is waited for', () => {
+  it('a new replica is a synchronous replica and is waited for', () => {
     expect(shown(inSync(move(observed([3]), [1, 3, 4, 5]), [1, 2, 4]))).toBe(
       '1,2,3,4,5 moving: leader 1 isr 1,2,4 epochs 1/2',
     )
@@ -116,7 +116,7 @@ describe('a move of a partition with observers', () => {
     expect(partition(image).observers).toEqual([3])
   })
 
-  it('observers and too few voters -> refused', () => {
+  it('observers and too few synchronous replicas -> refused', () => {
     expect(decide(observed([2, 3]), [2, 3]).response.partitions[0]!.error).toEqual({
       code: 'INVALID_REPLICA_ASSIGNMENT',
       detail: `${NAME}/0: [2, 3] has fewer replicas that are not observers [2, 3] than min.insync.replicas asks for, which is 1.`,

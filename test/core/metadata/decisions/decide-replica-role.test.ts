@@ -85,12 +85,17 @@ const OBSERVED = { replicas: [1, 2, 3], observers: [3] }
 describe('promote an observer', () => {
   it.each<[string, ClusterImage, number, string]>([
     [
-      'a voter from now on, outside of the ISR',
+      'a synchronous replica from now on, outside of the ISR',
       of(OBSERVED),
       3,
       'leader 1 isr 1,2 epochs 0/1 observers none',
     ],
-    ['a voter already: nothing changes', of(OBSERVED), 2, 'leader 1 isr 1,2 epochs 0/0 observers 3'],
+    [
+      'a synchronous replica already: nothing changes',
+      of(OBSERVED),
+      2,
+      'leader 1 isr 1,2 epochs 0/0 observers 3',
+    ],
     [
       'with it more members are needed: no replica is eligible any more',
       fenced(of(OBSERVED, { 'min.insync.replicas': '3' }), 2),
@@ -120,7 +125,7 @@ describe('promote an observer', () => {
   })
 })
 
-describe('demote a voter', () => {
+describe('demote a synchronous replica', () => {
   it.each<[string, ClusterImage, number, string]>([
     ['it leaves the ISR', of(THREE), 2, 'leader 1 isr 1,3 epochs 0/1 observers 2'],
     ['it was not in the ISR', of({ ...THREE, isr: [1, 3] }), 2, 'leader 1 isr 1,3 epochs 0/1 observers 2'],
@@ -141,7 +146,7 @@ describe('demote a voter', () => {
         'Wait until more replicas are in sync, promote another observer, or lower min.insync.replicas.',
     ],
     [
-      'the ISR size that min.insync.replicas asks for must not fall with the number of voters',
+      'the ISR size that min.insync.replicas asks for must not fall with the number of synchronous replicas',
       of({ replicas: [1, 2] }),
       2,
       'POLICY_VIOLATION: Without broker 2 the ISR of t/0 would be [1], and min.insync.replicas asks for 2 members. ' +
@@ -158,7 +163,7 @@ describe('demote a voter', () => {
     expect(outcome(image, brokerId, 'observer')).toBe(expected)
   })
 
-  it('while its replicas move -> refused: the end of the move depends on who is a voter', () => {
+  it('while its replicas move -> refused: the end of the move depends on who is a synchronous replica', () => {
     const moving = decided(
       of(OBSERVED),
       decideReassign(contextOf(of(OBSERVED)), [
@@ -250,7 +255,7 @@ describe('an observer', () => {
     expect(shown(partition(unfenced(fenced(image, 3), 3)))).toBe(shown(partition(image)))
   })
 
-  it('is elected only by an order that names it, as possible data loss, and is a voter then', () => {
+  it('is elected only by an order that names it, as possible data loss, and is a synchronous replica then', () => {
     const image = fenced(of(OBSERVED), 1, 2)
     const electing = (replica: number | null) =>
       decideElectLeaders(contextOf(image), { topic: NAME, partitions: [0], election: 'unclean', replica })
@@ -272,7 +277,7 @@ describe('an observer', () => {
     })
   })
 
-  it('first in the list of replicas -> the next voter is the preferred one', () => {
+  it('first in the list of replicas -> the next synchronous replica is the preferred one', () => {
     const image = of({ replicas: [3, 2, 1], observers: [3], isr: [1, 2] })
     const next = decided(image, decidePreferredLeaders(contextOf(image), new BrokerHealth()))
     expect(partition(next).leader).toBe(2)

@@ -82,7 +82,7 @@ function problems(image: ClusterImage, replicasMax: Limits = new Map(), fullDisk
 }
 
 describe('new partitions', () => {
-  it('any racks, hosts and outages -> the best spread of the voters that leaves the partition writable', () => {
+  it('any racks, hosts and outages -> the best spread of the synchronous replicas that leaves the partition writable', () => {
     for (let seed = 0; seed < 600; seed++) {
       const random = seededRandom(seed)
       const image = randomBrokers(random, ['', '', 'down'])
@@ -104,9 +104,9 @@ describe('new partitions', () => {
         ...allowed.filter((some) => sharing(image, some) === least).map((some) => live(some).length),
       )
       for (const partition of partitionsIn(grown)) {
-        const voters = nonObserverReplicas(partition)
-        expect([sharing(image, voters), partition.isr.length], `seed ${seed}`).toEqual([least, liveMax])
-        expect(partition.isr).toEqual(live(voters))
+        const synchronous = nonObserverReplicas(partition)
+        expect([sharing(image, synchronous), partition.isr.length], `seed ${seed}`).toEqual([least, liveMax])
+        expect(partition.isr).toEqual(live(synchronous))
         expect(partition.isr).toContain(partition.leader)
         expect(new Set(partition.replicas).size).toBe(replicationFactor + observers)
       }
