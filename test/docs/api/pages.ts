@@ -56,7 +56,7 @@ export const PAGES: readonly Page[] = [
     title: 'Codecs',
     purpose: 'Encode values as JSON, text, bytes, MessagePack or a format of your own.',
     intro: `A codec converts the keys or values of [a typed topic](topic.md) to bytes and back. For a walkthrough, see ${guide('Serialization', 'serialization')}.`,
-    sources: /^src\/client\/typed\/(?:codec|\w+-codecs?|standard-schema)\.ts$/,
+    sources: /^src\/client\/typed\/codecs\/(?:codec|\w+-codecs?|standard-schema)\.ts$/,
     main: ['json', 'text', 'bytes', 'msgpack', 'Codec'],
   },
   {
@@ -64,7 +64,7 @@ export const PAGES: readonly Page[] = [
     title: 'Worker',
     purpose: 'Process each record in a consumer group, with concurrency, retries and dead letters.',
     intro: `[\`topic.consume()\`](topic.md#topicconsume) starts a worker, and takes [these options](#workeroptions). [\`topic.consumeBatches()\`](topic.md#topicconsumebatches) takes [these](#batchworkeroptions). For a walkthrough, see ${guide('Consuming', 'consuming')}.`,
-    sources: /^src\/client\/typed\/(?:worker|batch-)/,
+    sources: /^src\/client\/typed\/workers\/(?:worker|batch-)/,
     main: ['Worker', 'WorkerOptions'],
   },
   {
@@ -72,7 +72,7 @@ export const PAGES: readonly Page[] = [
     title: 'Queue worker',
     purpose: 'Process records as jobs, each with its own lock, retries and acknowledgement.',
     intro: `[\`topic.work()\`](topic.md#topicwork) starts a queue worker, and takes [these options](#queueworkeroptions). For a walkthrough, see ${guide('Queues', 'queues')}.`,
-    sources: /^src\/(?:client\/(?:typed\/queue-worker|typed\/job[-.]|queues\/)|model\/queues\/jobs\.)/,
+    sources: /^src\/(?:client\/(?:typed\/(?:\w+\/)?(?:queue-worker|job[-.])|queues\/)|model\/queues\/jobs\.)/,
     main: ['QueueWorker', 'QueueWorkerOptions'],
   },
   {

@@ -35,8 +35,7 @@ export interface CopiesOperatorOptions extends OperatorOptions {
 
 /**
  * Turns synchronous replicas into observers and back. The cluster may refuse a request, which is a valid outcome.
- * A replica stays synchronous while its
- * copy is needed because another is damaged.
+ * A replica stays synchronous while its copy is needed because another is damaged.
  */
 export async function changeRoles(options: CopiesOperatorOptions): Promise<void> {
   const { plan, random, onMark, onTrace, copies } = options
