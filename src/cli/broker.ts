@@ -1,3 +1,5 @@
+// `vltava broker list | drain | cordon | uncordon | unregister`: lists the brokers, and decommissions one. A cordoned broker gets no new
+// replicas. A drain cordons a broker and moves its replicas to the others.
 import { setTimeout as delay } from 'node:timers/promises'
 import type { Command } from 'commander'
 import type { BrokerListing, Drained } from '../client/admin/broker-admin.ts'

@@ -1,3 +1,4 @@
+// `vltava config describe | alter`: shows and changes the configs of a topic or a group, and the dynamic settings of brokers.
 import type { Command } from 'commander'
 import { printableLine } from '../base/printable.ts'
 import type { Admin } from '../client/admin/admin.ts'
@@ -118,7 +119,10 @@ function describeConfigs(admin: Admin, resource: ConfigResource): Promise<readon
     : admin.brokers.describeConfigs(resource.broker)
 }
 
-/** Replaces each typed "no limit". The broker's range for a config tells which number means it. */
+/**
+ * Replaces each value that the user typed as "no limit" by the number that means this for the config. The number depends on the config's
+ * range, which is fetched from a broker.
+ */
 export async function withStoredNoLimits<Change extends Pick<ConfigChange, 'set'>>(
   admin: Admin,
   resource: ConfigResource,
@@ -165,7 +169,7 @@ export function configRows(
   return [['NAME', 'VALUE', 'SET-BY', ...(isBroker ? ['DYNAMIC'] : [])], ...rows]
 }
 
-/** Converts units, and leaves "no limit" to `withStoredNoLimits`. */
+/** Parses --set and --delete, and converts units such as `7d` to plain numbers. A typed "no limit" is left to `withStoredNoLimits`. */
 export function parseConfigChange(
   options: Pick<AlterOptions, 'set' | 'delete'>,
   setFlag = '--set',
@@ -204,7 +208,7 @@ async function alter(options: AlterOptions, terminal: Terminal): Promise<number>
   return EXIT.done
 }
 
-/** An older controller takes the name of a topic default for a typing mistake. */
+/** A controller of an older release rejects the name of a cluster-wide topic default as unknown. This advises an upgrade instead. */
 function throwWithUpgradeHint(error: unknown): never {
   const name =
     error instanceof VltavaError ? /^Unknown setting of a node "([^"]+)"/.exec(error.message)?.[1] : undefined

@@ -1,3 +1,5 @@
+// `vltava consume` prints the records of topics. It reads them with plain consumers, as a member of a consumer group (--group), or as a
+// worker of a queue (--queue). This file checks the options, picks the reader, and formats the records.
 import type { Command } from 'commander'
 import { printable, printableLine } from '../base/printable.ts'
 import type { Client } from '../client/client.ts'
@@ -161,7 +163,7 @@ function parseIsolation(text = 'read_committed'): IsolationLevel {
   throw new UsageError(`--isolation must be ${ISOLATION_LEVELS.join(' or ')}, got ${JSON.stringify(text)}`)
 }
 
-/** Why each of these options does not fit a filter. */
+/** The options that cannot be combined with --key, each with the reason. */
 const NOT_WITH_KEYS = [
   ['group', '--group', 'its commits would skip the records of all other keys'],
   ['queue', '--queue', 'a queue delivers the records of all keys'],
@@ -217,7 +219,7 @@ function parseConsumeOptions(options: ConsumeOptions, terminal: Terminal): Parse
   }
 }
 
-/** Why each of these options does not fit a queue. */
+/** The options that cannot be combined with --queue, each with the reason. */
 const NOT_FOR_QUEUES = [
   ['group', '--group', 'a name is either a queue or a consumer group'],
   ['partition', '--partition', 'a queue delivers from all partitions'],
@@ -268,7 +270,8 @@ async function consume(
     const { group, failIfIncomplete = false } = options
     const waits = new TransactionWaits(client, parsed)
     const { incomplete } = waits
-    // Otherwise each topic waits by itself, so that one without a leader does not hold up the others.
+    // Only these cases wait for the open transactions of all topics first. Otherwise each topic waits by itself, so that a topic without a
+    // leader does not hold up the others.
     if (parsed.exitAtEnd && (failIfIncomplete || group !== undefined))
       await Promise.all(topics.map((topic) => waits.waitFor(topic)))
     if (incomplete[0] !== undefined && failIfIncomplete) throw incomplete[0]

@@ -1,4 +1,5 @@
-// The demo's consumer group: `vltava consume --group` child processes that print the offset of each record.
+// The consumer group of `vltava demo`: two `vltava consume --group` child processes that print the offset of each record. The demo kills
+// the one that reads, and this file checks from their output that the other took over without missing a record.
 import { type ChildProcess, spawn } from 'node:child_process'
 import { setTimeout as delay } from 'node:timers/promises'
 import type { GroupDescription } from '../client/admin/group-description.ts'

@@ -1,3 +1,4 @@
+// The script of `vltava demo` without an argument, which shows a failover on a local cluster of three brokers.
 import { setTimeout as delay } from 'node:timers/promises'
 import type { Client } from '../client/client.ts'
 import { VltavaError } from '../model/errors.ts'

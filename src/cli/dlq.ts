@@ -1,3 +1,5 @@
+// `vltava dlq list | replay | skip`. A dead letter, or letter for short, is a record that a group failed to process and wrote to a
+// dead-letter topic, with its source and its error. A letter is pending until it is replayed or skipped.
 import type { Command } from 'commander'
 import { printableLine } from '../base/printable.ts'
 import type { Client } from '../client/client.ts'
@@ -107,7 +109,7 @@ function parseLetter({ letter }: ReplayOptions): DeadLetterPosition | null {
   throw new UsageError(`--letter must be partition/offset, such as 0/17, got ${JSON.stringify(letter)}`)
 }
 
-/** Checks the address without the cluster, and returns the name of the dead-letter topic. */
+/** Returns the name of the dead-letter topic, which the user gives either directly or as --topic and --group. */
 function requireAddress(name: string | undefined, { topic, group }: SelectionOptions): string {
   if (name !== undefined) return name
   if (topic !== undefined && group !== undefined) return deadLetterTopicName(topic, group)
@@ -116,7 +118,10 @@ function requireAddress(name: string | undefined, { topic, group }: SelectionOpt
   )
 }
 
-/** Catches the name of a source topic in place of its dead-letter topic. All its records would be reported as no dead letters. */
+/**
+ * Returns which letters the user means. It throws if `name` is a source topic instead of its dead-letter topic, because every record of
+ * that topic would be listed as "not a dead letter".
+ */
 async function select(client: Client, name: string, { topic, group }: SelectionOptions): Promise<Selection> {
   const selection = { deadLetterTopic: name, topic, group }
   if (hasDeadLetterPrefix(name)) return selection
@@ -236,7 +241,7 @@ function letterRow(letter: DeadLetter, showsState: boolean): (string | number | 
   ]
 }
 
-/** Each part has its own limit, so that a long message cannot hide the cause. */
+/** The error's message and its cause are shortened separately, so that a long message cannot hide the cause. */
 function describeFailure({ error: { name, message, cause }, omitted }: DeadLetterInfo): string {
   const parts = [shorten([name, message].filter(Boolean).join(': '), ERROR_MAX_CHARACTERS)]
   if (cause !== null) parts.push(`caused by ${shorten(cause, CAUSE_MAX_CHARACTERS)}`)

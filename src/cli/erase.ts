@@ -1,3 +1,5 @@
+// `vltava erase` erases all records of a key in a topic with a key index. The erasure is a marker record in the log, and the brokers remove
+// the bytes of the earlier records from their disks later. `--status` reports which brokers may still have them.
 import type { Command } from 'commander'
 import type { ErasureStatus, PendingErasure } from '../client/keys/erasure-status.ts'
 import { bytes } from '../client/typed/codecs/codec.ts'
@@ -79,7 +81,7 @@ function describeStatus(
   const due = status.dueAtMs === null ? '' : `, and due by ${new Date(status.dueAtMs).toISOString()}`
   return [
     `${subject} is ${paint('pending')}${due}.`,
-    // Entries differ only in their topic, which ACLs may hide.
+    // Two entries can differ only in their topic. If ACLs hide the topics, the lines are equal, and are printed once.
     ...new Set(status.pending.map((one) => `  Broker ${one.brokerId} ${describePending(one)}.`)),
   ].join('\n')
 }

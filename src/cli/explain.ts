@@ -1,4 +1,5 @@
-// vltava explain <topic>/<partition>: shows every change of a partition with its cause.
+// `vltava explain <topic>/<partition>` shows every change of a partition's leader and ISR, with its cause. It reads them from the
+// controllers' metadata log.
 import type { Command } from 'commander'
 import { printableLine } from '../base/printable.ts'
 import type { TopicListing } from '../client/admin/admin.ts'

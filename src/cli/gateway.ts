@@ -1,4 +1,7 @@
-// vltava gateway: serves records, keys and streams over HTTP.
+// `vltava gateway` runs the HTTP server for records, keys and streams. This file turns the flags into its options, and stops it on a
+// signal.
+// Two limits protect the gateway. Live readers are the requests that wait for new records: long polls and event streams. Tokens are the
+// distinct credentials of the callers, for each of which the gateway keeps a client with its own connections to the brokers.
 import { type Command, Option } from 'commander'
 import type { Log } from '../base/log.ts'
 import { LIVE_READERS_DEFAULT } from '../http/common/budgets.ts'
@@ -23,10 +26,13 @@ import { parseChoice, parseDuration, parseOptionalInteger } from './terminal/tex
 
 const TOKENS_DEFAULT = 2_000
 
-/** A live reader takes about half of this, and a token with TLS connections a fifth. The rest is for the budgets and Node itself. */
+/**
+ * The memory that the default limits require for each live reader and each token. A live reader really takes about half of its amount, and
+ * a token with TLS connections a fifth. The rest is left for the gateway's memory budgets and for Node itself.
+ */
 const MEMORY_BYTES_PER = { liveReader: 40 * 1024, token: 2 * 1024 * 1024 } as const
 
-/** For writes, catch-up reads and idle connections, beside those of the live readers. */
+/** The connections that are allowed beyond those of the live readers. They serve writes and catch-up reads, or are idle. */
 const OTHER_CONNECTIONS_MAX = 2_048
 
 interface GatewayFlags extends CommonOptions {
@@ -181,7 +187,10 @@ function parseAddress(text: string, option: string): HostPort {
   )
 }
 
-/** By default, readers get half of the file descriptors, and tokens a quarter if each connects to four brokers. */
+/**
+ * The default limits follow from the memory and the file descriptors of the process. Live readers get half of the descriptors. Tokens get a
+ * quarter, assuming that each token's client connects to four brokers.
+ */
 function parseLimits({ maxLiveReaders, maxTokens }: GatewayFlags): GatewayOptions['limits'] {
   const { memoryMaxBytes, descriptorsMax } = nodeProcess()
   const least = (...counts: number[]): number => Math.floor(Math.min(...counts))
@@ -194,7 +203,10 @@ function parseLimits({ maxLiveReaders, maxTokens }: GatewayFlags): GatewayOption
   return { liveReaders, tokens, connections: liveReaders + least(OTHER_CONNECTIONS_MAX, descriptorsMax / 8) }
 }
 
-/** A broker needs no opt-in while it has no logins. A gateway does, because any request may bring a token (SEC-06). */
+/**
+ * Loads the HTTPS certificate; null means plain HTTP. Beyond loopback, plain HTTP always needs --allow-plaintext, because any request may
+ * carry a token (SEC-06). A broker, in contrast, needs no such flag while it has no authentication.
+ */
 async function openTls(flags: GatewayFlags, { host }: HostPort, log: Log): Promise<NodeTls | null> {
   const { httpsCert, httpsKey, allowPlaintext } = flags
   if (httpsCert !== undefined && httpsKey !== undefined) {

@@ -1,4 +1,5 @@
-// How rpk and kafka-consumer-groups spell the subcommands and options of `group`.
+// Lets `vltava group` accept the command lines of rpk and kafka-consumer-groups. A spelling is such a tool's name for an option or a
+// subcommand. Each is translated into Vltava's own options, ignored because it changes nothing, or refused with advice.
 import type { OptionValues } from 'commander'
 import { NO_PATTERNS } from './terminal/common-spellings.ts'
 import type { OwnOptions, Spellings, Translate } from './terminal/option-alias.ts'
@@ -18,7 +19,10 @@ export const GROUP_SPELLINGS: Spellings = {
   },
 }
 
-/** kafka-consumer-groups only previews a reset unless it gets --execute, so its spellings of the target do the same here. */
+/**
+ * Translates one of the options with which kafka-consumer-groups names the target of a reset, such as --to-earliest. That tool only
+ * previews a reset unless it gets --execute, so the translation adds --dry-run in that case.
+ */
 function kafkaTarget(flag: string, translate: (value: string) => OwnOptions | null, usage = ''): Translate {
   return (values, options) => {
     const own = values.length > 1 ? null : translate(values[0] ?? '')

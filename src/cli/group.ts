@@ -1,3 +1,5 @@
+// `vltava group list | describe | reset | delete`: shows consumer groups with their lag, and changes their committed offsets. A verdict
+// sums up the lag of a group or a partition; LAG_STATUS_HELP defines each.
 import type { Command } from 'commander'
 import { printableLine } from '../base/printable.ts'
 import type { GroupLagSummary } from '../client/admin/cluster-summary-admin.ts'
@@ -180,7 +182,7 @@ async function describe(name: string, options: CommonOptions, terminal: Terminal
   return EXIT.done
 }
 
-/** The configs that are set. They are only an addition, so a missing permission or an older broker is no error. */
+/** A table of the group's configs that are set. It only adds to the description, so a missing permission or an older broker is no error. */
 async function configsTable(groups: GroupAdmin, name: string): Promise<string> {
   const configs = await groups.describeConfigs(name, { timeoutMs: CONFIGS_TIMEOUT_MS }).catch(() => [])
   const rows = configs

@@ -1,4 +1,5 @@
-// What a cluster has, as far as the caller may see it.
+// The current state of a cluster, as far as the caller's ACLs let it be seen. `vltava apply` compares it with a file, and `vltava export`
+// writes it to one.
 import type { Permissions } from '../../client/admin/permissions.ts'
 import type { TopicSettingName } from '../../core/metadata/settings/topic-configs.ts'
 import type { Acl } from '../../model/acls.ts'
@@ -17,11 +18,14 @@ export interface ReplicaCounts {
 export interface ActualTopic {
   readonly name: string
   readonly partitions: number
-  /** The distinct counts of its partitions, the highest replication factor first. Reassignments can make them differ. A change of the factor counts as done. */
+  /**
+   * The distinct replica counts among the topic's partitions, the highest replication factor first. Reassignments can make the partitions
+   * differ. A change of the replication factor that is still in progress counts as done.
+   */
   readonly replicaCounts: readonly [ReplicaCounts, ...ReplicaCounts[]]
   /** The overrides, without defaults. Incomplete without the permission `describe-configs`. */
   readonly configs: Configs
-  /** Whether its owner is known to have chosen the replication factor. */
+  /** Whether the topic's owner is known to have chosen the replication factor, instead of getting the default. */
   readonly isReplicationChosen?: boolean
 }
 
@@ -49,7 +53,7 @@ export interface ActualState {
   readonly quotas: readonly Quota[] | Unreadable
   /** The names of the SCRAM users, whose quotas are never taken for those of a certificate subject. */
   readonly users: ReadonlySet<string>
-  /** If they are enforced, they cover the topics and groups of the cluster and of the file. */
+  /** The caller's permissions. If ACLs are enforced, they cover each topic and group that the cluster has or the file lists. */
   readonly permissions: Permissions
 }
 

@@ -1,3 +1,6 @@
+// `vltava apply` makes a cluster match a YAML or JSON file that lists topics, group configs, ACLs, quotas and broker settings. It reads the
+// file, fetches the cluster's state, plans the changes, shows them as a diff, and makes them. Whatever the file lacks is kept, unless the
+// user asks to prune it.
 import { createReadStream } from 'node:fs'
 import { addAbortSignal } from 'node:stream'
 import type { Command } from 'commander'
@@ -228,7 +231,10 @@ async function carryOut(
   return EXIT.done
 }
 
-/** A topic that somebody else created may differ from the file. Changing it needs a new diff, because it may have records. */
+/**
+ * Throws if a topic that somebody else created during the run differs from the file. That topic may have records already, so the user must
+ * see a new diff before it is changed.
+ */
 function requireSameTopics({ changes, problems }: Plan, topics: ReadonlySet<string>): void {
   if (
     problems.length > 0 ||

@@ -1,4 +1,5 @@
-// The planner's input and output. `vltava apply --json` prints changes and extras as they are here.
+// The options and the result of planning a `vltava apply`. To prune is to delete what the cluster has and the file lacks. `vltava apply
+// --json` prints the types `Change` and `Extra` as they are defined here.
 import type { Acl } from '../../model/acls.ts'
 import type { QuotaEntity } from '../../model/quotas.ts'
 import type { Problem } from './desired-state.ts'
@@ -16,7 +17,7 @@ export type PruneKind = (typeof PRUNE_KINDS)[number]
 
 export interface PlanOptions {
   readonly prune: readonly PruneKind[]
-  /** Topics to delete even if they are protected. */
+  /** Topics to delete by name. They may be workers' dead-letter or retry topics, which `--prune topics` never deletes. */
   readonly pruneTopics: readonly string[]
   readonly allowMassDelete: boolean
   /** An outdated file must not take away replicas that were added since. */
@@ -77,7 +78,9 @@ export type Change = { readonly warnings: readonly string[] } & (
   | {
       readonly action: 'add-acl' | 'remove-acl'
       readonly acl: Acl
-      /** The caller may be unable to change ACLs afterwards, so the remaining changes must be in the same request. */
+      /**
+       * Set if this change may take away the caller's permission to change ACLs. The remaining changes must then be in the same request.
+       */
       readonly mayLockOut?: true
     }
 )
@@ -96,7 +99,7 @@ export interface Plan {
   readonly changes: Change[]
   readonly extras: Extra[]
   readonly warnings: string[]
-  /** If there are any, no change may be made. */
+  /** The reasons to refuse the file. If there are any, no change may be made. */
   readonly problems: Problem[]
 }
 

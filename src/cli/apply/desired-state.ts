@@ -49,7 +49,7 @@ export interface Problem {
 /** `vltava export` writes these comments first and last, because YAML that is cut off between two lines is still valid. */
 export const EXPORT_HEADER = '# Written by vltava export.'
 export const EXPORT_FOOTER = '# End of vltava export.'
-/** Marks an export that ACLs cut short. It is a key, because JSON has no comments. */
+/** Marks an export that lacks what ACLs hid from its user. The mark is a key of the file, because JSON has no comments. */
 export const PARTIAL_EXPORT_KEY = 'x-partial'
 
 export function plainConfigs(configs: DesiredConfigs): Map<string, string> {

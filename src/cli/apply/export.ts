@@ -1,3 +1,4 @@
+// `vltava export` writes a cluster's topics, group configs, ACLs, quotas and broker settings as a file that `vltava apply` can read.
 import { chmod, realpath, rename, rm, stat, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import type { Command } from 'commander'

@@ -1,4 +1,5 @@
-// Reads a cluster's state with a number of requests that hardly depends on its size.
+// Reads a cluster's state for `vltava apply` and `vltava export`. The number of requests hardly depends on the cluster's size. A section
+// that the caller may not read is marked as `Unreadable`, instead of failing the command.
 
 import type { Admin } from '../../client/admin/admin.ts'
 import type { ConfigDescription } from '../../client/admin/config-calls.ts'
@@ -24,7 +25,9 @@ import {
 
 type Placement = Pick<PartitionView, 'replicas' | 'observers'>
 
-/** The listed topics and groups may not exist, but their permissions are needed. */
+/**
+ * `listedTopics` and `listedGroups` are the names in the file. The caller's permissions on them are fetched even if they do not exist yet.
+ */
 export async function fetchState(
   admin: Admin,
   listedTopics: readonly string[],
@@ -87,7 +90,7 @@ export async function fetchState(
   }
 }
 
-/** Undefined if no broker says, as for a caller who may not read their settings. */
+/** Whether the brokers have an object store. Undefined if that cannot be found out, as when the caller may not read their settings. */
 export async function fetchHasObjectStore(admin: Admin): Promise<boolean | undefined> {
   const broker = (await admin.surveys.metadata()).brokers.find(
     ({ fenced, isStandby }) => !fenced && !isStandby,
@@ -143,8 +146,10 @@ async function defaultsOfTopic(admin: Admin, topics: MetadataResponse['topics'])
 }
 
 /**
- * While a partition moves, it has its old and its new replicas. Moves start and end between any two requests, so the metadata is read
- * before and after the list of moves. A move that the list lacks shows in only one of the two, as the longer list of replicas.
+ * Returns a function that gives a partition's replicas without the extra ones of a reassignment in progress.
+ * While a partition moves, it has both its old and its new replicas. Moves can start and end between any two requests, so the metadata is
+ * read before and after the list of moves. A move that the list lacks shows in only one of the two readings, as the longer list of
+ * replicas, so the shorter list is taken.
  */
 function settledPlacements(
   moves: readonly OngoingReassignment[],

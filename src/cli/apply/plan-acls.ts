@@ -1,8 +1,9 @@
-// ACLs change in an order in which nobody ever has a permission that neither the old nor the new ACLs give:
+// Plans the ACL changes of `vltava apply`. They come in an order in which nobody ever has a permission that neither the old nor the new
+// ACLs give:
 // 1. Add deny ACLs, then allow ACLs.
 // 2. Remove allow ACLs, then deny ACLs.
-// A caller that prunes its own permission to change ACLs can send no further request. So that ACL is the last of the allow ACLs,
-// and goes in one request with the deny ACLs.
+// A caller that prunes its own permission to change ACLs can send no further request. So that ACL is the last of the allow ACLs, and goes
+// in one request with the deny ACLs.
 import type { Permissions } from '../../client/admin/permissions.ts'
 import { affectsClusterAlter } from '../../core/metadata/security/lock-out.ts'
 import { ACL_WILDCARD, type Acl, ANY_PRINCIPAL, aclKey } from '../../model/acls.ts'

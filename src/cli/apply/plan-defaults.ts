@@ -1,4 +1,5 @@
-// What a change of the cluster-wide topic defaults means for the records of existing topics.
+// The broker settings in an apply file include the cluster-wide defaults of topic configs, such as the retention. Changing a default
+// affects every topic that does not override it. This file finds the topics that would lose records, or get invalid configs, that way.
 import {
   configResolver,
   type ResolveConfigs,
@@ -19,7 +20,10 @@ export function defaultsAfter(actual: ActualState, changes: readonly Change[]): 
   return { 'all-brokers': withChanges(now, settings), node: actual.fallbackTopicDefaults }
 }
 
-/** Checks the topic rules, and adds the losses to the plan's change of broker settings. The changes of topics must be planned already. */
+/**
+ * Checks each existing topic against the new defaults. Invalid configs become problems of the plan, and losses of records become warnings
+ * on its change of broker settings. The changes of topics must be planned already.
+ */
 export function checkNewDefaults(plan: Plan, actual: ActualState): void {
   const change = plan.changes[0]
   if (change?.action !== 'alter-broker-settings') return

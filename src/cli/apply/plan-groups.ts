@@ -5,7 +5,10 @@ import type { Configs } from './actual-state.ts'
 import { diffValues, type Plan, type ValueChange } from './changes.ts'
 import { type DesiredGroup, plainConfigs } from './desired-state.ts'
 
-/** Plans only configs. The groups themselves, with their offsets, are neither created nor deleted. */
+/**
+ * Adds the changes of group and queue configs to the plan of `vltava apply`. The groups themselves, with their offsets, are neither created
+ * nor deleted.
+ */
 export function planGroups(
   plan: Plan,
   desired: readonly DesiredGroup[],
@@ -35,7 +38,10 @@ export function planGroups(
   }
 }
 
-/** An operator may have paused or pinned the queue since the file was written, or before it was exported. */
+/**
+ * The warning for a risky change of a queue's config, or null. An operator may have paused the queue or pinned its policy since the file
+ * was written, or before it was exported.
+ */
 function warningOf({ name, from, to }: ValueChange<string>): string | null {
   if (name === DEAD_LETTER_TOPIC_CONFIG && !to)
     return 'Records that fail for good may be discarded instead of becoming dead letters.'

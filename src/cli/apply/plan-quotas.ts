@@ -5,6 +5,9 @@ import { formatCount } from '../terminal/output.ts'
 import { diffValues, type Plan } from './changes.ts'
 import type { Located } from './desired-state.ts'
 
+/**
+ * Adds the changes of quotas to the plan of `vltava apply`. `users` are the names of the SCRAM users, which are never certificate subjects.
+ */
 export function planQuotas(
   plan: Plan,
   desired: readonly Located<Quota>[],
@@ -18,7 +21,7 @@ export function planQuotas(
       user === null || users.has(user) ? [] : [user],
     ),
   )
-  // As on the controller, a certificate subject means the stored entity with an equivalent spelling.
+  // One certificate subject can be spelled in several ways. Like the controller, use the spelling that already has quotas.
   const storedEntity = (entity: QuotaEntity): QuotaEntity =>
     (entity.user === null || users.has(entity.user) ? [] : subjects.spellingsOf(entity.user))
       .map((user) => ({ ...entity, user }))

@@ -1,3 +1,5 @@
+// Plans the topic changes of `vltava apply`: creations, added partitions, configs, replication factors and deletions. Permissions and
+// limits are checked here, so that a file that cannot be applied is refused before anything changes.
 import { operand } from '../../base/printable.ts'
 import { inheritedConfigs } from '../../core/metadata/settings/indexed-defaults.ts'
 import { addedPartitionsRefusal } from '../../core/metadata/settings/key-index-rules.ts'
@@ -69,7 +71,10 @@ function lookAlikeKey(name: string): string {
   return name.toLowerCase().replaceAll('_', '.')
 }
 
-/** Workers create these topics themselves, so files rarely list them, and they hold records that nobody has processed. */
+/**
+ * Whether this is a dead-letter or retry topic, which `--prune topics` keeps. Workers create these topics themselves, so files rarely list
+ * them, and they hold records that nobody has processed.
+ */
 export function isWorkerTopic(name: string): boolean {
   return hasWorkerTopicPrefix(name)
 }
@@ -78,7 +83,7 @@ class TopicPlanner {
   readonly #plan: Plan
   readonly #actual: ActualState
   readonly #options: PlanOptions
-  /** As they will be when topics change, which is after the broker settings. */
+  /** The cluster-wide topic defaults after the plan's change of broker settings, which is made before any topic changes. */
   readonly #defaults: TopicDefaults
   readonly #resolve: ResolveConfigs
   #newReplicasCount = 0
@@ -116,7 +121,7 @@ class TopicPlanner {
         `The cluster has no topic ${name}, but it has ${lookAlike}. Correct the name, or list both to have two topics.`,
       )
     this.requirePermission('create', topic)
-    // The next run needs it to compare the configs.
+    // The next run needs this permission to compare the configs.
     if (topic.configs.size > 0) this.requirePermission('describe-configs', topic)
     const partitions = topic.partitions?.value ?? 1
     const observers = topic.observers?.value ?? 0
@@ -295,6 +300,7 @@ class TopicPlanner {
     return false
   }
 
+  /** An addition to a refusal, for a caller who may not list reassignments and may therefore see too many replicas. */
   #doubt(): string {
     return this.#actual.permissions.cluster.includes('describe')
       ? ''

@@ -1,7 +1,7 @@
-// Compares a file with a cluster, and decides what to change in which order. It does no I/O.
+// The planner of `vltava apply`. It compares a file with a cluster, and decides what to change in which order. It does no I/O.
 //
-// Quotas follow topics, so that a new quota does not slow down the run itself. ACLs come last, because the permissions that the
-// other changes need are checked against the ACLs as they are now.
+// Quotas follow topics, so that a new quota does not slow down the run itself. ACLs come last, because the permissions that the other
+// changes need are checked against the ACLs as they are now.
 
 import type { AclOperation } from '../../model/acls.ts'
 import { THROTTLE_SETTINGS } from '../../model/reassignment-throttle.ts'
@@ -89,7 +89,10 @@ function planBrokerSettings(plan: Plan, desired: DesiredConfigs, actual: Configs
   for (const setting of kept) plan.extras.push({ kind: 'broker-settings', ...setting })
 }
 
-/** A file that was cut off, or that belongs to another cluster, is valid but lacks most of what exists. */
+/**
+ * Returns a refusal for each kind of which pruning would delete too much. A file that was cut off, or that belongs to another cluster, is
+ * valid but lacks most of what exists.
+ */
 function massDeletions(
   { changes }: Plan,
   desired: DesiredState,

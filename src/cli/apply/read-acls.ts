@@ -1,4 +1,5 @@
-// An entry of the section `acls` is one `vltava acl add`: an ACL for each combination of principal, host, resource and operation.
+// Reads the section `acls` of an apply file. Each entry is like one `vltava acl add`: it stands for an ACL for each combination of its
+// principals, hosts, resources and operations. A role, such as `producer`, stands for the operations that such a client needs.
 import {
   OPERATIONS_BY_CLIENT_ROLE,
   starredPrefix,

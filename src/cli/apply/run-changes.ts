@@ -1,4 +1,5 @@
-// Makes the changes of a plan. Each request is atomic and harmless to repeat, so a run may be interrupted, or overlap with another.
+// Makes the changes that `vltava apply` has planned. Each request is atomic and harmless to repeat, so a run may be interrupted, or overlap
+// with another run.
 import { unreachable } from '../../base/assert.ts'
 import { forEachConcurrently } from '../../base/async/for-each-concurrently.ts'
 import type { Admin } from '../../client/admin/admin.ts'
@@ -9,7 +10,7 @@ import type { Change, ValueChange } from './changes.ts'
 import { changeLines } from './diff-text.ts'
 import { configText } from './value-text.ts'
 
-/** Enough to hide the wait of each call for its change to reach all brokers. */
+/** Each call waits until its change has reached all brokers. Concurrent requests hide that wait. */
 const REQUESTS_AT_ONCE = 32
 
 /** A phase starts when the one before it is complete. Deletions wait for the other changes of topics, as they cannot be undone. */

@@ -10,7 +10,7 @@ const KIND_NAMES = { text: 'one value', null: 'no value', list: 'a list', map: '
 
 export type Fields<Key extends string> = { readonly [K in Key]?: YamlValue }
 
-/** Reads typed values from the tree. It collects problems instead of throwing, so that one run reports all of them. */
+/** Reads typed values from a parsed apply file. It collects problems instead of throwing, so that one run reports all of them. */
 export class ValueReader {
   readonly problems: Problem[] = []
 
@@ -37,7 +37,7 @@ export class ValueReader {
     )
   }
 
-  /** The known keys of a map. `meant` has the common mistakes that are no misspellings. */
+  /** Returns the known keys of a map, and reports the others. `meant` gives the advice for a common mistake that is not a misspelling. */
   fields<Key extends string>(
     entries: ReadonlyMap<string, YamlEntry>,
     keys: readonly Key[],

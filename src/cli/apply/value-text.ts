@@ -1,4 +1,5 @@
-// Writes values as people do. Units are used only where they are exact, so that reading the text gives the same value.
+// Formats configs and quotas with units, such as `7d` or `1GiB`. A unit is used only where it is exact, so that reading the text gives the
+// same value.
 import { configUnit } from '../../client/common/config-units.ts'
 import { isByteRate } from '../../model/quotas.ts'
 

@@ -24,7 +24,7 @@ import { defaultsAfter } from './plan-defaults.ts'
 import { aclDoubt, KEY_BY_RESOURCE, ROLES, roleOperations } from './read-acls.ts'
 import { configText, quotaText } from './value-text.ts'
 
-/** Characters that are invisible, or that the reader takes for damage. */
+/** Characters that are invisible, or that `vltava apply` would take for a sign of a wrong encoding. */
 const CHARACTERS_TO_ESCAPE = /[\u00a0\ufeff\ufffd-\uffff]/g
 const PARTIAL_NOTE = 'This export is partial. It has only what its user was allowed to see.'
 
@@ -133,7 +133,8 @@ function topicEntry(
     )
     configs.set(MIN_ISR, String(replicationFactor))
   }
-  // In a file, the number would become the owner's choice on the next cluster, and health would no longer report it there.
+  // A low replication factor that nobody chose is left out. Applying the file to another cluster would record it as the owner's choice, and
+  // the health check would no longer report it there.
   const isShort =
     isReplicationChosen === false &&
     replicationFactor <

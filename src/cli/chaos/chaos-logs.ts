@@ -1,4 +1,5 @@
-// Scans the node logs for errors. A correct node logs none when it or a peer is killed, paused or disconnected (JEP-4).
+// Scans the nodes' logs for errors after a chaos run. A correct node logs no error when it or a peer is killed, paused or disconnected
+// (JEP-4).
 import { existsSync, readFileSync } from 'node:fs'
 import type { LocalNode } from '../local/local-cluster.ts'
 

@@ -1,3 +1,5 @@
+// The checks of the replicas at the end of a chaos run: every replica must rejoin the ISR, and its segment files must equal those of the
+// others.
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { TopicDescription } from '../../client/admin/admin.ts'

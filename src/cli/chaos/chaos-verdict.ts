@@ -1,3 +1,4 @@
+// The result of a chaos run, as text, as JSON and as an exit code. The history is the record of all client operations.
 import type { CheckedHistory } from '../../core/history-checker/check-history.ts'
 import { NO_PAINT, type Paint } from '../terminal/colors.ts'
 import { formatCount, formatSeconds, plural } from '../terminal/output.ts'

@@ -1,3 +1,5 @@
+// `vltava cluster finalize` finishes a rolling upgrade. It raises the cluster's metadata version, so that the nodes use the formats of the
+// new release. After that, the cluster cannot be rolled back.
 import type { Command } from 'commander'
 import { VERSION } from '../../base/version.ts'
 import { METADATA_VERSION } from '../../model/metadata-format-changes.ts'

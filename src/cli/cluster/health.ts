@@ -46,7 +46,10 @@ const HEADLINES: Readonly<Record<ClusterHealthStatus, string>> = {
   unavailable: 'The cluster is unavailable, in whole or in part.',
 }
 
-/** These leave the status `healthy`, because the status says whether a node may be stopped, and rolling restarts wait for it. */
+/**
+ * The problems that make records unreadable. They leave the status `healthy`, because the status says whether a node may be stopped, and
+ * rolling restarts wait for it.
+ */
 const UNREADABLE_CODES: readonly ClusterProblem['code'][] = ['logs-damaged', 'history-lost']
 
 interface HealthOptions extends CommonOptions {
@@ -112,7 +115,7 @@ async function health(options: HealthOptions, terminal: Terminal): Promise<numbe
   return reportHealth(found, options, terminal)
 }
 
-/** Returns the exit code. */
+/** Prints the result of a health check, and returns the exit code. */
 export function reportHealth(found: ClusterHealth, options: CommonOptions, terminal: Terminal): number {
   if (options.json === true) printJson(terminal, found)
   else terminal.stdout.write(formatHealth(found, clusterArguments(options), terminal))

@@ -1,4 +1,6 @@
-// vltava cluster move-to: moves the replicas, leaders and votes to other nodes, and makes the former nodes standbys.
+// `vltava cluster move-to` moves a running cluster to other nodes, such as those of another region. The move has three stages: the replicas
+// and leaders move, the votes of the controller quorum move, and the former nodes, which are standbys by then, get their first points. The
+// admin client does the work, and this file prints its progress.
 import type { Command } from 'commander'
 import { printableLine } from '../../base/printable.ts'
 import type { Client } from '../../client/client.ts'
@@ -13,7 +15,7 @@ import { ProgressLine } from '../terminal/progress-line.ts'
 import { EXIT, printJson, printToStderr, type RunAction, type Terminal } from '../terminal/terminal.ts'
 import { parseNodeIds } from '../terminal/text-options.ts'
 
-/** How often a move that lasts prints where it is, also into a file or a pipe. */
+/** How often a long stage prints a line with its progress. Unlike the progress bar, these lines also go to a file or a pipe. */
 const REPORT_INTERVAL_MS = 5_000
 
 export function addMoveToCommand(cluster: Command, terminal: Terminal, run: RunAction): void {

@@ -1,4 +1,6 @@
-// The credentials with which vltava cluster recover asks the other nodes. Their addresses come from the stopped node's metadata.
+// Before `vltava cluster recover` recovers a stopped node, it asks the nodes that still run about their copies of the cluster. This file
+// turns the command's TLS and authentication options into the `Asker`, which holds what those connections need. The addresses of the nodes
+// come from the stopped node's metadata.
 import { ClientLogin } from '../../client/cluster/client-login.ts'
 import { resolveTls as resolveClientTls } from '../../client/common/tls-option.ts'
 import type { Environment } from '../../server/node-environment.ts'
@@ -8,7 +10,10 @@ import type { Terminal } from '../terminal/terminal.ts'
 import { resolveTls, type TlsOptions } from '../terminal/tls-options.ts'
 
 const LOGIN_TIMEOUT_MS = 3_000
-/** The CA of a local cluster in the current directory must not be trusted for the addresses of another cluster. */
+/**
+ * Passed to `resolveTls` in place of a bootstrap address. It matches no local cluster, because the CA of a local cluster in the current
+ * directory must not be trusted for the addresses of another cluster.
+ */
 const NO_LOCAL_ADDRESS = 'unknown'
 
 export async function resolveAsker(

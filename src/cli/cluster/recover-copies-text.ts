@@ -1,4 +1,6 @@
-// What vltava cluster recover says about the other copies of the cluster, and about the reasons to refuse the recovery.
+// Part of the output of `vltava cluster recover`. A recovery makes one node's data the cluster's data, so the command first compares that
+// copy with the copies on other nodes. This file words the comparisons, which warn if another node would keep more records, and the
+// objections, which are the reasons to refuse the recovery unless `--force` is given.
 import { utcText } from '../../base/utc-text.ts'
 import type { CopyComparison } from '../../core/metadata/recovery/compare-copies.ts'
 import type { RecoveryReport } from '../../server/recovery/recover-directory.ts'

@@ -1,10 +1,11 @@
-// What vltava cluster recover adds to its output on a standby.
+// What `vltava cluster recover` adds to its output when the recovered node is a standby. Such a recovery cuts every log back to the
+// standby's point, unless `--latest` is given. The texts say what that discards, and how to move back to the old nodes later.
 import { utcText } from '../../base/utc-text.ts'
 import type { NodeId } from '../../model/ids.ts'
 import type { StandbyRecovery } from '../../server/recovery/recover-directory.ts'
 import { plural, table } from '../terminal/output.ts'
 
-/** `--json` lists all. */
+/** The table of discarded offsets shows at most this many partitions. `--json` lists all of them. */
 const ROWS_MAX = 50
 
 export function standbyPlanText({ pointAtMs, losses, droppedTopics }: StandbyRecovery): string {
@@ -27,6 +28,7 @@ export function standbyPlanText({ pointAtMs, losses, droppedTopics }: StandbyRec
   ].join('\n')
 }
 
+/** The steps that lead from the recovered standby `nodeId` back to the cluster's former nodes. */
 export function wayBackSteps(
   nodeId: NodeId,
   { formerNodes, formerVoters, otherStandbys }: StandbyRecovery,

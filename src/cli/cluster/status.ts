@@ -80,7 +80,9 @@ function isUp(described: ClusterDescription | null, id: number): boolean {
   return registered?.fenced === false && (described?.reachableBrokers?.includes(id) ?? true)
 }
 
-/** Has the shape of a local cluster's status. The metadata has neither process ids nor Kafka addresses. */
+/**
+ * The status of a cluster that --bootstrap or --profile names. Process ids and Kafka addresses are null, because the metadata has neither.
+ */
 async function remoteStatus(options: CommonOptions, terminal: Terminal): Promise<ClusterStatus> {
   const described = await withClient(options, terminal, ({ admin }) => admin.describeCluster(), {
     warnsOfStaleMetadata: false,
@@ -103,7 +105,7 @@ async function remoteStatus(options: CommonOptions, terminal: Terminal): Promise
   }
 }
 
-/** A running broker that does not respond is reported as fenced. */
+/** The status of the local cluster. A running broker that does not respond is reported as fenced. */
 export async function clusterStatus(cluster: LocalCluster): Promise<ClusterStatus> {
   const running = cluster.runningNodes()
   const urls = running.map((node) => node.url)

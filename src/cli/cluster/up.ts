@@ -1,3 +1,5 @@
+// `vltava cluster up` starts a local cluster: several broker processes on this machine, with their data in one directory. It creates the
+// cluster if the directory has none, and otherwise starts the brokers that are down.
 import { statSync } from 'node:fs'
 import { setTimeout as delay } from 'node:timers/promises'
 import type { Command } from 'commander'
@@ -97,7 +99,7 @@ export function addUpCommand(cluster: Command, terminal: Terminal, run: RunActio
     )
 }
 
-/** As for `vltava serve`, the option overrides --set and the environment. */
+/** The Kafka port of the first broker. As in `vltava serve`, --kafka-port overrides --set and the environment. */
 function firstKafkaPort({ kafkaPort }: UpOptions, config: NodeConfig): number {
   const setting = config.named.has('kafka.listener.port') ? config.integers['kafka.listener.port'] : 0
   const option = kafkaPort === undefined ? 'kafka.listener.port' : '--kafka-port'
@@ -120,7 +122,8 @@ async function createOrLoadCluster(
     min: 1,
     max: PORT_MAX - 8,
   })
-  // This throws for a file that may not be looked at, because a new cluster would replace the secret of the old one.
+  // statSync throws if access to the file is denied. Taking the file for missing would create a new cluster, and replace the old one's
+  // secret.
   if (statSync(clusterFilePath(options.dataDir), { throwIfNoEntry: false }) === undefined) {
     const ports = Array.from({ length: brokers ?? 3 }, (_, i) => (basePort ?? 7101) + i)
     // Validate the addresses before creating any directory, so that the user can retry with other options.

@@ -1,4 +1,5 @@
-// Lists the names that completion offers, from the cluster that the command on the line would use. It only reads.
+// Fetches the names of topics, partitions, groups and queues for shell completion. It connects to the cluster that the half-typed command
+// would use, with that command's credentials, and changes nothing there.
 import { statSync } from 'node:fs'
 import type { Admin } from '../../client/admin/admin.ts'
 import { hasDeadLetterPrefix } from '../../client/dead-letters/dead-letter-names.ts'
@@ -10,7 +11,7 @@ import type { Terminal } from '../terminal/terminal.ts'
 import { UNKNOWN_TEXT } from './shell-words.ts'
 import type { NameKind } from './value-kinds.ts'
 
-/** Without a cluster, retries would only hold up the shell. An attempt in progress may take longer. */
+/** If no broker can be reached, retries would only hold up the shell. A connection attempt that has begun may take longer than this. */
 const BOOTSTRAP_TIMEOUT_MS = 100
 const PATH_VARIABLES: readonly string[] = [
   'VLTAVA_CA',
@@ -45,7 +46,10 @@ export async function clusterNames(
   }
 }
 
-/** Reading a terminal would take the user's keys, and reading a pipe would take the secret away from the command. */
+/**
+ * Whether the path is something other than a regular file. Completion must not read credentials from it: reading a terminal would swallow
+ * the user's keystrokes, and reading a pipe would take the secret away from the command.
+ */
 function isStream(path: string | undefined): boolean {
   return path !== undefined && statSync(expandHome(path), { throwIfNoEntry: false })?.isFile() === false
 }
@@ -62,7 +66,7 @@ async function listNames(admin: Admin, kind: NameKind, typed: string): Promise<r
       .filter(({ name }) => typed.startsWith(`${name}/`))
       .flatMap(({ name, partitions }) => partitions.map((_, index) => `${name}/${index}`))
   const names = topics.map(({ name }) => (kind === 'partition' ? `${name}/` : name))
-  // Any topic can hold dead letters, so the usual names only come first.
+  // Any topic can hold dead letters. So the topics with the usual prefix are preferred only while nothing has been typed.
   return kind === 'dead-letter-topic' && typed === '' && names.some(hasDeadLetterPrefix)
     ? names.filter(hasDeadLetterPrefix)
     : names

@@ -1,5 +1,6 @@
-// `vltava __complete`, the hidden entry point that the scripts of shell-scripts.ts call at each Tab. Users save those scripts in
-// files, so the arguments and the response must stay compatible with the scripts of earlier releases.
+// Shell completion. The scripts of shell-scripts.ts call the hidden command `vltava __complete` at each Tab, and this file answers with the
+// candidates for the word at the cursor. Users save those scripts in files, so the arguments and the response must stay compatible with the
+// scripts of earlier releases.
 //
 // Arguments: the shell, the command up to the cursor, and the rest of the command. Bash adds the text that it will replace, and COMP_TYPE.
 // Response: a line with a `Directive`, then a line for each candidate.
@@ -10,10 +11,13 @@ import type { Terminal } from '../terminal/terminal.ts'
 import { expectedAtCursor } from './cursor-position.ts'
 import { bashReplacement, SHELLS, splitLine } from './shell-words.ts'
 
-/** `prefixes` get no space after them. For `file` and `directory`, the shell finds the candidates. */
+/**
+ * Tells the script how to complete. After one of the `words` the shell adds a space, and after one of the `prefixes`, such as `orders/`, it
+ * does not. For `file` and `directory`, the shell finds the candidates itself.
+ */
 type Directive = 'words' | 'prefixes' | 'file' | 'directory'
 
-/** The shell does not respond to keys while it waits. */
+/** The time limit for fetching names from the cluster. It is short, because the shell does not respond to keys while it waits. */
 const LOOKUP_TIMEOUT_MS = 1_000
 /** Shells become slow with more candidates, and typing another character narrows them. */
 export const CANDIDATES_MAX = 5_000
@@ -32,7 +36,7 @@ export async function runCompletion(
   }
   // Errors are dropped: a message would garble the line, and the command reports the same error when it runs.
   const text = await completionResponse(args, entries, terminal, startDeadline).catch(() => '')
-  // The shell must never get half of a name. After the write, the deadline ends a process whose connections linger.
+  // The deadline is off during the write, so that the shell never gets half of a name. Then it starts again, in case connections linger.
   clearTimeout(deadline)
   terminal.stdout.write(text, startDeadline)
 }
@@ -74,12 +78,12 @@ export async function completionResponse(
   )
 }
 
-/** Leaves out names that a terminal cannot show as they are. */
+/** The sorted names that start with `typed`, without those that a terminal cannot show as they are. */
 export function selectCandidates(names: readonly string[], typed: string): readonly string[] {
   const matches = [...new Set(names)]
     .filter((name) => name.startsWith(typed) && printableLine(name) === name)
     .sort()
-  // The shell inserts what all candidates begin with. With the last one kept, that is what all matches begin with.
+  // The shell inserts the common prefix of the candidates. Keeping the last match makes that the common prefix of all matches.
   return matches.length > CANDIDATES_MAX
     ? [...matches.slice(0, CANDIDATES_MAX - 1), matches.at(-1)!]
     : matches

@@ -1,4 +1,5 @@
-// Finds out what a command expects at the cursor. Commander's own parser cannot do that, because it refuses an unfinished line.
+// For shell completion: finds out what a half-typed command expects at the cursor, such as a subcommand, a flag or the name of a topic. It
+// walks the Commander definitions of the commands. Commander's own parser cannot be used, because it refuses an unfinished line.
 import type { Command, Option } from 'commander'
 import { connectionOptionOf, parseProperties } from '../terminal/common-spellings.ts'
 import { argumentKind, optionKind, type ValueKind } from './value-kinds.ts'
@@ -6,10 +7,11 @@ import { argumentKind, optionKind, type ValueKind } from './value-kinds.ts'
 export interface Expected {
   /** The subcommands, flags or choices that may stand at the cursor. */
   readonly words: readonly string[]
+  /** What the value at the cursor names, such as a topic or a file; null if there is nothing to look up. */
   readonly kind: ValueKind | null
   /** The start of the word that is not part of the value, such as `--group=`. */
   readonly flagPrefix: string
-  /** Whether a value that begins with "-" would not be taken for an option. */
+  /** Whether a value that begins with "-" may be offered. It may not where the command would take it for an option. */
   readonly allowsDash: boolean
   /** The values of the options on the whole line, by Commander's attribute names. */
   readonly options: Readonly<Record<string, string>>
@@ -54,7 +56,7 @@ export function expectedAtCursor(program: Command, { before, current, after }: C
   if (command.commands.length > 0)
     return { ...nothing, words: argumentCount > 0 ? [] : command.commands.map((sub) => sub.name()) }
   const all = command.registeredArguments
-  // With the -t of kcat, an option gives the first argument.
+  // An option can stand in for the first argument, as kcat's -t does for the topic.
   const isFirstGiven = all[0] !== undefined && all[0].name().replace(/s$/, '') in options
   const argument =
     all[argumentCount + Number(isFirstGiven)] ?? (all.at(-1)?.variadic === true ? all.at(-1) : undefined)

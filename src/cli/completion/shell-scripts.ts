@@ -1,5 +1,6 @@
-// The scripts that `vltava completion` prints. They pass the line to complete.ts as text, and treat its response as text. Names come
-// from other users, so they must never reach `eval`, `compgen -W` or an unquoted expansion.
+// The shell completion scripts that `vltava completion` prints. At each Tab they pass the command line to `vltava __complete`
+// (complete.ts), and treat its response as plain text. The names of topics and groups come from other users, so they must never reach
+// `eval`, `compgen -W` or an unquoted expansion.
 import type { Shell } from './shell-words.ts'
 
 // The bash 3.2 of macOS has no compopt, so there every word without a candidate falls back to file names.

@@ -1,4 +1,5 @@
-// Splits an unfinished command line into the words that the shell would pass to the command. Nothing on the line is ever run.
+// For shell completion: splits an unfinished command line into the words that the shell would pass to the command, and quotes a completed
+// word for bash. Nothing on the line is ever run.
 
 export const SHELLS = ['bash', 'zsh', 'fish'] as const
 export type Shell = (typeof SHELLS)[number]
@@ -85,8 +86,8 @@ function expansionAt(text: string, quote: SplitLine['openQuote'], shell: Shell):
 }
 
 /**
- * What bash must put in place of `replaced`, the part of the last word that follows a character such as `:`, `=` or an open quote, so
- * that the word becomes `word`. Unlike zsh and fish, bash inserts a completion without quoting it.
+ * Returns the text with which bash completes the last word to `word`. Bash replaces only `replaced`, the part of the last word that follows
+ * a character such as `:`, `=` or an open quote. Unlike zsh and fish, bash does not quote what it inserts, so this function does.
  */
 export function bashReplacement(word: string, line: SplitLine, replaced: string): string {
   const { last, openQuote, hasOpenEscape } = line

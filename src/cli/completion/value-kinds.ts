@@ -1,4 +1,5 @@
-// What each argument and option value names. It follows from the placeholder in the command's definition, as in `--results <topic>`.
+// For shell completion: tells what an argument or an option's value names, such as a topic, a group or a file. The kind follows from the
+// placeholder in the command's definition, so `--results <topic>` completes to topics.
 import type { Argument, Command, Option } from 'commander'
 
 export type NameKind =

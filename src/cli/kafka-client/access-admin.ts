@@ -1,4 +1,5 @@
-// ACLs, users and quotas. A cluster may lack these APIs or deny them, which is a result and not a failure.
+// Reads a Kafka cluster's ACLs, users and quotas, and creates ACLs, for `vltava migrate`. A cluster may lack the APIs for reading, or deny
+// them. The result is then `unreadable` with the reason, and nothing is thrown.
 import { createAclsApi, describeAclsApi } from '../../formats/kafka-wire/apis/acls.ts'
 import {
   describeClientQuotasApi,
@@ -43,7 +44,7 @@ export function describeAcls(cluster: KafkaCluster): Promise<Listed<KafkaAcl>> {
   })
 }
 
-/** Creates them in order. Creating an ACL that exists changes nothing. */
+/** Creates the ACLs in the given order. Creating an ACL that exists changes nothing. */
 export async function createAcls(cluster: KafkaCluster, acls: readonly Acl[]): Promise<void> {
   for (const chunk of chunksOf(acls, KAFKA_ACLS_AT_ONCE_MAX)) {
     const creations = chunk.map((acl) => ({

@@ -1,4 +1,4 @@
-// One connection to a Kafka listener: TLS, version negotiation, and requests with a timeout.
+// One connection of the small Kafka client in `vltava migrate`: TLS, version negotiation, and requests with a timeout.
 import { connect as connectTcp, isIP, type Socket } from 'node:net'
 import { connect as connectTls } from 'node:tls'
 import { type Deferred, deferred } from '../../base/async/deferred.ts'
@@ -19,7 +19,7 @@ export type Request<Api extends KafkaApi> = Encodable<Api['request']>
 export type Response<Api extends KafkaApi> = Decoded<Api['response']>
 
 export interface Timeouts {
-  /** For the connection and its first response. */
+  /** The time limit for connecting and getting the first response. */
   readonly connectMs: number
   readonly requestMs: number
 }
@@ -27,7 +27,7 @@ export interface Timeouts {
 const CLIENT_ID = 'vltava-migrate'
 
 export class KafkaConnection {
-  /** Such as "the source at kafka-1:9092". */
+  /** What error messages call the broker, such as "the source at kafka-1:9092". */
   readonly peer: string
   readonly #endpoint: Endpoint
   readonly #timeouts: Timeouts

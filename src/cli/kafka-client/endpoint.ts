@@ -1,5 +1,6 @@
-// Where a Kafka listener is and how to authenticate there, from command-line options and a Java client.properties.
-// Error messages never quote a value of that file, because it holds secrets.
+// Where a Kafka listener is and how `vltava migrate` authenticates there, from command-line options and a Java client.properties. The
+// result serves both this process and MirrorMaker, which needs the same settings as Java properties. Error messages never quote a value of
+// the properties file, because it holds secrets.
 import { createPrivateKey } from 'node:crypto'
 import { readFileSync, statSync } from 'node:fs'
 import { resolve } from 'node:path'
@@ -126,7 +127,10 @@ function readSmallFile(path: string, option: string): Buffer {
   throw new UsageError(`${option}: ${path} ${problem}`)
 }
 
-/** Adds the options to `java`, unless that has a store of its own, which may be in a format that only Java reads. */
+/**
+ * Returns Node's TLS options. It also adds the given CA and certificate to the Java properties, unless those name a truststore or keystore
+ * of their own, which may be in a format that only Java reads.
+ */
 function resolveTls(given: TlsCredentials, java: Properties, names: EndpointNames): ConnectionOptions {
   const ca = given.ca ?? readTruststore(java, names)
   const identity = given.cert === undefined ? readKeystore(java, names) : {}

@@ -1,3 +1,4 @@
+// Lists consumer groups, and reads and commits their offsets, over Kafka's protocol, for `vltava migrate`.
 import { groupBy } from '../../base/group-by.ts'
 import { findCoordinatorApi } from '../../formats/kafka-wire/apis/classic-groups.ts'
 import { describeGroupsApi, listGroupsApi } from '../../formats/kafka-wire/apis/group-admin.ts'

@@ -1,4 +1,5 @@
-// The connections to one cluster, its metadata, and retries while leaders and coordinators move.
+// The core of the small Kafka client with which `vltava migrate` reaches the source and the target cluster. It keeps one cluster's
+// connections and metadata, and retries requests while leaders and coordinators move.
 import { setTimeout as delay } from 'node:timers/promises'
 import { metadataApi } from '../../formats/kafka-wire/apis/metadata.ts'
 import type { KafkaApi } from '../../formats/kafka-wire/codec/api.ts'
@@ -59,7 +60,7 @@ export class KafkaCluster {
     return this.#metadata
   }
 
-  /** Such as "the source". */
+  /** What error messages call the cluster, such as "the source". */
   get name(): string {
     return this.endpoint.names.cluster
   }
@@ -70,7 +71,10 @@ export class KafkaCluster {
     for (const { connection } of this.#connections.values()) connection.close()
   }
 
-  /** Tries each known broker once, so that a wrong address fails at once. Concurrent callers share one request. */
+  /**
+   * Fetches the metadata. It tries each known broker only once, so that a wrong address fails at once. Concurrent callers share one
+   * request.
+   */
   refresh(): Promise<void> {
     this.#refreshing ??= this.#fetchMetadata().finally(() => {
       this.#refreshing = null
@@ -78,7 +82,7 @@ export class KafkaCluster {
     return this.#refreshing
   }
 
-  /** Sends one request to a broker, or with null to the one that sent the metadata. */
+  /** Sends one request to a broker. With a null `brokerId`, it goes to the broker that last sent the metadata. */
   async send<Api extends KafkaApi>(
     brokerId: number | null,
     call: Call<Api>,

@@ -1,4 +1,4 @@
-// Offsets and records of partitions, always from their leaders.
+// Lists offsets, and reads and appends records, over Kafka's protocol, for `vltava migrate`. Every request goes to the partition's leader.
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import { groupBy } from '../../base/group-by.ts'
 import { fetchApi } from '../../formats/kafka-wire/apis/fetch.ts'

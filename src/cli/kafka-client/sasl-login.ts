@@ -9,7 +9,10 @@ import type { Sasl } from './endpoint.ts'
 
 const UNSUPPORTED_SASL_MECHANISM = 33
 
-/** A broker closes the connection when the session expires. The next request then logs in on a new one. */
+/**
+ * Authenticates a new Kafka connection with SASL. It never reauthenticates: the broker closes the connection when the session expires, and
+ * the next request logs in on a new connection.
+ */
 export async function logIn(connection: KafkaConnection, sasl: Sasl): Promise<void> {
   const refused = (reason: string): VltavaError =>
     new VltavaError(

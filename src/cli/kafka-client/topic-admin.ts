@@ -1,3 +1,4 @@
+// Creates topics, and reads and changes their configs, over Kafka's protocol, for `vltava migrate`.
 import { describeConfigsApi, incrementalAlterConfigsApi } from '../../formats/kafka-wire/apis/configs.ts'
 import { createTopicsApi } from '../../formats/kafka-wire/apis/topics.ts'
 import { ERRORS } from '../../model/error-codes.ts'

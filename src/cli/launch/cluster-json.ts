@@ -1,5 +1,5 @@
-// Reads cluster.json. The file may have come with a cloned repository, so its ids, ports and pids are validated, and its URLs are
-// never used.
+// Reads cluster.json, in which `vltava cluster up` records the ports and processes of a local cluster's nodes. The file may have come with
+// a cloned repository, so its ids, ports and pids are validated, and its URLs are never used.
 import { existsSync, readFileSync, statSync } from 'node:fs'
 import { dirname, join, parse } from 'node:path'
 import type { BrokerProcess } from './process-state.ts'

@@ -1,4 +1,4 @@
-// Finds the local cluster for commands that name no cluster.
+// A command that names no cluster uses the local cluster that `vltava cluster up` has started, if there is one. This file finds it.
 import { statSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { clusterFilePath, nodeDataDir, readClusterJson } from './cluster-json.ts'

@@ -1,6 +1,7 @@
-// Node cannot read the start time or the command line of another process on Windows. So a broker proves its identity by holding
-// a named pipe with its pid and launch id. The kernel keeps the pipe while the broker hangs, and removes it when the broker dies.
-// The pipe carries no data.
+// Before a command stops a broker of a local cluster, it must know that the recorded pid still belongs to that broker. On Windows, Node
+// cannot read the start time or the command line of another process. So a broker proves its identity by holding a named pipe whose name has
+// its pid and its launch id, a random id that the launching command gave it. The kernel keeps the pipe while the broker hangs, and removes
+// it when the broker dies. The pipe carries no data.
 import { closeSync, openSync } from 'node:fs'
 import { createServer } from 'node:net'
 
@@ -24,7 +25,7 @@ export function holdLaunchPipe(launch: Launch, holder: Holder): () => void {
   return () => void server.close()
 }
 
-/** Null if this user is not allowed to find out. */
+/** Whether the broker or its launcher holds a pipe for this launch. Null if this user is not allowed to find out. */
 export function hasLaunchPipe(launch: Launch): boolean | null {
   for (const holder of HOLDERS) {
     try {

@@ -1,4 +1,5 @@
-// Decides whether a recorded pid still belongs to a broker. Pids are reused, so a pid alone proves nothing.
+// Decides whether the pid that a local cluster has recorded still belongs to its broker. Pids are reused, so a pid alone proves nothing.
+// The proof is the start time of the process on Linux, a named pipe on Windows, and the command line elsewhere.
 import { spawnSync } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { setTimeout as delay } from 'node:timers/promises'
@@ -7,7 +8,7 @@ import { isPidInUse, readProcessIdentity } from '../../io/platform/node/node-pro
 import { hasLaunchPipe } from './launch-pipe.ts'
 
 const PS_TIMEOUT_MS = 5_000
-/** Bounded, because another program may get the pid meanwhile. */
+/** The wait for a pid to disappear is bounded, because another program may get the pid meanwhile. */
 const EXIT_POLLS_MAX = 100
 const EXIT_POLL_MS = 20
 
@@ -34,7 +35,10 @@ export function processState(broker: BrokerProcess, dataDir: string): ProcessSta
   return hasPipe ? 'running' : 'stopped'
 }
 
-/** A broker's pipe or command line disappears shortly before the system has closed its files and sockets. */
+/**
+ * Waits until a stopped broker's pid is gone. Its pipe or command line disappears shortly before the system has closed its files and
+ * sockets.
+ */
 export async function whenExitCompletes(broker: BrokerProcess): Promise<void> {
   if (hasStartTime(broker)) return
   for (let i = 0; i < EXIT_POLLS_MAX && isPidInUse(broker.pid); i++) await delay(EXIT_POLL_MS)

@@ -1,6 +1,6 @@
-// Windows has no SIGTERM: libuv turns it into TerminateProcess. So a launcher requests a graceful shutdown with a file beside the
-// broker's data directory, which only those can write who may change the cluster's files. It contains the launch id, so that an
-// old request does not stop a later broker.
+// Stops a broker of a local cluster gracefully on Windows, which has no SIGTERM: libuv turns it into TerminateProcess. The stopping command
+// writes a file beside the broker's data directory, and the broker polls for it. Only a user who may change the cluster's files can write
+// there. The file contains the launch id, a random id of one start of the broker, so that an old request does not stop a later start.
 import { writeFileSync } from 'node:fs'
 import { readFile, rm } from 'node:fs/promises'
 import { setTimeout as delay } from 'node:timers/promises'

@@ -54,7 +54,10 @@ export class BrokerProcesses {
     return child.exitCode === null && child.signalCode === null ? 'running' : 'stopped'
   }
 
-  /** Like `state`, but checks an unverified process through the broker's port. */
+  /**
+   * Like `state`. If the pid is in use but may belong to another program (`unverified`), it also asks whatever listens on the broker's
+   * port.
+   */
   async probe(node: LocalNode): Promise<ProcessState> {
     const state = this.state(node)
     if (state !== 'unverified') return state

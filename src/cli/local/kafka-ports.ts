@@ -1,3 +1,4 @@
+// Chooses and checks the ports on which the brokers of a local cluster listen for Kafka clients.
 import { UsageError } from '../terminal/terminal.ts'
 import type { LocalNode } from './cluster-file.ts'
 import { freePorts } from './free-ports.ts'
@@ -36,7 +37,7 @@ export async function expectFreeKafkaPorts(
   await expectFreePorts(ports, '--kafka-port')
 }
 
-/** A running broker cannot move to another port. */
+/** Throws if --kafka-port asks for other ports than the running brokers have, because a running broker cannot move to another port. */
 export function expectSameKafkaPorts(cluster: LocalCluster, first: number): void {
   const differs = (node: LocalNode, i: number): boolean =>
     first === 0 ? node.kafkaPort === null : node.kafkaPort !== (first === -1 ? null : first + i)

@@ -60,7 +60,7 @@ export class LocalCluster {
     return existsSync(clusterFilePath(resolve(dataDir)))
   }
 
-  /** @param otherRemedy ends the error for a directory without a cluster */
+  /** Reads an existing cluster. If the directory has none, `otherRemedy` is added to the advice in the error. */
   static load(dataDir: string, otherRemedy = ''): LocalCluster {
     const directory = resolve(dataDir)
     if (!mayExist(clusterFilePath(directory))) {
@@ -169,7 +169,7 @@ export class LocalCluster {
     this.#saveClusterFile()
   }
 
-  /** The gateway must be stopped. From now on it belongs to the cluster. */
+  /** Spawns the HTTP gateway, which must not be running, and records it in cluster.json as part of the cluster. */
   startGateway(port: number, flags: readonly string[], env: NodeJS.ProcessEnv): void {
     const gateway = localGateway(this.dataDir, { port, process: null })
     const args = ['gateway', '--listen', `127.0.0.1:${port}`, '--data-dir', gateway.dataDir, ...flags]

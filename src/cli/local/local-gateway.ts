@@ -1,4 +1,5 @@
-// The gateway of a local cluster. It serves plain HTTP on loopback, also if the brokers use TLS.
+// Starts the HTTP gateway of a local cluster, for `vltava cluster up --gateway`. The cluster remembers it, so later runs of `cluster up`
+// start it too. It serves plain HTTP on loopback, even if the brokers use TLS.
 import { createClient } from '../../client/node.ts'
 import { clusterSecretAuth } from '../terminal/login-options.ts'
 import { type Terminal, UsageError } from '../terminal/terminal.ts'
@@ -19,7 +20,7 @@ export interface GatewayChoice {
   readonly gatewayPort?: string
 }
 
-/** The free port on which `cluster up` must start a gateway; null if it has none, or that runs already. */
+/** The free port on which `cluster up` must start the gateway; null if no gateway is wanted, or if it runs already. */
 export async function portForGateway({
   dataDir,
   gateway,
@@ -40,7 +41,7 @@ export async function portForGateway({
   return port
 }
 
-/** The brokers must be ready. */
+/** Creates the topic for streams if it is missing, and spawns the gateway. The brokers must be ready. */
 export async function startGateway(cluster: LocalCluster, port: number, { env }: Terminal): Promise<void> {
   const { dataDir, bootstrap, hasTls } = cluster
   const secretFile = secretFilePath(dataDir)
