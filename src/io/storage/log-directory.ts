@@ -7,6 +7,7 @@
 //   - append/: the write path (queue, write, roll, fsync) and derived state
 //   - upkeep/: retention, compaction, corruption and repair
 //   - partition-log/: PartitionLog, which combines the layers above
+//   - keys/: the key index of a log
 //   - directory/: the lock, the state files, the creation of logs, and the creation and replay of the journal
 //   - inspect/: read-only access for `log dump` and `log verify`
 
@@ -344,7 +345,10 @@ export class LogDirectory {
     return this.#directoryChangeQueue.run(() => this.#files.writeMeta({ ...this.#files.meta, recovery }))
   }
 
-  /** Does nothing if the directory has joined a cluster, or knows a recovery that is at least as late. */
+  /**
+   * Makes a new directory part of the history that a forced recovery began. Does nothing if the directory has joined a cluster, or knows a
+   * recovery that is at least as late.
+   */
   adoptRecovery(recoveryId: string): Promise<void> {
     return this.#directoryChangeQueue.run(async () => {
       const isLater = generationOf(recoveryId) > generationOf(this.recovery?.recoveryId ?? null)
@@ -497,12 +501,12 @@ export class LogDirectory {
     })
   }
 
-  /** See `SavedTails.save`. */
+  /** Copies records that may have been committed into a file, before a follower truncates them. See `SavedTails.save`. */
   saveTail(tail: Tail): Promise<string | null> {
     return this.topicDirectories.savedTails.save(tail, this.spareBytes)
   }
 
-  /** See `SavedTails.saveGivenUp`. */
+  /** Like `saveTail`, for records that a forced recovery has given up. See `SavedTails.saveGivenUp`. */
   saveGivenUpTail(tail: Tail): Promise<string | null> {
     return this.topicDirectories.savedTails.saveGivenUp(tail, this.spareBytes)
   }
@@ -519,7 +523,8 @@ export class LogDirectory {
   }
 
   /**
-   * Await it before appending to a log that has shrunk. Otherwise the new records would count as committed after a crash.
+   * Durably lowers the checkpointed high watermark to the log end. Await it before appending to a log that has shrunk. Otherwise the new
+   * records would count as committed after a crash.
    * @returns null if the checkpoint is not beyond the log end
    */
   lowerHighWatermark(key: PartitionKey, logEndOffset: Offset): Promise<void> | null {

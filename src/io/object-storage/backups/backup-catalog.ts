@@ -25,7 +25,7 @@ export const DELETION_MARK_NAME = 'deleting'
 
 const CLUSTER_ID_PATTERN = /^[\w-]{22}$/
 const CONCURRENT_READS = 8
-/** Some stores take an empty object for a directory. */
+/** The content of a pin and of a deletion mark. It is not empty, because some stores take an empty object for a directory. */
 const PLACEHOLDER = Uint8Array.of(0x0a)
 
 export interface BackupRef {
@@ -94,7 +94,7 @@ export class BackupCatalog {
         `${url} has backups of the clusters ${[...clusterIds].join(', ')}. Name a backup: \`vltava backup list --from ${url}\` shows them.`,
       )
     const latest = backups.at(-1)
-    // Ids begin with the start time.
+    // A backup's id begins with its start time, so comparing ids tells which backup is newer.
     const newer = unreadable.find(({ backupId }) => backupId > (latest?.backupId ?? ''))
     if (newer !== undefined) throw newer.error
     if (latest !== undefined) return latest
@@ -129,7 +129,7 @@ export class BackupCatalog {
   async pin(manifest: BackupManifest, restoreId: string): Promise<void> {
     const store = this.#store
     await store.put(pinsPrefix(manifest) + restoreId, PLACEHOLDER)
-    // In this order, because a deletion removes its mark last.
+    // Check the mark before the contents. A deletion removes its mark last, so one of the two checks notices it.
     const isMarked = (await store.head(fileKey(manifest, DELETION_MARK_NAME))) !== null
     if (!isMarked && (await store.head(fileKey(manifest, manifest.contents))) !== null) return
     await this.unpin(manifest, restoreId)
@@ -148,7 +148,10 @@ export class BackupCatalog {
     return this.#namesBelow(pinsPrefix(ref))
   }
 
-  /** Refuses later pins for good, and resolves to the earlier ones. The backup may go once there are none. */
+  /**
+   * Writes the deletion mark, which makes every later `pin` fail. Resolves to the ids of the restores that have already pinned the backup.
+   * The backup may be deleted once there are none.
+   */
   async markForDeletion(ref: BackupRef): Promise<string[]> {
     await this.#store.put(fileKey(ref, DELETION_MARK_NAME), PLACEHOLDER)
     return await this.pins(ref)

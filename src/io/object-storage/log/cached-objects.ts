@@ -1,5 +1,8 @@
-// The objects of one partition, read through the broker's cache. Every result is synchronous if it is cached. A step hands its
-// result to the next one directly, so a read completes however small the cache is (OBJ-19).
+// Reads the objects of one partition through the broker's cache. Manifests form a tree whose leaves are the data objects, and a range is
+// the part of the log below one root manifest. The index of a data object divides it into blocks, each with a checksum. A chunk is a run of
+// consecutive blocks that one GET fetches.
+// A cached result is returned synchronously. Each step of a read (manifest, index, chunk) hands its result directly to the next step, so a
+// read completes however small the cache is (OBJ-19).
 import { andThen } from '../../../base/async/maybe-async.ts'
 import {
   firstEndingAfter,
@@ -84,7 +87,7 @@ export class CachedObjects {
     return this.#descend(root, offset)
   }
 
-  /** The data objects for which `isWanted` holds. It must then also hold for the manifests above them. */
+  /** Yields the data objects that `isWanted` accepts. `isWanted` must also accept the manifests above them, or they are skipped. */
   async *dataObjects(
     range: RemoteRange,
     isWanted: (entry: ManifestEntry) => boolean,
@@ -110,7 +113,8 @@ export class CachedObjects {
   }
 
   /**
-   * Passes on the chunk that has the block. If there is none, it fetches about `sizeBytes`, but no block twice.
+   * Calls `use` with the chunk that contains the block. If that chunk is not cached, this fetches about `sizeBytes` from the block on, and
+   * stops before the first block that the cache already has.
    * @param use must copy what it keeps, because a later load overwrites the chunk's buffer.
    */
   withChunk<T>(
@@ -120,7 +124,7 @@ export class CachedObjects {
   ): T | Promise<T> {
     const chunk = this.#chunk(object, block, sizeBytes)
     if (!(chunk instanceof Promise)) return use(chunk)
-    // The next load can evict the chunk between the end of its own load and this callback.
+    // Without the pin, another load could evict the chunk and reuse its buffer before the callback below runs.
     const unpin = this.cache.pin(this.blockKey(object, block))
     return chunk.then((loaded) => {
       unpin()
@@ -171,7 +175,7 @@ export class CachedObjects {
     throw damagedBlockError(this.context.objects, object, block)
   }
 
-  /** A closure of `#chunk` would keep the object's index in memory for as long as the chunk. */
+  /** Defined here because a closure inside `#chunk` would keep the object's index in memory for as long as the chunk is cached. */
   readonly #recycle = ({ bytes }: Chunk): void => this.context.buffers.recycle([bytes])
 
   #descend(reference: ManifestReference, offset: Offset): ManifestEntry | Promise<ManifestEntry> {

@@ -1,5 +1,7 @@
-// Derives a new range from an old one. No manifest is changed: the new root shares all unchanged subtrees with the old one, which
-// stays valid for readers and backups.
+// Writes the manifests of a partition's log in the object store. Manifests form a tree whose leaves (level 0) are the data objects, and a
+// range (`RemoteRange`) names the root of such a tree and the offsets that it covers.
+// Appending, trimming or repairing derives a new range from an old one. No manifest is ever changed: the new root shares all unchanged
+// subtrees with the old root, which stays valid for readers and backups.
 
 import { assert } from '../../../base/assert.ts'
 import { EpochHistory } from '../../../core/log/epoch-history.ts'
@@ -29,7 +31,7 @@ export interface ManifestContext extends WriteContext {
 
 export interface RangeChange {
   readonly append?: readonly WrittenObject[]
-  /** Drops the objects that end at or below it. The start of a range never goes back. */
+  /** The new start. Objects that end at or below it are dropped. The start of a range never moves back. */
   readonly startOffset?: Offset
 }
 
@@ -74,9 +76,9 @@ export async function updateRange(
 }
 
 /**
- * Puts new objects in the place of damaged ones, and drops what lies before the start of the range. It reads only the manifests
- * above them, and not from the cache, which may have one that the store has lost.
- * @param replacements by the name of a data object or of a manifest; each has the retained offsets of that object
+ * Puts new objects in the place of damaged ones, and drops what lies before the start of the range. It reads only the manifests above the
+ * damaged objects. It bypasses the cache, which may still have a manifest that the store has lost.
+ * @param replacements maps the name of a damaged data object or manifest to the new objects that cover its retained offsets
  */
 export async function replaceObjects(
   context: ManifestContext,

@@ -1,5 +1,6 @@
-// One memory budget for the manifests, indexes and chunks that a broker has read or is reading. A load cannot be cancelled: it
-// fills the cache even if its fetch has timed out, so that consumers advance with a slow store (OBJ-14).
+// A broker's cache for what it reads from object stores: manifests, indexes and chunks of data objects. Cached values and loads in flight
+// share one memory budget, and a load that does not fit waits in a queue. A load cannot be cancelled. It fills the cache even if the
+// consumer's fetch has timed out, so that consumers advance with a slow store (OBJ-14).
 import { deferred } from '../../../base/async/deferred.ts'
 import type { Clock } from '../../../base/clock.ts'
 import { VltavaError } from '../../../model/errors.ts'
@@ -16,7 +17,7 @@ const KEY_OVERHEAD_BYTES = 512
 const READ_AHEAD_SHARE = 0.75
 
 export interface Load<T> {
-  /** None of them is in the cache. */
+  /** The keys under which the one value is cached. None of them may be in the cache yet. */
   readonly keys: readonly string[]
   readonly sizeBytes: number
   readonly fetch: () => Promise<T>
@@ -24,7 +25,7 @@ export interface Load<T> {
   readonly measure?: (value: T) => number
   /** Called when the value leaves the cache, unless it is pinned then. */
   readonly recycle?: (value: T) => void
-  /** Whether it is a manifest below a root. Their number grows with the history, so they have a limit of their own. */
+  /** Whether the value is a manifest other than a root. Their number grows with the history, so they have a limit of their own. */
   readonly isOlderManifest?: boolean
 }
 
@@ -43,7 +44,7 @@ export class ObjectCache {
   readonly #clock: Clock
   readonly #capacityBytes: number
   readonly #entries = new Map<string, Entry>()
-  /** A loaded entry is in one of these two sets, which are in the order of the last use. */
+  /** A loaded entry is in `#wanted`, or in `#consumed` once its reader has moved on. Both sets are in the order of the last use. */
   readonly #wanted = new Set<Entry>()
   readonly #consumed = new Set<Entry>()
   readonly #olderManifests = new Set<Entry>()
@@ -134,7 +135,10 @@ export class ObjectCache {
     return promise
   }
 
-  /** The entry is evicted before those that were read ahead, or a fast reader would push out the data of a slow one. */
+  /**
+   * Notes that a reader has finished with the entry, so that it is evicted before entries that were read ahead. Otherwise a fast reader
+   * would push out the data of a slow one.
+   */
   markConsumed(key: string): void {
     const entry = this.#entries.get(key)
     if (entry !== undefined && this.#unlink(entry)) this.#consumed.add(entry)

@@ -1,4 +1,6 @@
-// Fetches and verifies the parts of a range, without a cache.
+// Fetches and verifies the parts of a partition's log in the object store, without a cache. Manifests form a tree whose leaves are the data
+// objects. Each data object has an `.index` object, which divides it into blocks with a checksum each, and which also holds the producer
+// state at the object's end.
 import type { ChecksumsAndCodecs } from '../../../base/cpu.ts'
 import {
   decodeManifest,

@@ -1,5 +1,6 @@
-// Writes one data object and its index. A first pass over the source verifies the batches and finds the size and the checksum,
-// which a PUT must know. The PUT then reads the source again, so that a large object is never in memory.
+// Uploads a stretch of a partition's log as one data object and its index. A first pass over the source verifies the batches and finds the
+// size and the checksum, which a PUT must know in advance. A small object is kept in memory during that pass. For a large one, the PUT
+// reads the source again, so that the object is never in memory as a whole.
 
 import { concatBytes } from '../../../base/bytes.ts'
 import type { Clock } from '../../../base/clock.ts'
@@ -30,7 +31,7 @@ export interface WriteContext {
 
 export type UploadPass = 'scan' | 'checksum' | 'send'
 
-/** Any of the functions may throw to cancel the upload. */
+/** Supplies the batches to upload, and what the index says about them. Any of the functions may throw to cancel the upload. */
 export interface ObjectSource extends ObjectBounds {
   /** Whole batches, from the one that contains the offset. Their size determines how long the event loop is blocked. */
   read(offset: Offset): readonly Uint8Array[] | Promise<readonly Uint8Array[]>
@@ -57,8 +58,8 @@ export interface WrittenObject {
 }
 
 /**
- * @throws VltavaError CORRUPT_MESSAGE if the source is damaged, OFFSET_NOT_AVAILABLE if it ends early or changes between the
- *   passes, and the errors of the store. Whatever was stored by then is left to the collector.
+ * @throws VltavaError CORRUPT_MESSAGE if the source is damaged, OFFSET_NOT_AVAILABLE if it ends early or changes between the passes, and
+ * the errors of the store. Whatever was stored by then is left to the garbage collection of unreferenced objects.
  */
 export async function writeObject(context: WriteContext, source: ObjectSource): Promise<WrittenObject> {
   const { objects, tag } = context
@@ -166,7 +167,7 @@ function streamedBody(
         position += run.length
         checksum = context.environment.cpu.crc32c(run, checksum)
         const isLast = position >= last.endPosition
-        // Without its last piece, the store cannot complete the PUT.
+        // If the source has changed since the first pass, withhold the last piece, so that the store cannot complete the PUT.
         if (isLast && (position !== last.endPosition || checksum !== last.checksum)) break
         yield run
         if (isLast) return
@@ -195,7 +196,7 @@ async function* readRuns(
     )
     yield* runs
     source.release?.(batches)
-    // A source in memory would otherwise keep producers waiting for the whole object (OBJ-27).
+    // Yield to the event loop. A source in memory would otherwise keep producers waiting for the whole object (OBJ-27).
     if (!selector.isComplete) await new Promise<void>((resolve) => environment.clock.afterPendingIo(resolve))
   }
 }

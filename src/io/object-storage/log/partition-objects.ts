@@ -1,3 +1,5 @@
+// Finds the store and the key of each object of a partition. A partition that was restored from a backup has objects in two places: the
+// older ones in the backup's directory (its source), and the newer ones in its own. The leader epoch in an object's name tells which.
 import { damagedObjectError, type ObjectIdentity } from '../../../core/object-storage/object-encoding.ts'
 import { parseObjectName } from '../../../core/object-storage/object-names.ts'
 import { VltavaError } from '../../../model/errors.ts'
@@ -9,7 +11,7 @@ export interface PartitionObjectsOptions {
   readonly store: ObjectStore | null
   /** Ends in `/`. */
   readonly directory: string
-  /** Has the objects whose names have an earlier leader epoch than this one. */
+  /** Where a restored partition reads the objects whose names have a leader epoch below `leaderEpoch`. */
   readonly source?: {
     readonly store: ObjectStore
     readonly directory: string

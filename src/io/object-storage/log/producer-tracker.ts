@@ -1,5 +1,6 @@
-// The producers and open transactions at the end of an object, for replicas whose local log starts there (OBJ-17). A log knows
-// them only for its end, so they are carried from one object to the next.
+// Computes the state of idempotent producers and open transactions at the end of each uploaded object. A replica whose local log starts
+// there needs that state (OBJ-17). A local log knows the state only for its own end, so the tracker takes the state stored with the
+// previous object, and applies the batches of the new one.
 import type { ChecksumsAndCodecs } from '../../../base/cpu.ts'
 import { ProducerState } from '../../../core/log/producer-state.ts'
 import { batchSizeOf, leaderEpochOf, producerIdOf } from '../../../formats/record/batch-format.ts'
@@ -8,7 +9,7 @@ import type { LeaderEpoch, Offset } from '../../../model/ids.ts'
 import { decodeProducers, encodeProducers } from '../../storage/append/producer-snapshot.ts'
 import { isNonNegativeInteger, isObject } from '../../storage/files/atomic-file.ts'
 
-/** A producer outlasts at least this many objects, so that one jump of the wall clock does not expire it. */
+/** An idle producer is kept for at least this number of objects, so that one jump of the wall clock does not expire it. */
 const OBJECTS_BEFORE_EXPIRY_MIN = 4
 
 interface StateOwner {

@@ -1,5 +1,6 @@
-// Finds the missing and corrupt objects of a range. It bypasses the cache, which would hide a loss. Any other error is thrown: a store
-// that is down, or that denies a request, says nothing about an object.
+// Finds the missing and corrupt objects of a range, which is a partition's log in the object store: a tree of manifests with data objects
+// as its leaves. The check bypasses the cache, which would hide a loss. Any other error is thrown: a store that is down, or that denies a
+// request, says nothing about an object.
 import { forEachConcurrently } from '../../../base/async/for-each-concurrently.ts'
 import { type ManifestEntry, type ManifestReference, rootOf } from '../../../core/object-storage/manifest.ts'
 import { VltavaError } from '../../../model/errors.ts'
@@ -14,12 +15,12 @@ import type { RemoteRange } from '../../../model/object-storage/remote-log.ts'
 import { loadManifest, type ReadContext } from './object-loads.ts'
 import { verifyObject } from './range-files.ts'
 
-/** Each has one chunk in memory. */
+/** How many data objects are checked at once. Each check has one chunk in memory. */
 const CONCURRENT_OBJECTS = 4
-/** About 15 MB. Beyond it, a data object that several ranges list may be checked more than once. */
+/** Bounds the remembered results to about 15 MB. Beyond it, a data object that several ranges list may be checked more than once. */
 const REMEMBERED_OBJECTS_MAX = 100_000
 
-/** A data object, or a damaged manifest that hides some. Its offsets start no earlier than its range. */
+/** A data object, or a damaged manifest that hides the data objects below it. Its offsets start no earlier than its range. */
 export interface Leaf extends OffsetRange {
   readonly name: string
   readonly found: ManifestEntry | VltavaError
@@ -40,7 +41,7 @@ export interface RangeCheckOptions {
   readonly onUnchecked?: (error: VltavaError) => void
 }
 
-/** Checks ranges of one partition, and what they share only once. */
+/** Checks ranges of one partition. An object that several ranges share is checked only once. */
 export class RangeCheck {
   readonly #context: ReadContext
   readonly #options: RangeCheckOptions
@@ -101,7 +102,7 @@ export class RangeCheck {
   }
 }
 
-/** In the order of their offsets. Manifests are fetched as the iteration reaches them. */
+/** Yields the leaves that overlap `within`, in the order of their offsets. Manifests are fetched as the iteration reaches them. */
 export async function* leavesOf(
   context: ReadContext,
   range: RemoteRange,
@@ -137,7 +138,7 @@ export function asDamage(error: unknown): VltavaError {
   throw error
 }
 
-/** The first sentence. The advice after it is for a reader, who cannot repair anything. */
+/** The first sentence of a damage error. The rest of the message is advice for a consumer, which cannot repair anything. */
 export function damageText({ message }: VltavaError): string {
   return message.replace(/\. .*$/s, '.').slice(0, DAMAGE_PROBLEM_MAX_CHARACTERS)
 }

@@ -1,4 +1,5 @@
-// Verifies and copies whole objects. Both bypass the cache: it would hide a loss, and they would flush it.
+// Verifies whole objects of a partition's log in the object store, and copies the objects of a restored partition from the backup (its
+// source) to its own directory. Both bypass the cache: the cache would hide a lost object, and these reads would evict everything else.
 import { forEachConcurrently } from '../../../base/async/for-each-concurrently.ts'
 import {
   decodeManifest,
@@ -14,7 +15,7 @@ import type { RemoteRange } from '../../../model/object-storage/remote-log.ts'
 import type { StreamedBody } from '../store/object-store.ts'
 import { type IndexedObject, loadChunk, type ReadContext, verifyChunk } from './object-loads.ts'
 
-/** Each has one chunk in memory. */
+/** How many data objects are copied at once. Each copy has one chunk in memory. */
 const CONCURRENT_OBJECTS = 4
 
 export interface CopyOptions {
@@ -25,7 +26,8 @@ export interface CopyOptions {
 }
 
 /**
- * Checks the size of a data object and both sections of its index, and then its records unless told otherwise.
+ * Checks the size of a data object and both sections of its `.index` object (the blocks and the producer state). Unless `readsRecords` is
+ * false, it then checks the records too.
  * @throws VltavaError REMOTE_OBJECT_DAMAGED, and the errors of the store.
  */
 export async function verifyObject(
@@ -87,7 +89,7 @@ async function copyDataObject(
 
 function copiedBody(context: ReadContext, object: IndexedObject, options: CopyOptions): StreamedBody {
   const { sizeBytes } = object.entry
-  // An object of one chunk is fetched only once for all passes.
+  // The store may read the body twice, to checksum it and to send it. An object that fits in one chunk is fetched only once.
   let whole: Uint8Array[] | null = null
   return {
     sizeBytes,

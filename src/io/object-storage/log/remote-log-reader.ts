@@ -1,5 +1,7 @@
-// Reads ranges from object stores. A broker has one reader, so all its partitions share one cache. A failure is
-// REMOTE_STORAGE_UNAVAILABLE or REMOTE_OBJECT_DAMAGED, and never an empty result. It is not cached, so callers must back off.
+// Reads records from object stores. A partition's log in the store is a range: a tree of manifests with data objects as its leaves. A data
+// object is divided into checksummed blocks, and one GET fetches a chunk of consecutive blocks.
+// A broker has one reader, so all its partitions share one cache. A failure is REMOTE_STORAGE_UNAVAILABLE or REMOTE_OBJECT_DAMAGED, and
+// never an empty result. Failures are not cached, so callers must back off.
 import { andThen } from '../../../base/async/maybe-async.ts'
 import type { Clock } from '../../../base/clock.ts'
 import type { ChecksumsAndCodecs } from '../../../base/cpu.ts'
@@ -42,7 +44,7 @@ export interface RemoteReadRequest {
   /** A batch that extends beyond it is left out, or clipped if it is empty. */
   readonly endOffset?: Offset
   readonly maxBytes: number
-  /** 'after-load' applies only to a read that waits for the store. */
+  /** Whether to return the first batch even if it exceeds `maxBytes`. 'after-load' does so only if the read waited for the store. */
   readonly atLeastOneBatch: boolean | 'after-load'
 }
 
@@ -60,7 +62,7 @@ export interface RemoteReadStats {
   /** Reads that did not wait for the store, and those that did. */
   readonly hits: number
   readonly misses: number
-  /** Of data objects, read-ahead included. */
+  /** The bytes fetched from data objects, including read-ahead. */
   readonly fetchedBytes: number
 }
 
@@ -75,7 +77,8 @@ export class RemoteLogReader {
     this.buffers = buffers ?? new ReadBuffers(new TailCacheBudget(0))
     this.#environment = environment
     this.#cache = new ObjectCache(environment.clock, cacheBytes)
-    // The other half is for chunks that reach beyond a window at either end, and for indexes and manifests.
+    // Read-ahead windows get half of the cache. The other half is for chunks that reach beyond a window at either end, and for indexes and
+    // manifests.
     this.#streams = new ReadStreams(cacheBytes / 2)
   }
 
@@ -106,7 +109,7 @@ export class RemoteLogReader {
       if (windowBytes > 0) new RemoteReadAhead(cached, stream, windowBytes).start(range, object, offset)
       return reading
     })
-    // A cached read has ended by now.
+    // A cached read has ended by now, so this assignment affects only a read that waits for the store.
     atLeastOneBatch = request.atLeastOneBatch !== false
     this.#counters[result instanceof Promise ? 'misses' : 'hits']++
     return result
@@ -155,7 +158,10 @@ export class RemoteLogReader {
     return this.#cached(objects).manifest(reference)
   }
 
-  /** Every upload replaces a root manifest. The old ones would fill the cache of a broker that serves no history at all. */
+  /**
+   * Drops the range's root manifest from the cache. Every upload replaces the root, and the old roots would otherwise fill the cache even
+   * of a broker that serves no old records.
+   */
   forgetRoot(objects: PartitionObjects, { manifest }: RemoteRange): void {
     if (manifest !== null) this.#cache.delete(objects.directory + manifest)
   }
@@ -192,7 +198,9 @@ export class RemoteLogReader {
   }
 }
 
-/** Stays within the chunk. It stops before a damaged block without an error; the read that starts there reports it. */
+/**
+ * Copies the requested batches out of one chunk. It stops before a damaged block without an error; the read that starts there reports it.
+ */
 function collectBatches(
   cached: CachedObjects,
   {

@@ -1,5 +1,6 @@
-// Starts the GETs that a sequential reader will need next, in parallel and across the borders of objects. Nothing waits for them,
-// and their errors are dropped: the read that needs the data fetches it again, and reports its own error.
+// Read-ahead for a consumer that reads a partition sequentially from the object store. It starts the GETs for the window, which is the next
+// `windowBytes` after the reader's position, in parallel and across the borders of objects. Nothing waits for these GETs, and their errors
+// are dropped: the read that needs the data fetches it again, and reports its own error.
 import { andThen } from '../../../base/async/maybe-async.ts'
 import { firstEndingAfter } from '../../../core/object-storage/manifest.ts'
 import { blockPosition } from '../../../core/object-storage/object-index.ts'

@@ -1,4 +1,5 @@
-// Lookups by time. Manifests and blocks carry their max timestamps, so a lookup follows one path down the tree.
+// Lookups by timestamp in the part of a partition's log that is in the object store. The manifests form a tree over the data objects, and
+// each data object is divided into blocks. Manifests and blocks carry their max timestamps, so a lookup follows one path down the tree.
 import type { ChecksumsAndCodecs } from '../../../base/cpu.ts'
 import type { ManifestEntry } from '../../../core/object-storage/manifest.ts'
 import { blockOffset } from '../../../core/object-storage/object-index.ts'
@@ -42,7 +43,10 @@ export async function findRemoteTimestamp(
   return null
 }
 
-/** Reads records only at the two bounds, where a summary may stem from a record outside them. */
+/**
+ * The largest timestamp within the bounds, or -1. It reads records only at the two bounds, where the max timestamp of a manifest or a block
+ * may come from a record outside them.
+ */
 export async function findRemoteMaxTimestamp(
   objects: CachedObjects,
   range: RemoteRange,

@@ -14,9 +14,9 @@ import { asDamage } from './range-check.ts'
 const READ_BYTES = 1024 * 1024
 /** More than any batch, so that a corrupt length cannot exhaust the memory. */
 const BATCH_BYTES_MAX = 128 * READ_BYTES
-/** Failed uploads leave objects that overlap the committed ones. A read tries this many that start at or before its offset. */
+/** How many objects that start at or before its offset a read tries. Failed uploads leave objects that overlap the committed ones. */
 const CANDIDATES_MAX = 16
-/** About 30 MB. */
+/** Bounds a listing to about 30 MB of memory. */
 const LISTED_OBJECTS_MAX = 200_000
 
 export interface UnindexedObject {
@@ -53,7 +53,7 @@ export class UnindexedObjects {
   constructor(objects: PartitionObjects, candidates: readonly UnindexedObject[]) {
     this.#objects = objects
     const epochOf = ({ name }: UnindexedObject): number => parseObjectName(name)!.leaderEpoch
-    // Of two objects with one start, that of the earlier leader was never committed, or has been replaced.
+    // If two objects start at the same offset, the earlier leader's was never committed, or has been replaced. Reads try it later.
     this.#candidates = candidates.toSorted((a, b) => a.baseOffset - b.baseOffset || epochOf(a) - epochOf(b))
   }
 

@@ -31,9 +31,12 @@ import { isValidKey } from '../store/store-url.ts'
 import { isInPrivateTmp } from './private-tmp.ts'
 import { type WatchedCall, WatchedCalls } from './watched-calls.ts'
 
-/** A hung network mount blocks a thread of libuv's pool for each call, and the broker's own disk needs that pool. */
+/**
+ * The most file operations of one store that run at once. On a hung network mount, each blocks a thread of libuv's pool, and the broker's
+ * own disk needs that pool.
+ */
 const THREADS_MAX = 2
-/** Bounds the time of one read or sync, during which no progress is visible. */
+/** The most bytes of one read, or between two syncs. The call's timeout sees no progress during such a step, so it must be short. */
 const STEP_BYTES = 8 * 1024 * 1024
 const PAGE_SIZE = 1_000
 const RENAME_ATTEMPTS = 10
@@ -222,7 +225,7 @@ export class DirectoryStore implements ObjectStore {
     )
     if ('value' in result) return result.value
     if (result.failure instanceof VltavaError) throw result.failure
-    // Node appends the path, which for a put is random.
+    // Cut off the path that Node appends to the message. For a put, it is the random name of the temporary file.
     const reason = messageWithCauses(result.failure).replace(/, \w+ '.*/, '')
     const toError = /^(EACCES|EPERM)\b/.test(reason) ? refusalError : unavailableError
     throw toError(

@@ -1,3 +1,5 @@
+// One HTTP request to an S3 store and its response. The exchange reports its progress to the call's timeout, and ends when the call is
+// aborted. Signing and retries are in s3-store.ts.
 import {
   type ClientRequest,
   request as httpRequest,
@@ -20,7 +22,7 @@ export interface HttpRequest {
   readonly options: RequestOptions
   readonly body: Uint8Array | StreamedBody | undefined
   readonly responseMaxBytes: number
-  /** May receive the body of a 206 of its length. */
+  /** A buffer that may receive the body, if the response is a 206 (Partial Content) of exactly the buffer's length. */
   readonly into: Bytes | undefined
 }
 
@@ -104,7 +106,7 @@ function readBody(
     response.on('error', () => reject(new Error(BROKEN_RESPONSE)))
     const declared = response.headers['content-length']
     if (Number(declared) > maxBytes) return resolve(null)
-    // It is not zeroed, so only its received part may be returned.
+    // This buffer is not zeroed, so only its received part may be returned.
     const whole =
       declared === undefined ? null : new Uint8Array(Buffer.allocUnsafeSlow(Number(declared)).buffer)
     const chunks: Uint8Array[] = []

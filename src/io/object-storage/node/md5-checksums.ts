@@ -1,5 +1,5 @@
-// Decides where the Content-MD5 of a body is computed. MD5 costs more than the rest of an upload, so that of a large body leaves the
-// event loop (OBJ-27).
+// Decides where the Content-MD5 header of an upload to S3 is computed. MD5 costs more CPU time than the rest of an upload, so a large body
+// is hashed on a worker thread instead of the event loop (OBJ-27).
 import { createHash } from 'node:crypto'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import type { Clock, Timer } from '../../../base/clock.ts'
@@ -26,7 +26,10 @@ export class Md5Checksums {
     this.#startThread = startThread
   }
 
-  /** Uses the event loop if there can be no thread, and from a thread's failure until its idle time has passed. */
+  /**
+   * Starts one checksum. It runs on the event loop if no thread can be started. That also applies after the thread has failed, until the
+   * idle timer has discarded that thread.
+   */
   start(): BodyChecksum {
     if (!this.#isClosed) this.#thread ??= this.#startThread()
     if (this.#thread === null || this.#thread.hasStopped) return md5OnEventLoop()

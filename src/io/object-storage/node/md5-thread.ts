@@ -7,7 +7,10 @@ import type { BodyChecksum } from '../store/object-store.ts'
 const SLOT_BYTES = 256 * 1024
 const SLOTS = 4
 
-/** A string, because the sources, the library and the commands would each need a file of their own. It responds in order. */
+/**
+ * The thread's code, which responds to messages in order. It is a string, because the sources, the built library and the built commands
+ * would otherwise each need a worker file of their own.
+ */
 const PROGRAM = `
 const { createHash } = process.getBuiltinModule('node:crypto')
 const { parentPort, workerData } = process.getBuiltinModule('node:worker_threads')
@@ -22,7 +25,7 @@ parentPort.on('message', ({ id, position, length, isLast }) => {
 export class Md5Thread {
   readonly #worker: Worker
   readonly #slots = Buffer.from(new SharedArrayBuffer(SLOTS * SLOT_BYTES))
-  /** One for each slot in use, oldest first. */
+  /** The responses that the thread still has to send, oldest first. Each occupies one slot of the shared buffer. */
   readonly #responses: Deferred<string | null>[] = []
   #nextSlot = 0
   #nextId = 0

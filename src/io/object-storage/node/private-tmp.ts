@@ -1,6 +1,11 @@
+// systemd can give a service its own /tmp (`PrivateTmp`), which it erases whenever the service stops. An object store in such a directory
+// would lose its data, so the directory store refuses it.
 import { readFile } from 'node:fs/promises'
 
-/** Whether the absolute path is in the `PrivateTmp` of Vltava's unit. Other services, such as CI runners, may use theirs for tests. */
+/**
+ * Whether the absolute path is in the `PrivateTmp` of Vltava's systemd unit. That of another service, such as a CI runner, does not count,
+ * because tests may keep a store there.
+ */
 export async function isInPrivateTmp(path: string, mountTable = '/proc/self/mountinfo'): Promise<boolean> {
   let innermost = { source: '', target: '' }
   for (const line of (await readFile(mountTable, 'utf8').catch(() => '')).split('\n')) {

@@ -1,6 +1,7 @@
-// Node's HTTP client allocates two buffers for every 64 KiB of a response, and collecting them costs more than the download. Here
-// the socket reads the body of a large range directly into its final buffer. Node then gets the head with a Content-Length of 0,
-// so it still validates the head and manages the connection. Every other response passes through unchanged.
+// Speeds up range downloads from S3. Node's HTTP client allocates two buffers for every 64 KiB of a response, and collecting them costs
+// more than the download. Here the socket reads the body of a large range (status 206) directly into its final buffer. Node then gets the
+// head (the status line and the headers) with a Content-Length of 0, so it still validates the head and manages the connection. Every other
+// response passes through unchanged.
 import type { Agent, ClientRequest } from 'node:http'
 import type { Duplex } from 'node:stream'
 import { connectWithDirectReads } from '../../../base/async/direct-reads.ts'
@@ -111,7 +112,8 @@ export class RangeReads {
       const buffers = this.#buffersBySocket.get(socket)
       buffers?.expectResponse(receiver)
       request.on('response', () => {
-        // Node has parsed bytes from before the request. The real response must not reach a buffer that has a new owner by then.
+        // If a response is still expected, Node has parsed bytes from before the request. Close the socket, so that the real response
+        // cannot reach a buffer that has a new owner by then.
         if (buffers?.isReceiving === true) socket.destroy()
       })
     })

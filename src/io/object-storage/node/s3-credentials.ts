@@ -1,4 +1,5 @@
-// No error of this file quotes a key, or any part of a file that may contain one.
+// Finds the credentials for S3: in environment variables, in a file that is reloaded every few seconds, or through the credential chain of
+// AWS's SDK. No error of this file quotes a key, or any part of a file that may contain one.
 import { createReadStream } from 'node:fs'
 import { buffer } from 'node:stream/consumers'
 import type { Clock } from '../../../base/clock.ts'

@@ -1,5 +1,5 @@
-// S3 and its look-alikes, through the requests on which they agree: a plain PUT with Content-MD5, GET, a single DELETE and
-// ListObjectsV2. Multipart uploads, conditional writes, chunked signatures and the newer checksums differ between them.
+// The ObjectStore for S3 and compatible stores. It uses only the requests on which they all agree: a plain PUT with Content-MD5, GET, a
+// single DELETE and ListObjectsV2. Multipart uploads, conditional writes, chunked signatures and the newer checksums differ between them.
 
 import { Agent as HttpAgent } from 'node:http'
 import { Agent as HttpsAgent } from 'node:https'
@@ -53,7 +53,7 @@ const ATTEMPTS = 3
 const BACKOFF_MS = 100
 /** A call waits this long for the end of a Retry-After. If more is left, it fails without a request. */
 const RETRY_WAIT_MAX_MS = 10_000
-/** A wrong header must not stop the uploads for days. */
+/** The longest Retry-After that is honored. A wrong header must not stop the uploads for days. */
 const RETRY_AFTER_MAX_MS = 300_000
 /** Short, because servers close idle connections, and a request on a closed one costs an attempt. */
 const IDLE_SOCKET_MS = 4_000
@@ -338,7 +338,7 @@ export class S3Store implements ObjectStore {
   }
 }
 
-/** Only a PUT takes them. S3 refuses a GET that has them, and decrypts by itself. */
+/** The headers for server-side encryption. Only a PUT takes them: S3 refuses a GET that has them, and decrypts by itself. */
 function encryptionHeaders({ encryption }: StoreAccess): Record<string, string> {
   if (encryption === undefined) return {}
   const { algorithm, kmsKeyId } = encryption
@@ -362,7 +362,7 @@ function isSuccess({ operation }: S3Request, response: HttpResponse): boolean {
   )
 }
 
-/** A bare 404 may come from a proxy, and a 403 hides whether the key exists. */
+/** Only S3's own code proves that a key is missing: a bare 404 may come from a proxy, and a 403 hides whether the key exists. */
 function isMissingKey(response: HttpResponse): boolean {
   return response.status === 404 && errorCode(response) === 'NoSuchKey'
 }

@@ -1,3 +1,5 @@
+// The timeout of calls to a real object store. A large transfer may take any time, so a call fails only if it has made no progress for
+// `remote.storage.timeout.ms`.
 import type { Clock } from '../../../base/clock.ts'
 import type { StreamedBody } from '../store/object-store.ts'
 import { checkedPieces, closedError } from '../store/store-checks.ts'

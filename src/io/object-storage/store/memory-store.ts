@@ -1,3 +1,5 @@
+// The client side of the in-memory object store, for tests and the simulation. The MemoryBucket decides the delay and the outcome of each
+// request, and this class plays them out on the clock.
 import { queueMicrotask } from '../../../base/async/microtask.ts'
 import type { Bytes } from '../../../base/bytes.ts'
 import type { Clock, Timer } from '../../../base/clock.ts'

@@ -1,6 +1,6 @@
-// The port to an object store. Callers may rely on two things only: a key changes as a whole, and a call that has resolved is
-// visible to later calls. A call that rejects may still take effect, at any later time. So may an earlier attempt of a call that
-// was retried and has resolved.
+// The interface of an object store, which S3, a directory and an in-memory store implement. Callers may rely on two things only: a key
+// changes as a whole, and a call that has resolved is visible to later calls. A call that rejects may still take effect, at any later time.
+// So may an earlier attempt of a call that was retried and has resolved.
 
 import type { Bytes } from '../../../base/bytes.ts'
 import type { StoreAccess } from '../../../core/metadata/settings/remote-storage-settings.ts'
@@ -15,7 +15,9 @@ export interface ByteRange {
   readonly position: number
   /** At least 1. */
   readonly length: number
-  /** Has this length, and becomes the result. After a call that rejects, the store may still write to it. */
+  /**
+   * A buffer of `length` bytes that receives the data and becomes the result. After a call that rejects, the store may still write to it.
+   */
   readonly into?: Bytes | undefined
 }
 

@@ -4,7 +4,10 @@ import type { ObjectStore } from './object-store.ts'
 /** Runs a request, and may delay or repeat it. `sizeBytes` is 0 if the size of the response is small or unknown. */
 export type ReadRunner = <Result>(request: () => Promise<Result>, sizeBytes: number) => Promise<Result>
 
-/** The same store, whose `get` and `head` go through `run`. It never sees the error of a short object, which no retry can fix. */
+/**
+ * Wraps a store so that its `get` and `head` go through `run`. If an object is shorter than the requested range, `run` does not see the
+ * error, because no retry can fix it.
+ */
 export function withReadsThrough(store: ObjectStore, run: ReadRunner): ObjectStore {
   return {
     url: store.url,

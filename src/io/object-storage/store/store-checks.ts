@@ -1,4 +1,4 @@
-// The checks and errors that all adapters share, so that they fail alike.
+// The checks and errors that all implementations of ObjectStore share, so that they fail alike.
 import { VltavaError } from '../../../model/errors.ts'
 import type { ByteRange, StreamedBody } from './object-store.ts'
 import { isValidKey } from './store-url.ts'

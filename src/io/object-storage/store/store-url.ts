@@ -1,3 +1,4 @@
+// Parses the URL of an object store: s3://bucket/prefix, file:///directory, or memory://name in tests.
 import { VltavaError } from '../../../model/errors.ts'
 
 /** `url` is canonical, and has no trailing slash. `prefix` is empty, or ends in `/`. */
@@ -19,7 +20,7 @@ export function isValidKey(key: string): boolean {
   return /^[\w-][\w.-]*(\/[\w-][\w.-]*)*$/.test(key)
 }
 
-/** The problem never quotes the text, because people put keys into URLs. */
+/** Returns the location, or what is wrong with the URL. The problem never quotes the URL, because people put secret keys into URLs. */
 export function readStoreUrl(text: string): StoreLocation | { readonly problem: string } {
   if (text.length > URL_LENGTH_MAX) return { problem: `must have at most ${URL_LENGTH_MAX} characters` }
   const [, name = '', rest = ''] = /^(\w+):\/\/(.*?)\/*$/.exec(text.trim()) ?? []

@@ -1,3 +1,8 @@
+// The compression codecs for Node. To decompress, a codec first tries the WebAssembly decoder. If that is unavailable or declines the
+// input, the codec falls back to zlib for gzip, and to the decoders in TypeScript otherwise.
+// Each format has two codecs. The ordinary one serves readers. The strict one validates batches that arrive at a broker, and also rejects
+// input that Kafka's Java client could not read. The WebAssembly decoder only lends its result, which the next call overwrites, so the
+// ordinary codec copies it.
 import type { Gunzip } from 'node:zlib'
 import {
   type Codec,
@@ -17,10 +22,10 @@ import { compressGzip, loadZstdCompressor } from './node-compressors.ts'
 import { tryNativeZstd } from './node-zstd.ts'
 import { requireOptional } from './optional-package.ts'
 
-/** The checksum and the size of an empty gzip member, and the magic number of the next member. */
+/** The bytes after an empty gzip member: its checksum and its size, both 0, and the magic number of the next member. */
 const AFTER_EMPTY_MEMBER = Uint8Array.of(0, 0, 0, 0, 0, 0, 0, 0, 0x1f, 0x8b, 8)
 
-/** Both kinds of codec try one WebAssembly decoder first, which is loaded with the first batch that needs it. */
+/** The ordinary and the strict codecs share one WebAssembly decoder, which is loaded with the first batch that needs it. */
 export function createNodeCodecs(): Required<Pick<ChecksumsAndCodecs, 'codec' | 'strict'>> {
   let loaded: WasmDecoder | undefined
   const tryWasm: WasmDecoder = (name, bytes, maxBytes) => {
@@ -36,7 +41,7 @@ export function createNodeCodecs(): Required<Pick<ChecksumsAndCodecs, 'codec' | 
 function createNodeCodec(name: CodecName, tryWasm: WasmDecoder): Codec {
   const fallback =
     name === 'gzip' ? { compress: compressGzip, expand: decompressGzip } : createPortableCodec(name)
-  // Keys and values take the class of the result, so it must not depend on the decoder: zlib returns Buffers.
+  // A record's key and value are views of the result, and have its class. zlib returns a Buffer, so the copy is a Buffer for gzip.
   const copy = (lent: Uint8Array): Uint8Array => (name === 'gzip' ? Buffer.from(lent) : lent.slice())
   return {
     compress: name === 'zstd' ? loadZstdCompressor() : fallback.compress,
@@ -101,7 +106,10 @@ function decompressGzip(bytes: Uint8Array, maxBytes: number): Uint8Array {
   }
 }
 
-/** zlib does not report where members end, so this counts by their bytes. Compressed data never has thousands by chance. */
+/**
+ * Throws if a gzip stream has more empty members than Kafka's Java client can read. zlib does not report where members end, so this counts
+ * a byte pattern. Compressed data never contains that pattern thousands of times by chance.
+ */
 function requireFewEmptyMembers(bytes: Uint8Array): void {
   const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
   for (let at = -1, count = 0; count <= EMPTY_STREAMS_MAX; count++) {

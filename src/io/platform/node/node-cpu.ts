@@ -1,3 +1,4 @@
+// Checksums, UTF-8 and compression codecs for Node, with native code where it is available and faster.
 import { createLazyCodecCache } from '../../../base/codec.ts'
 import type { ChecksumsAndCodecs } from '../../../base/cpu.ts'
 import { crc32c as crc32cByTable } from '../../../base/crc32c.ts'

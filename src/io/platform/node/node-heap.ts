@@ -1,6 +1,8 @@
-// V8 counts buffers towards heap growth, and lets a small heap grow by only 8 MB between full GCs. A broker has a small heap and
-// allocates many buffers, so V8 would collect constantly. This file gives the heap a fixed headroom instead. V8 does not
-// know how full a container is, so this file also makes it save memory near a small limit.
+// Tunes V8's garbage collector for a server process. V8 counts buffers towards heap growth, and lets a small heap grow by only 8 MB between
+// full GCs. A broker has a small heap and allocates many buffers, so V8 would collect constantly. This file lets the heap grow by a fixed
+// amount (the headroom) instead.
+// V8 also does not know how full a container is. If the process comes close to a small memory limit, this file turns on
+// --optimize-for-size, which saves memory and costs CPU time.
 import { getHeapStatistics, setFlagsFromString } from 'node:v8'
 import type { Timer } from '../../../base/clock.ts'
 
@@ -13,9 +15,11 @@ const FLAG_UPDATE_INTERVAL_MS = 1_000
 const V8_DEFAULT_GROWING_PERCENT = 0
 /** Below this limit, the garbage and the free pages that V8 keeps are a large share of the memory. */
 const SMALL_MEMORY_BYTES = 512 * 1024 * 1024
-/** Saving memory costs CPU time, so it begins only at this share of the limit. */
+/** Saving memory costs CPU time, so it begins only when the resident memory exceeds this share of the limit. */
 const SAVING_SHARE = 0.75
-/** A gateway begins earlier, because readers that connect together add a fifth of such a limit within one interval. */
+/**
+ * The HTTP gateway begins to save earlier. Readers that connect together can add a fifth of a small limit between two updates of the flags.
+ */
 const GATEWAY_SAVING_SHARE = 0.6
 
 export interface JsEngine {
@@ -63,8 +67,8 @@ export function tuneHeap(memoryMaxBytes: number, engine: JsEngine = V8, savingSh
 }
 
 /**
- * As `tuneHeap`, for a process that runs only a gateway. With a small limit, V8's mid-tier compiler also stops inlining. In Node 24 that
- * takes 20 MB or more at times, which malloc then keeps. The top-tier compiler still inlines.
+ * As `tuneHeap`, for a process that runs only the HTTP gateway. With a small memory limit, this also turns off inlining in V8's mid-tier
+ * compiler (Maglev). In Node 24, that inlining takes 20 MB or more at times, which malloc then keeps. The top-tier compiler still inlines.
  */
 export function tuneGatewayHeap(memoryMaxBytes: number, engine: JsEngine = V8): Timer {
   if (memoryMaxBytes < SMALL_MEMORY_BYTES && !isTunedByUser(engine)) engine.setFlag('--no-maglev-inlining')

@@ -1,4 +1,5 @@
-// Node implementations of the interfaces in base/: process (this file), clock, randomness, checksums, hashes, codecs.
+// The `Process` interface for Node: the identity and the limits of this process, whether another process still runs, and the exit after a
+// fatal error. The lock of a data directory uses the identity to recognize an owner that has died.
 import { readFileSync, readlinkSync, writeSync } from 'node:fs'
 import { hostname, totalmem } from 'node:os'
 import { inspect } from 'node:util'

@@ -1,4 +1,5 @@
-// Who runs this process, and where. The remedy for a file error depends on both.
+// Finds out which user runs this process, and whether it runs on a host, in a container or in Kubernetes. Error messages about file
+// permissions suggest a different remedy for each.
 import { existsSync } from 'node:fs'
 import { userInfo } from 'node:os'
 
@@ -12,7 +13,7 @@ export interface Runner {
 
 export function currentRunner(): Runner {
   const [uid, gid] = [process.geteuid?.(), process.getegid?.()]
-  // Podman sets the variable, and does not always create its file.
+  // Podman sets the variable `container`, and does not always create /run/.containerenv.
   const isContainer =
     process.env['container'] !== undefined || existsSync('/.dockerenv') || existsSync('/run/.containerenv')
   return {

@@ -15,8 +15,10 @@ export interface Append {
 }
 
 /**
- * What waits for an append, on a topic that flushes each record: `acks=1` for its write, `acks=all` and followers for its flush.
- * `replicate-first` is `ack-on-flush` on a leader whose followers may fetch the batches before they are written.
+ * What the caller of an append waits for, on a topic that flushes each record:
+ * - `ack-on-write`: only the write, as for `acks=1`.
+ * - `ack-on-flush`: the flush, as for `acks=all` and on followers.
+ * - `replicate-first`: the flush too, but the leader's followers may fetch the batches before they are written.
  */
 export type AppendMode = 'ack-on-write' | 'ack-on-flush' | 'replicate-first'
 

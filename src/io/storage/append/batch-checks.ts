@@ -93,7 +93,7 @@ export function checkContiguous(
   }
 }
 
-/** The bytes need not be whole batches. */
+/** Whether the bytes consist only of transaction markers. The bytes need not be whole batches. */
 export function hasOnlyMarkers(bytes: Uint8Array): boolean {
   if (bytes.length % MARKER_BYTES !== 0) return false
   for (let at = 0; at < bytes.length; at += MARKER_BYTES)

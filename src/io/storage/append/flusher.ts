@@ -1,8 +1,9 @@
 // Tracks how much of one log is durable, and fsyncs its active segment with group commit: at most one fdatasync runs at a time, and
 // requests that arrive meanwhile share the next one. An fsync covers only what was written before it started (STO-31).
 //
-// A record is flushed once it and all earlier ones are durable, each in the segment or in the journal. The recovery point counts
-// only the segment.
+// A record reaches the disk in one of two ways. A journaled record is durable once the journal is fsynced, and is written back to its
+// segment later. A record that bypasses the journal is durable once its segment is fsynced. Below the flushed offset, all records are
+// durable in one of the two places. Below the recovery point, all are durable in the segments.
 import { type Deferred, deferred } from '../../../base/async/deferred.ts'
 import type { Clock, Timer } from '../../../base/clock.ts'
 import type { Offset } from '../../../model/ids.ts'

@@ -1,5 +1,7 @@
-// One log's use of the journal: adds small appends to it and to the segment's write buffer, writes that buffer back, and fences the
-// log's entries before they could be replayed into changed files.
+// One log's use of the journal. A small append goes to the journal, which makes it durable, and to the segment's write buffer in memory.
+// That buffer is written back to the segment file later. Other appends bypass the journal, and go straight to the file.
+// After a crash, the journal's entries are replayed into the segment files. So before those files are truncated or closed, the log adds a
+// fence to the journal, which voids its earlier entries.
 import type { Offset } from '../../../model/ids.ts'
 import type { Journal, JournaledLog } from '../journal/journal.ts'
 import { type JournalListener, JournalProgress } from '../journal/journal-writer.ts'
@@ -31,7 +33,10 @@ export class JournalAppender implements JournaledLog, JournalListener {
   /** The journal write of the last append; null once it has completed. */
   #pendingWrite: Promise<void> | null = null
   #pendingEndOffset: Offset = 0
-  /** See JournalBatches. 0 unless the last append bypassed the journal. */
+  /**
+   * How far before the segment's end its last nonzero byte lies; 0 unless the last append bypassed the journal. The next journal entry
+   * carries this distance. If replay finds a zero at that place, the bypassing write was lost.
+   */
   #witnessDistance = 0
   #isWritingBack = false
 

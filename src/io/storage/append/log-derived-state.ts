@@ -82,7 +82,8 @@ export class LogDerivedStateManager {
   }
 
   /**
-   * Restores the snapshot, minus batches that the log has lost. Returns where the replay starts; null without a snapshot file.
+   * Restores the snapshot, and undoes any batches in it that the log has lost. Returns the offset where the replay starts, or null if there
+   * is no snapshot file.
    */
   async load(startOffset: Offset): Promise<Offset | null> {
     const { file, segments } = this.#options

@@ -1,4 +1,5 @@
-// The producer state of one log: connects ProducerState to snapshots and replay (LogDerivedState).
+// The idempotent producers and the transactions of one log. ProducerState holds them in memory. This class connects it to the snapshots and
+// the replay that restore it after a restart (LogDerivedState).
 import type { Clock } from '../../../base/clock.ts'
 import type { ProducerBudget } from '../../../core/log/producer-budget.ts'
 import { NO_PRODUCERS, ProducerState } from '../../../core/log/producer-state.ts'
@@ -71,7 +72,10 @@ export class LogProducers implements LogDerivedState {
     return this.state.isEmpty
   }
 
-  /** A replay resets the age of open transactions, and holds back the last stable offset if it meets a corrupt batch. */
+  /**
+   * A log with transactions prefers a snapshot to a replay. A replay resets the age of open transactions, and holds back the last stable
+   * offset if it meets a corrupt batch.
+   */
   get avoidsReplay(): boolean {
     return this.state.transactions !== null
   }

@@ -50,9 +50,9 @@ interface LogWriterOptions extends LogComponents {
   readonly onQueuedAppendsRejected: () => void
 }
 
-/** Follows the end of a log, including its queued appends. Called synchronously; must not throw. */
+/** Is told of every change at the end of a log, including queued appends. Called synchronously; must not throw. */
 export interface AppendListener {
-  /** The bytes are valid until `onReadable` has passed them. */
+  /** The append's bytes stay valid until `onReadable` reports an offset at or after their end. */
   onAppend(append: Append): void
   onReadable(endOffset: Offset): void
   /** A truncation or a failed write has set the end of the log to this offset. */
@@ -136,6 +136,7 @@ export class LogWriter {
     this.#options.diskSpace.reserveAppend(batches.length, this.#reserveGrant?.user)
   }
 
+  /** For this long, the log's appends may use the disk space that is kept in reserve for `user`. */
   grantDiskReserve(user: ReserveUser, forMs: number): void {
     this.#reserveGrant = { user, untilMs: this.#options.clock.monotonicMs() + forMs }
   }
@@ -172,7 +173,7 @@ export class LogWriter {
       if (mode === 'replicate-first' && !isAckedOnWrite) this.#makeReadable(endOffset)
       return journaled
     }
-    // The journal waits for pending socket reads by itself.
+    // Only a write to the segment needs this delay: the journal waits for pending socket reads by itself.
     if (coalesces && !this.#isDraining)
       this.#queue.pushTask(() => new Promise((resolve) => this.#options.clock.afterPendingIo(resolve)))
     const written = this.#queue.push(append, this.#settings.segmentBytes, isAckedOnWrite)

@@ -10,7 +10,10 @@ import { decodeRows, decodeTransactions, encodeRows, encodeTransactions } from '
 export const PRODUCER_STATE_FILE = 'producer-state'
 export const PRODUCER_STATE_VERSION = 1
 
-/** For the producers that a coordinator has written for. The next sequence is repeated here, because it may be -1. */
+/**
+ * The extra columns of producers for which a transaction coordinator has written a marker. The next sequence is repeated here because it
+ * may be -1, which the main row cannot store.
+ */
 const COORDINATED_COLUMNS = ['producerId', 'nextSequence', 'coordinatorEpoch', 'markerOffset'] as const
 
 type ProducerSnapshot = SnapshotId & ProducerStateSnapshot

@@ -101,7 +101,7 @@ export async function readAbortedIndexFile(
   return entries.filter(({ lastOffset }) => lastOffset < file.endOffset)
 }
 
-/** Also for the temporary file of an interrupted write. */
+/** The base offset in the name of a `.txnindex` file, or of its temporary file; null for any other name. */
 export function baseOffsetOfAbortedIndexFile(name: string): Offset | null {
   return /^\d{20}\.txnindex(\.tmp)?$/.test(name) ? Number.parseInt(name, 10) : null
 }

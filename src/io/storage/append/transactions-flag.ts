@@ -1,5 +1,6 @@
-// The empty file `has-transactions`, which is durable before a log's first transactional batch is written. Without it, startup
-// knows that the batches it does not read, old or corrupt ones, cannot hold back the last stable offset.
+// The empty file `has-transactions` in a log's directory. It is made durable before the log's first transactional batch is written. Startup
+// does not read old or corrupt batches. If the file is absent, startup knows that none of those batches belongs to an open transaction,
+// which would hold back the last stable offset.
 import { batchSizeOf, isTransactional } from '../../../formats/record/batch-format.ts'
 import { type FileSystem, joinPath } from '../files/file-system.ts'
 

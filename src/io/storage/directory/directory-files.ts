@@ -1,4 +1,8 @@
-// The state files of a data directory: meta.json, the clean shutdown marker, the broker epoch and the offset checkpoints.
+// The state files of a data directory:
+// - meta.json, the identity of the directory (meta-file.ts).
+// - `clean-shutdown`, a marker that exists only while the node is stopped, and only if the stop has flushed everything.
+// - `broker-epoch`, the epoch of the broker's last registration.
+// - Three checkpoints with one offset for each log: `recovery-points`, `high-watermarks` and `log-start-offsets`.
 import { assert } from '../../../base/assert.ts'
 import { SerialExecutor } from '../../../base/async/serial-executor.ts'
 import type { Log } from '../../../base/log.ts'
@@ -100,6 +104,7 @@ export class DirectoryFiles {
     return marker?.brokerEpoch ?? null
   }
 
+  /** Whether the previous run stopped cleanly before other replicas had confirmed the logs of an unclean start. */
   get hadUnconfirmedLogs(): boolean {
     return this.#hadUnconfirmedLogs
   }
@@ -127,6 +132,7 @@ export class DirectoryFiles {
     return this.#brokerEpochWrites.run(() => this.#saveBrokerEpoch(brokerEpoch))
   }
 
+  /** True from the creation of the directory until `markCaughtUp`, when the broker has copied all its partitions. */
   get isNewDisk(): boolean {
     return this.#isNewDisk
   }
@@ -139,7 +145,7 @@ export class DirectoryFiles {
     return this.#recoveryPoints.get(key) ?? 0
   }
 
-  /** False again once the log is deleted. Also true if a corrupt checkpoint file makes the answer unknown. */
+  /** Whether the log was created in this directory and not deleted since. Also true if a corrupt checkpoint file makes that unknown. */
   wasLogCreatedHere(key: PartitionKey): boolean {
     return this.#recoveryPoints.has(key) || this.#recoveryPointsFile.wasCorrupt
   }

@@ -2,14 +2,18 @@
 //
 //   {"id":"...","bootId":"...","pid":4711,"startTime":"8234234","directory":"/var/lib/vltava","pidNamespace":"...","hostName":"..."}
 //
-// The lock is created atomically with its content, as a hard link to a complete temporary file, so only one process gets it. To take
-// over the lock of a dead process, a process creates `lock.after-<id of that lock>`, which only one can, and renames it to
-// `lock`. If it dies before the rename, the next process takes over from that file in the same way. Before the rename a process
-// checks that `lock` is unchanged; if another takeover finished meanwhile, it starts again.
+// The lock is created atomically with its content, as a hard link to a complete temporary file, so only one process gets it. A process that
+// wants the lock is a starter. To take over the lock of a dead process, a starter creates the successor file `lock.after-<id of that
+// lock>`, which only one starter can do, and renames it to `lock`. If it dies before the rename, the next starter takes over from the
+// successor file in the same way. Before the rename, a starter checks that `lock` is unchanged; if another takeover finished meanwhile, it
+// starts again.
 //
-// A pid means nothing in another container, and on Windows and macOS it may have been reused. So the owner also holds the file
-// `lock.<id>`, from before its lock appears until after it is gone (lock-owner.ts). Where that proves nothing either, as on another
-// machine, a starter creates `lock.probe-<id>`, which a running owner removes (lock-lease.ts).
+// A starter has three ways to tell whether the owner is dead:
+// - The pid. But a pid means nothing in another container, and on Windows and macOS it may have been reused.
+// - The hold. The owner keeps a lock of the operating system on the file `lock.<id>`, from before `lock` appears until after it is gone.
+//   The kernel ends a hold when its process dies (lock-owner.ts). This proves nothing about another machine.
+// - The probe. The starter creates `lock.probe-<id>`, which a running owner removes. The owner may write only for a few seconds after each
+//   check for probes (its lease), so an owner that ignores a probe has stopped writing (lock-lease.ts).
 import { toBase64Url } from '../../../base/bytes.ts'
 import type { Clock } from '../../../base/clock.ts'
 import type { Log } from '../../../base/log.ts'
@@ -45,7 +49,7 @@ interface DirectoryLockOptions extends FileDependencies {
   readonly onLost: (error: VltavaError) => void
 }
 
-/** A probe that its owner has ignored for too long. It is void once the file is gone, or is that of another starter. */
+/** A probe that the lock's owner has ignored for too long. It permits a takeover only while the probe file still names `starterId`. */
 interface ExpiredProbe {
   readonly path: string
   readonly starterId: string
@@ -57,12 +61,12 @@ type Attempt = LockOwner | 'acquired' | 'changed'
 const POLL_INTERVAL_MS = 250
 
 export class DirectoryLock {
-  /** Every change to the directory must go through this. */
+  /** Every change to the directory must go through this file system, which refuses changes once the lock is lost. */
   readonly fileSystem: FileSystem
   readonly #options: DirectoryLockOptions
   readonly #owner: LockOwner
   readonly #path: string
-  /** Null for a process that can see all others. */
+  /** Null if no other container or machine can reach the disk, as with the in-memory file system. */
   readonly #lease: LockLease | null
   #endHold: (() => void) | null = null
   #isAcquired = false
@@ -221,7 +225,10 @@ export class DirectoryLock {
     }
   }
 
-  /** Releases before 0.5.0 ignore probes, and that of a dry run stays in memory. But a broker replaces this file every 5 s. */
+  /**
+   * A second sign of life: the inode of `recovery-points`, which a running broker replaces every 5 s. It is needed because releases before
+   * 0.5.0 ignore probes, and because the probe of a dry run never reaches the disk.
+   */
   async #checkpointVersion(): Promise<string | undefined> {
     const identity = await this.#options.fileSystem
       .identify?.(this.#pathOf('recovery-points'))

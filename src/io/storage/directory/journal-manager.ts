@@ -22,7 +22,10 @@ import { newestHeader, readHeaderCopies, summarizeJournal } from '../journal/jou
 import { CorruptRangesFile, type StoredCorruption } from '../upkeep/corrupt-ranges.ts'
 import { replayJournal } from './journal-replay.ts'
 
-/** The journal and its reserve are created only if they take at most this share of the free space. */
+/**
+ * The reserve is a file that sets disk space aside for writing journaled records to their segments on a full disk. The journal and the
+ * reserve are created only if they take at most this share of the free space.
+ */
 const FREE_SPACE_SHARE_MAX = 1 / 2
 const LOGS_FLAGGED_IN_PARALLEL = 3
 
@@ -191,7 +194,8 @@ export class JournalManager {
       }
       if (header.isClosed) return header
       await this.#replay(handle, header, recovery)
-      // Skip a whole generation: a torn round may have left valid sectors anywhere in the ring.
+      // The file is a ring of numbered sectors. Advance the numbers by a whole ring, because a torn write may have left valid sectors
+      // anywhere in it.
       const emptied = { ...header, startSequence: header.startSequence + header.ringSectors, isClosed: true }
       await this.#setHeader(handle, emptied)
       return emptied

@@ -129,8 +129,9 @@ class LogReplay {
   }
 
   /**
-   * A lost write that bypassed the journal ends the log: nothing after it counted as flushed. Writing the next entry into its last
-   * sector would make that torn write look like corruption.
+   * Whether the segment has the bytes that precede an entry. If they were written past the journal and not yet fsynced, the entry names a
+   * witness: a byte among them that is not zero. A zero there means that the write was lost. That ends the log, because nothing after it
+   * counted as flushed. Writing the entry into the last sector of the lost write would make that torn write look like corruption.
    */
   async #checkBytesBefore(
     handle: FileHandle,

@@ -1,6 +1,9 @@
-// The owner's side of the lease on a data directory (ADR 98). A starter that cannot see the owner creates a probe file, and takes
-// over if that stays for PROBE_WAIT_MS. The owner removes probes, and writes only for LEASE_MS after it last looked for one.
-// So a renewal needs no disk space and no fsync, and the clocks of the two need not agree on the time.
+// Keeps the owner of a data directory's lock from writing after another process has taken the lock over (ADR 98). A starter (a process that
+// wants the lock) may be unable to tell whether the owner runs, for example on another machine. It then creates a probe file, and takes
+// over if the file is still there after PROBE_WAIT_MS.
+// This file is the owner's side. Every second, the owner checks for a probe and removes it. That renews its lease: it may write until
+// LEASE_MS after the start of the check. A renewal needs no disk space and no fsync, and the clocks of the two processes need not agree on
+// the time.
 import type { Clock, Timer } from '../../../base/clock.ts'
 import { untilNextTickMs } from '../../../base/ticks.ts'
 import { VltavaError } from '../../../model/errors.ts'
@@ -12,7 +15,7 @@ import { type LockOwner, probeName, readLockOwner, successorName } from './lock-
 
 const RENEW_INTERVAL_MS = 1_000
 const LEASE_MS = 5_000
-/** What exceeds the lease is for writes in flight. Other releases rely on both values. */
+/** Longer than LEASE_MS, so that writes in flight at the end of the lease can finish. Other releases rely on both values. */
 export const PROBE_WAIT_MS = 10_000
 
 interface LockLeaseOptions extends FileDependencies {
@@ -25,7 +28,7 @@ interface LockLeaseOptions extends FileDependencies {
 export class LockLease implements WriteLease {
   readonly #options: LockLeaseOptions
   #untilMs = Number.NEGATIVE_INFINITY
-  /** The monotonic clock stands still while the machine is suspended. */
+  /** The lease also ends by the wall clock, because the monotonic clock stands still while the machine is suspended. */
   #untilWallMs = Number.NEGATIVE_INFINITY
   #renewal: Promise<void> | null = null
   #endedBy: VltavaError | null = null
@@ -79,8 +82,9 @@ export class LockLease implements WriteLease {
   }
 
   /**
-   * A starter creates its successor file, checks that its probe is still there, and renames the successor file to `lock`. Going
-   * through the probe, the successor file and the lock in this order, the owner either stops that takeover or sees it.
+   * Removes any probe, and returns whether this process still owns the lock. To take over, a starter creates a successor file, checks that
+   * its probe is still there, and renames the successor file to `lock`. The owner goes through the probe, the successor file and the lock
+   * in this order, so it either stops that takeover or sees it.
    */
   async #defendLock(): Promise<boolean> {
     const { fileSystem, directory, owner } = this.#options
@@ -96,7 +100,7 @@ export class LockLease implements WriteLease {
       return (await readLockOwner(this.#options, directory))?.id === owner.id
     } catch (error) {
       if (!isOutOfDescriptors(error)) throw error
-      // This needs no descriptor, and no probe can have timed out during an unbroken lease.
+      // Without a free descriptor, only remove the probe. That is enough while the lease is unbroken: no probe can have timed out.
       await removeIfPresent(fileSystem, probePath)
       if (!this.isValid) throw error
       return true

@@ -1,4 +1,7 @@
-// The content of a data directory's lock file, and what the kernel can prove about the process that it names (ADR 98).
+// The content of a data directory's lock file, and whether the process that it names still runs (ADR 98). The kernel offers two proofs. One
+// is the pid, with the boot id and the start time. The other is the hold: a lock of the operating system that the owner keeps on the file
+// `lock.<id>`, and that ends with its process. A hold also works between the containers of one machine.
+// If neither decides, the process that wants the lock creates a probe file and waits whether the owner removes it (lock-lease.ts).
 import type { Process, ProcessIdentity } from '../../../base/process.ts'
 import { type FileDependencies, isObject } from '../files/atomic-file.ts'
 import { readSmallFile } from '../files/file-io.ts'
@@ -9,7 +12,7 @@ export interface LockOwner extends ProcessIdentity {
   readonly id: string
   /** The absolute path of the directory as its owner sees it; null in a lock written by release 0.1.0. */
   readonly directory: string | null
-  /** Absent before release 0.5.0. An owner that has it keeps a lease. */
+  /** Absent before release 0.5.0. An owner that has this field also responds to probes. */
   readonly pidNamespace?: string | undefined
   readonly hostName?: string | undefined
 }
@@ -31,6 +34,7 @@ export function probeName({ id }: LockOwner): string {
   return `${LOCK_NAME}.probe-${id}`
 }
 
+/** The file that a process creates to take over this owner's lock, and then renames to `lock`. */
 export function successorName({ id }: LockOwner): string {
   return `${LOCK_NAME}.after-${id}`
 }
@@ -81,7 +85,7 @@ export function isInOtherPidNamespace({ process }: LockReader, { pidNamespace }:
   return pidNamespace !== undefined && pidNamespace !== (process.pidNamespace ?? pidNamespace)
 }
 
-/** A frozen process is alive. With `unknown`, only the lease can decide. */
+/** Whether the owner still runs. A frozen process counts as alive. If the result is `unknown`, only a probe can decide. */
 export function ownerLiveness(
   reader: LockReader,
   directory: string,
@@ -101,7 +105,8 @@ export function ownerLiveness(
   }
   if (process.pidNamespace === undefined) return 'dead'
   if (owner.pidNamespace === undefined) return owner.pid < CONTAINER_PID_LIMIT ? 'unknown' : 'dead'
-  // The owner may be hidden in /proc, or still exiting. On Windows, any program may have the file open.
+  // The pid is not running. A hold may mean that the owner is hidden in /proc, or is still exiting. But it proves nothing, because on
+  // Windows any program may have the file open.
   return isHeldByOwner(reader, directory, owner) === true ? 'unknown' : 'dead'
 }
 

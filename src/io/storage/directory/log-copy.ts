@@ -1,4 +1,5 @@
-// Copies the batches of a log into one file, which has the format of a segment.
+// Copies the tail of a log, which is its batches from one offset to the log end, into one file in the format of a segment. A replica does
+// this before it discards records that may still be needed (saved-tails.ts, point-copies.ts).
 import type { Offset } from '../../../model/ids.ts'
 import { removeIfPresent, totalBytes, writeFully } from '../files/file-io.ts'
 import type { FileHandle, FileSystem } from '../files/file-system.ts'
@@ -14,7 +15,7 @@ export interface Tail {
   readonly isCancelled: () => boolean
 }
 
-/** An upper bound, because the offset index is sparse. */
+/** The size of the tail in bytes. It is an upper bound, because the offset index is sparse. */
 export async function sizeOfTail({ log, offset }: Tail): Promise<number> {
   let sizeBytes = 0
   for (const segment of log.files.segments.all.filter(({ endOffset }) => endOffset > offset)) {
@@ -51,7 +52,7 @@ export async function copyTail(
   }
 }
 
-/** A read that finds new corruption throws, and the next attempt skips that range. Returns false if it was cancelled. */
+/** Returns false if the copy was cancelled. A read that finds new corruption throws, and the next attempt skips that range. */
 async function writeBatches(
   { log, offset: firstOffset, isCancelled }: Tail,
   handle: FileHandle,

@@ -21,7 +21,7 @@ interface LogCreatorOptions {
   readonly topics: TopicDirectories
   /** Keeps a deletion from removing the directory of a topic during a creation. */
   readonly directoryChangeQueue: SerialExecutor
-  /** Gets each partition once its directory is durable. */
+  /** Each partition is added to this map once its directory is durable. */
   readonly partitionsOnDisk: Map<PartitionKey, TopicPartition>
 }
 

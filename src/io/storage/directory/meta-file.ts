@@ -18,8 +18,11 @@ const RECOVERY_STAGES = ['unfinished', 'unsorted', 'done'] as const
 export interface DirectoryRecovery {
   readonly recoveryId: string
   /**
-   * `unfinished`: the command was interrupted, so the node must not start. `unsorted`: the directory may have logs from before the
-   * recovery that the metadata does not assign to it, and that must not be deleted.
+   * How far a forced recovery (`vltava cluster recover`) has come in this directory:
+   * - `unfinished`: the command was interrupted, so the node must not start.
+   * - `unsorted`: the directory may have logs from before the recovery that the metadata does not assign to it. They must not be deleted.
+   *   The broker sorts the logs, which means that it sets those aside under another name.
+   * - `done`: no such log is left.
    */
   readonly stage: (typeof RECOVERY_STAGES)[number]
   /** The wall time at which the first start after the command had sorted the logs. */

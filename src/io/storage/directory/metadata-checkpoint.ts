@@ -1,5 +1,8 @@
-// The last committed metadata position that a role of this node has applied. It is a lower bound, written in the background: no
-// commit waits for it, and it stays true while an earlier release, which ignores the file, runs on the directory.
+// The file `applied-metadata`: the last committed entry of the metadata log that this node's broker or controller has applied. With it, a
+// restarted node can notice that the controllers have lost metadata that it has already acted on, for example because their disks were
+// rolled back (ADR 93).
+// The stored position is only a lower bound, and is written in the background. So no commit waits for it, and it stays true while an
+// earlier release, which ignores the file, runs on the directory.
 import { WakeTimer } from '../../../base/async/wake-timer.ts'
 import type { Clock } from '../../../base/clock.ts'
 import type { Log } from '../../../base/log.ts'
@@ -8,7 +11,7 @@ import type { MetadataPosition } from '../../../model/metadata-lineage.ts'
 import { AtomicFile, type FileDependencies, isNonNegativeInteger, isObject } from '../files/atomic-file.ts'
 import { fileErrorCodeOf, joinPath } from '../files/file-system.ts'
 
-/** Keeps the fsyncs out of the failover that the metadata has just started, and lets a burst of changes share them. */
+/** A metadata change may start a failover. The delay keeps this file's fsyncs out of that, and lets a burst of changes share them. */
 const WRITE_DELAY_MS = 200
 const WRITE_RETRY_MS = 5_000
 
@@ -89,7 +92,7 @@ export class MetadataCheckpoint {
       return true
     } catch (error) {
       const { process, log } = this.#dependencies
-      // The kernel reports a failed writeback only once, and that of the directory may concern a log's files.
+      // EIO is fatal. The kernel reports a failed writeback only once, and a failed fsync of the directory may concern a log's files.
       if (fileErrorCodeOf(error) === 'EIO') process.fail(`${this.#file.path} could not be written`, error)
       else log.warn('checkpoint-failed', { path: this.#file.path, error })
       return false

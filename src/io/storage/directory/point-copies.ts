@@ -1,5 +1,6 @@
-// Copies of the logs that a standby had to empty or truncate although its point needs them (ADR 111). They keep that point usable
-// until the next one is stored. A recovery puts their records back into the logs.
+// A standby can be recovered to its point only while its logs have the records of that point. Sometimes it must empty or truncate such a
+// log to follow the leader. It then first copies the log into `standby-point-logs`, which keeps the point usable until the next point is
+// stored. A recovery puts the records of the copies back into the logs (ADR 111).
 import type { ChecksumsAndCodecs } from '../../../base/cpu.ts'
 import { baseOffsetOf } from '../../../formats/record/batch-format.ts'
 import { type Offset, type PartitionKey, partitionKey } from '../../../model/ids.ts'
@@ -13,14 +14,17 @@ export const POINT_COPIES_DIRECTORY = 'standby-point-logs'
 
 /** `<time of the point>.<topic id>.<partition>.<compactedBelow>.<removedBelow>.copy` */
 const COPY_NAME = /^(\d+)\.([^.]+)\.(\d+)\.(\d+)\.(\d+)\.copy$/
-/** A compaction spoils a copy. It cannot pass the point, so it soon has nothing left to do. */
+/** A copy is repeated if the log was compacted meanwhile. Compaction stops at the point, so it soon has nothing left to do. */
 const ATTEMPTS_MAX = 3
 
 const FILE_START = { position: 0, offset: 0, leaderEpoch: -1 } as const
 
 export interface PointCopy {
   readonly path: string
-  /** As the log had them when it was copied. */
+  /**
+   * The log's offsets at the time of the copy. Compaction may have removed records below `compactedBelow`, and also tombstones and
+   * transaction markers below `removedBelow`.
+   */
   readonly compactedBelow: Offset
   readonly removedBelow: Offset
 }
@@ -44,7 +48,7 @@ export class PointCopies {
     this.#path = joinPath(directory.path, POINT_COPIES_DIRECTORY)
   }
 
-  /** A crash can leave the copies of an earlier point, which the time tells apart. */
+  /** The copies that belong to the point with this time. A crash can leave the copies of an earlier point, which are ignored. */
   async list(pointAtMs: number): Promise<Map<PartitionKey, PointCopy>> {
     const { fileSystem } = this.#directory
     const copies = new Map<PartitionKey, PointCopy>()
@@ -77,7 +81,7 @@ export class PointCopies {
     const isIntact = (): boolean => health.corruptRanges.length === 0
     for (let attempt = 0; attempt < ATTEMPTS_MAX && isIntact(); attempt++) {
       const path = pathNow()
-      // Otherwise the copy could have an old value from before a compaction, and lack its tombstone.
+      // The name changes with each compaction. A copy made across one could have a key's old value, and lack its tombstone.
       const isValid = (): boolean => pathNow() === path && isIntact()
       if (!(await copyTail(fileSystem, tail, { path, partialPath: `${path}.tmp`, isValid }))) continue
       await fileSystem.syncDirectory(this.#path)

@@ -1,5 +1,7 @@
-// Copies of the records that a follower truncates although they may have been committed (ADR 92). They lie beside the partition's
-// directory, so that they outlast a reassignment. Only the operator or the deletion of the topic removes them.
+// A follower sometimes has to truncate records that may have been committed, as after an unclean election. It first copies them into a
+// file, a saved tail, so that an operator can still get them (ADR 92). Saved tails lie beside the partition's directory, so that they
+// outlast a reassignment. Only the operator or the deletion of the topic removes them.
+// Records are "given up" if they are truncated because of a forced recovery of the cluster, whose loss the operator has accepted.
 import { VltavaError } from '../../../model/errors.ts'
 import {
   type LeaderEpoch,
@@ -13,13 +15,16 @@ import { directoryOf, type FileSystem, isOutOfSpace } from '../files/file-system
 import { copyTail, sizeOfTail, type Tail } from './log-copy.ts'
 
 /**
- * `<partition>.<first offset>-<last offset>.<last leader epoch>.tail`. These determine the records, so a retry replaces its own file.
- * The name ends in `.recovery.tail` if a forced recovery has given up the records.
+ * `<partition>.<first offset>-<last offset>.<last leader epoch>.tail`. These values determine the records, so a retry replaces its own
+ * file. The name ends in `.recovery.tail` if a forced recovery has given up the records.
  */
 const TAIL_NAME = /^\d+\.(\d+)-\d+\.\d+(?:\.recovery)?\.tail$/
 const GIVEN_UP_SUFFIX = '.recovery.tail'
 const PARTIAL_SUFFIX = '.tail.tmp'
-/** A follower on a full disk learns of deletions only after it has truncated, so a tail of the usual size may use the reserve. */
+/**
+ * A tail up to this size may use the disk space that is otherwise kept free. A follower on a full disk learns only after its truncation
+ * that the leader has deleted records, so it could not free any space first.
+ */
 const RESERVE_USE_MAX_BYTES = 4 * 1024 * 1024
 
 /** null if the name is not that of a saved tail. */

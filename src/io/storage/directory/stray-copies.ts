@@ -1,5 +1,7 @@
-// Finds records of a partition that lie outside its log: deleted segments and logs that await their removal, saved tails, and logs
-// that were set aside. It lists the disk, so that it also sees what a failed removal has left.
+// An erasure is complete only when no file of the broker has the erased records any more. This file looks for records of a partition
+// outside its log: in deleted segments and logs that await their removal, in the copies that a follower saves before a truncation (saved
+// tails), and in logs that were set aside under another name. It lists the directories on disk, so that it also sees what a failed removal
+// has left.
 import type { Offset, TopicPartition } from '../../../model/ids.ts'
 import { type FileSystem, isNotFound, joinPath } from '../files/file-system.ts'
 import { firstOffsetOfSavedTail } from './saved-tails.ts'

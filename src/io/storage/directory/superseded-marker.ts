@@ -1,12 +1,13 @@
-// Remembers that a recovered cluster has refused this directory. Otherwise a supervisor would restart the old nodes until, at some
-// moment when the recovered ones are down, they form their old majority.
+// The file `superseded`. A forced recovery (`vltava cluster recover`) starts a new history of the cluster, and the recovered cluster
+// refuses the nodes of the old history. A refused node stores that refusal here, so that it still applies after a restart. Otherwise a
+// supervisor would restart the old nodes until, at some moment when the recovered nodes are down, they form their old majority again.
 import { VltavaError } from '../../../model/errors.ts'
 import type { Refusal } from '../../../model/recovery.ts'
 import { AtomicFile, type FileDependencies, isObject } from '../files/atomic-file.ts'
 import { joinPath } from '../files/file-system.ts'
 import { isNodeAddress } from './meta-file.ts'
 
-/** Up to 0.5.0, only the reason was stored. */
+/** Releases up to 0.5.0 stored only the reason. */
 export type StoredRefusal = Pick<Refusal, 'reason'> & Partial<Refusal>
 
 export class SupersededMarker {
@@ -17,7 +18,10 @@ export class SupersededMarker {
     this.#file = new AtomicFile({ ...dependencies, path: joinPath(dataPath, format), format, version: 1 })
   }
 
-  /** `ownRecoveryId` names the history that was refused. So `cluster recover` of any release ends the refusal, by changing that id. */
+  /**
+   * `ownRecoveryId` is the id of this directory's last recovery, and so names the history that was refused. Running `cluster recover` on
+   * the directory, with any release, changes that id and thereby ends the refusal.
+   */
   write(ownRecoveryId: string | null, { reason, recoveryId, by }: Refusal): Promise<void> {
     return this.#file.write({ recoveryId: ownRecoveryId, reason, laterRecoveryId: recoveryId, by })
   }

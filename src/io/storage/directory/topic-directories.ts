@@ -1,4 +1,6 @@
-// Manages the directories topics/<topic id>/<partition>, and finds the tails saved beside them. Entries with other names are never touched.
+// Creates, lists and deletes the directories topics/<topic id>/<partition>. Beside them lie deleted logs that await their removal, logs
+// that were set aside for the operator, and saved tails (records that a follower copied before it truncated them). Entries with other names
+// are never touched.
 import { assert } from '../../../base/assert.ts'
 import { toBase64Url } from '../../../base/bytes.ts'
 import type { Log } from '../../../base/log.ts'

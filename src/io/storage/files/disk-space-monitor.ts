@@ -1,5 +1,7 @@
-// Rejects appends before the disk is completely full. The remaining space is needed to free more: leader epochs, checkpoints and
-// the metadata log must stay writable so that retention and deletion can run (STO-16).
+// Rejects appends before the disk is completely full. The remaining space is needed to free more: leader epochs, checkpoints and the
+// metadata log must stay writable so that retention and deletion can run (STO-16).
+// That remaining space is called the reserve. The monitor measures the free space periodically. In between, each writer calls `reserve`
+// with the size of its write, and the monitor subtracts that from the last measurement.
 import type { Clock, Timer } from '../../../base/clock.ts'
 import type { Log } from '../../../base/log.ts'
 import { fixedByteSize } from '../../../base/number-text.ts'
@@ -27,8 +29,9 @@ export const DISK_SPACE_SETTINGS_DEFAULT: DiskSpaceSettings = {
 }
 
 /**
- * The writes that a queue needs to drain a full disk, and the share of the reserve that each must leave free. Dead letters and
- * results stop first, so that they cannot crowd out acknowledgements.
+ * The kinds of writes that may use a part of the reserve, because queues need them to drain a full disk. Each value is the share of the
+ * reserve that must stay free. Dead letters and results (`job-outcomes`) stop first, so that they cannot crowd out the acknowledgements
+ * that a coordinator stores.
  */
 const RESERVE_KEPT_FREE = { 'job-outcomes': 1 / 2, coordinator: 1 / 4 } as const
 

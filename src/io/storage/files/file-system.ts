@@ -57,14 +57,14 @@ export interface DiskSpace {
   readonly availableBytes: number
 }
 
-/** A rename keeps it, and so does a snapshot of the whole volume. A copy of the files gets another. */
+/** Tells a directory from a copy of it. A rename keeps the identity, and so does a snapshot of the whole volume. */
 export interface DirectoryIdentity {
   readonly inode: string
   /** In nanoseconds; empty if the file system does not record it. */
   readonly createdAt: string
 }
 
-/** A hold on a file shows that a process is alive: the kernel ends it with the process, however that ends. */
+/** A hold is a lock of the operating system on a file. It shows that a process is alive, because the kernel ends it with the process. */
 export interface FileHolds {
   /** Creates the file, and holds it until the result is called. Returns null, and leaves no file, if the volume has no holds. */
   hold(path: string): (() => void) | null

@@ -1,12 +1,13 @@
-// Decides whether a lookup may read a file on the event loop. From the page cache that is about ten times cheaper than through the
-// thread pool, but Node cannot ask whether a page is cached. So inline reads may block only as long as earlier ones have saved.
+// Decides whether a lookup may read a file synchronously, on the event loop. From the page cache that is about ten times cheaper than a
+// read through the thread pool, but Node cannot ask whether a page is cached. So each inline read earns a credit for the time that it
+// saves, and pays for the time that it blocks. When the credit is used up, inline reads pause for a while.
 
 /** About the CPU time of a call through the thread pool. */
 const SAVED_PER_READ_MS = 0.04
 /** Enough to outlast the time slices of other processes, which look like slow reads. */
 const CREDIT_MAX_MS = 25
 const CREDIT_INITIAL_MS = 10
-/** While reads reach the disk, they block the event loop for one part in this many. */
+/** A pause lasts this many times as long as the credit that it restores, so reads from the disk block the event loop for about 4 %. */
 const PAUSE_FACTOR = 25
 
 export class InlineReads {

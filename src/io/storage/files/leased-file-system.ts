@@ -1,5 +1,6 @@
-// Lets changes reach a data directory only while its lock is known to be ours. A process that was frozen may have been replaced,
-// so it checks the lock before its next write (STO-22).
+// Wraps the file system of a data directory, so that a process that has lost the directory's lock cannot change it (STO-22). Another
+// process may take the lock over while this one is frozen. Each check of the lock therefore permits writes only for a few seconds, which is
+// the write lease (directory/lock-lease.ts). Once the lease has expired, a change waits for a new check, and fails if the lock is lost.
 import type { FileHandle, FileSystem } from './file-system.ts'
 
 export interface WriteLease {
@@ -11,7 +12,7 @@ export interface WriteLease {
 export function leasedFileSystem(base: FileSystem, lease: WriteLease): FileSystem {
   const change = <T>(run: () => Promise<T>): Promise<T> =>
     lease.isValid ? run() : lease.whenValid().then(run)
-  // What becomes durable after a takeover must not be acknowledged: the successor may not have seen it.
+  // Check again after a write or an fsync. If it ended after a takeover, it must not be acknowledged: the new owner may not have seen it.
   const confirm = <T>(result: T): T | Promise<T> =>
     lease.isValid ? result : lease.whenValid().then(() => result)
   const leased = (handle: FileHandle): FileHandle => ({

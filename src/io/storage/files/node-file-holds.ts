@@ -1,5 +1,6 @@
-// File holds on Windows and macOS. Node has no flock, but it passes numeric flags on to the system's `open`. The holder opens the
-// file in a shared mode, so that the directory can still be copied and watched, and a probe tries to open it exclusively.
+// File holds on Windows and macOS. A hold is a lock on a file that the kernel ends with its process, so it shows that the owner of a data
+// directory is alive. Node has no flock, but it passes numeric flags on to the system's `open`. The holder opens the file in a shared mode,
+// so that the directory can still be copied and watched. To probe for a hold, another process tries to open the file exclusively.
 import { closeSync, constants, openSync, rmSync } from 'node:fs'
 import type { FileHolds } from './file-system.ts'
 import { FLOCK_HOLDS } from './node-flock-holds.ts'
@@ -49,7 +50,7 @@ export function isFileHeld(path: string): boolean | null {
 function holdFile(path: string, flags: HoldFlags): (() => void) | null {
   try {
     const fd = openSync(path, constants.O_RDONLY | constants.O_CREAT | flags.hold, 0o640)
-    // A network volume may ignore the flags, and its file would then declare a running owner dead.
+    // Check that the hold works. A network volume may ignore the flags, and others would then take the running owner for dead.
     if (isFileHeld(path) === true) return () => closeSync(fd)
     closeSync(fd)
   } catch {

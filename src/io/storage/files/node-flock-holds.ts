@@ -1,5 +1,8 @@
-// File holds on Linux. Node has no flock, but a flock belongs to the open file and not to the process that took it. So the `flock`
-// command of util-linux or BusyBox locks a descriptor that it inherits, and the lock lasts until this process closes it or dies.
+// File holds on Linux. A hold is a lock on a file that the kernel ends with its process, so it shows that the owner of a data directory is
+// alive, even to a process in another container.
+// Node has no flock, but a flock belongs to the open file and not to the process that took it. So this file runs the `flock` command of
+// util-linux or BusyBox, which locks a descriptor that it inherits. The lock outlives the command, and lasts until this process closes the
+// descriptor or dies.
 import { spawnSync } from 'node:child_process'
 import { closeSync, fstatSync, openSync, readFileSync, rmSync, writeSync } from 'node:fs'
 import type { FileHolds } from './file-system.ts'
@@ -15,7 +18,7 @@ function hold(path: string): (() => void) | null {
     const opened = openSync(path, 'w', 0o640)
     fd = opened
     writeSync(fd, deviceNumber(fd))
-    // A volume may drop the lock when the command exits, and the file would then declare a running owner dead.
+    // Check that the hold works. A volume may drop the lock when the command exits, and others would then take the owner for dead.
     if (tryFlock(fd, '-x') === true && isHeld(path) === true) return () => closeSync(opened)
   } catch {
     // This process may not spawn others. Any other cause also fails the next write, which reports it.
@@ -29,10 +32,11 @@ function isHeld(path: string): boolean | null {
   let fd: number | null = null
   try {
     fd = openSync(path, 'r')
-    // Shared, so that two probes do not take each other for the holder.
+    // Ask for a shared lock, so that two processes that test the file at once do not take each other for the holder.
     const isFree = tryFlock(fd, '-s')
     if (isFree === false) return true
-    // Two mounts of one network volume may each keep their own locks.
+    // Two mounts of one network volume may each keep their own locks. So a free lock counts only if the holder, which wrote its device
+    // number into the file, used the same device.
     return isFree === true && readFileSync(fd, 'utf8') === deviceNumber(fd) ? false : null
   } catch {
     return null

@@ -37,7 +37,7 @@ class OverlayError extends Error {
 /** Renames only files, not directories. */
 export class OverlayFileSystem implements FileSystem {
   readonly holds: FileHolds | undefined
-  /** Of the real files. */
+  /** Reports the identity of the real file, whatever the overlay has changed. */
   readonly identify?: NonNullable<FileSystem['identify']>
   readonly #base: FileSystem
   /** By directory and name. */

@@ -1,4 +1,5 @@
 // Reads the journal of a data directory for `log dump` and `log verify`, with the same scan that recovery uses.
+// The journal is a ring of sectors after two copies of a header. One write of the journal, with the entries of many logs, is a round.
 
 import { batchSizeOf, nextOffsetOf } from '../../../formats/record/batch-format.ts'
 import type { Offset, PartitionKey } from '../../../model/ids.ts'

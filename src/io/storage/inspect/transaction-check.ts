@@ -1,4 +1,4 @@
-// Verifies the markers of one log, and its aborted-transaction index against them.
+// For `log verify`: checks the commit and abort markers of one log, and compares the stored index of aborted transactions with them.
 import type {
   AbortedIndexFile,
   AbortedIndexSnapshot,

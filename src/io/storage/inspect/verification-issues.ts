@@ -1,3 +1,4 @@
+// The findings of `log verify`.
 import type { Offset } from '../../../model/ids.ts'
 
 /**

@@ -1,5 +1,7 @@
-// The open journal file. All of it is written when it is created, so later writes allocate no blocks and an fsync has no metadata
-// to commit. Its fsyncs bypass the FlushLimiter: appends must not queue behind the fsyncs of a checkpoint.
+// The open journal file: a header, and a ring of sectors. Sectors have ever-growing sequence numbers, and reuse the slots of the ring. One
+// write of the journal is a round. To wipe sectors is to overwrite them with zeros, so that deleted records do not linger there.
+// The whole file is written when it is created, so later writes allocate no blocks and an fsync has no metadata to commit. Its fsyncs
+// bypass the FlushLimiter: appends must not queue behind the fsyncs of a checkpoint.
 import { isZero } from '../../../base/bytes.ts'
 import type { ChecksumsAndCodecs } from '../../../base/cpu.ts'
 import { messageWithCauses } from '../../../base/error-causes.ts'
@@ -10,7 +12,7 @@ import type { DiskReserve } from './disk-reserve.ts'
 import { encodeHeader, HEADER_POSITIONS, type JournalHeader, RING_POSITION } from './journal-format.ts'
 import { positionOfSector } from './journal-scan.ts'
 
-/** The fsync of a round may have to flush a chunk too. */
+/** A wipe writes this many sectors at a time. Few, because the fsync of a round may have to flush them too. */
 const WIPE_CHUNK_SECTORS = 512
 
 interface JournalFileOptions {
@@ -91,8 +93,8 @@ export class JournalFile {
   }
 
   /**
-   * Durably overwrites freed sectors with zeros, which read as stale. Calls must not overlap.
-   * @param nextSequence that of the next round. Slots that earlier rounds have reused are left out.
+   * Durably overwrites freed sectors with zeros, which a scan treats as never written. Calls must not overlap.
+   * @param nextSequence returns the sequence number of the next round. Slots that earlier rounds have reused are left out.
    */
   async wipe(sequence: number, endSequence: number, nextSequence: () => number): Promise<void> {
     const { ringSectors } = this
@@ -112,7 +114,7 @@ export class JournalFile {
       await written.finally(() => {
         this.#wipe = null
       })
-      // The kernel reports a failed write-back only once, and it may have been that of a round. So it is never transient.
+      // Never treat a failure here as transient. The kernel reports a failed write-back only once, and it may have been that of a round.
       await this.sync().catch((cause: unknown) => {
         throw new VltavaError(
           'STORAGE_ERROR',

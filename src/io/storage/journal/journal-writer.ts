@@ -1,5 +1,6 @@
-// Writes the journal in rounds, with group commit: one write is in flight at a time, and the entries that arrive meanwhile share
-// the next one. An fsync may overlap later writes, and covers the rounds that were written before it started.
+// Writes the journal with group commit. One write is called a round, and fills sectors that have ascending sequence numbers. One round is
+// in flight at a time, and the entries that arrive meanwhile share the next one. An fsync may overlap later writes, and covers the rounds
+// that were written before it started. Where possible, a round is written through (O_DSYNC), which writes and syncs it in one call.
 import { type Deferred, deferred } from '../../../base/async/deferred.ts'
 import type { Clock } from '../../../base/clock.ts'
 import type { ChecksumsAndCodecs } from '../../../base/cpu.ts'
@@ -66,7 +67,7 @@ interface JournalWriterOptions {
 
 export class JournalWriter {
   readonly #options: JournalWriterOptions
-  /** The first one collects the next round, while the second one holds the round in flight. */
+  /** The first encoder collects the next round, while the second holds the round in flight. */
   readonly #encoders = [new RoundEncoder(), new RoundEncoder()]
   #queuedRound: Round | null = null
   #roundInFlight: Round | null = null

@@ -1,11 +1,15 @@
-// The write-ahead journal of a data directory (ADR 40): decides which appends it takes, knows which logs have live entries, and
-// frees its space with checkpoints. Until `start`, it takes no appends.
+// The write-ahead journal of a data directory (ADR 40). Small appends of all logs go into this one file, so that one fsync makes them all
+// durable; their segments are written later. This class decides which appends the journal takes, knows which logs have live entries
+// (entries that a replay would apply), and frees space with checkpoints. Until `start`, it takes no appends.
 //
-// A checkpoint notes the next sequence number, writes and fsyncs the segments of all logs with live entries, and then durably moves
-// the start of the journal to that number. Appends continue meanwhile.
+// The file is a ring of sectors with ascending sequence numbers, and one write of it is a round. A fence is an entry that voids the earlier
+// entries of one log. The reserve is disk space that is set aside for writing the journaled records to their segments.
 //
-// Freed sectors still hold records that may be deleted or erased later. A busy journal overwrites them by itself. One that reaches
-// its checkpoint interval, or closes, wipes them.
+// A checkpoint notes the next sequence number, writes and fsyncs the segments of all logs with live entries, and then durably moves the
+// start of the journal to that number. Appends continue meanwhile.
+//
+// Freed sectors still hold records that may be deleted or erased later. A busy journal overwrites them by itself. A journal that reaches
+// its checkpoint interval, or closes, wipes them with zeros.
 import { forEachConcurrently } from '../../../base/async/for-each-concurrently.ts'
 import type { Clock, Timer } from '../../../base/clock.ts'
 import type { ChecksumsAndCodecs } from '../../../base/cpu.ts'

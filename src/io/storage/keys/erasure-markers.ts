@@ -1,4 +1,5 @@
-// Reads the erasure markers that a key index has found in its log.
+// An erasure marker is a record that asks every replica to remove all older records of its key. The key index knows the offsets of the
+// markers in its log. This file reads the markers at those offsets.
 
 import { batchSizeOf, maxTimestampOf } from '../../../formats/record/batch-format.ts'
 import { isErasureMarker } from '../../../formats/record/erasure-marker.ts'
@@ -17,7 +18,7 @@ export interface ErasureMarker {
   readonly timestampMs: number
 }
 
-/** The markers below the offset that the log has yet to apply, oldest first, as far as the index reaches. */
+/** Yields the markers below `belowOffset` whose erasure the log has not carried out yet, oldest first, as far as the index reaches. */
 export async function* pendingMarkers(index: KeyIndex, belowOffset: Offset): AsyncGenerator<ErasureMarker> {
   const { compaction, firstReadableOffset } = index.log
   const endOffset = Math.min(belowOffset, index.coveredBelow)

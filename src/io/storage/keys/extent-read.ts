@@ -1,4 +1,6 @@
-// Reads one record from a segment by the extent in its index entry (core/keys/record-extent.ts).
+// Reads one record from a segment without its whole batch, which may be far larger. An entry of the key index has the record's extent,
+// which is its position and approximate length within the batch, and a checksum over the batch header and the record
+// (core/keys/record-extent.ts).
 import { AssertionError } from '../../../base/assert.ts'
 import type { KeyEntry } from '../../../core/keys/key-entry.ts'
 import { extentMaxBytes, extentPosition, NO_EXTENT, verifyExtent } from '../../../core/keys/record-extent.ts'

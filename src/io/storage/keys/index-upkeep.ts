@@ -1,5 +1,6 @@
-// The file work of one key index: loading it, reading the log, and writing and rewriting runs. KeyIndexes schedules the steps.
-// A truncation can come at any `await`, so each step checks that its result still belongs to the index.
+// The file work of one key index. An index keeps its newest entries in memory (the tail), and the older ones in sorted, immutable files
+// (runs). The steps here load the runs, read the log into the tail, write the tail as a run, and merge or rebuild runs. KeyIndexes
+// schedules the steps. A truncation can come at any `await`, so each step checks that its result still belongs to the index.
 import { hasSpace, indexBatches } from '../../../core/keys/index-batches.ts'
 import { HASH_SEED_WORDS, keyHasher } from '../../../core/keys/key-entry.ts'
 import { KeyTail } from '../../../core/keys/key-tail.ts'
@@ -57,7 +58,7 @@ export async function readLog(index: KeyIndex): Promise<void> {
   if (tail.endOffset >= log.logEndOffset) index.addQueued()
 }
 
-/** Leaves out queued appends: after a failed write, other records get their offsets in the same leader epoch. */
+/** Writes the tail as a run. It leaves out queued appends: if their write fails, other records get their offsets in the same epoch. */
 export async function writeTail(index: KeyIndex): Promise<void> {
   const { log, tail, revision } = index
   const run = await toRun(index, tail, Math.min(tail.endOffset, log.logEndOffset), 0)
@@ -69,7 +70,7 @@ export async function merge(index: KeyIndex, runs: readonly RunFile[]): Promise<
   index.replaceRuns(runs, [await mergeRuns(index.context, runs, index.log.logStartOffset)])
 }
 
-/** Builds the oldest runs again, without the entries of records that compaction has removed. They serve lookups meanwhile. */
+/** Builds the oldest runs again from the log, without the records that compaction has removed. The old runs serve lookups meanwhile. */
 export async function reindex(
   index: KeyIndex,
   old: readonly RunFile[],

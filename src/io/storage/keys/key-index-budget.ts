@@ -1,9 +1,10 @@
-// The memory of a broker's key indexes: half for the tails, and half for the filters of runs.
+// The memory budget that all key indexes of a broker share. An index keeps its newest entries in memory (its tail), and writes them to a
+// sorted file (a run) when the tail is large. Half of the budget is for the tails, and half for the Bloom filters of the runs.
 import { type KeyTail, TAIL_BYTES_PER_ENTRY } from '../../../core/keys/key-tail.ts'
 
 /** Sorting this many entries blocks the event loop for a few milliseconds. */
 const TAIL_ENTRIES_MAX = 128 * 1024
-/** Every tail may have these, so that each index makes progress whatever the others hold. They are part of a replica's memory. */
+/** Every tail may have this many entries, so that each index makes progress whatever the others use. They count as a replica's memory. */
 const GUARANTEED_ENTRIES = 32
 
 export type EntrySource = 'append' | 'catch-up'
@@ -15,7 +16,7 @@ export class KeyIndexBudget {
   tailBytes = 0
   filterBytes = 0
   readonly #tailEntriesMax: number
-  /** Of the tails that exceed their guaranteed size. The others must not use up the reserve. */
+  /** The bytes of the tails that exceed their guaranteed size. Only those limit `entriesMaxOf`, or small tails could use up its reserve. */
   #largeTailBytes = 0
 
   constructor(limitBytes: number) {
@@ -33,7 +34,7 @@ export class KeyIndexBudget {
     return this.tailBytes > (3 * this.limitBytes) / 8
   }
 
-  /** A filter gets at most half of what is left, because those of smaller runs save as many reads. */
+  /** One filter gets at most half of the free filter memory, because the filter of a smaller run saves just as many reads. */
   admitsFilter(sizeBytes: number): boolean {
     return 2 * sizeBytes <= this.limitBytes / 2 - this.filterBytes
   }
@@ -44,8 +45,8 @@ export class KeyIndexBudget {
   }
 
   /**
-   * Appends leave a reserve to the indexes that catch up. Without it, each of those would read the log for a few entries at a time,
-   * and write a file for every few.
+   * How many entries the tail may have now. Appends leave an eighth of the tails' memory as a reserve for indexes that catch up by reading
+   * the log. Without it, such an index would read only a few entries at a time, and write a file for every few.
    */
   entriesMaxOf({ sizeBytes }: KeyTail, source: EntrySource = 'catch-up'): number {
     const tailsMaxBytes = ((source === 'append' ? 7 : 8) * this.limitBytes) / 16

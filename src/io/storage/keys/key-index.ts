@@ -1,6 +1,7 @@
-// The key index of one log: runs on disk, followed by a tail in memory (ADR 88). It knows nothing of roles, commits or
-// transactions. It follows the log's appends and truncations, including appends that are still queued. Where it cannot, it stays
-// behind, and index-upkeep.ts reads the rest from the log.
+// The key index of one log, which maps the hash of a key to the offsets of its records (ADR 88). The newest entries are in memory (the
+// tail). The older ones are in sorted, immutable files (runs), each for one range of offsets.
+// The index knows nothing of roles, commits or transactions. It follows the log's appends and truncations, including appends that are still
+// queued. If it cannot take an append, for example for lack of memory, it stays behind, and index-upkeep.ts reads the rest from the log.
 import { assert } from '../../../base/assert.ts'
 import type { Log } from '../../../base/log.ts'
 import { hasSpace, indexBatches } from '../../../core/keys/index-batches.ts'
@@ -56,9 +57,9 @@ export class KeyIndex implements AppendListener {
   problem: string | null = null
   /** About how much of the log a restart must read to get the tail back. */
   tailLogBytes = 0
-  /** The part of the log that was there at the start, and was not truncated since. Only runs within it can be loaded. */
+  /** The log below this offset existed when the index was created, and was not truncated since. Only runs below it can be loaded. */
   unchangedBelow: Offset
-  /** No record from this offset on is erased. It holds even while the index is behind. */
+  /** No record from this offset on is erased. That is true even while the index is behind. */
   unerasedFrom: Offset
   readonly #options: KeyIndexOptions
   #hasher: KeyHasher | null = null
@@ -103,7 +104,7 @@ export class KeyIndex implements AppendListener {
     return this.#revision
   }
 
-  /** The index has every record from the log start up to this offset; -1 if it has not even the start. */
+  /** The index has every record from the log start up to this offset; -1 if it is not open, or does not reach back to the log start. */
   get coveredBelow(): Offset {
     const startOffset = (this.#runs[0]?.header ?? this.#tail).startOffset
     return this.isOpen && startOffset <= this.log.logStartOffset ? this.#tail.endOffset : -1
@@ -123,7 +124,7 @@ export class KeyIndex implements AppendListener {
     return this.#hasKeptUp && !this.isCurrent && this.problem === null
   }
 
-  /** Whether the batch at the end of the tail is at hand. */
+  /** Whether the next batch that the tail needs is available, in the log or among the queued appends. */
   get canContinue(): boolean {
     const { endOffset } = this.#tail
     return (
@@ -212,7 +213,7 @@ export class KeyIndex implements AppendListener {
     if (startsOver) this.#restartTail(logStartOffset)
   }
 
-  /** The run holds the first entries of the tail. */
+  /** Adds a run that was written from the oldest entries of the tail, and removes those entries from the tail. */
   addRun(run: RunFile): void {
     this.#runs = [...this.#runs, run]
     this.#tail.removeBelow(run.header.endOffset)
@@ -220,7 +221,7 @@ export class KeyIndex implements AppendListener {
     this.#charge()
   }
 
-  /** Drops the new runs instead if one of the old ones has left the index meanwhile. */
+  /** Replaces merged or rebuilt runs. If one of the old runs has left the index meanwhile, the replacements are dropped instead. */
   replaceRuns(old: readonly RunFile[], replacements: readonly RunFile[]): void {
     const isValid = old.every((run) => this.#runs.includes(run))
     if (isValid)
@@ -288,7 +289,7 @@ export class KeyIndex implements AppendListener {
       }
     } catch (error) {
       this.onReadError(error)
-      // A merge has replaced the run, or else the index has lost it.
+      // The unreadable run is no longer in the index: a merge has replaced it, or it was dropped as damaged. So try again.
       return await this.history({ keys, startOffset, endOffset: queryEnd, limit })
     }
     return revision === this.#revision && startOffset >= this.log.logStartOffset

@@ -1,6 +1,9 @@
-// The key indexes of a broker, and the background tasks that serve them all. Each task does one step at a time, which bounds the
-// memory and the threads in use however many partitions there are. Large rewrites have their own task, so that small runs do not
-// pile up meanwhile. The indexes that lookups wait for are served first.
+// The key indexes of a broker, and the background tasks that serve them all. An index keeps its newest entries in memory (its tail), and
+// the older ones in sorted files (runs). Five tasks read logs into tails, write tails as runs, merge small runs, rewrite large runs, and
+// load the Bloom filters of runs.
+// Each task does only one or two steps at a time, which bounds the memory and the threads in use however many partitions there are. Large
+// rewrites have their own task, so that small runs do not pile up meanwhile. An index is awaited while a lookup waits for it to catch up,
+// and awaited indexes are served first.
 import { AssertionError } from '../../../base/assert.ts'
 import { forEachConcurrently } from '../../../base/async/for-each-concurrently.ts'
 import { NEVER, type TaskLoop, type TaskScope } from '../../../base/async/task-scope.ts'
@@ -22,17 +25,17 @@ import { SpareBlocks } from './spare-blocks.ts'
 
 /** How soon the tasks notice retention, compaction and commits, and retry a failed step. */
 const CHECK_INTERVAL_MS = 1_000
-/** A single failure is usually a read that retention has overtaken. */
+/** An index counts as stalled after this many failures in a row. A single failure is usually a read that retention has overtaken. */
 const STALLED_FAILURES = 2
-/** A rewrite that fails late has wasted much work. */
+/** The delay after a failed rewrite. It is long, because a rewrite that fails late has wasted much work. */
 const REWRITE_RETRY_MS = 30_000
 /** A tail that covers this much of the log becomes a run, so that a restart is quick even with large records. */
 const TAIL_LOG_MAX_BYTES = 64 * 1024 * 1024
-/** Below what the budget guarantees to each tail. */
+/** The fewest entries that are written as a run to free memory. It is less than what the budget guarantees to each tail. */
 const RUN_ENTRIES_MIN = 16
 /** A run of up to this many tails counts as small. */
 const SMALL_RUN_TAILS = 16
-/** After this many steps for awaited indexes, another one gets a step, so that long rebuilds cannot starve the rest. */
+/** After this many steps for awaited indexes, one step goes to an index that is not awaited, so that long rebuilds cannot starve it. */
 const AWAITED_STEPS_MAX = 8
 
 type TaskName =
@@ -75,7 +78,10 @@ export class KeyIndexes {
   damageCount = 0
   readonly #options: KeyIndexesOptions
   readonly #hosted = new Map<KeyIndex, HostedIndex>()
-  /** The offset that each awaited index must reach, in the order of their turns. It outlasts a request, whose client retries. */
+  /**
+   * The offset that each awaited index must reach, in the order in which they are served. An entry outlasts the request that caused it,
+   * because the client will retry.
+   */
   readonly #awaited = new Map<HostedIndex, Offset>()
   readonly #spareBlocks = new SpareBlocks()
   /** Started with the first index. */
@@ -164,7 +170,10 @@ export class KeyIndexes {
     await hosted.steps.waitUntilReached(hosted.stepCount + 1, waitMs)
   }
 
-  /** For writers: resolves once the index has reached the offset or is no longer outrun, or at the deadline. It gets no preference. */
+  /**
+   * Slows down a writer whose records arrive faster than the index takes them. Resolves once the index has reached the offset, when
+   * `isOutrun` ends, or at the deadline. The index is not moved ahead of the others.
+   */
   async whenCaughtUp(index: KeyIndex, offset: Offset, deadlineMs: number): Promise<void> {
     while (index.isOutrun && index.coveredBelow < offset && !this.#options.tasks.isStopped) {
       const hosted = this.#hosted.get(index)
@@ -350,7 +359,7 @@ function nextFilter({ index }: HostedIndex): Step | null {
   return run === undefined ? null : () => run.loadFilter()
 }
 
-/** Only these are merged, so that an ordinary truncation never costs a large run. */
+/** The runs below the high watermark. Only they are merged, so that an ordinary truncation never drops a large run. */
 function committedRuns({ index, highWatermark }: HostedIndex): readonly RunFile[] {
   const committedBelow = highWatermark()
   return index.runs.filter(({ header }) => header.endOffset <= committedBelow)

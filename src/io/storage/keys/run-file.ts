@@ -1,4 +1,6 @@
-// Reads one run of a key index. Every block is verified, so damage is an error and never a missing entry (KEY-10).
+// Reads one run of a key index. A run is an immutable file with the entries for one range of offsets, sorted by the hash of the key, in
+// blocks with a checksum each. A Bloom filter in memory spares most lookups the read. Every block that is read is verified, so damage is an
+// error and never a missing entry (KEY-10).
 import { type Deferred, deferred } from '../../../base/async/deferred.ts'
 import type { ChecksumsAndCodecs } from '../../../base/cpu.ts'
 import type { Random } from '../../../base/random.ts'

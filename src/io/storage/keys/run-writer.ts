@@ -1,4 +1,5 @@
-// Writes a run, from a tail or by merging other runs. A run gets its name only when it is complete.
+// Writes a run of a key index: an immutable file of entries, sorted by the hash of the key. Its entries come from the index's tail (the
+// newest entries, in memory), or from a merge of other runs. The file gets its final name only when it is complete.
 import { compareEntries, copyEntry, ENTRY_WORDS, offsetAt } from '../../../core/keys/key-entry.ts'
 import {
   BLOCK_ENTRIES,
@@ -26,7 +27,7 @@ const WRITE_BLOCKS = 128
 /** One large fsync would stall those of the logs. */
 const BLOCKS_PER_SYNC = 16 * WRITE_BLOCKS
 
-/** Without an fsync: if a power loss damages the run, little of the log has to be read again. */
+/** Writes the sorted entries of a tail. It needs no fsync: if a power loss damages the run, little of the log has to be read again. */
 export function writeSortedRun(
   context: RunContext,
   description: RunDescription,
@@ -95,7 +96,10 @@ interface RunPlan {
   readonly description: RunDescription
   readonly countMax: number
   readonly syncs: boolean
-  /** A log takes no appends while its tail cannot be written, not even the results that drain a queue. Merges can wait. */
+  /**
+   * Lets the write use the reserved space of a full disk. A tail needs that, because its log takes no appends while the tail cannot be
+   * written, not even the results that drain a queue. Merges can wait.
+   */
   readonly reserveUser?: ReserveUser
 }
 

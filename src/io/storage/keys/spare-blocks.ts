@@ -1,4 +1,4 @@
-// Reuses the read buffers of lookups, because allocating one costs more than filling it from the page cache.
+// Reuses the read buffers of lookups in a key index, because allocating a buffer costs more than filling it from the page cache.
 import { BLOCK_WORDS } from '../../../core/keys/run-format.ts'
 
 const SPARE_BLOCKS_MAX = 64
