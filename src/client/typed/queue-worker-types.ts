@@ -1,29 +1,44 @@
-// The types with which the `topic` of a record narrows its `value` and `key` in `client.work()`.
+// The type of the handler of `client.work()`, which takes jobs from several typed topics at once.
+// The topics can have different types of values and keys. So the handler's record is a union with one member for each topic, and a check
+// such as `record.topic === 'emails'` narrows `record.value` and `record.key` to the types of that topic. This file has only types.
 
 import type { Topic, TopicKey, TopicValue } from './topic.ts'
 import type { QueueRecord, ResultHandler, ResultRecord } from './workers/queue-worker-handler.ts'
 
+/** The name of a topic as a literal type, if the compiler knows it. */
 type TopicName<T> = T extends Topic<unknown, unknown, never, never, infer Name> ? Name : string
 
-/** Those of the topics whose records do not have the type of all records. */
+/**
+ * From a union of topics, keeps each topic whose value or key type is narrower than that of the whole union. The result is `never` if all
+ * topics have the same types.
+ */
 type Distinct<T, All = T> = T extends unknown
   ? [TopicValue<All>, TopicKey<All>] extends [TopicValue<T>, TopicKey<T>]
     ? never
     : T
   : never
 
-/** The compiler merges topics of one type, as in an array variable, and keeps one of the names. So those do not narrow. */
+/**
+ * The type of `record.topic` for the topic `T`. It is `string`, which narrows nothing, if the topics are in an array that is no tuple, or
+ * if they all have the same types. In those cases the compiler may have merged several topics into one type, and kept only one of their
+ * names.
+ */
 type NarrowingName<T, Topics extends readonly unknown[]> = number extends Topics['length']
   ? string
   : [Distinct<Topics[number]>] extends [never]
     ? string
     : TopicName<T>
 
+/** The record of one topic. `Result` is `never` for a worker that stores no results. */
 type NamedRecord<Name, Value, Key, Result> = ([Result] extends [never]
   ? QueueRecord<Value, Key>
   : ResultRecord<Value, Key, Result>) & { readonly topic: Name }
 
-/** The last member never occurs. It lets a `default` after all names use the record, as programs of 0.4.0 may. */
+/**
+ * The union of the records of all topics. Its last member, with an empty name, never occurs at run time. Without it, the record would have
+ * the type `never` in the `default` branch of a `switch` over all names, and programs written for 0.4.0 that use the record there would no
+ * longer compile.
+ */
 type RecordOfTopics<Topics extends readonly unknown[], Result> =
   | {
       [I in keyof Topics]: NamedRecord<
