@@ -43,7 +43,7 @@ async function buildProgram(
     if (named.includes(commandName(entry))) (await entry.load(args))(command, terminal, run)
   }
   configureSubcommands(program, terminal)
-  // Last, so that the subcommands do not inherit it.
+  // The program's own help is configured last, so that the subcommands do not inherit it.
   configureProgramHelp(program, COMMAND_GROUPS)
   return program
 }

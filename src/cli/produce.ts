@@ -1,3 +1,6 @@
+// `vltava produce` sends records from its arguments, a file or standard input. This file checks the options and decodes the input. Normally
+// each record is sent on its own (records/produce-run.ts). With an id or a condition, the whole input is one "append", which is stored
+// completely or not at all (records/append-run.ts).
 import { createReadStream } from 'node:fs'
 import { stat } from 'node:fs/promises'
 import type { Command } from 'commander'
@@ -43,7 +46,7 @@ const APPEND_TIMEOUT_DEFAULT_MS = 120_000
 interface ProduceOptions extends CommonOptions, DelayFlags, AppendFlags {
   /** The values of kcat's -t, which are also among the arguments. */
   readonly topic?: readonly string[]
-  /** kcat's -P. */
+  /** kcat's -P, which selects its producer mode. */
   readonly P?: boolean
   readonly file?: string
   readonly input?: string

@@ -1,3 +1,5 @@
+// `vltava queue list | describe | reset | delete`, and the registration of the other subcommands. A queue's policy is its set of delivery
+// rules, such as attempts and backoff. Workers set it with their options, unless an operator has pinned it.
 import type { Command } from 'commander'
 import { printableLine } from '../base/printable.ts'
 import { unlessCallEnded } from '../client/admin/admin-call.ts'
@@ -40,7 +42,7 @@ interface DeleteOptions extends CommonOptions {
   readonly yes?: boolean
 }
 
-/** Each count takes several requests, so a long list has only names. */
+/** Counting the records of a queue takes several requests, so a list of more queues than this has no counts. */
 const COUNTED_QUEUES_MAX = 50
 const CONCURRENT_COUNTS = 10
 const COUNT_TIMEOUT_MS = 5_000
@@ -131,7 +133,7 @@ function listRow({ queue, members }: QueueListing): readonly (string | number)[]
   return [queue, members]
 }
 
-/** The extra column comes last and only with a paused queue, because scripts read this table. */
+/** Adds the column PAUSED. It comes last, and only if a queue is paused, because scripts parse this table. */
 function listTable(
   header: string,
   queues: readonly QueueListing[],

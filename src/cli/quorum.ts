@@ -1,3 +1,5 @@
+// `vltava quorum describe | add-voter | remove-voter | transfer`: shows and changes the controllers' Raft quorum. A learner is a controller
+// that follows the metadata log without a vote.
 import type { Command } from 'commander'
 import type { QuorumDescription, QuorumMember } from '../client/admin/quorum-admin.ts'
 import { NON_VOTER_REASONS } from '../model/non-voter-states.ts'

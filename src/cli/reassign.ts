@@ -1,3 +1,5 @@
+// `vltava partition reassign` moves the replicas of partitions to other brokers, like kafka-reassign-partitions. The throttle limits the
+// copying, and stays set until a later --verify or --cancel finds that nothing moves.
 import type { Command } from 'commander'
 import { decodeText } from '../base/text-encoding.ts'
 import { splitList } from '../base/text-list.ts'

@@ -1,4 +1,5 @@
-// A local cluster may share its directory with other files, as with `--data-dir .`, and must not overwrite or delete them.
+// Tells a local cluster's own files from others. The cluster may share its directory with unrelated files, as with `--data-dir .`, and must
+// not overwrite or delete those.
 import { lstatSync, readdirSync, readFileSync, rmSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { GIT_IGNORE_NAME, GIT_IGNORE_TEXT } from '../../io/storage/directory/git-ignore.ts'
@@ -44,7 +45,10 @@ export function deleteClusterFiles({ dataDir, nodes, gateway }: LocalCluster): D
   return { paths, isDirectoryDeleted }
 }
 
-/** It stays as long as the directory does, because a later cluster there would not write it again. */
+/**
+ * Whether this is the .gitignore that the cluster wrote. It is deleted only with the whole directory, because a later cluster in an
+ * existing directory would not write it again.
+ */
 function isOwnGitIgnore(dataDir: string, name: string): boolean {
   const path = join(dataDir, name)
   return (

@@ -6,7 +6,7 @@ import { type ReadyzResponse, requestReadyz } from '../launch/readyz-request.ts'
 const HOST = '127.0.0.1'
 const RESPONSE_TIMEOUT_MS = 1_000
 
-/** @param option the option that chooses other ports */
+/** Throws if one of the ports is in use. The error says what listens there, and recommends `option` for choosing other ports. */
 export async function expectFreePorts(ports: readonly number[], option = '--base-port'): Promise<void> {
   for (const port of ports) {
     if (!(await isInUse(port))) continue

@@ -9,6 +9,7 @@ const FILE_ERROR_MESSAGES: Readonly<Record<string, string>> = {
   EPERM: 'may not be read by this user; run the command as the user of the node',
 }
 
+/** Runs `read`, and turns a missing or unreadable file into a usage error with a remedy. */
 export async function withFileErrors<T>(path: string, read: () => Promise<T>): Promise<T> {
   try {
     return await read()

@@ -1,3 +1,5 @@
+// `vltava log dump` prints the contents of a node's files, as text or JSON. The storage layer decodes them; this file only formats the
+// items.
 import { resolve } from 'node:path'
 import { silentLog } from '../../base/log.ts'
 import { printable } from '../../base/printable.ts'

@@ -1,3 +1,5 @@
+// `vltava log verify` checks a node's files for damage without changing them. The storage layer does the checks; this file prints its
+// report.
 import { resolve } from 'node:path'
 import { silentLog } from '../../base/log.ts'
 import { printable } from '../../base/printable.ts'

@@ -1,4 +1,6 @@
-// Compares a compacted partition by the latest record of each key, because the two sides compact at different times.
+// For `vltava migrate verify`: compares a compacted partition on the source cluster with its copy on the target. The two clusters compact
+// at different times, so only the latest record of each key must be the same. The comparison also translates each group's committed offset
+// into the target offset from which the group would skip nothing.
 import { MIGRATE_KEYS_PER_PASS_MAX } from '../../model/limits.ts'
 import { plural } from '../terminal/output.ts'
 import {
@@ -14,7 +16,7 @@ import {
 } from './comparison.ts'
 import { UnmatchedRecords } from './unmatched-records.ts'
 
-/** The keys whose hash leaves this remainder. */
+/** A part of the partition's keys that fits into memory: those whose hash, divided by `modulus`, leaves `remainder`. */
 interface Shard {
   readonly modulus: number
   readonly remainder: number
@@ -54,7 +56,10 @@ export async function compareByKey(
 
 const SPLIT_PARTS_MAX = 16
 
-/** If the shard has too many keys, returns the number of parts to split it into. */
+/**
+ * Reads one side's log, and returns the latest record of each key in the shard. If the shard has more than `keysMax` keys, it returns the
+ * number of parts to split the shard into instead.
+ */
 async function readLatest(
   pair: PartitionPair,
   side: 'source' | 'target',
@@ -76,6 +81,7 @@ async function readLatest(
   return latest
 }
 
+/** Adds up the comparisons of all shards into the result for the partition. */
 class KeyTotals {
   readonly unmatched: UnmatchedRecords
   readonly #pair: PartitionPair
@@ -166,6 +172,10 @@ class KeyTotals {
     return { ...base, status: 'different', detail }
   }
 
+  /**
+   * Lowers the translation of a committed offset to at most `targetOffset`. Null means that the target lacks an unread record, and is
+   * final.
+   */
   #limit(committed: number, targetOffset: number | null): void {
     const current = this.#translations.get(committed)!
     this.#translations.set(

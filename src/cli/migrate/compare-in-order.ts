@@ -1,6 +1,12 @@
-// Compares a partition record by record. The copy is equal if the source's records are a subsequence of the target's, and each
-// other record of the target repeats an earlier one (MirrorMaker restarted) or precedes them all (the source's retention).
-// The latter cannot be compared, so they are counted as unverified.
+// For `vltava migrate verify`: compares a partition on the source cluster with MirrorMaker's copy on the target, record by record. The
+// offsets of the two logs differ, so records are matched by their digests.
+//
+// The copy is equal if the target has all of the source's records in order, and each of its other records is one of these:
+// - A duplicate of an earlier record, which MirrorMaker copied again after a restart.
+// - An old record before the first match, which the source's retention may have deleted. Nothing is left to compare it with, so it counts
+//   as unverified.
+//
+// The comparison also translates each group's committed offset into the target offset of the group's first unread record.
 import { MIGRATE_DUPLICATE_WINDOW_RECORDS } from '../../model/limits.ts'
 import { plural } from '../terminal/output.ts'
 import {
@@ -22,21 +28,26 @@ interface Checkpoint extends Tally {
   readonly sourceOffset: number
   readonly targetOffset: number
   readonly lastDigest: string | null
-  /** A record that only the target has, after the first match. It is an old one only if the source's first record follows it. */
+  /**
+   * The offset of a record after the first match that only the target has. It counts as an old record only if the source's first record
+   * occurs again after it; otherwise the logs differ.
+   */
   readonly strayOffset: number | null
 }
 
 export interface OrderedComparison extends Comparison {
-  /** In ascending order: one before each committed offset, and the last match. */
+  /** In ascending order: a checkpoint before each committed offset, and one at the last match. */
   readonly checkpoints: readonly Checkpoint[]
-  /** The translations that more records cannot change. */
+  /** The translations of committed offsets that stay the same however the logs grow. */
   readonly settled: ReadonlyMap<number, number | null>
 }
 
 export interface OrderOptions {
   /** A result for the same logs with the same start offsets, so that only new records are read. */
   readonly previous?: OrderedComparison | undefined
-  /** On the way back, the source holds the duplicates of the first copy below this offset. */
+  /**
+   * Set when Vltava is copied back to Kafka. Below this offset, the source may have duplicates from the first copy, which the target lacks.
+   */
   readonly sourceDuplicatesBefore?: number | undefined
   readonly windowRecords?: number
 }
@@ -83,6 +94,7 @@ async function resume(pair: PartitionPair, options: OrderOptions): Promise<Order
   return { ...result, checkpoints: all.filter((one) => needed.includes(one)) }
 }
 
+/** Walks both logs with one cursor each. Equal records advance both cursors, and a duplicate or an old record advances only its own. */
 class Matcher {
   readonly #pair: PartitionPair
   readonly #sourceDuplicatesBefore: number
@@ -218,7 +230,10 @@ class Matcher {
     this.#seen.add(source.digest)
   }
 
-  /** `record` is the first one that the groups at or before its offset have not read. */
+  /**
+   * Translates the remaining committed offsets at or before `record` into `targetOffset`. `record` is the first that those groups have not
+   * read.
+   */
   #translate(record: RecordDigest, targetOffset: number | null): void {
     while ((this.#upcoming.at(-1) ?? Infinity) <= record.offset)
       this.#settled.set(this.#upcoming.pop()!, targetOffset)
@@ -303,7 +318,10 @@ class Cursor {
   }
 }
 
-/** A ring of short hashes. Duplicates come in runs, so a search starts where the previous one ended, and is usually over at once. */
+/**
+ * Remembers the digests of the latest records in a ring of short hashes, to recognize duplicates. Duplicates come in runs, so a search
+ * starts where the previous one ended, and is usually over at once.
+ */
 class RecentDigests {
   readonly #capacity: number
   readonly #ring: number[] = []

@@ -1,4 +1,9 @@
-// What the two ways of comparing a partition share. They see records only through `LogReader`, and do no I/O themselves.
+// `vltava migrate verify` compares each partition of the source cluster with its copy on the target: by key if the topic is compacted
+// (compare-by-key.ts), and otherwise in order (compare-in-order.ts). This file has the types and helpers that the two share. They see
+// records only as digests from a `LogReader`, and do no I/O themselves.
+//
+// The target may have records that the source has since deleted. Those are "unverified". A "doubt" is a sentence that says why such a
+// record cannot be explained by a deletion.
 import { MIGRATE_KEYS_PER_PASS_MAX } from '../../model/limits.ts'
 
 export interface RecordDigest {
@@ -42,7 +47,9 @@ export interface Tally {
   readonly unverified: number
   /** Why one of the `unverified` records does not look like one that the source has deleted; empty if all do. */
   readonly doubt: string
-  /** Of the compared records, so without `duplicates` and `trimmed`. Only for display: the status depends on each digest. */
+  /**
+   * A hash of the compared records, which leaves out `duplicates` and `trimmed`. It is only displayed; the status depends on each digest.
+   */
   readonly sourceHash: number
   readonly targetHash: number
 }
@@ -79,7 +86,10 @@ export function shortHash(digest: string): number {
   return Number.parseInt(digest.slice(0, SHORT_HASH_DIGITS), 16)
 }
 
-/** The result depends on the order of the digests, unless `multiplier` is 1. It stays below 2^53 before the remainder. */
+/**
+ * Adds a digest to a running hash. The result depends on the order of the digests, unless `multiplier` is 1. The intermediate value stays
+ * below 2^53, so the arithmetic is exact.
+ */
 export function extendHash(hash: number, digest: string, multiplier: 1 | 31): number {
   return (hash * multiplier + shortHash(digest)) % SHORT_HASH_RANGE
 }
@@ -88,16 +98,18 @@ export function formatHash(hash: number): string {
   return hash.toString(16).padStart(SHORT_HASH_DIGITS, '0')
 }
 
-/** Whether the source's own retention is due to delete its records up to `newestMs`, before which `keptBytes` would remain. */
+/**
+ * Whether the source's own retention is due to delete its records up to the time `newestMs`, if `keptBytes` of later records would remain.
+ */
 export function isExpired({ retention }: PartitionPair, newestMs: number, keptBytes: number): boolean {
   return retention !== null && (newestMs < retention.expiredBeforeMs || keptBytes >= retention.bytes)
 }
 
 /**
- * A log is deleted from its start. So a deleted record has expired, or is no newer than the first that is left, unless the timestamps
- * are out of order.
- * @param firstTimestampMs null if the source has no records
- * @returns why this record of the target does not look like one; empty if it does
+ * Checks that a record which only the target has looks like one that the source has deleted. A log is deleted from its start. So a deleted
+ * record has expired, or is no newer than the source's first remaining record, unless the timestamps are out of order.
+ * @param firstTimestampMs the timestamp of the source's first record; null if the source has no records
+ * @returns the doubt about the record; empty if there is none
  */
 export function doubtAboutOldRecord(
   { retention }: PartitionPair,
@@ -114,7 +126,10 @@ export function doubtAboutOldRecord(
   return `the record at offset ${offset} of the target has not expired, and ${source}`
 }
 
-/** Counts distinct records, until they are more than the source can have deleted or than fit into memory. */
+/**
+ * Counts the distinct records that only the target has, to detect more of them than the source can have deleted. It counts nothing if that
+ * many hashes would not fit into memory.
+ */
 export class DeletionBudget {
   readonly #deletedMax: number
   readonly #hashes = new Set<number>()

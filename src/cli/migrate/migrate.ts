@@ -1,3 +1,6 @@
+// `vltava migrate` moves a Kafka cluster to Vltava in three steps, while MirrorMaker 2 copies the records. `plan` creates the topics and
+// MirrorMaker's properties, `verify` compares the two clusters, and `switch` finishes the copy so that clients can move. The "way back" is
+// a second MirrorMaker that copies new records from Vltava to Kafka after the switch.
 import type { Command } from 'commander'
 import { examples } from '../terminal/help-text.ts'
 import { collectRepeatedOption } from '../terminal/repeated-options.ts'

@@ -1,4 +1,5 @@
-// The directory of a migration: MirrorMaker's properties for both directions, their secrets, and the offsets at the switch.
+// The files that `vltava migrate` keeps in its directory: MirrorMaker's properties for the copy to Vltava and for the copy back to Kafka,
+// the secrets that those refer to, and Vltava's end offsets at the time of `vltava migrate switch`.
 import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { retryWhileBusySync } from '../../io/storage/files/node-busy-files.ts'
@@ -27,7 +28,8 @@ export class MigrationFiles {
 
   constructor(directory: string) {
     this.#directory = expandHome(directory)
-    // MirrorMaker ends the path in a reference at a colon. Java finds a Windows path without its drive too.
+    // The properties refer to this file, and a colon would end the path in such a reference. Java finds a Windows path without its drive
+    // too.
     this.#secretsPath = resolve(this.#directory, SECRETS_FILE).replace(/^[A-Za-z]:/, '')
     if (directory === '' || /[:}]/.test(this.#secretsPath))
       throw new UsageError(
@@ -35,7 +37,7 @@ export class MigrationFiles {
       )
   }
 
-  /** Returns the path of the properties. */
+  /** Writes MirrorMaker's properties and secrets for a copy from `source` to `target`. Returns the path of the properties. */
   writeMirror({ source, target }: Sides, topics: readonly string[], { excludedGroups }: Selection): string {
     const { properties, secrets } = mirrorProperties({
       source: toMirrorCluster(source),
@@ -48,7 +50,10 @@ export class MigrationFiles {
     return this.#write(mirrorFileTo(target), properties)
   }
 
-  /** With both directions running, records would circle forever. So a restart with the old file must fail. */
+  /**
+   * Renames the properties file, so that MirrorMaker cannot be restarted with it. With both directions running, records would circle
+   * forever.
+   */
   retireMirror({ target }: Sides): void {
     const path = join(this.#directory, mirrorFileTo(target))
     if (existsSync(path)) renameSync(path, `${path}.done`)
@@ -58,7 +63,7 @@ export class MigrationFiles {
     this.#write(SWITCH_FILE, `${JSON.stringify(point)}\n`)
   }
 
-  /** Empty without a switch to this cluster. */
+  /** The end offsets at the switch. Empty if there has been no switch to this cluster. */
   readSwitchOffsets(clusterId: string | null): ReadonlyMap<string, number> {
     const path = join(this.#directory, SWITCH_FILE)
     if (!existsSync(path)) return new Map()

@@ -1,4 +1,5 @@
-// The properties file of MirrorMaker 2 for one direction.
+// Builds the properties file with which MirrorMaker 2 copies the topics of a migration from one cluster to the other. Each section's text
+// becomes a comment in that file.
 import { BATCH_ABSOLUTE_MAX_BYTES } from '../../model/limits.ts'
 import { propertyLine } from '../kafka-client/java-properties.ts'
 import { isSkippedByMirrorMaker, patternToRegex } from './selection.ts'
@@ -39,7 +40,10 @@ export function internalReplicationFactor(brokers: number): number {
   return Math.min(3, brokers)
 }
 
-/** `secrets` is null if there are none. MirrorMaker stores its properties in a topic, so those only refer to the secrets. */
+/**
+ * Returns the texts of two files. MirrorMaker stores its properties in a topic, so passwords and keys go into a separate file, to which the
+ * properties only refer. `secrets` is null if there are none.
+ */
 export function mirrorProperties(flow: MirrorFlow): {
   readonly properties: string
   readonly secrets: string | null

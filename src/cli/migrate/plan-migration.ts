@@ -1,4 +1,5 @@
-// Decides what a migration creates on the target, what stays behind, and what prevents it.
+// The decisions of `vltava migrate plan`. From an inventory of the source and the target cluster, it decides what to create on the target,
+// what stays behind (warnings), and what prevents the migration (blockers). It does no I/O.
 import {
   ACL_OPERATIONS,
   ACL_PATTERNS,

@@ -1,3 +1,5 @@
+// `vltava migrate plan` shows what carries over from the source cluster to the target. With --apply, it creates the topics there and writes
+// the properties for MirrorMaker 2, which copies the records. plan-migration.ts makes the decisions; this file does the I/O.
 import { shellQuote } from '../../base/printable.ts'
 import { createAcls, describeAcls, listQuotas, listScramUsers } from '../kafka-client/access-admin.ts'
 import { listGroups } from '../kafka-client/group-admin.ts'
@@ -37,7 +39,7 @@ export function runPlan(options: PlanOptions, terminal: Terminal): Promise<numbe
       const [refusal] = (await createTopics(target, await topicsToCreate(plan, inventory, target))).values()
       if (refusal !== undefined) throw refusal
       if (copiesAcls) await createAcls(target, plan.acls)
-      // Written last: started earlier, MirrorMaker would create the missing topics with the wrong configs.
+      // The properties are written last. If MirrorMaker started earlier, it would create the missing topics with the wrong configs.
       propertiesFile = files.writeMirror(
         sides,
         plan.topics.map(({ name }) => name),
@@ -77,8 +79,9 @@ async function takeInventory(sides: Sides, selection: Selection): Promise<Invent
 }
 
 /**
- * A factor that is low only because the target has few brokers is left to the target's default, if that gives the same. A number would
- * be recorded as the owner's choice, and health would not ask for more replicas once the target has grown.
+ * The planned topics that the target lacks. A topic may get a lower replication factor than on the source, because the target has few
+ * brokers. If the target's default gives the same factor, the request leaves it to that default. An explicit number would be recorded as
+ * the owner's choice, and the health check would not ask for more replicas once the target has grown.
  */
 async function topicsToCreate(
   plan: MigrationPlan,
@@ -98,7 +101,10 @@ async function topicsToCreate(
   )
 }
 
-/** Lets the target judge the new topics, and takes out the configs that it refuses and that no record depends on. */
+/**
+ * Has the target validate the new topics without creating them. A refused config is left out with a warning, unless records could be lost
+ * or altered without it. Any other refusal blocks the migration.
+ */
 export async function validated(plan: MigrationPlan, target: KafkaCluster): Promise<MigrationPlan> {
   const validate = (topics: readonly PlannedTopic[]): ReturnType<typeof createTopics> =>
     createTopics(

@@ -1,3 +1,5 @@
+// Reduces records to SHA-256 digests, by which `vltava migrate verify` compares the two clusters. A digest leaves out the offset, which
+// differs between a record and its copy.
 import { createHash } from 'node:crypto'
 import type { RecordView } from '../../formats/record/batch-reader.ts'
 import type { FetchedBatch } from '../kafka-client/committed-records.ts'

@@ -38,7 +38,10 @@ export function parseSelection({
   return { ...selection, excludedGroups: ['console-consumer-*', ...selection.excludedGroups] }
 }
 
-/** The same in JavaScript and in Java, and without a comma, at which MirrorMaker would split it. */
+/**
+ * Turns a pattern into a regular expression that means the same in JavaScript and in Java. It contains no comma, at which MirrorMaker would
+ * split it.
+ */
 export function patternToRegex(pattern: string): string {
   return pattern.replace(/[^\w\u0080-\uffff-]/g, (character) => {
     if (character === '*') return '.*'

@@ -1,4 +1,5 @@
-// Connects to the two clusters. Vltava is reached through its Kafka listener too, as MirrorMaker will reach it.
+// Connects `vltava migrate` to its two "sides", the source and the target cluster. The source is Kafka and the target is Vltava, unless
+// --back swaps them. Vltava too is reached through its Kafka listener, as MirrorMaker will reach it.
 
 import type { Command } from 'commander'
 import { describeClusterApi } from '../../formats/kafka-wire/apis/metadata.ts'

@@ -1,4 +1,5 @@
-// The state of both clusters at one time, without the records.
+// Reads the state of the source and the target cluster of a migration, without the records: topics, configs, log offsets and groups.
+// `vltava migrate verify` takes such a snapshot before and after it compares the records, to see whether anything changed meanwhile.
 import { forEachConcurrently } from '../../base/async/for-each-concurrently.ts'
 import { type CommittedOffset, fetchCommittedOffsets, listGroups } from '../kafka-client/group-admin.ts'
 import type { KafkaCluster, TopicMetadata } from '../kafka-client/kafka-cluster.ts'
@@ -55,7 +56,8 @@ export async function takeSnapshot(sides: Sides, selection: Selection): Promise<
   )
   const targetListings = await listGroups(target)
   const mirrorGroup = mirrorGroupOf(sides.source.alias)
-  // The order matters. No committed offset is beyond the end of its log, and the target has no record beyond the source's end.
+  // The order of these reads matters. Groups come before logs, so that no committed offset is beyond the end of its log. The target's logs
+  // come before the source's, so that the target has no record beyond the source's end.
   const sourceGroups = await withOffsets(source, sourceListings, topics)
   const targetGroups = await withOffsets(
     target,

@@ -1,4 +1,6 @@
-// Completes a verified copy. Every step can be repeated, so a run that fails halfway is simply run again.
+// `vltava migrate switch` finishes a migration once the copy is verified and MirrorMaker has stopped. It prepares the "way back", which is
+// a MirrorMaker that copies later records from Vltava to Kafka. It then commits the groups' exact offsets on the target, and gives the
+// topics their final configs. Every step can be repeated, so a run that fails halfway is simply run again.
 import { forEachConcurrently } from '../../base/async/for-each-concurrently.ts'
 import { groupBy } from '../../base/group-by.ts'
 import { shellQuote } from '../../base/printable.ts'
@@ -34,7 +36,7 @@ const GROUPS_AT_ONCE = 8
 /** With the longest topic names, such a batch stays far below Kafka's default limit of 1 MiB. */
 const START_OFFSETS_PER_BATCH = 1_000
 
-/** It would overwrite the committed offsets, and together with the way back it would copy records in a circle. */
+/** A running MirrorMaker would overwrite the committed offsets, and together with the way back it would copy records in a circle. */
 const MIRROR_RUNNING: Finding = {
   code: 'mirror-running',
   message: 'The copy is complete, but MirrorMaker is still running. Stop it now.',

@@ -1,5 +1,6 @@
-// Finds the records of a compacted partition that only the target has: superseded values, tombstones, and keys. A comparison by key
-// does not see the first two, but a consumer that reads from the start does.
+// For `vltava migrate verify`: counts the records of a compacted partition that only the target cluster has. They can be superseded values,
+// tombstones, or keys that the source lacks. Comparing the latest record of each key misses the first two kinds, but a consumer that reads
+// from the start sees them.
 import { MIGRATE_DUPLICATE_WINDOW_RECORDS } from '../../model/limits.ts'
 import { DeletionBudget, type PartitionPair, type RecordDigest, shortHash } from './comparison.ts'
 
@@ -20,7 +21,7 @@ export class UnmatchedRecords {
     this.#pair = pair
   }
 
-  /** Takes all records of the source before any of the target. A log may be read again, and each record counts once. */
+  /** The caller must add all records of the source before any of the target. A log may be read again; each record counts once. */
   add(side: 'source' | 'target', record: RecordDigest): void {
     if (record.offset < this.#nextOffset[side]) return
     this.#nextOffset[side] = record.offset + 1

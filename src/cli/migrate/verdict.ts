@@ -1,4 +1,8 @@
-// Decides whether it is safe to switch, from the comparisons and from snapshots before and after them.
+// Decides for `vltava migrate` whether clients can safely switch from the source cluster to the target. It looks at the comparison of each
+// partition's records, and at snapshots of both clusters from before and after those comparisons. The switch is safe if the records are
+// equal, nothing changed between the snapshots, and no group would skip a record. This file does no I/O.
+//
+// Unverified records are those that only the target has. A comparison's `doubt` says why the source cannot simply have deleted them.
 import type { CommittedOffset } from '../kafka-client/group-admin.ts'
 import { partitionName, type TopicPartition } from '../kafka-client/partition-logs.ts'
 import { plural } from '../terminal/output.ts'
@@ -206,7 +210,10 @@ function judgePartition(
   else if (!isWritten) add('copy-behind', subject)
 }
 
-/** The switch replaces only the offsets that the source has, so any other stays, and decides where its group starts. */
+/**
+ * Finds committed offsets that only the target has. The switch replaces only the offsets that the source has too, so such an offset stays,
+ * and decides where its group starts.
+ */
 function judgeTargetGroups(
   before: Snapshot,
   { source, target }: Snapshot,
@@ -224,7 +231,7 @@ function judgeTargetGroups(
     for (const committed of offsets) {
       const name = partitionName(committed)
       if (known.has(name) || committed.offset <= (target.logs.get(name)?.startOffset ?? Infinity)) continue
-      // A new one may be MirrorMaker's copy of a commit that the source got just after it was read.
+      // An offset that the earlier snapshot lacks may be MirrorMaker's copy of a commit that the source got just after it was read.
       if (earlier.has(name)) add('offset-only-on-target', `${group}: ${name} is at ${committed.offset}`)
       else add('target-changed', name)
     }

@@ -1,4 +1,5 @@
-// Reads both clusters and judges them, in rounds. A later round reads only what has changed.
+// Does the I/O of `vltava migrate verify`, in rounds. A round compares the records of every partition on the source and the target cluster,
+// between two snapshots of their state, and passes the results to verdict.ts. A later round reads only what has changed.
 import { setTimeout as delay } from 'node:timers/promises'
 import { forEachConcurrently } from '../../base/async/for-each-concurrently.ts'
 import { groupBy } from '../../base/group-by.ts'
@@ -30,15 +31,15 @@ export interface VerifierOptions {
   readonly allowsUnverified: (topic: string) => boolean
   /** The least time between the two snapshots of a round, in which nothing may change. */
   readonly quietMs: number
-  /** On the way back, the source's end offsets at the switch. */
+  /** With --back, the end offsets that Vltava, now the source, had when clients switched to it. Otherwise null. */
   readonly switchOffsets: ReadonlyMap<string, number> | null
   readonly signal: AbortSignal
 }
 
 interface Remembered {
-  /** Changes when the result is void. */
+  /** Identifies the topic, its configs and both start offsets. If it changes, the remembered comparison is void. */
   readonly logsKey: string
-  /** Changes when there is more to compare. */
+  /** Identifies both end offsets and the committed offsets. If it changes, there is more to compare. */
   readonly endsKey: string
   /** An OrderedComparison unless the topic is compacted, which `logsKey` covers. */
   readonly comparison: Comparison
@@ -50,7 +51,7 @@ export class Verifier {
   readonly #cpu = createNodeClientCpu()
   readonly #remembered = new Map<string, Remembered>()
   #latest: Snapshot | null = null
-  /** The source's logs one snapshot before the round's first. */
+  /** The source's log offsets at the start of the previous round, which show whether a partition is still being written. */
   #earlierLogs: ReadonlyMap<string, LogOffsets> = new Map()
   #progress = { done: 0, partitions: 0, bytes: 0 }
 

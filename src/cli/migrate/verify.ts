@@ -1,3 +1,5 @@
+// `vltava migrate verify` compares the source cluster with MirrorMaker's copy on the target, and reports whether clients can safely switch.
+// `vltava migrate switch` starts with the same verification.
 import { setTimeout as delay } from 'node:timers/promises'
 import { groupBy } from '../../base/group-by.ts'
 import { splitCommas } from '../security/acl-options.ts'

@@ -1,3 +1,6 @@
+// `vltava restore` restores a cluster or one topic from a backup. The brokers do the work, so the command only starts a restore, follows
+// it, lists it or cancels it. A topic that is restored "in place" is read from the object store, without waiting for its download. A
+// restore "pins" its backup, which protects the backup from deletion.
 import { type Command, Option } from 'commander'
 import { printableLine } from '../../base/printable.ts'
 import { incompleteRestoreError, type RestoreAdmin } from '../../client/admin/object-storage/restore-admin.ts'
@@ -212,7 +215,10 @@ async function list(options: RestoreOptions, terminal: Terminal): Promise<number
   return EXIT.done
 }
 
-/** An earlier restore only gets a warning: it stays in the list, and must not fail the wait for the restore that replaces it. */
+/**
+ * Throws if the latest restore is incomplete. An earlier incomplete restore only gets a warning, because it stays in the list, and must not
+ * fail the wait for the restore that replaces it.
+ */
 function requireLatestComplete(all: readonly RestoreDescription[], terminal: Terminal): void {
   for (const restore of all.filter(({ status }) => status === 'incomplete')) {
     const error = incompleteRestoreError(restore)

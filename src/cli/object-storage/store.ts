@@ -1,3 +1,6 @@
+// `vltava store take-over` makes this cluster the owner of its prefix in the object store. A cluster that was started from copied or old
+// data directories shares its id with another history, and only one of the two may upload and delete there. The command first shows what
+// the takeover means.
 import type { Command } from 'commander'
 import type { TakeoverPlan } from '../../client/admin/object-storage/store-admin.ts'
 import {

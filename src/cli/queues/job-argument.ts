@@ -1,4 +1,5 @@
-// How a command names one job: by its id, or as topic/partition@offset.
+// The `<job>` argument of `vltava queue status`, `cancel` and `result`. It names one job of a queue, either by the id with which the job
+// was sent, or by its record, as topic/partition@offset.
 import type { Command } from 'commander'
 import { parseJobName } from '../../client/admin/queues/job-text.ts'
 import type { Client } from '../../client/client.ts'
@@ -20,6 +21,7 @@ export function withJobArgument(command: Command): Command {
     .option('-k, --key <key>', 'the key that the id was sent with (default: none)')
 }
 
+/** Interprets the `<job>` argument. An id needs a topic; without --topic, that is the queue's only topic. */
 export async function resolveJob(
   { admin }: Client,
   queue: string,

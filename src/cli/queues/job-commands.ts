@@ -1,4 +1,5 @@
-// `vltava queue jobs`, `status`, `retry`, `cancel` and `purge`.
+// `vltava queue jobs | status | retry | cancel | purge`: the commands that inspect and change the jobs of a queue. A job is "in backoff"
+// while it waits for its next attempt after a failure.
 import type { Command } from 'commander'
 import { duration } from '../../base/number-text.ts'
 import { printableLine } from '../../base/printable.ts'
@@ -154,7 +155,8 @@ function foundText(name: string, { state, job, status: details }: JobReport, pai
   const line = (label: string, text: string | null): string =>
     text === null ? '' : `${label}: ${printableLine(text)}\n`
   const row = jobRow({ ...job, state, attempt: job.attempt ?? attempt, dueMs: job.dueMs ?? dueMs })
-  // Scripts wait for either word, as in "grep finished" or "grep succeeded". The last column moves none of the others.
+  // A job has an outcome, such as "succeeded", and its offset has a state, such as "finished". Scripts grep for either word, so both are
+  // shown. The extra column comes last, so that the others do not move.
   const hasTwoStates = job.state !== state && FINAL_OFFSET_STATES.includes(job.state)
   return (
     (hasTwoStates
@@ -168,7 +170,8 @@ function foundText(name: string, { state, job, status: details }: JobReport, pai
 function cancel(queue: string, name: string, options: JobFlags, terminal: Terminal): Promise<number> {
   return withClient(options, terminal, async (client) => {
     const target = await resolveJob(client, queue, name, options)
-    // The lookup refuses a misspelled queue, which a cancellation would create in a topic that has none.
+    // Look the job up first, which refuses a misspelled queue. In a topic without any queue, the cancellation itself would create that
+    // queue.
     const found = await lookUpJob(client, queue, target)
     const after = await jobHandle(client, queue, found.status?.receipt ?? target).cancel()
     const cancelled = after.state === 'cancelled'

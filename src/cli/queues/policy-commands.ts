@@ -1,4 +1,5 @@
-// `vltava queue pause`, `resume`, `pin` and `unpin`.
+// `vltava queue pause | resume | pin | unpin`. A queue's policy is its set of delivery rules, such as attempts, backoff and rate limit.
+// Workers normally set the policy with their options when they join. Pinning it keeps them from changing it.
 import type { Command } from 'commander'
 import type { PinQueueOptions } from '../../client/admin/queues/pin-options.ts'
 import {
@@ -97,7 +98,9 @@ async function applySwitch(
   return EXIT.done
 }
 
-/** Prints the policy, because an older group config or the worker that joined last may have made it another than expected. */
+/**
+ * Pins the policy and prints it. It may differ from what the user expects, because of an older group config or the worker that joined last.
+ */
 async function pin(queue: string, options: PinFlags, terminal: Terminal): Promise<number> {
   const values = parsePinFlags(options)
   const { topics } = await withClient(options, terminal, async ({ admin }) => {

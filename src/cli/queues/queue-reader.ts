@@ -16,7 +16,7 @@ import { confirmedWrite } from '../terminal/confirmed-write.ts'
 import { plural } from '../terminal/output.ts'
 import { printToStderr, type Terminal } from '../terminal/terminal.ts'
 
-/** The records of one topic that the command holds. Other workers cannot get them while a pager blocks stdout. */
+/** The most records of one topic that the command acquires at a time. Other workers cannot get them while a pager blocks stdout. */
 const CONCURRENCY = 100
 const POLL_INTERVAL_MS = 100
 
@@ -102,7 +102,10 @@ export class QueueReader {
     return worker
   }
 
-  /** Never rejects, because that would count as a failed attempt of the record. */
+  /**
+   * The workers' handler. It resolves once the record is written to stdout, which accepts the record. It never rejects, because that would
+   * count as a failed attempt; for a record that is not printed, it stays pending.
+   */
   #print(record: ConsumerRecord): Promise<void> {
     if (this.#stop.signal.aborted || this.#takenCount === this.#options.maxRecords)
       return new Promise(() => {})

@@ -76,7 +76,10 @@ function policyNotes({ isPaused, isPinned, conflicts = [] }: QueueDescription): 
   return lines
 }
 
-/** A limit holds all partitions alike, so each gets one line for the topic. A pause has its own line. */
+/**
+ * Explains why waiting jobs are not delivered. A limit of the queue affects all partitions alike, so it gets one line for the topic. A
+ * pause is reported elsewhere.
+ */
 function holds({ topic, partitions }: QueueTopic): readonly string[] {
   const lines = partitions.flatMap(({ partition, hold }) => {
     if (hold === undefined || hold.reason === 'paused') return []

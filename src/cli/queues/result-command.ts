@@ -1,4 +1,4 @@
-// `vltava queue result`.
+// `vltava queue result` waits for the value that a job's handler returned, which the worker stores in a topic of results.
 import type { Command } from 'commander'
 import { likelyMsgpack } from '../../client/common/msgpack-text.ts'
 import { jobHandle } from '../../client/job-lookup.ts'
@@ -47,7 +47,7 @@ async function result(queue: string, name: string, flags: ResultFlags, terminal:
   const { job, value } = await withClient(flags, terminal, async (client) => {
     const target = await resolveJob(client, queue, name, flags)
     const results = client.topic(flags.results, { value: bytes(), tombstones: true })
-    // Unlike a handle, `topic.result` also works on older clusters.
+    // A job without an id uses `topic.result`, which unlike a job handle also works on older clusters.
     const pending =
       'id' in target
         ? jobHandle(client, queue, target).result({ results, timeout })

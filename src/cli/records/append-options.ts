@@ -1,4 +1,5 @@
-// The flags that make `vltava produce` send its whole input as one append.
+// The flags that make `vltava produce` send its whole input as one "append": a batch of one key that is stored completely or not at all. An
+// id makes the append safe to repeat, and a condition makes it depend on the key's version or the partition's end offset.
 import type { Command } from 'commander'
 import { parseVersion } from '../../client/keys/versions.ts'
 import type { AppendOptions } from '../../client/typed/keys/key-options.ts'

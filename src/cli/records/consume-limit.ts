@@ -20,7 +20,7 @@ export interface ConsumeRange {
 /** Applies --max-records and --exit-at-end to the batches of one topic. */
 export class ConsumeLimit {
   readonly #endOffsets: OffsetsByPartition | null
-  /** How many more records each may give. */
+  /** The partitions that have not reached their end, each with the number of records that may still be printed from it. */
   readonly #unfinishedPartitions = new Map<number, number>()
   readonly #remainingRecords: RemainingRecordCount
 

@@ -1,11 +1,12 @@
-// Recognizes values of `consume --format` that do not print what their author expects.
+// Recognizes values of `vltava consume --format` that do not print what their author expects, such as `yaml` or `{{.value}}`. With --group
+// or --queue this matters most, because the records would be consumed without ever being printed.
 import { UsageError } from '../terminal/terminal.ts'
 import { literalModifierOf } from './record-format.ts'
 
 /** A bare word: the name of a format, or the file or option after a `-f` that was meant as "file" or "follow". */
 const BARE_WORD = /^(?=.*[a-z])[\w./,=~-]{2,}$/i
 
-/** The names of formats and other tools' templates, which are mistakes with a line end too. */
+/** The names of formats, and the templates of other tools. Unlike a bare word, these count as mistakes even if a line end follows them. */
 const FOREIGN_FORMATS: readonly RegExp[] = [
   /^(?:ya?ml|text|plain|raw|csv|tsv|table|wide|pretty|avro|proto(?:buf)?|hex|base64|xml|value)$/i,
   /\{\{.*\}\}|\{[\w.]+\}|\$[{a-z]/is,

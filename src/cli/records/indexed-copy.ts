@@ -1,4 +1,8 @@
-// `vltava produce --input json` into a topic with a key index, as for a copy with more partitions.
+// Copying a topic with `vltava consume --json | vltava produce --input json`, as to get more partitions, needs extra care if the new topic
+// (the "copy") has a key index:
+// - Each key must go to the partition that its hash selects, not to the one that it had in the source.
+// - Records that are being erased in the source must not live on in the copy.
+// - With --keep-ids, the copy must remember the ids with which records were appended, so that it still recognizes a repeated append.
 import { isUtf8 } from 'node:buffer'
 import type { Client } from '../../client/client.ts'
 import type { OnSettled, ProducerRecord, Receipt } from '../../client/common/records.ts'
@@ -10,7 +14,7 @@ import { APPEND_TIMEOUT_MAX_MS, ID_HEADER, isErasure } from '../../model/keys.ts
 import { toBytes } from './append-run.ts'
 import type { InputRecord } from './record-reader.ts'
 
-/** The records that are in memory at once. */
+/** With --keep-ids, at most this many records and bytes are in flight. The sender then waits for all of them. */
 const WINDOW_RECORDS_MAX = 1_000
 const WINDOW_MAX_BYTES = 8 * 1024 * 1024
 
@@ -33,8 +37,9 @@ export async function* partitionedByKey(input: Input, onFirstId: () => void): In
 }
 
 /**
- * Stops a copy that has brought erased records back: a finished erasure leaves no record of the key before its marker. The copy
- * does not repeat the erasure, because whoever may write the source can forge the header.
+ * Passes the input through, but throws at an erasure's marker if the copy already has records of that key. A finished erasure leaves no
+ * record of the key before its marker, so those records were still waiting to be erased in the source. The copy does not repeat the
+ * erasure, because whoever may write to the source can forge the header that makes a record such a marker.
  */
 export async function* refusingPendingErasures(
   input: Input,
@@ -57,7 +62,7 @@ export async function* refusingPendingErasures(
   }
 }
 
-/** Whether the topic has any value of the key. Compaction can leave an earlier marker, so tombstones do not count. */
+/** Whether the topic has any value of the key. Tombstones do not count, because compaction can leave the marker of an earlier erasure. */
 export async function hasHistory(client: Client, topic: string, key: Uint8Array): Promise<boolean> {
   const copy = client.topic(topic, { key: bytes(), value: bytes(), tombstones: true })
   for await (const { value } of copy.records({ keys: [key], follow: false })) if (value !== null) return true
@@ -70,7 +75,10 @@ interface KeyOrder {
   readonly beforeAppend: Promise<unknown>
 }
 
-/** Sends the records that have an id as appends, since a broker remembers only those ids. */
+/**
+ * Sends each record that has an id header with `Topic.append`, because a broker remembers only the ids of appends. The other records go
+ * through the producer. The records of each key stay in order.
+ */
 export class IdKeepingSender {
   readonly #topic: Topic<Uint8Array | null, Uint8Array>
   readonly #producer: Producer
@@ -131,7 +139,8 @@ export class IdKeepingSender {
       dependsOn,
       timeout: this.#timeoutMs,
     })
-    // A forwarded or replayed record repeats the header of its original, and belongs in the copy all the same.
+    // A forwarded or replayed record repeats the id of its original, so its append counts as a duplicate. It belongs in the copy all the
+    // same.
     return receipt.duplicate ? await this.#producer.send(record) : receipt
   }
 }

@@ -1,5 +1,5 @@
-// Recognizes arguments and input of `produce` that store something other than their author expects. Each of them can also be meant, so
-// they only get a warning.
+// Recognizes arguments and input of `vltava produce` that would store something other than their author expects, such as a file name given
+// as a record. Each of them may also be intended, so they only get a warning.
 import { stat } from 'node:fs/promises'
 import { UsageError } from '../terminal/terminal.ts'
 import { parsePair } from '../terminal/text-options.ts'
@@ -13,7 +13,7 @@ export function parseHeader(text: string): { readonly name: string; readonly val
   )
 }
 
-/** A shell pattern can give thousands of files, and one warning is enough. */
+/** Only the first arguments are tested for being file names. A shell pattern can give thousands of files, and one warning is enough. */
 const CHECKED_ARGUMENTS_MAX = 10
 
 export async function argumentWarnings(

@@ -1,4 +1,5 @@
-// The forms of `consume -o` that only kcat and rpk have.
+// Parses `vltava consume --from` (or `-o`), including the forms that only kcat and rpk have, such as `s@<ms>`, `oldest` and `5:end`. Those
+// are translated into Vltava's own forms, or refused with advice.
 import { UsageError } from '../terminal/terminal.ts'
 import { parseFrom, type StartPosition } from '../terminal/text-options.ts'
 
@@ -17,7 +18,7 @@ const REFUSED: readonly (readonly [RegExp, string])[] = [
   [/^(?:json|yaml|wide)$/, '-o says where to start; use --json or --format to choose the output'],
 ]
 
-/** The starts of rpk and kcat, each with our spelling. In rpk, a date is in UTC. */
+/** The start positions of rpk and kcat, each with Vltava's form of it. In rpk, a date is in UTC. */
 const STARTS: readonly (readonly [RegExp, string])[] = [
   [/^(?:oldest)?$/, 'beginning'],
   [/^newest$/, 'end'],
@@ -26,7 +27,9 @@ const STARTS: readonly (readonly [RegExp, string])[] = [
   [/^(@\d{4}-\d\d-\d\d)$/, '$1T00:00Z'],
 ]
 
-/** Parses the last of the values of --from, since kcat takes the start and the end from two of them. */
+/**
+ * Parses the last value of --from. kcat gives the start and the end as two values, so the others are checked for an end, which is refused.
+ */
 export function parseReadRange(
   texts: readonly string[],
   { nowMs, hasGroup }: { readonly nowMs: number; readonly hasGroup: boolean },
@@ -38,7 +41,7 @@ export function parseReadRange(
     return { start: { timestampMs: Number(text.slice(2)) }, exitsAtEnd: false }
   }
   const start = text.replace(/^@?:end$|(?<=.):(?:end)?$/, '')
-  // Without a colon, a date is ours, and so in local time.
+  // A date without a trailing `:` or `:end` is in Vltava's own form, and so in local time.
   const isForeign = start !== text || /^(?:oldest|newest|@-)/.test(text)
   const form = isForeign ? STARTS.find(([pattern]) => pattern.test(start)) : undefined
   if (form !== undefined)

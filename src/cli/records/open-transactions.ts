@@ -1,4 +1,5 @@
-// What `consume --exit-at-end` does about transactions that hold back the end of a topic.
+// A read_committed consumer cannot read beyond an open transaction. So `vltava consume --exit-at-end` waits a while for open transactions
+// to end, and then reports the topics that it could not read to their end.
 import type { Client } from '../../client/client.ts'
 import { incompleteReadError } from '../../client/reads/transaction-wait.ts'
 import type { VltavaError } from '../../model/errors.ts'

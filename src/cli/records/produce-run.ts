@@ -1,3 +1,4 @@
+// Sends the parsed input of `vltava produce`, counts the outcomes, and prints the summary. A record that fails does not stop the others.
 import { printableLine } from '../../base/printable.ts'
 import type { OnSettled, ProducerRecord } from '../../client/common/records.ts'
 import type { Producer } from '../../client/producer/producer.ts'

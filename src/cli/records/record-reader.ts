@@ -1,3 +1,5 @@
+// Parses the input of `vltava produce` into records, from delimited lines or from JSON. A bad line is reported with its number, and is not
+// thrown.
 import type { ProducerHeader, ProducerRecord } from '../../client/common/records.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES } from '../../model/limits.ts'
 import { UsageError } from '../terminal/terminal.ts'

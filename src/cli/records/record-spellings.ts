@@ -1,4 +1,6 @@
-// How kcat, rpk and Kafka's console tools spell the options of `consume` and `produce`.
+// Lets `vltava consume` and `vltava produce` accept the command lines of kcat, rpk and Kafka's console tools. A spelling is such a tool's
+// name for an option. Each is an alias of one of Vltava's options, translated into them, ignored because it changes nothing, or refused
+// with advice.
 import {
   clientProperties,
   NO_PATTERNS,
@@ -33,14 +35,17 @@ const PRODUCER_PROPERTIES = clientProperties({
   'transactional.id': { otherwise: 'there is no option for transactions; they need the client library' },
 })
 
-/** In Kafka's console tools, `key.separator` applies only if the property `keySwitch` is true, and its default is a tab. */
+/**
+ * Translates the --property options of Kafka's console tools into --key-separator. There, `key.separator` applies only if the property that
+ * `keySwitch` names is true, and its default is a tab. Any other property is refused with the advice `otherwise`.
+ */
 function keyProperties(keySwitch: string, otherwise: string): Translate {
   return (pairs) => {
     const properties = parseProperties(pairs)
     const other = [...properties.keys()].find((name) => name !== keySwitch && name !== 'key.separator')
     if (other !== undefined) throw new UsageError(`the property ${JSON.stringify(other)}: ${otherwise}`)
     if (properties.get(keySwitch)?.trim().toLowerCase() !== 'true') return {}
-    // Kafka's tools know no escapes.
+    // Kafka's tools take a backslash literally, so it must be escaped for --key-separator.
     return { '--key-separator': (properties.get('key.separator') ?? '\t').replaceAll('\\', '\\\\') }
   }
 }

@@ -1,4 +1,5 @@
-// Consistency tokens (for read-your-writes) in --print-token, --depends-on and --after.
+// The consistency tokens of --print-token, --depends-on and --after. Such a token names the offsets of some writes, so that a later read
+// can wait until its replica has them (read-your-writes).
 import type { Client } from '../../client/client.ts'
 import type { Receipt } from '../../client/common/records.ts'
 import { parseToken } from '../../client/common/token.ts'
@@ -34,7 +35,10 @@ export class ConsistencyTokenBuilder {
   }
 }
 
-/** With acks=1 or an open transaction, a token's records may still be beyond the offset where `--exit-at-end` would stop. */
+/**
+ * Waits until the token's records can be read. With acks=1 or an open transaction, they may still be beyond the offset at which
+ * `--exit-at-end` would stop.
+ */
 export async function whenTokenOffsetsCommitted(
   client: Client,
   {
