@@ -19,7 +19,7 @@ defaults:
 jobs:
   # The build runs the code of the dependencies, so it has a job of its own that may publish nothing.
   pack:
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04
     timeout-minutes: 15
     permissions:
       contents: read
@@ -63,7 +63,7 @@ jobs:
 
   npm:
     needs: test
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04
     timeout-minutes: 15
     # npm trusts only this environment, so the job `image` cannot publish the package with its own identity token.
     environment: npm
@@ -94,7 +94,7 @@ jobs:
 
   image:
     needs: npm
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04
     timeout-minutes: 30
     permissions:
       attestations: write
