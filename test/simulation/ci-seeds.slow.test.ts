@@ -43,11 +43,21 @@ describe("CI's seeds", () => {
     )
   })
 
-  it('a landing -> the first five seeds of each kind, and five more', () => {
-    const { seeds } = landingSeeds()
-    expect(seeds.map(loadKindOf)).toEqual(LOAD_KINDS.flatMap((kind) => Array(10).fill(kind)))
-    for (const kind of LOAD_KINDS) expect(seeds).toContain(FIRST_SEEDS[kind] + 4)
+  it('a landing -> the same seeds for one commit, and five others of each kind for the next', () => {
+    const { seeds } = landingSeeds('a'.repeat(40))
+    expect(landingSeeds('a'.repeat(40)).seeds).toEqual(seeds)
+    const others = landingSeeds(`${'a'.repeat(39)}b`).seeds.filter((seed) => !seeds.includes(seed))
+    expect(others.map(loadKindOf)).toEqual(LOAD_KINDS.flatMap((kind) => Array(5).fill(kind)))
   })
+
+  it.each(['a'.repeat(40), null])(
+    'a landing of the commit %s -> the first five seeds of each kind, and five more',
+    (commitHash) => {
+      const { seeds } = landingSeeds(commitHash)
+      expect(seeds.map(loadKindOf)).toEqual(LOAD_KINDS.flatMap((kind) => Array(10).fill(kind)))
+      for (const kind of LOAD_KINDS) expect(seeds).toContain(FIRST_SEEDS[kind] + 4)
+    },
+  )
 
   it('SIM-25: a mark is missing -> its kind goes on until a seed reaches it', async () => {
     const lucky = FIRST_SEEDS.queues + 300

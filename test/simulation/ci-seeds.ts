@@ -1,7 +1,7 @@
 // The seeds of `npm run sim -- --ci` and `--landing`.
 import type { Coverage } from './coverage.ts'
 import { FIRST_SEEDS, LOAD_KINDS, type LoadKind } from './seed-ranges.ts'
-import { freshSeeds, seedsFrom } from './seeds.ts'
+import { freshSeeds, seedsFrom, seedsOfCommit } from './seeds.ts'
 
 /** From the start of each range. */
 const FIXED_SEEDS: Readonly<Record<LoadKind, number>> = {
@@ -51,11 +51,15 @@ export function ciSeeds(coverage: Coverage): ChosenSeeds {
   }
 }
 
-/** Too few to reach every mark. The fresh ones find bugs that no fixed seed does. */
-export function landingSeeds(): ChosenSeeds {
+/**
+ * These seeds are too few to reach every mark. The fresh ones find bugs that no fixed seed does. They follow from the commit, so that
+ * a failed run can be repeated even if its output is lost.
+ * @param commitHash null outside a git repository, where the fresh seeds are random
+ */
+export function landingSeeds(commitHash: string | null): ChosenSeeds {
   const ranges = LOAD_KINDS.flatMap((kind) => [
     seedsFrom(FIRST_SEEDS[kind], LANDING_FIXED_SEEDS),
-    freshSeeds(FRESH_SEEDS, kind),
+    commitHash === null ? freshSeeds(FRESH_SEEDS, kind) : seedsOfCommit(commitHash, FRESH_SEEDS, kind),
   ])
   return {
     seeds: ranges.flat(),

@@ -6,7 +6,7 @@ import { type ChosenSeeds, ciSeeds, landingSeeds } from './ci-seeds.ts'
 import { Coverage } from './coverage.ts'
 import { Lanes } from './lanes.ts'
 import type { RunReport } from './messages.ts'
-import { commitOf, describeDivergence, describeFailure, Totals } from './report.ts'
+import { commitHashOf, commitOf, describeDivergence, describeFailure, Totals } from './report.ts'
 import { runSeed } from './run-seed.ts'
 import { FIRST_SEEDS, type LoadKind, SEED_MAX } from './seed-ranges.ts'
 import { freshSeeds, seedsFrom } from './seeds.ts'
@@ -30,7 +30,7 @@ const USAGE = `npm run sim -- [options]
   --standby         take fresh seeds that lose a region and recover a standby: those from ${FIRST_SEEDS.standby} on
   --from S          take the seeds from S on instead of fresh ones
   --twice           run every seed in two processes and compare their traces
-  --landing         what .ci/run runs: five fixed and five fresh seeds of each kind
+  --landing         what .ci/run runs: five fixed seeds of each kind, and five that follow from the commit
   --ci              what test:all runs: fixed and fresh seeds of each kind, until every required mark is reached
   --seed S          one seed, in this process
     --verbose       print its trace
@@ -188,7 +188,7 @@ class Runner {
     const { seeds, isCompared, extraSeed, described } = this.#flags.ci
       ? ciSeeds(this.#coverage)
       : this.#flags.landing
-        ? landingSeeds()
+        ? landingSeeds(commitHashOf(process.cwd()))
         : sweepSeeds(this.#flags)
     const until =
       this.#flags.seeds === undefined && !this.#flags.ci && !this.#flags.landing

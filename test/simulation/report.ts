@@ -1,5 +1,5 @@
 // The printed lines of runs, and the kept files of failures.
-import { execFileSync } from 'node:child_process'
+import { spawnSync } from 'node:child_process'
 import { createHash } from 'node:crypto'
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -8,19 +8,21 @@ import type { RunReport } from './messages.ts'
 const KEPT_IN = '.vltava/simulation'
 const LINES_PRINTED = 25
 
+/** Returns null if git is missing, or if the directory is in no repository. */
+function git(directory: string, ...args: string[]): string | null {
+  const { status, stdout } = spawnSync('git', args, { cwd: directory, encoding: 'utf8' })
+  return status === 0 ? stdout.trim() : null
+}
+
+export function commitHashOf(directory: string): string | null {
+  return git(directory, 'rev-parse', 'HEAD')
+}
+
 /** The commit of the sources, with a mark when files differ from it. */
 export function commitOf(directory: string): string {
-  const git = (...args: string[]): string =>
-    execFileSync('git', args, {
-      cwd: directory,
-      encoding: 'utf8',
-      stdio: ['ignore', 'pipe', 'ignore'],
-    }).trim()
-  try {
-    return `${git('rev-parse', '--short=12', 'HEAD')}${git('status', '--porcelain', '-uno') === '' ? '' : ' (with changes)'}`
-  } catch {
-    return 'unknown commit'
-  }
+  const hash = commitHashOf(directory)
+  if (hash === null) return 'unknown commit'
+  return `${hash.slice(0, 12)}${git(directory, 'status', '--porcelain', '-uno') === '' ? '' : ' (with changes)'}`
 }
 
 /** Keeps the end of the trace in a file and says how to see it again (SIM-7). */
