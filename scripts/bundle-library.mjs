@@ -5,8 +5,11 @@ import { isAbsolute } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { build } from 'rolldown'
 
+/** @param {string} path */
 const pathOf = (path) => fileURLToPath(new URL(`../${path}`, import.meta.url))
+/** @param {string} name */
 const modulePath = (name) => pathOf(`dist/${name}.js`)
+/** @param {string} id */
 const isPackage = (id) => !id.startsWith('.') && !isAbsolute(id)
 
 const ENTRIES = [
@@ -57,14 +60,14 @@ const CHUNK_NAMES = {
   server: 'server/node-server',
 }
 
+/** @param {import('rolldown').PreRenderedChunk} chunk */
 function chunkFileName({ moduleIds }) {
-  const [name = '[name]'] = Object.keys(CHUNK_NAMES).filter((name) =>
-    moduleIds.includes(modulePath(CHUNK_NAMES[name])),
-  )
-  return `chunks/${name}.js`
+  const named = Object.entries(CHUNK_NAMES).find(([, module]) => moduleIds.includes(modulePath(module)))
+  return `chunks/${named?.[0] ?? '[name]'}.js`
 }
 
 const WS_PACKAGE = pathOf('dist/chunks/ws-package.cjs')
+/** @type {import('rolldown').Plugin} */
 const lazyWs = {
   name: 'lazy-ws',
   resolveId: {
@@ -74,15 +77,21 @@ const lazyWs = {
   writeBundle: () => copyFileSync(pathOf('scripts/bundle-shims/ws-package.cjs'), WS_PACKAGE),
 }
 
-/** A single non-ASCII character makes Node decode a whole file slowly, and keep it with two bytes for each character. */
+/**
+ * A single non-ASCII character makes Node decode a whole file slowly, and keep it with two bytes for each character.
+ * @type {import('rolldown').Plugin}
+ */
 const asciiOnly = {
   name: 'ascii-only',
   generateBundle(_options, chunks) {
+    /** @param {string} character */
     const toEscape = (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`
-    for (const chunk of Object.values(chunks)) chunk.code = chunk.code.replace(/[\u0080-\uffff]/g, toEscape)
+    for (const chunk of Object.values(chunks))
+      if (chunk.type === 'chunk') chunk.code = chunk.code.replace(/[\u0080-\uffff]/g, toEscape)
   },
 }
 
+/** @type {import('rolldown').InputOptions} */
 const OPTIONS = {
   platform: 'neutral',
   external: isPackage,
@@ -104,10 +113,10 @@ await build({
   output: { file: modulePath('http/index'), comments: { jsdoc: false } },
 })
 
-const inputs = [...ENTRIES.map((name) => [name, name]), ...Object.entries(FIXED_CHUNKS)]
+const inputs = { ...Object.fromEntries(ENTRIES.map((name) => [name, name])), ...FIXED_CHUNKS }
 await build({
   ...OPTIONS,
-  input: Object.fromEntries(inputs.map(([name, module]) => [name, modulePath(module)])),
+  input: Object.fromEntries(Object.entries(inputs).map(([name, module]) => [name, modulePath(module)])),
   plugins: [lazyWs, asciiOnly],
   output: {
     dir: pathOf('dist'),

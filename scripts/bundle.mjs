@@ -5,7 +5,9 @@ import { fileURLToPath } from 'node:url'
 import { build } from 'rolldown'
 import { stripApiDocs, stripSchemaDocs } from './strip-api-docs.mjs'
 
+/** @param {string} path */
 const pathOf = (path) => fileURLToPath(new URL(`../${path}`, import.meta.url))
+/** @param {string} id */
 const isPackage = (id) => !id.startsWith('.') && !isAbsolute(id)
 
 stripApiDocs(pathOf('dist/formats/protocol'))

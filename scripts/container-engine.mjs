@@ -7,6 +7,10 @@ const TIMEOUT_MS = 20_000
 export const NO_ENGINE =
   'a container engine: start Docker Engine, or install Podman (on Debian: sudo apt-get install podman netavark aardvark-dns iptables debootstrap)'
 
+/**
+ * @param {string} program
+ * @param {string[]} args
+ */
 function output(program, ...args) {
   const { status, stdout } = spawnSync(program, args, { encoding: 'utf8', timeout: TIMEOUT_MS })
   return status === 0 ? stdout.trim() : null
@@ -18,11 +22,11 @@ const IS_USABLE = {
   podman: () => output('podman', '--version') !== null,
 }
 
-/** Returns "docker", "podman" or null. With DEPLOY_ENGINE set, only that engine is tried. */
+/** Returns null if no engine is usable. With DEPLOY_ENGINE set, only that engine is tried. */
 export function findEngine() {
-  const known = Object.keys(IS_USABLE)
-  const chosen = process.env.DEPLOY_ENGINE
-  if (chosen && !known.includes(chosen))
+  const known = /** @type {const} */ (['docker', 'podman'])
+  const chosen = process.env['DEPLOY_ENGINE']
+  if (chosen && !known.some((name) => name === chosen))
     throw new Error(`DEPLOY_ENGINE is "${chosen}". Set it to docker or podman, or leave it unset.`)
-  return (chosen ? [chosen] : known).find((name) => IS_USABLE[name]()) ?? null
+  return known.find((name) => (!chosen || name === chosen) && IS_USABLE[name]()) ?? null
 }

@@ -7,6 +7,7 @@ import { GENERATOR_TESTS } from './generator-tests.mjs'
 process.chdir(fileURLToPath(new URL('..', import.meta.url)))
 const isCheck = process.argv.includes('--check')
 
+/** @param {string[]} args */
 function run(...args) {
   const env = { ...process.env, UPDATE_DOCS: isCheck ? '' : '1' }
   if (spawnSync(process.execPath, args, { stdio: 'inherit', env }).status === 0) return

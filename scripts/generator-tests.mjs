@@ -4,7 +4,7 @@ import { readdirSync, readFileSync } from 'node:fs'
 const TESTS = new URL('../test/', import.meta.url)
 
 /** Paths below test/. */
-export const GENERATOR_TESTS = readdirSync(TESTS, { recursive: true })
+export const GENERATOR_TESTS = readdirSync(TESTS, { recursive: true, encoding: 'utf8' })
   .map((path) => path.replaceAll('\\', '/'))
   .filter(
     (path) =>

@@ -4,8 +4,10 @@ import { cpSync, existsSync, readFileSync, renameSync, rmSync, writeFileSync } f
 import { npm } from './npm.mjs'
 import { showInstallProgress } from './progress.mjs'
 
+/** @param {string} path */
 const inNodeModules = (path) => new URL(`../node_modules/${path}`, import.meta.url)
 // `npm pack` prints the name of the tarball to stdout, where the README's install command reads it.
+/** @type {{ stdio: import('node:child_process').StdioOptions }} */
 const TO_STDERR = { stdio: ['ignore', 2, 2] }
 // The options of the user's command, as in `npm install -g`, reach a nested npm through the environment.
 const IN_CHECKOUT = ['--global=false', '--location=project']
@@ -28,18 +30,18 @@ function dropMsgpackrAddon() {
 
 // pnpm prepares a git dependency by running `npm install` in its clone.
 const isPnpmGitInstall =
-  process.env.PNPM_SCRIPT_SRC_DIR !== undefined && process.env.npm_command === 'install'
+  process.env['PNPM_SCRIPT_SRC_DIR'] !== undefined && process.env['npm_command'] === 'install'
 const isPacking =
   isPnpmGitInstall ||
-  process.env.npm_package_resolved !== undefined ||
-  !['ci', 'install'].includes(process.env.npm_command ?? '')
+  process.env['npm_package_resolved'] !== undefined ||
+  !['ci', 'install'].includes(process.env['npm_command'] ?? '')
 if (isPacking) {
   // A fresh clone has no compiler yet.
   if (!existsSync(inNodeModules('typescript-native'))) {
     showInstallProgress('Installing the compiler and the bundlers, to build Vltava from its source ...')
     npm(['ci', '--ignore-scripts', '--include=dev', ...IN_CHECKOUT], TO_STDERR)
   }
-  if (process.env.VLTAVA_SKIP_BUILD !== '1') {
+  if (process.env['VLTAVA_SKIP_BUILD'] !== '1') {
     showInstallProgress(
       'Building the broker, the client, the CLI and the web console. This can take a minute ...',
     )

@@ -6,6 +6,7 @@ export default class ProgressReporter {
   #fileCount = 0
   #finishedCount = 0
 
+  /** @param {readonly unknown[]} specifications */
   onTestRunStart(specifications) {
     this.#fileCount = specifications.length
     this.#finishedCount = 0
@@ -18,8 +19,10 @@ export default class ProgressReporter {
       console.log(`${this.#finishedCount} of ${this.#fileCount} test files done`)
   }
 
+  /** @param {readonly import('vitest/node').TestModule[]} modules */
   onTestRunEnd(modules) {
     if (modules.length <= SLOWEST_FILES) return
+    /** @param {import('vitest/node').TestModule} module */
     const seconds = (module) => module.diagnostic().duration / 1_000
     console.log('\nSlowest files:')
     for (const module of modules.toSorted((a, b) => seconds(b) - seconds(a)).slice(0, SLOWEST_FILES))

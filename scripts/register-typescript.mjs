@@ -2,5 +2,6 @@
 import module from 'node:module'
 
 // Before 22.15, Node runs hooks only in a thread of their own.
-if (module.registerHooks === undefined) module.register('./typescript-hooks.mjs', import.meta.url)
-else module.registerHooks(await import('./typescript-hooks.mjs'))
+if ('registerHooks' in module && typeof module.registerHooks === 'function')
+  module.registerHooks(await import('./typescript-hooks.mjs'))
+else module.register('./typescript-hooks.mjs', import.meta.url)

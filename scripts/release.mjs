@@ -8,14 +8,27 @@ import { parseArgs } from 'node:util'
 
 process.chdir(fileURLToPath(new URL('..', import.meta.url)))
 
+/**
+ * @param {string} command
+ * @param {string[]} args
+ */
 const run = (command, ...args) => execFileSync(command, args, { stdio: 'inherit' })
+/** @param {string[]} args */
 const git = (...args) => execFileSync('git', args, { encoding: 'utf8' }).trim()
 
+/**
+ * @param {string} message
+ * @returns {never}
+ */
 function fail(message) {
   console.error(`release: ${message}`)
   process.exit(1)
 }
 
+/**
+ * @param {string} version
+ * @param {string} tag
+ */
 function commitAndTag(version, tag) {
   const changelog = readFileSync('CHANGELOG.md', 'utf8')
   const heading = `\n## ${version} (unreleased)\n`
@@ -32,7 +45,7 @@ function commitAndTag(version, tag) {
     run('npm', 'run', 'test:all')
   } catch (error) {
     git('restore', '--', ...files)
-    fail(`${error.message}\nNothing was committed.`)
+    fail(`${error instanceof Error ? error.message : String(error)}\nNothing was committed.`)
   }
   git('commit', '--message', `release: Release ${version}`, '--', ...files)
   git('tag', '--annotate', tag, '--message', `Vltava ${version}`)
@@ -42,7 +55,7 @@ const { values, positionals } = parseArgs({
   allowPositionals: true,
   options: { push: { type: 'boolean' } },
 })
-const [version] = positionals
+const [version = ''] = positionals
 if (positionals.length !== 1 || !/^\d+\.\d+\.\d+$/.test(version))
   fail('usage: npm run release -- <major.minor.patch> [--push]')
 if (process.platform !== 'linux') fail('a release must pass "npm run test:all", which needs Linux.')

@@ -8,6 +8,7 @@ const SLOWEST_FILES = 15
 
 const totals = { passed: 0, failed: 0, skipped: 0 }
 const paths = process.argv.slice(2)
+/** @type {import('vitest/reporters').JsonTestResults[]} */
 const reports = paths.filter(existsSync).map((path) => JSON.parse(readFileSync(path, 'utf8')))
 printSlowest(reports.flatMap(({ testResults }) => testResults))
 for (const report of reports) add(report)
@@ -17,6 +18,7 @@ if (totals.skipped > 0) console.log(`${totals.skipped} skipped`)
 console.log(`${totals.passed} passed, ${totals.failed} failed`)
 process.exitCode = totals.failed === 0 && totals.passed > 0 ? 0 : 1
 
+/** @param {import('vitest/reporters').JsonTestResult[]} files */
 function printSlowest(files) {
   const timed = files.map(({ name, startTime, endTime }) => ({ name, ms: endTime - startTime }))
   console.log('\nThe slowest test files:')
@@ -24,6 +26,7 @@ function printSlowest(files) {
     console.log(`${(ms / 1_000).toFixed(0).padStart(5)} s  ${relative('.', name)}`)
 }
 
+/** @param {import('vitest/reporters').JsonTestResults} report */
 function add({ testResults, numPassedTests, numPendingTests }) {
   totals.passed += numPassedTests
   totals.skipped += numPendingTests
@@ -34,12 +37,13 @@ function add({ testResults, numPassedTests, numPendingTests }) {
     if (status === 'failed' && failures.length === 0) fail(`${path}: ${message}`)
     for (const { fullName, failureMessages } of failures) {
       fail(`${path}: ${fullName}`)
-      const details = failureMessages.join('\n').split('\n').slice(0, DETAIL_LINES)
+      const details = (failureMessages ?? []).join('\n').split('\n').slice(0, DETAIL_LINES)
       for (const line of details) console.log(`  ${line.slice(0, 500)}`)
     }
   }
 }
 
+/** @param {string} description */
 function fail(description) {
   totals.failed++
   console.log(`failed: ${description}`)

@@ -18,7 +18,16 @@ const INSTALLS = 'VLTAVA_SKIP_BUILD=1 node scripts/try-package.mjs'
  * A part has a shell `command`, or the arguments of `vitest`. It runs on Node 24, which needs much less CPU time for code that runs
  * only for seconds, unless it stays `onThisNode`, which in CI is the oldest supported one. `landing` puts it into .ci/run, with the
  * fields that differ there.
+ * @typedef {object} Part
+ * @property {string} [command]
+ * @property {string} [vitest]
+ * @property {boolean} [onThisNode]
+ * @property {import('./test-tools.mjs').ToolName[]} [needs]
+ * @property {boolean} [needsContainers]
+ * @property {Part} [landing]
  */
+
+/** @type {Record<string, Part>} */
 const PARTS = {
   check: { command: 'npm run check', onThisNode: true },
   quick: { command: 'npm test', onThisNode: true },
@@ -85,35 +94,56 @@ Parts: ${Object.keys(PARTS).join(', ')}
   --tools-only   install the programs that the parts need, and run nothing
   --reports DIR  write Vitest's JSON reports there`
 
+/**
+ * @param {string} message
+ * @param {number} status
+ * @returns {never}
+ */
 function exitWith(message, status) {
   console[status === 0 ? 'log' : 'error'](message)
   process.exit(status)
 }
 
 function readArguments() {
-  const flag = { type: 'boolean' }
-  const options = { landing: flag, 'tools-only': flag, help: flag, reports: { type: 'string' } }
+  const flag = /** @type {const} */ ({ type: 'boolean' })
+  const options = /** @type {const} */ ({
+    landing: flag,
+    'tools-only': flag,
+    help: flag,
+    reports: { type: 'string' },
+  })
   try {
     const { values, positionals } = parseArgs({ options, allowPositionals: true })
     if (values.help) exitWith(USAGE, 0)
-    const known = Object.keys(PARTS).filter((name) => !values.landing || 'landing' in PARTS[name])
+    const known = Object.keys(PARTS).filter((name) => !values.landing || PARTS[name]?.landing)
     const unknown = positionals.find((name) => !known.includes(name))
     if (unknown !== undefined)
       throw new Error(`There is no part "${unknown}"${values.landing ? ' in .ci/run' : ''}.`)
     return { ...values, names: positionals.length > 0 ? positionals : known }
   } catch (error) {
-    return exitWith(`${error.message}\n\n${USAGE}`, 2)
+    return exitWith(`${error instanceof Error ? error.message : String(error)}\n\n${USAGE}`, 2)
   }
 }
 
-/** Runs the selected ones of these parts in turn. */
+/**
+ * Runs the selected ones of these parts in turn.
+ * @param {string[]} names
+ */
 async function run(names, niceness = 0) {
-  for (const name of names) if (selected.has(name)) results.push(await runPart(name, niceness))
+  for (const name of names) {
+    const part = selected.get(name)
+    if (part !== undefined) results.push(await runPart(name, part, niceness))
+  }
 }
 
-/** Parts overlap, so their CPU time says more than their duration. */
-async function runPart(name, niceness) {
-  const { vitest, command = `vitest run ${vitest} --reporter=default "$@"`, onThisNode } = selected.get(name)
+/**
+ * Parts overlap, so their CPU time says more than their duration.
+ * @param {string} name
+ * @param {Part} part
+ * @param {number} niceness
+ */
+async function runPart(name, part, niceness) {
+  const { vitest, command = `vitest run ${vitest} --reporter=default "$@"`, onThisNode } = part
   const args =
     options.reports === undefined
       ? []
@@ -132,10 +162,10 @@ async function runPart(name, niceness) {
   })
   const [code, times] = await Promise.all([
     new Promise((resolve, reject) => child.on('close', resolve).on('error', reject)),
-    text(child.stdio[3]),
+    text(/** @type {import('node:stream').Readable} */ (child.stdio[3])),
   ])
   const cpuSeconds = [...times.matchAll(/(\d+)m(\d+)/g)].reduce(
-    (sum, [, m, s]) => sum + 60 * m + Number(s),
+    (sum, [, m, s]) => sum + 60 * Number(m) + Number(s),
     0,
   )
   return { name, passed: code === 0, seconds: Math.round((performance.now() - startMs) / 1_000), cpuSeconds }
@@ -143,10 +173,11 @@ async function runPart(name, niceness) {
 
 /** Returns what this machine lacks to run the tests' containers, or null. */
 function lackForContainers() {
-  if (process.platform !== 'linux' || process.getuid() !== 0) return 'root on Linux, to create namespaces'
+  if (process.platform !== 'linux' || process.getuid?.() !== 0) return 'root on Linux, to create namespaces'
   return findEngine() === null ? NO_ENGINE : null
 }
 
+/** @param {string} script */
 function build(script) {
   if (spawnSync('npm', ['run', '--silent', script], { stdio: 'inherit' }).status !== 0)
     exitWith(`"npm run ${script}" failed.`, 1)
@@ -158,18 +189,18 @@ function findNode24() {
   // The tests start hundreds of processes that load the same modules.
   const cache = mkdtempSync(join(tmpdir(), 'vltava-compile-cache-'))
   process.on('exit', () => rmSync(cache, { recursive: true, force: true }))
-  return { PATH: `${directory}${delimiter}${process.env.PATH}`, NODE_COMPILE_CACHE: cache }
+  return { PATH: `${directory}${delimiter}${process.env['PATH']}`, NODE_COMPILE_CACHE: cache }
 }
 
 process.chdir(fileURLToPath(new URL('..', import.meta.url)))
 const options = readArguments()
-const withContainers = options.names.filter((name) => PARTS[name].needsContainers)
+const withContainers = options.names.filter((name) => PARTS[name]?.needsContainers)
 const lack = withContainers.length > 0 ? lackForContainers() : null
 const skipped = lack === null ? [] : withContainers
 const selected = new Map(
   options.names
     .filter((name) => !skipped.includes(name))
-    .map((name) => [name, { ...PARTS[name], ...(options.landing && PARTS[name].landing) }]),
+    .map((name) => [name, { ...PARTS[name], ...(options.landing && PARTS[name]?.landing) }]),
 )
 if (selected.size === 0) exitWith(`Skipped ${skipped[0]}. It needs ${lack}.`, 1)
 const missingTools = provideTools([...selected.values()].flatMap(({ needs = [] }) => needs))
@@ -177,6 +208,7 @@ if (missingTools !== null) exitWith(missingTools, 1)
 if (options['tools-only']) process.exit(0)
 
 const node24Env = findNode24()
+/** @type {Awaited<ReturnType<typeof runPart>>[]} */
 const results = []
 await run(['check'])
 if (results[0]?.passed === false) exitWith('"npm run check" failed, so no other part has run.', 1)

@@ -13,9 +13,9 @@ const POSTGRES_ROOT = '/usr/lib/postgresql'
 
 /** Tells the tests where the programs are, and to fail rather than skip without one. */
 export const TOOL_ENV = {
-  S3_TOOLS: process.env.S3_TOOLS || join(S3_PREFIX, 'bin'),
-  DEPLOY_TOOLS: process.env.DEPLOY_TOOLS || join(DEPLOY_PREFIX, 'bin'),
-  WORKFLOW_TOOLS: process.env.WORKFLOW_TOOLS || join(WORKFLOW_PREFIX, 'bin'),
+  S3_TOOLS: process.env['S3_TOOLS'] || join(S3_PREFIX, 'bin'),
+  DEPLOY_TOOLS: process.env['DEPLOY_TOOLS'] || join(DEPLOY_PREFIX, 'bin'),
+  WORKFLOW_TOOLS: process.env['WORKFLOW_TOOLS'] || join(WORKFLOW_PREFIX, 'bin'),
   REQUIRE_CHROMIUM: '1',
   REQUIRE_DEPLOY_TOOLS: '1',
   REQUIRE_FRAMEWORKS: '1',
@@ -26,8 +26,12 @@ export const TOOL_ENV = {
   REQUIRE_SHELLS: '1',
 }
 
+/**
+ * @param {string} program
+ * @param {string[]} directories
+ */
 function has(program, ...directories) {
-  return [...directories, ...process.env.PATH.split(delimiter)].some((path) =>
+  return [...directories, ...(process.env['PATH'] ?? '').split(delimiter)].some((path) =>
     existsSync(join(path, program)),
   )
 }
@@ -37,7 +41,16 @@ function hasPostgres() {
   return has('initdb', ...versions.map((version) => join(POSTGRES_ROOT, version, 'bin')))
 }
 
-/** Without `isFound`, the name is that of a program on PATH. */
+/**
+ * @typedef {object} Tool
+ * @property {string | string[]} [debian] Debian's packages
+ * @property {{ packages: string[], prefix: string }} [conda] conda-forge's packages, and where they are installed
+ * @property {() => boolean} [isFound] Without it, the tool's name is that of a program on PATH.
+ */
+
+/** @typedef {keyof typeof TOOLS} ToolName */
+
+/** @satisfies {Record<string, Tool>} */
 const TOOLS = {
   chromium: {
     debian: 'chromium-headless-shell',
@@ -65,21 +78,25 @@ const TOOLS = {
   'systemd-analyze': { debian: 'systemd' },
   // Without ShellCheck, actionlint silently leaves the shell scripts unchecked.
   actionlint: {
-    conda: ['actionlint', 'shellcheck'],
-    prefix: WORKFLOW_PREFIX,
+    conda: { packages: ['actionlint', 'shellcheck'], prefix: WORKFLOW_PREFIX },
     isFound: () => ['actionlint', 'shellcheck'].every((name) => has(name, TOOL_ENV.WORKFLOW_TOOLS)),
   },
-  minio: { conda: ['minio-server'], prefix: S3_PREFIX, isFound: () => has('minio', TOOL_ENV.S3_TOOLS) },
+  minio: {
+    conda: { packages: ['minio-server'], prefix: S3_PREFIX },
+    isFound: () => has('minio', TOOL_ENV.S3_TOOLS),
+  },
   'deploy-tools': {
-    conda: [
-      'docker-compose',
-      'etcd',
-      'kubernetes-client',
-      'kubernetes-helm',
-      'kubernetes-server',
-      'prometheus',
-    ],
-    prefix: DEPLOY_PREFIX,
+    conda: {
+      packages: [
+        'docker-compose',
+        'etcd',
+        'kubernetes-client',
+        'kubernetes-helm',
+        'kubernetes-server',
+        'prometheus',
+      ],
+      prefix: DEPLOY_PREFIX,
+    },
     isFound: () =>
       ['docker-compose', 'etcd', 'helm', 'kube-apiserver', 'kubectl', 'prometheus'].every((name) =>
         has(name, TOOL_ENV.DEPLOY_TOOLS),
@@ -87,10 +104,14 @@ const TOOLS = {
   },
 }
 
-const missingOf = (names) => [...new Set(names)].filter((name) => !(TOOLS[name].isFound?.() ?? has(name)))
+/** @type {(name: ToolName) => Tool} */
+const toolNamed = (name) => TOOLS[name]
+/** @param {ToolName[]} names */
+const missingOf = (names) => [...new Set(names)].filter((name) => !(toolNamed(name).isFound?.() ?? has(name)))
 
+/** @param {ToolName[]} names */
 function installCommands(names) {
-  const tools = names.map((name) => TOOLS[name])
+  const tools = names.map(toolNamed)
   const debian = tools.flatMap((tool) => tool.debian ?? [])
   const apt = [
     ['apt-get', '-qq', 'update'],
@@ -99,14 +120,19 @@ function installCommands(names) {
   const create = ['micromamba', 'create', '--quiet', '--yes', '--channel', 'conda-forge', '--prefix']
   return [
     ...(debian.length > 0 ? apt : []),
-    ...tools.flatMap(({ conda, prefix }) => (conda === undefined ? [] : [[...create, prefix, ...conda]])),
+    ...tools.flatMap(({ conda }) =>
+      conda === undefined ? [] : [[...create, conda.prefix, ...conda.packages]],
+    ),
   ]
 }
 
-/** Installs what it may: Debian's packages only as root. Returns null, or what is still missing and how to get it. */
+/**
+ * Installs what it may: Debian's packages only as root. Returns null, or what is still missing and how to get it.
+ * @param {ToolName[]} names
+ */
 export function provideTools(names) {
-  for (const [program, ...args] of installCommands(missingOf(names))) {
-    if (!has(program) || (program === 'apt-get' && process.getuid() !== 0)) continue
+  for (const [program = '', ...args] of installCommands(missingOf(names))) {
+    if (!has(program) || (program === 'apt-get' && process.getuid?.() !== 0)) continue
     console.log(`${program} ${args.join(' ')}`)
     spawnSync(program, args, {
       env: { ...process.env, DEBIAN_FRONTEND: 'noninteractive' },

@@ -31,6 +31,7 @@ const WS_OPTIONAL_PEERS = {
   message: /Can't resolve '(bufferutil|utf-8-validate)'/,
 }
 
+/** @param {string} project */
 export function installTools(project) {
   const args = ['install', '--no-audit', '--no-fund', '--ignore-scripts', '--save-dev', ...TOOLS]
   npm(args, { cwd: project })
@@ -38,17 +39,21 @@ export function installTools(project) {
 
 /**
  * Bundles main-job.mjs, minified, with each bundler and in each format. Any other warning is a failure.
- * @param target a directory from which no node_modules can be found
+ * @param {string} project
+ * @param {string} target a directory from which no node_modules can be found
  * @returns the paths of the bundles
  */
 export async function bundleMainJob(project, target) {
   const require = createRequire(join(project, 'package.json'))
   const entry = join(project, 'main-job.mjs')
   const bundles = []
-  for (const format of ['cjs', 'esm']) {
-    const [byEsbuild, byWebpack, byRolldown] = ['esbuild', 'webpack', 'rolldown'].map(
-      (bundler) => `${bundler}.${format === 'cjs' ? 'cjs' : 'mjs'}`,
-    )
+  for (const format of /** @type {const} */ (['cjs', 'esm'])) {
+    const extension = format === 'cjs' ? 'cjs' : 'mjs'
+    const [byEsbuild, byWebpack, byRolldown] = [
+      `esbuild.${extension}`,
+      `webpack.${extension}`,
+      `rolldown.${extension}`,
+    ]
     const { warnings } = await require('esbuild').build({
       entryPoints: [entry],
       bundle: true,
@@ -79,10 +84,11 @@ export async function bundleMainJob(project, target) {
 
 /**
  * Compiles typed-job.ts against the installed package, and checks the package's declarations too.
+ * @param {string} project
  * @returns the path of the compiled program
  */
 export function compileTypedJob(project) {
-  copyFileSync(new URL('typed-job.ts', import.meta.url), join(project, 'typed-job.ts'))
+  copyFileSync(new URL('user-programs/typed-job.ts', import.meta.url), join(project, 'typed-job.ts'))
   const options = ['--strict', '--target', 'es2022', '--module', 'nodenext', '--types', 'node']
   execFileSync(process.execPath, ['node_modules/typescript/bin/tsc', ...options, 'typed-job.ts'], {
     cwd: project,
@@ -91,8 +97,9 @@ export function compileTypedJob(project) {
   return join(project, 'typed-job.js')
 }
 
+/** @param {string} project */
 export function checkOldestCompilers(project) {
-  copyFileSync(new URL('oldest-types.ts', import.meta.url), join(project, 'oldest-types.ts'))
+  copyFileSync(new URL('user-programs/oldest-types.ts', import.meta.url), join(project, 'oldest-types.ts'))
   const options = ['--noEmit', '--strict', '--target', 'es2022', '--module', 'nodenext', '--types', 'node']
   for (const { version, flags } of OLDEST_COMPILERS) {
     const args = [`node_modules/typescript-${version}/bin/tsc`, ...options, ...flags, 'oldest-types.ts']
@@ -101,9 +108,12 @@ export function checkOldestCompilers(project) {
   }
 }
 
-/** Runs Jest with the flag that docs/guides/testing.md names, in the node and jsdom environments. */
+/**
+ * Runs Jest with the flag that docs/guides/testing.md names, in the node and jsdom environments.
+ * @param {string} project
+ */
 export function runJest(project) {
-  copyFileSync(new URL('runner-job.mjs', import.meta.url), join(project, 'runner-job.test.js'))
+  copyFileSync(new URL('user-programs/runner-job.mjs', import.meta.url), join(project, 'runner-job.test.js'))
   for (const testEnvironment of ['node', 'jsdom']) {
     const config = JSON.stringify({ transform: {}, testEnvironment, fakeTimers: { enableGlobally: true } })
     const args = ['--experimental-vm-modules', 'node_modules/jest/bin/jest.js', '--config', config]

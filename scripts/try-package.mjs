@@ -3,7 +3,7 @@
 // `deno` and `workerd` run the client and the HTTP handler of the tarball.
 // Both are also installed with pnpm. The tarball is bundled, used from TypeScript, and tested under Jest.
 // With --tarball-only, it installs only the tarball, with npm and for this Node.
-import { deepStrictEqual } from 'node:assert'
+import { deepStrictEqual, ok } from 'node:assert'
 import { execFileSync, spawn } from 'node:child_process'
 import {
   copyFileSync,
@@ -26,13 +26,26 @@ import { tryWebRuntimes, WEB_RUNTIMES } from './web-runtimes.mjs'
 const checkout = fileURLToPath(new URL('..', import.meta.url))
 const work = mkdtempSync(join(tmpdir(), 'vltava-package-'))
 const READY_TIMEOUT_MS = 60_000
+const THIS_NODE = { name: 'node', program: process.execPath }
 
-/** Runs a program to completion and returns its stdout. */
+/** @typedef {{ name: string, program: string }} Runtime */
+
+/**
+ * Runs a program to completion and returns its stdout.
+ * @param {string} command
+ * @param {string[]} args
+ * @param {{ cwd?: string, input?: string }} options
+ */
 function run(command, args, options = {}) {
+  /** @type {import('node:child_process').ExecFileSyncOptionsWithStringEncoding} */
   const all = { encoding: 'utf8', stdio: ['pipe', 'pipe', 'inherit'], ...options }
   return command === 'npm' ? npm(args, all) : execFileSync(command, args, all)
 }
 
+/**
+ * @param {string} source
+ * @param {string} cwd
+ */
 function installWithNpm(source, cwd) {
   run('npm', ['install', '--no-audit', '--no-fund', source], { cwd })
   // Audits read the lock file, so it must name the bundled msgpackr; and `npm ci` must accept it.
@@ -42,12 +55,20 @@ function installWithNpm(source, cwd) {
   run('npm', ['ci', '--dry-run', '--ignore-scripts', '--no-audit', '--no-fund'], { cwd })
 }
 
-/** Fails if any package has an install script. */
+/**
+ * Fails if any package has an install script.
+ * @param {string} source
+ * @param {string} cwd
+ */
 function installWithPnpm(source, cwd) {
   run('npm', ['exec', '--yes', '--', 'pnpm@10', 'add', '--config.strict-dep-builds=true', source], { cwd })
 }
 
-/** Follows docs/reference/platforms.md: pnpm builds a git dependency only if the project allows that commit. */
+/**
+ * Follows docs/reference/platforms.md: pnpm builds a git dependency only if the project allows that commit.
+ * @param {string} gitUrl
+ * @param {string} cwd
+ */
 function installFromGitWithPnpm(gitUrl, cwd) {
   const source = `${gitUrl}#${run('git', ['rev-parse', 'HEAD'], { cwd: checkout }).trim()}`
   writeFileSync(join(cwd, 'pnpm-workspace.yaml'), `onlyBuiltDependencies:\n  - "vltava@${source}"\n`)
@@ -58,41 +79,53 @@ function installFromGitWithPnpm(gitUrl, cwd) {
 function projectFromReadme() {
   const clone = join(work, 'a clone')
   run('git', ['clone', '--quiet', checkout, clone])
-  const [command] = /^npm install .*/m.exec(readFileSync(join(clone, 'README.md'), 'utf8'))
+  const command = /^npm install .*/m.exec(readFileSync(join(clone, 'README.md'), 'utf8'))?.[0]
+  ok(command, 'the README has no install command')
   run(process.platform === 'win32' ? 'powershell' : 'sh', ['-c', command], { cwd: clone })
   const directory = join(work, 'my-app')
-  copyFileSync(join(checkout, 'scripts/main-job.mjs'), join(directory, 'main-job.mjs'))
+  copyFileSync(join(checkout, 'scripts/user-programs/main-job.mjs'), join(directory, 'main-job.mjs'))
   return directory
 }
 
-/** Creates an empty project and installs the package into it. */
+/**
+ * Creates an empty project and installs the package into it.
+ * @param {string} name
+ * @param {string} source
+ */
 function projectWith(name, source, install = installWithNpm) {
   const directory = join(work, name)
   mkdirSync(directory)
   writeFileSync(join(directory, 'package.json'), JSON.stringify({ name, version: '1.0.0', type: 'module' }))
   install(source, directory)
-  copyFileSync(join(checkout, 'scripts/main-job.mjs'), join(directory, 'main-job.mjs'))
+  copyFileSync(join(checkout, 'scripts/user-programs/main-job.mjs'), join(directory, 'main-job.mjs'))
   return directory
 }
 
+/** @returns {Promise<number>} */
 function freePort() {
   return new Promise((resolve) => {
     const server = createServer().listen(0, '127.0.0.1', () => {
-      const { port } = server.address()
+      const { port } = /** @type {import('node:net').AddressInfo} */ (server.address())
       server.close(() => resolve(port))
     })
   })
 }
 
-/** The path of a runtime: this Node, another version of it, or Bun. A broker needs the path, since npx may swallow its SIGTERM. */
+/**
+ * The path of another version of Node, or of Bun. A broker needs the path, since npx may swallow its SIGTERM.
+ * @param {string} name
+ */
 function programOf(name) {
-  if (name === 'node') return process.execPath
   const [spec, command] = name === 'bun' ? ['bun@1', 'bun'] : [`node@${name}`, 'node']
   return run('npm', ['exec', '--yes', '--package', spec, '--', command, '-p', 'process.execPath'], {
     cwd: work,
   }).trim()
 }
 
+/**
+ * @param {number} port
+ * @param {import('node:child_process').ChildProcess} broker
+ */
 async function whenReady(port, broker) {
   const deadlineMs = performance.now() + READY_TIMEOUT_MS
   while (performance.now() < deadlineMs && broker.exitCode === null) {
@@ -103,7 +136,12 @@ async function whenReady(port, broker) {
   throw new Error('the installed broker did not get ready')
 }
 
-/** Runs main-job.mjs, its bundles, the typed job and the CLI against a new broker, on one runtime. Bun runs only the client. */
+/**
+ * Runs main-job.mjs, its bundles, the typed job and the CLI against a new broker, on one runtime. Bun runs only the client.
+ * @param {string} directory
+ * @param {Runtime} runtime
+ * @param {{ bundles?: string[], typedJob?: string | null }} programs
+ */
 async function mainJob(directory, { name, program }, { bundles = [], typedJob = null } = {}) {
   const launcher = join(directory, 'node_modules/vltava/bin/vltava.cjs')
   const port = await freePort()
@@ -138,6 +176,7 @@ async function mainJob(directory, { name, program }, { bundles = [], typedJob = 
       const output = run(program, [bundle, `127.0.0.1:${port}`, basename(bundle)])
       if (!output.includes('the main job is done')) throw new Error(`on ${name} ${bundle} said: ${output}`)
     }
+    /** @type {(args: string[], input: string) => string} */
     const command = (args, input) =>
       run(program, [launcher, ...args, '-b', `127.0.0.1:${port}`], { cwd: directory, input })
     command(['produce', `topic-${name}`], 'by the command\n')
@@ -150,11 +189,13 @@ async function mainJob(directory, { name, program }, { bundles = [], typedJob = 
   }
 }
 
+/** @param {string} packed */
 async function tryEveryInstall(packed) {
-  const names = ['node', ...process.argv.slice(2)]
-  const runtimes = names
-    .filter((name) => !(name in WEB_RUNTIMES))
-    .map((name) => ({ name, program: programOf(name) }))
+  const names = process.argv.slice(2)
+  const runtimes = [
+    THIS_NODE,
+    ...names.filter((name) => !(name in WEB_RUNTIMES)).map((name) => ({ name, program: programOf(name) })),
+  ]
   const gitUrl = `git+${pathToFileURL(checkout).href.replace(/\/$/, '')}`
   const [fromPack, fromGit] = [projectWith('packed', packed), projectWith('by-git-url', gitUrl)]
   // Use a separate project, because the tools bring packages that could hide a missing dependency.
@@ -168,27 +209,19 @@ async function tryEveryInstall(packed) {
     await mainJob(fromPack, runtime, { bundles, typedJob })
     await mainJob(fromGit, runtime)
   }
-  await tryWebRuntimes(
-    fromPack,
-    join(work, 'web-runtimes'),
-    names.filter((name) => name in WEB_RUNTIMES),
-  )
-  await mainJob(projectFromReadme(), runtimes[0])
-  await mainJob(projectWith('by-pnpm', packed, installWithPnpm), runtimes[0])
-  await mainJob(projectWith('by-pnpm-from-git', gitUrl, installFromGitWithPnpm), runtimes[0])
+  await tryWebRuntimes(fromPack, join(work, 'web-runtimes'), names)
+  await mainJob(projectFromReadme(), THIS_NODE)
+  await mainJob(projectWith('by-pnpm', packed, installWithPnpm), THIS_NODE)
+  await mainJob(projectWith('by-pnpm-from-git', gitUrl, installFromGitWithPnpm), THIS_NODE)
   runJest(withTools)
 }
 
 try {
   run('npm', ['pack', '--silent', '--pack-destination', work], { cwd: checkout })
   // The variable applies only to the checkout. The clones of the git installs have no build yet.
-  delete process.env.VLTAVA_SKIP_BUILD
-  const packed = join(
-    work,
-    readdirSync(work).find((name) => name.endsWith('.tgz')),
-  )
-  if (process.argv.includes('--tarball-only'))
-    await mainJob(projectWith('packed', packed), { name: 'node', program: process.execPath })
+  delete process.env['VLTAVA_SKIP_BUILD']
+  const packed = join(work, ...readdirSync(work).filter((name) => name.endsWith('.tgz')))
+  if (process.argv.includes('--tarball-only')) await mainJob(projectWith('packed', packed), THIS_NODE)
   else await tryEveryInstall(packed)
 } finally {
   rmSync(work, { recursive: true, force: true })

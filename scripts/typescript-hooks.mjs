@@ -6,7 +6,10 @@ import { fileURLToPath } from 'node:url'
 import { build, VERSION } from 'rolldown'
 import { transformSync } from 'rolldown/utils'
 
-/** The sources have only erasable syntax and verbatim imports, so nothing else in tsconfig.json affects the output. */
+/**
+ * The sources have only erasable syntax and verbatim imports, so nothing else in tsconfig.json affects the output.
+ * @type {import('rolldown/utils').TransformOptions}
+ */
 const OPTIONS = {
   tsconfig: false,
   target: 'es2023',
@@ -25,6 +28,7 @@ const USING_HELPER = '@oxc-project/runtime/helpers/usingCtx'
 const { output } = await build({ input: USING_HELPER, write: false })
 const USING_HELPER_URL = `data:text/javascript,${encodeURIComponent(output[0].code)}`
 
+/** @type {import('node:module').ResolveHook} */
 export function resolve(specifier, context, nextResolve) {
   if (specifier === USING_HELPER) return { url: USING_HELPER_URL, shortCircuit: true }
   // The benchmarks import each other by their compiled names.
@@ -37,12 +41,16 @@ export function resolve(specifier, context, nextResolve) {
   return { url: new URL(specifier, context.parentURL).href, format: 'module', shortCircuit: true }
 }
 
+/** @type {import('node:module').LoadHook} */
 export function load(url, context, nextLoad) {
   if (!/^file:.*\.ts(\?|$)/.test(url)) return nextLoad(url, context)
   return { format: 'module', source: compileWithCache(fileURLToPath(url)), shortCircuit: true }
 }
 
-/** Each file has one entry, which begins with a hash of everything that its output depends on. */
+/**
+ * Each file has one entry, which begins with a hash of everything that its output depends on.
+ * @param {string} path
+ */
 function compileWithCache(path) {
   const source = readFileSync(path, 'utf8')
   if (!path.startsWith(CHECKOUT)) return compile(path, source)
@@ -58,12 +66,16 @@ function compileWithCache(path) {
     renameSync(draft, entry)
   } catch (error) {
     // Windows does not replace a file that is being read. A later run renews the entry.
-    if (error.code !== 'EPERM') throw error
+    if (/** @type {NodeJS.ErrnoException} */ (error).code !== 'EPERM') throw error
     rmSync(draft)
   }
   return output
 }
 
+/**
+ * @param {string} path
+ * @param {string} source
+ */
 function compile(path, source) {
   const { code, map, errors } = transformSync(path, source, OPTIONS)
   if (errors.length > 0) throw new SyntaxError(errors.map(({ message }) => message).join('\n'))

@@ -10,9 +10,15 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { pathToFileURL } from 'node:url'
 import { npm } from './npm.mjs'
 
+/** @typedef {{ project: string, tools: string, env: Record<string, string> }} Launch */
+/** @typedef {Omit<RequestInit, 'headers'> & { headers?: Record<string, string> }} CallOptions */
+/** @typedef {(path: string, init?: CallOptions) => Promise<Response>} Call Sends an authenticated request to the runtime's server. */
+/** @typedef {{ packages: string[], start: typeof startDeno, check?: (call: Call) => Promise<void> }} WebRuntime */
+
 /**
  * docs/reference/client-environments.md names these versions. The binaries are optional dependencies, so no install script
  * is needed.
+ * @type {Record<string, WebRuntime>}
  */
 export const WEB_RUNTIMES = {
   deno: { packages: ['deno@2.9.6'], start: startDeno },
@@ -24,13 +30,18 @@ const COMPATIBILITY_DATE = '2026-12-01'
 const TIMEOUT_MS = 120_000
 const SECRETS = { PASSWORD: 'the password of web', API_KEY: 'the-key' }
 
-/** Each start function returns a process that prints its port as a line of JSON. */
+/**
+ * Each start function returns a process that prints its port as a line of JSON.
+ * @param {Launch} launch
+ * @returns {import('node:child_process').ChildProcessByStdio<null, import('node:stream').Readable, null>}
+ */
 function startDeno({ project, tools, env }) {
   const scope = join(tools, 'node_modules/@deno')
   // The package's own command is a wrapper that would not pass a signal on.
   const program = readdirSync(scope)
     .flatMap((platform) => ['deno', 'deno.exe'].map((name) => join(scope, platform, name)))
     .find(existsSync)
+  ok(program, 'the package deno has no binary for this platform')
   return spawn(program, ['run', '--no-prompt', '--allow-net', '--allow-env', 'web-job-deno.mjs'], {
     cwd: project,
     env: { ...env, DENO_DIR: join(tools, 'deno'), DENO_NO_UPDATE_CHECK: '1' },
@@ -38,10 +49,12 @@ function startDeno({ project, tools, env }) {
   })
 }
 
+/** @param {Launch} launch */
 function startWorkerd({ project, tools, env }) {
   const require = createRequire(join(tools, 'package.json'))
   const manual = readFileSync(join(project, 'node_modules/vltava/docs/guides/runtimes.md'), 'utf8')
-  const [, worker] = /^## Cloudflare Workers$.*?^```ts$(.*?)^```$/ms.exec(manual)
+  const worker = /^## Cloudflare Workers$.*?^```ts$(.*?)^```$/ms.exec(manual)?.[1]
+  ok(worker, 'the manual has no sample of a Worker')
   writeFileSync(join(project, 'manual-worker.ts'), worker)
   const settings = Object.entries(env)
   // Wrangler bundles with these conditions.
@@ -71,18 +84,20 @@ const config :Workerd.Config = (
   })
 }
 
+/** @param {Call} call */
 async function checkHandler(call) {
   const text = { 'content-type': 'text/plain' }
-  const send = async (status, method, path, body, headers = {}) => {
+  /** @type {(status: number, method: string, path: string, body?: string | null, headers?: Record<string, string>) => Promise<Response>} */
+  const send = async (status, method, path, body = null, headers = {}) => {
     const response = await call(`/v1/topics/${path}`, { method, body, headers: { ...text, ...headers } })
     if (response.status !== status)
       throw new Error(`${method} ${path}: ${response.status} ${await response.text()}`)
     return response
   }
   await send(200, 'POST', 'orders/records?key=ada', 'tea')
-  const [record] = await (await send(200, 'GET', 'orders/records?key=ada')).json()
+  const [record] = JSON.parse(await (await send(200, 'GET', 'orders/records?key=ada')).text())
   deepStrictEqual(record.value, 'tea')
-  const version = { 'if-match': (await send(200, 'HEAD', 'orders/keys/ada')).headers.get('etag') }
+  const version = { 'if-match': (await send(200, 'HEAD', 'orders/keys/ada')).headers.get('etag') ?? '' }
   const large = 'coffee '.repeat(30_000)
   await send(200, 'PUT', 'orders/keys/ada', large, version)
   await send(412, 'PUT', 'orders/keys/ada', 'milk', version)
@@ -96,8 +111,10 @@ async function checkHandler(call) {
   const poll = send(200, 'GET', `${chat}?live=long-poll&offset=${offset}`)
   const openEvents = async () => {
     const { body } = await send(200, 'GET', `${chat}?live=sse&offset=-1`)
+    ok(body)
     return body.pipeThrough(new TextDecoderStream()).getReader()
   }
+  /** @type {(reader: Awaited<ReturnType<typeof openEvents>>, wanted: string) => Promise<void>} */
   const readUntil = async (reader, wanted) => {
     for (let events = ''; !events.includes(wanted); ) {
       const { done, value } = await reader.read()
@@ -118,8 +135,10 @@ async function checkHandler(call) {
   await send(404, 'GET', chat)
 }
 
+/** @param {Call} call */
 async function checkWorker(call) {
-  const get = async (path) => (await call(path)).json()
+  /** @param {string} path */
+  const get = async (path) => JSON.parse(await (await call(path)).text())
   const deadlineMs = performance.now() + TIMEOUT_MS
   while ((await get('/open-clients')) > 0) {
     ok(performance.now() < deadlineMs, 'the Worker of the manual has left a client open')
@@ -133,13 +152,18 @@ async function checkWorker(call) {
     )
   }
   const response = await call('/shared-handler')
-  const { code, message } = await response.json()
+  const { code, message } = JSON.parse(await response.text())
   deepStrictEqual([response.status, code], [500, 'CROSS_REQUEST_IO'])
   match(message, /one client for each request/)
 }
 
-async function tryRuntime(name, project, tools) {
-  const { start, check } = WEB_RUNTIMES[name]
+/**
+ * @param {string} name
+ * @param {WebRuntime} runtime
+ * @param {string} project
+ * @param {string} tools
+ */
+async function tryRuntime(name, { start, check }, project, tools) {
   const testing = createRequire(join(project, 'package.json')).resolve('vltava/testing')
   const { startCluster } = await import(pathToFileURL(testing).href)
   const settings = { login: 'required', 'broker.session.timeout.ms': 30_000 }
@@ -158,6 +182,7 @@ async function tryRuntime(name, project, tools) {
     server = start({ project, tools, env: { BOOTSTRAP: cluster.bootstrap, ...SECRETS } })
     const { value: line } = await createInterface(server.stdout)[Symbol.asyncIterator]().next()
     ok(line, `${name} ended before it listened`)
+    /** @type {Call} */
     const call = (path, init = {}) =>
       fetch(`http://127.0.0.1:${JSON.parse(line).port}${path}`, {
         ...init,
@@ -175,16 +200,18 @@ async function tryRuntime(name, project, tools) {
 }
 
 /**
- * @param project has the package installed
- * @param tools a directory for the runtimes, apart from the project so that their packages cannot hide a missing dependency
+ * @param {string} project has the package installed
+ * @param {string} tools a directory for the runtimes, apart from the project so that their packages cannot hide a missing dependency
+ * @param {string[]} names the runtimes to try; names of other kinds of runtime are ignored
  */
 export async function tryWebRuntimes(project, tools, names) {
-  if (names.length === 0) return
+  const runtimes = Object.entries(WEB_RUNTIMES).filter(([name]) => names.includes(name))
+  if (runtimes.length === 0) return
   mkdirSync(tools, { recursive: true })
   writeFileSync(join(tools, 'package.json'), '{}')
-  const packages = names.flatMap((name) => WEB_RUNTIMES[name].packages)
+  const packages = runtimes.flatMap(([, runtime]) => runtime.packages)
   npm(['install', '--no-audit', '--no-fund', '--ignore-scripts', ...packages], { cwd: tools })
   for (const file of ['web-job.mjs', 'web-job-deno.mjs', 'web-job-worker.mjs'])
-    copyFileSync(new URL(file, import.meta.url), join(project, file))
-  for (const name of names) await tryRuntime(name, project, tools)
+    copyFileSync(new URL(`user-programs/${file}`, import.meta.url), join(project, file))
+  for (const [name, runtime] of runtimes) await tryRuntime(name, runtime, project, tools)
 }

@@ -13,7 +13,8 @@ const MEMORY_PAGES = 160
 const OPTIONS = `-O3 --runtime stub --enable simd --initialMemory ${MEMORY_PAGES} --maximumMemory ${MEMORY_PAGES}`
 
 process.chdir(fileURLToPath(new URL('..', import.meta.url)))
-let binary
+/** @type {Uint8Array | string} */
+let binary = ''
 const { error } = await asc.main(['assembly/index.ts', '--outFile', 'decoder.wasm', ...OPTIONS.split(' ')], {
   stderr: process.stderr,
   writeFile(_name, contents) {

@@ -30,7 +30,7 @@ describe('the client in a bundle', () => {
   ] as const)('%s -> writes and reads each compression', async (format, name, define) => {
     const file = join(directory, name)
     await build({
-      input: join(REPOSITORY_ROOT, 'scripts/main-job.mjs'),
+      input: join(REPOSITORY_ROOT, 'scripts/user-programs/main-job.mjs'),
       platform: 'node',
       transform: { define },
       output: { format, file, minify: true, polyfillRequire: false },

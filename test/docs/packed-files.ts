@@ -20,7 +20,6 @@ export function packedAmong(paths: readonly string[]): ReadonlySet<string> {
     writeFileSync(join(directory, 'package.json'), JSON.stringify({ name, version: '0.0.0', files }))
     const output = npm(['pack', '--dry-run', '--json', '--no-update-notifier'], {
       cwd: directory,
-      encoding: 'utf8',
       stdio: 'pipe',
     })
     const [packed] = Object.values(JSON.parse(output) as Record<string, { files: { path: string }[] }>)

@@ -1,2 +1,0 @@
-export const NO_ENGINE: string
-export function findEngine(): 'docker' | 'podman' | null

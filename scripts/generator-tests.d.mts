@@ -1,1 +1,0 @@
-export const GENERATOR_TESTS: readonly string[]

@@ -1,2 +1,0 @@
-export function withoutApiDocs(source: string): string
-export function stripApiDocs(directory: string): void
