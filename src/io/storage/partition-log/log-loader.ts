@@ -163,7 +163,10 @@ class LogLoader {
     return new LogProducers(this.#environment.producerBudget, snapshotOptions, flag)
   }
 
-  /** Whether to report a truncated tail to the controller: not after a clean shutdown, nor for the metadata log (no ISR). */
+  /**
+   * Whether to tell the controller that recovery has cut off the log's end, which may have had acknowledged records. That is not needed
+   * after a clean shutdown, nor for the metadata log, which has no ISR.
+   */
   get #mustReportRecoveryTruncation(): boolean {
     return this.#options.toleratesCorruption && !this.#options.wasClosedCleanly
   }

@@ -1,5 +1,6 @@
-// Reads one log, from the tail cache or else from the segments. Segment reads stop before corrupt ranges, and are retried if a
-// truncation, deletion or compaction changed the files meanwhile.
+// Reads one log, from the tail cache (its latest batches, in memory) or else from the segments. Segment reads stop before corrupt ranges,
+// and are retried if a truncation, deletion or compaction changed the files meanwhile.
+// A tiered log has a gap if some offsets are neither in the object store nor in the local segments. Reading them is an error.
 import { VltavaError } from '../../../model/errors.ts'
 import type { Offset, TopicPartition } from '../../../model/ids.ts'
 import type { LogWriter } from '../append/log-writer.ts'
@@ -52,7 +53,7 @@ export class LogReader {
     )
     if (!trimmer.isInGap(trimmer.startOffset - 1)) return found
     return found.then((record) => {
-      // The missing records come before this one, and may have reached the timestamp too.
+      // The gap lies just before this record, and a record in the gap may have been the first to reach the timestamp.
       if (record !== null && trimmer.isInGap(record.offset - 1)) throw gapError(trimmer)
       return record
     })
@@ -167,7 +168,7 @@ export class LogReader {
   }
 }
 
-/** OFFSET_OUT_OF_RANGE would make consumers skip records that nobody has deleted. */
+/** The error for an offset in the gap. OFFSET_OUT_OF_RANGE would make consumers skip records that nobody has deleted. */
 function gapError({ remoteRange, startOffset }: LogStartTrimmer): VltavaError {
   return new VltavaError(
     'CORRUPT_MESSAGE',

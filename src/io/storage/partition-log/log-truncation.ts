@@ -22,10 +22,13 @@ import type { CompactionState } from '../upkeep/compaction-state.ts'
 import type { LogCorruptionTracker } from '../upkeep/log-corruption-tracker.ts'
 import type { LogStartTrimmer } from '../upkeep/log-start-trimmer.ts'
 
-/** What a log that starts at the end of an object would have derived from the batches before. */
+/**
+ * A tiered replica may start its local log where an object in the store ends. This is the state that it would have derived from the batches
+ * before that offset.
+ */
 export interface LocalStart {
   readonly offset: Offset
-  /** Those that start at or beyond `offset` are ignored. */
+  /** The leader epochs of the earlier batches. Epochs that start at or beyond `offset` are ignored. */
   readonly epochs: readonly EpochEntry[]
   /** Valid data of a `producer-state` file, or null. */
   readonly producerSnapshot: unknown

@@ -76,7 +76,7 @@ export interface PartitionLogOptions extends TopicPartition {
 }
 
 interface LeaderAppendOptions {
-  /** As for `ProducerState.check`. */
+  /** Whether the producer sent these batches while earlier ones were still unacknowledged. See `ProducerState.check`. */
   readonly isPipelined?: boolean
   /** Selects the rules for a marker's epoch and for the first sequence of a transaction. Default 1. */
   readonly transactionVersion?: TransactionVersion | undefined
@@ -212,7 +212,7 @@ export class PartitionLog {
     return this.#logStartTrimmer.startOffset
   }
 
-  /** The objects that hold the offsets below the local log, and often some of it. This class never reads them. */
+  /** The part of the log in the object store: the offsets below the local log, and often some local ones too. This class never reads it. */
   get remoteRange(): RemoteRange | null {
     return this.#logStartTrimmer.remoteRange
   }
@@ -275,7 +275,9 @@ export class PartitionLog {
     return this.#epochs.view
   }
 
-  /** Lets appends go on while the disk counts as full, within the user's share of the reserve. */
+  /**
+   * Lets appends go on while the disk counts as full. They may use the share of the reserved space that this kind of write (`user`) has.
+   */
   grantDiskReserve(user: ReserveUser, forMs = Number.POSITIVE_INFINITY): void {
     this.#writer.grantDiskReserve(user, forMs)
   }

@@ -1,5 +1,6 @@
-// Gives up a corrupt range: a repair whose source has only empty batches. The log then looks as if compaction had removed the
-// records, which every reader, replica and key index already handles, in older releases too.
+// Gives up a corrupt range of a log that no replica can repair. The range is "repaired" with empty batches. The log then looks as if
+// compaction had removed the records, which every reader, replica and key index already handles, in older releases too.
+// In this file, to erase means only that. It has nothing to do with the erasure of a key.
 import { concatBytes } from '../../../base/bytes.ts'
 import { TransactionScan } from '../../../core/log/transaction-state.ts'
 import { nextOffsetOf } from '../../../formats/record/batch-format.ts'
@@ -13,7 +14,10 @@ import type { PartitionLog } from './partition-log.ts'
 
 const SCAN_READ_BYTES = 1024 * 1024
 
-/** @throws VltavaError STORAGE_ERROR */
+/**
+ * Replaces the corrupt range by empty batches. Its records are lost for good.
+ * @throws VltavaError STORAGE_ERROR
+ */
 export async function eraseRange(log: PartitionLog, range: CorruptRange): Promise<void> {
   const { cleanedBelow, removedBelow } = log.compaction.level
   const replacement = {
@@ -23,7 +27,8 @@ export async function eraseRange(log: PartitionLog, range: CorruptRange): Promis
   }
   const { state, snapshotManager } = log.producers
   let isSaved = true
-  // A pending rebuild keeps the earlier aborted transactions, and one of them may end in this range.
+  // If the log's transactions await a rebuild from the batches, that rebuild must start no later than this range. It keeps the aborted
+  // transactions from before its start, and one of them may end in this range.
   if (state.transactions?.pendingRebuild) {
     state.transactions.invalidateFrom(range.offset)
     isSaved = await snapshotManager.saveNow()
@@ -33,8 +38,9 @@ export async function eraseRange(log: PartitionLog, range: CorruptRange): Promis
 }
 
 /**
- * The first offset of a transaction whose outcome could change if the range is erased; null if there is none. Without its marker,
- * a transaction would end with the next marker of its producer: aborted records could appear, and committed ones vanish.
+ * The first offset of a transaction whose outcome could change if the range is erased; null if there is none. The range may contain a
+ * commit or abort marker. Without its marker, a transaction would end with the next marker of its producer: aborted records could appear,
+ * and committed ones vanish.
  */
 export async function findEndangeredTransaction(
   log: PartitionLog,
@@ -52,7 +58,7 @@ export async function findEndangeredTransaction(
   await scanIntactBatches(log, scan, log.firstReadableOffset, range.offset)
   const open = [...scan.open.values()]
   if (state.pendingRebuild !== null) return open[0]?.firstOffset ?? null
-  // The state was built before the damage, so it knows the true outcomes.
+  // No rebuild is pending, so the transaction state was built before the damage, and knows the true outcomes.
   const aborted = await log.transactions.abortedIn(
     Math.max(range.offset, log.firstReadableOffset),
     range.endOffset,

@@ -1,4 +1,6 @@
-// Rebuilds derived state when a log is opened, from its snapshot and the batches after it (STO-35).
+// Rebuilds the state that a log derives from its batches, which is its idempotent producers and its transactions, when the log is opened.
+// It restores their snapshot, and replays the batches after it (STO-35). Where that cannot give the right transactions, as after a corrupt
+// batch, it marks them as invalid from that offset on, and LogTransactions rebuilds them later.
 
 import { nextOffsetOf } from '../../../formats/record/batch-format.ts'
 import { forEachBatch } from '../../../formats/record/batch-reader.ts'
@@ -42,7 +44,8 @@ export async function replayState(
       forEachBatch(bytes, (position) => {
         offset = nextOffsetOf(bytes, position)
       })
-      // The flag file was lost, so the skipped batches may be transactional after all.
+      // A transactional batch without the file `has-transactions` means that the file was lost. So the skipped batches may be transactional
+      // after all.
       if (firstSkippedOffset !== null && transactionsFlag.mustSetBefore(bytes))
         state.useTransactions().invalidateFrom(firstSkippedOffset)
       derived.apply(bytes, offset)

@@ -1,3 +1,6 @@
+// Finds where the valid batches of a segment resume after corrupt bytes. There are three ways: follow the length field of the corrupt
+// batch, find its end by its checksum, or search byte by byte for a batch from which the rest of the file is valid. A record's value can
+// contain bytes that look like a batch, so a plausible header alone never counts.
 import {
   ATTRIBUTES_POSITION,
   batchSizeOf,

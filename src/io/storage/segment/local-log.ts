@@ -24,8 +24,9 @@ export interface LocalLogContext extends SegmentContext {
 }
 
 /**
- * Gets the end offset of buffered bytes that are now in the file. It is called in the same step that empties the buffer, so that a
- * checkpoint which finds the buffer empty also finds these bytes unsynced.
+ * The write buffer has the journaled bytes of the active segment that are not in its file yet. This callback gets their end offset once
+ * they are. It is called in the same step that empties the buffer, so that a journal checkpoint which finds the buffer empty also finds
+ * these bytes unsynced.
  */
 export type OnWrittenBack = (endOffset: Offset) => void
 

@@ -1,5 +1,5 @@
-// A segment whose log file is open, with its size and both indexes in memory. The index files lag behind until `writeIndexes`,
-// and the log file lags behind by the write buffer.
+// A segment whose log file is open, with its size and both indexes in memory. The index files lag behind until `writeIndexes`. The log file
+// lags behind by the write buffer, which has the latest batches while they are only in memory and in the journal.
 import { assert } from '../../../base/assert.ts'
 import { concatBytes } from '../../../base/bytes.ts'
 import type { ChecksumsAndCodecs } from '../../../base/cpu.ts'
@@ -289,7 +289,7 @@ export class OpenSegment implements SegmentView, ReadableFile {
     await removeIndexFiles(this.#fileSystem, this.files)
   }
 
-  /** For before offsets are reused: files that a power loss brought back would pass as indexes of the new batches. */
+  /** Call before offsets are reused. Index files that a power loss brought back would pass as indexes of the new batches. */
   async removeIndexFilesDurably(): Promise<void> {
     await this.removeIndexFiles()
     await this.#fileSystem.syncDirectory(directoryOf(this.files.log))

@@ -1,8 +1,12 @@
-// The buffers into which segments and objects are read. A new large buffer costs more than the read that fills it: the kernel
-// zeroes and maps its pages, and V8 starts a full GC for every few dozen. So a buffer is used again once its last user is done.
+// The buffers into which segments and objects are read. A new large buffer costs more than the read that fills it: the kernel zeroes and
+// maps its pages, and V8 starts a full GC for every few dozen. So a buffer is used again once its last user is done.
 //
-// Buffers are not zeroed, and may hold records of another topic. Only views of batches that were read into them and verified may
-// be passed on. Spare buffers and those of read-aheads are entries of the tail cache budget, which evicts them like any other.
+// A buffer is lent to one read, held for a read-ahead, or a spare that waits for the next read. Spares and read-aheads count against the
+// budget of the tail cache (the latest batches of all logs), which evicts them like its own entries. A buffer that is not kept here goes to
+// the pool of the network's receive buffers.
+//
+// Buffers are not zeroed, and may hold records of another topic. Only views of batches that were read into them and verified may be passed
+// on.
 import type { Bytes } from '../../../base/bytes.ts'
 import type { BudgetEntry, TailCacheBudget } from './tail-cache.ts'
 
@@ -77,7 +81,7 @@ export class ReadBuffers {
     }
   }
 
-  /** Gives up the buffer of a finished read that nobody has got a view of. Unlike a spare, it evicts no cached batches. */
+  /** Gives up the buffer of a finished read whose bytes were not passed on. It does not become a spare, so it evicts no cached batches. */
   discard({ buffer }: Uint8Array): void {
     if (this.#lent.delete(buffer)) this.#budget.receiveBuffers.adopt(buffer)
   }

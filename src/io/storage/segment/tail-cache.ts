@@ -1,7 +1,8 @@
-// Caches the latest batches of each log, so that followers and tailing consumers need no file read. All logs of a data directory
-// share one budget, and the oldest entry of any log is evicted first. A large append stays in the buffer in which it arrived.
-// Small appends are copied into chunks, because the objects around a small batch take several times its size.
-// Each entry, and each view that a read returns, is a loan that keeps a receive buffer from being reused (ADR 110).
+// Caches the latest batches of each log, so that followers and tailing consumers need no file read. All logs of a data directory share one
+// budget, and the oldest entry of any log is evicted first. A large append stays in the buffer in which it arrived. Small appends are
+// copied into chunks, because the objects around a small batch take several times its size.
+// The network layer reuses its receive buffers. So each entry, and each view that a read returns, is registered as a loan, and a buffer is
+// not reused until all its loans have ended (ADR 110).
 
 import { assert } from '../../../base/assert.ts'
 import { type ReceiveBuffers, UNPOOLED_BUFFERS } from '../../../base/receive-buffers.ts'

@@ -1,6 +1,7 @@
-// Writes, reads and removes the `.txnindex` files of one log. The producer snapshot lists the files with their checksums, so a
-// missing, corrupt or stale one is noticed when it is read, and is then rebuilt from the batches (TX-17). That is why no crash
-// can leave the files and the snapshot in a harmful order.
+// Writes, reads and removes the `.txnindex` files of one log. They hold the older entries of its index of aborted transactions; the newest
+// entries are in memory. The snapshot of the log's producers lists the files with their checksums, so a missing, corrupt or stale file is
+// noticed when it is read, and is then rebuilt from the batches (TX-17). That is why no crash can leave the files and the snapshot in a
+// harmful order.
 import type { AbortedIndex, AbortedIndexFile, AbortedTransaction } from '../../../core/log/aborted-index.ts'
 import type { Offset } from '../../../model/ids.ts'
 import type { LogProducers } from '../append/log-producers.ts'

@@ -1,4 +1,6 @@
-// What a rewrite of segments keeps of each batch, for a compaction and for an erasure.
+// Compaction and erasure both rewrite segments batch by batch. The filters here decide what such a rewrite keeps of each batch.
+// Two kinds of marker occur. The kind `marker` is the commit or abort marker of a transaction. An erasure marker is a record that asks for
+// the removal of all older records of its key.
 import type { ChecksumsAndCodecs } from '../../../base/cpu.ts'
 import {
   type CompactionRecordFilter,
@@ -17,6 +19,7 @@ import type { ScannedRecords } from './compaction-scan.ts'
 /** Returns the batch itself if it stays as it is; null if none of its records stays. */
 export type BatchFilter = (batch: Uint8Array, records: ScannedRecords) => Uint8Array | null
 
+/** Keeps the records that `filter` accepts, drops aborted batches, and turns committed batches into plain ones. */
 export function compactionFilter(
   filter: CompactionRecordFilter,
   producerState: Pick<LogDerivedState, 'dependsOn'>,
@@ -27,7 +30,8 @@ export function compactionFilter(
       case 'aborted':
         return null
       case 'marker':
-        // A replica that copies this log learns from a producer's last marker which epochs are fenced.
+        // Keep the marker until it has expired. Keep a producer's last marker even then: a replica that copies this log learns from it
+        // which producer epochs are fenced.
         return filter.keepsExpiring(baseOffsetOf(batch, 0)) || producerState.dependsOn(batch) ? batch : null
       case 'unreadable':
         filter.markUnreadableBatch()
@@ -42,7 +46,7 @@ export function compactionFilter(
   }
 }
 
-/** Drops single records. Transactions stay as they are. */
+/** Drops the records that `removes` selects. Transactions stay as they are. */
 export function removalFilter(
   removes: (record: RecordCursor) => boolean,
   cpu: ChecksumsAndCodecs,
@@ -54,7 +58,7 @@ export function removalFilter(
 
 /**
  * Drops the records below the log start offset, and those before an erasure marker of their key. Transactions stay as they are.
- * @param keys the offset of each key's last marker
+ * @param keys the offset of each erased key's last erasure marker
  */
 export function erasureFilter(
   keys: KeyMap | null,

@@ -19,7 +19,7 @@ import {
 import type { LogSegment } from '../segment/log-segment.ts'
 
 export interface AbortedRange {
-  /** The index starts with the log, so the outcome of transactional batches that end before this offset is unknown. */
+  /** The index of aborted transactions starts with the log, so the outcome of batches that end before this offset is unknown. */
   readonly fromOffset: Offset
   readonly endOffset: Offset
   readonly batches: AbortedBatches

@@ -145,7 +145,10 @@ export class CompactionState {
     await this.#write({ ...this.#progress, compactedBelow, cleanedBelow, removedBelow, cleanings })
   }
 
-  /** For a standby, whose own records were compacted only below the offset, however far its leader's later batches were. */
+  /**
+   * Lowers `compactedBelow` and `removedBelow` to the offset, before a standby truncates to its point. Its records below the point were
+   * compacted only that far, whatever the leader reported with later batches.
+   */
   async limitTo(offset: Offset): Promise<void> {
     if (Math.max(this.compactedBelow, this.removedBelow) <= offset) return
     const compactedBelow = Math.min(this.compactedBelow, offset)
@@ -191,7 +194,10 @@ export class CompactionState {
       await this.#write({ ...this.#progress, erasedBelow, purgedBelow })
   }
 
-  /** For batches from a replica that may not have erased them. The first of them can begin below the log start offset. */
+  /**
+   * Makes erasure run again from the offset. Batches that come from another replica may still have erased records, and the first such batch
+   * can begin below the log start offset.
+   */
   #eraseAgainFrom(offset: Offset): Promise<void> {
     const { erasedBelow, purgedBelow } = this
     return this.recordErasure({

@@ -27,7 +27,7 @@ export interface HistorySegment {
   readonly baseOffset: Offset
   /** The local log start offset. */
   readonly endOffset: Offset
-  /** Runs of whole batches, without producer ids and markers: the log's derived state never sees them. */
+  /** Runs of whole batches. They must have no producer ids and no transaction markers, because the log's producer state never sees them. */
   readonly batches: AsyncIterable<Uint8Array>
   /** Called in the same step that lowers the local log start offset. */
   readonly onPrepended: () => void

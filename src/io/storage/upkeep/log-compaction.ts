@@ -44,9 +44,9 @@ import type { LogCorruptionTracker } from './log-corruption-tracker.ts'
 import type { LogTransactions } from './log-transactions.ts'
 import { SegmentRewrite } from './segment-rewrite.ts'
 
-/** The offsets whose aborted transactions are in memory at once. */
+/** Aborted transactions are loaded for this many offsets at a time, which bounds their memory. */
 const ABORTED_RANGE_OFFSETS = 50_000
-/** Small, because the next erasure of any key in a merged segment rewrites all of it. */
+/** The largest segment that an erasure creates by merging. It is small, because the next erasure of any key in it rewrites all of it. */
 const ERASURE_MERGE_MAX_BYTES = 64 * 1024 * 1024
 
 interface LogCompactionOptions extends Pick<LogComponents, 'localLog' | 'tailCache' | 'failure'> {
@@ -63,28 +63,28 @@ export interface RewriteOptions extends Pick<CompactionScanContext, 'pause'> {
 }
 
 export interface ErasedKeys {
-  /** The offset of each key's last marker, for all markers from `erasedBelow` up to `endOffset`. */
+  /** The offset of each key's last erasure marker, for all erasure markers from `erasedBelow` up to `endOffset`. */
   readonly keys: KeyMap
-  /** The offset after the last of them; at most the last stable offset. */
+  /** The offset after the last of those erasure markers; at most the last stable offset. */
   readonly endOffset: Offset
 }
 
 export interface ErasureRunOptions extends RewriteOptions {
   readonly highWatermark: () => Offset
-  /** Resolves to null if no marker is due. */
+  /** Resolves to null if no erasure marker is due. */
   readonly findKeys: () => Promise<ErasedKeys | null>
 }
 
 export interface RecordRemoval {
   /** Only the segments with these offsets are read. */
   readonly offsets: readonly Offset[]
-  /** The offset after the last batch with one of them; at most the last stable offset. */
+  /** The offset after the last batch that contains one of `offsets`; at most the last stable offset. */
   readonly endOffset: Offset
   readonly removes: (record: RecordCursor) => boolean
 }
 
 export interface CompactionRunOptions extends RewriteOptions {
-  /** Compaction stops at the last stable offset that follows from it. */
+  /** Compaction stops at the last stable offset, which is derived from this high watermark. */
   readonly highWatermark: Offset
   /** The offset that all other replicas have compacted up to. Without it, no tombstone or marker is removed. */
   readonly cleanedByAllBelow?: Offset
@@ -172,7 +172,10 @@ export class LogCompaction {
     return this.#options.compactionState.level
   }
 
-  /** Other replicas may remove tombstones and markers below this offset. It stops at corruption, whose repair may add records. */
+  /**
+   * How far this replica tells the others that it has compacted. They may remove tombstones and markers below this offset. It stops at a
+   * corrupt range, whose repair may add records.
+   */
   get reportedCleanedBelow(): Offset {
     const [corrupt] = this.#options.corruptionTracker.corruptRanges
     return Math.min(this.#firstDirtyOffset, corrupt?.offset ?? Number.POSITIVE_INFINITY)
@@ -220,7 +223,7 @@ export class LogCompaction {
     return this.#hasExpiringBelow(expiredBelow) ? expiredBelow : null
   }
 
-  /** Notes that another replica waits for this one to compact up to the offset. It repeats the request while it waits. */
+  /** Notes that another replica waits for this log to be compacted up to the offset. That replica repeats the request while it waits. */
   requestCleaningBelow(offset: Offset): void {
     this.#requestedBelow = Math.max(this.#requestedBelow, offset)
   }
@@ -301,7 +304,7 @@ export class LogCompaction {
     const { compactionState, corruptionTracker, localLog } = this.#options
     return this.#runAlone(run, async () => {
       const erased = await run.findKeys()
-      // Read after the markers: one that was deleted meanwhile is covered by this offset instead.
+      // Read this after `findKeys`. If retention has deleted an erasure marker meanwhile, its records are below this offset, and go too.
       const purgedBelow = corruptionTracker.firstReadableOffset
       const erasedBelow = erased?.endOffset ?? this.erasedBelow
       this.#segmentsInUse = await this.#sealBelow(Math.max(erased?.endOffset ?? 0, purgedBelow), run)
@@ -354,7 +357,7 @@ export class LogCompaction {
     return rewrittenBytes
   }
 
-  /** The wanted segments with offsets below this one. Rolls the active segment if it has such offsets. */
+  /** Returns the segments that start below `offset` and that `isWanted` accepts. Rolls the active segment first if it starts below it. */
   async #sealBelow(
     offset: Offset,
     run: Omit<ErasureRunOptions, 'findKeys'>,
@@ -582,7 +585,7 @@ export class LogCompaction {
   }
 }
 
-/** Most segments have no erased record, and reading is much cheaper than copying. */
+/** Whether the filter would change a batch of the group. Most segments have no erased record, and reading is much cheaper than copying. */
 async function changesAnyBatch(
   group: readonly SealedSegment[],
   filter: BatchFilter,

@@ -10,7 +10,7 @@ import type { LogCorruptionTracker } from './log-corruption-tracker.ts'
 const FIRST_PASS_DELAY_MS = 60_000
 /** The pause after a pass that took longer than the interval. */
 const PAUSE_BETWEEN_PASSES_MIN_MS = 100
-/** A log that could not be read is tried again after this time, so that a passing error is not reported until the next pass. */
+/** A log that could not be read is tried again after this time, so that a transient error does not stay reported until the next pass. */
 const UNREADABLE_RETRY_MS = 60_000
 
 export interface LogScrubSettings {

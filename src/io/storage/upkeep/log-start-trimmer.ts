@@ -114,8 +114,9 @@ export class LogStartTrimmer {
   }
 
   /**
-   * Lowers the local start to a segment that `prepend` puts in front. Must not overlap with a write. The checkpoint comes first,
-   * since one below the first segment has no effect, and one inside the new segment hides the deleted records in it.
+   * Lowers the local start to a segment that `prepend` puts in front. Must not overlap with a write. The checkpoint is saved first. That is
+   * safe, because a checkpointed start below the first segment has no effect, and a start inside the new segment must already hide the
+   * deleted records in it.
    */
   async extendTo(
     baseOffset: Offset,

@@ -1,5 +1,7 @@
-// The transactions of one log, for readers, the leader and compaction. This is the shell of TransactionState: it reads the index
-// files, and rebuilds from the batches what the state cannot know (ADR 57). Until then the last stable offset waits.
+// The transactions of one log, for readers, the leader and compaction: the last stable offset, the open transactions, and the index of
+// aborted ones. This is the shell of TransactionState, and reads the files of that index.
+// Sometimes the state cannot know the transactions from some offset on, as after a corrupt batch. A rebuild is then pending: this class
+// scans the batches from there, and the last stable offset stays at that offset until it is done (ADR 57).
 import { AssertionError } from '../../../base/assert.ts'
 import type { Clock } from '../../../base/clock.ts'
 import type { AbortedIndexFile, AbortedTransaction } from '../../../core/log/aborted-index.ts'
@@ -87,8 +89,9 @@ export class LogTransactions implements TransactionUpkeep {
   }
 
   /**
-   * The limit for retention and DeleteRecords: the last stable offset, or the end of the corrupt segment for which it waits.
-   * Deleting a corrupt range is the only way on if no replica can repair it. Each remaining record still has its own marker.
+   * The limit for retention and DeleteRecords. It is the last stable offset, unless that waits for the repair of a corrupt range. Then it
+   * is the end of the corrupt segment, because deleting that segment is the only way on if no replica can repair it. Each remaining record
+   * still has its own marker.
    */
   deletableBelow(highWatermark: Offset): Offset {
     const stableOffset = this.lastStableOffset(highWatermark)
@@ -100,7 +103,10 @@ export class LogTransactions implements TransactionUpkeep {
     )
   }
 
-  /** Counts queued appends. Finds none while a rebuild is pending, so that no transaction is taken for a hanging one. */
+  /**
+   * The producer's open transaction, including queued appends. Finds none while a rebuild is pending, so that no transaction is mistaken
+   * for a hanging one.
+   */
   openTransactionOf(producerId: number): OpenTransaction | undefined {
     const state = this.#state
     return state?.pendingRebuild === null ? state.openOf(producerId) : undefined
@@ -201,7 +207,10 @@ export class LogTransactions implements TransactionUpkeep {
       )
   }
 
-  /** Runs a pending rebuild and updates the index files. After a failure the next call retries. Not for the writer's queue. */
+  /**
+   * Runs a pending rebuild and updates the index files. After a failure the next call retries. Never call it inside `runBetweenWrites`,
+   * because the rebuild itself waits for that queue.
+   */
   async maintain(): Promise<void> {
     while (this.#runningRebuild !== null) await this.#runningRebuild
     const state = this.#state
