@@ -1,3 +1,4 @@
+// `vltava serve` runs one node until it gets a signal. Its settings come from the options, the environment and a config file.
 import { type Command, Option } from 'commander'
 import { VERSION } from '../base/version.ts'
 import { NODE_SETTINGS, type NodeSettingName } from '../core/metadata/settings/node-settings.ts'
@@ -34,7 +35,7 @@ interface ServeOptions {
   readonly advertisedUrl?: string
   readonly clusterSecretFile?: string
   readonly logLevel?: string
-  /** Set only by a local cluster, which recognizes its broker by it. */
+  /** Set only by `vltava cluster up` and the like, which later recognize their broker's process by this random id. */
   readonly launchId?: string
   readonly set: readonly string[]
 }

@@ -1,3 +1,5 @@
+// `vltava standby add | status | promote | remove`. A standby is a node that copies the whole cluster, usually in another region, and never
+// leads, votes or delays a write. `status` shows how much a recovery from each standby's point would lose.
 import type { Command } from 'commander'
 import { printableLine } from '../base/printable.ts'
 import type { StandbyDescription } from '../client/admin/standby-admin.ts'
@@ -95,7 +97,8 @@ async function changeStandby(
 }
 
 async function status(options: CommonOptions, terminal: Terminal): Promise<number> {
-  // The general check would wait for the brokers beyond a cut link, and the result says itself whether a controller responded.
+  // The usual check for stale metadata is off, because it would wait for the brokers beyond a broken link. The result itself says whether a
+  // controller responded.
   const standbys = await withClient(
     options,
     terminal,

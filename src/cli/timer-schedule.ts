@@ -1,4 +1,4 @@
-// `vltava timer schedule`
+// `vltava timer schedule` creates a schedule: a timer that publishes the same record again and again, by a cron pattern or at an interval.
 import type { Command } from 'commander'
 import { DURATION_FORMS, parseDurationMs } from '../base/units.ts'
 import { text } from '../client/typed/codecs/text-codecs.ts'

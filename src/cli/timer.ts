@@ -1,3 +1,4 @@
+// `vltava timer list | cancel`. A timer is either a delayed record, which is published once, or a schedule, which repeats.
 import type { Command } from 'commander'
 import { duration } from '../base/number-text.ts'
 import type { PendingTimer, TimerCount } from '../client/admin/timers/timer-types.ts'

@@ -1,4 +1,5 @@
-// `vltava topic alter`: partitions, configs and the replication factor.
+// `vltava topic alter` adds partitions to a topic, and changes its configs and its replication factor. Those are separate requests, so it
+// validates the later ones first where it can.
 import { splitList } from '../base/text-list.ts'
 import type { Admin } from '../client/admin/admin.ts'
 import { removeThrottleIfUnused, setThrottle } from '../client/admin/move-throttle.ts'
@@ -66,7 +67,8 @@ export async function alter(
   const typed = hasConfigs ? { topic: name, ...parseConfigChange(given, '--config') } : null
   return await withClient(options, terminal, async ({ admin }) => {
     const change = typed && (await withStoredNoLimits(admin, { kind: 'topic', topic: name }, typed))
-    // A new min.insync.replicas may be what allows the factor, which is then checked only afterwards.
+    // Validate the new factor before anything changes. But a new min.insync.replicas may be what allows it, so it is then checked only
+    // later.
     if (
       factor !== null &&
       ![...given.set, ...given.delete].some((text) => text.includes('min.insync.replicas'))
@@ -112,7 +114,7 @@ function parseFactorChange(topics: readonly string[], options: AlterOptions): Fa
 async function changeFactor(admin: Admin, change: FactorChange, terminal: Terminal): Promise<number> {
   const { topics, waits, throttle } = change
   if (throttle !== null) await setThrottle(admin, throttle)
-  // With one topic after the other, an interrupted wait would leave some of them unchanged.
+  // Start the change of every topic before waiting for any, or an interrupted wait would leave some of them unchanged.
   for (const topic of waits && topics.length === 1 ? [] : topics) {
     const { replicationFactor } = await admin.alterReplicationFactor({
       topic,
@@ -130,7 +132,7 @@ async function changeFactor(admin: Admin, change: FactorChange, terminal: Termin
   return EXIT.done
 }
 
-/** @returns false if the user interrupted it */
+/** Sets one topic's replication factor, and shows the progress until it is reached. Returns false if the user interrupted the wait. */
 async function follow(
   admin: Admin,
   change: FactorChange & { readonly topic: string },
@@ -145,7 +147,7 @@ async function follow(
       : `${progressBar(1 - last.partitionsLeft / last.partitions)}  ${plural(last.partitionsLeft, 'partition')} of ${topic} left`,
   )
   const onProgress = (progress: ReplicationFactorProgress): void => {
-    // An obstacle that is gone by the next look is not worth a line.
+    // Print an obstacle only if it is still there at the next progress report.
     const lasts = progress.obstacle !== null && progress.obstacle === last?.obstacle
     if (lasts && !hasShownObstacle) line.printLine(`Waiting: ${progress.obstacle}.`)
     hasShownObstacle = lasts

@@ -1,3 +1,4 @@
+// `vltava topic create | describe | delete | delete-records`, and the registration of the other subcommands.
 import type { Command } from 'commander'
 import type { Admin, TopicDescription } from '../client/admin/admin.ts'
 import { DIFFERENCE_EVENTS } from '../client/admin/topic-differences.ts'
@@ -197,7 +198,7 @@ function addAlterCommand(command: Command, terminal: Terminal, run: RunAction): 
     )
 }
 
-/** null asks for the default, as -1 does in rpk. */
+/** Returns null for the cluster's default, which -1 also selects, as in rpk. */
 function parseCount(text: string | undefined, option: string): number | null {
   return text === '-1' ? null : parseOptionalInteger(text, { option, ...INT32_RANGE })
 }
@@ -343,7 +344,7 @@ function inPlaceNote({ name, partitions }: TopicDescription): string {
   return `${inPlaceText({ topic: name, state, sizeBytes })}\n`
 }
 
-/** One row per follower that lags or is not in the ISR. A standby is no replica, and has a status of its own. */
+/** One row per follower that lags or is not in the ISR. Standbys are left out, because `vltava standby status` shows them. */
 function lagTable({ partitions }: TopicDescription): string {
   const rows = partitions.flatMap(({ partition, replicas, replicaStates }) =>
     replicaStates

@@ -1,4 +1,5 @@
-// vltava verify: checks a recorded history of client operations for consistency violations.
+// `vltava verify` checks a history for lost, duplicated or reordered records. A history is a file of recorded client operations, such as
+// `vltava chaos run` writes.
 
 import { createReadStream } from 'node:fs'
 import type { Readable } from 'node:stream'

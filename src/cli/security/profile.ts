@@ -1,3 +1,5 @@
+// `vltava profile add | use | list | current | remove`. A profile saves the addresses, TLS options and credentials of a cluster under a
+// name. Commands that name no cluster use the current profile.
 import { statSync } from 'node:fs'
 import type { Command } from 'commander'
 import { parseBootstrap } from '../../client/cluster/bootstrap.ts'
@@ -108,7 +110,10 @@ async function add(name: string, options: AddOptions, terminal: Terminal): Promi
   return EXIT.done
 }
 
-/** What any other command would connect with, given these options and this environment. Reads each file, to report a wrong one now. */
+/**
+ * Builds a profile of what any other command would connect with, given these options and this environment. Each file is read once, so that
+ * a wrong one is reported now.
+ */
 async function profileFromOptions(options: AddOptions, terminal: Terminal): Promise<Profile> {
   const bootstrap = bootstrapOption(options) ?? envVar(terminal, 'VLTAVA_BOOTSTRAP')
   if (bootstrap === undefined)

@@ -1,3 +1,4 @@
+// `vltava token create` prints a short-lived authentication token. Its scopes limit it to some of the caller's topics, groups and keys.
 import type { Command } from 'commander'
 import { TOKEN_LIFETIME_MAX_MS } from '../../model/limits.ts'
 import type { Scope } from '../../model/login.ts'
@@ -65,7 +66,9 @@ function parseScopes(
   }))
 }
 
-/** A key is users' text, so commas and `*` in it mean nothing. */
+/**
+ * Limits each topic scope to the keys of --key and --key-prefix. A key can be any text, so commas and `*` in it have no special meaning.
+ */
 function limitToKeys(topicScopes: readonly Scope[], options: TokenOptions): readonly Scope[] {
   const limits = [
     ...(options.key ?? []).map((key) => ({ key })),

@@ -1,3 +1,5 @@
+// `vltava demo answer-before-question` shows a causal read. A lagging replica serves an answer before the question in another partition,
+// unless the answer carries the question's consistency token and the consumer honors it. `stage` is the demo's in-process cluster.
 import { mayBeUnawaited } from '../../base/async/maybe-async.ts'
 import type { Consumer } from '../../client/consumer/consumer.ts'
 import { recordKeyText } from './labels.ts'

@@ -1,4 +1,5 @@
-// Shell commands for users to reproduce a demo scenario. They have no comments, as interactive zsh treats # as an argument.
+// The shell commands that `vltava demo <story>` prints at its end, with which users can reproduce the scenario on a local cluster. The
+// commands contain no comments, because interactive zsh treats # as an argument.
 
 export interface ManualReproductionSteps {
   readonly purpose: string

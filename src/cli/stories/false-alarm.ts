@@ -1,3 +1,5 @@
+// `vltava demo false-alarm` shows that a broken link between a leader and one follower causes no election. `stage` is the demo's in-process
+// cluster, and the returned claims are checked and printed at the end.
 import { FIND_BROKER_PID_COMMAND } from './by-hand.ts'
 import { formatKeyRanges, numberedRecordKeys, sendRecordsWithKeys } from './labels.ts'
 import type { DemoScenarioCluster } from './stage.ts'

@@ -1,3 +1,5 @@
+// `vltava demo follower-returns` shows that a crashed follower copies only the records that it missed. `stage` is the demo's in-process
+// cluster, and the returned claims are checked and printed at the end.
 import { formatCount } from '../terminal/output.ts'
 import { FIND_BROKER_PID_COMMAND } from './by-hand.ts'
 import { numberedRecordKeys, sendRecordsWithKeys } from './labels.ts'

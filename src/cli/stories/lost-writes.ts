@@ -1,3 +1,5 @@
+// `vltava demo lost-writes` crashes a leader that has unreplicated records, once with acks=1 and once with acks=all. `stage` is the demo's
+// in-process cluster, and the returned claims are checked and printed at the end.
 import { FIND_BROKER_PID_COMMAND } from './by-hand.ts'
 import {
   formatKeyRanges,

@@ -1,3 +1,5 @@
+// `vltava demo manual-failover` moves a partition's leadership away and back while a producer writes. `stage` is the demo's in-process
+// cluster, and the returned claims are checked and printed at the end.
 import { mayBeUnawaited } from '../../base/async/maybe-async.ts'
 import type { LeaderElected } from '../../client/admin/admin.ts'
 import { formatCount, formatSeconds } from '../terminal/output.ts'

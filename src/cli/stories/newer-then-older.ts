@@ -1,3 +1,5 @@
+// `vltava demo newer-then-older` shows monotonic reads. A reader who switches to a lagging replica sees older data, unless a session
+// remembers how far the reader has read. `stage` is the demo's in-process cluster.
 import { keyRangesOf, numberedRecordKeys, sendRecordsWithKeys } from './labels.ts'
 import { disconnectReplicaFromLeader, READ_TIMEOUT_MS, readFromLaggingReplica } from './lagging-replica.ts'
 import type { DemoScenarioCluster } from './stage.ts'

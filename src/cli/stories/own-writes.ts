@@ -1,3 +1,5 @@
+// `vltava demo own-writes` shows read-your-writes. A lagging replica lacks a user's own record, unless the read passes the consistency
+// token of the write. `stage` is the demo's in-process cluster.
 import { keyRangesOf, keyRangesOrErrorCode, numberedRecordKeys, sendRecordsWithKeys } from './labels.ts'
 import { disconnectReplicaFromLeader, READ_TIMEOUT_MS, readFromLaggingReplica } from './lagging-replica.ts'
 import type { DemoScenarioCluster } from './stage.ts'

@@ -1,3 +1,5 @@
+// Runs one scenario of `vltava demo <story>` on an in-process cluster. It prints the narrated timeline, whether each of the scenario's
+// claims held, and the commands to reproduce it by hand.
 import { setTimeout as delay } from 'node:timers/promises'
 import { isDeepStrictEqual } from 'node:util'
 import { VltavaError } from '../../model/errors.ts'

@@ -1,3 +1,6 @@
+// `vltava demo region-lost` shows a recovery on a standby. A bank writes each transfer as a transaction with a debit and a credit in two
+// topics. The standby falls behind on the credits, and then all other nodes crash. The recovery returns to the standby's point, so later
+// transfers are lost, but none is half done. `stage` is the demo's in-process cluster.
 import { text } from '../../client/typed/codecs/text-codecs.ts'
 import { toVltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
@@ -39,7 +42,7 @@ interface Ledger {
   readonly total: number
 }
 
-/** One application, whose client never restarts. Transfer n moves ten times n. */
+/** The demo's application, whose client never restarts. Transfer number n moves the amount 10 * n. */
 class Bank {
   readonly #stage: DemoScenarioCluster
   readonly #debits: TopicInspector
@@ -127,7 +130,7 @@ async function runScenario(stage: DemoScenarioCluster): Promise<readonly DemoAss
     actual: recovered[1],
     expected: recovered[0],
   }
-  // A torn ledger is no base for further transfers.
+  // If a transfer is half done, the demo has failed, and further transfers would show nothing.
   if (recovered[0].total !== recovered[1].total) return [totalsAddUp]
 
   await bank.transferAll(27, 30)
@@ -171,7 +174,7 @@ async function untilNewPoint(stage: DemoScenarioCluster): Promise<void> {
     const ageMs = stage.cluster.server(STANDBY).broker?.standby.keeper.report?.pointAgeMs ?? null
     return ageMs !== null && ageMs < clock.monotonicMs() - sinceMs
   })
-  // The controller learns of it with the next heartbeat.
+  // The controller learns of the point with the standby's next heartbeat.
   while ((await stage.client.admin.standbys.list())[0]!.pointAgeMs === null) await stage.sleep(POLL_MS)
 }
 

@@ -1,3 +1,5 @@
+// `vltava demo slow-follower` compares three ways to write while one follower stalls: acks=all, acks=1, and acks=all with that follower as
+// an observer. `stage` is the demo's in-process cluster, and the returned claims are checked and printed at the end.
 import type { Producer } from '../../client/producer/producer.ts'
 import { formatSeconds } from '../terminal/output.ts'
 import { FIND_BROKER_PID_COMMAND } from './by-hand.ts'

@@ -1,3 +1,5 @@
+// `vltava demo split-brain` shows that a replaced leader cannot get a write acknowledged, because its followers ignore the old leader
+// epoch. `stage` is the demo's in-process cluster, and the returned claims are checked and printed at the end.
 import { FIND_BROKER_PID_COMMAND } from './by-hand.ts'
 import { formatKeyRanges, numberedRecordKeys, sendRecordsWithKeys } from './labels.ts'
 import { BROKERS, CONTROLLER } from './node-ids.ts'

@@ -118,6 +118,7 @@ export class DemoScenarioCluster {
     return this.#topic
   }
 
+  /** Prints one step of the timeline. Unless `cells` are given, its columns show the records in each broker's log. */
   narrate(text: string, cells?: readonly string[]): void {
     this.#closeController.signal.throwIfAborted()
     const topic = this.#topic!

@@ -1,4 +1,5 @@
-// Inspects a topic in the nodes' files and memory, which also shows uncommitted records and down or partitioned brokers.
+// Lets a demo scenario inspect a topic directly in the nodes' files and memory. Unlike a client, this also shows uncommitted records, and
+// brokers that are down or cut off.
 import { join } from 'node:path'
 import { silentLog } from '../../base/log.ts'
 import type { PartitionImage } from '../../core/metadata/cluster-image.ts'

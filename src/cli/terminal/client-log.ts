@@ -1,3 +1,5 @@
+// The logger that commands give to their client. Commands print their own messages, so it drops most events. It prints only what the client
+// alone knows: a few warnings, and why a request for a key (such as `vltava get`) keeps being retried.
 import { type Log, silentLog } from '../../base/log.ts'
 import { KEY_RETRY_EVENT } from '../../model/keys.ts'
 import { QUEUE_ORDER_EVENT } from '../../model/queues/jobs.ts'
@@ -6,10 +8,13 @@ import { printToStderr, type Terminal } from './terminal.ts'
 
 const PRINTED_WARNINGS: readonly string[] = ['state-can-expire', QUEUE_ORDER_EVENT, AMBIGUOUS_CRON_EVENT]
 
-/** The backoffs before this failure take one or two seconds, so an ordinary change of leaders prints nothing. */
+/**
+ * Retries are reported from this many failures on. The backoffs until then take one or two seconds, so an ordinary change of leaders prints
+ * nothing.
+ */
 const REPORTED_FAILURES_MIN = 6
 
-/** Commands print their own messages, except for what only the client knows: some warnings, and why a call by key waits. */
+/** `otherWarnings` names further log events whose detail is printed. */
 export function clientLog(terminal: Terminal, otherWarnings: readonly string[]): Log {
   const printed = new Set([...PRINTED_WARNINGS, ...otherWarnings])
   const reportedCodes = new Set<unknown>()

@@ -1,3 +1,6 @@
+// The connection options that most commands share, and `withClient`, which gives a command its client. The "target" is the cluster that a
+// command uses. It can come from --bootstrap, a saved profile, the environment, or the local cluster of the current directory, so commands
+// say on stderr which one they use where the user could be mistaken.
 import type { Command } from 'commander'
 import { printableLine } from '../../base/printable.ts'
 import type { Client } from '../../client/client.ts'
@@ -34,7 +37,9 @@ export interface CommonOptions extends TlsOptions, AuthOptions {
   readonly onlyReads?: boolean
 }
 
-/** These commands name their profile only if they fail. Any other may change the cluster, so it names the profile first. */
+/**
+ * These commands only read, and print the name of their profile only if they fail. Any other may change the cluster, so it prints it first.
+ */
 const READING_COMMANDS: ReadonlySet<string> = new Set([
   'list',
   'describe',
@@ -110,7 +115,9 @@ export function resolveTarget(options: CommonOptions, terminal: Pick<Terminal, '
   return { bootstrap: local.runningPorts.map((port) => `127.0.0.1:${port}`).join(','), chosen, local }
 }
 
-/** Whatever responds at the default address is not the cluster that the user may expect. */
+/**
+ * Warns that the local cluster is down, because whatever responds at the default address is then not the cluster that the user may expect.
+ */
 function reportFallback({ bootstrap, isLocalClusterDown }: Target, terminal: Terminal): void {
   if (isLocalClusterDown !== true) return
   printToStderr(
@@ -179,7 +186,7 @@ async function announceTarget(options: CommonOptions, terminal: Terminal): Promi
   return target
 }
 
-/** Prints nothing. */
+/** Resolves the TLS options and credentials for a target. Unlike `resolveConnection`, it prints nothing. */
 export async function connectionTo(
   { bootstrap, chosen }: Target,
   flags: CommonOptions,

@@ -6,7 +6,10 @@ export type ConfigureCommand = (command: Command, terminal: Terminal, run: RunAc
 export interface CommandEntry {
   readonly usage: string
   readonly summary: string
-  /** With the arguments of the command line, it may leave out the options of subcommands that these do not name. */
+  /**
+   * Imports the command's module. Given the command line's `args`, it may skip defining the options of subcommands that are not named
+   * there.
+   */
   readonly load: (args?: readonly string[]) => Promise<ConfigureCommand>
 }
 

@@ -1,4 +1,5 @@
-// The order of a command's help. The options that many commands share come last, because they would hide the command's own.
+// Reorders the sections of a command's --help: usage and description, examples, the command's own arguments and options, notes, and last
+// the connection options. Those are shared by many commands, and would otherwise bury the command's own.
 import { type Command, Help, type HelpConfiguration } from 'commander'
 import { CONNECTION_HEADING } from './help-text.ts'
 
@@ -24,7 +25,7 @@ export function addedParagraphs(command: Command): readonly string[] {
 export const COMMAND_HELP: HelpConfiguration = {
   formatHelp(command, help) {
     const added = addedParagraphs(command)
-    // Commander would print them once more at the end. A program shows its help only once.
+    // Commander would print the added paragraphs once more at the end. Removing them is safe, because a process shows its help only once.
     emitterOf(command).removeAllListeners('afterHelp')
     const standard = paragraphsOf(Help.prototype.formatHelp.call(help, command, help))
     const introLength = 1 + paragraphsOf(command.description()).length

@@ -1,6 +1,10 @@
-// What users of other tools call our commands. These words are only suggested, and never run anything.
+// The names under which users of other tools look for Vltava's commands. After an unknown command, the error uses these tables to suggest
+// what was meant. They never make a command run.
 
-/** Other words for the name of a command. A name counts only where such a command exists, and the first that exists wins. */
+/**
+ * Maps a typed word to the command names that it may mean. The first of those names that exists at that place of the command line is
+ * suggested.
+ */
 export const SYNONYMS: Readonly<Record<string, readonly string[]>> = {
   ...each('show info get inspect view', ['describe', 'status', 'list']),
   ...each('ls list', ['list', 'describe', 'status']),
@@ -27,7 +31,7 @@ export const SYNONYMS: Readonly<Record<string, readonly string[]>> = {
   txn: ['transaction'],
 }
 
-/** Whole commands for what was typed, where the name alone does not lead to them. */
+/** Maps typed words to whole command lines, for the cases in which replacing one word does not lead to the right command. */
 export const PHRASES: Readonly<Record<string, readonly string[]>> = {
   ...each('start run', ['cluster up', 'serve']),
   ...each('status info ps', ['cluster status']),

@@ -1,8 +1,13 @@
-// The spellings of other tools that all of produce, consume, topic and group share.
+// Lets commands accept the options of kcat, rpk and Kafka's tools. A spelling is such a tool's name for an option; it is translated into
+// Vltava's own options, or refused with advice. This file has the spellings that `produce`, `consume`, `topic` and `group` share, above all
+// the client properties of `-X name=value`.
 import type { OwnOptions, Spellings, Translate } from './option-alias.ts'
 import { UsageError } from './terminal.ts'
 
-/** The meaning of a `name=value` property: our option that takes its value, the meanings of single values, or what to do instead. */
+/**
+ * How to handle a `name=value` property. Either `option` takes its value, or `values` translates single values, and any other value is
+ * refused with the advice `otherwise`.
+ */
 export type PropertyRule =
   | { readonly option: string }
   | { readonly values?: Readonly<Record<string, OwnOptions>>; readonly otherwise: string }
@@ -34,7 +39,7 @@ export function connectionOptionOf(property: string): string | null {
   return rule !== undefined && 'option' in rule ? rule.option : null
 }
 
-/** The last value of each name, as in the other tools. */
+/** Parses `name=value` pairs. If a name is repeated, its last value applies, as in the other tools. */
 export function parseProperties(pairs: readonly string[]): ReadonlyMap<string, string> {
   return new Map(pairs.map((pair) => [pair.split('=', 1)[0]!, pair.replace(/^[^=]*=?/, '')]))
 }

@@ -18,7 +18,7 @@ const MAY_HIDE = {
   transactions: ({ partlyHidden = [] }) => partlyHidden.includes('transactional-id'),
   'hanging transactions': mayHideTopics,
   'topics with timers': mayHideTopics,
-  // Listing them takes `read`, not only `describe`.
+  // Listing timers takes `read`, not only `describe`.
   timers: ({ isEnforced }) => isEnforced,
 } as const satisfies Record<string, (permissions: Permissions) => boolean>
 

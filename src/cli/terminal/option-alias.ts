@@ -1,5 +1,6 @@
-// Accepts the spellings of kcat, rpk and Kafka's tools, or names ours. They are left out of the help and of completion.
-// A spelling is accepted only with the meaning that it has in its own tool. docs/reference/other-clis.md lists them.
+// Lets a command accept the options of kcat, rpk and Kafka's tools. A spelling is such a tool's name for an option. It is accepted only
+// with the meaning that it has in its own tool; otherwise the error names what to use instead. Spellings are left out of the help and of
+// completion, and docs/reference/other-clis.md lists them. This file adds a command's table of spellings to its Commander definition.
 import { type Command, Option, type OptionValues } from 'commander'
 import { assert } from '../../base/assert.ts'
 import { collectRepeatedOption } from './repeated-options.ts'
@@ -8,7 +9,9 @@ import { UsageError } from './terminal.ts'
 /** Values of our options, by their long names. */
 export type OwnOptions = Readonly<Record<string, true | string | readonly string[]>>
 
-/** Gets every value of the spelling, and the command's other options. Throws a UsageError if ours cannot say the same. */
+/**
+ * Translates a spelling into Vltava's options, given all of its values and the command's other options. Throws a UsageError if it cannot.
+ */
 export type Translate = (values: readonly string[], options: OptionValues) => OwnOptions
 
 export interface Spellings {
@@ -23,7 +26,7 @@ export interface Spellings {
   readonly refused?: Readonly<Record<string, string>>
 }
 
-/** Call after the command's own options and subcommands are defined. */
+/** Adds the spellings of the tables to the command. Call it after the command's own options and subcommands are defined. */
 export function withSpellings(command: Command, ...tables: readonly Spellings[]): Command {
   for (const { aliases = {}, argument, ignored = [], translated = {} } of tables) {
     for (const [flags, long] of Object.entries(aliases)) addAlias(command, flags, long)

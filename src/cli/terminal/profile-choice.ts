@@ -1,4 +1,5 @@
-// Decides which profile a command uses, and how it combines with the options and the environment.
+// A profile saves the addresses, TLS files and credentials of a cluster under a name. This file decides which profile a command uses, and
+// how it combines with the options and the environment.
 // Invariant: the TLS files and credentials of a profile go only to the addresses of that profile.
 import { dirname, resolve } from 'node:path'
 import type { AuthOptions } from './login-options.ts'
@@ -63,7 +64,10 @@ export function chooseProfile(
   }
 }
 
-/** A path that was entered by hand counts from the directory of the file, so that it means the same for every command. */
+/**
+ * Returns the profile, or throws. Its relative paths count from the directory of the profiles file, so that they mean the same for every
+ * command.
+ */
 export function requireProfile({ sections, path }: Profiles, name: string): Profile {
   const profile = sections.get(name)?.profile
   if (profile !== undefined) return withAbsolutePaths(profile, dirname(path))

@@ -1,4 +1,5 @@
-// Finds, reads and replaces the profiles file. Reading never writes, so commands work on a read-only file system.
+// Finds, reads and replaces profiles.ini, in which `vltava profile` saves the addresses and credentials of clusters. Reading never writes,
+// so commands work on a read-only file system.
 import {
   closeSync,
   existsSync,

@@ -1,5 +1,6 @@
-// The text of the profiles file. It is INI, because most commands read it and the YAML parser would add 38 ms to their start.
-// Changes replace single lines, so that comments survive. Errors never quote a line, since it may hold a password.
+// Parses and edits the text of profiles.ini, in which `vltava profile` saves the addresses and credentials of clusters. The format is INI,
+// because most commands read the file, and loading the YAML parser would slow their start. Changes replace single lines, so that comments
+// survive. Errors never quote a line, since it may hold a password.
 import { parseBootstrap } from '../../client/cluster/bootstrap.ts'
 import { SCRAM_MECHANISMS } from '../../model/users.ts'
 import { UsageError } from './terminal.ts'

@@ -1,5 +1,5 @@
-// Commander keeps only the last value of a repeated option. Scripts rely on that to override a setting, so it stays, with a
-// warning. Where the values could both be meant, as with two files, dropping one would do half the work, so that is refused.
+// Handles an option that is given twice. Commander keeps only its last value. Scripts rely on that to override a setting, so it is allowed,
+// with a warning. But where both values could be meant, as with two files, dropping one would do half the work, so that is refused.
 import type { Command, Option } from 'commander'
 import { printToStderr, type Terminal, UsageError } from './terminal.ts'
 
@@ -22,7 +22,9 @@ const SELECTING_OPTIONS: ReadonlySet<string> = new Set([
   '--topic',
 ])
 
-/** Here two values cannot both be meant, so the second is a script's override of its default. */
+/**
+ * Exceptions to SELECTING_OPTIONS. In these commands two values cannot both be meant, so the second is a script's override of its default.
+ */
 const OVERRIDABLE_OPTIONS: ReadonlySet<string> = new Set([
   'consume --group',
   'consume --queue',
@@ -30,7 +32,7 @@ const OVERRIDABLE_OPTIONS: ReadonlySet<string> = new Set([
   'produce --partition',
 ])
 
-/** A Commander argument parser. */
+/** A Commander argument parser for an option that may be repeated. It collects all values. */
 export function collectRepeatedOption(value: string, before: readonly string[] = []): readonly string[] {
   return [...before, value]
 }
@@ -62,7 +64,7 @@ function overwrittenName(command: Command, option: Option, value: string | null)
   return isSetting ? `${option.long} ${value!.split('=', 1)[0]}` : null
 }
 
-/** null if the last value may override the others. */
+/** The advice with which a repetition of the option is refused; null if the last value may override the others. */
 function remedyOfRefusal(command: Command, { flags, long, parseArg }: Option): string | null {
   if (parseArg === collectRepeatedOption || OVERRIDABLE_OPTIONS.has(`${command.name()} ${long}`)) return null
   // One bootstrap address is enough to connect now, but a profile keeps its list for later.

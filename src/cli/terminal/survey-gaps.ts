@@ -1,4 +1,5 @@
-// The columns that come from a survey of the brokers are extras: a listing is printed without them rather than not at all.
+// A survey asks every broker for its part of an answer, such as the sizes of its logs or the lags of its groups. Listings use surveys for
+// extra columns. If a broker does not respond, the listing is still printed, with a note about the gap.
 import type { BrokerResult } from '../../client/admin/cluster-summary-admin.ts'
 import { toVltavaError } from '../../model/errors.ts'
 import type { Terminal } from './terminal.ts'

@@ -1,3 +1,4 @@
+// Parsers for the values of command-line options. Each throws a UsageError that names the option and says what is allowed.
 import { parseDurationMs, type QuantityUnit, readQuantity } from '../../base/units.ts'
 import { withPlainNumbers } from '../../client/common/config-units.ts'
 import type { ReadFrom } from '../../client/reads/replica-choice.ts'
@@ -86,7 +87,7 @@ export function parseOptionalInteger(text: string | undefined, spec: IntegerOpti
 
 /** Parses a flag that counts milliseconds or bytes: a plain number, or one with a unit such as `30s` or `64MiB`. */
 export function parseQuantity(text: string, spec: IntegerOption & { readonly unit: QuantityUnit }): number {
-  // Latencies are printed with fractions of a millisecond.
+  // A fraction of a millisecond is accepted and rounded, because latencies are printed that way.
   const roundedMs = spec.unit === 'ms' ? parseDurationMs(text) : null
   if (roundedMs !== null && roundedMs >= spec.min && roundedMs <= spec.max) return roundedMs
   const read = readQuantity(text, spec.unit, spec)

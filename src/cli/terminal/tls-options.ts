@@ -67,10 +67,13 @@ export async function readClientTls(
   return parseTlsFiles(files, await readTlsFiles(files), wallMs())
 }
 
-/** Returns null unless all bootstrap addresses are the local cluster's, whose CA must not be trusted for other hosts. */
+/**
+ * The CA file of the local cluster in `dataDir`, if all bootstrap addresses are that cluster's. Otherwise null, because that CA must not be
+ * trusted for other hosts.
+ */
 export function localCaFileForBootstrap(bootstrap: string, dataDir: string): string | null {
   const file = localCaFileOf(dataDir)
-  // As for the brokers, the directory decides. A file in it that cannot be read must not turn TLS off.
+  // The cluster uses TLS if its tls/ directory exists. A file in it that cannot be read must not turn TLS off.
   if (!existsSync(dirname(file))) return null
   const ports = localPortsOf(dataDir)
   const isOwn = (address: string): boolean =>

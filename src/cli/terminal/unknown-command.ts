@@ -1,4 +1,5 @@
-// Suggests commands for an unknown one. Commander compares only with the commands of one level, and takes "tail" for a typo of "acl".
+// Builds the "Did you mean ...?" of an unknown command. Commander's own suggestion compares spellings only, and only among the commands of
+// one level, so it takes "tail" for a typo of "acl". This file also knows other tools' words, plurals, swapped words, and the other levels.
 import type { Command } from 'commander'
 import { editDistance } from '../../base/edit-distance.ts'
 import { printableLine } from '../../base/printable.ts'
@@ -6,7 +7,10 @@ import { PHRASES, SYNONYMS } from './command-words.ts'
 
 const SUGGESTIONS_MAX = 4
 const PREFIX_MIN_LENGTH = 3
-/** Shorter words that differ in two letters are mostly other words, such as "import" and "export". */
+/**
+ * Two typos are tolerated only in names of this length. Shorter words that differ in two letters are mostly other words, such as "import"
+ * and "export".
+ */
 const TWO_TYPOS_MIN_LENGTH = 8
 
 type Commands = readonly Command[]
@@ -37,7 +41,7 @@ export function suggestCommands(
   const phrase = entryOf(PHRASES, [...path, word].join(' '))
   if (pairs.length === 0 && phrase.length > 0) return phrase
   const own = parent.commands
-  // At the top, a subcommand may lack its parent. Below, a command of the top may have been given one.
+  // At the top level, the user may have typed a subcommand without its parent. Below it, the user may have meant a top-level command.
   const others =
     parent === program
       ? own.flatMap(({ commands }) => commands)

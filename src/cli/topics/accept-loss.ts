@@ -1,3 +1,5 @@
+// `vltava partition accept-loss` handles corrupt records that no replica can repair. Without --offsets it lists them. With --offsets it
+// gives them up for good, so that readers skip them.
 import type { Command } from 'commander'
 import { plural } from '../../base/number-text.ts'
 import type { Admin } from '../../client/admin/admin.ts'
@@ -47,7 +49,7 @@ export function addAcceptLossCommand(partition: Command, terminal: Terminal, run
     )
 }
 
-/** The operator repeats the offsets: `--yes` would also accept damage that was found after the listing. */
+/** The operator confirms by repeating the listed offsets. A plain `--yes` would also accept damage that was found after the listing. */
 export async function acceptLoss(
   admin: Admin,
   target: TopicPartition,

@@ -1,3 +1,5 @@
+// `vltava topic download`. A topic that was restored "in place" reads its old records from the object store. This command has the brokers
+// download those records to all replicas.
 import type { Command } from 'commander'
 import { operand } from '../../base/printable.ts'
 import type { InPlaceHistory } from '../../client/admin/object-storage/restore-types.ts'

@@ -76,7 +76,7 @@ export function topicTable(
   }
 }
 
-/** Leaves out observers. A range if the partitions differ, as they do during a reassignment. */
+/** The replication factor, without observers. It is a range such as "3-4" if the partitions differ, as they do during a reassignment. */
 function replicasText({ partitions }: TopicListing): string {
   const counts = new Set(partitions.map(({ replicas, observers }) => replicas.length - observers.length))
   return [...new Set([Math.min(...counts), Math.max(...counts)])].join('-')

@@ -1,4 +1,6 @@
-// How kcat, rpk and kafka-topics spell the subcommands and options of `topic`.
+// Lets `vltava topic` accept the command lines of kcat, rpk and kafka-topics. A spelling is such a tool's name for an option or a
+// subcommand. Each is an alias of one of Vltava's options, translated into them, ignored because it changes nothing, or refused with
+// advice.
 import type { OptionValues } from 'commander'
 import { NO_PATTERNS, OUTPUT_SPELLINGS } from '../terminal/common-spellings.ts'
 import type { OwnOptions, Spellings, Translate } from '../terminal/option-alias.ts'
@@ -26,7 +28,7 @@ function config(flag: string, pair: string, options: OptionValues): OwnOptions {
   return { '--config': pair }
 }
 
-/** As the options `retention` and `compact` of the client's `create`. */
+/** --retention and --compact, which mirror the options `retention` and `compact` of the client's `topic.create`. */
 const RETENTION_SPELLINGS: Readonly<Record<string, Translate>> = {
   '--retention <time>': (times, options) => {
     if (new Set(times).size > 1)

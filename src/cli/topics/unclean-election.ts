@@ -44,7 +44,7 @@ export async function electUncleanly(
   if (plans === null) return await electOnOlderCluster(admin, options, terminal)
   await write(json ? terminal.stderr : terminal.stdout, formatElectionPlans(plans))
   const electable = plans.filter(({ leader }) => leader !== null).length
-  // Scripts rely on the form with a topic: without --yes, it never waits for an answer, and always exits with 2.
+  // Scripts rely on this: with a topic and without --yes, the command never asks for confirmation, and always exits with 2.
   if (!yes && (electable > 0 || topic !== null)) {
     for (const { error, replicas } of plans)
       if (error !== null && replicas.length > 0) printToStderr(terminal, error.message)
@@ -158,7 +158,10 @@ function summarize(plans: readonly UncleanElectionPlan[]): readonly string[] {
   ].filter((line) => line !== false)
 }
 
-/** An older controller takes the first live replica, even an empty one. So the operator must name it. */
+/**
+ * A controller of an older release cannot compare logs, and would elect the first live replica, even an empty one. So the operator must
+ * name the replica.
+ */
 async function electOnOlderCluster(
   admin: Admin,
   options: UncleanElectionOptions,

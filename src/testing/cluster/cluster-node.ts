@@ -1,4 +1,5 @@
-// A node of a test cluster, across restarts. Unlike a simulated node, it uses real time and reports misuse as errors.
+// One node of an in-process test cluster, which a test can start, kill and restart. Each start begins a new incarnation (`run`), which
+// stands for one process; the storage and the address outlive it. Unlike a simulated node, it uses real time and reports misuse as errors.
 
 import { type Deferred, deferred } from '../../base/async/deferred.ts'
 import type { Clock } from '../../base/clock.ts'

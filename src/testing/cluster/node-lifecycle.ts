@@ -45,7 +45,7 @@ export class NodeLifecycle<State extends { readonly clock: Clock }> {
   }
 }
 
-/** The default journal is preallocated, which would cost every node of a test 80 MiB of memory or disk writes. */
+/** Settings for a small journal. The default one is preallocated, which would cost every node of a test 80 MiB of memory or disk writes. */
 export const SMALL_JOURNAL = {
   'log.journal.bytes': 512 * 1024,
   'log.journal.buffer.bytes': 256 * 1024,
@@ -53,7 +53,7 @@ export const SMALL_JOURNAL = {
 
 type ServerOptions = Pick<NodeServerOptions, 'secret' | 'software'> & {
   readonly flags: ConfigSource
-  /** Without it, the node's clock is like that of production: it cannot skip. */
+  /** Lets `advanceTime` move the node's clock forward. Without it, the clock behaves as in production. */
   readonly time?: ClusterTime | undefined
   readonly environment: Omit<Environment, 'clock' | 'process' | 'cpu' | 'hashing' | 'mac'>
 }

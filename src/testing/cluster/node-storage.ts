@@ -1,3 +1,4 @@
+// The disk of a test cluster's node: in memory, or a directory on this machine.
 import type { FileSystem } from '../../io/storage/files/file-system.ts'
 import {
   MemoryFileSystem,

@@ -1,3 +1,4 @@
+// Creates the clients of a test cluster or a simulation, with its clock, random numbers and network instead of the real ones.
 import type { Clock } from '../../base/clock.ts'
 import type { Log } from '../../base/log.ts'
 import { createLog } from '../../base/logger-adapter.ts'
