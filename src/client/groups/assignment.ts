@@ -1,5 +1,7 @@
-// The partitions that a GroupConsumer owns. Adds them to and removes them from the Fetcher, delivers their records, and
-// implements seek and pause.
+// The partitions that a GroupConsumer owns. Adds them to and removes them from the Fetcher, delivers their records, and implements seek and
+// pause.
+// A "delivery" is one record or batch on its way through the application. A `take` method creates it, `startDelivery` says that the
+// application has it, and `endDelivery` says whether it was processed. Each OwnedPartition derives its offset to commit from that.
 import type { Timer } from '../../base/clock.ts'
 import type { EpochPosition } from '../../model/errors.ts'
 import type { Offset, PartitionIndex } from '../../model/ids.ts'
@@ -244,7 +246,7 @@ export class Assignment {
     const batch = this.#recordDelivery.pollBatch()
     if (batch === null) return null
     const owned = this.find(batch)!
-    // Discard a deferred seek (one that waits until a certain record is read), because batches are not read record by record.
+    // A deferred seek waits until a certain record is read. Batches are not read record by record, so discard it.
     owned.deferredSeek = null
     return owned.beginDelivery(batch, ConsumerBatch.startOf(batch), this.#nextDeliverySequence++)
   }

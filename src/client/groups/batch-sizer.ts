@@ -1,4 +1,6 @@
-// Chooses how many records of one partition a batch handler gets, so as to find the record that fails its batches (ADR 109).
+// Chooses how many records of one partition a batch handler gets in its next call (ADR 109).
+// When a batch fails, the worker does not know which record is at fault. So it halves the batches until that record fails alone, and only
+// that record becomes a dead letter. Afterwards each successful call doubles the size again, up to the maximum.
 
 export class BatchSizer {
   readonly #maxRecords: number
@@ -27,7 +29,10 @@ export class BatchSizer {
     }
   }
 
-  /** After a dead letter, the next record goes alone too. So an outage makes no more dead letters than it would without batches. */
+  /**
+   * Call when a batch of `count` records has failed. After a single record has failed, the next one is also handled alone. So an outage
+   * makes no more dead letters than it would without batches.
+   */
   onFailed(count: number): void {
     this.#bisect(count)
   }

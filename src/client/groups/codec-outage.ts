@@ -1,5 +1,7 @@
-// A codec that depends on a service, such as a schema registry, reports an outage with CODEC_UNAVAILABLE. That says nothing about
-// the record, so it is postponed without losing an attempt. So is a replay or a retry whose source cannot tell whether it is erased.
+// Keeps an outage outside the handler from using up a record's attempts, and so from turning it into a dead letter.
+// A codec that depends on a service, such as a schema registry, reports an outage with CODEC_UNAVAILABLE. That says nothing about the
+// record, so the worker postpones it without counting an attempt. The worker does the same if it must check whether a replayed or retried
+// record has been erased, and cannot reach the partition from which the record came.
 import { isCodecUnavailable, VltavaError } from '../../model/errors.ts'
 import { type GroupContext, nextRetryState, type RetryState } from './group-context.ts'
 import type { WorkerHandlerContext } from './run-options.ts'
@@ -7,7 +9,10 @@ import type { WorkerHandlerContext } from './run-options.ts'
 const PAUSE_MIN_MS = 250
 export const CODEC_PAUSE_MAX_MS = 5_000
 
-/** A handler whose own send fails may have had effects, so only one with `exactlyOnce` is repeated without a limit. */
+/**
+ * Whether the failure is such an outage. An outage in the handler's own code, as when it encodes a record to send, counts only with
+ * `exactlyOnce`. Any other handler may already have had effects, so it must not be repeated without a limit.
+ */
 export function costsNoAttempt(thrown: unknown, context: WorkerHandlerContext): thrown is VltavaError {
   if (thrown instanceof VltavaError && thrown.code === 'LEADER_NOT_AVAILABLE')
     return context.decoded === undefined
@@ -30,7 +35,7 @@ export function nextCodecOutage(
   return nextRetryState(before, error, clock.monotonicMs())
 }
 
-/** As long as the outage has lasted, so that the pauses double however many records fail. */
+/** The pause before the next try. It is as long as the outage has lasted, within limits, so the pauses double however many records fail. */
 export function codecPauseMs({ firstFailureAtMs }: RetryState, nowMs: number): number {
   return Math.min(CODEC_PAUSE_MAX_MS, Math.max(PAUSE_MIN_MS, Math.ceil(nowMs - firstFailureAtMs)))
 }

@@ -27,7 +27,7 @@ export class ConsumerCoordinator {
   readonly #topicWatcher: TopicWatcher
   readonly #rebalancer: Rebalancer
   readonly #earlyCommits: EarlyCommits
-  /** null if the consumer has no group, as are the next three. */
+  /** This field and the next three are null if the consumer has no group. */
   readonly #membership: Membership | null
   readonly #committer: OffsetCommitter | ExactlyOnceCommitter | null
   readonly #transactionalOffsets: TransactionalOffsets | null
@@ -104,7 +104,10 @@ export class ConsumerCoordinator {
     if (this.#hasClosed) throw this.#fatalError ?? closedError('consumer')
   }
 
-  /** Call before any other use. The signal must abort when the consumer has closed. Throws the consumer's fatal error. */
+  /**
+   * Runs a worker's first step, such as creating its topics, and retries it during an outage. Call before any other use of the consumer.
+   * The signal must abort when the consumer has closed. Throws the consumer's fatal error.
+   */
   async prepare(step: (signal: AbortSignal) => Promise<void>, signal: AbortSignal): Promise<void> {
     if (this.isClosing) return
     this.#preparation = { retryState: null }
@@ -145,7 +148,8 @@ export class ConsumerCoordinator {
     const { client, options, clock } = this.#context
     const { missingTopicError } = this.#topicWatcher
     if (missingTopicError !== null && !options.waitForTopics) throw missingTopicError
-    // Retry forever after the first join; before it, lasting errors suggest a misconfiguration. A worker has no caller to retry.
+    // After the first join, retry forever. Before it, lasting errors suggest a misconfiguration, so report them. Only a worker waits out an
+    // outage even then, because it has no caller that could retry.
     const retry = this.#hasJoined ? null : (this.#membership?.retryState ?? null)
     if (retry !== null && options.isWorker && isOutage(client, retry.error)) return false
     if (retry !== null && clock.monotonicMs() - retry.firstFailureAtMs >= options.requestTimeoutMs)
@@ -185,7 +189,7 @@ export class ConsumerCoordinator {
       if (this.exactlyOnce !== null) await this.exactlyOnce.prepare()
       if (this.isClosing) throw closedError('consumer')
       if (this.#startOffsetResolver === null || options.from === 'beginning') return null
-      // Other members' partitions may never all be stable at once.
+      // Do not ask for stable offsets: with other members committing in transactions, some partition may always have one pending.
       return await this.#startOffsetResolver
         .resolve(this.#topicWatcher.partitions(), false)
         .catch(toVltavaError)
@@ -226,7 +230,7 @@ export class ConsumerCoordinator {
   /** Like `commit`, as part of a transaction. Unless that commits, the consumer returns to its committed offsets. */
   commitInTransaction(tx: OpenTransaction, current: PendingDelivery): Promise<void> {
     const offsets = this.#transactionalOffsets!
-    // The group keeps the offset that it stored last, which could be the plain one.
+    // The group keeps the offset that it stored last. A plain commit that is still in flight could overwrite the transaction's offset.
     if (
       this.#assignment.partitions().some((owned) => owned.hasUncommittedOffset && owned.commitError === null)
     )

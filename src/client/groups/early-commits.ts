@@ -1,4 +1,6 @@
-// Commits ahead of the commit interval when the member reaches an offset that some client waits for (ADR 76).
+// Shortens the wait of a client that wants to know when a group has processed a certain record (ADR 76).
+// That client waits for the group's committed offset, which normally moves only once in each commit interval. So the coordinator tells the
+// member which offsets are awaited, and the member commits as soon as it has processed the records before one of them.
 import type { Clock, Timer } from '../../base/clock.ts'
 import type { AwaitedOffsets } from '../../formats/protocol/groups/await-offsets.ts'
 import type { Assignment } from './assignment.ts'

@@ -31,7 +31,10 @@ const RELOAD_ERRORS: ReadonlySet<ErrorName> = new Set<ErrorName>([
 
 /** The default of `exactlyOnce.timeout`. */
 const TRANSACTION_TIMEOUT_MS = 10_000
-/** Below 2, or a size that has just timed out would be tried again after one commit. */
+/**
+ * By how much a transaction's size limit grows after a commit. A failure halves the limit, so the factor must be below 2. Otherwise a size
+ * that has just timed out would be tried again after one commit.
+ */
 const TRANSACTION_GROWTH_FACTOR = 1.25
 
 const isRefusal = ({ retriable, code }: VltavaError): boolean => !retriable && !RELOAD_ERRORS.has(code)
@@ -82,7 +85,7 @@ export class ExactlyOnceCommitter {
   scheduleAutoCommit(): void {
     const { options, clock } = this.#context
     if (this.#isStopped) return
-    // Commit early, so that the handlers can fill the other half meanwhile.
+    // Commit once the output fills half of the buffer, so that the handlers can fill the other half meanwhile.
     if (this.outputs.bytes >= options.maxBufferedBytes / 2) this.#requestCommit()
     this.#timer ??= clock.setTimer(options.autoCommitIntervalMs, () => {
       this.#timer = null
@@ -138,11 +141,12 @@ export class ExactlyOnceCommitter {
     const { maxBufferedBytes } = this.#context.options
     const maxBytes = this.#transactionMaxBytes
     const committedCount = await this.#pool.run(async (tx) => {
-      // The positions, the output and the member epoch must be of one moment.
+      // Take the positions, the output and the member epoch without an `await` in between, so that they match each other.
       const positions = this.#offsets.uncommittedPositions()
       const { outputs, bytes } = this.outputs.peek(maxBytes, positions)
       if (bytes < this.outputs.bytes) this.#isCommitDue = true
-      // Stays in force only if this transaction fails. The next one has fewer outputs, even if the last is most of this one.
+      // Lower the limit in advance; a successful commit raises it again below. After a failure, the next transaction then has fewer
+      // outputs, even if the last output makes up most of this one.
       if (bytes > 0) this.#transactionMaxBytes = Math.min(bytes / 2, bytes - outputs.at(-1)!.bytes || bytes)
       await Promise.all([this.#offsets.add(tx, positions, 'keep'), writer.write(tx, outputs)])
       return outputs.length

@@ -1,3 +1,4 @@
+// Computes `health()` of a GroupConsumer from its state in memory: its lag, and whether the application or the cluster has stalled it.
 import { maxTimestampOf } from '../../formats/record/batch-format.ts'
 import type { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'

@@ -1,3 +1,4 @@
+// The options of a GroupConsumer, with their defaults and checks. Typed workers run on the same consumer, and set a few more.
 import { isRegExp } from '../../base/type-checks.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { ASSIGNORS, checkGroupId, GROUP_NAME_PATTERN } from '../../model/group-names.ts'
@@ -131,7 +132,10 @@ export type ResolvedGroupOptions = ResolvedOptions<typeof GROUP_OPTIONS> & {
   readonly topicsFromBeginning: readonly string[]
   /** Not a public option: whether a typed worker runs the consumer, so that errors name the worker's options. */
   readonly isWorker: boolean
-  /** Not a public option: a worker's check before it writes a dead letter. It rejects while the answer is unknown. */
+  /**
+   * Not a public option: a worker's check whether a record has been erased, so that it writes no dead letter of such a record. The promise
+   * rejects if that cannot be found out now.
+   */
   readonly isErased: ((client: ClientContext, record: ConsumerRecord) => Promise<boolean>) | null
   /** Not a public option: the transactions of a worker with `exactlyOnce`. */
   readonly exactlyOnce: TransactionOptions | null

@@ -4,7 +4,7 @@ import { deliverySignal, type PendingDelivery } from './owned-partition.ts'
 import type { HandlerTask } from './read-ahead-limiter.ts'
 import type { HandlerContext, WorkerHandlerContext } from './run-options.ts'
 
-/** A spread would lose `signal`, so applications get `toApplicationContext(call)` instead. */
+/** Here `signal` is a getter of the class, which `{ ...context }` would lose. So applications get `toApplicationContext(call)` instead. */
 export class HandlerCall implements WorkerHandlerContext {
   declare readonly attempt: number
   readonly #offset: Offset

@@ -25,7 +25,12 @@ export interface HandlerFailure {
   readonly deadLetterError: VltavaError | null
 }
 
-/** `unfinished`: the record is abandoned and will be delivered again. `postponed`: a retry that costs no attempt. */
+/**
+ * How a call of the handler ended.
+ * - `unfinished`: the record is abandoned, and will be delivered again.
+ * - `postponed`: the record is retried, and the failure does not count as an attempt.
+ * - `split`: a batch has failed, and its records are retried in smaller batches.
+ */
 export type HandlerOutcome = 'processed' | 'postponed' | 'unfinished' | 'retry' | 'split' | HandlerFailure
 
 type OnOutcome = (task: HandlerTask, outcome: HandlerOutcome) => void
@@ -123,7 +128,10 @@ export class HandlerInvoker {
     await this.#deadLetterProducer?.close()
   }
 
-  /** There is no retry, because later records of the same key may have been handled. */
+  /**
+   * With `exactlyOnce`: makes a dead letter of a record whose handler succeeded, but whose output a broker refused at the commit. The
+   * record is not retried, because later records of the same key may have been handled since.
+   */
   readonly #deadLetterRefused: OutputFallback['deadLetter'] = async ({ input, attempt }, error, write) => {
     const { signal } = new AbortController()
     const context: WorkerHandlerContext = {
@@ -140,7 +148,10 @@ export class HandlerInvoker {
     return !isErased
   }
 
-  /** Waits out an outage of the record's source. Resolves to the last error if `givesUp` ends that wait. */
+  /**
+   * Whether the record has been erased, in which case no dead letter may copy it. Retries while that cannot be found out. Resolves to the
+   * last error if `givesUp` ends those retries.
+   */
   async #isErased(record: ConsumerRecord, givesUp: () => boolean): Promise<boolean | VltavaError> {
     const { client, options, clock, changeNotifier } = this.#context
     for (let outage: RetryState | null = null; ; ) {
@@ -237,7 +248,7 @@ export class HandlerInvoker {
         const deadLetterError = toVltavaError(thrown)
         const deadLetterTopic = this.#deadLetterProducer.topic
         log.warn('dead-letter-failed', { ...fields, deadLetterTopic, error: deadLetterError.message })
-        // A worker waits out an outage of the dead-letter topic. The timeout has spaced the sends.
+        // A worker waits out an outage of the dead-letter topic. It needs no backoff, because each send has waited for its timeout.
         if (options.isWorker && deadLetterError.code === 'DELIVERY_TIMEOUT') continue
         return { ownedPartition, pendingOffset, attempt, cause, deadLetterError }
       }
@@ -250,7 +261,7 @@ export function isRetried(thrown: unknown, attempt: number, attempts: number): b
   return attempt < attempts && !isPermanentFailure(thrown)
 }
 
-/** Only a record that has failed alone is given up. */
+/** What follows a failed call. A batch that gets no more retries is split, so only a record that has failed alone is given up. */
 export function stepAfterFailure(
   thrown: unknown,
   { attempt, batch }: Pick<HandlerTask, 'attempt' | 'batch'>,

@@ -1,4 +1,6 @@
-// Implements one call of `run`: starts up to `concurrency` handlers on tasks from the HandlerTaskQueue, and drains after a failure.
+// Implements one call of `consumer.run()`: keeps up to `concurrency` handlers running. Each works on a task, which is one record or batch.
+// The HandlerTaskQueue decides which task may start next. Once a record has failed for good, the scheduler lets the running handlers
+// finish, and then rejects.
 
 import type { Assignment } from './assignment.ts'
 import { codecPauseMs } from './codec-outage.ts'
@@ -112,8 +114,8 @@ export class HandlerScheduler {
       // Check on every iteration, because the handler that just started may have called `seek`.
       this.#queue.removeObsoleteTasks()
       if (this.#runningHandlerCount >= concurrency || exactlyOnce?.outputs.isFull) return
-      // A running handler may have failed already, so let it report before synchronous ones run far ahead. Their ends have
-      // notified `changeNotifier`, which resumes this loop.
+      // A running handler may have failed already, so yield to let it report that before synchronous handlers run far ahead. Each handler
+      // that has ended has notified `changeNotifier`, which resumes this loop.
       if (this.#runningHandlerCount > 0 && startedCount >= concurrency) return
       const nowMs = clock.monotonicMs()
       const task = this.#assignment.mayDeliverBeforeYield(nowMs) ? this.#queue.next() : null

@@ -1,5 +1,7 @@
-// Consecutive records of one partition that a batch worker has taken. A task passes the first of them to the handler, and leaves the
-// rest to a new task. So each successful call has its own pending offset, signal and output.
+// Divides the records that a batch worker has taken from one partition into calls of its handler.
+// The worker may take more records than one call should get, above all while failed batches are being halved to find the record at fault
+// (batch-sizer.ts). A HandlerTask passes the leading records to the handler, and leaves the rest to a new task. So each successful call has
+// its own offset to commit, its own abort signal and, with `exactlyOnce`, its own output.
 import type { Offset, PartitionKey } from '../../model/ids.ts'
 import type { ConsumerRecord } from '../common/records.ts'
 import type { BatchLimits, PolledRecords } from '../consumer/record-delivery.ts'
@@ -7,11 +9,14 @@ import { BatchSizer } from './batch-sizer.ts'
 import { type OwnedPartition, partitionKeyOf } from './owned-partition.ts'
 import { copyRecord, recordDataBytes, recordMemoryBytes } from './record-memory.ts'
 
-/** What outlasts a batch, whose records may be evicted and fetched again. */
+/** The sizes of the calls for each partition. They are kept outside the batch, whose records may be evicted and fetched again. */
 export class BatchSizing {
   readonly limits: BatchLimits
   readonly #sizers = new WeakMap<OwnedPartition, BatchSizer>()
-  /** Records up to these offsets go to the handler alone. Unlike a sizer, this must survive a reload of the partitions. */
+  /**
+   * Records up to these offsets are "isolated": they go to the handler one by one. Unlike a sizer, this must survive when the worker drops
+   * its partitions and reads them again from the committed offsets.
+   */
   readonly #isolatedOffsets = new Map<PartitionKey, Offset>()
 
   constructor(limits: BatchLimits) {
@@ -68,7 +73,10 @@ export class HandlerTaskBatch {
     return this.#count
   }
 
-  /** Whether the current call may be retried as it is. The steps of a bisection may not, or each would wait out every backoff. */
+  /**
+   * Whether the current call may be retried with the same records. A batch of reduced size may not, because each step of the halving would
+   * then wait out every backoff.
+   */
   get mayRetry(): boolean {
     return this.#count === 1 || !this.#sizer.isReduced
   }

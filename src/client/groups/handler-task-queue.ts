@@ -1,5 +1,7 @@
-// Takes records from the assignment and decides which may start next. A task waits for earlier records with its key, for its retry
-// backoff and, with `causal`, for its dependencies. None of these waits occupies a concurrency slot.
+// Decides which record the handler of `consumer.run()` gets next. It takes records from the assignment, and makes a task of each record, or
+// of each batch for a batch worker.
+// A task waits for earlier records with its key, for its retry backoff and, with `causal`, for the records that it depends on. None of
+// these waits occupies a concurrency slot.
 import type { Timer } from '../../base/clock.ts'
 import { timeSkipsOf } from '../../base/time-skips.ts'
 import { murmur2 } from '../../formats/record/key-partition.ts'
@@ -27,7 +29,10 @@ export class HandlerTaskQueue {
   readonly #retryTimers = new Map<HandlerTask, Timer>()
   /** Tasks whose causal dependencies are unprocessed. Each is the newest of its partition, and is not in `#tasksByKey` yet. */
   readonly #tasksAwaitingDependencies = new Set<HandlerTask>()
-  /** With `exactlyOnce`: tasks that may not add to the output which waits for their partition's oldest record. */
+  /**
+   * With `exactlyOnce`, the output of a record stays in memory until all earlier records of its partition have finished. These tasks wait
+   * because their partition already holds too much such output.
+   */
   readonly #tasksAwaitingOutputSpace = new Map<OwnedPartition, HandlerTask[]>()
   /** The attempt number of each record that was dropped to save memory and is being refetched. */
   readonly #evictedRecordAttemptNumber = new WeakMap<
@@ -69,7 +74,7 @@ export class HandlerTaskQueue {
         task.pending.startedAtMs === null &&
         this.#assignment.isPaused(task.owned)
       ) {
-        // The rest of a stored batch could take hundreds of calls.
+        // The partition was paused. The records already taken could need hundreds of calls, so give them back instead.
         this.#assignment.rewindToRefetch(task)
         this.end(task, false)
       } else if (task.value !== null) {
@@ -181,7 +186,10 @@ export class HandlerTaskQueue {
       this.#readAhead.markDelayedByRetry(delayed)
   }
 
-  /** The oldest record never waits here, and its end lets the others try again. It may be in a long backoff. */
+  /**
+   * Sets the task aside until its partition holds less output. The partition's oldest record never waits here, and its end lets the waiting
+   * tasks try again. That record may be in a long backoff, so they count as delayed by a retry.
+   */
   #awaitOutputSpace(task: HandlerTask): void {
     if (this.#isDraining) {
       this.end(task, false)
@@ -232,13 +240,13 @@ export class HandlerTaskQueue {
   #queueNextBatch(sizing: BatchSizing): boolean {
     const delivery = this.#assignment.takeRecords(sizing.limits)
     if (delivery === null) {
-      // What has arrived may be for partitions whose handlers still run.
+      // The buffered records may belong to partitions whose handlers still run. Check whether those should stop fetching.
       for (const { owned } of this.#assignment.inFlightDeliveries) this.#readAhead.updateThrottle(owned)
       return false
     }
     const { value, owned, pending } = delivery
     const batch = new HandlerTaskBatch(value, owned, sizing)
-    // A handler may still be running from before the partition was lost and assigned again.
+    // Order the batches by partition, because a handler may still be running from before the partition was lost and assigned again.
     this.#add(
       { value: batch.first, owned, pending },
       this.#isConcurrent ? partitionKeyOf(owned) : null,

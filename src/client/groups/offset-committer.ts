@@ -206,7 +206,7 @@ export class OffsetCommitter {
     const isReassigned = isFenced(error) || error.code === 'STALE_MEMBER_EPOCH'
     if (owned.commitError === null)
       log.warn('commit-refused', { group, ...owned.topicPartition, code: error.code, detail: error.message })
-    // The refusal of a retry says nothing about the attempt before it.
+    // If this was a retry, the attempt before it may have stored the offset, so the error must not claim that nothing happened.
     const refusal = this.#retryState === null ? error : indefinite(error)
     owned.commitError = isReassigned ? notOwnedError(owned) : refusal
     if (isReassigned) this.#membership.heartbeatNow()

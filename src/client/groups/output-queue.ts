@@ -1,6 +1,7 @@
-// The output of an exactlyOnce worker that awaits its commit. A record's output joins the queue in the same step in which the
-// partition's processed position passes the record. So the queue holds exactly the output between the committed and the processed
-// positions, in the order of each partition.
+// The output of an exactlyOnce worker that awaits its commit. A record's "output" is what its handler has sent: the worker keeps that in
+// memory, and later writes it in one transaction with the consumed offsets.
+// A record's output joins the queue in the same step in which the partition's processed position passes the record. So the queue holds
+// exactly the output between the committed and the processed positions, in the order of each partition.
 import type { EpochPosition, VltavaError } from '../../model/errors.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES } from '../../model/limits.ts'
 import type { ConsumerRecord, ProducerRecord } from '../common/records.ts'
@@ -14,7 +15,7 @@ import type { OwnedPartition, PendingDelivery } from './owned-partition.ts'
 import { copyRecord, recordMemoryBytes } from './record-memory.ts'
 import type { Positions } from './transactional-offsets.ts'
 
-/** An attempt may send this much however small `maxBuffered` is, so that any record fits. */
+/** One attempt of a handler may send this many bytes however small `maxBuffered` is, so that any record fits. */
 const ATTEMPT_LIMIT_MIN_BYTES = 2 * BATCH_ABSOLUTE_MAX_BYTES
 
 /** What it takes to make a dead letter of a record whose output is refused at the commit. */
@@ -23,7 +24,9 @@ export interface OutputFallback {
   readonly attempt: number
   /** Reports the failure, and passes the dead letter to `write`. Resolves to false if the record is erased, and gets none. */
   readonly deadLetter: (failed: OutputFallback, error: VltavaError, write: LetterWriter) => Promise<boolean>
-  /** Set if several records share the output. After this call they are handled one by one, which shows the one at fault. */
+  /**
+   * Set if the output belongs to a batch of several records. After this call they are handled one by one, which shows the record at fault.
+   */
   readonly isolate?: () => void
 }
 
@@ -104,7 +107,8 @@ export class OutputQueue {
     let bytes = 0
     while (count < this.#outputs.length && bytes < maxBytes) bytes += this.#outputs[count++]!.bytes
     const outputs = this.#outputs.slice(0, count)
-    // After a log truncation, a position can be back at the committed one. Its commit is what fences the output.
+    // After a log truncation, a position can be back at the committed offset. Commit it anyway: only that makes the coordinator check that
+    // this member still owns the partition whose output it writes.
     for (const { owned } of outputs)
       if (!positions.has(owned)) positions.set(owned, owned.processedPosition ?? nextPosition(outputs, owned))
     for (const { owned, offset, leaderEpoch } of this.#outputs.slice(count).reverse())

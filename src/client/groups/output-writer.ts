@@ -1,11 +1,15 @@
-// Writes queued output into one transaction, and finds the input records that a refusal belongs to.
+// Writes what the handlers of an exactlyOnce worker have sent, their "output", into one transaction. If a broker refuses a record, this
+// class finds the consumed record whose handler sent it, so that the worker can make a dead letter of that one.
 import type { ErrorName } from '../../model/error-codes.ts'
 import type { VltavaError } from '../../model/errors.ts'
 import type { OnSettled, ProducerRecord } from '../common/records.ts'
 import type { OpenTransaction } from '../transactions/open-transaction.ts'
 import type { QueuedOutput } from './output-queue.ts'
 
-/** A missing ACL or a full broker is not among these: it would make a dead letter of every record. */
+/**
+ * The errors for which the sent record itself is at fault. A missing ACL or a full broker is not among them, because that would make a dead
+ * letter of every record.
+ */
 const RECORD_ERRORS: ReadonlySet<ErrorName> = new Set<ErrorName>([
   'INVALID_ARGUMENT',
   'INVALID_RECORD',

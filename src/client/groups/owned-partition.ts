@@ -1,4 +1,5 @@
-// A partition that the consumer owns: tracks its unfinished records to find the offset that is safe to commit (TXN-12).
+// A partition that the consumer owns. It tracks the records that have been read but not finished, to find the offset that is safe to
+// commit. Concurrent handlers finish out of order, and a commit beyond an unfinished record would lose that record in a crash (TXN-12).
 
 import type { EpochPosition, VltavaError } from '../../model/errors.ts'
 import {

@@ -18,7 +18,10 @@ export interface HandlerTask extends PendingDelivery<ConsumerRecord | null> {
   value: ConsumerRecord | null
   /** With `batchLimits`: the records that begin with `value`. They are dropped with it. */
   batch: HandlerTaskBatch | null
-  /** Tasks that share it run in order: a batch's partition, or the hash of a record's key, whose collisions only reduce concurrency. */
+  /**
+   * Tasks with the same order key run in order. It is the partition of a batch, or the hash of a record's key; a collision of hashes only
+   * reduces concurrency. null if the task waits for no other.
+   */
   readonly orderKey: PartitionKey | number | null
   /** The number of the current or next attempt, from 1. */
   attempt: number
@@ -151,7 +154,7 @@ export class ReadAheadLimiter {
   #isTooFarAhead(owned: OwnedPartition): boolean {
     const { maxAheadRecords, batchLimits } = this.#options
     const { pendingOffsetCount, isThrottled } = owned
-    // Fetching goes on during a call until the next batch is full. More would take the buffer from the other partitions.
+    // While the handler works on a batch, fetch only until the next batch is full. More would take the buffer from the other partitions.
     if (batchLimits !== null)
       return pendingOffsetCount > 0 && (isThrottled || hasFullBatchBuffered(owned, batchLimits))
     // Resume only at half of `maxAheadRecords`, because each pause makes RecordDelivery decode its current batch again.

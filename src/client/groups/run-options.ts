@@ -1,3 +1,4 @@
+// The options of `consumer.run()`, and the context that its handler gets with each record.
 import { VltavaError } from '../../model/errors.ts'
 import { checkTopicName } from '../../model/topic-name.ts'
 import {
@@ -25,7 +26,7 @@ export interface WorkerHandlerContext extends HandlerContext {
   decoded?: { readonly key: unknown; readonly value: unknown } | undefined
   /** With `exactlyOnce`: runs the attempt, and makes its sends the record's output. Rejects if one of them fails. */
   collectOutput?: (attempt: (tx: WorkerTransaction) => unknown) => Promise<void>
-  /** With `batchLimits`: the records, of which the handler's first argument is the first. */
+  /** For a batch worker: the records of this call. The handler's first argument is the first of them. */
   batch?: HandlerTaskBatch
   /** Whether the call has a record of an earlier call that failed. That record has waited in memory, and may be erased by now. */
   isRetry?: boolean

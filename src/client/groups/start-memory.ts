@@ -1,4 +1,8 @@
-// What a member remembers of where its group started, in case a recovery takes the cluster back to a time before that start. No I/O.
+// Remembers the offsets at which a member's group started, in case the cluster loses them. It does no I/O.
+// A new group with `from: 'end'` commits the log ends as its first offsets: the "initial commit". A forced recovery can take the cluster
+// back to a time before that commit. The group then looks new again, and applying `from` a second time would skip the records that were
+// written in between. So the member must tell offsets that a recovery has undone from those that expired or were deleted.
+// The "recovery count" is the number of forced recoveries that the cluster has had.
 import { type CoordinatorPosition, mayBeUndone } from '../../model/coordinator-position.ts'
 import type { Offset, PartitionIndex, TopicId } from '../../model/ids.ts'
 import { TOPICS_PER_GROUP_MAX } from '../../model/limits.ts'
@@ -21,7 +25,7 @@ interface TopicStart {
 
 export class StartMemory {
   readonly #topics = new Map<TopicId, TopicStart>()
-  /** The history in which the member first joined, or last had all its partitions; null before it has joined. */
+  /** The recovery count when the member first joined, or when it last had all its partitions; null before it has joined. */
   #recoveryCount: number | null = null
   #latestRecoveryCount = 0
 
@@ -30,7 +34,10 @@ export class StartMemory {
     this.#latestRecoveryCount = recoveryCount
   }
 
-  /** @param hadStarted whether the member had the start offsets of all its partitions. Earlier recoveries are then dealt with. */
+  /**
+   * @param hadStarted whether the member had the start offsets of all its partitions. If so, it has dealt with all earlier recoveries, and
+   * forgets the starts from before them.
+   */
   onMembershipLost(hadStarted: boolean): void {
     if (hadStarted) this.#recoveryCount = this.#latestRecoveryCount
     for (const [topicId, topic] of this.#topics) {
@@ -54,7 +61,7 @@ export class StartMemory {
         topic = { recoveryCount, endOffset, offsets: new Map(), isOutdated: false }
         this.#topics.delete(topicId)
         this.#topics.set(topicId, topic)
-        // A pattern may match any number of short-lived topics.
+        // Forget the oldest topic, because a pattern may match any number of short-lived topics.
         if (this.#topics.size > TOPICS_PER_GROUP_MAX) this.#topics.delete(this.#topics.keys().next().value!)
       }
       topic.endOffset = Math.min(topic.endOffset, endOffset)

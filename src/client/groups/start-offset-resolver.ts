@@ -58,7 +58,10 @@ export class StartOffsetResolver {
    * may succeed although its response is lost.
    */
   readonly #pendingSkipWarnings = new Map<PartitionKey, PartitionStart>()
-  /** Whether the coordinator would move an initial commit past the replays that an earlier group of this name finished. */
+  /**
+   * Whether an earlier group of this name has finished replayed dead letters in its retry topics. The coordinator then moves an initial
+   * commit past those, so the commit is needed even with `from: 'beginning'`.
+   */
   #hasRetryProgress = false
   /** From the latest fetch of committed offsets; undefined if the coordinator's release does not report it. */
   #coordinatorPosition: CoordinatorPosition | undefined
@@ -82,7 +85,8 @@ export class StartOffsetResolver {
     if (from === 'beginning' && !(this.#hasRetryProgress && retryTopics.length > 0)) return committed
     const unstarted = new Map(partitions.map(({ topicId, topic }) => [topicId, topic]))
     for (const one of partitions) if (committed.has(partitionKeyOf(one))) unstarted.delete(one.topicId)
-    // The matches go first, because a named topic's initial commit would make the group look as if it had started before.
+    // The topics that match a pattern go first, because a named topic's initial commit would make the group look as if it had started
+    // before.
     if (unstarted.size > 0 && this.#topicWatcher.matches.size > 0) await this.#commitInitialOffsetsOfMatches()
     const named = [...unstarted].filter(([, topic]) => this.#topicWatcher.isNamed(topic))
     await Promise.all(named.map(([topicId, topic]) => this.#commitInitialOffsets(topic, topicId)))

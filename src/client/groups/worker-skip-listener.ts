@@ -1,4 +1,6 @@
-// Reports to a test cluster whether a consumer with a handler is idle. A loop over records has no such state: it reads when it likes.
+// Lets a test cluster skip time (`advanceTime`) without overtaking a worker. Before it moves the clock, the cluster waits until every
+// worker is idle. This listener reports what a group's worker is still doing, and which partitions it reads.
+// Only a consumer with a handler takes part. A `for await` loop reads whenever it likes, so it has no idle state.
 import type { SkipListener } from '../../base/time-skips.ts'
 import type { Assignment } from './assignment.ts'
 import type { ConsumerCoordinator } from './consumer-coordinator.ts'

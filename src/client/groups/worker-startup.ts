@@ -1,4 +1,5 @@
-// What a worker does about errors before it has joined its group.
+// Runs the first step of a worker, such as creating its topics, before the worker joins its group. A worker runs in the background and has
+// no caller that could retry, so the step is repeated for as long as the cluster has an outage.
 import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
 import { toVltavaError, type VltavaError } from '../../model/errors.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
@@ -6,7 +7,7 @@ import { retryDelayMs } from '../cluster/retry.ts'
 import { CallAbort } from '../common/abort.ts'
 import { nextRetryState, type RetryState } from './group-context.ts'
 
-/** An outage is waited out, but a cluster that was never reached may have a wrong address. */
+/** Whether the error is worth waiting out. That is not so if the client has never reached the cluster, whose address may be wrong. */
 export function isOutage(client: ClientContext, error: VltavaError): boolean {
   return error.retriable && client.metadata.view.clusterId !== null
 }

@@ -69,7 +69,7 @@ export function toCreateTopicOptions(name: string, given: TopicCreateOptions): C
       'INVALID_ARGUMENT',
       `create: another option already sets "${repeated}". Remove it from configs.`,
     )
-  // With `delete`, the default age limit would remove keys that only a size limit was meant to.
+  // The policy `delete` also brings the default age limit, which would remove old keys although the caller set only a size limit.
   if (compact && deletes) derived['retention.ms'] ??= '-1'
   // Only a count that the caller has passed is compared with that of an existing topic.
   const layout = given.partitions === undefined ? {} : { partitions }

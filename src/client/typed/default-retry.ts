@@ -6,7 +6,7 @@ import type { OutgoingRecord } from './codecs/record-encoder.ts'
 
 type Records = Iterable<OutgoingRecord<unknown, unknown>>
 
-/** A spread misses the fields that a class defines as getters. */
+/** The fields of a record. They are copied by name, because a spread misses those that a class defines as getters. */
 const FIELDS = [
   'value',
   'key',
@@ -21,7 +21,10 @@ const FIELDS = [
   'unique',
 ] as const
 
-/** Released programs may pass any object for its signal, and its `retry` may mean something else. So an invalid one only warns. */
+/**
+ * Returns the call's `retry` if it is valid. An invalid one only causes a warning: programs written for earlier releases may pass any
+ * object that has a `signal` as the options, and its `retry` may mean something else.
+ */
 export function usableRetry(
   options: unknown,
   warnings: TopicWarnings,

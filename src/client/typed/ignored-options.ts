@@ -1,5 +1,5 @@
-// Warns of the options that `sendAll` and `cancelTimer` ignore. They cannot refuse them, because released programs may pass any
-// object for its signal.
+// Warns of the options that `sendAll` and `cancelTimer` ignore. These methods cannot refuse unknown options, because programs written for
+// earlier releases may pass any object that has a `signal`, such as a request.
 import type { ClientContext } from '../cluster/client-context.ts'
 
 const OPTION_NAMES = {
@@ -17,7 +17,10 @@ const RECORD_OPTIONS: ReadonlySet<string> = new Set([
   'unique',
 ])
 
-/** The types of `send` and `sendAll` let a second object of options pass. An array is what `map` passes as the third argument. */
+/**
+ * Warns of options in a third argument, which the types of `send` and `sendAll` do not catch. An array causes no warning, because that is
+ * what `Array.prototype.map` passes to its callback there.
+ */
 export function warnOfSecondOptions({ warnings }: ClientContext, topic: string, argument: unknown): void {
   if (typeof argument !== 'object' || argument === null || Array.isArray(argument)) return
   const detail = 'send and sendAll ignore a third argument. Put all options into the second one.'

@@ -107,8 +107,8 @@ export type SendAllArgument<Given, Fields, RecordFields> = [Given] extends [unkn
   : ExpectedBySendAll<Fields, RecordFields> & Inferred<Given, Fields>
 
 /**
- * The types below choose names of these results. A union of the results themselves would appear in editors, and in the declarations
- * of a user's library, under the name of the type that formed it.
+ * The possible results of a send, by name. The types below compute a name, and look the result up here only at the end. If they formed a
+ * union of the results themselves, editors and the declarations of a user's library would show it under the name of an internal type.
  */
 interface Results<Options> {
   readonly receipt: Receipt

@@ -1,4 +1,5 @@
-// The sends and timers of a typed topic: encodes their records, and puts them into the topic's line for a producer or a transaction.
+// The sends and timers of a typed topic. This class encodes their records, and passes them to a producer or a transaction through the
+// topic's WriteLine, which keeps them in the order of the calls even if a codec is async.
 
 import {
   allMaybeAsync,
@@ -128,7 +129,7 @@ export class TopicSender {
     return keys.sendAll(withDefaultRetry(records, retry), others)
   }
 
-  /** Adds no trace context, which would put all runs into the trace of this call. */
+  /** Unlike a send, a schedule carries no trace context, because that would put all of its runs into the trace of this call. */
   schedule(id: string, value: unknown, options: ScheduleOptions<unknown>): Promise<void> {
     const { format, context } = this.#options
     const writing = this.#writeTimer('schedule', options, () =>

@@ -1,4 +1,6 @@
-// Looks inside `json`, `text` and `msgpack`, for the places where it matters that a schema's output is not what is stored.
+// Finds out from which format and schema a built-in codec (`json`, `text` or `msgpack`) was made.
+// A record stores what was passed to the schema, and readers get the schema's output, which can differ. Code that must deal with that
+// difference needs the two parts separately. The warning about keys that a schema changes is here too.
 
 import { andThen } from '../../../base/async/maybe-async.ts'
 import type { TopicWarnings } from '../../common/topic-warnings.ts'
@@ -9,7 +11,7 @@ import { isSameValue } from './value-fingerprint.ts'
 
 const KEY_WARNING = 'key-schema-changes-key'
 
-/** null for any other codec, also for one that replaces a function of these. */
+/** Returns null unless the codec is a built-in one, with neither of its two functions replaced. */
 export function definitionOf({ encode, decode }: AnyCodec): CodecDefinition | null {
   const [first, second] = [encode, decode].map(
     (one) => (one as { '~definition'?: CodecDefinition })['~definition'],
@@ -31,7 +33,7 @@ export function withKeyWarning(topicFormat: TopicFormat, warnings: TopicWarnings
     try {
       return !isSameValue(unchecked.encode(input), unchecked.encode(output))
     } catch {
-      // Such an output fails as a key, so it cannot find the wrong records.
+      // The output cannot be encoded. A lookup with it would throw, and so cannot silently find the wrong records.
       return false
     }
   }

@@ -1,5 +1,6 @@
-// Only a codec that asks for it gets a second argument. Others may be a library's own functions, such as `JSON.stringify` or
-// protobufjs's `decode`, which give that argument another meaning.
+// Lets a codec see the topic and the headers of the record that it encodes or decodes, as a second argument.
+// Only a codec made with `contextualCodec()` gets that argument. The functions of other codecs may be a library's own, such as
+// `JSON.stringify` or protobufjs's `decode`, which give a second argument another meaning.
 import { VltavaError } from '../../../model/errors.ts'
 import type { ConsumerRecord } from '../../common/records.ts'
 import type { Codec } from './codec.ts'
@@ -33,7 +34,7 @@ export interface ContextualCodecFunctions<Value, Input = Value> {
   readonly decode: (bytes: Uint8Array, context: DecodeContext) => Value | PromiseLike<Value>
 }
 
-/** The property is no class or private symbol, so that a codec from another copy of the package works. */
+/** A codec of either kind. A contextual one is marked by a plain property, so that one from another copy of the package works too. */
 export interface AnyCodec extends Codec<unknown> {
   readonly '~contextual'?: true
   readonly encode: (value: unknown, context?: EncodeContext) => ReturnType<Codec<unknown>['encode']>

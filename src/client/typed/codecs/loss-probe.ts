@@ -1,5 +1,7 @@
-// A lost part of a value matters only if the schema reads it or passes it on. Standard Schema cannot list its fields, and a
-// transform can rename them, so the schema is run on a copy that has a getter in the place of each lost part.
+// Decides whether it matters that a format cannot store some part of a value, such as a Map or a method in JSON. Such a part is a "loss".
+// A loss matters only if the schema reads that part, or passes it on to consumers. Standard Schema cannot list a schema's fields, and a
+// transform can rename them. So the schema is run on a copy that has a getter in the place of each lost part, and the getter notes whether
+// it is called.
 import type { Loss } from './value-check.ts'
 
 /**
@@ -13,12 +15,12 @@ export function probeLosses(copy: unknown, losses: readonly Loss[]): (output: un
     const key = loss.path.at(-1)
     if (key === undefined || Object(parent) !== parent) return () => loss
     const stored = parent[key]
-    // The schema must accept the item as it was given too, not only as null.
+    // The format has stored null for an undefined item of an array. Test that the schema accepts the undefined too.
     if (loss.kind === 'item') parent[key] = undefined
     else
       Object.defineProperty(parent, key, {
         configurable: true,
-        // So a method is read only by a schema that names it.
+        // A lost method is not enumerable, so only a schema that names it reads it.
         enumerable: loss.kind === 'contents',
         get: () => {
           noticed ??= loss

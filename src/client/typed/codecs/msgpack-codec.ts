@@ -1,4 +1,4 @@
-// In a file of its own, so that a bundle which does not use this codec can leave it out.
+// The `msgpack` codec. It has a file of its own, so that a bundle which does not use it can leave out the library msgpackr.
 
 import { Packr } from 'msgpackr/pack'
 import type { Codec } from './codec.ts'

@@ -1,5 +1,6 @@
-// msgpackr turns its own extension types into generated code, regular expressions and shared references, and cannot be told not
-// to. Records come from other programs, so only the standard timestamp may reach it (SEC-13).
+// Refuses MessagePack data with extension types, before the library msgpackr decodes it. msgpackr turns its own extension types into
+// generated code, regular expressions and shared references, and cannot be told not to. Records come from other programs, so the standard
+// timestamp is the only extension that may reach it (SEC-13).
 
 const TIMESTAMP_TYPE = 0xff
 

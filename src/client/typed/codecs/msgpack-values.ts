@@ -1,5 +1,6 @@
-// Lets only the types that msgpackr writes correctly reach it. For a Float32Array or a DataView it would leave part of its
-// uninitialized buffer in the record, and it writes a subclass of Map, or a Date of another realm, as an empty object.
+// Prepares a value for the library msgpackr, which writes some types incorrectly. For a Float32Array or a DataView it would leave part of
+// its uninitialized buffer in the record, and it writes a subclass of Map, or a Date of another realm, as an empty object. Such parts are
+// converted here. A part that cannot be stored at all is noted as a "loss", for which the codec may refuse the value.
 import { toStringTag } from '../../../base/type-checks.ts'
 import { isWellFormed, LONE_SURROGATE } from '../../../base/unicode.ts'
 import {
@@ -37,7 +38,7 @@ function checkString(text: string, check: ValueCheck): void {
     addLoss(check, 'a long text that starts with a byte-order mark')
 }
 
-/** A key that would change is a loss of its object. */
+/** A property name that would read back differently counts as a loss of the object that has it. */
 function checkKey(key: string, check: ValueCheck): void {
   // msgpackr reads it as `__proto_`.
   if (key === '__proto__') addLoss(check, 'the key __proto__')
@@ -110,7 +111,7 @@ function hasBuiltInToJson(value: object, tag: string): boolean {
   if (tag === '[object Object]') return false
   let owner = value
   while (!Object.hasOwn(owner, 'toJSON')) owner = Object.getPrototypeOf(owner) as object
-  // Compares no identities, because a test sandbox has two of each class.
+  // Recognize Date and Buffer by their methods, because a test sandbox has two copies of each class.
   return Object.hasOwn(owner, 'getTime') || Object.hasOwn(owner, 'readUInt8')
 }
 

@@ -64,7 +64,7 @@ type Encoded = Uint8Array | string | null
 /** The record's index in `sendAll`; null in `send`. */
 type RecordIndex = number | null
 
-/** For messages: a record of `send` or `sendAll`, or the name of another method. */
+/** How error messages name the call: by the record's index for `send` and `sendAll`, or by the name of another method. */
 type Caller = RecordIndex | string
 
 /** Not an object literal: the long-lived records of `sendAll` would make V8 allocate those of `send` in the old generation too. */

@@ -1,4 +1,6 @@
 // Validates values with any library that implements Standard Schema (https://standardschema.dev), such as Zod or Valibot.
+// A built-in codec is a format, such as JSON, and an optional schema. A format may be unable to store a part of a value, which is called a
+// "loss". The codec refuses a value if a consumer would notice such a loss.
 
 import { andThen, isPromiseLike, type MaybeAsync } from '../../../base/async/maybe-async.ts'
 import { brandErrorClass } from '../../../base/error-brand.ts'
@@ -60,7 +62,10 @@ export interface Format<Encoded> {
   readonly parse: (encoded: Encoded | Uint8Array) => unknown
 }
 
-/** What a codec was made of. Each of its functions has it as `~definition`, which reveals a copy of the codec that replaces one. */
+/**
+ * The format and schema of which a codec was made. Both of its functions carry this as `~definition`, so a copy of the codec in which one
+ * function was replaced can be recognized.
+ */
 export interface CodecDefinition {
   readonly format: Format<string | Uint8Array>
   readonly schema: StandardSchema | undefined

@@ -1,3 +1,4 @@
+// Gives a table the functions with which it decodes the records of a typed topic, and encodes a key to look it up.
 import { messageWithCauses } from '../../../base/error-causes.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import { stripPeriod } from '../../common/options.ts'

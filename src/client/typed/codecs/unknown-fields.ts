@@ -1,5 +1,6 @@
-// A record stores the value as it was sent. Users of Zod expect the fields that the schema does not name to be stripped, and readers
-// never see those fields, so a password that was stored by accident would otherwise go unnoticed.
+// Warns when a sent value has fields that its schema does not name.
+// A record stores the value as it was sent. Users of Zod expect such fields to be stripped, and readers with the schema never see them. So
+// a password that was stored by accident would otherwise go unnoticed.
 import type { TopicWarnings } from '../../common/topic-warnings.ts'
 import { definitionOf } from './codec-definition.ts'
 import { probeLosses, valueAt } from './loss-probe.ts'

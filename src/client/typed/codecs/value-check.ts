@@ -3,10 +3,13 @@ import { isDate, isError, toStringTag } from '../../../base/type-checks.ts'
 
 /** A part of a value that a format cannot store. */
 export interface Loss {
-  /** A `method` is left out, and an undefined `item` of an array becomes null. Only a schema can object to those two. */
+  /**
+   * `contents`: data would be lost. `method`: a function is left out. `item`: an undefined item of an array becomes null. The last two are
+   * accepted, unless the codec has a schema that notices them.
+   */
   readonly kind: 'contents' | 'method' | 'item'
   readonly message: string
-  /** Filled in on the way back, so that valid values do not pay for it. */
+  /** The keys that lead to the part. They are added as the walk returns from it, so that valid values do not pay for tracking paths. */
   readonly path: (string | number)[]
 }
 
@@ -41,7 +44,10 @@ export function isNativeError(value: object): value is Error {
   return isError(value) && toStringTag(value) !== '[object Object]'
 }
 
-/** `JSON.stringify` has accepted the value, so it has no cycle, and a bigint has a `toJSON`. */
+/**
+ * Notes in `check` what JSON converts or loses. `JSON.stringify` must have accepted the value, so that it has no cycle, and any bigint has
+ * a `toJSON`.
+ */
 export function checkJson(given: unknown, key: string | number, check: ValueCheck): void {
   if (typeof given === 'string' || typeof given === 'boolean' || given === null) return
   let value = given

@@ -1,10 +1,14 @@
-// Compares values by their contents. A fingerprint is text, so it still describes a value after a function has modified that.
+// Compares values by their contents, through a "fingerprint": a text that describes the whole value. `topic.update()` passes a value to the
+// application's function, which may modify it in place. A fingerprint taken before still shows what the value was.
 import { isDate, toStringTag } from '../../../base/type-checks.ts'
 
-/** JSON escapes this character, so no data can imitate it. */
+/**
+ * Marks a place that a fingerprint cannot describe fully: a cycle, or an instance of a class. JSON escapes this character, so no data can
+ * imitate it.
+ */
 const INCOMPLETE = '\0'
 
-/** A stored number with all of its digits. */
+/** A number from stored JSON, kept as text because a JavaScript number would round it. */
 export class JsonNumber {
   readonly text: string
 
@@ -18,7 +22,7 @@ export class JsonNumber {
   }
 }
 
-/** Whether both formats store the value as its own properties. */
+/** Whether JSON and MessagePack both store the value as its own properties. */
 export function isRecord(value: unknown): value is Readonly<Record<string, unknown>> {
   return toStringTag(value) === '[object Object]' && !hasToJson(value)
 }
@@ -63,7 +67,7 @@ export function isSameValue(a: unknown, b: unknown): boolean {
   return a === b || fingerprint(a) === fingerprint(b)
 }
 
-/** Also right for an object of another realm, as under Jest. */
+/** Whether the object is an instance of a class, and no plain object. This also works for an object of another realm, as under Jest. */
 export function isInstance(value: object): boolean {
   const prototype: unknown = Object.getPrototypeOf(value)
   return prototype !== null && Object.getPrototypeOf(prototype) !== null

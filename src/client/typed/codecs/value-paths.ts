@@ -41,7 +41,7 @@ export function withValues(value: unknown, edits: readonly (readonly [Path, unkn
   return root.value
 }
 
-/** Has what a format stores of the container. */
+/** Returns a shallow copy with only the data that a format would store: after `toJSON`, and without the methods of an instance. */
 function copyOf(container: unknown): object {
   const data = (hasToJson(container) ? container.toJSON() : container) as object
   if (Array.isArray(data)) return [...data]

@@ -1,26 +1,28 @@
-// The order of the writes that a topic's line holds back.
-//
-// A write follows the held writes of its keys. A plain send also follows the held plain sends of its partitions, because a producer
-// keeps that order. The exception is a send that waits for a transaction: the transaction may itself be waiting for the later send.
+// Keeps the order among the writes that a WriteLine holds back (write-line.ts).
+// A typed topic writes in two ways: plain sends go through a producer, and appends through the key client. A write is "held" while an
+// earlier write of its key is still in progress the other way. This class decides which later writes must wait behind a held one.
+// A write follows the held writes of its keys. A plain send also follows the held plain sends of its partitions, because a producer keeps
+// that order. The exception is a send that waits for a transaction: the transaction may itself be waiting for the later send.
 import { type Deferred, deferred } from '../../../base/async/deferred.ts'
 import { WakeTimer } from '../../../base/async/wake-timer.ts'
 import type { PartitionIndex } from '../../../model/ids.ts'
 import type { ClientContext } from '../../cluster/client-context.ts'
 
-/** Most transactions end sooner, and then no send overtakes another. */
+/** How often held sends are checked for waiting on a transaction. Most transactions end sooner, and then no send overtakes another. */
 const TRANSACTION_CHECK_INTERVAL_MS = 250
 
-/** For a record without a key, and for every record until the topic's metadata is known. */
+/** Stands for an unknown partition: that of a record without a key, and of every record until the topic's metadata is known. */
 export const ANY_PARTITION = -1
 
 export interface HeldWrite {
   readonly isPlainSend: boolean
+  /** The keys of the write's records, as strings that can index a map. */
   readonly orderKeys: readonly string[]
   /** For each of `orderKeys`, the write that was the last one of that key. */
   readonly predecessors: (HeldWrite | undefined)[]
-  /** Resolves when it and the earlier writes of its keys are submitted or have failed. */
+  /** Resolves when this write and the earlier writes of its keys are submitted or have failed. */
   readonly released: Deferred<void>
-  /** Resolves when it is released or waits for a transaction. */
+  /** Resolves when later sends to the same partition may go ahead: once this write is released, or is found to wait for a transaction. */
   readonly passable: Deferred<void>
   isSubmitted: boolean
 }
@@ -32,7 +34,7 @@ export class HeldWrites {
   /** In the order of the calls. */
   readonly #all = new Set<HeldWrite>()
   readonly #lastByKey = new Map<string, HeldWrite>()
-  /** Each resolves when all sends to the partition so far are passable. The one of ANY_PARTITION is older than the others. */
+  /** Each promise resolves when all sends to its partition so far are passable. The entry of ANY_PARTITION is older than all others. */
   readonly #lastByPartition = new Map<PartitionIndex, Promise<unknown>>()
 
   constructor({ environment: { clock } }: ClientContext, waitsForTransaction: (orderKey: string) => boolean) {

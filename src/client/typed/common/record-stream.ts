@@ -136,7 +136,8 @@ export class RecordStream<Value, Key = string> implements AsyncIterable<TypedRec
     this.#decoder = new RecordDecoder(format)
     if (keys === undefined) return
     if (follow && options.maxWait === undefined) options.maxWaitMs ??= FILTERED_MAX_WAIT_MS
-    // A codec may be async. Until it is done, the first consumer stands in: it has checked the options, and notices a close.
+    // The key codec may be async, so the consumer with the key filter is created later. Until then the first consumer stands in for it:
+    // that one has checked the options, and notices if the stream is closed.
     this.#keysEncoded = encodeKeys(format, keys).then((encoded) => {
       const standIn = this.#consumer
       if (!standIn.isClosed) this.#consumer = createConsumer({ ...options, keys: encoded })

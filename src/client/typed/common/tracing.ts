@@ -12,7 +12,7 @@ import type { UnchangedResult } from './unchanged.ts'
 const SPAN_KIND_PRODUCER = 3
 const SPAN_KIND_CONSUMER = 4
 const STATUS_ERROR = 2
-/** By default, the SDK keeps no more links of a span. */
+/** The most links that the span of a batch gets. By default, OpenTelemetry's SDK keeps no more than that. */
 const LINKS_MAX = 128
 
 type TracedRecord = Pick<ConsumerRecord, 'topic' | 'partition' | 'offset'> & { readonly headers: unknown }

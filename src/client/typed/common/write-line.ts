@@ -1,8 +1,9 @@
-// Owns each write of a typed topic from the call until an engine, the producer or the appends, has all of its records.
-//
-// A write first waits for its turn and its codec. An engine keeps the order of what it gets, so most writes are then submitted at
-// once. One whose key is still in the other engine is held until it has left that. It gives up its turn meanwhile, because the key
-// may be waiting for a transaction that has more to send. `HeldWrites` decides which later writes wait behind it.
+// Keeps the writes of one typed topic in the order of their calls. Two things could reorder them: a codec may be async, and writes take
+// different paths, called "engines". Plain sends go through a producer, and appends and sends with an id go through the key client.
+// The line owns each write from its call until an engine has all of its records. A write first waits for its "turn", which comes when the
+// earlier calls are through, and for its codec. An engine keeps the order of what it gets, so most writes are then submitted at once.
+// A write whose key still has an earlier write in the other engine is "held" until that one has ended. It gives up its turn meanwhile,
+// because the key may be waiting for a transaction that has more to send. `HeldWrites` decides which later writes wait behind it.
 import { deferred } from '../../../base/async/deferred.ts'
 import { isPromiseLike, type MaybeAsync, mayBeUnawaited } from '../../../base/async/maybe-async.ts'
 import { partitionForKey } from '../../../formats/record/key-partition.ts'
@@ -18,7 +19,10 @@ import { Producer } from '../../producer/producer.ts'
 import type { KeyAddress } from '../../producer/topic-queue.ts'
 import { ANY_PARTITION, HeldWrites } from './held-writes.ts'
 
-/** Timers go through the producer. They and transactions take effect later, so they keep their turn but wait for no key. */
+/**
+ * Timers also go through the producer. Timers and transactions take effect later, so their writes wait for their turn, but are never held
+ * for a key.
+ */
 export type Engine = 'producer' | 'appends' | 'timers' | 'transaction'
 
 type Addressed = Pick<ProducerRecord, 'key' | 'partition'>
@@ -40,7 +44,10 @@ export interface WriteLineOptions {
   readonly producer: () => Producer
 }
 
-/** For a call without a timeout, from its turn. A codec that never returns would otherwise stop the topic for good. */
+/**
+ * How long a call without a timeout waits for its codec, once its turn has come. A codec that never returns would otherwise stop the topic
+ * for good.
+ */
 const CODEC_WAIT_MAX_MS = 120_000
 const CODEC_WAIT_PER_RECORD_MS = 100
 
@@ -155,7 +162,7 @@ export class WriteLine {
     }
   }
 
-  /** The earlier calls end by themselves, also at `close`, so a call without limits of its own needs no more than that. */
+  /** Every earlier call ends by itself, also when the client closes. So a call without a signal or a deadline can simply await them. */
   #waitForEarlier(earlier: Promise<unknown>, limits: CallLimits): Promise<unknown> {
     if (limits.signal === null && limits.deadlineMs === Number.POSITIVE_INFINITY) return earlier
     return this.#options.keys.wait(earlier, limits, 'an earlier call on this topic')
@@ -196,7 +203,8 @@ export class WriteLine {
     try {
       if (earlier !== null) await this.#waitForEarlier(earlier, limits)
       earlier = null
-      // Those keys have changed engines already. To ask again would cost each append to a busy partition a round trip.
+      // Skip the keys whose previous write went to the same engine, because that write has already waited for the other engine. To wait
+      // again would cost each append to a busy partition a round trip.
       for (const [i, one] of held.predecessors.entries())
         if (one?.isPlainSend === held.isPlainSend && one.isSubmitted) addresses.delete(held.orderKeys[i]!)
       const leaving = this.#whenOtherEngineIsDone(engine, addresses)
@@ -213,7 +221,10 @@ export class WriteLine {
     }
   }
 
-  /** Asks the engine, so that a topic that uses only one of them pays nothing to track its keys. */
+  /**
+   * Returns a promise for the end of these keys' writes in the other engine; null if there is nothing to wait for. It asks that engine, so
+   * a topic that uses only one engine pays nothing to track its keys.
+   */
   #whenOtherEngineIsDone(
     engine: Engine,
     addresses: ReadonlyMap<string, KeyAddress>,

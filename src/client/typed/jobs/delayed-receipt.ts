@@ -1,4 +1,5 @@
-// The receipt of a delayed send has no offset. Its `delayed` part finds the job through the key index instead.
+// Turns the receipt of a delayed job into a query for that job. Such a job is not in the log yet, so its receipt has no offset. The
+// receipt's field `delayed` has the job's id and key instead, with which the key index finds it, and what identifies this send of the id.
 import { fromByteString } from '../../../base/byte-string.ts'
 import { SEND_ID_MAX_BYTES } from '../../../model/queues/jobs.ts'
 import type { ClientContext } from '../../cluster/client-context.ts'

@@ -1,5 +1,6 @@
-// Limits the calls on single jobs that a client has in flight. A broker serves only a few at once, and the retries of thousands
-// would take all of its time.
+// Limits how many calls on single jobs, such as `status()` and `cancel()`, a client has in flight. A broker serves only a few at once, and
+// the retries of thousands would take all of its time. The calls are dealt out to a fixed number of lanes, and wait for the previous call
+// of their lane.
 import { settledWithin } from '../../../base/async/settled-within.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import type { Call } from '../../cluster/call.ts'

@@ -1,4 +1,5 @@
-// Cancels a job where it is now. Each request names one offset or one send, so a repeated one cannot hit a later job with the id.
+// Implements `job.cancel()`. It finds where the job is now, as a timer, a record of its queue or a replay in the retry topic, and cancels
+// it there. Each request names one offset or one send, so a repeated request cannot hit a later job with the same id.
 import { resetQueue } from '../../../formats/protocol/queues/queue-admin.ts'
 import { cancelDelayedJob, cancelQueueJobs } from '../../../formats/protocol/queues/queue-jobs.ts'
 import { VltavaError } from '../../../model/errors.ts'
@@ -52,7 +53,10 @@ export function cancelJob(call: Call, named: JobQuery): Promise<JobStatus> {
   })
 }
 
-/** The status alone would not tell a caller that it has left out the key, and that the job will run. */
+/**
+ * A job that was sent with a key is found only with that key. A caller who left it out would not see from the status `unknown` that the job
+ * will still run.
+ */
 function warnIfUnknownId({ context }: Call, job: JobQuery['job']): void {
   if ('offset' in job || job.send !== undefined) return
   const id = JSON.stringify(context.environment.cpu.decodeUtf8(job.id))

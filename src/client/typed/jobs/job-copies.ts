@@ -1,5 +1,6 @@
-// Finds the dead letter and the replays of one job. The leaders of those topics search for it, so that the cost does not grow with
-// the failures of other jobs. Only the logs of older leaders are read here.
+// Finds the copies of one failed job: its dead letter, and its "replays", which are the records that a replay of that dead letter has put
+// into the queue's retry topic. The leaders of those topics do the search, so that the client's cost does not grow with the failures of
+// other jobs. The client reads a log itself only if its leader runs an older release.
 import { findJobCopies } from '../../../formats/protocol/queues/queue-jobs.ts'
 import type { Offset, PartitionIndex } from '../../../model/ids.ts'
 import {

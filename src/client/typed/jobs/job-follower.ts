@@ -18,7 +18,7 @@ import { QUEUE_OPTION } from './job-result-options.ts'
 import { fetchStatuses, type JobStatus } from './job-status.ts'
 
 const POLL_INTERVAL_MS = 1_000
-/** Later jobs are read once some of these have ended. */
+/** The most unfinished jobs that one call polls. It reads later jobs only once some of them have ended. */
 const UNFINISHED_JOBS_MAX = 1_000
 
 /** The options of `topic.followJobs()`. `queue` and `key` are required. */

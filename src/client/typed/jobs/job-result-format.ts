@@ -1,4 +1,5 @@
-// How results and progress are stored: the key of a job, the headers of its records, and what their topic must be (ADR 91).
+// How the results and the progress of jobs are stored (ADR 91). A worker appends them to a separate topic with a key index, under a key
+// that identifies the job. This file defines that key, the headers of the records, and the checks of that topic.
 import { toVltavaError, VltavaError } from '../../../model/errors.ts'
 import type { TopicId } from '../../../model/ids.ts'
 import { hasKeyIndex } from '../../../model/keys.ts'
@@ -11,7 +12,7 @@ import type { AbortOptions } from '../../common/abort.ts'
 import type { Option } from '../../common/options.ts'
 import type { RecordStream, RecordsOptions } from '../common/record-stream.ts'
 
-/** An id is scoped to its key, so this one admits one result for each job. */
+/** The id with which every result is appended. An id is unique within its key, so each job can store only one result. */
 export const RESULT_ID = 'result'
 
 /** Marks the result of a job that has an id. Its value is `until-finished` or `plain`, after the way the job was sent. */
@@ -45,7 +46,10 @@ export interface JobIdentity extends JobAddress {
   readonly timestampMs: number
 }
 
-/** Offsets are used again: the topic id differs after the topic was recreated, and the timestamp after an unclean election. */
+/**
+ * The key of a job's results. The offset alone would not do, because offsets are used again. The topic id tells jobs apart after the topic
+ * was recreated, and the timestamp does so after an unclean election.
+ */
 export function jobKey(queue: string, job: JobIdentity): string {
   return `${queue}/${jobName(job)}/${job.topicId}/${job.timestampMs}`
 }
@@ -69,7 +73,7 @@ export async function describeResultsTopic(
   const configs = new Map(topic.configs.map((config) => [config.name, config.value]))
   if (!hasKeyIndex(configs))
     throw new VltavaError('KEY_INDEX_REQUIRED', `Topic "${name}" has no key index. ${remedy}`)
-  // Results are meant to expire.
+  // Results are meant to expire, so the usual warning about an indexed topic with a retention limit does not apply.
   call.context.warnings.suppress(STATE_CAN_EXPIRE, name)
   return { isCompacted: configs.get('cleanup.policy')?.includes('compact') === true }
 }

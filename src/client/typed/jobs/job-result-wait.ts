@@ -1,5 +1,8 @@
-// `topic.result()`, `topic.resultKey()` and `job.result()`. A wait follows the job's key, and polls the queue to learn
-// that no result will come.
+// Waits for the result of a job: `topic.result()`, `topic.resultKey()` and `job.result()`.
+// A worker stores each result in a results topic, under a key that identifies the job. A wait "follows" that key, which means that it keeps
+// a fetch open for it. A job can also end without a result, so the wait polls the job's queue at the same time.
+// A worker stores the result before it acknowledges the job. If the job has an id, the wait therefore also waits for the job's end, so that
+// the caller can send that id again. An id is "plain" if it was sent without `unique`.
 import { toVltavaError, VltavaError } from '../../../model/errors.ts'
 import { checkGroupId } from '../../../model/group-names.ts'
 import { JOB_HEADER } from '../../../model/keys.ts'
@@ -30,10 +33,16 @@ import {
   untilEnded,
 } from './job-tracker.ts'
 
-/** Each parks a fetch, and a full connection would hold up the client's other requests. Further waits only poll. */
+/**
+ * The most waits that follow their key at once. Each keeps a fetch waiting at the broker, and a connection that is full of those would hold
+ * up the client's other requests. Further waits only poll.
+ */
 const FOLLOWING_WAITS_MAX = REQUESTS_IN_FLIGHT_MAX / 2
 
-/** A plain id is rarely sent again with `unique`, so a worker that died before its acknowledgement must not hold up the result. */
+/**
+ * How long a result waits for the end of a job with a plain id. Such an id is rarely sent again with `unique`, so a worker that died before
+ * its acknowledgement must not hold up the result for longer.
+ */
 const PLAIN_ID_WAIT_MAX_MS = 2_000
 
 interface JobRequest {
@@ -43,7 +52,7 @@ interface JobRequest {
   readonly options: object
 }
 
-/** In an object, because a result can be null. */
+/** A result that was read. It is wrapped in an object, because the result itself can be null. */
 interface Found {
   readonly value: unknown
   readonly idKind: string | undefined
@@ -97,7 +106,10 @@ export async function waitForResult(request: JobRequest): Promise<unknown> {
   return value
 }
 
-/** The call still returns the result, as in 0.5.0, but the caller's next send may be dropped. */
+/**
+ * Warns if ACLs hide whether the job has ended. The call still returns the result, but the caller's next send with that id may be skipped
+ * as a duplicate.
+ */
 function warnIfHidden({ client, topic, queue }: JobWait, outcome: true | VltavaError): void {
   if (outcome === true || !outcome.code.endsWith('_AUTHORIZATION_FAILED')) return
   const detail = `result() cannot wait until the job's id is free, so the next send with that id may be skipped as a duplicate. Add an ACL for describe on group "${queue}" and on the topic. ${outcome.message}`
@@ -105,7 +117,8 @@ function warnIfHidden({ client, topic, queue }: JobWait, outcome: true | VltavaE
 }
 
 /**
- * A worker acknowledges a job just after it has stored the result, so the first polls follow each other closely.
+ * Polls until the job has ended. A worker acknowledges a job just after it has stored the result, so the first polls follow each other
+ * closely.
  * @returns the error if the job's state cannot be read
  */
 function untilIdIsFree(wait: JobWait, job: JobAddress): Promise<true | VltavaError> {
@@ -220,7 +233,7 @@ function createResultReader(
 ): ReadResult {
   const { log } = client.context.environment
   const report = async (value: unknown): Promise<unknown> => await onProgress?.(value)
-  // Workers use no transactions, and that of another writer must not hide a result.
+  // Workers store results without transactions, so an open transaction of another writer must not hide a result.
   const consumer = { isolation: 'read_uncommitted', autoOffsetReset: 'earliest' } as const
   let reportedOffset = -1
   return async ({ follow }) => {
@@ -246,7 +259,10 @@ function followKey(wait: JobWait, read: ReadResult): Promise<Found> {
   })
 }
 
-/** A result is committed before its job ends. So only a read that begins after the end proves that there is none. */
+/**
+ * Waits until the job and its replays have ended, and then returns the result, or throws why there is none. A result is committed before
+ * its job ends, so only a read that begins after the end proves that there is none.
+ */
 async function resultAtEnd(wait: JobWait, job: JobIdentity, read: ReadResult): Promise<Found> {
   const followed = new Set<string>()
   let ending = untilEnded(wait, job)

@@ -1,4 +1,7 @@
-// Reads the status of a job from the leader of its partition, and follows a failed one to its replay or its dead letter.
+// Finds the status of a job, which it asks of the leader of the job's partition.
+// A job that has failed for good becomes a dead letter. Replaying that letter copies it into the queue's retry topic, where the copy, a
+// "replay", runs as a job of its own. So for a failed job, this file also looks for its replays and its dead letter, and reports what
+// became of those.
 import { equalBytes } from '../../../base/bytes.ts'
 import { groupBy } from '../../../base/group-by.ts'
 import type { RequestOf, ResponseOf } from '../../../formats/protocol/api.ts'
@@ -19,7 +22,10 @@ import type { TopicPartition } from '../../common/topic-partition.ts'
 import { findLetter, findReplays } from './job-copies.ts'
 import type { JobClient } from './job-tracker.ts'
 
-/** The search for a dead letter only adds to a status, and a leader's first search reads all pending letters. */
+/**
+ * The time limit of the search for a job's dead letter. It only adds details to a status, and can be slow, because a leader's first search
+ * reads all pending letters.
+ */
 const LETTER_SEARCH_MAX_MS = 5_000
 
 /** What a queue knows about a job. */
@@ -56,7 +62,7 @@ export interface FoundJob {
   readonly status: JobStatus
   /** The partition that has or gets the record in question, which may be a replay. */
   readonly location: TopicPartition & { readonly offset: Offset | null }
-  /** Of a delayed job. */
+  /** Identifies the send of a job that is still a timer; null for any other job. */
   readonly sendId: Uint8Array | null
   readonly hasQueue: boolean
   /** The job's replays that are unfinished or cancelled, apart from the one at `location`. */
@@ -92,11 +98,11 @@ export async function findJob(call: Call, query: JobQuery): Promise<FoundJob> {
     .map(({ address }) => address)
   if (described !== undefined) {
     const replay = await fetchStatus(call, queue, described.address)
-    // It has ended since its state was read, and another replay may not have.
+    // This replay has ended since its state was read. Another one may still be unfinished, so start over.
     if (isUnfinished(described.state) && !isUnfinished(replay.status.state)) return await findJob(call, query)
     const status = { ...replay.status, lastError: replay.status.lastError ?? lastError, receipt }
     if (status.state !== 'cancelled') return { ...replay, status, otherReplays }
-    // The next replay of the dead letters would deliver a job that still has a pending one.
+    // A job that still has a pending dead letter is not cancelled, because the next replay of the dead letters would deliver it.
     const failure = await findFailure(call, query, receipt, call.remainingMs)
     if (failure instanceof VltavaError && failure.retriable) throw failure
     return failure === null || failure instanceof VltavaError
@@ -136,7 +142,10 @@ function findFailure(
   })
 }
 
-/** A cancellation that is only stored is repeated, because the response also waits for the previous leader's lease. */
+/**
+ * Whether to send a cancellation for a job in this state. It is sent even for a job that is stored as cancelled: a previous leader may
+ * still hand out that job until its lease ends, and the response to a cancellation waits for that.
+ */
 export function needsCancellation(state: JobStatusState): boolean {
   return isUnfinished(state) || state === 'cancelled'
 }

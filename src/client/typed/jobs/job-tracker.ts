@@ -1,4 +1,5 @@
-// Follows one job from its timer, through its queue, to its dead letter and its replays.
+// The polling steps with which a wait for a result (job-result-wait.ts) tracks its job: from the timer of a delayed job, through its queue,
+// to its dead letter. If that letter is replayed, the wait goes on with the "replay", which is the job's copy in the retry topic.
 import { toVltavaError, VltavaError } from '../../../model/errors.ts'
 import { type DeadLetterInfo, retryTopicName } from '../../../model/queues/dead-letter-format.ts'
 import type { JobState } from '../../../model/queues/job-states.ts'
@@ -19,7 +20,10 @@ import type { JobIdentity } from './job-result-format.ts'
 import type { DelayedJob } from './job-result-options.ts'
 import { scanTopic } from './job-scan.ts'
 
-/** A result arrives by itself, so these delay only the news that there is none. */
+/**
+ * The pause between polls doubles from this minimum to the maximum below. A result arrives through a fetch of its own, so the pauses delay
+ * only the news that there is none.
+ */
 const POLL_MIN_MS = 100
 const POLL_MAX_MS = 3_000
 const IMMINENT_POLL_MIN_MS = 2
@@ -31,7 +35,7 @@ const ENDED_STATES: ReadonlySet<JobState> = new Set(['finished', 'deleted', 'no-
 /** What a wait for a job needs of its client. */
 export interface JobClient extends DeadLetterHost {
   readonly jobCalls: JobCallLanes
-  /** The waits in progress, and how many of them follow their key. */
+  /** The number of waits in progress, and how many of them keep a fetch open for their result. */
   readonly jobWaits: { count: number; followingCount: number }
   readonly createConsumer: (options: ConsumerOptions) => Consumer
 }
@@ -81,7 +85,10 @@ function pause({ client, call }: JobWait, minMs: number): Promise<void> {
   return call.pause(minMs + client.context.environment.random.below(spreadMs + 1))
 }
 
-/** Adds what the job's key needs. For a delayed job, that waits until it is published. */
+/**
+ * Completes the job's address with the topic id and timestamp, which the key of its result needs. For a delayed job, this waits until the
+ * job is published.
+ */
 export async function identifyJob(wait: JobWait, job: JobAddress | DelayedJob): Promise<JobIdentity> {
   const address = 'offset' in job ? job : await findDelayedJob(wait, job)
   const { topic, partition, offset } = address
@@ -164,7 +171,7 @@ export function findAftermath(
   return poll<Aftermath>(wait, async (call) => {
     const { topics, hidesTopics } = (await fetchQueue(call, group)).response
     const deadLetterTopic = topics.find((one) => one.topic === topic)?.policy.deadLetterTopic ?? null
-    // In this order, a letter that is being replayed is found in at least one of the two places.
+    // Look for the letter first and for replays second. Then a letter that is being replayed is found in at least one of the two places.
     const letter = deadLetterTopic === null ? null : await findLetter(wait, job, deadLetterTopic)
     const mayHaveReplays =
       topics.some((one) => one.topic === retryTopic) || (hidesTopics && deadLetterTopic !== null)

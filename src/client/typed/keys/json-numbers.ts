@@ -1,4 +1,5 @@
-// Carries the numbers that `JSON.parse` rounds through an update. Other languages write 64-bit integers and long decimals.
+// Keeps `topic.update()` from rounding stored JSON numbers. Programs in other languages write 64-bit integers and long decimals, which
+// `JSON.parse` rounds. An update parses the whole value and writes it back, so such numbers are carried through it as text.
 import { isRecord, JsonNumber, ownValue } from '../codecs/value-fingerprint.ts'
 
 const LONG_NUMBER = /[\d.]{16}|\d[eE][+-]?\d{3}/
@@ -35,7 +36,10 @@ function withTexts(parsed: unknown, quoted: unknown): unknown {
   )
 }
 
-/** As `JSON.stringify`, which must have accepted the value. `rounded` is a stored integer of which the text has only the rounded value. */
+/**
+ * Like `JSON.stringify`, but writes each `JsonNumber` with its original digits. `JSON.stringify` must have accepted the value.
+ * @returns the text. `rounded` is set to a stored integer if the text has only its rounded value.
+ */
 export function stringifyExactJson(
   value: unknown,
   { roundedIntegers }: ExactJson,

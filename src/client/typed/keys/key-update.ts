@@ -1,6 +1,7 @@
-// One `topic.update()` call: rounds of get, the caller's function, and a conditional append. All rounds share one id, so at most one
-// of them is stored. The get is a plain one, because the condition catches a stale value. Only a function that stores nothing
-// needs a linearizable one (KEY-23).
+// One `topic.update()` call, which is a compare-and-set loop. Each "round" gets the key's value, calls the caller's function, and appends
+// the result on the condition that the key is unchanged. All rounds share one id, so at most one of them is stored.
+// The get need not be linearizable, because the condition catches a stale value. But if the function throws or returns UNCHANGED, nothing
+// is appended. Only then is the value confirmed by a linearizable get (KEY-23).
 import { deferred } from '../../../base/async/deferred.ts'
 import { isPromiseLike, type MaybeAsync } from '../../../base/async/maybe-async.ts'
 import { toByteString } from '../../../base/byte-string.ts'
@@ -39,7 +40,7 @@ export interface UpdateReceipt<Value> extends AppendReceipt {
 type UpdateResult = UpdateReceipt<unknown> | UnchangedResult<unknown>
 
 const CONFLICT_BACKOFF_MAX_MS = 500
-/** These end a round whatever the key's value is. */
+/** These errors do not depend on the key's value, so there is no need to check whether that value was stale. */
 const INTERRUPTIONS: ReadonlySet<ErrorName> = new Set<ErrorName>(['REQUEST_TIMED_OUT', 'ABORTED', 'CLOSED'])
 
 export class KeyUpdate {
@@ -98,7 +99,10 @@ export class KeyUpdate {
     }
   }
 
-  /** An update follows the earlier writes of its key. Later ones cannot wait for it, because its function may make and await them. */
+  /**
+   * Waits in the topic's WriteLine for the earlier writes of the key. Later writes cannot wait for the update in turn, because its function
+   * may make such writes and await them.
+   */
   #passLine(
     givenKey: unknown,
   ): Promise<{ readonly key: Uint8Array; readonly earlierAppends: Promise<unknown> | null }> {
@@ -195,8 +199,9 @@ export class KeyUpdate {
   }
 
   /**
-   * The function may have declined only because this update is already applied, as when a purchase has used up the balance. The leader
-   * checks the id before the condition, so an item whose condition never holds looks the id up.
+   * Returns the receipt of an earlier append with this update's id, if there is one. The function may have thrown or returned UNCHANGED
+   * only because this update is already applied, as when a purchase has used up the balance. The leader checks the id before the condition,
+   * so an append whose condition never holds serves to look the id up.
    */
   async #findOriginal(key: Uint8Array): Promise<UpdateReceipt<unknown> | null> {
     if (this.#item.isIdGenerated && !this.#hasUnknownRound) return null

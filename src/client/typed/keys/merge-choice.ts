@@ -1,4 +1,10 @@
 // Chooses how much of the untouched stored data an update can keep without changing what readers get (ADR 103).
+// A record stores a schema's "input", and readers and the update's function get its "output". value-merge.ts lists the places of the
+// function's result that are untouched, and where the stored form could be put back: unknown fields, the inputs of transforms, and
+// defaults, which were not stored. But a schema is arbitrary code, so putting one back can change what readers get.
+// This class therefore tries candidates, from the one that keeps the most to the one that keeps nothing. For each it makes a "reading": it
+// encodes the candidate and decodes it as a reader would. The first candidate that reads as the function intended is stored.
+// A place is "guarded" if the schema would transform it a second time, should the function's result be stored there as it is.
 import { VltavaError } from '../../../model/errors.ts'
 import { valueAt } from '../codecs/loss-probe.ts'
 import { JsonNumber } from '../codecs/value-fingerprint.ts'
@@ -65,7 +71,9 @@ export class MergeChoice {
     return { corrupted: guarded.find((one) => !this.#survives(one))?.path ?? [] }
   }
 
-  /** From the most to the least that can be kept. `wanted` is what would be a loss if it is not kept. */
+  /**
+   * Yields the sets of places to put back, from the largest to the smallest. A place in `wanted` that is not in `kept` counts as a loss.
+   */
   async *#candidates(
     all: Untouched[],
     guarded: Untouched[],
@@ -81,7 +89,10 @@ export class MergeChoice {
     yield { kept: [], wanted: all }
   }
 
-  /** Finds the defaults that the schema would misread as inputs. They are guarded like inputs, and other guessed defaults do not count. */
+  /**
+   * Finds the defaults that the schema would change if they were stored as inputs. These are guarded like the inputs of transforms. Any
+   * other default that is only a guess is left out of `all`.
+   */
   async #guard(untouched: Untouched[]): Promise<{ all: Untouched[]; guarded: Untouched[] }> {
     const given = untouched.filter(({ kind }) => kind !== 'default')
     const misread = new Map<Untouched, Untouched>()
@@ -103,7 +114,10 @@ export class MergeChoice {
     return { all, guarded: [...ofKind(given, 'input'), ...misread.values()] }
   }
 
-  /** Nothing for a field that the schema only computes. A time gets its input if there is one, because the clock moves on. */
+  /**
+   * Returns the places of one field that must be guarded: none if the schema only computes the field. For a time, it looks for an input
+   * that reads as that time, because a default from the clock would differ at the next read.
+   */
   async #toGuard(input: unknown, field: Untouched[]): Promise<Untouched[]> {
     const probed = await readProbed(this.#codec, input, pathsOf(field))
     if (!(probed instanceof VltavaError)) return areRead(probed, field) ? field : []
@@ -146,7 +160,10 @@ export class MergeChoice {
     }
   }
 
-  /** A guessed input counts only if readers do not get the returned value without it, and it does not give them another. */
+  /**
+   * Returns the untouched places without the guessed inputs that do not help. A guess helps if readers do not get the returned value
+   * without it, and it does not give them another value.
+   */
   async #withoutNeedlessGuesses(): Promise<Untouched[]> {
     const { untouched } = this.#merge
     const isCertain = ({ kind, isGuess }: Untouched): boolean => kind !== 'input' || !isGuess
@@ -174,7 +191,10 @@ export class MergeChoice {
     return withValues(this.#result, edits)
   }
 
-  /** Where the schema does not read its own output back. Nothing else is transformed twice, even if the schema moves it, as one that sorts does. */
+  /**
+   * Returns the paths at which the schema changes its own output when it gets that as input. Only these can be transformed twice. A value
+   * that the schema merely moves, as by sorting, is not among them.
+   */
   async #changesOfOwnOutput(): Promise<Path[]> {
     const first = await tryReading(this.#codec, this.#stored)
     const second = first instanceof VltavaError ? first : await tryReading(this.#codec, first.output)
@@ -182,8 +202,9 @@ export class MergeChoice {
   }
 
   /**
-   * Leaves out the fields that the schema does read, as in a renaming, because they have reached the function in another form.
-   * @returns null if it cannot tell them apart
+   * Returns the unknown fields that the schema really ignores. A field that it reads, as in a renaming, has reached the function in another
+   * form, and must not be put back.
+   * @returns null if the two kinds cannot be told apart
    */
   async #unreadOf(unknown: readonly Untouched[]): Promise<Untouched[] | null> {
     const stored = this.#stored

@@ -1,4 +1,8 @@
 // Encodes what the function of an `update` returns, together with the stored data that the function did not touch (ADR 103).
+// A record stores a schema's input, but the function gets the schema's output. Storing its result as it is could drop the fields that the
+// schema does not know, store its defaults, and apply its transforms a second time. So this class remembers the stored value as the "base",
+// and has merge-choice.ts put the untouched parts back. Where the outcome may not be what the function meant, it logs a "doubt"
+// (update-warnings.ts), or refuses the update.
 
 import { andThen, type MaybeAsync } from '../../../base/async/maybe-async.ts'
 import { equalBytes } from '../../../base/bytes.ts'
@@ -88,7 +92,8 @@ export class UpdateValue {
       this.#base === null ? this.#codecOf(this.#topic.format) : this.#codec,
       result,
     )
-    // An invalid part may be an untouched output. That cannot be known of an object with private fields or a cycle.
+    // An invalid result can still be saved if the invalid part is an untouched output, whose input the merge puts back. That cannot be
+    // known of an object with private fields or a cycle.
     if (plain instanceof VltavaError && (this.#base === null || !isFullyVisible(result))) throw plain
     if (this.#base === null) return { reading: plain as Reading, doubts: {} }
     const choice = await new MergeChoice(this.#codec, this.#base, result, plain).choose()
@@ -103,7 +108,10 @@ export class UpdateValue {
     return { reading: choice.reading, doubts: { transformed } }
   }
 
-  /** Another codec is a black box. It may also differ for a good reason, such as encryption, so this only warns. */
+  /**
+   * Checks that a codec which is not built in encodes the value to the bytes that it came from. Nothing else is known about such a codec,
+   * and the bytes may differ for a good reason, such as encryption. So a difference only causes a warning.
+   */
   async #checkRoundTrip({ value, headers, raw }: TypedRecord<unknown, unknown>): Promise<void> {
     const { format, client } = this.#topic
     if (!isWarningDue(client.context, format.topic, 'codec')) return
@@ -116,7 +124,10 @@ export class UpdateValue {
     warnOfDoubts(client.context, format.topic, { codec: [] })
   }
 
-  /** MessagePack has distinctions that JavaScript values lack. Another library may also just choose other widths, so this only warns. */
+  /**
+   * Checks that the stored MessagePack is written back unchanged, because it has distinctions that JavaScript values lack. Another library
+   * may also just have chosen other widths for its numbers, so a difference only causes a warning.
+   */
   #checkRepacking({ format }: CodecDefinition, bytes: Uint8Array): void {
     const { context } = this.#topic.client
     const { topic } = this.#topic.format

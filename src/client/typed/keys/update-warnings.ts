@@ -1,4 +1,5 @@
-// The warnings of `update`: what may be different from what its function meant.
+// The warnings of `topic.update()`. An update merges its function's result with the stored data that the function did not touch. A "doubt"
+// is one way in which the merged value may differ from what the function meant.
 import type { ClientContext } from '../../cluster/client-context.ts'
 import { describeIssue } from '../codecs/standard-schema.ts'
 import type { Path } from '../codecs/value-paths.ts'
@@ -7,7 +8,7 @@ const WARNING = 'update-may-change-fields'
 const CHOOSE =
   'Pass replace: true to store exactly what the function returns, or replace: false if this is intended'
 
-/** Each is logged once for a topic, so that a harmless one does not hide another. */
+/** The message of each doubt. Each is logged once for a topic, separately, so that a harmless doubt does not hide another. */
 export const DOUBTS = {
   kept: `the schema does not know this stored field, so it stays although the function returned a new object. ${CHOOSE}`,
   supplied: `the function returned the value that the schema supplies, so it is not stored, and another schema may read another value. ${CHOOSE}`,

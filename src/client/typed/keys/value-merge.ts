@@ -1,5 +1,9 @@
 // Finds out where each part of an update's result came from, and so which stored data the result lacks (ADR 103).
-// It assumes that input and output correspond field by field. A schema need not keep to that, so merge-choice.ts reads each merge back.
+// A record stores a schema's "input". The function of `topic.update()` gets the schema's "output", which lacks unknown fields, and has
+// defaults and transforms applied. `MergeBase` pairs each part of that output with its input before the function runs. `Merge` then
+// compares the function's result with it, and lists the untouched places, where the stored input should be put back.
+// Both assume that input and output correspond field by field. A schema need not keep to that, so merge-choice.ts tests each merge by
+// decoding it.
 import { groupBy } from '../../../base/group-by.ts'
 import {
   fingerprint,
@@ -15,16 +19,18 @@ import type { Path } from '../codecs/value-paths.ts'
 
 /** A part of the schema's output as it was before the function ran, and what is stored in its place. */
 interface Part {
-  /** undefined for a default, a computed field, or a part whose input is unknown. */
+  /** The part's input. It is undefined for a default, a computed field, or a part whose input is unknown. */
   readonly stored: unknown
-  /** Only its identity is still valid. */
+  /** What the function got. The function may have modified it since, so use only its identity, and `fingerprint` for its contents. */
   readonly output: unknown
   readonly fingerprint: string
-  /** The name of its field and the `id` beside it, which a copy of its object has too. */
+  /**
+   * The name of the part's field, with the `id` of the object that has the field. Unlike a path, this is the same in a copy of that object.
+   */
   readonly place: string
-  /** Its input does not correspond to it field by field or index by index, so only the whole input can be put back. */
+  /** Whether the input does not correspond to the output field by field or index by index, so that only the whole input can be put back. */
   readonly isOpaque: boolean
-  /** It is inside an opaque part. */
+  /** Whether this part lies inside an opaque one. */
   readonly isInner: boolean
   readonly fields?: ReadonlyMap<string, Part>
   readonly items?: readonly Part[]
@@ -32,13 +38,22 @@ interface Part {
 
 /** A place that the function has not changed, and where its result differs from what is stored. */
 export interface Untouched {
-  /** A stored field that the function never saw; the input of a transform; or a value that only the schema supplies. */
+  /**
+   * - `unknown`: a stored field that the schema drops, so the function never saw it.
+   * - `input`: a stored value that the schema transforms.
+   * - `default`: a value that is not stored, and that only the schema supplies.
+   */
   readonly kind: 'unknown' | 'input' | 'default'
-  /** In the function's result. */
+  /** The path within the function's result. */
   readonly path: Path
   readonly stored: unknown
   readonly returned: unknown
-  /** An unknown field's object is not the one that the function got, an input is that of a removed object with the same output, or a default is inside an opaque part or that of a removed object. */
+  /**
+   * Whether it is only a guess that the function left this place alone.
+   * - For `unknown`: the object that would get the field is not the same object that the function got.
+   * - For `input`: the input is taken from a removed object that had the same output.
+   * - For `default`: the value is inside an opaque part, or equals the default of a removed object.
+   */
   readonly isGuess: boolean
 }
 
@@ -81,7 +96,10 @@ export class MergeBase {
 /** The comparison of a function's result with what the function got. */
 export class Merge {
   readonly untouched: Untouched[] = []
-  /** Changed values that the schema transforms or reshapes, and copies of its outputs, whose type does not show whether they are an input or an output. */
+  /**
+   * Places where it is unclear whether the function has returned an input or an output of the schema: changed values that the schema
+   * transforms or reshapes, and copies of its outputs.
+   */
   readonly transformed: { readonly path: Path; readonly isCollection: boolean }[] = []
   /** A new object that may be the copy of a removed one, whose unknown fields it lacks. */
   readonly possibleCopy: Path | undefined
@@ -179,7 +197,10 @@ export class Merge {
     return matches
   }
 
-  /** A changed copy of an item is not recognized, but its other fields must not be transformed a second time. */
+  /**
+   * A changed copy of an item looks like one item removed and another added. Its unchanged fields must not be transformed a second time, so
+   * each one that equals the field of a removed item gets that field's input.
+   */
   #guessInputs(removed: readonly Part[]): void {
     if (removed.length === 0) return
     const inputs = new Map<string, unknown>()
@@ -195,7 +216,7 @@ export class Merge {
     }
   }
 
-  /** A copy shares the name of a field with its original, and does not have another `id`. */
+  /** Finds an added object that may be a copy of a removed one: it shares the name of a field with one, and has no different `id`. */
   #findPossibleCopy(removed: readonly Part[]): Path | undefined {
     const names = new Set(removed.flatMap(({ fields }) => [...fields!.keys()]))
     const ids = new Set(removed.map(idOf))

@@ -1,4 +1,7 @@
-// Tries out what readers will get from a value before `update` stores it, and stores the defaults that would differ between readers.
+// Tries out what readers will get from a value before `update` stores it. A record stores a schema's "input", and readers get its "output".
+// A "reading" is one such trial: the input is encoded, and then decoded through the schema.
+// A schema may generate a default anew for each read, such as a random id or the current time. Every reader would then see another value,
+// so this file also adds such defaults to the input.
 import { groupBy } from '../../../base/group-by.ts'
 import { isDate } from '../../../base/type-checks.ts'
 import { VltavaError } from '../../../model/errors.ts'
@@ -7,13 +10,16 @@ import { valueAt } from '../codecs/loss-probe.ts'
 import { fingerprint, isSameValue } from '../codecs/value-fingerprint.ts'
 import { differences, type Path, withValues } from '../codecs/value-paths.ts'
 
-/** Finding out what the schema does with a field costs a validation of the whole value. */
+/** The most fields to probe in one update. Finding out what the schema does with a field costs a validation of the whole value. */
 export const PROBED_FIELDS_MAX = 256
 
-/** In a fingerprint: a Date, a Unix time, or a text with a year. Two reads of a clock can be equal, so they do not reveal it. */
+/**
+ * Recognizes a time in a value's fingerprint: a Date, a Unix time, or a text with a year. Reading twice does not reveal a default from the
+ * clock, because both reads can give the same time.
+ */
 const TIME = /Date\(|(?<![.\d])\d{10}|\b20[2-9]\d\b/
 
-/** A schema that reads a field either refuses this in it or passes it on. */
+/** A value to put into a field as a test. A schema that reads the field either refuses this value or passes it on. */
 const PROBE = [[{}]] as const
 
 /** The inputs from which schemas commonly make a time. */
@@ -31,7 +37,7 @@ export interface Reading {
   readonly output: unknown
   /** Where a later read may give another value. */
   readonly unstable: readonly Path[]
-  /** Those, and the times that the schema supplies. */
+  /** The `unstable` paths, and those at which the schema supplies a time. */
   readonly generated: readonly Path[]
 }
 
@@ -108,7 +114,10 @@ export function readProbed(
   return tryReading(codec, withValues(input, edits))
 }
 
-/** The same field of many items usually has the same schema, so one validation probes them all. */
+/**
+ * Groups items by the last field name in their path. The same field of many array items usually has the same schema, so one validation
+ * probes them all.
+ */
 export function byField<Item>(items: readonly Item[], pathOf: (item: Item) => Path): Item[][] {
   return [...groupBy(items, (item) => pathOf(item).findLast((step) => typeof step === 'string')).values()]
 }

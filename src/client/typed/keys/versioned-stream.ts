@@ -1,4 +1,5 @@
-// Apart from RecordStream, because `vltava/reader` cannot append and need not carry the code for tokens.
+// Adds `versionOf` to the stream of `topic.records()`, so that a record that was read can be the condition of an append. It is not part of
+// RecordStream, because the browser's reader cannot append, and its bundle need not carry the code for versions.
 import { requireObject } from '../../common/options.ts'
 import type { Consumer } from '../../consumer/consumer.ts'
 import type { TypedRecord } from '../codecs/record-decoder.ts'

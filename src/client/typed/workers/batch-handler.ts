@@ -1,4 +1,5 @@
-// Decodes the records of one call of a batch handler. A call ends before an undecodable record, which then fails alone in the next.
+// Makes one call of the handler of `topic.consumeBatches()`: decodes its records, and leaves out the erased ones. If a record cannot be
+// decoded, the batch ends before it. That record then fails alone in the next call, and takes no other record with it.
 import { andThen, type MaybeAsync } from '../../../base/async/maybe-async.ts'
 import type { ConsumerRecord } from '../../common/records.ts'
 import type { WorkerHandlerContext } from '../../groups/run-options.ts'
@@ -56,7 +57,7 @@ class BatchCall {
   constructor(parts: BatchHandlerParts, first: ConsumerRecord, context: WorkerHandlerContext) {
     this.#parts = parts
     this.#context = context
-    // The call that reports a record's refused output has no batch.
+    // There is no batch if the call only reports to `onError` that a broker has refused what an exactlyOnce handler sent.
     this.#stored = context.batch?.beginCall() ?? [first]
     this.#isReplay = first.topic !== parts.options.topic
   }

@@ -1,4 +1,5 @@
-// Names and creates the dead-letter and retry topics of a worker.
+// Names and creates the two topics that a worker needs for failed records. A record that has failed its last attempt goes to the
+// dead-letter topic. When dead letters are replayed, they go to the retry topic, which only this worker's group reads.
 import { toVltavaError, VltavaError } from '../../../model/errors.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES } from '../../../model/limits.ts'
 import { deadLetterTopicName, retryTopicName } from '../../../model/queues/dead-letter-format.ts'

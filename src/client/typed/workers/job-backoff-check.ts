@@ -1,5 +1,5 @@
-// Warns when a queue shortens the backoff that a job has asked for. The leader does that without telling the worker, so the worker
-// looks up the queue's policy, which an operator may have pinned.
+// Warns when a queue shortens the backoff that a job has asked for. The leader does that without telling the worker. The worker cannot tell
+// from its own options either, because an operator may have overridden them, so it looks up the queue's policy.
 import { duration } from '../../../base/number-text.ts'
 import type { QueuePolicy } from '../../../model/queues/queue-policy.ts'
 import { startCall } from '../../admin/admin-call.ts'

@@ -1,5 +1,7 @@
-// Cancels a running replay whose source was erased. The leader of the retry topic does not learn of that erasure, so it cannot notify
-// the worker (ADR 117). The cancelled delivery returns to the queue uncounted, and the check before its next attempt finishes it.
+// Cancels the running handler of a replayed dead letter if the original record, its "source", is erased meanwhile (ADR 117).
+// A replay is a copy in the queue's retry topic. That topic's leader does not learn of the erasure, so it cannot notify the worker, and the
+// worker polls instead. The cancelled job returns to the queue without losing an attempt. The check before its next attempt
+// (replay-check.ts) then finishes it without calling the handler.
 import type { Timer } from '../../../base/clock.ts'
 import { retryDelayMs } from '../../cluster/retry.ts'
 import type { Delivery } from '../../queues/delivery.ts'

@@ -1,4 +1,5 @@
-// Stores what a handler returns before its job is accepted, so that a finished job has its result (ADR 91).
+// Stores the progress that a job's handler reports, and the result that it returns, in the worker's results topic. The result is stored
+// before the job is accepted, so that a finished job always has its result (ADR 91).
 
 import { mayBeUnawaited } from '../../../base/async/maybe-async.ts'
 import { toVltavaError, VltavaError } from '../../../model/errors.ts'
@@ -59,7 +60,10 @@ export class ResultWriter {
     return this.#retries.values().next().value ?? null
   }
 
-  /** Runs before the first job, whose effects a worker that cannot store results would repeat at each restart. */
+  /**
+   * Checks that results can be stored, before the first job runs. Otherwise the worker would run a job, stop at its result, and repeat the
+   * job's effects at each restart.
+   */
   async checkTopic(signal: AbortSignal): Promise<void> {
     const { name } = this.#options.results
     const call = startCall(this.#options.context, { signal }, 'work')
@@ -168,13 +172,13 @@ export class ResultWriter {
   }
 }
 
-/** Lets `result()` return at once for a job that has no id to free. */
+/** The header that says whether and how the job was sent with an id. Without it, `result()` need not wait for the id to become free. */
 function idKindOf({ headers }: ConsumerRecord): Destination['headers'] {
   const has = (name: string): boolean => headers.some(({ key }) => key === name)
   return has(ID_HEADER) ? { [ID_KIND_HEADER]: has(SEND_ID_HEADER) ? 'until-finished' : 'plain' } : {}
 }
 
-/** Another attempt would repeat the job's effects, and most likely return the same. */
+/** The error is permanent, because another attempt would repeat the job's effects, and most likely return the same result. */
 function invalidResultError(topic: string, value: unknown, cause: VltavaError): PermanentError {
   const detail =
     value === null

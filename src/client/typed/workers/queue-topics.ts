@@ -30,13 +30,14 @@ async function warnIfJobsCanExpire(
     const configs = new Map(entries.map(({ name, value }) => [name, value]))
     if (error !== null || waitsForQueues(configs)) continue
     const isCompacted = configs.get('cleanup.policy')?.includes('compact')
-    // No job is at risk, and as a queue the topic would take the default retention, and lose its state.
+    // An indexed topic that keeps its records forever puts no job at risk. Following the advice would give it the default retention, which
+    // would delete the state of its keys.
     if (hasKeyIndex(configs) && expiresRecords === false && !isCompacted) return
     const detail = isCompacted
       ? 'Compaction of this topic deletes unfinished jobs. To keep them, use a topic that was created with { queue: true }.'
       : `The retention of this topic does not wait for unfinished jobs. Create such topics with { queue: true }, or run: ${waitForQueuesCommand(topic)}`
     context.warnings.warn('jobs-can-expire', topic, detail)
-    // The retry topic matters only once its source is safe.
+    // Warn of one topic only: the retry topic matters only once the worker's own topic is safe.
     return
   }
 }

@@ -51,7 +51,7 @@ export type ResultHandler<Value, Key, Result> = (
 ) => Result | PromiseLike<Result> | (null extends Result ? void | PromiseLike<Result | void> : never)
 
 export interface QueueHandlerParts extends Omit<DeliveryParts, 'decoder'> {
-  /** By priority. */
+  /** One decoder for each topic of the worker, the most urgent first. */
   readonly decoders: readonly DeliveryParts['decoder'][]
   readonly options: ResolvedQueueWorkerOptions
   readonly log: Log
@@ -117,7 +117,7 @@ export function toQueueCallbacks(
       onAcknowledged &&
       (({ record: raw, attempt, decoded }, { type, outcome, error }) => {
         const original = originalRecord(raw, routes.get(raw.topic)!.source)
-        // Only an erased replay is accepted without being decoded, and `raw` has its value.
+        // A replay that is accepted without being decoded has been erased. Do not report it, because `raw` would show its erased value.
         if (original !== raw && type === 'accept' && decoded === undefined) return
         const { topic, partition, offset } = original
         try {

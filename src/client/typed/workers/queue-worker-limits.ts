@@ -1,4 +1,5 @@
-// The options of `work()` for order and limits. Unlike the others, they keep their stored value if a worker leaves them out (JOB-20).
+// The options of `work()` that set a queue's order and limits. Unlike the queue's other options, these keep their stored value if a worker
+// leaves them out. So a worker that does not know of a limit cannot remove it by accident (JOB-20).
 import type { Duration } from '../../../base/units.ts'
 import { SHARE_LIMIT_MAX } from '../../../model/limits.ts'
 import type { QueueOptions, QueueRateLimit } from '../../../model/queues/queue-policy.ts'

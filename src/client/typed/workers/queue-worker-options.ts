@@ -186,7 +186,7 @@ type Resolved = ResolvedOptions<typeof QUEUE_WORKER_OPTIONS>
 export interface ResolvedQueueWorkerOptions
   extends Pick<Resolved, 'retryDecodeErrors' | 'onError' | 'onAcknowledged' | 'results' | 'resultsByKey'> {
   readonly group: string
-  /** By priority. */
+  /** The topics of the worker, the most urgent first. */
   readonly sources: readonly QueueSource[]
   readonly consumer: Omit<QueueConsumerOptions, 'prepare' | 'handler' | 'onFailure' | 'onAcknowledged'>
 }

@@ -1,5 +1,6 @@
-// Keeps erased records from a worker's handler: replays, and records that wait in its memory for a retry. It checks before each
-// attempt, because the erasure may come between two.
+// Keeps erased records from a worker's handler. An erasure hides a key's records in their own topic, but a worker can still meet copies of
+// them: replayed dead letters, and records that wait in its memory for a retry. So the worker asks the brokers whether such a record has
+// been erased. It asks before each attempt, because the erasure may come between two attempts.
 import type { MaybeAsync } from '../../../base/async/maybe-async.ts'
 import { toVltavaError, VltavaError } from '../../../model/errors.ts'
 import { hasKeyIndex } from '../../../model/keys.ts'
@@ -23,7 +24,7 @@ export interface ErasureScope {
   readonly sourceTopic: string
 }
 
-/** If this is false, the records need no request. They are all from one topic. */
+/** Whether the brokers must be asked about these records, which are all from one topic. Only a topic with a key index can have erasures. */
 export function mayBeErased(
   { context, sourceTopic }: ErasureScope,
   records: readonly ConsumerRecord[],
@@ -36,7 +37,7 @@ export function mayBeErased(
   if (records.some((record) => parseCopySources(record).some(({ topic }) => mayHaveMarkers(topic))))
     return true
   const { topic } = records[0]!
-  // A replay without a key may have omitted it.
+  // These are replays. Even one without a key may be erased, because its original may have had a key that the copy omits.
   if (topic !== sourceTopic) return mayHaveMarkers(sourceTopic) || mayHaveMarkers(topic)
   return mayHaveMarkers(topic) && records.some(({ key }) => key !== null)
 }
@@ -50,7 +51,7 @@ export function findErasedBeforeAttempt(
   records: readonly ConsumerRecord[],
   attempt: WorkerHandlerContext,
 ): MaybeAsync<ReadonlySet<ConsumerRecord>> {
-  // A final call only reports an error.
+  // A call with `isFinal` only reports an error to `onError`, and never reaches the application's handler.
   if (attempt.isFinal || !mayBeErased(scope, records)) return new Set()
   return findErased(scope.context, records, attempt.signal)
 }

@@ -258,7 +258,7 @@ function resolveExactlyOnce(
     option === true ? {} : option,
     `${call}: exactlyOnce`,
   )
-  // Only the default may grow.
+  // Pass on only a timeout that the caller has set, because the default one grows on a slow cluster.
   const isTimeoutSet = option !== true && option.timeout !== undefined
   return { transactionalId, ...(isTimeoutSet && { timeoutMs: toMs(timeout) }), producer: { compression } }
 }

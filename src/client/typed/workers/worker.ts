@@ -39,7 +39,7 @@ export class Worker {
   readonly #consumer: GroupConsumer
   readonly #abortListeners: SharedAbortListeners
   readonly #topicsCreated: Promise<void>
-  /** The latest one. `ready` reports its failure, while the worker tries again. */
+  /** The latest attempt to create the worker's topics. `ready` reports its failure, while the worker tries again. */
   #creationAttempt: Promise<void> = Promise.resolve()
   /** Like `done`, but for internal use: waiting on `done` itself would mark its rejection as handled. */
   readonly #stopped: Promise<void>
