@@ -26,35 +26,23 @@ import type { Connection } from '../io/net/connection.ts'
 import { type NodeId, partitionKey } from '../model/ids.ts'
 import { isTrustedLetter } from '../security/acl/dead-letter-trust.ts'
 import { type AuthorizingRouter, permissionsHandler } from '../security/acl/native-authorization.ts'
+import type { WholeBroker } from './add-features.ts'
 import type { BrokerServices } from './broker-flows.ts'
-import type { MetadataNotifier } from './cluster/metadata-notifier.ts'
-import type { BrokerCounters } from './common/broker-counters.ts'
-import type { BrokerIdentity } from './common/broker-environment.ts'
-import type { FollowerFetch } from './fetch/follower-fetch.ts'
 import { PointRead } from './fetch/point-read.ts'
 import { handleRepairRead } from './fetch/repair-read.ts'
-import type { ResponseMemoryBudget } from './fetch/response-memory-budget.ts'
 import { checkDeadLetterConfig } from './groups/dead-letter-config.ts'
 import { ClientAddresses } from './requests/client-addresses.ts'
 import { describeCluster } from './requests/describe-cluster.ts'
 import { groupConfigsPage } from './requests/describe-configs.ts'
 import { handleDescribeLogEnds } from './requests/describe-log-ends.ts'
-import type { LagMeter } from './requests/lag-meter.ts'
 import { StaleMetadataGate } from './requests/stale-metadata-gate.ts'
-import type { CompactionPeers } from './upkeep/compaction-peers.ts'
 
 export interface NativeHandlerOptions {
   readonly services: BrokerServices
-  readonly identity: BrokerIdentity
-  readonly counters: BrokerCounters
-  readonly responseBudget: ResponseMemoryBudget
-  readonly lagMeter: LagMeter
-  readonly followerFetch: FollowerFetch
-  readonly compactionPeers: CompactionPeers
-  readonly metadataNotifier: MetadataNotifier
+  readonly broker: WholeBroker
   /** Throws while the broker is starting. */
   readonly requireMetadata: () => void
-  /** null if the broker has lost contact with the controller. */
+  /** The id of the active controller; null if the broker has lost contact with it. */
   readonly controllerId: () => NodeId | null
 }
 
@@ -65,9 +53,9 @@ export function addNativeHandlers(router: AuthorizingRouter, options: NativeHand
 }
 
 function addClusterHandlers(router: AuthorizingRouter, options: NativeHandlerOptions): void {
-  const { services, identity, metadataNotifier } = options
+  const { services, broker } = options
   const addressesFor = (connection: Connection): ClientAddresses =>
-    new ClientAddresses(services.image, identity, connection)
+    new ClientAddresses(services.image, broker.identity, connection)
   const apisWithOwnHandler: readonly AnyApi[] = [
     describeQuorum,
     addVoter,
@@ -96,7 +84,7 @@ function addClusterHandlers(router: AuthorizingRouter, options: NativeHandlerOpt
   const staleMetadataGate = new StaleMetadataGate(services.environment.clock, services.lease)
   router.handle(clusterMetadata, ({ connection, body }) => {
     options.requireMetadata()
-    if (connection.identity === null) metadataNotifier.subscribe(connection)
+    if (connection.identity === null) broker.metadataNotifier.subscribe(connection)
     staleMetadataGate.check(connection, body, services.image)
     const images = { applied: services.image, newest: services.newestImage }
     const metadata = describeCluster(images, body, options.controllerId())
@@ -114,8 +102,8 @@ function addClusterHandlers(router: AuthorizingRouter, options: NativeHandlerOpt
 }
 
 function addRecordHandlers(router: AuthorizingRouter, options: NativeHandlerOptions): void {
-  const { services, counters, responseBudget, lagMeter } = options
-  const { environment, registry } = services
+  const { services } = options
+  const { environment, registry, counters, budget, lagMeter } = options.broker
   router.handle(produce, async ({ body, payload, connection }, permissions) => ({
     body: await services.produce.handle(body, payload, permissions, connection.login.principal),
   }))
@@ -123,12 +111,13 @@ function addRecordHandlers(router: AuthorizingRouter, options: NativeHandlerOpti
   router.handle(fetch, ({ body, connection, response }, permissions) =>
     services.fetch.handle(body, permissions, connection, response),
   )
+  const { filteredReads } = services.fetch
   const pointRead = new PointRead({
     environment,
     registry,
     counters,
-    budget: responseBudget,
-    filteredReads: services.fetch.filteredReads,
+    budget,
+    filteredReads,
   })
   router.handle(read, ({ body, connection, response }) => pointRead.handle(body, connection, response))
   router.handle(measureLag, async ({ body }) => ({ body: { lags: await lagMeter.measure(body) } }))
@@ -140,14 +129,11 @@ function addRecordHandlers(router: AuthorizingRouter, options: NativeHandlerOpti
 }
 
 function addReplicationHandlers(router: AuthorizingRouter, options: NativeHandlerOptions): void {
-  const { followerFetch, responseBudget, compactionPeers } = options
-  const { registry } = options.services
+  const { registry, followerFetch, budget, maintenance } = options.broker
   router.handle(replicaFetch, (call) => followerFetch.handle(call.body, call.connection, call.response))
-  router.handle(replicaRead, (call) => handleRepairRead(call, registry, responseBudget))
+  router.handle(replicaRead, (call) => handleRepairRead(call, registry, budget))
   router.handle(describeLogEnds, ({ body }) => ({ body: handleDescribeLogEnds(registry, body) }))
-  router.handle(compactionProgress, ({ body }) => ({
-    body: compactionPeers.handle(body),
-  }))
+  router.handle(compactionProgress, ({ body }) => ({ body: maintenance.compactionPeers.handle(body) }))
   router.handle(flushNotification, ({ connection, body }) => {
     followerFetch.handleFlushNotification(body, connection.identity!.nodeId)
     return null

@@ -351,7 +351,6 @@ export const COMPOSITION_ROOTS: readonly string[] = [
 
 /** Files that construct and connect the parts of a process. They read best in one piece, so their functions have no length limit. */
 export const WIRING: readonly string[] = [
-  'src/broker/broker-node.ts',
   'src/broker/object-storage/remote-storage.ts',
   'src/controller/controller-node.ts',
   'src/server/node-server.ts',

@@ -38,22 +38,30 @@ const FATAL_ERRORS: Readonly<Partial<Record<ErrorName, string>>> = {
   BROKER_ID_NOT_REGISTERED: UNREGISTERED_REASON,
 }
 
-interface PreviousRun {
+/** What the data directory said at startup about the last run of this broker. */
+export interface PreviousRun {
   readonly directoryId: DirectoryId
   readonly brokerEpoch: BrokerEpoch | null
   readonly cleanShutdown: boolean
+  /** Whether the logs may be older than the controller believes: that run crashed, or it stopped with unconfirmed logs. */
+  readonly mayBeRolledBack: boolean
   readonly appliedMetadata?: MetadataPosition | undefined
 }
 
 /** The state of the logs that heartbeats report. Implemented by PartitionRegistry. */
 interface LogStatusSource {
   readonly appliedOffset: MetadataOffset
+  readonly areStartupLogsOpen: boolean
   /** Missing or corrupt logs; null until the logs of the first image are open. */
   readonly offlineLogs: readonly TopicPartition[] | null
   readonly damagedLogs: readonly TopicPartition[]
   /** Logs whose tail was truncated by recovery; complete once `offlineLogs` is not null. */
   readonly logsTruncatedByRecovery: readonly TruncationReport[]
-  readonly conflicts: { readonly reports: readonly LogConflict[]; controllerComparesLogs: boolean }
+  readonly conflicts: {
+    readonly reports: readonly LogConflict[]
+    readonly hasUnconfirmedLogs: boolean
+    controllerComparesLogs: boolean
+  }
   /** Applies the metadata image that was held back until this broker registered. */
   applyDeferredImage(): void
 }
@@ -65,11 +73,10 @@ export interface BrokerLifecycleOptions {
   readonly controllerChannel: ControllerChannel
   readonly tasks: TaskScope
   readonly previousRun: PreviousRun
-  readonly hasUnconfirmedLogs: () => boolean
   readonly appliedMetadata?: () => MetadataPosition | undefined
   readonly standbyReport?: () => StandbyReport | undefined
   readonly directory: Pick<LogDirectory, 'setBrokerEpoch' | 'readOnlyReason' | 'wantsJournal'>
-  readonly registry: LogStatusSource
+  readonly registry: () => LogStatusSource
   readonly prober: Pick<PeerProber, 'unreachablePeers'>
 }
 
@@ -96,6 +103,12 @@ export class BrokerLifecycle {
 
   get isFenced(): boolean {
     return this.#isFenced
+  }
+
+  /** Whether the controller may elect a replica of this broker as complete, although its log may be an old copy. */
+  get hasUnconfirmedLogs(): boolean {
+    const { areStartupLogsOpen, conflicts } = this.#options.registry()
+    return areStartupLogsOpen ? conflicts.hasUnconfirmedLogs : this.#options.previousRun.mayBeRolledBack
   }
 
   /** Registers the broker, retrying indefinitely, then sends heartbeats until its scope is stopped. */
@@ -159,7 +172,7 @@ export class BrokerLifecycle {
   }
 
   async #register(run: TaskRun): Promise<void> {
-    const { environment, settings, identity, controllerChannel, tasks, previousRun, directory, registry } =
+    const { environment, settings, identity, controllerChannel, tasks, previousRun, directory } =
       this.#options
     while (!tasks.isStopped) {
       try {
@@ -182,7 +195,7 @@ export class BrokerLifecycle {
         await directory.setBrokerEpoch(brokerEpoch)
         this.#brokerEpoch = brokerEpoch
         environment.log.info('broker-registered', { brokerEpoch, cleanShutdown: previousRun.cleanShutdown })
-        registry.applyDeferredImage()
+        this.#options.registry().applyDeferredImage()
         return
       } catch (thrown) {
         run.recordFailure(thrown)
@@ -201,7 +214,8 @@ export class BrokerLifecycle {
   }
 
   async #heartbeat(run: TaskRun): Promise<void> {
-    const { environment, settings, controllerChannel, tasks, directory, registry, prober } = this.#options
+    const { environment, settings, controllerChannel, tasks, directory, prober } = this.#options
+    const registry = this.#options.registry()
     const brokerEpoch = this.#brokerEpoch
     if (brokerEpoch === null) return
     const timeoutMaxMs = this.#wantsShutdown ? SHUTDOWN_HEARTBEAT_TIMEOUT_MS : Number.POSITIVE_INFINITY
@@ -227,7 +241,7 @@ export class BrokerLifecycle {
           listeners: this.#options.identity.listeners ?? null,
           topicDefaults: settings.topicDefaults.length === 0 ? null : settings.topicDefaults,
           internalTopicFactors: internalTopicFactorsOf(settings),
-          uncleanStart: this.#isFenced ? this.#options.hasUnconfirmedLogs() : undefined,
+          uncleanStart: this.#isFenced ? this.hasUnconfirmedLogs : undefined,
           logConflicts: logConflicts.length > 0 ? logConflicts : undefined,
           standby: this.#options.standbyReport?.(),
           applied: this.#options.appliedMetadata?.(),

@@ -75,17 +75,22 @@ function lifecycleAt(
       knownControllers: () => [1, 2, 3].map((nodeId) => ({ nodeId, url: null, isVoter: true })),
     }),
     tasks,
-    hasUnconfirmedLogs: () => false,
-    previousRun: { directoryId: directory(4), brokerEpoch: null, cleanShutdown: true },
+    previousRun: {
+      directoryId: directory(4),
+      brokerEpoch: null,
+      cleanShutdown: true,
+      mayBeRolledBack: false,
+    },
     directory: { setBrokerEpoch: () => Promise.resolve(), readOnlyReason: null, wantsJournal: false },
-    registry: {
+    registry: () => ({
+      areStartupLogsOpen: true,
       appliedOffset: 1,
       offlineLogs: [],
       damagedLogs: [],
-      conflicts: { reports: [], controllerComparesLogs: true },
+      conflicts: { reports: [], hasUnconfirmedLogs: false, controllerComparesLogs: true },
       logsTruncatedByRecovery: [],
       applyDeferredImage: () => {},
-    },
+    }),
     prober: { unreachablePeers: new Set() },
   })
 }
