@@ -1,6 +1,6 @@
-// `vltava partition elect | promote | demote`, and the registration of the other subcommands. An observer is a replica that is never in the
-// ISR, so it delays no write. In this file, a voter is a replica that is not an observer; the term has nothing to do with the controllers'
-// votes.
+// `vltava partition elect | promote | demote`, and the registration of the other subcommands. `demote` turns a synchronous replica into an
+// observer, which is never in the ISR and so delays no write; `promote` does the reverse. The messages call a synchronous replica a
+// "voter", which has nothing to do with the controllers' votes.
 import type { Command } from 'commander'
 import type { LeaderElection } from '../client/admin/admin.ts'
 import { addReassignCommand } from './reassign.ts'

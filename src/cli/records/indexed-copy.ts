@@ -39,7 +39,7 @@ export async function* partitionedByKey(input: Input, onFirstId: () => void): In
 /**
  * Passes the input through, but throws at an erasure's marker if the copy already has records of that key. A finished erasure leaves no
  * record of the key before its marker, so those records were still waiting to be erased in the source. The copy does not repeat the
- * erasure, because whoever may write to the source can forge the header that makes a record such a marker.
+ * erasure, because the marker is recognized by a header, which whoever may write to the source can forge.
  */
 export async function* refusingPendingErasures(
   input: Input,

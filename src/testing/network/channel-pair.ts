@@ -1,3 +1,5 @@
+// One connection of the simulated network. The dialer is the process that connected, and the acceptor is the one that listens. Each has a
+// `SimulatedChannel`, its end of the WebSocket, and two `Pipe`s carry the TCP traffic between them.
 import type { NetworkContext } from './network-context.ts'
 import type { NetworkLinkTable } from './network-link.ts'
 import type { NetworkProcess } from './network-process.ts'

@@ -1,3 +1,5 @@
+// One attempt to open a WebSocket on the simulated network. It models the steps separately, because a fault or a timeout can hit between
+// any two: the TCP handshake, the upgrade request, and its response.
 import type { Timer } from '../../base/clock.ts'
 import type { Channel, ConnectOptions } from '../../io/net/transport.ts'
 import { VltavaError } from '../../model/errors.ts'

@@ -1,3 +1,4 @@
+// The listening ports of the simulated network, by host and port.
 import { formatHostPort, type HostPort } from '../../io/net/server-address.ts'
 import type { Listener, ListenOptions } from '../../io/net/transport.ts'
 import { VltavaError } from '../../model/errors.ts'

@@ -1,5 +1,6 @@
-// Delays the responses and the notifications of one connection independently, so that each can overtake the other. TCP keeps their
-// order, but the processes do not: a response may wait for a write at its sender, and for its promise at its receiver.
+// An optional fault of the simulated network: it delays the responses and the notifications (one-way messages) that arrive on one
+// connection independently, so that each kind can overtake the other. TCP keeps their order, but the processes do not: a response may wait
+// for a write at its sender, and for its promise at its receiver. A lane is the queue of the delayed messages of one kind.
 import type { Timer } from '../../base/clock.ts'
 import { API_BY_KEY } from '../../formats/protocol/wire/api-table.ts'
 import { decodeFrame, isResponseKind } from '../../formats/protocol/wire/frame.ts'
@@ -18,7 +19,7 @@ export interface MessageLanesOptions {
   readonly deliver: (message: Uint8Array) => void
 }
 
-/** The notifications keep their order, and so do all other messages. */
+/** Has one lane for notifications, and one for all other messages. Within a lane, messages keep their order. */
 export class MessageLanes {
   readonly #options: MessageLanesOptions
   readonly #notifications: Lane = { held: [], timer: null }
@@ -42,7 +43,10 @@ export class MessageLanes {
     this.#schedule(lane)
   }
 
-  /** Delivers what is held, because a close overtakes no message that has arrived. */
+  /**
+   * Delivers all delayed messages at once. It is called when the connection closes, because a close must not overtake a message that has
+   * arrived.
+   */
   flush(): void {
     for (const lane of [this.#others, this.#notifications]) {
       lane.timer?.cancel()

@@ -1,3 +1,4 @@
+// What all connections of one simulated network share: the random numbers, the TCP parameters, the counters and the trace.
 import type { Random } from '../../base/random.ts'
 import type { GeneratedCodecs } from '../../formats/protocol/wire/generated-codecs.ts'
 

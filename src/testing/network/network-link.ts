@@ -1,3 +1,5 @@
+// The links of the simulated network. A link is one direction between two hosts, with its latency, bandwidth and faults. All connections
+// between those hosts share it.
 import { assert } from '../../base/assert.ts'
 import type { Random } from '../../base/random.ts'
 

@@ -1,3 +1,5 @@
+// The types between the two layers of a simulated connection. A `Pipe` simulates one direction of TCP, and carries packets to a `PipeEnd`,
+// which is one end of the WebSocket.
 import type { CloseReason } from '../../io/net/transport.ts'
 import type { NetworkProcess } from './network-process.ts'
 

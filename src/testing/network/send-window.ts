@@ -13,8 +13,8 @@ export interface SendWindowOptions {
 }
 
 /**
- * The sender's TCP state for a pipe: unacknowledged bytes, backpressure beyond the socket buffers, and the retransmission
- * timeout. Its timers run on the sender's clock.
+ * The sender's TCP state for one direction of a simulated connection: unacknowledged bytes, backpressure beyond the socket buffers, and the
+ * retransmission timeout. Its timers run on the sender's clock.
  */
 export class SendWindow {
   readonly #options: SendWindowOptions

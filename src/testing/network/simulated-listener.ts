@@ -4,6 +4,7 @@ import type { HttpHandler, Listener, ListenOptions } from '../../io/net/transpor
 import { type NetworkProcess, setProcessTimer } from './network-process.ts'
 import type { SimulatedChannel } from './simulated-channel.ts'
 
+/** A listening port on the simulated network. Closing it closes the channels that it has accepted, and resolves once they are gone. */
 export class SimulatedListener implements Listener {
   readonly process: NetworkProcess
   readonly port: number

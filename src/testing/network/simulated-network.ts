@@ -56,11 +56,11 @@ const RETRANSMIT_TIMEOUT_MS = { minMs: 5_000, maxMs: 60_000 } as const
  */
 export class SimulatedNetwork {
   readonly counts: Readonly<NetworkCounts>
-  /** Makes a tap for each connection that a host accepts from now on. */
+  /** Makes a tap, which observes a connection's messages, for each connection that a host accepts from now on. */
   tapAccepted: ((hostName: string) => ChannelTap) | null = null
   /** Makes a tap for each connection that a host opens from now on. */
   tapDialed: ((hostName: string) => ChannelTap | null) | null = null
-  /** How long a host gets a response or a notification late, on the connections that are opened from now on. */
+  /** If set, a host gets each response and notification this much later, on the connections that are opened from now on. */
   messageDelayMs: ((hostName: string) => number) | null = null
   readonly #context: NetworkContext
   readonly #links: NetworkLinkTable

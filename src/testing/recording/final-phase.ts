@@ -1,4 +1,5 @@
-// The final phase of a test (JEP-2): after all faults are healed, every consumer reads all partitions from the beginning.
+// The final phase of a fault test (JEP-2): after all faults are healed, every consumer reads all partitions from the beginning. Without it,
+// the checker could not tell a lost record from one that nobody has read yet. The history is the record of all client operations.
 import type { Clock } from '../../base/clock.ts'
 import type { TopicPartitionKey } from '../../core/history-checker/history.ts'
 import { LargestOffsets } from '../../core/history-checker/history-offsets.ts'

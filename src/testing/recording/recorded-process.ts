@@ -1,4 +1,5 @@
-// A "process" in Jepsen's sense: a logical client that runs one operation at a time and records it in the history.
+// A "process" in Jepsen's sense: a logical client that runs one operation at a time, and records its start and its outcome in the history.
+// The history is the list of all client operations of a fault test, which is checked for anomalies afterwards.
 import { AssertionError, assert } from '../../base/assert.ts'
 import type { HistoryOperation } from '../../core/history-checker/history.ts'
 import type { Completion, HistoryRecorder } from '../../core/history-checker/history-recorder.ts'

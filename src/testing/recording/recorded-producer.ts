@@ -1,3 +1,5 @@
+// The producer of the fault tests. It records each send in the history, the list of all client operations that the checker later searches
+// for lost, duplicated and reordered records. As in Jepsen, an outcome is `ok`, `fail`, or `info` if it is unknown.
 import type { Client } from '../../client/client.ts'
 import type { Receipt } from '../../client/common/records.ts'
 import type { Producer } from '../../client/producer/producer.ts'

@@ -1,4 +1,6 @@
-// Runs a scenario with one seed: starts the cluster, then the faults and the scenario, and reports the result.
+// Runs one seed of `simulate()`: starts the simulated cluster, then the faults and the scenario, which is the user's test function, and
+// reports the result. While simulated code runs, a guard makes real timers, clocks and random numbers throw, because they would make the
+// run unrepeatable.
 
 import { NondeterministicApiGuard, PoisonError } from '../../io/platform/node/nondeterministic-api-guard.ts'
 import { VltavaError } from '../../model/errors.ts'

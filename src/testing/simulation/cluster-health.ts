@@ -1,3 +1,4 @@
+// Tells whether a simulated cluster is healthy. It inspects the nodes directly, so the check sends no requests.
 import type { ClusterImage } from '../../core/metadata/cluster-image.ts'
 import type { NodeId } from '../../model/ids.ts'
 import type { SimulatedCluster } from './simulated-cluster.ts'

@@ -1,3 +1,4 @@
+// The nodes and clients of a simulation. Each runs the real code on a simulated clock, network and disk.
 import type { Client } from '../../client/client.ts'
 import type { Auth } from '../../client/common/auth.ts'
 import { MemoryBuckets } from '../../io/object-storage/store/memory-bucket.ts'

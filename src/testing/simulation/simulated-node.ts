@@ -77,7 +77,7 @@ export class SimulatedNode {
     return this.#lifecycle.run
   }
 
-  /** For offline commands, which must see whether the node's process runs. */
+  /** The node's fake machine. Commands that work on a stopped node's files need it to see whether the node's process runs. */
   get machine(): MemoryMachine {
     return this.#lifecycle.machine
   }

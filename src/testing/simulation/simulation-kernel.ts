@@ -1,4 +1,6 @@
-// The event loop of a simulation: virtual time that jumps from one event to the next.
+// The event loop of a simulation. Virtual time jumps from one queued event to the next, and the seed orders simultaneous events. Each event
+// runs in a real macrotask of its own, so that the promises it settles run before the next event. A batch of these macrotasks shares one
+// turn of Node's event loop.
 import { assert } from '../../base/assert.ts'
 import type { Random } from '../../base/random.ts'
 import type { SequentialMacrotaskRunner } from '../../io/platform/node/node-fence.ts'

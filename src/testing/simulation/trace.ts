@@ -10,7 +10,10 @@ export interface TraceOptions {
   readonly onLine?: ((line: string) => void) | undefined
 }
 
-/** Records each message, file operation, log line, fault and client operation. Runs of one seed must have one digest (SIM-3). */
+/**
+ * The trace of a simulation has a line for each message, file operation, log line, fault and client operation. Only the last lines are
+ * kept, but all are hashed. Two runs of one seed must give the same digest, which shows that the run is deterministic (SIM-3).
+ */
 export class Trace {
   readonly #options: TraceOptions
   readonly #recentLines: string[] = []

@@ -1,5 +1,6 @@
-// One synchronous look at all brokers, for the work in progress that no single broker or worker can see: failovers, replication,
-// and records on their way to a worker.
+// `advanceTime` and `whenIdle` of a test cluster must know whether the cluster is still busy. A survey inspects all in-process brokers at
+// one instant, for the work that no single broker or worker can see: failovers, replication, and records on their way to a worker. It
+// reports each piece of such work as an `Activity`.
 import type { Activity, Subscription } from '../../base/time-skips.ts'
 import type { BrokerNode } from '../../broker/broker-node.ts'
 import type { LeaderRole } from '../../broker/partition/leader-role.ts'
@@ -17,7 +18,10 @@ export interface LedPartition {
 }
 
 export class ClusterSurvey {
-  /** Leaves out a broker that the others have fenced, which may be cut off for as long as the test likes. */
+  /**
+   * The brokers that are ready and not fenced. A fenced broker is not waited for, because a test may keep it cut off for as long as it
+   * likes.
+   */
   readonly serving = new Map<NodeId, BrokerNode>()
   readonly #running: RunningBrokers
   readonly #image: ClusterImage | undefined
@@ -42,6 +46,7 @@ export class ClusterSurvey {
     }
   }
 
+  /** The brokers' work in progress: applying metadata, electing leaders and replicating. */
   *brokerActivities(): Iterable<Activity> {
     if (this.serving.size === 0) yield { what: 'no broker is ready' }
     for (const [id, broker] of this.serving)
@@ -55,7 +60,10 @@ export class ClusterSurvey {
     }
   }
 
-  /** A replica erases and compacts only below its own high watermark. A leader sends that late, unless the follower asks for it. */
+  /**
+   * Makes lagging followers ask for the leader's high watermark, and reports them as busy. A replica erases and compacts only below its own
+   * high watermark, and a leader sends that late unless the follower asks for it.
+   */
   *requestHighWatermarks(): Iterable<Activity> {
     for (const topic of this.#image?.topics.values() ?? [])
       for (const partition of topic.partitions) {
@@ -72,6 +80,7 @@ export class ClusterSurvey {
       }
   }
 
+  /** The partitions that the subscribed workers have yet to reach or to read. */
   *workerActivities(subscriptions: readonly Subscription[]): Iterable<Activity> {
     for (const { topic, broker, role } of this.ledPartitions()) {
       const { topicId, partition } = role
@@ -96,7 +105,7 @@ export class ClusterSurvey {
     }
   }
 
-  /** An upper bound for the partitions that the queue has loaded: offsets without a record count too. */
+  /** How many jobs wait in the partitions that the queue has loaded. It is an upper bound, because offsets without a record count too. */
   waitingJobCount(queue: string): number {
     let count = 0
     for (const { services, registry } of this.serving.values())

@@ -1,4 +1,7 @@
-// The time that the nodes and clients of one test cluster share, and the clocks through which they see it.
+// The time that the nodes and clients of one test cluster share, and the clocks through which they see it. `advanceTime` moves it with
+// "skips". A skip moves the wall clock, but not the monotonic clock or its timers, so no session or timeout notices it. Code that must
+// notice skips, such as a delay or a backoff, registers a `SkipListener`. The wall clock follows `Date` until a test "takes control" of it,
+// which `advanceTime` does.
 import type { Clock, Timer } from '../../base/clock.ts'
 import type { SkipListener, SkippableClock, TimeSkips } from '../../base/time-skips.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -10,7 +13,7 @@ const DATE_DRIFT_MAX_MS = 5_000
 export interface ClockOwner {
   /** null for a client. */
   readonly nodeId: NodeId | null
-  /** A killed process cannot cancel its listeners. */
+  /** A killed process cannot cancel its listeners, so they are dropped once this returns false. */
   readonly isAlive: () => boolean
 }
 
@@ -74,7 +77,7 @@ export class ClusterTime {
     return found
   }
 
-  /** Adds the skips to the clock of a process. */
+  /** Wraps the clock of a process, so that its wall time includes the skips and its code can listen for them. */
   clockFor(clock: Clock, owner: ClockOwner = { nodeId: null, isAlive: () => true }): SkippableClock {
     return {
       monotonicMs: () => clock.monotonicMs(),

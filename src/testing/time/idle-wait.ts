@@ -1,4 +1,7 @@
-// Waits until the brokers and workers of a cluster have nothing left to do at the current time. One instance serves one call.
+// Waits until the brokers and workers of a test cluster have nothing left to do at the current time. One instance serves one call of
+// `advanceTime` or `whenIdle`. It polls for activities, which are pieces of work in progress. Brokers and clients report their own through
+// listeners, and a `ClusterSurvey` finds those between them. An activity with `progress` depends on the application, such as a running
+// handler, which a test may hold up on purpose.
 import type { Activity, SkipListener } from '../../base/time-skips.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { ClusterSurvey, type RunningBrokers } from './cluster-survey.ts'
@@ -14,20 +17,26 @@ export interface IdleWaitOptions {
   /** Throws if waiting is pointless, as when the cluster has been stopped. */
   readonly brokers: () => RunningBrokers
   readonly timeoutMs: number
-  /** Infinity: a handler that does not finish fails the wait. */
+  /**
+   * How long an activity of the application may make no progress before it is ignored. With Infinity, a stuck handler makes the wait time
+   * out.
+   */
   readonly handlerWaitMs: number
 }
 
 export class IdleWait {
   readonly #options: IdleWaitOptions
-  /** For each activity of the application, how long it has made no progress. A held job thus delays a call only once. */
+  /**
+   * For each activity of the application, how long it has made no progress. This carries over from one `wait` to the next, so a stuck
+   * handler delays a call only once.
+   */
   #stalledMs = new Map<string, number>()
 
   constructor(options: IdleWaitOptions) {
     this.#options = options
   }
 
-  /** Resolves with the listeners of the clients and the serving brokers. */
+  /** Resolves once the cluster is idle, with the listeners of the clients and of the brokers that serve. */
   async wait({ isBeforeCleanup = false } = {}): Promise<readonly SkipListener[]> {
     const { time, brokers, timeoutMs, handlerWaitMs } = this.#options
     const { clock } = time
@@ -48,7 +57,10 @@ export class IdleWait {
     }
   }
 
-  /** Counts poll intervals instead of elapsed time, so that a frozen process does not use up a handler's time. */
+  /**
+   * Drops the activities that have been stalled for `handlerWaitMs`. It counts poll intervals instead of elapsed time, so that a frozen
+   * process does not use up a handler's time.
+   */
   #withoutStalled(activities: readonly Activity[], pollMs: number): readonly Activity[] {
     const before = this.#stalledMs
     const isClusterBusy = activities.some(({ progress }) => progress === undefined)

@@ -1,4 +1,6 @@
-// What the ages of the application's logs mean for an advance: where it must stop for compaction, and when it must be refused.
+// Retention and compaction depend on the age of records, which matters to `advanceTime` of a test cluster in two ways. An advance must stop
+// at each time at which a log becomes compactable. And it must be refused if retention would delete records too early, because their
+// producer stamped them with the system clock, which is behind the cluster's after an earlier advance.
 import { VltavaError } from '../../model/errors.ts'
 import { type Offset, type PartitionKey, partitionKey } from '../../model/ids.ts'
 import type { ClusterSurvey } from './cluster-survey.ts'
@@ -9,7 +11,7 @@ const APPEND_LATENCY_MAX_MS = 1_000
 
 interface LogEnd {
   readonly offset: Offset
-  /** How far the newest timestamp was behind the cluster, if it is from the system clock; otherwise 0. */
+  /** If the log's newest timestamp seems to come from the system clock, how far that clock was behind the cluster's time; otherwise 0. */
   readonly behindMs: number
 }
 

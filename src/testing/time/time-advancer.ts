@@ -1,5 +1,6 @@
-// Implements `advanceTime` and `whenIdle` (ADR 77). Time moves from one due time to the next, and only while the cluster is idle,
-// so that whatever a handler schedules counts from the time at which its record was due.
+// Implements `advanceTime` and `whenIdle` of a test cluster (ADR 77). An advance skips from one due time to the next, such as the end of a
+// delay or a backoff. It skips only while the cluster is idle, so that whatever a handler schedules counts from the time at which its
+// record was due.
 import type { Duration } from '../../base/units.ts'
 import { resolveOptions } from '../../client/common/options.ts'
 import { toMs } from '../../client/common/unit-options.ts'
@@ -17,9 +18,14 @@ import {
   type WhenIdleOptions,
 } from './time-options.ts'
 
-/** Ends an endless chain of retries within seconds, and allows an hourly job for two months. */
+/**
+ * The most due times in one advance. This ends an endless chain of retries within seconds, and still allows an hourly job for two months.
+ */
 const STEPS_MAX = 2_000
-/** Each round enables the next: roll a segment, compact it, ask the other replicas to compact too, and remove tombstones. */
+/**
+ * The brokers' cleanup runs this many times, because each round enables the next: roll a segment, compact it, ask the other replicas to
+ * compact too, and remove tombstones.
+ */
 const CLEANUP_ROUNDS = 4
 
 export type TimeAdvancerOptions = Pick<IdleWaitOptions, 'time' | 'brokers' | 'timeoutMs'>
@@ -53,7 +59,7 @@ export class TimeAdvancer {
     await this.#lastAdvance
     const idle = this.#idleWait('whenIdle', timeout, Number.POSITIVE_INFINITY)
     const timeoutMs = toMs(timeout ?? this.#options.timeoutMs)
-    // The log of a test cluster is silent by default.
+    // Warn on the console, because the log of a test cluster is silent by default.
     for (const queue of await finishShortBacklogs(idle, { ...this.#options, timeoutMs }))
       warnOnConsole(
         `vltava: whenIdle() returns although jobs of queue ${queue} wait for its rate limit, which advanceTime() skips. If you expect that, call advanceTime(0) instead.`,
@@ -81,7 +87,7 @@ export class TimeAdvancer {
     this.#logAges.onAdvanced(this.#survey())
   }
 
-  /** Resolves with the wall time up to which retention and compaction have been applied. */
+  /** Runs retention and compaction now, and resolves with the wall time up to which they have been applied. */
   async #cleanUp(idle: IdleWait): Promise<number> {
     let listeners = await idle.wait({ isBeforeCleanup: true })
     const startMs = this.#options.time.wallMs()
