@@ -1,3 +1,8 @@
+// One connection of the native protocol, between a client and a node or between two nodes. It encodes requests, matches responses to them,
+// and passes incoming requests to the router. The `Channel` below it only carries whole messages.
+// A connection begins with a handshake (handshake.ts), which admits the remote end as a client or as a peer. A peer is another node that
+// has proved the cluster secret. A notification is a request without a response. A push is a further response to a request that has already
+// had its first one.
 import { assert } from '../../base/assert.ts'
 import { type Deferred, deferred } from '../../base/async/deferred.ts'
 import type { Clock } from '../../base/clock.ts'
@@ -211,7 +216,7 @@ export class Connection {
     return this.#channel.bufferedBytes
   }
 
-  /** Lets the channel overwrite the message of this payload. The caller must be its last user. */
+  /** Lets the channel reuse the buffer of the message that this payload came in. The caller must be the last user of that message. */
   recycle(payload: Uint8Array): void {
     this.#channel.recycle?.(payload)
   }

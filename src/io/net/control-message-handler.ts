@@ -1,4 +1,9 @@
-// Control messages: pings, progress reports (bytes received so far), and the chunking of large messages.
+// Control messages let each end of a connection tell a slow network from a dead one. They are frames with a reserved API key, and never
+// reach the router:
+// - A ping is answered by a pong, which confirms that everything before the ping has arrived.
+// - A progress report gives the number of bytes received so far, while a large message is still arriving.
+// - A chunk announcement says that the next message comes in several parts. A browser asks for chunks, because its WebSocket does not show
+//   a partly received message.
 import type { Clock } from '../../base/clock.ts'
 import type { Wire } from '../../base/schema.ts'
 import { decodeWire, encodeBody } from '../../formats/protocol/wire/codec.ts'
@@ -89,7 +94,7 @@ export class ControlMessageHandler implements LivenessSignals {
       this.send(controlFrame(FRAME_KIND.oneWay, 0, encodeBody(chunksFollowSchema, { messageBytes })))
       for (const chunk of splitIntoChunks(parts, messageBytes)) channel.send(chunk)
     } else if (this.monitor.sentBytes > 0 || channel.subprotocol !== EARLY_HELLO_SUBPROTOCOL) {
-      // An early hello is not sent again, but both ends count its bytes.
+      // Skip the first message if it is a hello that went with the upgrade request. Both ends still count its bytes.
       channel.send(parts)
     }
     this.monitor.recordSent(messageBytes)

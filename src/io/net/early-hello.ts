@@ -1,12 +1,12 @@
-// A client's hello travels in its WebSocket upgrade request, which saves each connection a round trip (ADR 106). It is offered as
-// a subprotocol, because that is the only header that a browser can set.
+// The first request of every connection is `hello`. A client puts it into its WebSocket upgrade request, which saves a round trip (ADR
+// 106). This early hello is encoded as the name of a WebSocket subprotocol, because that is the only header that a browser can set.
 import { fromBase64Url, toBase64Url } from '../../base/bytes.ts'
 import { SUBPROTOCOL } from './transport.ts'
 
-/** A node that selects this has taken the hello. Any other gets it as the first message. */
+/** A node selects this subprotocol to say that it has taken the early hello. Otherwise the client sends the hello as its first message. */
 export const EARLY_HELLO_SUBPROTOCOL: string = `${SUBPROTOCOL}.early`
 const HELLO_PREFIX = 'vltava.hello.'
-/** Far below the header limits of proxies. */
+/** A larger hello is not sent early. This size is far below the header limits of proxies. */
 const HELLO_MAX_BYTES = 384
 const BASE64_URL = /^(?:[\w-]{4})*[\w-]{2,4}$/
 

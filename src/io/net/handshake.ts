@@ -59,7 +59,7 @@ export interface AcceptorOptions extends PeerIdentity {
   readonly secret: Uint8Array | null
   /** No other node can have a generated secret, so the error for a peer asks for a configured one. */
   readonly isSecretGenerated?: boolean
-  /** Default: no forced recovery is stated or checked. */
+  /** Keeps nodes from before a forced recovery apart from the recovered cluster. Without it, no recovery is stated or checked. */
   readonly history?: HistoryGate
 }
 
@@ -81,7 +81,8 @@ export function registerHandshake(options: AcceptorOptions): Acceptor {
   const onHello = (call: Call<typeof hello>): HelloResponse => {
     try {
       const response = handleHello({ options, claims, call })
-      // Only `authenticate` refuses a node of another history, which needs this node's proof before it believes the reason.
+      // A node from the other side of a forced recovery is only logged here, and refused in `authenticate`. It needs this node's proof
+      // before it believes the reason.
       const peer = claims.get(call.connection)?.history
       if (peer !== undefined) logFailure(call.connection, peer.nodeId, options.history?.refusalOf(peer))
       return response

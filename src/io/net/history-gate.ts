@@ -1,5 +1,8 @@
-// Keeps the nodes from before a forced recovery apart from those of the recovered cluster, which has the same cluster id. It acts in
-// the handshake, and on both ends, so it also stops a node of an older release, which sends no recovery id.
+// A forced recovery (`vltava cluster recover`) starts a new history of a cluster under the same cluster id. Each node knows the id of the
+// last recovery that it belongs to. This gate keeps the nodes from before a recovery apart from those of the recovered cluster.
+// In the handshake, both nodes state their recovery id. A node that has not joined a cluster yet adopts the later id. A node that dials a
+// node of a later recovery learns that it is superseded, and stops; if the recovered cluster lists it as a standby, it may rejoin. The gate
+// acts on both ends, so it also refuses a node of an older release, which sends no recovery id.
 import { describeCopy } from '../../formats/protocol/describe-copy.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
@@ -84,8 +87,8 @@ export class HistoryGate {
   }
 
   /**
-   * Checks a node that this one has dialed, and that has proved the cluster secret. Only such a node can make this one change its
-   * history or stop. So a recovered copy that dials in from another address disturbs nobody.
+   * Checks a node that this node has dialed, and that has proved the cluster secret. Only a dialed node can make this node change its
+   * history or stop. So a recovered copy of the cluster that dials in from another address disturbs nobody.
    * @throws VltavaError INCONSISTENT_CLUSTER_ID
    */
   async checkDialed(
@@ -105,13 +108,17 @@ export class HistoryGate {
     const by = { nodeId: peer.nodeId, url: peer.url }
     if (relation === 'superseded')
       await onSuperseded({ recoveryId: peer.recoveryId!, by, reason: error.message }, askToRejoin)
-    // The old node can report the recovery only after a proof. A release without describe-copy would not, and might admit this node.
+    // The dialed node is the old one. It can report the recovery only after this node's proof, so send that. Skip a release without
+    // describe-copy, which would not report it, and might admit this node.
     else if (compareHistories(peer, own()) === 'superseded' && connection.supports(describeCopy))
       await askToRejoin().catch(() => null)
     throw error
   }
 
-  /** Call when this node has joined a cluster. A peer that had no history yet must reconnect too, or it might choose another. */
+  /**
+   * Closes the connections to nodes with another recovery id. Call when this node has joined a cluster. A peer that had no history yet must
+   * reconnect too, or it might choose a different history.
+   */
   closeOtherHistories(): void {
     const { clusterId, recoveryId } = this.#options.own()
     for (const [connection, peer] of [...this.#earlyConnections])

@@ -1,4 +1,6 @@
-// The dialing side of the handshake (io/net/handshake.ts has the accepting side and the steps).
+// Opens a connection to a node, and performs the dialing side of the handshake. A client sends `hello`, and then authenticates if it has
+// credentials. A peer (another node) sends `hello` with a claim of its identity, verifies the other node's proof of the cluster secret, and
+// then sends its own proof. handshake.ts has the accepting side.
 import type { Clock } from '../../base/clock.ts'
 import type { Mac } from '../../base/cpu.ts'
 import type { Log } from '../../base/log.ts'
@@ -37,7 +39,7 @@ export interface PeerCredentials extends PeerIdentity {
   readonly mac: Mac
   /** Generates the nonce; cryptographically strong outside of tests. */
   readonly random: Random
-  /** Default: no forced recovery is stated or checked. */
+  /** Keeps nodes from before a forced recovery apart from the recovered cluster. Without it, no recovery is stated or checked. */
   readonly history?: HistoryGate | undefined
 }
 
@@ -83,7 +85,8 @@ export async function openConnection(options: OpenOptions): Promise<OpenedConnec
     subprotocols: asPeer === null ? subprotocolsOffering(encodeClientHello(options)) : undefined,
     ...(signal === undefined ? {} : { signal }),
   })
-  // A peer's handshake takes as many round trips again as connecting did, and no setting raises its timeout.
+  // On a slow link, a peer gets three times as long as connecting took. Its handshake needs as many round trips again, and no setting
+  // raises its timeout.
   const slowLinkMs = asPeer === null ? 0 : 3 * (clock.monotonicMs() - startedAtMs)
   const deadlineMs = startedAtMs + Math.max(timeoutMs, slowLinkMs)
   const connection = new Connection({ channel, router, clock, log, side: 'dialed' })
@@ -108,7 +111,7 @@ function helloRequest(options: OpenOptions, peer: PeerIdentityClaim | null): Req
   return { software, clusterId, peer, logsIn: options.logIn !== undefined, clientId }
 }
 
-/** The message that the connection would send first. */
+/** Encodes a client's hello exactly as the connection would, so that it can go with the WebSocket upgrade request (early-hello.ts). */
 function encodeClientHello(options: OpenOptions): Uint8Array {
   return encodeFrame({
     kind: FRAME_KIND.request,

@@ -1,4 +1,6 @@
-// The further responses to a request that has granted a window (ADR 105).
+// A push is a further response to a request that has already had its first one (ADR 105). The fetch of a consumer or a follower can allow
+// pushes up to a number of bytes, its window. The broker may then send new records as they arrive, without waiting for the next fetch. This
+// file has the type of the function that sends a push, and the queue that receives the pushes of one request.
 import type { PendingResponse } from './pending-response.ts'
 
 /**
@@ -9,7 +11,7 @@ export type SendPush<Message> = (
   build: (response: PendingResponse) => Message | null | Promise<Message | null>,
 ) => Promise<boolean>
 
-/** The receiving end. A push can arrive before the promise of the first response has been handled, so it waits for `listen`. */
+/** The receiving end. A push can arrive before the caller has handled the first response, so pushes are kept until `listen`. */
 export class Pushes<Message> {
   readonly #early: Message[] = []
   #onPush: ((message: Message) => void) | null = null

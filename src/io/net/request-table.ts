@@ -1,4 +1,4 @@
-// Request timeouts exclude transfer time on a slow network:
+// Tracks the requests that a connection has sent, and times them out. The timeouts exclude transfer time on a slow network:
 //
 // 1. The deadline restarts whenever the remote end reports that the request, or the data before it, is still arriving.
 // 2. If response bytes are still arriving at the deadline, this request's response may be queued behind them. A ping is sent as a
@@ -174,7 +174,8 @@ export class RequestTable {
     let earliestMs = Number.POSITIVE_INFINITY
     for (const [id, entry] of this.#entries) {
       const { timeoutMs } = entry.request!
-      // In-process, the other end was paused too. No poll shows since when, so the timeout starts again.
+      // A late timer means that this process was paused. On an in-process channel the other end was paused too, and no poll shows since
+      // when, so the timeout starts again.
       if (lateMs >= FREEZE_THRESHOLD_MS)
         extendDeadlineForProcessPause(entry, this.#transferMonitor === null ? Infinity : lateMs, nowMs)
       const endMs = this.#timeoutAtMs(entry, nowMs, downloadedAtMs)

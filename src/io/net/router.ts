@@ -1,3 +1,5 @@
+// Dispatches the incoming requests of the native protocol to the handler of their API. It checks that the connection may call the API,
+// decodes the request, applies a client's quotas, runs the handler, and sends its response or its error.
 import { AssertionError, assert } from '../../base/assert.ts'
 import type { Log } from '../../base/log.ts'
 import type { AnyApi, RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
@@ -23,7 +25,10 @@ export interface Call<A extends AnyApi> extends ReceivedMessage<RequestOf<A>> {
 }
 
 export interface HandlerResponse<Body> extends OutgoingMessage<Body> {
-  /** Only for a request that has granted a window. Called once the response is sent; the window ends when it resolves. */
+  /**
+   * Sends pushes, which are further responses to the same request. Only for a request that allows them. It is called once the first
+   * response is sent, and the pushes end when it resolves.
+   */
   readonly push?: (send: SendPush<OutgoingMessage<Body>>) => Promise<void>
 }
 

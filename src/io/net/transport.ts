@@ -1,4 +1,6 @@
-// Message channels between processes. test/contracts/transport-contract.ts checks every implementation.
+// The interfaces of the network, for the native protocol. A `Transport` opens channels, a `Listener` accepts them, and a `Channel` carries
+// whole messages. A peer is another node of the cluster. The implementations use WebSocket in Node and in browsers, or stay in memory.
+// test/contracts/transport-contract.ts checks each of them.
 import type { GeneratedCodecs } from '../../formats/protocol/wire/generated-codecs.ts'
 import type { SendQueue } from './pending-response.ts'
 import type { ListenerTls, TlsCredentials, TlsInfo } from './tls.ts'

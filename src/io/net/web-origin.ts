@@ -19,6 +19,7 @@ export function parseOrigin(text: string): string | null {
   return url.origin === OPAQUE_ORIGIN ? `${url.protocol}//${url.host}` : url.origin
 }
 
+/** The web origins under which a browser may load the console from a broker with this URL. */
 export function consoleOriginsOf(brokerUrl: string): readonly string[] {
   if (!URL.canParse(brokerUrl)) return []
   const { protocol, hostname, port } = new URL(brokerUrl)

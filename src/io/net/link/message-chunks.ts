@@ -3,7 +3,10 @@
 import { VltavaError } from '../../../model/errors.ts'
 
 const CHUNK_MIN_BYTES = 16 * 1024
-/** Each chunk costs the receiver an event. This many suffice as signs of life, since message sizes adapt to the network. */
+/**
+ * The most chunks of one message. Each costs the receiver an event, and 32 suffice as signs of life, since message sizes adapt to the
+ * network.
+ */
 const CHUNKS_MAX = 32
 
 export const CHUNKING_THRESHOLD_BYTES = 2 * CHUNK_MIN_BYTES

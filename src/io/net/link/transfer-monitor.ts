@@ -1,5 +1,7 @@
-// Distinguishes a slow connection from a dead one. Kernels and proxies buffer megabytes, so only the receiver knows a transfer's
-// progress. Downloads are observed directly; uploads through responses, pongs and the receiver's count of received bytes.
+// Distinguishes a slow connection from a dead one. Kernels and proxies buffer megabytes, so only the receiver knows a transfer's progress.
+// Downloads are observed directly; uploads through responses, pongs and the receiver's count of received bytes.
+// The monitor also keeps a window for each direction: a limit on the bytes in flight, which follows the measured throughput, so that small
+// requests do not queue for long behind bulk data. Sent bytes are confirmed once the remote end is known to have received them.
 import type { Clock } from '../../../base/clock.ts'
 import { TransferWindow } from './transfer-window.ts'
 

@@ -1,6 +1,8 @@
-// Avoids a copy: Node normally reads into new 64 KiB buffers, which ws then concatenates. Here the kernel writes a large frame
-// directly into its own buffer, and ws still validates it. Node supports this (`onread`) only for outgoing sockets (followers,
-// consumers), and not for TLS over a resettable socket (tls-dialer.ts).
+// Chooses the buffers into which a WebSocket's socket reads, to avoid a copy. Node normally reads into new 64 KiB buffers, which the `ws`
+// library then concatenates. Here the kernel writes the payload of a large frame directly into a buffer of its own, and `ws` still
+// validates the frame. A payload's buffer can be recycled, and then waits as a spare for a later frame.
+// Node supports such reads (`onread`) only for outgoing sockets (followers, consumers), and not for TLS over a resettable socket
+// (tls-dialer.ts).
 
 import type { Socket } from 'node:net'
 import { connectWithDirectReads } from '../../../base/async/direct-reads.ts'

@@ -1,3 +1,5 @@
+// One TCP or TLS connection of the Kafka listener, as a stream of size-prefixed frames. Reading pauses while the stream's owner asks for
+// it, or while the broker's memory for requests is used up.
 import type { Socket } from 'node:net'
 import type { Clock } from '../../../base/clock.ts'
 import { CLOSE_TIMEOUT_MS } from '../../../model/limits.ts'

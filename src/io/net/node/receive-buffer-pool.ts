@@ -1,5 +1,11 @@
-// Batches stay in the tail cache long enough that only a full GC frees their buffers, and V8 starts one for every few dozen
-// megabytes of them. Reusing the buffers avoids those collections (ADR 110).
+// Reuses the buffers in which a node receives large messages (ADR 110). Received batches stay in the logs' cache of recent batches for so
+// long that only a full GC frees their buffers, and V8 starts one for every few dozen megabytes of them. Reuse avoids those collections.
+//
+// A buffer becomes a spare, ready for another message, only after three reports:
+// 1. `handOver`: the code that received the message is done with it, except for a given number of bytes of batches.
+// 2. `onWritten`: logs have written all those bytes.
+// 3. `endLoan`: every loan has ended. A loan is a view from `lend`, which a cache or a response still reads.
+// If a report never comes, the buffer is left to the garbage collector, so error paths need no code.
 
 import type { ReceiveBuffers } from '../../../base/receive-buffers.ts'
 import type { MemoryUse } from '../../../model/memory-budgets.ts'
@@ -13,9 +19,9 @@ const SIZE_CLASSES_PER_DOUBLING = 8
 /** A spare may be this much larger than its message. The budget for requests counts only the message. */
 const OVERSIZE_FACTOR_MAX = 1.25
 
-/** One use of a buffer. */
+/** The reports so far about one buffer, from `take` until it becomes a spare. */
 interface BufferUse {
-  /** null until the message is handed over. */
+  /** The bytes of batches that logs must write before the buffer is free; null until `handOver`. */
   batchesBytes: number | null
   writtenBytes: number
   loanCount: number
@@ -31,7 +37,7 @@ export class ReceiveBufferPool implements ReceiveBuffers {
   readonly #limitBytes: number
   readonly #uses = new WeakMap<ArrayBufferLike, BufferUse>()
   readonly #loans = new WeakSet<Uint8Array>()
-  /** These wait until the code that made the last report, and its promise callbacks, have run. */
+  /** Buffers that become spares at the next `setImmediate`, after the code that made the last report and its promise callbacks. */
   readonly #unused: ArrayBufferLike[] = []
   /** Oldest first. */
   readonly #spares: Spare[] = []
@@ -48,7 +54,7 @@ export class ReceiveBufferPool implements ReceiveBuffers {
     return { usedBytes: this.#spareBytes, limitBytes: this.#limitBytes }
   }
 
-  /** The bytes are those of an earlier message, so the caller must overwrite all of them before it passes them on. */
+  /** A buffer for a message. It may have the bytes of an earlier message, so the caller must overwrite all of it before passing it on. */
   take(sizeBytes: number): Buffer {
     if (sizeBytes < POOLED_MIN_BYTES || sizeBytes > this.#limitBytes) return Buffer.allocUnsafeSlow(sizeBytes)
     const buffer = this.#takeSpare(sizeBytes) ?? Buffer.allocUnsafeSlow(roundUp(sizeBytes)).buffer
@@ -137,7 +143,7 @@ export class ReceiveBufferPool implements ReceiveBuffers {
   #takeSpare(sizeBytes: number): ArrayBufferLike | null {
     for (let index = this.#bestFit(sizeBytes); index >= 0; index = this.#bestFit(sizeBytes)) {
       const buffer = this.#removeSpare(index).buffer.deref()
-      // A view that was kept by mistake becomes empty, and so never shows another message.
+      // Move the memory to a new ArrayBuffer. A view that was kept by mistake becomes empty, and so never shows another message.
       if (buffer !== undefined) return moveMemory(buffer)
     }
     return null

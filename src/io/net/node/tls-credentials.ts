@@ -104,7 +104,10 @@ export function certificateInfo(cert: string): CertificateInfo {
   return { serialNumber, validFrom, validTo, allowsClientAuth }
 }
 
-/** The CAs above the first certificate of `cert`. A bundle may hold a renewed CA beside the old one, so the one that ends last counts. */
+/**
+ * The validity periods of the CAs above the first certificate of `cert`. A bundle may hold a renewed CA beside the old one; the CA that
+ * expires last counts.
+ */
 export function issuerValidities({
   cert = '',
   ca = '',

@@ -1,3 +1,5 @@
+// Turns OpenSSL's error codes into messages that say what is wrong with a certificate or a TLS handshake, and how to fix it.
+
 const UNKNOWN_CA = /^(UNABLE_TO_(GET_ISSUER_CERT|VERIFY_LEAF)|SELF_SIGNED_CERT_IN|CERT_SIGNATURE_FAILURE)/
 
 export const NO_CLIENT_CERTIFICATE =

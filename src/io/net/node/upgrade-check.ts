@@ -1,3 +1,4 @@
+// Checks the HTTP request with which a client opens a WebSocket: its path, its subprotocol, and for a browser the page's origin.
 import type { IncomingMessage } from 'node:http'
 import { isIP } from 'node:net'
 import { TLSSocket } from 'node:tls'

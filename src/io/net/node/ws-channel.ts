@@ -1,3 +1,6 @@
+// A `Channel` over an open WebSocket in Node, for clients and nodes. The `ws` library handles control frames, fragments and closing. For
+// speed, messages are written past it (ws-frame-writer.ts), and most small ones are read past it (ws-frame-reader.ts). The channel adds
+// keepalives, a limit on the message size, and pauses while a quota applies or the node's memory for requests is used up.
 import type { Socket } from 'node:net'
 import type { WebSocket } from 'ws'
 import { assert } from '../../../base/assert.ts'

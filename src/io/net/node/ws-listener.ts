@@ -1,3 +1,5 @@
+// A node's port for the native protocol. It is an HTTP server, optionally with TLS, that upgrades requests to WebSockets and hands them on
+// as channels. Plain HTTP requests, such as health checks, go to the listener's `httpHandler`.
 import { createServer, type IncomingMessage, type Server, STATUS_CODES } from 'node:http'
 import type { Socket } from 'node:net'
 import { networkInterfaces } from 'node:os'

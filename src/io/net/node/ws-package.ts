@@ -1,4 +1,5 @@
-// The library's chunks get scripts/bundle-shims/ws-package.cjs in place of this module, which loads ws only when it is called.
+// The only import of the `ws` package. The build of the library replaces this module by scripts/bundle-shims/ws-package.cjs, which loads
+// `ws` only when `requireWs` is called.
 import * as ws from 'ws'
 
 export function requireWs(): typeof ws {

@@ -1,5 +1,7 @@
-// Collects the payload of a large WebSocket frame in a pooled buffer, for sockets that cannot read into one (frame-reads.ts). ws
-// gets the same bytes in the same order and validates them, but has nothing left to concatenate.
+// A large WebSocket frame arrives in many socket reads, which the `ws` library would concatenate into a new buffer. This file sits between
+// the socket and `ws`, and copies the frame's payload into a buffer of the node's pool instead, which can be reused. `ws` gets the same
+// bytes in the same order and validates them, but gets the payload in one piece.
+// It serves the sockets that cannot read directly into a pooled buffer: accepted ones, and those with TLS (see frame-reads.ts).
 import type { Readable } from 'node:stream'
 import { freeSocketRead } from './array-buffers.ts'
 import { FrameHeaderParser, HEADER_MAX_BYTES } from './frame-header-parser.ts'
@@ -13,7 +15,7 @@ export interface PayloadAssemblerOptions {
   readonly onRead: (read: Buffer) => void
 }
 
-/** Wraps `emit`, which comes after the socket's flow control, so pausing works as usual. */
+/** Intercepts the socket's 'data' events by wrapping `emit`. That comes after the socket's flow control, so pausing works as usual. */
 export function assemblePayloads(socket: Readable, options: PayloadAssemblerOptions): void {
   const emit: (event: string | symbol, ...args: unknown[]) => boolean = socket.emit.bind(socket)
   const assembler = new PayloadAssembler(options, (bytes) => emit('data', bytes))
@@ -35,10 +37,13 @@ class PayloadAssembler {
   readonly #options: PayloadAssemblerOptions
   readonly #forward: (bytes: Buffer) => void
   readonly #headers = new FrameHeaderParser()
-  /** At first a view of the frame's first read. Its buffer is taken on the second, once the request memory limit allows it. */
+  /**
+   * The payload collected so far. At first it is a view of the frame's first read. The pooled buffer is taken only at the second read,
+   * which happens once the limit on request memory allows it.
+   */
   #payload: Buffer | null = null
   #filledBytes = 0
-  /** That first read, if ws has no view of it. */
+  /** The frame's first read, if `ws` has no view of it, so that it can be freed once it is copied. */
   #firstRead: Buffer | null = null
 
   constructor(options: PayloadAssemblerOptions, forward: (bytes: Buffer) => void) {

@@ -1,4 +1,5 @@
-// Node sockets: WebSocket for the native protocol (ws-*.ts), Kafka framing (frame-*.ts), and TLS for both.
+// Opens WebSocket channels from Node, with or without TLS. In this folder, ws-*.ts carry the native protocol over WebSocket,
+// frame-listener.ts, frame-socket.ts and frame-splitter.ts carry Kafka's size-prefixed frames, and tls-*.ts serve both.
 
 import type { IncomingMessage } from 'node:http'
 import type { Socket } from 'node:net'
@@ -71,7 +72,7 @@ export class WsTransport implements Transport {
         if (typeof reason === 'string')
           failTls(reason.slice(0, TLS_ERROR_MAX_CHARACTERS).replace(/[^ -~]/g, '?'))
         else if (isRedirectToSlash(url, response)) {
-          // nginx responds so to /broker-1 if its location is /broker-1/. Once resolved, `fail` only cleans up.
+          // nginx redirects /broker-1 to /broker-1/ if that is its location, so connect there. After `resolve`, `fail` only cleans up.
           const remainingMs = Math.max(1, Math.ceil(deadlineMs - this.#clock.monotonicMs()))
           resolve(this.connect(`${url}/`, { ...options, timeoutMs: remainingMs }))
           fail('redirected.')

@@ -1,13 +1,15 @@
-// Cloudflare Workers tie sockets and timers to the request that created them. Another request cannot use the sockets, and would wait
-// forever for the timers, so a client refuses its calls before it changes any state.
+// In Cloudflare Workers, sockets and timers belong to the incoming request that created them. If an application keeps a client in a global
+// variable, a later request cannot use the client's sockets, and would wait forever for its timers. The check in this file detects a call
+// from such a later request, so that the client can refuse it with CROSS_REQUEST_IO before it changes any state.
 import { VltavaError } from '../../../model/errors.ts'
 
-// A global of Workers alone.
+// Only Cloudflare Workers have this global.
 declare const WebSocketPair: (new () => readonly [{ readonly readyState: number }]) | undefined
 
 /**
- * Returns undefined outside Workers. The check belongs to the first request that calls it, and returns an error to any other.
- * It asks the runtime, which treats all requests of a Durable Object as one.
+ * Creates the check for one client; undefined outside Workers. The first call of the check creates a WebSocket as a probe, which belongs to
+ * the calling request. The runtime throws if another request touches the probe, and the check then returns an error. It treats all requests
+ * of a Durable Object as one, so they all pass.
  */
 export function createRequestCheck(): (() => VltavaError | null) | undefined {
   if (typeof WebSocketPair === 'undefined') return undefined
@@ -17,7 +19,7 @@ export function createRequestCheck(): (() => VltavaError | null) | undefined {
       probe ??= new WebSocketPair()[0]
       void probe.readyState
     } catch {
-      // Without a probe, the caller is the top level of a module, which belongs to no request.
+      // If even the probe could not be created, the caller is the top level of a module, which belongs to no request.
       if (probe !== undefined) return new VltavaError('CROSS_REQUEST_IO')
     }
     return null
