@@ -33,7 +33,7 @@ interface Replication {
   readonly followerThrottle: ReassignmentThrottle
   readonly followerLiveness: FollowerLivenessTracker
   readonly lagCheck: LagCheck
-  /** The ISR proposer sleeps on this, so that a stop can end its wait. */
+  /** The ISR proposer waits on this before a retry, so that a stop can end the wait. */
   readonly isrSleeper: InterruptibleSleep
 }
 

@@ -1,4 +1,5 @@
-// Registers the broker's handler for each API of the native protocol that belongs to no feature.
+// Connects the APIs of Vltava's own protocol to the broker's request handlers: metadata, records and replication. A feature
+// registers the handlers of its APIs itself.
 
 import type { AnyApi } from '../formats/protocol/api.ts'
 import { clusterMetadata } from '../formats/protocol/cluster-metadata.ts'

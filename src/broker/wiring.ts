@@ -58,7 +58,7 @@ export interface BrokerNodeOptions {
 export interface BrokerEvents {
   /** The controller has sent newer metadata, which the partitions have yet to apply. */
   onImageFetched(change: ImageChange): void
-  /** The partitions have applied the metadata image `after`, and clients see it from now on. */
+  /** Clients see the metadata image `after` from now on. */
   onImagePublished(before: ClusterImage, after: ClusterImage): void
   /** A replica has taken or left a role between two images. */
   onRolesChanged(): void
@@ -70,19 +70,31 @@ export interface BrokerEvents {
 
 /** Each member is called by a component that must be built before it. Add one only if no order of construction avoids that. */
 export interface LateParts {
-  /** It fetches through the controller channel and renews the lease. The channel and the peers take addresses from its image. */
+  /**
+   * The controller channel and the peers take addresses from this follower's image. The follower needs that channel, and it
+   * renews the lease, which needs the peers.
+   */
   readonly metadataFollower: Pick<MetadataFollower, 'image'>
-  /** Its heartbeats report what the peer prober has found, and the prober requests a heartbeat when that changes. */
+  /** The peer prober requests a heartbeat when its findings change, and the lifecycle needs the prober to report them. */
   readonly lifecycle: Pick<BrokerLifecycle, 'heartbeatNow'>
-  /** Its partitions need the lease, the fetchers and the broker epoch. The providers of those read the partitions in turn. */
+  /**
+   * The lease, the heartbeats, the prober, the throttles, the lag check and the reads from the object store all look at the
+   * registry. Its partitions need those components in turn.
+   */
   readonly registry: PartitionRegistry
-  /** Queues need the clock check of the log maintenance, whose retention asks the queues which records they still need. */
+  /** Retention asks the queues which records they still need. The queues need the clock check, which is built with retention. */
   readonly queueRetention: QueueRetention
-  /** Timers are published in transactions, and the transactions report each appended marker back to the timers. */
+  /** The transactions feature reports each appended marker to the timers, which publish their records in transactions. */
   readonly timers: Pick<TimerCoordinator, 'onMarker'>
-  /** It needs the partitions. Heartbeats carry its report, and the followers' throttle asks it whether this is a first copy. */
+  /**
+   * Heartbeats carry a standby's report, and the followers' throttle asks whether a standby is still making its first copy. The
+   * standby feature needs the partitions.
+   */
   readonly standby: Pick<StandbyFeature, 'keeper'>
-  /** It needs the partitions and the queues. Reads report damaged objects to it, and retention passes it the tiered partitions. */
+  /**
+   * Reads report damaged objects to the remote storage, and retention passes it the tiered partitions. The remote storage needs
+   * the partitions and the queues.
+   */
   readonly remote: RemoteStorage
   /** Components of all three steps raise these events, and the handlers call components of all three. */
   readonly events: BrokerEvents

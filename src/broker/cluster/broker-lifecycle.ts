@@ -1,3 +1,9 @@
+// Keeps a broker a member of its cluster. The broker registers with the active controller, which gives this run a broker epoch.
+// Heartbeats then keep its session alive, and report the state of its logs, its disk and its links to other brokers.
+//
+// A broker starts fenced, which means that it may lead no partition. Its heartbeats ask to be unfenced once its logs are open.
+// Before a stop, they ask the controller to move its leaderships away.
+
 import type { TaskRun } from '../../base/async/task-monitor.ts'
 import type { TaskScope } from '../../base/async/task-scope.ts'
 import { messageWithCauses } from '../../base/error-causes.ts'
@@ -22,8 +28,8 @@ import type { PeerProber } from './peer-prober.ts'
 const REGISTER_RETRY_BACKOFF_MS = 200
 const SHUTDOWN_POLL_MS = 20
 /**
- * How long a stopping broker waits for a controller majority, without which no leadership can move. Long enough for an election
- * or a one-second stall; Docker kills after 10 s.
+ * How long a stopping broker waits for a controller majority, without which no leadership can move. The wait is long enough for an
+ * election or a one-second stall, and well below the 10 s after which Docker kills a process.
  */
 const QUORUM_WAIT_MAX_MS = 2_000
 /** The heartbeat timeout during shutdown. It leaves time to query the other controllers afterwards. */
@@ -43,7 +49,10 @@ export interface PreviousRun {
   readonly directoryId: DirectoryId
   readonly brokerEpoch: BrokerEpoch | null
   readonly cleanShutdown: boolean
-  /** Whether the logs may be older than the controller believes: that run crashed, or it stopped with unconfirmed logs. */
+  /**
+   * Whether the logs may be older than the controller believes. That is so if the last run did not stop cleanly, or if it stopped
+   * while `hasUnconfirmedLogs` was true.
+   */
   readonly mayBeRolledBack: boolean
   readonly appliedMetadata?: MetadataPosition | undefined
 }
@@ -80,7 +89,6 @@ export interface BrokerLifecycleOptions {
   readonly prober: Pick<PeerProber, 'unreachablePeers'>
 }
 
-/** Registers the broker, keeps its session alive with heartbeats, and requests unfencing or controlled shutdown. */
 export class BrokerLifecycle {
   readonly #options: BrokerLifecycleOptions
   #brokerEpoch: BrokerEpoch | null = null
@@ -89,7 +97,7 @@ export class BrokerLifecycle {
   /** Whether the last heartbeat response said that this broker no longer leads any partition. */
   #mayShutDown = false
   #isHeartbeatDue = false
-  /** From the last heartbeat response, if this broker is a standby. */
+  /** The controller's clock in the last heartbeat response. Only a standby gets it, and uses it to date its reports. */
   #controllerTime: ControllerTime | undefined
   #lastHeartbeatResponseAtMs = Number.NEGATIVE_INFINITY
 
@@ -257,7 +265,8 @@ export class BrokerLifecycle {
       if (response.fenced !== this.#isFenced)
         environment.log.info(response.fenced ? 'broker-fenced' : 'broker-unfenced', { brokerEpoch })
       this.#lastHeartbeatResponseAtMs = environment.clock.monotonicMs()
-      // A controller ignores the point in a standby's first report, which it cannot date.
+      // A standby reports its point, the latest consistent state that its disk has. A controller ignores that report unless it is
+      // dated by the controller's own clock. So the standby reports again as soon as it has a new controller's time.
       if (response.controllerTime?.term !== this.#controllerTime?.term) this.#isHeartbeatDue = true
       this.#controllerTime = response.controllerTime
       this.#isFenced = response.fenced

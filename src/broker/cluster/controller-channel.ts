@@ -1,3 +1,7 @@
+// Sends a broker's requests to the active controller, which can change at any time. *Discovery* asks all known controllers which
+// one is active, and runs again when a request shows that the current one is gone. A *route* is the connection that results. It
+// is direct, or another voter relays it if the direct link is silent (controller-relay.ts).
+
 import { AdaptiveTimeout } from '../../base/async/adaptive-timeout.ts'
 import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
 import { settledWithin } from '../../base/async/settled-within.ts'
@@ -46,7 +50,7 @@ export interface ControllerChannelOptions {
 interface ControllerRequestOptions {
   readonly timeoutMs: number
   readonly limitMs?: number
-  /** For a change that this broker repeats until it has a response: the wait for that grows while commits are slow. */
+  /** Set this for a change that the broker repeats until it gets a response. The timeout then grows while commits are slow. */
   readonly isAdaptive?: boolean
 }
 
@@ -75,7 +79,6 @@ export function knownControllers(
   ]
 }
 
-/** Sends requests to the active controller, directly or through another voter, and finds the new one when it changes. */
 export class ControllerChannel {
   readonly roundTripTimeoutMs: number
   readonly #environment: BrokerEnvironment
@@ -188,7 +191,10 @@ export class ControllerChannel {
     for (const abort of [...this.#routeByAbortCallback.keys()]) abort('The broker is stopping')
   }
 
-  /** Rejects with CONNECTION_LOST on `close` or a switch to a relay or another controller, so that a long wait does not hang. */
+  /**
+   * Rejects with CONNECTION_LOST when the channel closes or switches to a relay, so that a long wait does not hang. With
+   * `endsWithController`, it also rejects when another controller becomes active.
+   */
   #rejectOnCloseOrReroute<T>(
     promise: Promise<T>,
     route: ControllerRoute,

@@ -1,4 +1,6 @@
-// A coordinator keeps its state in a compacted internal topic. The leader of a partition coordinates the keys that hash to it.
+// Finds the broker that coordinates a group or a transaction, and describes the internal topics of groups, transactions and
+// timers. A coordinator keeps its state in such a compacted topic. The leader of a partition coordinates the keys that hash to
+// it.
 
 import type { ClusterImage, TopicImage } from '../../core/metadata/cluster-image.ts'
 import { createOffsetsTopic } from '../../formats/protocol/groups/group-admin.ts'
@@ -18,7 +20,7 @@ export interface CoordinatorTopic {
   /** Returns the key, or throws if it is invalid. */
   readonly checkKey: (key: string) => string
   readonly keyNotFoundCode: ErrorName
-  /** This and the following fields are for messages. */
+  /** This field and the following ones supply the wording of error messages. */
   readonly contents: 'groups' | 'transactions' | 'timers'
   readonly keyNoun: string
   readonly settingsPrefix: string

@@ -1,5 +1,9 @@
-// Feeds the leader lease (core/replication/leader-lease.ts): from the metadata fetches, and without a controller from the other
-// brokers. They are polled with cluster-metadata, which every release serves from memory.
+// A broker that is cut off from the controller may miss an election, and would go on serving clients from an outdated replica.
+// The *lease* limits that time (core/replication/leader-lease.ts has the rules). This file gathers the evidence for it.
+//
+// Each metadata fetch from the active controller renews the lease of all partitions. Without a controller, the broker polls the
+// other brokers for elections that it has missed. It uses the API cluster-metadata, which every release serves from memory.
+
 import type { TaskScope } from '../../base/async/task-scope.ts'
 import type { Clock } from '../../base/clock.ts'
 import { type ClusterImage, EMPTY_IMAGE } from '../../core/metadata/cluster-image.ts'
@@ -16,12 +20,12 @@ export interface LeaseKeeperOptions {
   readonly tasks: TaskScope
   readonly peers: Pick<Peers, 'toBroker'>
   readonly durationMs: number
-  /** Of a partition that this broker leads: the controller may have committed a proposed member. */
+  /** The ISR of a partition that this broker leads, with the proposed members, which the controller may have committed already. */
   readonly maximalIsrOf: (partition: TopicPartition) => readonly NodeId[] | undefined
 }
 
 interface ReportedLeadership extends Leadership {
-  /** The ISR and the ELR, which may have grown since this broker's image. */
+  /** The ISR and the eligible leader replicas (ELR), which may have grown since this broker's image. */
   readonly electable: readonly NodeId[]
 }
 
@@ -37,7 +41,7 @@ export class LeaseKeeper {
   #image = EMPTY_IMAGE
   #needsLease = false
   #unappliedRenewal: { readonly offset: MetadataOffset; readonly requestedAtMs: number } | null = null
-  /** The newest that a peer has reported, while it is ahead of `#image`. */
+  /** The newest metadata that a peer has reported; null unless it is ahead of `#image`. */
   #peerMetadata: PeerMetadata | null = null
 
   constructor(options: LeaseKeeperOptions) {
@@ -49,24 +53,24 @@ export class LeaseKeeper {
     return !this.#needsLease || this.#lease.coversAllPartitions(this.#options.clock.monotonicMs())
   }
 
-  /** Whether the partition may have a leader that this broker has not heard of. It need not be hosted here. */
+  /** Whether the partition may have a leader that this broker has not heard of. The partition need not be hosted here. */
   hasExpired(target: TopicPartition): boolean {
     return !this.coversAllPartitions && this.possibleLeaders(target).length > 0
   }
 
-  /** The reason for `hasExpired`. */
+  /** The other brokers that may lead the partition by now. The lease has expired if there are any. */
   possibleLeaders(target: TopicPartition): readonly NodeId[] {
     const partition = this.#describe(target)
     return partition === null ? [] : this.#lease.possibleLeaders(partition, this.#options.clock.monotonicMs())
   }
 
-  /** The broker to name as the leader to a client that must be led away from here; null while the lease holds. */
+  /** The broker to which clients are sent once the partition's lease has expired; null while the lease holds. */
   redirectFor(target: TopicPartition): NodeId | null {
     if (!this.hasExpired(target)) return null
     return this.#lease.probableLeader(this.#describe(target)!, this.#options.clock.monotonicMs())
   }
 
-  /** The renewal waits until the partitions have applied the offset, which may end their leaderships. */
+  /** Renews the lease, but only once the partitions have applied the offset, because that metadata may end their leaderships. */
   onMetadataFetched(offset: MetadataOffset, requestedAtMs: number): void {
     this.#unappliedRenewal = { offset, requestedAtMs }
     this.#renewIfApplied()
@@ -74,14 +78,14 @@ export class LeaseKeeper {
 
   onImagePublished(image: ClusterImage): void {
     this.#image = image
-    // With one or two voters, no election is committed without each of them.
+    // One of at most two voters needs no lease, because no election can be committed without it.
     const { voters } = image
     this.#needsLease = voters.length > 2 || !voters.some(({ nodeId }) => nodeId === this.#options.nodeId)
     if (this.#knownOffset === image.metadataOffset) this.#peerMetadata = null
     this.#renewIfApplied()
   }
 
-  /** Call several times per lease. Sends nothing while the controller responds. */
+  /** Call this several times within the lease's duration. It sends nothing while the controller responds. */
   tick(): void {
     const { nodeId, clock, tasks } = this.#options
     if (!this.#needsLease || !this.#lease.needsConfirmations(clock.monotonicMs())) return
@@ -116,7 +120,10 @@ export class LeaseKeeper {
     }
   }
 
-  /** A newer offset alone proves no election: the controllers may have failed while they spread an unrelated change. */
+  /**
+   * Reads which leaders a peer knows. The peer's newer offset alone proves no election, because the controllers may have failed
+   * while they spread an unrelated change.
+   */
   async #readLeaderships(peerId: NodeId): Promise<void> {
     const { peers, durationMs: timeoutMs } = this.#options
     const { body } = await peers.toBroker(peerId, clusterMetadata, { topics: null }, { timeoutMs })

@@ -1,3 +1,9 @@
+// Keeps this broker's *image*, the cluster's metadata in memory, up to date. It fetches the committed entries of the metadata log
+// from the active controller and applies them, or downloads a snapshot if the controller no longer has those entries.
+//
+// Each fetch names the latest metadata that this broker has seen, also before a restart. A controller whose log lacks that
+// metadata refuses the fetch, which is called a *conflict* here.
+
 import type { TaskRun } from '../../base/async/task-monitor.ts'
 import type { TaskScope } from '../../base/async/task-scope.ts'
 import { messageWithCauses } from '../../base/error-causes.ts'
@@ -15,11 +21,11 @@ import type { BrokerEnvironment } from '../common/broker-environment.ts'
 import type { ControllerChannel } from './controller-channel.ts'
 import { downloadSnapshot } from './snapshot-fetch.ts'
 
-/** A metadata fetch parks at most this long, and times out after twice as long. */
+/** The controller holds a metadata fetch for at most this long while it has no new entries. */
 const FETCH_WAIT_MS = 1_000
 const FETCH_MAX_BYTES = 4 * 1024 * 1024
 const RETRY_PAUSE_MS = 50
-/** A conflict lasts until another controller is active. */
+/** The pause after a conflict is longer, because a conflict lasts until another controller is active. */
 const CONFLICT_PAUSE_MS = 500
 
 export interface MetadataFollowerOptions {
@@ -29,7 +35,7 @@ export interface MetadataFollowerOptions {
   readonly tasks: TaskScope
   readonly controllerChannel: ControllerChannel
   readonly onImage: (change: ImageChange) => void
-  /** Called with the offset that the active controller had committed at that time or later, before `onImage`. */
+  /** Called for each response, before `onImage`. The offset covers all that the controller had committed at `requestedAtMs`. */
   readonly onFetched?: (committedOffset: MetadataOffset, requestedAtMs: number) => void
 }
 
@@ -48,7 +54,6 @@ type FetchedMetadata = { readonly committed: MetadataPosition | undefined } & (
   | { readonly kind: 'snapshot'; readonly image: ClusterImage }
 )
 
-/** Follows the committed metadata log of the active controller and keeps this broker's image of the cluster. */
 export class MetadataFollower {
   readonly #options: MetadataFollowerOptions
   #image: ClusterImage = EMPTY_IMAGE
@@ -66,7 +71,7 @@ export class MetadataFollower {
     return this.#image
   }
 
-  /** Why the active controller refuses this broker's history, with the remedy; null if it does not. */
+  /** Why the active controller refuses this broker's fetches, with the remedy; null if there is no conflict. */
   get conflict(): string | null {
     return this.#conflict
   }
@@ -74,12 +79,12 @@ export class MetadataFollower {
   /** Whether no active controller has confirmed the image recently: the quorum is lost or unreachable. */
   get isStale(): boolean {
     const { environment, controllerChannel } = this.#options
-    // One fetch, and the time of an election.
+    // The limit allows for one fetch and one election of a controller.
     const staleAfterMs = FETCH_WAIT_MS + 2 * controllerChannel.roundTripTimeoutMs
     return environment.clock.monotonicMs() - this.#imageConfirmedAtMs > staleAfterMs
   }
 
-  /** Without a controller it retries forever and keeps the current image. */
+  /** Starts fetching. While no controller responds, the follower keeps its current image and retries forever. */
   start(): void {
     this.#options.tasks.spawn({ name: 'metadata-fetch', onError: 'fatal' }, (run) => this.#run(run))
   }

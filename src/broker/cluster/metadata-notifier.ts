@@ -1,3 +1,6 @@
+// Notifies clients of changed leaders and topic configs, so that they need not wait for an error or their next refresh. A client
+// is subscribed once it has requested metadata.
+
 import type { ClusterImage } from '../../core/metadata/cluster-image.ts'
 import { imageDeltaForBroker } from '../../core/metadata/image-delta.ts'
 import type { RequestOf } from '../../formats/protocol/api.ts'
@@ -12,7 +15,6 @@ type Notification = RequestOf<typeof metadataChanged>
 /** The most partitions in one notification. After a larger change, clients refresh their metadata anyway. */
 const NOTIFICATION_PARTITIONS_MAX = 1_000
 
-/** Notifies clients of changed leaders and topic configs. A client is subscribed once it has requested metadata. */
 export class MetadataNotifier {
   readonly #connections = new Set<Connection>()
   readonly #authorizer: Authorizer
@@ -53,7 +55,10 @@ export class MetadataNotifier {
     )
   }
 
-  /** Makes the clients that use these topics request metadata. Released clients do so only for changed configs. */
+  /**
+   * Makes the clients that use these topics request metadata. The notification says that their configs have changed, because
+   * released clients refresh only for that reason.
+   */
   requestRefresh(topicIds: readonly TopicId[], image: ClusterImage): void {
     for (let start = 0; start < topicIds.length; start += TOPICS_PER_REQUEST_MAX) {
       const configuredTopics = topicIds.slice(start, start + TOPICS_PER_REQUEST_MAX)

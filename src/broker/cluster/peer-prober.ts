@@ -1,3 +1,6 @@
+// Finds out which other brokers this one cannot reach. Probing begins at the first sign of a lost connection, and ends when all
+// brokers respond. Heartbeats report the result to the controller, which can move a leadership to a better-connected broker.
+
 import { NEVER, type TaskLoop, type TaskScope } from '../../base/async/task-scope.ts'
 import type { Log } from '../../base/log.ts'
 import { describeReplicas } from '../../formats/protocol/describe-replicas.ts'
@@ -26,10 +29,6 @@ export interface PeerProberOptions {
   readonly onReachabilityChanged: () => void
 }
 
-/**
- * Probes which other brokers are unreachable, from the first sign of a lost connection until all respond. Heartbeats report the
- * result to the controller, which can move a leadership to a better-connected broker.
- */
 export class PeerProber {
   readonly #options: PeerProberOptions
   readonly #unreachablePeers = new Set<NodeId>()

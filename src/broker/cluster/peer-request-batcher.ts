@@ -1,4 +1,6 @@
-// Combines small requests to one broker, and bounds how many are in flight: they share a connection with replication.
+// Combines small requests to the same broker into one, and limits how many requests are in flight. They share a connection with
+// replication, which a flood of them would delay.
+
 import { type Deferred, deferred } from '../../base/async/deferred.ts'
 import { queueMicrotask } from '../../base/async/microtask.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -8,11 +10,11 @@ import { PEER_REQUEST_ITEMS_MAX, PEER_REQUESTS_IN_FLIGHT_MAX } from '../../model
 export interface PeerRequestBatcherOptions<Item, Result, Peer> {
   /** Resolves to the result of each item, in their order. */
   readonly send: (peer: Peer, items: readonly Item[]) => Promise<readonly Result[]>
-  /** For each peer. Default: PEER_REQUESTS_IN_FLIGHT_MAX. */
+  /** The most requests in flight to each peer. Default: PEER_REQUESTS_IN_FLIGHT_MAX. */
   readonly inFlightMax?: number
-  /** In one request. Default: PEER_REQUEST_ITEMS_MAX. */
+  /** The most items in one request. Default: PEER_REQUEST_ITEMS_MAX. */
   readonly itemsMax?: number
-  /** For items of very different sizes. A request has at least one item. */
+  /** Limits the bytes of a request, for items of very different sizes. A request still has at least one item. */
   readonly sizeLimit?: { readonly sizeOf: (item: Item) => number; readonly maxBytes: number }
 }
 

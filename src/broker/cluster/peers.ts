@@ -1,5 +1,6 @@
-// The way to send a request to a broker, which may be this one. Each call makes one attempt. The caller decides whether to retry,
-// because markers and share states carry epochs and sequence numbers that a retry must renew.
+// Sends requests to other brokers, or to this one: by broker id, to a partition's leader, or to a coordinator. Each call makes
+// one attempt. The caller decides whether to retry, because some requests, such as those for transaction markers and for the
+// state of queues, carry epochs and sequence numbers that a retry must renew.
 
 import { AdaptiveTimeout } from '../../base/async/adaptive-timeout.ts'
 import { queueMicrotask } from '../../base/async/microtask.ts'
@@ -39,7 +40,7 @@ type Received<A extends AnyApi> = Promise<ReceivedMessage<ResponseOf<A>>>
 export class Peers {
   readonly #options: PeersOptions
   readonly #inFlight = new Set<(error: unknown) => void>()
-  /** By broker and API. */
+  /** The adaptive timeouts, one for each pair of broker and API. */
   readonly #timeouts = new Map<string, AdaptiveTimeout>()
   #isClosed = false
 
@@ -47,7 +48,10 @@ export class Peers {
     this.#options = options
   }
 
-  /** The shared connection itself, for replication, whose sessions and notifications belong to one connection. */
+  /**
+   * Returns the shared connection to a broker. Replication needs it, because its sessions and notifications belong to one
+   * connection.
+   */
   readonly connect = (brokerId: NodeId): Promise<Connection> =>
     this.#options.connectPeer(brokerId, this.#options.newestImage().brokers.get(brokerId)?.url ?? null)
 
@@ -93,7 +97,7 @@ export class Peers {
           resolve(response)
         }, fail)
       }, fail)
-      // An open connection has taken the request by then, which saves the timer.
+      // If the connection is already open, the request is sent before this microtask runs, and no timer is needed.
       queueMicrotask(() => {
         if (!isConnecting) return
         const detail = `Broker ${brokerId} did not accept a connection within ${timeoutMs} ms.`
@@ -133,7 +137,7 @@ export class Peers {
     if (leader !== null) this.notifyBroker(leader, api, body)
   }
 
-  /** As `notifyLeader`. */
+  /** Sends a one-way message, which may be lost. */
   notifyBroker<A extends AnyApi>(brokerId: NodeId, api: A, body: RequestOf<A>): void {
     if (this.#isClosed) return
     this.connect(brokerId).then(

@@ -1,5 +1,6 @@
 // A broker of an older release would skip or misread the records that a newer feature stores in an internal topic. So the first
-// such record waits until the controller has locked those releases out.
+// such record waits at a *gate*. Opening the gate asks the controller to raise the cluster's metadata version, which locks those
+// releases out.
 
 import type { ClusterImage } from '../../core/metadata/cluster-image.ts'
 import { enableKeyIndex } from '../../formats/protocol/keys/enable-key-index.ts'

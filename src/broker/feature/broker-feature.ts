@@ -1,4 +1,5 @@
-// How a feature plugs into the broker: what it gets, and the calls that it can take part in.
+// The contract between the broker and a feature, such as groups or queues. Every feature gets a `BrokerContext`, and implements
+// those calls of `BrokerFeature` that it needs. So the broker can start, notify and stop its features without knowing them.
 
 import type { TaskScope } from '../../base/async/task-scope.ts'
 import type { ClusterImage } from '../../core/metadata/cluster-image.ts'
@@ -16,20 +17,20 @@ export interface BrokerContext {
   readonly nodeId: NodeId
   readonly environment: BrokerEnvironment
   readonly settings: BrokerSettings
-  /** The feature's own scope. The broker stops it, and waits for its tasks. */
+  /** The feature's own task scope. The broker stops it, and waits for its tasks. */
   readonly tasks: TaskScope
   readonly peers: Peers
   readonly registry: PartitionRegistry
   readonly controllerChannel: Pick<ControllerChannel, 'request'>
   readonly clockCheck: Pick<ClockCheck, 'now'>
   readonly brokerEpoch: () => BrokerEpoch | null
-  /** The image that the partitions have applied. */
+  /** The metadata image that the partitions have applied, which is also the one that clients see. */
   readonly image: () => ClusterImage
-  /** Briefly ahead of `image` while partitions change their roles. */
+  /** The newest image from the controller. It is briefly ahead of `image` while partitions change their roles. */
   readonly newestImage: () => ClusterImage
   /** Resolves to an applied image with every change that was committed before the call. Rejects without a quorum. */
   readonly freshImage: () => Promise<ClusterImage>
-  /** Resolves when `image` has reached the offset, or after the timeout. */
+  /** Resolves when `image` has reached the offset and the logs of its new partitions exist, or else after the timeout. */
   readonly whenApplied: (offset: MetadataOffset, timeoutMs: number) => Promise<void>
 }
 
@@ -38,13 +39,16 @@ export type FeatureMemory = Readonly<Partial<Record<MemoryBudgetName, MemoryUse>
 export interface BrokerFeature {
   addHandlers?(router: AuthorizingRouter): void
   start?(): void
-  /** Called after the settings and the local partitions have followed a new image, and after a partition took its role late. */
+  /**
+   * Called after the settings and the local partitions have followed a new image. Also called when a partition's role changes
+   * between two images.
+   */
   onImage?(): void
   /** Awaited before a controlled shutdown moves the leaderships away, so it needs a short time limit. */
   beforeShutdown?(): Promise<void>
   /** Called right after the feature's scope was stopped. Must close whatever else its tasks may be waiting for. */
   stop?(): void
   memory(): FeatureMemory
-  /** Does no I/O: every health check calls it. */
+  /** Must do no I/O, because every health check calls it. */
   problems?(): Iterable<NodeFinding>
 }

@@ -1,5 +1,6 @@
-// Work that can take longer than a request may. The caller repeats its request until the result is there, so it notices a dead
-// broker as quickly as with any other request, and a timeout wastes no work.
+// Runs work that can take longer than a request may wait. The caller repeats its request until the result is ready. So it notices
+// a dead broker as quickly as with any other request, and a timeout wastes no work.
+
 import { settledWithin } from '../../base/async/settled-within.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { BrokerContext } from './broker-feature.ts'
@@ -23,7 +24,7 @@ export class PolledCalls<Result> {
     this.#callsMax = callsMax
   }
 
-  /** Starts the work unless an equal request has. Resolves to null if it is still in progress after a short wait. */
+  /** Starts the work unless an equal request has started it. Resolves to null if it is still in progress after a short wait. */
   async poll(request: object, work: () => Promise<Result>): Promise<Result | null> {
     const key = JSON.stringify(request)
     const call = this.#calls.get(key) ?? this.#start(key, work)
@@ -48,7 +49,7 @@ export class PolledCalls<Result> {
     const result = work().finally(() => {
       call.isSettled = true
     })
-    // The caller may never return for it.
+    // The caller may never return for the result, so a task awaits the work and records its failure.
     tasks.spawn({ name: this.#taskName, onError: 'fatal' }, (run) =>
       result.catch((error: unknown) => run.recordFailure(error)),
     )
