@@ -126,7 +126,10 @@ function countReplicas({ drainedBrokerId, brokers, topics }: DrainInput): Map<No
   return replicaCounts
 }
 
-/** The replacement is a synchronous replica, and only synchronous replicas keep a partition writable, so the observers do not count for the spread. */
+/**
+ * The replacement is a synchronous replica, and only synchronous replicas keep a partition writable, so the observers do not count for
+ * the spread.
+ */
 function replacementPicker(
   { drainedBrokerId, brokers, replicasMax }: DrainInput,
   replicaCounts: ReadonlyMap<NodeId, number>,

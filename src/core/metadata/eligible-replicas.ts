@@ -7,8 +7,8 @@ import { effectiveMinInsyncReplicas, type TopicConfig, topicConfigOf } from './s
 export type ElrState = Pick<PartitionImage, 'elr' | 'lastKnownElr'>
 
 /**
- * The effective min.insync.replicas. During a reassignment it is capped by the original synchronous replicas only, so that a partition growing
- * from one replica to three does not wait for the new ones.
+ * The effective min.insync.replicas. During a reassignment it is capped by the original synchronous replicas only, so that a partition
+ * growing from one replica to three does not wait for the new ones.
  */
 export function minIsrOf(topic: TopicImage, partition: PartitionImage): number {
   return minIsrLookup(topic)(partition)

@@ -95,8 +95,8 @@ export class IsrInvariants {
   }
 
   /**
-   * Records are committed only when min.insync.replicas synchronous replicas hold them, on their disks where fsync counts (REP-20). The check
-   * uses what the leader has heard of its followers.
+   * Records are committed only when min.insync.replicas synchronous replicas hold them, on their disks where fsync counts (REP-20). The
+   * check uses what the leader has heard of its followers.
    */
   #checkHolders(id: NodeId, partition: Partition, applied: ClusterImage): void {
     const { key, highWatermark } = partition

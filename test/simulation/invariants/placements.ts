@@ -91,8 +91,8 @@ export class Placements {
   }
 
   /**
-   * Tries every choice of synchronous replicas that has enough live brokers for a write, or all live ones. None may have fewer pairs in one rack,
-   * nor as many of those and fewer on one host. This shares no code with the product, which adds one replica at a time.
+   * Tries every choice of synchronous replicas that has enough live brokers for a write, or all live ones. None may have fewer pairs in
+   * one rack, nor as many of those and fewer on one host. This shares no code with the product, which adds one replica at a time.
    */
   #checkSpread(record: MetadataRecordOf<'partition-created'>, where: string): void {
     const { topicId, partition, replicas, observers } = record

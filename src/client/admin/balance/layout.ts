@@ -45,7 +45,9 @@ export interface PartitionState {
   readonly original: BalancePartition
   /** Its size for the search; see `partitionWeigher`. */
   readonly weight: number
-  /** The replicas that are not observers, the preferred leader first. Observers stay, as their replacements would be synchronous replicas. */
+  /**
+   * The replicas that are not observers, the preferred leader first. Observers stay, as their replacements would be synchronous replicas.
+   */
   synchronous: BrokerState[]
 }
 

@@ -33,8 +33,8 @@ interface Brokers {
 }
 
 /**
- * The replicas of each new partition: the preferred leader, which may be a fenced broker, the other synchronous replicas, and the observers.
- * If the brokers cannot host them all, the result exceeds a limit, and `checkReplicasPerBrokerLimit` refuses it.
+ * The replicas of each new partition: the preferred leader, which may be a fenced broker, the other synchronous replicas, and the
+ * observers. If the brokers cannot host them all, the result exceeds a limit, and `checkReplicasPerBrokerLimit` refuses it.
  */
 export function placeNewPartitions(
   { image, replicasMax, random }: LimitedCluster & { readonly random: Random },
