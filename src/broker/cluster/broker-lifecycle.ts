@@ -265,7 +265,7 @@ export class BrokerLifecycle {
       if (response.fenced !== this.#isFenced)
         environment.log.info(response.fenced ? 'broker-fenced' : 'broker-unfenced', { brokerEpoch })
       this.#lastHeartbeatResponseAtMs = environment.clock.monotonicMs()
-      // A standby reports its point, the latest consistent state that its disk has. A controller ignores that report unless it is
+      // A standby reports its point, the latest consistent state on its disk. A controller ignores that report unless it is
       // dated by the controller's own clock. So the standby reports again as soon as it has a new controller's time.
       if (response.controllerTime?.term !== this.#controllerTime?.term) this.#isHeartbeatDue = true
       this.#controllerTime = response.controllerTime
