@@ -1,6 +1,7 @@
 // Reads a log for one share partition, and keeps the last reads. Members take a few records each, so without them a large batch
 // would be read and decompressed again for every fetch. Acquiring is synchronous; a read from a file only fills this cache.
 
+import { countWhile } from '../../base/count-while.ts'
 import { type ReadBatch, toReadBatches } from '../../core/queues/read-batch.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
@@ -205,13 +206,7 @@ function isReadableLater(error: unknown): boolean {
 }
 
 function findBatch(batches: readonly ReadBatch[], offset: Offset): ReadBatch | null {
-  let low = 0
-  let high = batches.length
-  while (low < high) {
-    const middle = (low + high) >>> 1
-    if (batches[middle]!.lastOffset < offset) low = middle + 1
-    else high = middle
-  }
-  const batch = batches[low]
+  const index = countWhile(batches.length, (i) => batches[i]!.lastOffset < offset)
+  const batch = batches[index]
   return batch !== undefined && batch.baseOffset <= offset ? batch : null
 }

@@ -1,6 +1,7 @@
 // For `vltava migrate verify`: counts the records of a compacted partition that only the target cluster has. They can be superseded values,
 // tombstones, or keys that the source lacks. Comparing the latest record of each key misses the first two kinds, but a consumer that reads
 // from the start sees them.
+import { countWhile } from '../../base/count-while.ts'
 import { MIGRATE_DUPLICATE_WINDOW_RECORDS } from '../../model/limits.ts'
 import { DeletionBudget, type PartitionPair, type RecordDigest, shortHash } from './comparison.ts'
 
@@ -53,11 +54,6 @@ export class UnmatchedRecords {
 }
 
 function includes(sorted: Float64Array, value: number): boolean {
-  let [low, high] = [0, sorted.length]
-  while (low < high) {
-    const middle = (low + high) >>> 1
-    if (sorted[middle]! < value) low = middle + 1
-    else high = middle
-  }
-  return sorted[low] === value
+  const index = countWhile(sorted.length, (i) => sorted[i]! < value)
+  return sorted[index] === value
 }

@@ -1,5 +1,7 @@
 // CHK-16: a lower bound on consumer lag. A record is known to exist once any event has shown it or a later offset. If a poll
 // starts after that and does not return the record, the consumer lags by at least the time in between.
+
+import { countWhile } from '../../base/count-while.ts'
 import type { EmitAnomaly, EvidenceByCheck } from './anomaly.ts'
 import type { TopicPartitionKey } from './history.ts'
 import { eventIndex, type HistoryIndex, type IndexedOperation, type ObservedLog } from './history-index.ts'
@@ -88,13 +90,8 @@ function firstSeenTimes({
 /** When this offset or a later one was first observed; Infinity if never. */
 function firstSeenMs(firstSeen: OffsetFirstSeenTimes | undefined, offset: number): number {
   if (firstSeen === undefined) return Number.POSITIVE_INFINITY
-  let [low, high] = [0, firstSeen.offsets.length]
-  while (low < high) {
-    const middle = (low + high) >>> 1
-    if (firstSeen.offsets[middle]! < offset) low = middle + 1
-    else high = middle
-  }
-  return firstSeen.timesMs[low] ?? Number.POSITIVE_INFINITY
+  const index = countWhile(firstSeen.offsets.length, (i) => firstSeen.offsets[i]! < offset)
+  return firstSeen.timesMs[index] ?? Number.POSITIVE_INFINITY
 }
 
 /**

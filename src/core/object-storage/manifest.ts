@@ -1,6 +1,7 @@
 // The manifests of a range form an immutable tree whose leaves are data objects. The root lists the newest objects itself, after
 // the manifests of the older ones. So an append usually writes one small manifest, however long the range is.
 import { concatBytes } from '../../base/bytes.ts'
+import { countWhile } from '../../base/count-while.ts'
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import type { Offset } from '../../model/ids.ts'
 import type { RemoteRange } from '../../model/object-storage/remote-log.ts'
@@ -94,14 +95,7 @@ export function endsWithFullLevel(entries: readonly ManifestEntry[], fanOut: num
 
 /** Binary search in entries or blocks. Returns their number if none ends after the offset. */
 export function firstEndingAfter(ranges: readonly { readonly endOffset: Offset }[], offset: Offset): number {
-  let low = 0
-  let high = ranges.length
-  while (low < high) {
-    const middle = (low + high) >>> 1
-    if (ranges[middle]!.endOffset <= offset) low = middle + 1
-    else high = middle
-  }
-  return low
+  return countWhile(ranges.length, (i) => ranges[i]!.endOffset <= offset)
 }
 
 export function encodeManifest(

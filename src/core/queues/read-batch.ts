@@ -1,5 +1,7 @@
 // A batch that was read for a share partition. It is opened only if its records are needed one by one, and then only once, however
 // many members get a part of it.
+
+import { countWhile } from '../../base/count-while.ts'
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import { decompressRecords } from '../../formats/record/batch-compression.ts'
 import { withRecords } from '../../formats/record/batch-cut.ts'
@@ -148,14 +150,7 @@ export class ReadBatch {
     const delta = offset - this.baseOffset
     if (!this.#hasGaps) return delta
     const { offsetDeltas } = this.#open()
-    let low = 0
-    let high = offsetDeltas.length
-    while (low < high) {
-      const middle = (low + high) >>> 1
-      if (offsetDeltas[middle]! < delta) low = middle + 1
-      else high = middle
-    }
-    return low
+    return countWhile(offsetDeltas.length, (i) => offsetDeltas[i]! < delta)
   }
 
   #open(): OpenedBatch {

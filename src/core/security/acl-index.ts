@@ -1,5 +1,7 @@
 // Evaluates ACLs. An operation is denied unless an ACL allows it, and a DENY ACL overrides any ALLOW. The exception is
 // allow.everyone.if.no.acl.found, which opens the resources that no ACL of any principal applies to.
+
+import { countWhile } from '../../base/count-while.ts'
 import { ACL_WILDCARD, type Acl, type AclResource, ANY_PRINCIPAL } from '../../model/acls.ts'
 import { CACHED_CERT_SUBJECTS_MAX } from '../../model/limits.ts'
 import { PrincipalIndex } from '../../model/principal-matching.ts'
@@ -208,14 +210,8 @@ class ResourceAcls {
 
   /** Finds the longest ACL prefix of `name`: binary search for the last prefix at or before it, then follow `parent`. */
   #longestPrefixOf(name: string): PrefixAcls | null {
-    let low = 0
-    let high = this.#prefixes.length
-    while (low < high) {
-      const middle = (low + high) >>> 1
-      if (this.#prefixes[middle]!.prefix <= name) low = middle + 1
-      else high = middle
-    }
-    let prefix = low === 0 ? null : this.#prefixes[low - 1]!
+    const count = countWhile(this.#prefixes.length, (i) => this.#prefixes[i]!.prefix <= name)
+    let prefix = count === 0 ? null : this.#prefixes[count - 1]!
     while (prefix !== null && !name.startsWith(prefix.prefix)) prefix = prefix.parent
     return prefix
   }

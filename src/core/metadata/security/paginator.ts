@@ -1,4 +1,6 @@
 // Paginates users, ACLs and quotas by key, so that changes between requests do not cause other entries to be skipped.
+
+import { countWhile } from '../../../base/count-while.ts'
 import { SECURITY_ENTRIES_PER_PAGE_MAX } from '../../../model/limits.ts'
 
 export interface Page<Value> {
@@ -28,11 +30,5 @@ export class Paginator {
 }
 
 function indexAfterKey(keys: readonly string[], key: string): number {
-  let low = 0
-  for (let high = keys.length; low < high; ) {
-    const middle = (low + high) >>> 1
-    if (keys[middle]! <= key) low = middle + 1
-    else high = middle
-  }
-  return low
+  return countWhile(keys.length, (i) => keys[i]! <= key)
 }

@@ -3,6 +3,7 @@
 // `writeBack` may be called at any time.
 import { assert } from '../../../base/assert.ts'
 import { deferred } from '../../../base/async/deferred.ts'
+import { countWhile } from '../../../base/count-while.ts'
 import type { Offset } from '../../../model/ids.ts'
 import type { DelayedRemovals } from '../files/delayed-removals.ts'
 import { removeIfPresent, writeFully } from '../files/file-io.ts'
@@ -98,14 +99,8 @@ export class LocalLog implements LogSegments {
   }
 
   floor(offset: Offset): LogSegment | undefined {
-    let low = 0
-    let high = this.#segments.length
-    while (low < high) {
-      const middle = (low + high) >>> 1
-      if (this.#segments[middle]!.baseOffset <= offset) low = middle + 1
-      else high = middle
-    }
-    return this.#segments[low - 1]
+    const count = countWhile(this.#segments.length, (i) => this.#segments[i]!.baseOffset <= offset)
+    return this.#segments[count - 1]
   }
 
   next(segment: LogSegment): LogSegment | undefined {

@@ -6,6 +6,7 @@
 // never wrong. A missing index is rebuilt from the log.
 import { assert } from '../../../base/assert.ts'
 import { viewOf } from '../../../base/bytes.ts'
+import { countWhile } from '../../../base/count-while.ts'
 import type { Offset } from '../../../model/ids.ts'
 
 export const OFFSET_INDEX_ENTRY_BYTES = 8
@@ -114,13 +115,6 @@ export class OffsetIndex {
 
   #entryCountBelow(offset: Offset): number {
     const relative = offset - this.#baseOffset
-    let low = 0
-    let high = this.#entryCount
-    while (low < high) {
-      const middle = (low + high) >>> 1
-      if (this.#entries[2 * middle]! < relative) low = middle + 1
-      else high = middle
-    }
-    return low
+    return countWhile(this.#entryCount, (i) => this.#entries[2 * i]! < relative)
   }
 }

@@ -12,6 +12,7 @@
 // older version of the file. Its last entry may therefore repeat the timestamp before it, to say how far the file reaches. Older
 // releases stop reading at that entry.
 import { equalBytes, viewOf } from '../../../base/bytes.ts'
+import { countWhile } from '../../../base/count-while.ts'
 import { crc32c } from '../../../base/crc32c.ts'
 import type { Offset } from '../../../model/ids.ts'
 
@@ -105,14 +106,8 @@ export class TimeIndex {
 
   /** The offset at which to start a search: all records below it have smaller timestamps. */
   searchStartOffset(timestampMs: number): Offset {
-    let low = 0
-    let high = this.#count
-    while (low < high) {
-      const middle = (low + high) >>> 1
-      if (this.#timestampsMs[middle]! < timestampMs) low = middle + 1
-      else high = middle
-    }
-    return low === 0 ? this.#baseOffset : this.#entryAt(low - 1).offset
+    const count = countWhile(this.#count, (i) => this.#timestampsMs[i]! < timestampMs)
+    return count === 0 ? this.#baseOffset : this.#entryAt(count - 1).offset
   }
 
   /** Drops the entries that cover offsets at or beyond this one. */
