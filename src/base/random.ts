@@ -1,4 +1,5 @@
 // All ids, jitter and election timeouts come from an injected `Random`, so that a seed reproduces a run.
+import { toBase64Url } from './bytes.ts'
 
 export interface Random {
   /** An integer in [0, 2^32). */
@@ -53,4 +54,15 @@ export function seededRandom(seed: number): Random {
   }
   for (let i = 0; i < 12; i++) next()
   return randomFrom(next)
+}
+
+export function randomBytes(random: Random, length: number): Uint8Array {
+  const bytes = new Uint8Array(length)
+  random.fill(bytes)
+  return bytes
+}
+
+/** Random bytes as base64url. The default of 16 bytes gives 22 characters. */
+export function randomId(random: Random, sizeBytes = 16): string {
+  return toBase64Url(randomBytes(random, sizeBytes))
 }

@@ -3,7 +3,7 @@
 // its probe responses. The voter set is durable before any other node learns it (RAFT-23). An empty node that finds an existing
 // cluster joins as a learner, and the active controller then gives it a vote (ADR 65).
 import { InterruptibleSleep } from '../base/async/interruptible-sleep.ts'
-import { toBase64Url } from '../base/bytes.ts'
+import { randomId } from '../base/random.ts'
 import { sameMembers } from '../core/metadata/partition-change.ts'
 import type { ResponseOf } from '../formats/protocol/api.ts'
 import { quorumProbe } from '../formats/protocol/quorum.ts'
@@ -20,7 +20,6 @@ const BACKOFF_MAX_MS = 500
 /** Nodes redial a voter at least once a second. */
 const CALLER_WAIT_MS = 1_500
 const WARNING_INTERVAL_MS = 10_000
-const ID_BYTES = 16
 /** The files that exist before the node has stored anything of the metadata log. */
 const FILES_WITHOUT_LOG = /^(formation|hard-state|applied-metadata)(\.tmp)?$/
 const JOINS_BY_ITSELF =
@@ -208,7 +207,7 @@ export class ClusterFormation {
     }
     this.#warnNotVoter(reason, JOINS_BY_ITSELF)
     await directory.forgetMetadataLog()
-    const voterDirectoryId = this.#randomId()
+    const voterDirectoryId = randomId(this.#options.environment.random)
     return await this.#persist({
       formation,
       isVoter: false,
@@ -266,7 +265,7 @@ export class ClusterFormation {
       return null
     }
     const formation: Formation = {
-      clusterId: this.#randomId(),
+      clusterId: randomId(this.#options.environment.random),
       voters: voters.map((voter) => ({ nodeId: voter, directoryId: directories.get(voter)! })),
     }
     return await this.#persist({ formation, isVoter: true, takesPart: true })
@@ -290,12 +289,6 @@ export class ClusterFormation {
     const { directory } = this.#options
     if (directory.clusterId === null) await directory.adoptClusterId(membership.formation.clusterId)
     this.#membership = membership
-  }
-
-  #randomId(): string {
-    const bytes = new Uint8Array(ID_BYTES)
-    this.#options.environment.random.fill(bytes)
-    return toBase64Url(bytes)
   }
 
   #warnNotVoter(reason: string, detail: string): void {

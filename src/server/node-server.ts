@@ -2,8 +2,8 @@
 
 import { posix, resolve } from 'node:path'
 import { TaskScope } from '../base/async/task-scope.ts'
-import { toBase64Url } from '../base/bytes.ts'
 import type { Timer } from '../base/clock.ts'
+import { randomBytes, randomId } from '../base/random.ts'
 import { BrokerNode } from '../broker/broker-node.ts'
 import type { BrokerIdentity } from '../broker/common/broker-environment.ts'
 import { PointFile } from '../broker/partition/point-file.ts'
@@ -26,7 +26,7 @@ import { MetadataCheckpoint } from '../io/storage/directory/metadata-checkpoint.
 import { LogDirectory } from '../io/storage/log-directory.ts'
 import { VltavaError } from '../model/errors.ts'
 import { brokerHostOf } from '../model/host.ts'
-import type { IncarnationId, NodeId } from '../model/ids.ts'
+import type { NodeId } from '../model/ids.ts'
 import { type AuthorizingRouter, nativeAuthorization } from '../security/acl/native-authorization.ts'
 import type { Permissions } from '../security/acl/permissions.ts'
 import { NativeAuthentication } from '../security/authentication/native-authentication.ts'
@@ -327,15 +327,7 @@ function secretOrRandom({ config, secret, environment }: NodeServerOptions): Uin
       'super.users: with authorizer=on and no cluster secret, the rules could lock out everybody; name a super user, such as User:admin.',
     )
   }
-  const random = new Uint8Array(SECRET_BYTES)
-  environment.random.fill(random)
-  return random
-}
-
-function randomId(environment: Environment): IncarnationId {
-  const bytes = new Uint8Array(16)
-  environment.random.fill(bytes)
-  return toBase64Url(bytes)
+  return randomBytes(environment.random, SECRET_BYTES)
 }
 
 function readiness({ broker, controller }: Roles, bootstrapAdmin: BootstrapAdmin | null): Readiness {
@@ -360,7 +352,7 @@ async function assembleNodeComponents(
 ): Promise<NodeComponents> {
   const { environment, config, software, bootstrapAdmin } = options
   const { clock, log } = environment
-  const identity = { nodeId: config.integers['node.id'], incarnationId: randomId(environment) }
+  const identity = { nodeId: config.integers['node.id'], incarnationId: randomId(environment.random) }
   const connectTimeoutMs = 2 * roundTripTimeoutMs(new CurrentSettings(config))
   const nodeHistory = new NodeHistory({
     ...options,

@@ -1,8 +1,8 @@
 // Authenticates a client's connections, and re-authenticates before tokens expire.
 
 import { deferred } from '../../base/async/deferred.ts'
-import { toBase64Url } from '../../base/bytes.ts'
 import type { Timer } from '../../base/clock.ts'
+import { randomId } from '../../base/random.ts'
 import {
   authenticationFailed,
   buildClientFirst,
@@ -54,9 +54,8 @@ export class ClientLogin {
 
   #preparePasswordLogin(user: string, scram: ScramClient): LogIn {
     return (connection, remainingMs) => {
-      const nonce = new Uint8Array(SCRAM_NONCE_BYTES)
-      this.#options.environment.random.fill(nonce)
-      return scram.prove(buildClientFirst(user, toBase64Url(nonce)), async (message) => {
+      const nonce = randomId(this.#options.environment.random, SCRAM_NONCE_BYTES)
+      return scram.prove(buildClientFirst(user, nonce), async (message) => {
         const { body } = await connection.request(
           logIn,
           { mechanism: scram.mechanism, message },

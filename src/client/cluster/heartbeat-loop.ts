@@ -3,7 +3,7 @@
 
 import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
 import { settledWithin } from '../../base/async/settled-within.ts'
-import { toBase64Url } from '../../base/bytes.ts'
+import { randomId } from '../../base/random.ts'
 import type { AwaitedOffsets } from '../../formats/protocol/groups/await-offsets.ts'
 import type { CancelledJobs } from '../../formats/protocol/queues/jobs-cancelled.ts'
 import type { Connection } from '../../io/net/connection.ts'
@@ -44,9 +44,7 @@ export class HeartbeatLoop<Response extends { readonly heartbeatIntervalMs: numb
 
   constructor(client: ClientContext, groupId: string, sender: HeartbeatSender<Response>) {
     const { clock, random } = client.environment
-    const id = new Uint8Array(16)
-    random.fill(id)
-    this.memberId = toBase64Url(id)
+    this.memberId = randomId(random)
     this.coordinator = new Coordinator(client, groupId, { create: true })
     this.#client = client
     this.#sender = sender

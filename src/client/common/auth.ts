@@ -1,6 +1,6 @@
 // The `auth` option, and the derivation of SCRAM credentials from a password.
 import type { Hashing } from '../../base/hashing.ts'
-import type { Random } from '../../base/random.ts'
+import { type Random, randomBytes } from '../../base/random.ts'
 import { keysFromPassword, NEW_CREDENTIAL_PARAMS, SCRAM_HASHES } from '../../io/net/scram-keys.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { ScramCredential, ScramMechanism } from '../../model/users.ts'
@@ -61,8 +61,7 @@ export async function makeScramCredential(
 ): Promise<ScramCredential> {
   const { mechanism, password, iterations = NEW_CREDENTIAL_PARAMS.iterations } = params
   const hashing = requireHashing(environment.hashing)
-  const salt = new Uint8Array(NEW_CREDENTIAL_PARAMS.saltBytes)
-  environment.random.fill(salt)
+  const salt = randomBytes(environment.random, NEW_CREDENTIAL_PARAMS.saltBytes)
   const { storedKey, serverKey } = await keysFromPassword(hashing, SCRAM_HASHES[mechanism], {
     password,
     salt,

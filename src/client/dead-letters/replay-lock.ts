@@ -4,7 +4,7 @@
 import { deferred } from '../../base/async/deferred.ts'
 import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
 import { settledWithin } from '../../base/async/settled-within.ts'
-import { toBase64Url } from '../../base/bytes.ts'
+import { randomId } from '../../base/random.ts'
 import type { ResponseOf } from '../../formats/protocol/api.ts'
 import { groupHeartbeat, leaveGroup } from '../../formats/protocol/groups/membership.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
@@ -38,12 +38,11 @@ export class ReplayLock {
 
   /** @param onLost called if the lock cannot be acquired, or is lost later */
   constructor(context: ClientContext, topic: TopicView, onLost: (error: VltavaError) => void) {
-    const id = new Uint8Array(16)
-    context.environment.random.fill(id)
+    const id = randomId(context.environment.random)
     this.#context = context
     this.#topic = topic
     this.#groupId = topicProgressGroup(topic.name)
-    this.#memberId = toBase64Url(id)
+    this.#memberId = id
     this.#coordinator = new Coordinator(context, this.#groupId, { create: true })
     this.#sleeper = new InterruptibleSleep(context.environment.clock)
     this.#onLost = onLost

@@ -1,6 +1,6 @@
 // Runs the transactions of a client, a worker or a replay, each on a transactional id that no other uses meanwhile.
 
-import { toBase64Url } from '../../base/bytes.ts'
+import { randomId } from '../../base/random.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import { EXPLICIT_TRANSACTIONAL_IDS_MAX } from '../../model/limits.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
@@ -205,9 +205,8 @@ export class TransactionPool {
     const { settings, environment } = this.#context
     const { transactionalIdPrefix = TRANSACTIONAL_ID_PREFIX_DEFAULT } = settings
     const { label } = this.#options
-    const bytes = new Uint8Array(12)
-    environment.random.fill(bytes)
-    return `${transactionalIdPrefix}${label === undefined ? '' : `${label}-`}${toBase64Url(bytes)}`
+    const suffix = randomId(environment.random, 12)
+    return `${transactionalIdPrefix}${label === undefined ? '' : `${label}-`}${suffix}`
   }
 
   #sweepIfDue(): void {

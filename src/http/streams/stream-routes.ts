@@ -1,5 +1,5 @@
 // The methods of `/streams/{path}`: Durable Streams without forks and subscriptions.
-import { toBase64Url } from '../../base/bytes.ts'
+import { randomId } from '../../base/random.ts'
 import { utcText } from '../../base/utc-text.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { HTTP_ERRORS, HttpError, type Reply } from '../common/reply.ts'
@@ -38,9 +38,8 @@ async function describe(store: StreamStore, { key }: Call): Promise<Reply> {
 }
 
 async function create(store: StreamStore, call: Call): Promise<Reply> {
-  const id = new Uint8Array(STREAM_ID_BYTES)
-  store.topic.context.environment.random.fill(id)
-  const wanted = parseCreate(call.request, await readWrite(call), toBase64Url(id))
+  const id = randomId(store.topic.context.environment.random, STREAM_ID_BYTES)
+  const wanted = parseCreate(call.request, await readWrite(call), id)
   await requireRetention(store, wanted)
   const mustBeNew = call.request.headers.has('if-none-match')
   const { head, hasAppended } = await store.write(call.key, (current) =>

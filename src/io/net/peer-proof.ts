@@ -4,7 +4,7 @@
 import { assert } from '../../base/assert.ts'
 import { concatBytes, viewOf } from '../../base/bytes.ts'
 import type { Mac } from '../../base/cpu.ts'
-import type { Random } from '../../base/random.ts'
+import { type Random, randomBytes } from '../../base/random.ts'
 import { NONCE_BYTES } from '../../formats/protocol/hello.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { ClusterId, IncarnationId, NodeId } from '../../model/ids.ts'
@@ -58,9 +58,7 @@ export function checkClusterSecret(secret: Uint8Array): void {
 }
 
 export function freshNonce(random: Random): Uint8Array {
-  const nonce = new Uint8Array(NONCE_BYTES)
-  random.fill(nonce)
-  return nonce
+  return randomBytes(random, NONCE_BYTES)
 }
 
 function encodeParticipantFields(participant: HandshakeParticipant): readonly Uint8Array[] {

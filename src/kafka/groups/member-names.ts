@@ -1,6 +1,5 @@
 // Names sent by Kafka group members are stored, logged and shown to other clients, so they must pass Vltava's validation.
-import { toBase64Url } from '../../base/bytes.ts'
-import type { Random } from '../../base/random.ts'
+import { type Random, randomId } from '../../base/random.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { GROUP_NAME_PATTERN } from '../../model/group-names.ts'
 import { GROUP_NAME_MAX_CHARACTERS } from '../../model/limits.ts'
@@ -23,7 +22,5 @@ export function sanitizeClientLabel(text: string): string {
 }
 
 export function newMemberId(prefix: string, random: Random): string {
-  const bytes = new Uint8Array(16)
-  random.fill(bytes)
-  return `${sanitizeClientLabel(prefix)}-${toBase64Url(bytes)}`
+  return `${sanitizeClientLabel(prefix)}-${randomId(random)}`
 }

@@ -1,6 +1,5 @@
-import { toBase64Url } from '../../base/bytes.ts'
 import type { Clock } from '../../base/clock.ts'
-import type { Random } from '../../base/random.ts'
+import { type Random, randomId } from '../../base/random.ts'
 import {
   authenticationFailed,
   checkAuthzid,
@@ -112,9 +111,8 @@ export class Authenticator {
     }
     const first = readClientFirst(message)
     attempt.user = first.user
-    const nonce = new Uint8Array(SCRAM_NONCE_BYTES)
-    this.#options.environment.random.fill(nonce)
-    return this.#passwordVerifier.startScramExchange(mechanism as ScramMechanism, first, toBase64Url(nonce))
+    const nonce = randomId(this.#options.environment.random, SCRAM_NONCE_BYTES)
+    return this.#passwordVerifier.startScramExchange(mechanism as ScramMechanism, first, nonce)
   }
 
   /** Writes a failed login to the audit log, even a retriable one, which may be a password guess. */

@@ -4,7 +4,7 @@
 // 2. Write its object.
 // 3. List the claims. Of two clusters that get here at once, at least one sees the other.
 // 4. Commit that there was no rival.
-import { toBase64Url } from '../../../base/bytes.ts'
+import { randomId } from '../../../base/random.ts'
 import {
   type ClaimConfirmation,
   type ClaimProposal,
@@ -119,10 +119,14 @@ export class ClaimChain {
       rivals.every(({ generation }) => generation <= unfinished.above)
     )
       return unfinished
-    const bytes = new Uint8Array(TOKEN_BYTES)
-    this.#context.environment.random.fill(bytes)
     const above = claims.at(-1)?.generation ?? 0
-    this.#unfinished = { type: 'propose', token: toBase64Url(bytes), kind, above, waitingSince }
+    this.#unfinished = {
+      type: 'propose',
+      token: randomId(this.#context.environment.random, TOKEN_BYTES),
+      kind,
+      above,
+      waitingSince,
+    }
     return this.#unfinished
   }
 

@@ -9,8 +9,8 @@ import { settledWithin } from '../../../base/async/settled-within.ts'
 import type { TaskRun } from '../../../base/async/task-monitor.ts'
 import { NEVER, type TaskLoop } from '../../../base/async/task-scope.ts'
 import { type Backoff, backoffDelayMs } from '../../../base/backoff.ts'
-import { toBase64Url } from '../../../base/bytes.ts'
 import { messageWithCauses } from '../../../base/error-causes.ts'
+import { randomId } from '../../../base/random.ts'
 import {
   type BrokerImage,
   type ClusterImage,
@@ -44,7 +44,6 @@ const BACKOFF: Backoff = { baseMs: 250, maxMs: 10_000 }
 const REQUEST_TIMEOUT_MS = 20_000
 /** Below the timeouts of clients, so that they get the reason. */
 const READY_WAIT_MS = 5_000
-const STORE_ID_BYTES = 16
 /** Between attempts to delete the test objects that the store has refused to delete. */
 const CLEANUP_BACKOFF: Backoff = { baseMs: CHECK_INTERVAL_MS, maxMs: 3_600_000 }
 
@@ -305,7 +304,7 @@ export class StoreProbe {
 
   async #bind(store: ObjectStore, previousStoreId: string | null): Promise<void> {
     const { controllerChannel, whenApplied } = this.#options
-    this.#proposedStoreId ??= toBase64Url(this.#randomBytes())
+    this.#proposedStoreId ??= randomId(this.#options.environment.random)
     const storeId = this.#proposedStoreId
     await store.put(this.#markerKey(storeId), new Uint8Array(0))
     const bound = await controllerChannel.request(
@@ -339,11 +338,5 @@ export class StoreProbe {
 
   #markerKey(storeId: string): string {
     return storeMarkerKey(this.#options.image().clusterId!, storeId)
-  }
-
-  #randomBytes(): Uint8Array {
-    const bytes = new Uint8Array(STORE_ID_BYTES)
-    this.#options.environment.random.fill(bytes)
-    return bytes
   }
 }

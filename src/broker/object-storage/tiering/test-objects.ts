@@ -1,7 +1,7 @@
 // The objects with which a broker tests its store. A bucket may forbid deletions, as those for backups often do. That is no
 // reason not to use it, but its test objects must not pile up.
 import { equalBytes, toBase64Url } from '../../../base/bytes.ts'
-import type { Random } from '../../../base/random.ts'
+import { type Random, randomBytes } from '../../../base/random.ts'
 import { listObjects } from '../../../io/object-storage/store/list-objects.ts'
 import type { ObjectStore } from '../../../io/object-storage/store/object-store.ts'
 import { isRefusal, unavailableError } from '../../../io/object-storage/store/store-checks.ts'
@@ -38,8 +38,7 @@ export class TestObjects {
     await this.deleteAll()
     if (this.#keys.size >= LEFTOVERS_MAX) await this.#list()
     if (this.#keys.size >= LEFTOVERS_MAX) return await this.#reuse([...this.#keys][0]!)
-    const bytes = new Uint8Array(OBJECT_BYTES)
-    this.#random.fill(bytes)
+    const bytes = randomBytes(this.#random, OBJECT_BYTES)
     const key = this.#directory + toBase64Url(bytes)
     await this.#store.put(key, bytes)
     this.#keys.add(key)

@@ -14,11 +14,10 @@
 //   The kernel ends a hold when its process dies (lock-owner.ts). This proves nothing about another machine.
 // - The probe. The starter creates `lock.probe-<id>`, which a running owner removes. The owner may write only for a few seconds after each
 //   check for probes (its lease), so an owner that ignores a probe has stopped writing (lock-lease.ts).
-import { toBase64Url } from '../../../base/bytes.ts'
 import type { Clock } from '../../../base/clock.ts'
 import type { Log } from '../../../base/log.ts'
 import type { Process } from '../../../base/process.ts'
-import type { Random } from '../../../base/random.ts'
+import { type Random, randomId } from '../../../base/random.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import type { FileDependencies } from '../files/atomic-file.ts'
 import { readSmallFile, removeIfPresent, writeFully } from '../files/file-io.ts'
@@ -74,10 +73,8 @@ export class DirectoryLock {
   private constructor(options: DirectoryLockOptions) {
     const { directory, fileSystem } = options
     const { identity, pidNamespace, hostName } = options.process
-    const id = new Uint8Array(16)
-    options.random.fill(id)
     this.#options = options
-    this.#owner = { id: toBase64Url(id), ...identity, directory, pidNamespace, hostName }
+    this.#owner = { id: randomId(options.random), ...identity, directory, pidNamespace, hostName }
     this.#path = joinPath(directory, LOCK_NAME)
     const onLost = (error: VltavaError): void => {
       if (this.#isAcquired) options.onLost(error)

@@ -1,7 +1,6 @@
 // The identity of a data directory (Kafka: meta.properties). A broker rejects the directory of another node or cluster, because
 // it would mix up their logs (STO-23).
-import { toBase64Url } from '../../../base/bytes.ts'
-import type { Random } from '../../../base/random.ts'
+import { type Random, randomId } from '../../../base/random.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import type { ClusterId, DirectoryId, NodeId } from '../../../model/ids.ts'
 import { METADATA_VERSION } from '../../../model/metadata-format-changes.ts'
@@ -115,12 +114,10 @@ export function unreadableMetaError(file: AtomicFile, problem: string): VltavaEr
 }
 
 export function newMeta(nodeId: NodeId, random: Random): DirectoryMeta {
-  const directoryId = new Uint8Array(16)
-  random.fill(directoryId)
   return {
     clusterId: null,
     nodeId,
-    directoryId: toBase64Url(directoryId),
+    directoryId: randomId(random),
     metadataVersion: 0,
     hasJournal: false,
   }

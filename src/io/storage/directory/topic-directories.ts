@@ -2,9 +2,8 @@
 // that were set aside for the operator, and saved tails (records that a follower copied before it truncated them). Entries with other names
 // are never touched.
 import { assert } from '../../../base/assert.ts'
-import { toBase64Url } from '../../../base/bytes.ts'
 import type { Log } from '../../../base/log.ts'
-import type { Random } from '../../../base/random.ts'
+import { type Random, randomId } from '../../../base/random.ts'
 import type { TopicId, TopicPartition } from '../../../model/ids.ts'
 import { makeDurableDirectory, removeTree } from '../files/file-io.ts'
 import { type FileSystem, fileErrorCodeOf, isNotFound, joinPath } from '../files/file-system.ts'
@@ -108,9 +107,8 @@ export class TopicDirectories {
   async markDeleted(partition: TopicPartition, dueMs: number): Promise<DeletedPartition | null> {
     const { fileSystem, random } = this.#options
     const path = this.pathOf(partition)
-    const suffix = new Uint8Array(9)
-    random.fill(suffix)
-    const deletedPath = `${path}.${dueMs}-${toBase64Url(suffix)}.deleted`
+    const suffix = randomId(random, 9)
+    const deletedPath = `${path}.${dueMs}-${suffix}.deleted`
     try {
       await fileSystem.rename(path, deletedPath)
     } catch (error) {
