@@ -1,6 +1,7 @@
 // Writes a cluster's state as an apply file. The same state always gives the same text, so that exports can be compared.
 
 import { Document, isScalar, visit } from 'yaml'
+import { groupBy } from '../../base/group-by.ts'
 import { starredPrefix, toPrincipal } from '../../client/common/acl-shorthands.ts'
 import { builtInReplicationFactor } from '../../core/metadata/settings/topic-default-settings.ts'
 import { defaultReplicationFactor } from '../../core/metadata/settings/topic-defaults.ts'
@@ -178,11 +179,9 @@ function configEntries(configs: Configs): object {
 
 /** One entry for each principal, host and resource, so that a change of permissions changes few lines. */
 function aclEntries(acls: readonly Acl[]): readonly object[] {
-  const groups = new Map<string, Acl[]>()
-  for (const acl of acls) {
-    const key = [acl.principal, acl.permission, acl.host, acl.resource, acl.name, acl.pattern].join('\n')
-    groups.set(key, [...(groups.get(key) ?? []), acl])
-  }
+  const groups = groupBy(acls, (acl) =>
+    [acl.principal, acl.permission, acl.host, acl.resource, acl.name, acl.pattern].join('\n'),
+  )
   return sortedBy([...groups], ([key]) => key).map(([, group]) => aclEntry(group))
 }
 

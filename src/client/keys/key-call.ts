@@ -1,5 +1,6 @@
 // The contract between the dispatcher, which queues and retries calls, and the two APIs that it sends them with.
 
+import { groupBy } from '../../base/group-by.ts'
 import type { Connection } from '../../io/net/connection.ts'
 import type { VltavaError } from '../../model/errors.ts'
 import type { PartitionIndex } from '../../model/ids.ts'
@@ -61,12 +62,5 @@ export interface KeyApi<Call extends KeyCall, Result> {
 
 /** Groups the calls of a request by partition, in their order. */
 export function byPartition<Sent extends { readonly target: Target }>(calls: readonly Sent[]): Sent[][] {
-  const groups = new Map<unknown, Sent[]>()
-  for (const sent of calls) {
-    const view = sent.target.topic.partitions[sent.target.partition]
-    const group = groups.get(view)
-    if (group === undefined) groups.set(view, [sent])
-    else group.push(sent)
-  }
-  return [...groups.values()]
+  return [...groupBy(calls, ({ target }) => target.topic.partitions[target.partition]).values()]
 }

@@ -1,3 +1,4 @@
+import { groupBy } from '../../base/group-by.ts'
 import {
   type PartitionIndex,
   type PartitionKey,
@@ -21,15 +22,10 @@ export function toKeys(set: PartitionSet): ReadonlySet<PartitionKey> {
 }
 
 export function toPartitionSet(keys: Iterable<PartitionKey>): PartitionSet {
-  const topics = new Map<TopicId, PartitionIndex[]>()
-  for (const key of keys) {
-    const { topicId, partition } = partitionOfKey(key)
-    if (!topics.has(topicId)) topics.set(topicId, [])
-    topics.get(topicId)!.push(partition)
-  }
+  const topics = groupBy(Array.from(keys, partitionOfKey), ({ topicId }) => topicId)
   return Array.from(topics, ([topicId, partitions]) => ({
     topicId,
-    partitions: partitions.toSorted((a, b) => a - b),
+    partitions: partitions.map(({ partition }) => partition).sort((a, b) => a - b),
   }))
 }
 

@@ -1,3 +1,4 @@
+import { groupBy } from '../../base/group-by.ts'
 import type { BrokerServices } from '../../broker/broker-flows.ts'
 import type { FetchResult } from '../../broker/fetch/fetch-handler.ts'
 import type { FetchRequest } from '../../broker/fetch/fetch-strategy.ts'
@@ -12,9 +13,7 @@ import {
   type FetchResponse,
   failedPartition,
   mustNotWait,
-  type PartitionResponse,
   PartitionTranslator,
-  type TopicKey,
   topicKey,
 } from './fetch-partitions.ts'
 import type { KafkaFetchSession, TopicPartitionResponse } from './fetch-session.ts'
@@ -135,12 +134,11 @@ function planInputs(broker: BrokerServices, { request, connection, permissions }
 }
 
 function groupByTopic(reported: readonly TopicPartitionResponse[]): FetchResponse['responses'] {
-  const byTopic = new Map<TopicKey, PartitionResponse[]>()
-  for (const [key, response] of reported) {
-    const partitions = byTopic.get(key)
-    if (partitions === undefined) byTopic.set(key, [response])
-    else partitions.push(response)
-  }
+  const byTopic = groupBy(reported, ([key]) => key)
   // Each version encodes either the name or the id.
-  return Array.from(byTopic, ([key, partitions]) => ({ topic: key, topicId: key, partitions }))
+  return Array.from(byTopic, ([key, entries]) => ({
+    topic: key,
+    topicId: key,
+    partitions: entries.map(([, response]) => response),
+  }))
 }

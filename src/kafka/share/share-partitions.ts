@@ -1,4 +1,6 @@
 // What ShareFetch and ShareAcknowledge both do for a partition: check it, apply its acknowledgements, and report its errors.
+
+import { groupBy } from '../../base/group-by.ts'
 import type { BrokerServices } from '../../broker/broker-flows.ts'
 import { toPartitionError } from '../../broker/common/partition-error.ts'
 import type { ShareMember, ShareSession } from '../../broker/queues/share-sessions-api.ts'
@@ -130,11 +132,6 @@ export class SharePartitions {
 export function groupByTopic<Partition>(
   entries: Iterable<readonly [TopicId, Partition]>,
 ): readonly { readonly topicId: TopicId; readonly partitions: readonly Partition[] }[] {
-  const byTopic = new Map<TopicId, Partition[]>()
-  for (const [topicId, partition] of entries) {
-    const partitions = byTopic.get(topicId)
-    if (partitions === undefined) byTopic.set(topicId, [partition])
-    else partitions.push(partition)
-  }
-  return Array.from(byTopic, ([topicId, partitions]) => ({ topicId, partitions }))
+  const byTopic = groupBy(entries, ([topicId]) => topicId)
+  return Array.from(byTopic, ([topicId, group]) => ({ topicId, partitions: group.map(([, one]) => one) }))
 }
