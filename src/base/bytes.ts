@@ -4,12 +4,16 @@ import { toByteString } from './byte-string.ts'
 /** An alias for exported types: tsc would infer `Uint8Array<...>`, which TypeScript before 5.7 rejects. */
 export type Bytes = Uint8Array
 
+export function totalBytes(parts: readonly Uint8Array[]): number {
+  let bytes = 0
+  for (let i = 0; i < parts.length; i++) bytes += parts[i]!.length
+  return bytes
+}
+
 /** Joins the parts; returns a single part uncopied. */
 export function concatBytes(parts: readonly Uint8Array[]): Uint8Array {
   if (parts.length === 1) return parts[0]!
-  let length = 0
-  for (const part of parts) length += part.length
-  const joined = new Uint8Array(length)
+  const joined = new Uint8Array(totalBytes(parts))
   let position = 0
   for (const part of parts) {
     joined.set(part, position)

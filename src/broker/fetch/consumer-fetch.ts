@@ -1,4 +1,5 @@
 import type { TaskScope } from '../../base/async/task-scope.ts'
+import { totalBytes } from '../../base/bytes.ts'
 import { hasTransactionalBatch } from '../../core/log/aborted-batches.ts'
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
 import type { fetch } from '../../formats/protocol/fetch.ts'
@@ -46,7 +47,6 @@ import {
   type PartitionData,
   type PartitionResponse,
   toPartitionResponse,
-  totalBytes,
   ZERO_REPLICA_BOUNDS,
 } from './partition-data.ts'
 import { recycleWhenSent } from './recycle-when-sent.ts'

@@ -9,6 +9,8 @@
 //
 // These are not async functions: a fetch served from memory completes synchronously, and memory that the budget grants must be
 // taken within its callback.
+
+import { totalBytes } from '../../base/bytes.ts'
 import type { Clock } from '../../base/clock.ts'
 import { pendingUpdates, type SessionPartition } from '../../core/replication/fetch-session.ts'
 import { needsNewFetchOffset } from '../../formats/protocol/fetch-session.ts'
@@ -25,12 +27,7 @@ import {
   SessionlessFetchContext,
 } from './fetch-sessions.ts'
 import type { FetchRequest, FetchStrategy, HighWatermarkUpdate, ReadPosition } from './fetch-strategy.ts'
-import {
-  type PartitionData,
-  type PartitionResponse,
-  toPartitionResponse,
-  totalBytes,
-} from './partition-data.ts'
+import { type PartitionData, type PartitionResponse, toPartitionResponse } from './partition-data.ts'
 import { ReaderMemoryPriority } from './reader-memory-priority.ts'
 import type { FetchConnection, ReadPriority, ResponseMemoryBudget } from './response-memory-budget.ts'
 import { type ResponseMemoryReservation, retainedBytes } from './response-memory-reservation.ts'

@@ -1,3 +1,4 @@
+import { totalBytes } from '../../base/bytes.ts'
 import type { ResponseOf } from '../../formats/protocol/api.ts'
 import type { replicaFetch } from '../../formats/protocol/replica-fetch.ts'
 import { batchSizeOf, isControl, recordsCountOf } from '../../formats/record/batch-format.ts'
@@ -70,12 +71,6 @@ export function toPartitionResponse(data: PartitionData): PartitionResponse {
     removedBelow,
     continuesAt,
   }
-}
-
-export function totalBytes(batches: readonly Uint8Array[]): number {
-  let bytes = 0
-  for (let i = 0; i < batches.length; i++) bytes += batches[i]!.length
-  return bytes
 }
 
 /** `parts` are buffers of whole batches, whose framing the log has validated. Transaction markers are not counted. */

@@ -1,5 +1,6 @@
 // Handles the `read` API: waits until this replica has the records that the client's consistency token requires, then reads.
 
+import { totalBytes } from '../../base/bytes.ts'
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import { hasTransactionalBatch } from '../../core/log/aborted-batches.ts'
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
@@ -27,7 +28,7 @@ import { readWithinBudget } from './budgeted-read.ts'
 import type { ConsumerFetchOptions } from './consumer-fetch.ts'
 import { toConsumerView } from './consumer-view.ts'
 import type { FilteredReads } from './filtered-reads.ts'
-import { countRecords, totalBytes } from './partition-data.ts'
+import { countRecords } from './partition-data.ts'
 import { ConnectionReads, requireReadyReplica, whenReplicaReady } from './read-readiness.ts'
 import type { ReadPriority } from './response-memory-budget.ts'
 

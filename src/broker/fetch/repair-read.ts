@@ -1,3 +1,4 @@
+import { totalBytes } from '../../base/bytes.ts'
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
 import type { replicaRead } from '../../formats/protocol/replica-read.ts'
 import type { OutgoingMessage } from '../../io/net/connection.ts'
@@ -7,7 +8,6 @@ import { partitionKey } from '../../model/ids.ts'
 import { toPartitionError } from '../common/partition-error.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
 import { readWithinBudget } from './budgeted-read.ts'
-import { totalBytes } from './partition-data.ts'
 import type { ResponseMemoryBudget } from './response-memory-budget.ts'
 
 type RepairReadResponse = Required<OutgoingMessage<ResponseOf<typeof replicaRead>>>

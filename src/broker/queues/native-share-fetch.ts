@@ -1,4 +1,6 @@
 // Serves a share fetch of the native protocol, and the pushes within its window (ADR 105).
+
+import { totalBytes } from '../../base/bytes.ts'
 import { lengthOf } from '../../core/queues/record-ranges.ts'
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
 import type { WireError } from '../../formats/protocol/error-schema.ts'
@@ -11,7 +13,6 @@ import { PARTITIONS_PER_REQUEST_MAX } from '../../model/limits.ts'
 import type { Permissions } from '../../security/acl/permissions.ts'
 import { checkShareFetch } from '../../security/acl/share-policies.ts'
 import type { BrokerCounters } from '../common/broker-counters.ts'
-import { totalBytes } from '../fetch/partition-data.ts'
 import type { ShareManager } from './share-manager.ts'
 import type {
   ShareFetchPartition,

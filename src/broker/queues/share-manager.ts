@@ -2,6 +2,7 @@
 // (docs/adr/0060-a-leader-hands-out-records-and-the-coordinator-stores-them.md).
 
 import { settledWithin } from '../../base/async/settled-within.ts'
+import { totalBytes } from '../../base/bytes.ts'
 import { RateLimitedLog } from '../../base/rate-limited-log.ts'
 import { lengthOf } from '../../core/queues/record-ranges.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -10,7 +11,6 @@ import { partitionKey, type TopicPartition } from '../../model/ids.ts'
 import { budgetBytes, type MemoryUse } from '../../model/memory-budgets.ts'
 import type { BrokerCounters, TopicCounters } from '../common/broker-counters.ts'
 import type { BrokerContext } from '../feature/broker-feature.ts'
-import { totalBytes } from '../fetch/partition-data.ts'
 import type { FetchConnection, ResponseMemoryBudget } from '../fetch/response-memory-budget.ts'
 import { memberKey } from '../groups/member-connection-tracker.ts'
 import { MemberSession } from './member-session.ts'

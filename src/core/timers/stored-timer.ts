@@ -7,6 +7,7 @@
 import { concatBytes } from '../../base/bytes.ts'
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import { BatchBuilder, type RecordHeader, type RecordInput } from '../../formats/record/batch-builder.ts'
+import { readInt32, writeInt32 } from '../../formats/record/batch-format.ts'
 import type { ProducerHeaderFields } from '../../formats/record/batch-sequence.ts'
 import type { RecordCursor } from '../../formats/record/record-cursor.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -231,15 +232,4 @@ function writeUint48(bytes: Uint8Array, at: number, value: number): void {
 
 function readUint48(bytes: Uint8Array, at: number): number {
   return (readInt32(bytes, at) >>> 16) * 2 ** 32 + (readInt32(bytes, at + 2) >>> 0)
-}
-
-function writeInt32(bytes: Uint8Array, at: number, value: number): void {
-  bytes[at] = value >>> 24
-  bytes[at + 1] = value >>> 16
-  bytes[at + 2] = value >>> 8
-  bytes[at + 3] = value
-}
-
-function readInt32(bytes: Uint8Array, at: number): number {
-  return (bytes[at]! << 24) | (bytes[at + 1]! << 16) | (bytes[at + 2]! << 8) | bytes[at + 3]!
 }

@@ -75,7 +75,7 @@ function readInt16(bytes: Uint8Array, position: number): number {
   return ((bytes[position]! << 24) >> 16) | bytes[position + 1]!
 }
 
-function readInt32(bytes: Uint8Array, position: number): number {
+export function readInt32(bytes: Uint8Array, position: number): number {
   return (
     (bytes[position]! << 24) |
     (bytes[position + 1]! << 16) |
@@ -95,7 +95,7 @@ function writeInt16(bytes: Uint8Array, position: number, value: number): void {
   bytes[position + 1] = value
 }
 
-function writeInt32(bytes: Uint8Array, position: number, value: number): void {
+export function writeInt32(bytes: Uint8Array, position: number, value: number): void {
   bytes[position] = value >>> 24
   bytes[position + 1] = value >>> 16
   bytes[position + 2] = value >>> 8

@@ -1,5 +1,6 @@
 // Handles the web console's statistics requests, from the same sources as the metrics.
 
+import { sharedWhileRunning } from '../../base/async/shared-while-running.ts'
 import type { Clock } from '../../base/clock.ts'
 import { groupBy } from '../../base/group-by.ts'
 import type { Process } from '../../base/process.ts'
@@ -66,15 +67,6 @@ export function addStatsHandlers(router: AuthorizingRouter, node: StatsSource): 
     return { body: { ...lags, isTruncated, queues: visibleQueueLags(report, permissions) } }
   })
   return traffic
-}
-
-/** Makes concurrent requests share one measurement. */
-function sharedWhileRunning<T>(measure: () => Promise<T>): () => Promise<T> {
-  let running: Promise<T> | null = null
-  return () =>
-    (running ??= measure().finally(() => {
-      running = null
-    }))
 }
 
 function visibleQueueLags({ queues }: QueueReport, permissions: Permissions): GroupLagsResponse['queues'] {

@@ -2,6 +2,7 @@
 
 import { AssertionError } from '../../base/assert.ts'
 import { settledWithin } from '../../base/async/settled-within.ts'
+import { sharedWhileRunning } from '../../base/async/shared-while-running.ts'
 import type { BrokerNode } from '../../broker/broker-node.ts'
 import { type ControllerAddress, knownControllers } from '../../broker/cluster/controller-channel.ts'
 import type { ConnectPeer } from '../../broker/common/broker-environment.ts'
@@ -84,10 +85,10 @@ function measurements(
 ): (waitMs: number) => Promise<readonly NodeFinding[]> {
   const { clock, log, process } = broker.services.environment
   const parts: readonly { readonly run: Measurement; readonly ifLate: readonly NodeFinding[] }[] = [
-    { run: shared(() => measureQueueProblems(broker)), ifLate: [UNMEASURED_QUEUES] },
-    { run: shared(() => measureOffsetProblems(broker)), ifLate: [UNMEASURED_OFFSETS] },
-    { run: shared(() => measureDeadLetters(broker)), ifLate: [] },
-    { run: shared(() => queryControllers(broker, node)), ifLate: [] },
+    { run: sharedWhileRunning(() => measureQueueProblems(broker)), ifLate: [UNMEASURED_QUEUES] },
+    { run: sharedWhileRunning(() => measureOffsetProblems(broker)), ifLate: [UNMEASURED_OFFSETS] },
+    { run: sharedWhileRunning(() => measureDeadLetters(broker)), ifLate: [] },
+    { run: sharedWhileRunning(() => queryControllers(broker, node)), ifLate: [] },
   ]
   return async (waitMs) => {
     const results = parts.map(({ ifLate }) => ifLate)
@@ -102,15 +103,6 @@ function measurements(
     await settledWithin(clock, runs, waitMs)
     return results.flat()
   }
-}
-
-/** Concurrent requests share one measurement. */
-function shared(measure: Measurement): Measurement {
-  let running: ReturnType<Measurement> | null = null
-  return () =>
-    (running ??= measure().finally(() => {
-      running = null
-    }))
 }
 
 /** Clients may not reach the nodes that are controllers only. The check of the quorum reports one that is silent or older. */

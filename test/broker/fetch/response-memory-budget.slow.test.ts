@@ -5,7 +5,6 @@ import { BrokerCounters } from '../../../src/broker/common/broker-counters.ts'
 import { readWithinBudget } from '../../../src/broker/fetch/budgeted-read.ts'
 import { ConsumerFetch } from '../../../src/broker/fetch/consumer-fetch.ts'
 import type { FetchResult } from '../../../src/broker/fetch/fetch-handler.ts'
-import { totalBytes } from '../../../src/broker/fetch/partition-data.ts'
 import {
   MEMORY_WAIT_MIN_MS,
   type ReadPriority,
@@ -21,6 +20,7 @@ import { RecordingLog } from '../../../src/testing/process/recording-log.ts'
 import { settle } from '../../io/net/settle.ts'
 import { batchOf, TOPIC_ID } from '../../io/storage/fixtures.ts'
 import { hostedPartition } from '../hosted-partition.ts'
+import { totalBytes } from '../../../src/base/bytes.ts'
 
 const KIB = 1024
 const MIB = 1024 * KIB

@@ -1,5 +1,5 @@
 // The encoder returns a list of buffers, so that record batches reach the socket without a copy.
-import { concatBytes, fromBase64Url, viewOf } from '../../../base/bytes.ts'
+import { concatBytes, fromBase64Url, totalBytes, viewOf } from '../../../base/bytes.ts'
 import { type Encodable, type Field, isInVersion, STRING_MAX_BYTES } from './types.ts'
 
 const UTF8 = new TextEncoder()
@@ -138,7 +138,7 @@ export class Encoder {
   }
 
   #writeRecords(field: Field, parts: readonly Uint8Array[]): void {
-    this.#writeLength(field, totalLength(parts))
+    this.#writeLength(field, totalBytes(parts))
     for (const batches of parts) {
       if (batches.length > 0) this.#zeroCopyBatches.push({ position: this.#position, batches })
     }
@@ -188,12 +188,6 @@ export class Encoder {
     }
     return start
   }
-}
-
-export function totalLength(parts: readonly Uint8Array[]): number {
-  let length = 0
-  for (const part of parts) length += part.length
-  return length
 }
 
 function isAscii(text: string): boolean {

@@ -1,9 +1,9 @@
 // Kafka's framing: `int32 size | header | body`. Decoders take the bytes after the size; encoders write the size too.
 // Decoders throw VltavaError INVALID_REQUEST and, like Kafka's broker, ignore trailing bytes.
-import { viewOf } from '../../../base/bytes.ts'
+import { totalBytes, viewOf } from '../../../base/bytes.ts'
 import type { KafkaApi, RequestOf, ResponseOf } from './api.ts'
 import { Decoder } from './decode.ts'
-import { Encoder, totalLength } from './encode.ts'
+import { Encoder } from './encode.ts'
 import { type Decoded, type Encodable, int16, int32, nullable, string, struct } from './types.ts'
 
 const FRAME_SIZE_BYTES = 4
@@ -107,6 +107,6 @@ function startFrame(): Encoder {
 
 function finishFrame(encoder: Encoder): Uint8Array[] {
   const parts = encoder.finish()
-  viewOf(parts[0]!).setInt32(0, totalLength(parts) - FRAME_SIZE_BYTES)
+  viewOf(parts[0]!).setInt32(0, totalBytes(parts) - FRAME_SIZE_BYTES)
   return parts
 }

@@ -1,7 +1,8 @@
 // Copies the tail of a log, which is its batches from one offset to the log end, into one file in the format of a segment. A replica does
 // this before it discards records that may still be needed (saved-tails.ts, point-copies.ts).
+import { totalBytes } from '../../../base/bytes.ts'
 import type { Offset } from '../../../model/ids.ts'
-import { removeIfPresent, totalBytes, writeFully } from '../files/file-io.ts'
+import { removeIfPresent, writeFully } from '../files/file-io.ts'
 import type { FileHandle, FileSystem } from '../files/file-system.ts'
 import type { PartitionLog } from '../partition-log/partition-log.ts'
 import { offsetAfter } from '../partition-log/read-ahead.ts'

@@ -1,4 +1,6 @@
 // FileSystem helpers: loops over short reads and writes, and the directory fsyncs that make new entries durable.
+
+import { totalBytes } from '../../../base/bytes.ts'
 import {
   directoryOf,
   type FileHandle,
@@ -58,12 +60,6 @@ export async function writeFully(
     at += written
     left = skipBytes(left, written)
   }
-}
-
-export function totalBytes(parts: readonly Uint8Array[]): number {
-  let bytes = 0
-  for (const part of parts) bytes += part.length
-  return bytes
 }
 
 function skipBytes(parts: readonly Uint8Array[], bytes: number): Uint8Array[] {
