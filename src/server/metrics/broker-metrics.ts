@@ -10,22 +10,39 @@ import {
   type LeaderPartition,
   leaderPartitions,
 } from './hosted-partitions.ts'
-import type { MetricDefinition, ValueOf } from './metric-row.ts'
+import { type MetricDefinition, optionalGauge, type ValueOf } from './metric-row.ts'
 
-export function brokerGauge(name: string, help: string, value: ValueOf<BrokerNode>): MetricDefinition {
-  return {
-    name,
-    help,
-    type: 'gauge',
-    labels: [],
-    *samples({ broker }) {
-      if (broker !== null) yield { value: value(broker) }
-    },
-  }
+/** Has no sample while the value is undefined, for the cases in which a 0 would mean something else. */
+export function brokerGauge(
+  name: string,
+  help: string,
+  value: (broker: BrokerNode) => number | undefined,
+): MetricDefinition {
+  return optionalGauge(name, help, ({ broker }) => (broker === null ? undefined : value(broker)))
 }
 
 export function brokerCounter(name: string, help: string, value: ValueOf<BrokerNode>): MetricDefinition {
   return { ...brokerGauge(name, help, value), type: 'counter' }
+}
+
+/** A gauge by topic. It adds up the values that `read` yields for the same topic. */
+export function topicSumGauge(
+  name: string,
+  help: string,
+  read: (broker: BrokerNode) => Iterable<readonly [topic: string, value: number]>,
+): MetricDefinition {
+  return {
+    name,
+    help,
+    type: 'gauge',
+    labels: ['topic'],
+    samples({ broker }) {
+      const sums = new Map<string, number>()
+      for (const [topic, value] of broker === null ? [] : read(broker))
+        sums.set(topic, (sums.get(topic) ?? 0) + value)
+      return [...sums].map(([topic, value]) => ({ labels: { topic }, value }))
+    },
+  }
 }
 
 function leaderCountMetric(

@@ -4,30 +4,16 @@ import { type ClusterImage, nonObserverReplicas, ordinaryBrokers } from '../../c
 import { partitionsOf } from '../../core/metadata/partition-change.ts'
 import { NON_VOTER_STATES } from '../../model/non-voter-states.ts'
 import { countWhere } from './hosted-partitions.ts'
-import type { MetricDefinition, ValueOf } from './metric-row.ts'
+import { type MetricDefinition, optionalGauge, type ValueOf } from './metric-row.ts'
 
 function controllerMetric(name: string, help: string, value: ValueOf<ControllerNode>): MetricDefinition {
-  return {
-    name,
-    help,
-    type: 'gauge',
-    labels: [],
-    *samples({ controller }) {
-      if (controller !== null) yield { value: value(controller) }
-    },
-  }
+  return optionalGauge(name, help, ({ controller }) => (controller === null ? undefined : value(controller)))
 }
 
 function imageMetric(name: string, help: string, value: ValueOf<ClusterImage>): MetricDefinition {
-  return {
-    name: `kafka_controller_kafkacontroller_${name}`,
-    help,
-    type: 'gauge',
-    labels: [],
-    *samples({ controller }) {
-      if (controller?.isActive === true) yield { value: value(controller.image) }
-    },
-  }
+  return optionalGauge(`kafka_controller_kafkacontroller_${name}`, help, ({ controller }) =>
+    controller?.isActive === true ? value(controller.image) : undefined,
+  )
 }
 
 export const CONTROLLER_METRICS: readonly MetricDefinition[] = [

@@ -8,16 +8,7 @@ function spaceGauge(
   help: string,
   field: keyof NonNullable<LogDirectory['space']>,
 ): MetricDefinition {
-  return {
-    name,
-    help,
-    type: 'gauge',
-    labels: [],
-    *samples({ broker }) {
-      const value = broker?.services.directory.space?.[field]
-      if (value !== undefined) yield { value }
-    },
-  }
+  return brokerGauge(name, help, ({ services }) => services.directory.space?.[field])
 }
 
 export const DISK_METRICS: readonly MetricDefinition[] = [

@@ -2,6 +2,7 @@
 // kafka-lag-exporter (`kafka_consumergroup_group_...`, label `group`).
 import type { GroupDescription, GroupPartition } from '../../client/admin/group-description.ts'
 import { isIncludedInLag, largestLag, sumOfLags } from '../../model/group-lag.ts'
+import { brokerCounter } from './broker-metrics.ts'
 import type { MetricDefinition, Sample } from './metric-row.ts'
 
 /** The label names of a group metric, and its values for one group. A null value is unknown and yields no sample. */
@@ -77,13 +78,7 @@ function gauge(suffix: string, help: string, breakdown: GroupMetricBreakdown): M
 }
 
 function counter(count: 'commits' | 'rebalances', help: string): MetricDefinition {
-  return {
-    name: `vltava_group_${count}_total`,
-    help,
-    type: 'counter',
-    labels: [],
-    samples: ({ broker }) => (broker === null ? [] : [{ value: broker.groups.counts[count] }]),
-  }
+  return brokerCounter(`vltava_group_${count}_total`, help, ({ groups }) => groups.counts[count])
 }
 
 export const GROUP_METRICS: readonly MetricDefinition[] = [

@@ -1,24 +1,16 @@
 import type { TopicCounters } from '../../broker/common/broker-counters.ts'
 import { blockCountOf, blockPosition } from '../../core/keys/run-format.ts'
 import type { KeyIndex } from '../../io/storage/keys/key-index.ts'
-import { brokerCounter } from './broker-metrics.ts'
+import { brokerCounter, topicSumGauge } from './broker-metrics.ts'
 import type { MetricDefinition } from './metric-row.ts'
 
 function indexGauge(name: string, help: string, valueOfIndex: (index: KeyIndex) => number): MetricDefinition {
-  return {
-    name,
-    help,
-    type: 'gauge',
-    labels: ['topic'],
-    samples({ broker }) {
-      const sums = new Map<string, number>()
-      for (const index of broker?.keys.indexes.all ?? []) {
-        const topic = broker?.image.topics.get(index.log.topicId)?.name
-        if (topic !== undefined) sums.set(topic, (sums.get(topic) ?? 0) + valueOfIndex(index))
-      }
-      return [...sums].map(([topic, value]) => ({ labels: { topic }, value }))
-    },
-  }
+  return topicSumGauge(name, help, function* ({ keys, image }) {
+    for (const index of keys.indexes.all) {
+      const topic = image.topics.get(index.log.topicId)
+      if (topic !== undefined) yield [topic.name, valueOfIndex(index)]
+    }
+  })
 }
 
 /** Most topics never see these requests, so a series begins with its first count. */

@@ -40,6 +40,24 @@ export interface MetricDefinition {
   ) => Iterable<Sample> | Promise<Iterable<Sample>>
 }
 
+/** A gauge without labels. It has no sample while `read` returns undefined, as on a node that lacks the measured role. */
+export function optionalGauge(
+  name: string,
+  help: string,
+  read: (node: MetricsSource) => number | undefined,
+): MetricDefinition {
+  return {
+    name,
+    help,
+    type: 'gauge',
+    labels: [],
+    *samples(node) {
+      const value = read(node)
+      if (value !== undefined) yield { value }
+    },
+  }
+}
+
 export type Prometheus = typeof import('prom-client')
 
 /**

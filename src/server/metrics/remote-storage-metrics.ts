@@ -1,29 +1,10 @@
 // The metrics of the object store, tiered topics, backups and restores. Leaders report their partitions, so sum those over the
 // brokers. Every broker reports the same backups.
-import type { BrokerNode } from '../../broker/broker-node.ts'
 import { STORE_OPERATIONS } from '../../io/object-storage/store/store-checks.ts'
 import { type BackupManifest, isIntact } from '../../model/object-storage/backup-state.ts'
-import { brokerCounter, brokerGauge } from './broker-metrics.ts'
+import { brokerCounter, brokerGauge, topicSumGauge } from './broker-metrics.ts'
 import { countWhere, hostedPartitions } from './hosted-partitions.ts'
 import type { MetricDefinition } from './metric-row.ts'
-
-/** Has no sample while the value is undefined, because a 0 would mean something else. */
-function optionalGauge(
-  name: string,
-  help: string,
-  read: (broker: BrokerNode) => number | undefined,
-): MetricDefinition {
-  return {
-    name,
-    help,
-    type: 'gauge',
-    labels: [],
-    *samples({ broker }) {
-      const value = broker === null ? undefined : read(broker)
-      if (value !== undefined) yield { value }
-    },
-  }
-}
 
 function operationCounter(name: string, help: string, field: 'requests' | 'errors'): MetricDefinition {
   return {
@@ -40,20 +21,12 @@ function operationCounter(name: string, help: string, field: 'requests' | 'error
 }
 
 function remoteLogGauge(name: string, help: string, field: 'sizeBytes' | 'objectCount'): MetricDefinition {
-  return {
-    name,
-    help,
-    type: 'gauge',
-    labels: ['topic'],
-    samples({ broker }) {
-      const sums = new Map<string, number>()
-      for (const { topic, localReplica } of broker === null ? [] : hostedPartitions(broker)) {
-        const range = localReplica.leader?.log.remoteRange
-        if (range) sums.set(topic.name, (sums.get(topic.name) ?? 0) + range[field])
-      }
-      return [...sums].map(([topic, value]) => ({ labels: { topic }, value }))
-    },
-  }
+  return topicSumGauge(name, help, function* (broker) {
+    for (const { topic, localReplica } of hostedPartitions(broker)) {
+      const range = localReplica.leader?.log.remoteRange
+      if (range) yield [topic.name, range[field]]
+    }
+  })
 }
 
 function latestBackupGauge(
@@ -61,7 +34,7 @@ function latestBackupGauge(
   help: string,
   read: (manifest: BackupManifest, wallMs: number) => number,
 ): MetricDefinition {
-  const gauge = optionalGauge(name, help, ({ image, services }) => {
+  const gauge = brokerGauge(name, help, ({ image, services }) => {
     const manifest = [...image.backups.values()].findLast(isIntact)?.manifest
     return manifest ? read(manifest, services.environment.clock.wallMs()) : undefined
   })
@@ -69,12 +42,12 @@ function latestBackupGauge(
 }
 
 export const REMOTE_STORAGE_METRICS: readonly MetricDefinition[] = [
-  optionalGauge(
+  brokerGauge(
     'vltava_object_store_ready',
     "1 if this broker's last check of the object store passed, else 0. Absent without a store.",
     ({ remote }) => (remote.readers.stores.own === null ? undefined : Number(remote.probe.problem === null)),
   ),
-  optionalGauge(
+  brokerGauge(
     'vltava_object_store_owned',
     '1 if the cluster owns its prefix in the object store, and 0 if it may only read there. Absent until that is known.',
     ({ remote: { probe } }) => (probe.ownership?.refusal ? 0 : probe.ownership?.isOwner ? 1 : undefined),
@@ -119,7 +92,7 @@ export const REMOTE_STORAGE_METRICS: readonly MetricDefinition[] = [
     'Bytes of data objects and indexes that the background check has requested on this broker.',
     ({ remote }) => remote.checker.counters.readBytes,
   ),
-  optionalGauge(
+  brokerGauge(
     'vltava_object_store_check_age_seconds',
     'The time since the background check last ended. Absent before the first, and if it could not check every object.',
     ({ image, services }) => {
@@ -182,7 +155,7 @@ export const REMOTE_STORAGE_METRICS: readonly MetricDefinition[] = [
     'The records of the latest complete backup, including those that it shares.',
     ({ sizeBytes }) => sizeBytes,
   ),
-  optionalGauge(
+  brokerGauge(
     'vltava_backup_interval_seconds',
     'The setting backup.interval.ms. Absent without a schedule.',
     ({ services }) => {

@@ -1,6 +1,6 @@
 // The leaders of the timer topic report their timers. Sum over the brokers for the cluster's figures.
 import type { TargetCount } from '../../broker/timers/timer-shard.ts'
-import { brokerCounter, brokerGauge } from './broker-metrics.ts'
+import { brokerCounter, brokerGauge, topicSumGauge } from './broker-metrics.ts'
 import type { MetricDefinition } from './metric-row.ts'
 
 function targetGauge(
@@ -8,18 +8,9 @@ function targetGauge(
   help: string,
   field: keyof TargetCount & ('pending' | 'blocked' | 'schedules'),
 ): MetricDefinition {
-  return {
-    name,
-    help,
-    type: 'gauge',
-    labels: ['topic'],
-    samples({ broker }) {
-      const sums = new Map<string, number>()
-      for (const count of broker?.timers.localCounts() ?? [])
-        sums.set(count.topic, (sums.get(count.topic) ?? 0) + (count[field] ?? 0))
-      return [...sums].map(([topic, value]) => ({ labels: { topic }, value }))
-    },
-  }
+  return topicSumGauge(name, help, ({ timers }) =>
+    Array.from(timers.localCounts(), (count) => [count.topic, count[field] ?? 0]),
+  )
 }
 
 export const TIMER_METRICS: readonly MetricDefinition[] = [
