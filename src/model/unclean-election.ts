@@ -1,6 +1,7 @@
 // What replicas report for an unclean election, and what the controller makes of it (KIP-966, unclean recovery).
 
 import { boolean, type Infer, list, nullable, oneOf, optional, struct, text } from '../base/schema.ts'
+import { epochEntrySchema } from './epoch-entry.ts'
 import {
   leaderEpochOrNoneSchema,
   leaderEpochSchema,
@@ -25,15 +26,7 @@ export const logReportSchema = struct({
   /** The offset below which the replica knows its records to be committed. */
   highWatermark: offsetSchema,
   /** The last leader epochs that have records, oldest first. */
-  epochs: list(
-    struct({
-      /** The leader epoch. */
-      epoch: leaderEpochSchema,
-      /** The offset of the epoch's first record. */
-      startOffset: offsetSchema,
-    }),
-    REPORTED_EPOCHS_MAX,
-  ),
+  epochs: list(epochEntrySchema, REPORTED_EPOCHS_MAX),
   /** The number of offsets within the log that cannot be read. */
   damagedRecords: offsetSchema,
   /** Whether the log ends before the partition's objects or contradicts them, so that a leader would load it from the store. */

@@ -1,8 +1,8 @@
 // What a forced recovery on one node would keep, in a form in which a standby and a voter can be compared.
 import { boolean, type Infer, integer, list, nullable, optional, struct } from '../../base/schema.ts'
+import { epochEntrySchema } from '../epoch-entry.ts'
 import {
   leaderEpochOrNoneSchema,
-  leaderEpochSchema,
   metadataOffsetSchema,
   offsetSchema,
   partitionIndexSchema,
@@ -22,17 +22,7 @@ const logEndSchema = struct({
   /** The leader epoch of the record before `endOffset`; -1 if there is none. */
   lastEpoch: leaderEpochOrNoneSchema,
   /** The last leader epochs of the log, oldest first. Absent for a point. */
-  epochs: optional(
-    list(
-      struct({
-        /** The leader epoch. */
-        epoch: leaderEpochSchema,
-        /** The offset of the epoch's first record. */
-        startOffset: offsetSchema,
-      }),
-      COPY_EPOCHS_MAX,
-    ),
-  ),
+  epochs: optional(list(epochEntrySchema, COPY_EPOCHS_MAX)),
 })
 
 export type LogEnd = Infer<typeof logEndSchema>

@@ -17,12 +17,11 @@ import {
   GROUPS_PER_PARTITION_MAX,
   LAG_METRIC_PARTITIONS_MAX,
   MEMBERS_PER_GROUP_MAX,
-  PARTITIONS_PER_TOPIC_MAX,
   RACK_MAX_CHARACTERS,
-  REPLICAS_MAX,
   TOPIC_NAME_MAX_CHARACTERS,
 } from '../../../model/limits.ts'
 import { defineApi } from '../api.ts'
+import { CREATE_COORDINATOR_TOPIC_ERRORS, createCoordinatorTopicRequest } from '../coordinator-topic.ts'
 import {
   assignmentSchema,
   COORDINATOR_ERRORS,
@@ -152,20 +151,7 @@ export const createOffsetsTopic = defineApi({
   servedBy: 'controller',
   oneWay: false,
   doc: 'Creates `__consumer_offsets` unless it exists. All nodes must support groups.',
-  request: struct({
-    /** The number of partitions. */
-    partitions: integer(1, PARTITIONS_PER_TOPIC_MAX),
-    /** null: min(3, registered brokers). */
-    replicationFactor: nullable(integer(1, REPLICAS_MAX)),
-    timeoutMs: integer(0, 300_000),
-  }),
+  request: createCoordinatorTopicRequest,
   response: struct({ metadataOffset: metadataOffsetSchema }),
-  errors: [
-    'UNSUPPORTED_VERSION',
-    'INVALID_PARTITIONS',
-    'INVALID_REPLICATION_FACTOR',
-    'BROKER_FENCED',
-    'NOT_CONTROLLER',
-    'REQUEST_TIMED_OUT',
-  ],
+  errors: [...CREATE_COORDINATOR_TOPIC_ERRORS, 'NOT_CONTROLLER', 'REQUEST_TIMED_OUT'],
 })

@@ -1,8 +1,7 @@
 import { list, struct } from '../../../base/schema.ts'
-import { leaderEpochSchema, partitionIndexSchema } from '../../../model/id-schemas.ts'
-import { PARTITIONS_PER_TOPIC_MAX } from '../../../model/limits.ts'
 import { defineApi } from '../api.ts'
 import { COORDINATOR_ERRORS, groupIdSchema } from '../groups/group-schemas.ts'
+import { searchedShardsSchema } from './queue-retention-apis.ts'
 import { queueTopicSchema } from './queue-schemas.ts'
 
 const QUEUES_MAX = 100_000
@@ -18,14 +17,7 @@ export const findQueues = defineApi({
   doc: "Returns this coordinator's queues of a topic, so that a partition's leader can remove the errors of erased jobs from their states.",
   request: struct({
     /** The partitions of `__consumer_offsets` to search. The request fails unless the broker leads and has loaded all of them. */
-    shards: list(
-      struct({
-        partition: partitionIndexSchema,
-        /** The broker must lead in this epoch or a later one. */
-        leaderEpoch: leaderEpochSchema,
-      }),
-      PARTITIONS_PER_TOPIC_MAX,
-    ),
+    shards: searchedShardsSchema,
     /** The name by which queues subscribe. */
     topic: queueTopicSchema,
   }),

@@ -1,6 +1,7 @@
 // The requests between brokers for topics whose retention waits for their queues.
 
 import { boolean, list, nullable, optional, struct } from '../../../base/schema.ts'
+import { epochEntrySchema } from '../../../model/epoch-entry.ts'
 import {
   leaderEpochSchema,
   offsetSchema,
@@ -18,6 +19,15 @@ export const SLOWEST_QUEUE_LOGS_MAX = 200
 /** The leader epochs of all logs of a request, which keeps it well within the size of a message. */
 export const SLOWEST_QUEUE_EPOCHS_MAX = 50_000
 
+export const searchedShardsSchema = list(
+  struct({
+    partition: partitionIndexSchema,
+    /** The broker must lead in this epoch or a later one. */
+    leaderEpoch: leaderEpochSchema,
+  }),
+  PARTITIONS_PER_TOPIC_MAX,
+)
+
 export const findSlowestQueues = defineApi({
   key: 200,
   name: 'find-slowest-queues',
@@ -29,14 +39,7 @@ export const findSlowestQueues = defineApi({
   doc: 'Returns, for each log, the queue of this coordinator that has finished the least of it. It reports only committed states.',
   request: struct({
     /** The partitions of `__consumer_offsets` to search. The request fails unless the broker leads and has loaded all of them. */
-    shards: list(
-      struct({
-        partition: partitionIndexSchema,
-        /** The broker must lead in this epoch or a later one. */
-        leaderEpoch: leaderEpochSchema,
-      }),
-      PARTITIONS_PER_TOPIC_MAX,
-    ),
+    shards: searchedShardsSchema,
     /** The logs that the sender leads. */
     logs: list(
       struct({
@@ -48,15 +51,7 @@ export const findSlowestQueues = defineApi({
         /** The end of the last of `epochs`. */
         logEndOffset: offsetSchema,
         /** They show which part of a stored state is about other records than this log has. */
-        epochs: list(
-          struct({
-            /** A leader epoch of the log. */
-            epoch: leaderEpochSchema,
-            /** Its first offset. */
-            startOffset: offsetSchema,
-          }),
-          SLOWEST_QUEUE_EPOCHS_MAX,
-        ),
+        epochs: list(epochEntrySchema, SLOWEST_QUEUE_EPOCHS_MAX),
         /** Single jobs to check, because their ids are wanted again. */
         offsets: optional(list(offsetSchema, KEYS_PER_REQUEST_MAX)),
       }),

@@ -11,7 +11,6 @@ import {
   BATCH_ABSOLUTE_MAX_BYTES,
   PARTITIONS_PER_TOPIC_MAX,
   PRINCIPAL_MAX_CHARACTERS,
-  REPLICAS_MAX,
   TIMER_ID_MAX_BYTES,
   TIMER_LISTED_KEY_MAX_BYTES,
   TIMER_PAGE_MAX,
@@ -20,16 +19,10 @@ import {
 } from '../../../model/limits.ts'
 import { CRON_MAX_CHARACTERS, TIME_ZONE_MAX_CHARACTERS } from '../../../model/timers/schedule.ts'
 import { defineApi } from '../api.ts'
+import { CREATE_COORDINATOR_TOPIC_ERRORS, createCoordinatorTopicRequest } from '../coordinator-topic.ts'
 import { DETAIL_MAX_CHARACTERS } from '../error-schema.ts'
 
 const SHARD_ERRORS = ['NOT_COORDINATOR', 'COORDINATOR_LOAD_IN_PROGRESS', 'COORDINATOR_NOT_AVAILABLE'] as const
-const CREATE_ERRORS = [
-  'UNSUPPORTED_VERSION',
-  'INVALID_PARTITIONS',
-  'INVALID_REPLICATION_FACTOR',
-  'BROKER_FENCED',
-] as const
-
 const wholeNumberSchema = integer(0, Number.MAX_SAFE_INTEGER)
 const topicSchema = text(TOPIC_NAME_MAX_CHARACTERS)
 const cursorSchema = struct({
@@ -69,7 +62,7 @@ export const prepareTimers = defineApi({
     /** The number of its partitions, which never changes. */
     partitions: integer(1, PARTITIONS_PER_TOPIC_MAX),
   }),
-  errors: [...CREATE_ERRORS, 'COORDINATOR_NOT_AVAILABLE'],
+  errors: [...CREATE_COORDINATOR_TOPIC_ERRORS, 'COORDINATOR_NOT_AVAILABLE'],
 })
 
 export const listTimers = defineApi({
@@ -163,15 +156,9 @@ export const createTimersTopic = defineApi({
   servedBy: 'controller',
   oneWay: false,
   doc: 'Creates `__vltava_timers` unless it exists. All nodes must support timers.',
-  request: struct({
-    /** The number of partitions. */
-    partitions: integer(1, PARTITIONS_PER_TOPIC_MAX),
-    /** null: min(3, registered brokers). */
-    replicationFactor: nullable(integer(1, REPLICAS_MAX)),
-    timeoutMs: integer(0, 300_000),
-  }),
+  request: createCoordinatorTopicRequest,
   response: struct({ metadataOffset: metadataOffsetSchema }),
-  errors: [...CREATE_ERRORS, 'NOT_CONTROLLER', 'REQUEST_TIMED_OUT'],
+  errors: [...CREATE_COORDINATOR_TOPIC_ERRORS, 'NOT_CONTROLLER', 'REQUEST_TIMED_OUT'],
 })
 
 export const TIMER_APIS = [prepareTimers, listTimers, countTimers, createTimersTopic] as const
