@@ -97,59 +97,33 @@ export class AdminHandlers {
     })
   }
 
-  async createOffsetsTopic({
-    body: request,
-  }: Call<typeof createOffsetsTopic>): Reply<typeof createOffsetsTopic> {
-    const body = await this.#options.controller.run(
-      (context) => decideOffsetsTopic(this.#placementContext(context), request),
-      request.timeoutMs,
-    )
-    return { body }
+  createOffsetsTopic({ body }: Call<typeof createOffsetsTopic>): Reply<typeof createOffsetsTopic> {
+    return this.#run(body, (context) => decideOffsetsTopic(this.#placementContext(context), body))
   }
 
-  async createTransactionsTopic({
-    body: request,
+  createTransactionsTopic({
+    body,
   }: Call<typeof createTransactionsTopic>): Reply<typeof createTransactionsTopic> {
-    const body = await this.#options.controller.run(
-      (context) => decideTransactionsTopic(this.#placementContext(context), request),
-      request.timeoutMs,
-    )
-    return { body }
+    return this.#run(body, (context) => decideTransactionsTopic(this.#placementContext(context), body))
   }
 
-  async enableFeature(
+  enableFeature(
     gate: FeatureGate,
     { body }: Call<typeof enableJobControls>,
   ): Reply<typeof enableJobControls> {
-    return {
-      body: await this.#options.controller.run(
-        (context) => decideEnableFeature(context, gate),
-        body.timeoutMs,
-      ),
-    }
+    return this.#run(body, (context) => decideEnableFeature(context, gate))
   }
 
-  async reportKeyCheck({ body }: Call<typeof reportKeyCheck>): Reply<typeof reportKeyCheck> {
-    return {
-      body: await this.#options.controller.run(
-        (context) => decideKeyCheckReport(context, body),
-        body.timeoutMs,
-      ),
-    }
+  reportKeyCheck({ body }: Call<typeof reportKeyCheck>): Reply<typeof reportKeyCheck> {
+    return this.#run(body, (context) => decideKeyCheckReport(context, body))
   }
 
-  async enableShareGroups({ body }: Call<typeof enableShareGroups>): Reply<typeof enableShareGroups> {
-    return { body: await this.#options.controller.run(decideEnableShareGroups, body.timeoutMs) }
+  enableShareGroups({ body }: Call<typeof enableShareGroups>): Reply<typeof enableShareGroups> {
+    return this.#run(body, decideEnableShareGroups)
   }
 
-  async createTimersTopic({
-    body: request,
-  }: Call<typeof createTimersTopic>): Reply<typeof createTimersTopic> {
-    const body = await this.#options.controller.run(
-      (context) => decideTimersTopic(this.#placementContext(context), request),
-      request.timeoutMs,
-    )
-    return { body }
+  createTimersTopic({ body }: Call<typeof createTimersTopic>): Reply<typeof createTimersTopic> {
+    return this.#run(body, (context) => decideTimersTopic(this.#placementContext(context), body))
   }
 
   createPartitions({ body }: Call<typeof createPartitions>): Reply<typeof createPartitions> {
@@ -306,6 +280,13 @@ export class AdminHandlers {
         this.#refusedTopics.add(name, reason)
       throw thrown
     }
+  }
+
+  async #run<Response>(
+    { timeoutMs }: { readonly timeoutMs: number },
+    decide: DecideCommand<Response>,
+  ): Promise<{ readonly body: Response }> {
+    return { body: await this.#options.controller.run(decide, timeoutMs) }
   }
 
   async #runNonIdempotent<Response>(
