@@ -63,8 +63,6 @@ export const backupDamageSchema = struct({
   reportedAt: metadataOffsetSchema,
 })
 
-export type BackupDamage = Infer<typeof backupDamageSchema>
-
 /** Joins the entries of each partition, and keeps the first few. */
 export function summarizeAffected(all: readonly AffectedPartition[], hasMore = false): AffectedPartitions {
   const byPartition = new Map<string, AffectedPartition>()

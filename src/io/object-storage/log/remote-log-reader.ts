@@ -171,12 +171,8 @@ export class RemoteLogReader {
   }
 
   /** Oldest first. Manifests are fetched as the iteration reaches them. */
-  dataObjects(
-    objects: PartitionObjects,
-    range: RemoteRange,
-    fromOffset: Offset = 0,
-  ): AsyncGenerator<ManifestEntry> {
-    return this.#cached(objects).dataObjects(range, ({ endOffset }) => endOffset > fromOffset)
+  dataObjects(objects: PartitionObjects, range: RemoteRange): AsyncGenerator<ManifestEntry> {
+    return this.#cached(objects).dataObjects(range, () => true)
   }
 
   /** The state at the end of a data object; null if it was written without one. */

@@ -21,7 +21,6 @@ interface VerifyDirectoryOptions extends FileDependencies {
   readonly path: string
   /** Aborts the verification between two batches. */
   readonly signal: AbortSignal
-  readonly onFinding?: (finding: VerificationIssue) => void
   readonly progress?: VerifyProgress
 }
 
@@ -58,7 +57,7 @@ class DirectoryVerifier {
   readonly #lockOwnerPid: number | null
   readonly #context: VerifyContext
   readonly #progress: VerifyProgress
-  readonly #findings: VerificationIssueList
+  readonly #findings = new VerificationIssueList()
 
   constructor(
     options: VerifyDirectoryOptions,
@@ -68,7 +67,6 @@ class DirectoryVerifier {
     this.#layout = found.layout
     this.#lockOwnerPid = found.inUseBy
     this.#progress = options.progress ?? { logs: 0, segments: 0, batches: 0, records: 0, bytes: 0 }
-    this.#findings = new VerificationIssueList(options.onFinding)
     this.#context = {
       ...options,
       findings: this.#findings,

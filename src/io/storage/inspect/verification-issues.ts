@@ -26,17 +26,10 @@ const STORED_ISSUES_MAX = 10_000
 export class VerificationIssueList {
   readonly #issues: VerificationIssue[] = []
   readonly #counts = { damage: 0, warning: 0, note: 0 }
-  readonly #onIssue: (finding: VerificationIssue) => void
-
-  constructor(onIssue: (finding: VerificationIssue) => void = () => {}) {
-    this.#onIssue = onIssue
-  }
 
   add(finding: VerificationIssue): void {
     this.#counts[finding.severity]++
-    if (this.#issues.length >= STORED_ISSUES_MAX) return
-    this.#issues.push(finding)
-    this.#onIssue(finding)
+    if (this.#issues.length < STORED_ISSUES_MAX) this.#issues.push(finding)
   }
 
   get storedIssues(): readonly VerificationIssue[] {
