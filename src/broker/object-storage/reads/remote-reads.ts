@@ -13,6 +13,7 @@ import type { PartitionObjects } from '../../../io/object-storage/log/partition-
 import { isDamage } from '../../../io/object-storage/log/range-check.ts'
 import type { RemoteLogReader } from '../../../io/object-storage/log/remote-log-reader.ts'
 import type { TimestampAndOffset } from '../../../io/storage/append/timestamp-lookup.ts'
+import type { ReadRange } from '../../../io/storage/segment/tail-cache.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import { type Offset, type PartitionKey, partitionKey, type TopicPartition } from '../../../model/ids.ts'
 import {
@@ -48,13 +49,6 @@ export interface RemoteReadsOptions {
 /** Call the methods of `RemoteReads` only while `remoteRange` holds the offsets. */
 export interface TieredLog extends TopicPartition {
   readonly remoteRange: RemoteRange | null
-}
-
-export interface RemoteReadRequest {
-  readonly offset: Offset
-  readonly endOffset: Offset
-  readonly maxBytes: number
-  readonly atLeastOneBatch: boolean
 }
 
 export interface RemoteBatches {
@@ -100,7 +94,7 @@ export class RemoteReads {
   }
 
   /** @throws VltavaError `wouldWait`, or the error of the last load of this offset until another has succeeded */
-  readCached(log: TieredLog, request: RemoteReadRequest): RemoteBatches {
+  readCached(log: TieredLog, request: ReadRange): RemoteBatches {
     const key = loadKey(log, request.offset)
     const loaded = this.#loaded.get(key)
     // Other fetches of this offset get the same outcome.
@@ -133,7 +127,7 @@ export class RemoteReads {
   }
 
   /** Waits for the store. The batches are copies, so they retain no more than their size. */
-  async read(log: TieredLog, request: RemoteReadRequest): Promise<RemoteBatches> {
+  async read(log: TieredLog, request: ReadRange): Promise<RemoteBatches> {
     const read = await this.#wait(log, async () => this.#startRead(log, request))
     const result = withinLimits(read, request, (part) => new Uint8Array(part))
     this.#options.reader.buffers.recycle(read.batches)
@@ -176,7 +170,7 @@ export class RemoteReads {
   /** The result of a load has at least one batch, so that it is of use to every fetch of this offset, whatever its limits. */
   #startRead(
     log: TieredLog,
-    { offset, maxBytes, atLeastOneBatch }: RemoteReadRequest,
+    { offset, maxBytes, atLeastOneBatch }: ReadRange,
   ): RemoteBatches | Promise<RemoteBatches> {
     const { reader, objectsOf } = this.#options
     try {
@@ -274,7 +268,7 @@ function loadKey({ topicId, partition }: TopicPartition, offset: Offset): string
 
 function withinLimits(
   read: RemoteBatches,
-  { endOffset, maxBytes, atLeastOneBatch }: RemoteReadRequest,
+  { endOffset, maxBytes, atLeastOneBatch }: ReadRange,
   take: (part: Uint8Array) => Uint8Array,
 ): RemoteBatches {
   const batches: Uint8Array[] = []

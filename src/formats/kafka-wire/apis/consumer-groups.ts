@@ -1,9 +1,20 @@
 import { defineKafkaApi } from '../codec/api.ts'
 import { array, bool, int8, int16, int32, list, nullable, string, struct, uuid } from '../codec/types.ts'
 
-const assignmentWithTopicNames = struct({
+export const assignmentWithTopicNames = struct({
   topicPartitions: list({ topicId: uuid(), topicName: string(), partitions: array(int32()) }),
 })
+
+/** Share groups have the same response. */
+export const heartbeatResponse = {
+  throttleTimeMs: int32(),
+  errorCode: int16(),
+  errorMessage: nullable(string()),
+  memberId: nullable(string()),
+  memberEpoch: int32(),
+  heartbeatIntervalMs: int32(),
+  assignment: nullable(struct({ topicPartitions: list({ topicId: uuid(), partitions: array(int32()) }) })),
+} as const
 
 export const consumerGroupHeartbeatApi = defineKafkaApi({
   key: 68,
@@ -22,15 +33,7 @@ export const consumerGroupHeartbeatApi = defineKafkaApi({
     serverAssignor: nullable(string()),
     topicPartitions: nullable(list({ topicId: uuid(), partitions: array(int32()) }, { default: null })),
   },
-  response: {
-    throttleTimeMs: int32(),
-    errorCode: int16(),
-    errorMessage: nullable(string()),
-    memberId: nullable(string()),
-    memberEpoch: int32(),
-    heartbeatIntervalMs: int32(),
-    assignment: nullable(struct({ topicPartitions: list({ topicId: uuid(), partitions: array(int32()) }) })),
-  },
+  response: heartbeatResponse,
 })
 
 export const consumerGroupDescribeApi = defineKafkaApi({

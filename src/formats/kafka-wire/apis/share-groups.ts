@@ -1,5 +1,6 @@
 import { defineKafkaApi } from '../codec/api.ts'
-import { array, bool, int16, int32, int64, list, nullable, string, struct, uuid } from '../codec/types.ts'
+import { array, bool, int16, int32, int64, list, nullable, string, uuid } from '../codec/types.ts'
+import { assignmentWithTopicNames, heartbeatResponse } from './consumer-groups.ts'
 
 export const shareGroupHeartbeatApi = defineKafkaApi({
   key: 76,
@@ -13,15 +14,7 @@ export const shareGroupHeartbeatApi = defineKafkaApi({
     rackId: nullable(string()),
     subscribedTopicNames: nullable(array(string(), { default: null })),
   },
-  response: {
-    throttleTimeMs: int32(),
-    errorCode: int16(),
-    errorMessage: nullable(string()),
-    memberId: nullable(string()),
-    memberEpoch: int32(),
-    heartbeatIntervalMs: int32(),
-    assignment: nullable(struct({ topicPartitions: list({ topicId: uuid(), partitions: array(int32()) }) })),
-  },
+  response: heartbeatResponse,
 })
 
 export const shareGroupDescribeApi = defineKafkaApi({
@@ -47,9 +40,7 @@ export const shareGroupDescribeApi = defineKafkaApi({
         clientId: string(),
         clientHost: string(),
         subscribedTopicNames: array(string()),
-        assignment: struct({
-          topicPartitions: list({ topicId: uuid(), topicName: string(), partitions: array(int32()) }),
-        }),
+        assignment: assignmentWithTopicNames,
       }),
       authorizedOperations: int32({ default: -(2 ** 31) }),
     }),
