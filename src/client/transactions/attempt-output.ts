@@ -5,7 +5,6 @@ import type { CompressionType } from '../../formats/record/batch-format.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { TIMERS_TOPIC } from '../../model/topic-name.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
-import { refuseAppendOptions } from '../common/append-only-options.ts'
 import { isNonNegativeInteger, requireObject } from '../common/options.ts'
 import type { ProducerRecord } from '../common/records.ts'
 import { parseToken, requireSameCluster } from '../common/token.ts'
@@ -15,17 +14,10 @@ import {
   toRecordInput,
   withDependsOnHeader,
 } from '../producer/record-input.ts'
-import {
-  type Delayed,
-  hasDelayOptions,
-  resolveSchedule,
-  sendDelayed,
-  type TimerAddress,
-  toCancellationRecord,
-} from '../producer/timer-record.ts'
+import { type Delayed, type TimerAddress, toCancellationRecord } from '../producer/timer-record.ts'
 import type { UnknownFieldWarner } from '../producer/unknown-field-warner.ts'
 import type { OutputChecker } from './output-checker.ts'
-import { PendingWrites, type TransactionWriter } from './pending-writes.ts'
+import { PendingWrites, sendIn, type TransactionWriter } from './pending-writes.ts'
 import type { WorkerTransaction } from './transaction.ts'
 
 /** The memory of a buffered record's objects. */
@@ -66,12 +58,7 @@ export class AttemptOutput implements WorkerTransaction, TransactionWriter {
   send(record: ProducerRecord, options: Delayed): Promise<string>
   send(record: ProducerRecord): Promise<void>
   send(record: ProducerRecord, options?: Delayed): Promise<unknown> {
-    return this.writes.track((): Promise<unknown> => {
-      refuseAppendOptions(options, 'send', this.#options.context.environment.log)
-      if (!hasDelayOptions(options)) return this.write(record)
-      const { environment } = this.#options.context
-      return sendDelayed(record, resolveSchedule(options, environment, 'send'), (timer) => this.write(timer))
-    })
+    return sendIn(this, this.#options.context.environment, record, options)
   }
 
   cancelTimer(timer: TimerAddress): Promise<void> {

@@ -6,19 +6,11 @@ import { TIMERS_TOPIC } from '../../model/topic-name.ts'
 import type { TransactionalProducerIdentity } from '../../model/transactions/transaction.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import type { Coordinator } from '../cluster/coordinator.ts'
-import { refuseAppendOptions } from '../common/append-only-options.ts'
 import type { OnSettled, ProducerRecord, Receipt } from '../common/records.ts'
 import type { Producer } from '../producer/producer.ts'
-import {
-  type Delayed,
-  hasDelayOptions,
-  resolveSchedule,
-  sendDelayed,
-  type TimerAddress,
-  toCancellationRecord,
-} from '../producer/timer-record.ts'
+import { type Delayed, type TimerAddress, toCancellationRecord } from '../producer/timer-record.ts'
 import { type GroupOffsets, resolveGroupOffsets, sendGroupOffsets } from './group-offsets.ts'
-import { PendingWrites, type TransactionWriter } from './pending-writes.ts'
+import { PendingWrites, sendIn, type TransactionWriter } from './pending-writes.ts'
 import { transactionStep } from './timeout-stretcher.ts'
 import type { OffsetToCommit, Transaction } from './transaction.ts'
 import { notCommittedError, outcomeUnknownError, timedOutError } from './transaction-errors.ts'
@@ -81,12 +73,7 @@ export class OpenTransaction implements Transaction, TransactionWriter {
   send(record: ProducerRecord, options: Delayed): Promise<string>
   send(record: ProducerRecord): Promise<Receipt>
   send(record: ProducerRecord, options?: Delayed): Promise<unknown> {
-    return this.writes.track((): Promise<unknown> => {
-      refuseAppendOptions(options, 'send', this.#context.environment.log)
-      if (!hasDelayOptions(options)) return this.write(record)
-      const { environment } = this.#context
-      return sendDelayed(record, resolveSchedule(options, environment, 'send'), (timer) => this.write(timer))
-    })
+    return sendIn(this, this.#context.environment, record, options)
   }
 
   cancelTimer(timer: TimerAddress): Promise<void> {

@@ -1,7 +1,10 @@
 // Tracks the calls made on one `tx`, so that neither a missing `await` nor a caught error lets part of a transaction commit.
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
+import { refuseAppendOptions } from '../common/append-only-options.ts'
+import type { ClientEnvironment } from '../common/client-options.ts'
 import { showValue } from '../common/options.ts'
 import type { ProducerRecord, Receipt } from '../common/records.ts'
+import { type Delayed, hasDelayOptions, resolveSchedule, sendDelayed } from '../producer/timer-record.ts'
 
 export class PendingWrites {
   readonly #onFailure: (() => void) | null
@@ -102,4 +105,18 @@ export function trackIn<T>(
   if (writer?.writes instanceof PendingWrites) return writer.writes.track(() => start(writer))
   const detail = `${call}: option "tx" must come from client.transaction() or an exactlyOnce handler, got ${showValue(tx)}.`
   return Promise.reject(new VltavaError('INVALID_ARGUMENT', detail))
+}
+
+/** The method `send` of a `tx`. If the options delay the record, it writes a timer instead, and resolves to the timer's id. */
+export function sendIn(
+  writer: TransactionWriter,
+  environment: ClientEnvironment,
+  record: ProducerRecord,
+  options: Delayed | undefined,
+): Promise<unknown> {
+  return writer.writes.track((): Promise<unknown> => {
+    refuseAppendOptions(options, 'send', environment.log)
+    if (!hasDelayOptions(options)) return writer.write(record)
+    return sendDelayed(record, resolveSchedule(options, environment, 'send'), (timer) => writer.write(timer))
+  })
 }
