@@ -82,6 +82,13 @@ describe.skipIf(process.platform === 'win32')('a file that the user may not use'
     )
   })
 
+  it('a local cluster in a closed directory -> is not taken for a missing one', () => {
+    const code = `
+      console.error(loaded.LocalCluster.exists('readonly'))
+      try { console.error(loaded.LocalCluster.exists('closed')) } catch (error) { console.error(error.code) }`
+    expect(runRefused('src/cli/local/local-cluster.ts', code).stderr).toBe('false\nEACCES\n')
+  })
+
   it("a local cluster's CA -> is not replaced as if it were missing", () => {
     const code = `try { loaded.ensureLocalTls('local', Date.now()) } catch (error) { console.error(error.path) }`
     expect(runRefused('src/cli/local/local-tls.ts', code).stderr).toBe('local/tls/ca.pem\n')

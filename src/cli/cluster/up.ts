@@ -1,11 +1,9 @@
 // `vltava cluster up` starts a local cluster: several broker processes on this machine, with their data in one directory. It creates the
 // cluster if the directory has none, and otherwise starts the brokers that are down.
-import { statSync } from 'node:fs'
 import { setTimeout as delay } from 'node:timers/promises'
 import type { Command } from 'commander'
 import type { NodeConfig } from '../../server/config.ts'
 import { explainDataDirectoryError, toStorageError } from '../../server/data-directory-error.ts'
-import { clusterFilePath } from '../launch/cluster-json.ts'
 import { nameOf } from '../local/cluster-file.ts'
 import {
   chooseKafkaPorts,
@@ -122,9 +120,7 @@ async function createOrLoadCluster(
     min: 1,
     max: PORT_MAX - 8,
   })
-  // statSync throws if access to the file is denied. Taking the file for missing would create a new cluster, and replace the old one's
-  // secret.
-  if (statSync(clusterFilePath(options.dataDir), { throwIfNoEntry: false }) === undefined) {
+  if (!LocalCluster.exists(options.dataDir)) {
     const ports = Array.from({ length: brokers ?? 3 }, (_, i) => (basePort ?? 7101) + i)
     // Validate the addresses before creating any directory, so that the user can retry with other options.
     expectDistinctAddresses(config, ports.length)

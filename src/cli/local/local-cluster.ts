@@ -56,8 +56,9 @@ export class LocalCluster {
     this.#copiedClusterProcesses = copiedClusterProcesses
   }
 
+  /** Throws the system's error if the directory may not be looked at, because a new cluster would replace an old one's secret. */
   static exists(dataDir: string): boolean {
-    return existsSync(clusterFilePath(resolve(dataDir)))
+    return statSync(clusterFilePath(resolve(dataDir)), { throwIfNoEntry: false }) !== undefined
   }
 
   /** Reads an existing cluster. If the directory has none, `otherRemedy` is added to the advice in the error. */
