@@ -1,6 +1,7 @@
 // Starts servers and clients at their first use, and keeps them running and warm until the end.
 import { fileURLToPath } from 'node:url'
 import { type JavaTools, startJavaTools } from '../kafka/java-tools.js'
+import { Link } from '../link.js'
 import { ClientProcess } from './client-process.js'
 import type { ClientRequest } from './clients/protocol.js'
 import { clientSource, installPackages } from './downloads.js'
@@ -16,7 +17,6 @@ import {
 import { type CommandLine, type Processes, versionOf } from './processes.js'
 import { createCredentials } from './servers/credentials.js'
 import { javaWithKafka, startKafka } from './servers/kafka.js'
-import { Link } from './servers/link.js'
 import { startNats } from './servers/nats.js'
 import { startPipeline } from './servers/pipeline.js'
 import { startRedis } from './servers/redis.js'

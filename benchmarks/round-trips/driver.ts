@@ -1,6 +1,7 @@
 // The adapter between the loads and the client of one system.
+
+import { Link } from '../link.js'
 import type { Processes } from '../peers/processes.js'
-import { Link } from '../peers/servers/link.js'
 
 export type Operation = 'send' | 'append' | 'group' | 'queue' | 'ordered-key' | 'transaction' | 'first-send'
 

@@ -1,10 +1,11 @@
 // What distance costs. With a round trip far above the machine's own latency, a time divided by it counts the steps of a protocol.
+
+import type { Link } from '../link.js'
 import { installPackages } from '../peers/downloads.js'
 import { chosen, type Flags, type Pace, paceOf } from '../peers/plan.js'
 import { withProcessGroups } from '../peers/process-groups.js'
 import { Missing, type Processes, versionOf } from '../peers/processes.js'
 import { startKafka } from '../peers/servers/kafka.js'
-import type { Link } from '../peers/servers/link.js'
 import { startNats } from '../peers/servers/nats.js'
 import { SHARE_GROUP_CONFIG } from '../queues/beside-kafka.js'
 import { withinGrace } from '../queues/stage.js'

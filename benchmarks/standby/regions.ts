@@ -7,7 +7,7 @@ import type { LocalCluster } from '../../dist/cli/local/local-cluster.js'
 import type { Client } from '../../dist/client/client.js'
 import { createClient } from '../../dist/client/node.js'
 import { READY_MS, withCluster } from '../cluster.js'
-import type { LinkState } from './link-proxy.js'
+import type { LinkState } from '../link.js'
 
 export const ROUND_TRIP_MS = 100
 export const ORDINARY = [1, 2, 3]
@@ -42,7 +42,7 @@ export class Regions {
     return withCluster(STANDBY, async (cluster) => {
       const cancelKill = cluster.killAtExit()
       const args = [ROUND_TRIP_MS, ...cluster.nodes.map(({ port }) => port)].map(String)
-      const proxy = fork(new URL('./link-proxy.js', import.meta.url), args)
+      const proxy = fork(new URL('./link-process.js', import.meta.url), args)
       const [ports] = (await once(proxy, 'message')) as [number[]]
       const regions = new Regions(cluster, proxy, ports, settings)
       try {

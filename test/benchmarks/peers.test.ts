@@ -2,6 +2,7 @@ import { once } from 'node:events'
 import { type AddressInfo, connect, createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
+import { Link } from '../../benchmarks/link.ts'
 import { ClientProcess } from '../../benchmarks/peers/client-process.ts'
 import { gatheringSender, gatheringWriter } from '../../benchmarks/peers/clients/gathering-writer.ts'
 import { sendKeyed } from '../../benchmarks/peers/clients/keyed-load.ts'
@@ -10,7 +11,6 @@ import type { Entry } from '../../benchmarks/peers/entry.ts'
 import { type Flags, paceOf, planOf } from '../../benchmarks/peers/plan.ts'
 import { Missing, Processes, versionOf } from '../../benchmarks/peers/processes.ts'
 import { heatsOf, Rounds } from '../../benchmarks/peers/rounds.ts'
-import { Link } from '../../benchmarks/peers/servers/link.ts'
 
 /** @param kafkaShares the compile shares of Kafka's turns; an error fails the turn */
 async function stepsOf(flags: Flags, kafkaShares: (number | Error)[]): Promise<readonly string[]> {
@@ -186,6 +186,28 @@ describe('a run beside the peers', () => {
     await once(server, 'listening')
     const [port] = await link.proxy([(server.address() as AddressInfo).port])
     expect(Buffer.concat(await connect(port!, '127.0.0.1').toArray()).equals(sent)).toBe(true)
+  })
+
+  it('a link with a window, stalled and then cut -> delivers all once it is up, and ends its connections', async () => {
+    const link = new Link(2, 65_536)
+    const sent = Buffer.from(Uint32Array.from({ length: 500_000 }, (_, i) => i).buffer)
+    const server = createServer((socket) => socket.on('error', () => {}).write(sent)).listen(0, '127.0.0.1')
+    onTestFinished(() => {
+      link.close()
+      server.close()
+    })
+    await once(server, 'listening')
+    const [port] = await link.proxy([(server.address() as AddressInfo).port])
+    link.setState('stalled')
+    const socket = connect(port!, '127.0.0.1')
+    await once(server, 'connection')
+    link.setState('up')
+    const received: Buffer[] = []
+    for await (const chunk of socket) {
+      received.push(chunk)
+      if (socket.bytesRead === sent.length) link.setState('cut')
+    }
+    expect(Buffer.concat(received).equals(sent)).toBe(true)
   })
 
   it('a writer that gathers: more batches than fit in flight -> ends only when all are acknowledged', async () => {

@@ -1,6 +1,6 @@
+import type { Link } from '../../link.js'
 import type { Processes } from '../processes.js'
 import type { Credentials } from './credentials.js'
-import type { Link } from './link.js'
 
 /** Kafka frees the disk space of deleted records at its next retention check. */
 export const RETENTION_CHECK_MS = 1_000
